@@ -45,6 +45,9 @@ VERSION = $(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
 IMAGE_ARGS = --tag '$(IMAGE)' --build-arg VERSION=$(VERSION) --build-arg REVISION=$$(git rev-parse HEAD) \
   --build-arg CREATED=$$(git log -1 --format=%cI)
 
+# Helm, Kubernetes and Go's compiler then collect garbage less often, which leaves more processor time for the rest.
+lint test: export GOGC ?= 300
+
 .PHONY: help
 help: ## Show this help
 	@printf 'Bellwether: leader-election sidecar for Kubernetes\n\nUsage: make TARGET [VARIABLE=VALUE…]\n\n'

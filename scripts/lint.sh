@@ -35,7 +35,10 @@ check_rust() {
 check_go() {
   local folder unformatted
   unformatted=$(gofmt -l examples) && [[ -z $unformatted ]] || { printf 'run gofmt -w %s\n' "$unformatted"; return 1; }
-  for folder in examples/leader examples/once; do go vet "$folder"/*.go || return; done
+  for folder in examples/leader examples/once; do
+    # With the flags of scripts/tools.sh, the standard library is in Go's cache already.
+    CGO_ENABLED=0 go vet -trimpath -gcflags 'all=-N -l -dwarf=false' "$folder"/*.go || return
+  done
 }
 
 check_texts() {

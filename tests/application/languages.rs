@@ -19,9 +19,9 @@ const RUNTIMES: [&str; 5] = ["python3", "node", "go", "java", "dotnet"];
 const DOTNET_MIN: u32 = 10;
 /// `dotnet` would need a package from the network to compile ahead of time.
 const NOT_AHEAD_OF_TIME: &str = "--property:PublishAot=false";
-/// These make Go compile the standard library as for the tools that scripts/tools.sh builds. So it may be in Go's cache
-/// already.
-const GO_BUILD: [&str; 3] = ["build", "-trimpath", "-o"];
+/// These make Go compile the standard library without optimization, as for the linters that scripts/tools.sh builds.
+/// So it may be in Go's cache already.
+const GO_BUILD: [&str; 4] = ["build", "-trimpath", "-gcflags=all=-N -l -dwarf=false", "-o"];
 const NO_C: (&str, &str) = ("CGO_ENABLED", "0");
 /// A program that ends soon needs no optimized code. This halves its processor time.
 const JAVA_STARTS_FAST: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
