@@ -15,8 +15,8 @@ read -ra helms <<<"${HELM:-helm}"
 validate=${KUBERNETES_VALIDATE:-$(command -v kubernetes-validate || true)}
 helm_docs=${HELM_DOCS:-$(command -v helm-docs || true)}
 python=${PYTHON:-python3}
-# From the oldest version that Chart.yaml allows to the newest that the validator knows.
-versions=(1.25 1.26 1.27 1.28 1.29 1.30 1.31 1.32 1.33 1.34 1.35 1.36 1.37)
+# The oldest version that Chart.yaml allows, each at which the templates render something else, and a recent one.
+versions=(1.25 1.27 1.28 1.29 1.30 1.36)
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 found=0
@@ -53,7 +53,7 @@ manifests() {
     for values in bellwether/ci/*-values.yaml; do
       name=$(basename "$values" -values.yaml)
       # These values need a native sidecar, which the chart refuses for older versions: see the messages below.
-      if [[ $name == everything && $version =~ ^1\.2[567]$ ]]; then continue; fi
+      if [[ $name == everything && $version =~ ^1\.2[57]$ ]]; then continue; fi
       render "$helm" bellwether "$version" -f "$values" >"$folder/$version/$name.yaml" || complain "$helm template $name for $version"
     done
     render "$helm" "$scratch/shop" "$version" >"$folder/$version/shop.yaml" ||

@@ -466,6 +466,8 @@ self_test_manifests() {
 self_test_charts() {
   local copy=$work/charts chart=$work/charts/bellwether
   fresh_charts "$copy"
+  # The checks themselves read all values files. Here each would only take time.
+  rm "$chart"/ci/*
   passes "the charts" lint_charts_in "$copy"
   passes "the charts' READMEs" check_readmes charts
   passes "the charts' schemas" check_schemas_closed charts
@@ -473,7 +475,7 @@ self_test_charts() {
   change "$chart/Chart.yaml" 's/^version: .*/version: one/'
   finds "a chart that helm lint refuses" "version" lint_charts_in "$copy"
   fresh_charts "$copy"
-  # A new file, because Helm would ignore a key appended to an existing one: it stops reading at an `{}`.
+  rm "$chart"/ci/*
   printf 'noSuchValue: 1\n' >"$chart/ci/unknown-values.yaml"
   finds "a CI values file with an unknown key" "noSuchValue" lint_charts_in "$copy"
   finds "a CI values file that does not render" "noSuchValue" render "$work/bad-rendered" "$chart"
