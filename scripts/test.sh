@@ -118,6 +118,8 @@ if [[ $nodes == yes ]]; then examples+=(--example cluster); fi
 if [[ ${#examples[@]} -gt 0 ]]; then scripts/tools.sh with protoc -- cargo build --quiet "${of_all[@]}" "${examples[@]}"; fi
 wait_for_job
 
+# nextest shows no progress bar in a pipe, and a person would see nothing for minutes.
+if [[ -t 1 ]]; then export NEXTEST_STATUS_LEVEL=${NEXTEST_STATUS_LEVEL:-pass}; fi
 if [[ $nodes == yes ]] && selects_nodes "$@"; then
   in_background nodes "$@" >"$work/nodes.log" 2>&1
 fi
