@@ -1,4 +1,4 @@
-//! The disk of the etcd leader stalls, for longer than a lease lives (etcd #15247).
+//! The disk of the etcd leader stalls, for longer than a lease lives.
 //!
 //! The other members elect another leader. The stalled leader does not learn of this: its raft waits for the disk, and
 //! everything else in it works. An old etcd then does two things wrong. First, it acknowledges keep-alives of leases

@@ -3,7 +3,7 @@
 //! A renewal is a keep-alive that etcd answers with TTL > 0. For a leader, it must also be *confirmed*: after the
 //! answer has arrived, a linearizable read of the lock key must show this lease and this term, under the raft term of
 //! the keep-alive. Without the confirm, an etcd leader with a stalled disk that has already been replaced could extend
-//! `until` alone (etcd #15247).
+//! `until` alone.
 
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 //! sidecars with every protection is the test of all faults together.
 //!
 //! The disk of the etcd leader stalls for longer than the lease lives. An old etcd leader then still acknowledges
-//! keep-alives of leases that the next etcd leader has expired (#15247). The confirming read keeps a sidecar from
+//! keep-alives of leases that the next etcd leader has expired. The confirming read keeps a sidecar from
 //! counting them.
 
 use std::time::Duration;
@@ -41,7 +41,7 @@ async fn stalled_below_the_leader(sabotage: &str) -> Result<Option<LeadershipJud
     let ground = TestHosts::new()?;
     let mut scene = TestBed::begin(&ground, Security::Open, Some(sabotage)).await?;
     if !scene.etcd.trusts_a_stalled_leader().await? {
-        figure("not shown", "this etcd does not have #15247: ETCD=etcd is Debian's, which may");
+        figure("not shown", "this etcd renews no lease on a stalled leader: ETCD=etcd is Debian's, which may");
         return Ok(None);
     }
     let stalled_host = scene.etcd.host(STALLED).context("every member has a host")?;

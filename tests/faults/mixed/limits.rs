@@ -42,7 +42,7 @@ impl FaultKind {
     }
 
     /// What the answers promise during the fault, and until everything works again. `revokes_live_leases`: this etcd
-    /// has #15247, so it revokes live leases when its leader wakes up.
+    /// revokes live leases when its leader wakes up.
     pub const fn promise(self, revokes_live_leases: bool) -> AnswerPromise {
         if matches!(self, Self::KeyDeleted | Self::LeaseRevoked) || (self.wakes_up_late() && revokes_live_leases) {
             AnswerPromise::Bounded

@@ -113,7 +113,7 @@ fn head(text: &mut String, story: &RunResults) {
     line(
         text,
         "- *Certain* overlap: two sidecars led at the same time, no matter when between request and answer each of \
-         them decided. *Possible* overlap: the answers do not rule it out. *Theft*: an operator, or an old etcd (#15247), \
+         them decided. *Possible* overlap: the answers do not rule it out. *Theft*: an operator, or an old etcd, \
          deletes the lock of a leader that has not released it. Two leaders may then overlap until the watch event \
          arrives, but not after `until`. An overlap counts as theft only if the first leader lost its lock this way.",
     );

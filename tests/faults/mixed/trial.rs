@@ -78,7 +78,7 @@ impl FaultTrial {
     }
 
     /// Whether a fault removed the lock of this reign from a leader that had not released it. `end` tells how the lock
-    /// key ended. The operator's faults record the terms whose lock they removed. An old etcd (#15247) can remove a
+    /// key ended. The operator's faults record the terms whose lock they removed. An old etcd can remove a
     /// lock after it has been woken up.
     pub fn took(&self, reign: &Reign, end: Option<KeyEnd>) -> bool {
         let Some(end) = end.filter(|_| self.promise == AnswerPromise::Bounded) else { return false };
@@ -119,7 +119,7 @@ pub struct TrialContext {
     pub number: usize,
     /// Whether the members authenticate their clients.
     pub security: Security,
-    /// This etcd revokes live leases when its leader wakes up (#15247).
+    /// This etcd revokes live leases when its leader wakes up.
     pub revokes_live_leases: bool,
     /// Guarded increments lost before this trial.
     pub lost_before: u64,

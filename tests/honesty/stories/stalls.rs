@@ -1,4 +1,4 @@
-//! An etcd leader whose disk has stalled (etcd #15247): what it does while the others have another leader, and
+//! An etcd leader whose disk has stalled: what it does while the others have another leader, and
 //! afterwards.
 
 use std::time::Duration;

@@ -19,7 +19,7 @@ pub enum Weather {
     /// The same, and operators who delete keys, put keys and revoke leases. Two leaders may overlap by the delay of a
     /// watch event.
     Operators,
-    /// An etcd that revokes live leases on its own (#15247, second half). The same limit holds for overlaps.
+    /// An etcd that revokes live leases on its own. The same limit holds for overlaps.
     OldRevokes,
     /// The leader's network fades: slow at first, then none.
     Fading,

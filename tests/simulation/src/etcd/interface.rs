@@ -28,7 +28,7 @@ pub struct ClusterOptions {
 /// How a version of etcd behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Behaviour {
-    /// Versions before 3.4.31 and 3.5.13: they have both halves of etcd #15247.
+    /// Versions before 3.4.31 and 3.5.13: a leader that was replaced still renews and revokes leases.
     WithStaleLeases,
     /// Newer versions: a leader checks with the majority before it acknowledges a keep-alive or revokes a lease that
     /// has expired by its clock.

@@ -40,7 +40,7 @@ const MILLISECOND: u64 = 1_000_000;
 /// The raft term of a new cluster's first leader. Term 1 is the one in which its members start.
 const FIRST_TERM: u64 = 2;
 
-/// A lease that an old server revoked on its own (#15247, second half).
+/// A lease that an old server revoked on its own.
 ///
 /// The server queued the revoke when it no longer led. The new leader then carried it out, even if the lease had been
 /// renewed in the meantime.

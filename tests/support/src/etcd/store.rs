@@ -58,7 +58,7 @@ impl EtcdCluster {
         }
     }
 
-    /// Whether this etcd has #15247: a leader that was replaced while its disk stalled renews and revokes leases as if
+    /// Whether, in this etcd, a leader that was replaced while its disk stalled renews and revokes leases as if
     /// it still led. Fixed in 3.4.31 and 3.5.13.
     ///
     /// # Errors
