@@ -16,7 +16,7 @@ async fn handover(validity: Duration, ask: impl Fn(&Sidecar) -> Result<()>) -> R
     let etcd = EtcdServer::start().await?;
     let validity = format!("{}s", validity.as_secs());
     // The lease is so long that an answer ends by its validity.
-    let settings = ["--answer-validity", &validity, "--lease-ttl", "10m"];
+    let settings = ["--answer-validity", &validity, "--drain-timeout", "2m", "--lease-ttl", "10m"];
     let mut old = Sidecar::start(&options("web-0", &etcd).with_env("BELLWETHER_COMPAT", "instana").with(&settings))?;
     // The test reads the log, because the release would have to wait for the answer to a request.
     old.wait_for_log("leading: /leader answers 200", WAIT_TIMEOUT)?;
