@@ -18,8 +18,8 @@ use support::kubernetes::{ApiAnswer, Content, Throttle};
 use support::{Direction, Flow, Moment, Sample, audit};
 
 use crate::fixture::{
-    ACCOUNT, OFTEN_RENEWED, PodFixture, REPAIR_TIMEOUT, ROLE, RULES, Repeater, SHORT_VALIDITY, SettledState,
-    WAIT_TIMEOUT, figure, judge_repair, wait_for, wait_until,
+    ACCOUNT, OFTEN_RENEWED, PodFixture, REPAIR_TIMEOUT, ROLE, RULES, Repeater, SHORT_VALIDITY, STRIP_FIRST,
+    SettledState, WAIT_TIMEOUT, figure, judge_repair, wait_for, wait_until,
 };
 
 /// The longest time for which a release waits until the label is removed.
@@ -30,9 +30,6 @@ const SLACK: Duration = Duration::from_secs(2);
 const SOAK_FAULT: Duration = Duration::from_secs(6);
 /// How long the API server is away in `make soak`: longer than any pause, and than most restarts of a control plane.
 const SOAK_OUTAGE: Duration = Duration::from_secs(60);
-
-/// For how long a new leader may delay its own label to remove the label from other pods.
-const STRIP_FIRST: Duration = Duration::from_millis(500);
 
 /// What must be kept until the fault ends, for example the thread that causes it.
 type Fault = Box<dyn Any>;

@@ -61,6 +61,9 @@ pub fn judge_repair(took: Duration) -> Result<()> {
     Ok(())
 }
 
+/// For how long a new leader may delay its own label to remove the label from other pods.
+pub const STRIP_FIRST: Duration = Duration::from_millis(500);
+
 /// How often [`in_one_of_some_tries`] tries.
 const TRIES: usize = 5;
 

@@ -12,9 +12,10 @@ use support::kubernetes::{LabelChange, PodView};
 use support::{Direction, Flow, Moment};
 
 use crate::fixture::{
-    LONG_LEASE, NO_VALIDITY, PodFixture, ROLE, SHORT_VALIDITY, TERM, WAIT_TIMEOUT, figure, in_one_of_some_tries,
-    pod_options,
+    LONG_LEASE, NO_VALIDITY, PodFixture, ROLE, SHORT_VALIDITY, STRIP_FIRST, TERM, WAIT_TIMEOUT, figure,
+    in_one_of_some_tries, pod_options,
 };
+use crate::gate::{Gate, GateAction};
 
 /// How much later a patch and its answer arrive. Together this is less than the 500 ms for which a release waits for
 /// the label. Each is far more than the delay of any timeline.
@@ -181,17 +182,24 @@ async fn after_kill_9_the_old_leaders_pod_is_updated_before_the_next_is_labelled
     in_one_of_some_tries(async || take_over("", kill9).await?.is_in_order()).await
 }
 
+/// A busy machine can only make the wait longer.
 #[tokio::test]
-async fn even_with_slow_calls_the_old_leaders_pod_loses_its_label_first() -> Result<()> {
-    // A call and the request of a second one take 450 ms together. This fits into the 500 ms for which the new leader
-    // may delay its own label to remove the label from other pods.
-    let slow = Flow::Delay(Duration::from_millis(150));
-    let kill9_and_be_slow = async |fixture: &mut PodFixture| {
-        fixture.proxy("web-1")?.set(Direction::ToServer, slow);
-        fixture.proxy("web-1")?.set(Direction::ToClient, slow);
-        kill9(fixture).await
-    };
-    in_one_of_some_tries(async || take_over("", kill9_and_be_slow).await?.is_in_order()).await
+async fn a_new_leader_delays_its_label_while_the_patch_of_the_old_leaders_pod_has_no_answer() -> Result<()> {
+    let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
+    fixture.join("web-0")?;
+    fixture.create(&pod_options("web-1"))?;
+    let gate = Gate::start(&fixture)?;
+    let options = gate.before(&fixture, fixture.options("web-1")?)?;
+    fixture.start_with("web-1", |_| options)?;
+    fixture.wait_until_settled()?;
+    gate.set_rule(|asked| if asked.patches("web-0") { GateAction::Hold } else { GateAction::Pass });
+    let begin = Moment::now();
+    kill9(&mut fixture).await?;
+    let waited = role_change(&fixture, "web-1", begin, Some("leader"))?.seen.since(begin);
+    ensure!(waited >= STRIP_FIRST, "the new leader set its label after {waited:?}");
+    gate.pass_everything();
+    gate.open();
+    fixture.wait_until_settled().map(drop)
 }
 
 #[tokio::test]
