@@ -70,7 +70,7 @@ check: ## Run the quick checks in five minutes: formatting, clippy, tests of the
 	@$(WITH) protoc -- scripts/check.sh $(ARGS)
 
 .PHONY: test
-test: ## Run every test, against a real etcd and real Kubernetes nodes; the last line is the total
+test: ## Run the tests, against a real etcd and real Kubernetes nodes; the last line is the total
 	@ETCD='$(ETCD)' KUBERNETES='$(KUBERNETES)' scripts/test.sh $(ARGS)
 
 .PHONY: soak
