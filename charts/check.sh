@@ -15,7 +15,7 @@ read -ra helms <<<"${HELM:-helm}"
 validate=${KUBERNETES_VALIDATE:-$(command -v kubernetes-validate || true)}
 helm_docs=${HELM_DOCS:-$(command -v helm-docs || true)}
 python=${PYTHON:-python3}
-# The oldest version that Chart.yaml allows, each at which the templates render something else, and a recent one.
+# The oldest version that Chart.yaml allows, the versions that the templates compare with, and a recent one.
 versions=(1.25 1.27 1.28 1.29 1.30 1.36)
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
