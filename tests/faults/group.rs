@@ -258,9 +258,7 @@ impl SidecarGroup {
     /// Checks that no sidecar has answered 200 since this moment. Waits for one more answer of each sidecar first.
     pub fn nobody_led_since(&self, since: Moment) -> Result<()> {
         for member in &self.members {
-            let now = Moment::now();
-            let answered = member.poller.wait_for(now, now.after(PATIENCE), |sample| sample.sent >= now);
-            ensure!(answered.is_some(), "{} does not answer", member.name);
+            member.poller.catch_up(Moment::now())?;
             let led = member.poller.samples_since(since).into_iter().find(|sample| sample.leading().is_some());
             ensure!(led.is_none(), "{} led: {led:?}", member.name);
         }

@@ -113,8 +113,9 @@ impl FaultTest {
 
     /// Checks that every request to this sidecar since then was answered 200.
     fn check_kept_leading(&self, pod: &str, since: Moment) -> Result<()> {
-        let samples = self.fixture.poller(pod)?.samples_since(since);
-        ensure!(!samples.is_empty(), "{pod} received no request");
+        let poller = self.fixture.poller(pod)?;
+        poller.catch_up(Moment::now())?;
+        let samples = poller.samples_since(since);
         let wavered = samples.iter().find(|sample| sample.leading().is_none());
         ensure!(wavered.is_none(), "{pod} did not always answer 200: {wavered:?}\n{}", self.fixture.describe_answers());
         Ok(())

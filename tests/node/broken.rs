@@ -50,6 +50,7 @@ fn leads_when_alone(title: &'static str, values: &[&str], changes: &[Change<'_>]
         scenario.kubectl(&[&["delete", "pod"], &others[..], &["--wait=false", "--ignore-not-found"]].concat())?;
         thread::sleep(OBSERVATION_TIME);
         scenario.wait_for_leader(|_| true)?;
+        watching.catch_up();
     }
     let uid = broken["metadata"]["uid"].as_str().context("a pod has a uid")?;
     Ok(scenario.judge(watching)?.reigns.iter().any(|reign| reign.leader.contains(uid)))

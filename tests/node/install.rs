@@ -41,8 +41,8 @@ fn after_an_eviction_of_the_leader_another_leads(scenario: &Scenario) -> Result<
 }
 
 fn after_an_uninstall_nothing_is_left(scenario: &Scenario) -> Result<()> {
-    let watching = scenario.watch(POLL_INTERVAL)?;
     scenario.wait_for_leader(|_| true)?;
+    let watching = scenario.watch(POLL_INTERVAL)?;
     scenario.helm(&["uninstall", "demo", "--wait"])?;
     // Helm does not delete the pod of `helm test`, so that its log can be read.
     scenario.kubectl(&["delete", "pod", "demo-bellwether-test", "--ignore-not-found", "--wait=false"])?;
@@ -60,6 +60,7 @@ fn a_release_with_a_queue_hands_over_and_passes_its_own_test() -> Result<()> {
     let watching = scenario.watch(POLL_INTERVAL)?;
     scenario.install(&["--set", "lock.kind=queue"])?;
     let leader = scenario.wait_for_leader(|_| true)?;
+    watching.catch_up();
     scenario.helm(&["test", "demo", "--timeout", "120s"])?;
     let name = leader["metadata"]["name"].as_str().context("a pod has a name")?;
     scenario.kubectl(&["delete", "pod", name, "--wait=false"])?;

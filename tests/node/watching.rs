@@ -23,38 +23,49 @@ type Answers = (String, Vec<Sample>);
 
 /// Follows the pods of a namespace until it is stopped.
 pub struct PodWatcher {
-    stop: Sender<()>,
+    /// Asks the thread to catch up, and to answer on the channel that is sent. The thread ends when this is dropped.
+    requests: Sender<Sender<()>>,
     thread: JoinHandle<Result<Vec<Answers>>>,
 }
 
 impl PodWatcher {
     /// Polls every pod that has a sidecar once in `interval`, also pods that are created later. Returns when all
-    /// existing pods are polled.
+    /// existing pods have been polled.
     pub fn start(client: ApiClient, namespace: String, interval: Duration) -> Result<Self> {
-        let (stop, stopped) = channel();
-        let (first_look, looked) = channel();
+        let (requests, requested) = channel::<Sender<()>>();
         let follow = move || {
-            let mut pollers = BTreeMap::new();
+            let mut pollers = Pollers::new();
             loop {
+                let request = requested.recv_timeout(CHECK_INTERVAL);
+                if matches!(request, Err(RecvTimeoutError::Disconnected)) {
+                    return Ok(pollers.into_iter().map(|(who, poller)| (who, poller.stop())).collect());
+                }
+                let now = Moment::now();
                 poll_new_pods(&client, &namespace, interval, &mut pollers)?;
-                first_look.send(()).ok();
-                if stopped.recv_timeout(CHECK_INTERVAL) != Err(RecvTimeoutError::Timeout) {
-                    break;
+                if let Ok(answer) = request {
+                    pollers.values().try_for_each(|poller| poller.catch_up(now))?;
+                    answer.send(()).ok();
                 }
             }
-            // So that the pollers also see what the test has just seen.
-            thread::sleep(2 * interval);
-            Ok(pollers.into_iter().map(|(who, poller)| (who, poller.stop())).collect())
         };
         let thread = thread::Builder::new().name("watch pods".to_owned()).spawn(follow)?;
-        // If the first look fails, `end` reports the error.
-        looked.recv().ok();
-        Ok(Self { stop, thread })
+        let watcher = Self { requests, thread };
+        watcher.catch_up();
+        Ok(watcher)
+    }
+
+    /// Waits until every pod has been polled once more, so that the pollers see what the test has just seen.
+    pub fn catch_up(&self) {
+        let (answer, answered) = channel();
+        // If the thread has failed, `end` reports the error.
+        self.requests.send(answer).ok();
+        answered.recv().ok();
     }
 
     /// Stops the polling. Returns what the answers prove.
     pub fn end(self) -> Result<Audit> {
-        self.stop.send(()).ok();
+        self.catch_up();
+        drop(self.requests);
         let samples = self.thread.join().map_err(|_panic| anyhow!("the thread that watches the pods panicked"))??;
         let audit = audit(samples.iter().map(|(name, samples)| (name.as_str(), samples.as_slice())));
         ensure!(audit.leading_samples > 0, "no sidecar ever led: {audit}");

@@ -13,6 +13,9 @@ use crate::http::{HttpClient, HttpResponse};
 use crate::lab::NetworkNamespace;
 use crate::moment::Moment;
 
+/// The time limit for one more sample. Every request has a time limit of its own, so this one is for tests that hang.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
+
 /// One request to `/leader`, and its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sample {
@@ -248,6 +251,16 @@ impl Poller {
             }
             book = self.shared.written.wait_timeout(book, left).unwrap_or_else(PoisonError::into_inner).0;
         }
+    }
+
+    /// Waits for the result of a request that was sent at or after this moment. On a busy machine, a poller can lag
+    /// behind the test by many intervals.
+    ///
+    /// # Errors
+    /// When the poller hangs.
+    pub fn catch_up(&self, moment: Moment) -> Result<()> {
+        let sample = self.wait_for(moment, Moment::now().after(CATCH_UP_TIMEOUT), |sample| sample.sent >= moment);
+        sample.map(drop).with_context(|| format!("a poller has completed no request in {CATCH_UP_TIMEOUT:?}"))
     }
 
     /// Stops polling and returns every sample.
