@@ -66,6 +66,15 @@ fn role_change(fixture: &PodFixture, pod: &str, since: Moment, to: Option<&str>)
     find().context("the change was found before")
 }
 
+/// Only a 200 after the removal of the label proves a wrong order. A late 503 may come from a late poller.
+fn no_200_without_the_label(fixture: &PodFixture, label_gone: Moment) -> Result<()> {
+    let poller = fixture.poller("web-0")?;
+    poller.catch_up(label_gone)?;
+    let late = poller.samples_since(label_gone).into_iter().find(|sample| sample.leading().is_some());
+    ensure!(late.is_none(), "the label was gone before the 503: {late:?}");
+    Ok(())
+}
+
 fn on_sigterm(fixture: &mut PodFixture) -> Result<()> {
     fixture.sidecar("web-0")?.signal(Signal::SIGTERM)
 }
@@ -86,7 +95,7 @@ fn first_503_then_the_label_then_the_lock(what: &str, stood_down: &ReleasedLeade
         format_args!("{lock_after:?}"),
     );
     // The patch was sent after the 503 was published, and the lock is deleted after the answer has come back.
-    ensure!(*no < label_gone, "the label was gone before the 503");
+    no_200_without_the_label(fixture, label_gone)?;
     ensure!(label_gone < *lock_gone, "the lock was gone before the label");
     Ok(())
 }
@@ -235,7 +244,7 @@ async fn in_jeopardy_the_label_is_removed_after_the_503_and_returns_with_the_sam
         let no = fixture.poller("web-0")?.wait_for(frozen, deadline, |sample| sample.leading().is_none());
         let no = no.with_context(|| fixture.describe_answers())?;
         let gone = role_change(&fixture, "web-0", frozen, None)?;
-        ensure!(no.sent < gone.seen, "the label was gone before the 503");
+        no_200_without_the_label(&fixture, gone.seen)?;
         figure("jeopardy: from the 503 to the label gone", format_args!("{:?}", gone.seen.since(no.received)));
         fixture.etcd.thaw()?;
         let after = fixture.wait_until_settled()?;
