@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Result, anyhow, ensure};
 use support::amount::trials;
 use support::etcd::EtcdServer;
 use support::{Moment, Poller, PollerOptions, Sample};
@@ -70,27 +70,28 @@ impl FreezeResults {
 /// Stops the leader for one lease while it is busy, and then lets it continue.
 fn freeze_and_thaw(group: &mut SidecarGroup, lead: &LeadingAnswer, tally: &mut FreezeResults) -> Result<()> {
     let patient = PollerOptions { timeout: PATIENCE, ..PollerOptions::default() };
-    let flood = PollerOptions { interval: Duration::ZERO, pipelined: PIPELINED, ..patient };
     let late = PollerOptions { interval: LATE_INTERVAL, ..patient };
+    let flood = PollerOptions { pipelined: PIPELINED, ..late };
     let fresh = PollerOptions { fresh_connections: true, ..patient };
     let all = [&[flood; FLOODS][..], &[late; LATE], &[fresh]].concat();
     let begin = Moment::now();
     let sidecar = group.sidecar(&lead.name)?;
     let pollers = all.into_iter().map(|options| sidecar.poll(options)).collect::<Result<Vec<Poller>>>()?;
-    let answered_since = |poller: &Poller, since: Moment| {
-        let found = poller.wait_for(since, since.after(PATIENCE), |sample| sample.sent >= since);
-        found.map(|_| ()).context("a poller received no answer")
-    };
-    for poller in &pollers {
-        answered_since(poller, begin)?;
+    // The flood begins when all connections are open. A flooded sidecar on a busy machine would need its whole lease
+    // to accept them.
+    pollers.iter().try_for_each(|poller| poller.catch_up(begin))?;
+    let (floods, flooded) = (&pollers[..FLOODS], Moment::now());
+    for poller in floods {
+        poller.set_interval(Duration::ZERO);
     }
+    floods.iter().try_for_each(|poller| poller.catch_up(flooded))?;
     group.sidecar(&lead.name)?.freeze()?;
     let frozen = Moment::now();
     wait_until(frozen.after(TTL));
     let thawed = Moment::now();
     group.sidecar(&lead.name)?.thaw()?;
     for poller in pollers.iter().chain([group.poller(&lead.name)?]) {
-        answered_since(poller, thawed)?;
+        poller.catch_up(thawed)?;
     }
     judge(group, lead, pollers, [begin, frozen, thawed], tally)
 }
@@ -106,7 +107,8 @@ fn judge(
     let polled = group.poller(&lead.name)?.samples_since(begin);
     // On a busy machine the leader may have lost its term before the freeze. Then this was not a trial.
     let last_before = polled.iter().rev().find(|sample| sample.received <= frozen);
-    tally.trials += usize::from(last_before.and_then(Sample::leading).is_some());
+    let last_term = last_before.and_then(Sample::leading).map(|answer| (answer.epoch, answer.term));
+    tally.trials += usize::from(last_term == Some(lead.term));
     tally.take_in(&polled, lead.term, thawed);
     for poller in pollers {
         let samples = poller.stop();
@@ -144,7 +146,8 @@ fn one_election(
         freezes += 1;
         let lead = group.wait_for_lead_since(Moment::now())?;
         for name in group.names().iter().filter(|name| **name != lead.name) {
-            group.wait_for(name, |_, body| body["state"] == "standby")?;
+            // On a busy machine the other one may lead by now.
+            group.wait_for(name, |status, body| status == 200 || body["state"] == "standby")?;
         }
         freeze_and_thaw(&mut group, &lead, &mut tally)?;
         if sabotage.is_some() && !tally.wrong.is_empty() {
