@@ -542,7 +542,7 @@ all_checks() {
   check "manifests: the restricted Pod Security Standard" pod_security "$work"/manifests/*.yaml
   check "exceptions are still needed" check_exceptions_needed
   check "rules and their tests" scripts/check-rules.sh
-  check "metrics, rules, dashboard and pages agree" scripts/check-observability.sh
+  check "metrics, rules, dashboard and pages agree" lint-python scripts/check_observability.py
   check "Dockerfile" hadolint Dockerfile
   verdict "charts and manifests passed"
 }
@@ -552,7 +552,7 @@ self_test() {
   self_test_charts
   self_test_rest
   check "the tests of the rules bite" scripts/check-rules.sh --self-test
-  check "the check that metrics, rules, dashboard and pages agree bites" scripts/check-observability.sh --self-test
+  check "the check that metrics, rules, dashboard and pages agree bites" lint-python scripts/check_observability.py --self-test
   verdict "every check found what was bad"
 }
 
