@@ -25,6 +25,7 @@ RUN apt-get update \
 # not in cache mounts, so that a layer from another machine's cache is complete.
 COPY Cargo.toml Cargo.lock ./
 COPY benches/compare/Cargo.toml benches/compare/
+COPY core/Cargo.toml core/
 COPY examples/demo/Cargo.toml examples/demo/
 COPY packaging/Cargo.toml packaging/
 COPY tests/honesty/Cargo.toml tests/honesty/
@@ -32,6 +33,7 @@ COPY tests/simulation/Cargo.toml tests/simulation/
 COPY tests/support/Cargo.toml tests/support/
 RUN scripts/static-build.sh dependencies "$TARGETARCH"
 
+COPY core/src core/src/
 COPY src src/
 COPY scripts/third-party-licenses.sh scripts/
 RUN mkdir image \

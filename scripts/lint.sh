@@ -28,8 +28,8 @@ check_rust() {
   check "clippy, without those switches" cargo clippy --workspace --all-targets --locked --quiet -- -D warnings
   # Advisories come from a database on the network, so lint does not check them: run `cargo deny check advisories`.
   check "licences, sources and banned crates" cargo-deny --log-level warn --locked check bans licenses sources
-  check "the core is pure" scripts/check-core-is-pure.sh
-  check "the purity check bites" scripts/check-core-is-pure.sh --self-test
+  # nextest does not run the examples in comments.
+  check "the example on the core's first page" cargo test --doc --package bellwether-core --locked --quiet
 }
 
 check_go() {

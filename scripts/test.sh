@@ -79,7 +79,7 @@ wait_for_job() {
 }
 if [[ -t 1 ]]; then export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-always}; fi
 
-# The sabotage feature lets tests turn one protection off, to show that they then fail (src/protections.rs).
+# The sabotage feature lets tests turn one protection off, to show that they then fail (core/src/protections.rs).
 readonly of_all=(--workspace --locked --features sabotage)
 readonly programs=${CARGO_TARGET_DIR:-target}/debug/examples
 code=0

@@ -12,12 +12,13 @@
     )
 )]
 
+pub use bellwether_core::{election, once, protections};
+
 pub mod app_health;
 pub mod cli;
 pub mod clock;
 pub mod config;
 pub mod driver;
-pub mod election;
 pub mod etcd;
 pub mod files;
 pub mod http;
@@ -26,9 +27,7 @@ pub mod jobs;
 pub mod kubernetes;
 pub mod logs;
 pub mod metrics;
-pub mod once;
 mod pem;
-pub mod protections;
 pub mod report;
 pub mod schedule;
 pub mod signals;

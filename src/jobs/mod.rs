@@ -1,4 +1,4 @@
-//! Carries out what `src/once/` decides: reads the record of a job, applies the rules, and writes the new record if the
+//! Carries out what the core decides: reads the record of a job, applies the rules, and writes the new record if the
 //! old one has not changed. The sidecar's `/once` uses this, and so does `bellwether once` without a sidecar.
 
 mod answer;

@@ -37,7 +37,7 @@ impl ConflictBackoff {
         }
         self.last = Some(now);
         self.repairs = self.repairs.saturating_add(1);
-        self.backoff.next()
+        self.backoff.next_wait()
     }
 
     /// Whether repairs are still logged.

@@ -219,7 +219,7 @@ impl WorkSequence {
         if now.since(self.run_began) >= STABLE_RUN_MIN {
             self.backoff.reset();
         }
-        let pause = self.backoff.next();
+        let pause = self.backoff.next_wait();
         self.step = WorkStep::Pausing { until: now.after(pause) };
     }
 

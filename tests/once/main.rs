@@ -8,8 +8,6 @@ mod fixture;
 mod group;
 mod messages;
 mod questions;
-mod rules;
-mod runner;
 mod schedules;
 mod stores;
 mod updates;

@@ -1,6 +1,6 @@
 //! The edges of the candidate's state machine, and which of them the runs have taken.
 //!
-//! The list is written by hand from `src/election/leadership/`. It has every call of `transition` there, with every
+//! The list is written by hand from `core/src/election/leadership/`. It has every call of `transition` there, with every
 //! state in which it can be called and every reason that it can be given. `Reason::SeveralClusters` is not in it: it
 //! bars a candidate only before it has registered, and then the state does not change.
 //!

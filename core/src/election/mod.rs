@@ -1,0 +1,49 @@
+//! The election as a state machine. Start with [`Candidate`].
+
+mod backoff;
+mod candidate;
+mod contract;
+mod effect;
+mod etcd_lock;
+mod event;
+mod ids;
+mod instant;
+mod leadership;
+mod lease_lock;
+mod lock;
+mod notice;
+mod outbox;
+mod random;
+mod settings;
+mod timings;
+mod view;
+
+pub use backoff::Backoff;
+pub use candidate::Candidate;
+pub use effect::{Effect, Publication, Role};
+pub use etcd_lock::order_of_claims;
+pub use etcd_lock::{
+    Alarms, Answer, Body, CANDIDATES_LISTED_MAX, Call, CallError, CallErrorKind, CandidateKey, CandidateRecord,
+    EtcdEffect, EtcdEvent, EtcdKeys, FRONT_SIZE, Header, Layout, LockKey, Operation, Place, Request, Unsupported,
+    Vetoes, WatchTarget, WatchedChange,
+};
+pub use event::{AppHealth, Event};
+pub use ids::{
+    ClusterId, EndpointId, Epoch, Identity, LeaseId, MemberId, Nonce, OpId, PodRevision, RaftTerm, Revision, StreamId,
+    Term, WatchId,
+};
+pub use instant::{Instant, Reading, Until, WallTime};
+pub use lease_lock::{
+    Holder, LeaseAnswer, LeaseCall, LeaseEffect, LeaseError, LeaseErrorKind, LeaseEvent, LeaseNote, LeaseObject,
+    LeaseRequest, LeaseSpec, LeaseWrite, NotedStandby, NotedTerm, STANDBYS_MAX, Uid,
+};
+pub use notice::{ClaimResult, Notice, Reason, RenewalFailure};
+pub use random::Random;
+pub use settings::{AppHealthCheck, Held, Inheritance, LockKind, Memory, Participation, Settings};
+pub use timings::{
+    ETCD_ELECTION_SAFE_TTL, LEASE_TTL_MAX, LEASE_TTL_MIN, StopTime, TimingFault, Timings, TimingsRequest,
+};
+pub use view::{
+    CandidateView, EndpointHealth, EndpointView, KnownLeader, Lead, NotLeading, PublicState, RECENT_TERMS_MAX,
+    RecentTerm, StoreContact, View,
+};

@@ -1,0 +1,20 @@
+//! Scheduled jobs: at each scheduled time one replica runs the job. It need not be the leader.
+//!
+//! The scheduler of every replica fires, and each replica asks whether to start. The state of a job is one [`JobRecord`]
+//! in the lock's store. A record is replaced only if its version has not changed, so only one of two requests at the
+//! same time gets the run. This folder decides, and does no IO: [`rules`] decides which replica may start, and
+//! [`Runner`] what that replica must do. The program's `src/jobs/` carries this out.
+
+mod history;
+mod job;
+mod record;
+pub mod rules;
+mod runner;
+mod trouble;
+
+pub use history::{History, JOBS_MAX};
+pub use job::{JobInterval, JobName, KeepAlive, Neighbours, RunId, StartRequest};
+pub use record::{JobRecord, RunState, STARTS_MAX};
+pub use rules::{Ending, ObservedRecord, RefusalReason, StartVerdict, UnknownReason};
+pub use runner::{CommandOutcome, Grant, OnceResult, Reply, RunLimits, Runner, RunnerAction, RunnerWarning};
+pub use trouble::{Report, Trouble};

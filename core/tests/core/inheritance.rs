@@ -1,0 +1,387 @@
+//! If a process starts before the lease of the previous process has ended, it resumes the term. Two processes never
+//! lead in one term at the same time.
+
+use std::time::Duration;
+
+use bellwether_core::election::{
+    AppHealth, AppHealthCheck, Call, CallErrorKind, CandidateRecord, ClusterId, EndpointId, Epoch, Event, Held,
+    Identity, Inheritance, LockKind, Memory, Nonce, Notice, Operation, PublicState, Reason, Settings, Timings,
+    TimingsRequest,
+};
+#[cfg(feature = "sabotage")]
+use bellwether_core::protections::Protection;
+
+use crate::scene::{CandidateTest, K, M, ME, NANO, Pending, R, RIVAL, RIVAL_LEASE, T, lease_of};
+
+const SOON: Duration = Duration::from_secs(2);
+/// The default answer validity: the longest time that an answer promises.
+const V: Duration = Duration::from_secs(1);
+
+fn life(nonce: u64) -> Settings {
+    let timings = Timings::new(TimingsRequest::default()).expect("the default timings are valid");
+    Settings {
+        remembers: true,
+        nonce: Nonce(nonce),
+        ..Settings::bare(Identity::new(ME), timings, LockKind::etcd(1), nonce)
+    }
+}
+
+fn second_life(memory: Memory) -> Settings {
+    Settings { inheritance: Inheritance::Resume(memory), ..life(2) }
+}
+
+/// A leader, and its saved state.
+fn leader() -> (CandidateTest, Memory) {
+    let scene = CandidateTest::of(life(1)).leader();
+    let memory = scene.memory.clone().expect("a leader remembers its term");
+    (scene, memory)
+}
+
+#[test]
+fn a_leader_remembers_each_renewal_that_counts() {
+    let (mut scene, memory) = leader();
+    assert_eq!((lease_of(&memory), memory.term.token), (scene.my_lease(), scene.token()));
+    assert_eq!(memory.ttl, T);
+    scene.live(K);
+    let later = scene.memory.clone().expect("the leader still remembers its term");
+    assert_eq!(later.sent.since(memory.sent), K);
+}
+
+#[test]
+fn a_term_is_forgotten_when_it_is_released_and_not_when_it_stands_down() {
+    let (mut scene, _) = leader();
+    scene.event(Event::Stop);
+    assert!(scene.memory.is_some(), "if the process were killed now, the next one would have to resume the term");
+    scene.settle_answers();
+    assert_eq!(scene.memory, None, "the term is forgotten before the release is answered");
+    let (mut scene, _) = leader();
+    scene.etcd.delete_lock();
+    scene.catch_up();
+    assert_eq!(scene.memory, None);
+}
+
+#[test]
+fn a_process_that_restarts_in_time_resumes_the_same_lease_and_term() {
+    let (scene, memory) = leader();
+    let mut scene = scene.restarted(SOON, second_life(memory.clone()));
+    assert_eq!(scene.state(), PublicState::Starting);
+    scene.answer_all();
+    assert!(scene.leads(), "{:?}", scene.view());
+    assert_eq!((scene.my_lease(), scene.lead().term), (lease_of(&memory), memory.term));
+    assert_eq!(scene.transitions(), [(PublicState::Leading, Reason::Inherited)]);
+    assert_eq!(scene.remaining(), T - M);
+    scene.live(T * 2);
+    assert!(scene.leads());
+}
+
+#[test]
+fn it_leads_only_by_a_renewal_that_was_confirmed_after_its_own_nonce_was_in_place() {
+    let (scene, memory) = leader();
+    let mut scene = scene.restarted(SOON, second_life(memory));
+    scene.answer(Operation::Probe);
+    let resume = scene.take(Operation::Resume);
+    for operation in [Operation::KeepAlive, Operation::Observe] {
+        scene.answer(operation);
+    }
+    scene.catch_up();
+    assert!(!scene.is_pending(Operation::Confirm) && !scene.leads());
+    scene.deliver(&resume);
+    scene.answer(Operation::KeepAlive);
+    assert!(!scene.leads());
+    scene.answer(Operation::Confirm);
+    assert!(scene.leads());
+}
+
+#[test]
+fn after_an_expired_lease_a_restarted_process_leads_in_a_new_term() {
+    let (scene, memory) = leader();
+    let mut scene = scene.restarted(T + NANO, second_life(memory.clone()));
+    scene.answer_all();
+    assert!(scene.leads());
+    assert!(scene.lead().term > memory.term && scene.my_lease() != lease_of(&memory));
+}
+
+#[test]
+fn a_restarted_process_does_not_take_the_lock_from_a_new_holder() {
+    let (mut scene, memory) = leader();
+    scene.etcd.delete_lock();
+    scene.rival_registers(RIVAL, RIVAL_LEASE);
+    scene.rival_claims(RIVAL, RIVAL_LEASE);
+    let mut scene = scene.restarted(SOON, second_life(memory.clone()));
+    scene.answer_all();
+    assert!(!scene.leads());
+    assert_eq!(scene.told(|notice| matches!(notice, Notice::NotResumed { .. })), 1);
+    assert!(!scene.etcd.has_lease(lease_of(&memory)), "no key is attached to the lease, so it is revoked");
+    assert_eq!(scene.state(), PublicState::Standby);
+    scene.rival_dies();
+    scene.live(K);
+    assert!(scene.leads());
+}
+
+#[test]
+fn a_lock_that_was_claimed_anew_with_the_same_lease_is_another_term() {
+    let (mut scene, memory) = leader();
+    scene.etcd.delete_lock();
+    let mut again = scene.restarted(SOON, second_life(Memory { sent: memory.sent, ..memory.clone() }));
+    again.answer_all();
+    assert!(again.leads() && again.lead().term > memory.term);
+}
+
+#[test]
+fn a_memory_of_another_cluster_is_left_alone() {
+    let (scene, memory) = leader();
+    let held = Held::EtcdLease { cluster: ClusterId(0), lease: lease_of(&memory) };
+    let foreign = Memory { held, ..memory.clone() };
+    let mut scene = scene.restarted(SOON, second_life(foreign));
+    scene.answer_all();
+    assert!(
+        !scene.leads() && scene.etcd.has_lease(lease_of(&memory)),
+        "the saved lease belongs to another cluster, so it must not be revoked here"
+    );
+    assert_eq!(scene.told(|notice| matches!(notice, Notice::NotResumed { .. })), 1);
+}
+
+/// A second process with its own nonce resumes the lease while the first process still runs.
+fn another_process_resumes(scene: &mut CandidateTest, memory: &Memory) {
+    let registered_at = scene.now().wall;
+    let record = CandidateRecord {
+        epoch: Epoch(0),
+        registered_at,
+        leading_since: None,
+        nonce: Some(Nonce(2)),
+        pod_revision: None,
+    };
+    let resume = Call::Resume { lease: lease_of(memory), token: memory.term.token, record };
+    let (boot, me) = (scene.now().boot.nanos(), Identity::new(ME));
+    scene.etcd.call(boot, &me, EndpointId(0), &resume).expect("the lease exists");
+}
+
+#[test]
+fn a_replaced_process_stops_leading_at_its_next_confirm() {
+    let (mut scene, memory) = leader();
+    another_process_resumes(&mut scene, &memory);
+    scene.live(K);
+    assert!(!scene.leads());
+    assert_eq!(scene.transitions(), [(PublicState::Standby, Reason::Superseded)]);
+    assert!(
+        scene.etcd.has_lease(lease_of(&memory)) && scene.my_lock().is_some(),
+        "the lease and the lock belong to the other process now"
+    );
+    scene.live(K);
+    assert!(!scene.leads());
+}
+
+/// Both processes are standbys with the same lease. A standby does not confirm its renewals, so neither knows of the
+/// other.
+#[test]
+fn a_claim_that_finds_the_key_of_another_process_with_the_same_lease_makes_no_leader() {
+    let mut scene = CandidateTest::of(life(1)).heir();
+    scene.rival_dies();
+    let claim = scene.take(Operation::Claim);
+    let record = bellwether_core::election::CandidateRecord {
+        epoch: Epoch(0),
+        registered_at: scene.now().wall,
+        leading_since: Some(scene.now().wall),
+        nonce: Some(Nonce(2)),
+        pod_revision: None,
+    };
+    let others = Call::Claim { lease: scene.my_lease(), record };
+    let (boot, me) = (scene.now().boot.nanos(), Identity::new(ME));
+    scene.etcd.call(boot, &me, bellwether_core::election::EndpointId(0), &others).expect("the lease exists");
+    scene.deliver(&claim);
+    assert!(!scene.leads());
+    scene.answer_all();
+    assert!(!scene.leads());
+    assert_eq!(scene.told(|notice| matches!(notice, Notice::Superseded)), 1);
+}
+
+#[test]
+fn resuming_without_answer_validity_causes_no_hot_loop() {
+    let request = TimingsRequest { answer_validity: Some(Duration::ZERO), ..TimingsRequest::default() };
+    let timings = Timings::new(request).expect("the timings are valid");
+    let scene = CandidateTest::of(Settings { timings, ..life(1) }).leader();
+    let memory = scene.memory.clone().expect("a leader remembers its term");
+    let mut scene = scene.restarted(SOON, Settings { timings, ..second_life(memory) });
+    scene.answer(Operation::Probe);
+    assert!(scene.next_deadline().is_some_and(|at| at > scene.now().boot));
+}
+
+#[cfg(feature = "sabotage")]
+#[test]
+fn without_the_nonce_two_processes_would_lead_by_one_lease() {
+    let (mut scene, memory) = leader();
+    another_process_resumes(&mut scene, &memory);
+    Protection::turn_off(Some(Protection::NO_NONCE_CHECK));
+    scene.live(K * 2);
+    Protection::turn_off(None);
+    assert!(scene.leads());
+}
+
+#[test]
+fn a_delete_of_the_dead_process_that_arrives_late_ends_the_term_it_was_meant_for() {
+    let (mut scene, memory) = leader();
+    scene.event(Event::Resign { cooldown: K });
+    scene.settle_answers();
+    let late: Pending = scene.take(Operation::DeleteLock);
+    let mut scene = scene.restarted(SOON, second_life(memory));
+    scene.answer_all();
+    assert!(scene.leads());
+    scene.apply(&late);
+    scene.catch_up();
+    assert!(!scene.leads(), "the watch reports the deletion, as if an operator had deleted the key");
+}
+
+#[test]
+fn an_answer_that_is_lost_while_resuming_is_asked_for_again() {
+    let (scene, memory) = leader();
+    let mut scene = scene.restarted(SOON, second_life(memory.clone()));
+    scene.answer(Operation::Probe);
+    scene.apply_and_fail(Operation::Resume, CallErrorKind::Unavailable);
+    scene.live(K);
+    assert!(scene.leads());
+    assert_eq!(scene.lead().term, memory.term);
+}
+
+#[test]
+fn a_dead_lease_found_by_the_resume_itself_means_starting_anew() {
+    let (mut scene, memory) = leader();
+    scene.etcd.revoke(lease_of(&memory));
+    let mut scene = scene.restarted(SOON, second_life(memory.clone()));
+    scene.answer_all();
+    assert!(scene.leads() && scene.lead().term > memory.term);
+}
+
+#[test]
+fn a_short_life_gives_the_lock_to_others_when_its_answers_have_expired() {
+    let (mut scene, memory) = leader();
+    scene.rival_registers(RIVAL, RIVAL_LEASE);
+    let not_before = scene.now().boot.after(SOON);
+    let inheritance = Inheritance::Release { memory: memory.clone(), not_before };
+    let mut scene = scene.restarted(NANO, Settings { inheritance, ..life(2) });
+    scene.answer_all();
+    assert!(scene.etcd.has_lease(lease_of(&memory)));
+    scene.live(SOON);
+    assert!(!scene.etcd.has_lease(lease_of(&memory)) && !scene.leads());
+    scene.rival_claims(RIVAL, RIVAL_LEASE);
+    scene.live(K);
+    assert_eq!(scene.state(), PublicState::Standby);
+}
+
+#[test]
+fn a_resumed_leader_leads_while_its_application_has_not_been_asked_and_not_when_it_is_unhealthy() {
+    let (scene, memory) = leader();
+    let checked = |memory| Settings { application: AppHealthCheck::Checked, ..second_life(memory) };
+    let mut scene = scene.restarted(SOON, checked(memory));
+    scene.answer_all();
+    assert!(scene.leads(), "{:?}", scene.view());
+    scene.event(Event::AppHealth(AppHealth::Unhealthy));
+    assert!(!scene.leads());
+}
+
+#[test]
+fn a_resumed_leader_does_not_lead_when_its_application_is_known_not_to_have_started() {
+    let (scene, memory) = leader();
+    let mut scene = scene.restarted(SOON, Settings { application: AppHealthCheck::Watched, ..second_life(memory) });
+    scene.event(Event::AppHealth(AppHealth::NotStarted));
+    scene.answer_all();
+    assert!(!scene.leads(), "{:?}", scene.view());
+}
+
+#[test]
+fn an_unhealthy_application_found_while_resuming_gives_the_lock_back() {
+    let (scene, memory) = leader();
+    let mut scene = scene.restarted(SOON, Settings { application: AppHealthCheck::Checked, ..second_life(memory) });
+    scene.answer(Operation::Probe);
+    scene.event(Event::AppHealth(AppHealth::Unhealthy));
+    scene.live(V - NANO);
+    assert!(scene.my_lock().is_some(), "the answers of the earlier process are still valid");
+    scene.live(NANO);
+    assert!(!scene.leads() && scene.etcd.lock().is_none(), "{:?}", scene.etcd.lock());
+}
+
+#[test]
+fn a_process_stopped_while_resuming_releases_the_lock_after_the_earlier_answers_have_expired() {
+    let (scene, memory) = leader();
+    let mut scene = scene.restarted(NANO, second_life(memory));
+    scene.answer(Operation::Probe);
+    scene.event(Event::Stop);
+    scene.settle_answers();
+    scene.live(V - NANO);
+    assert!(!scene.has_exited() && scene.etcd.lock().is_some());
+    scene.live(NANO);
+    assert!(scene.has_exited() && scene.etcd.lock().is_none());
+}
+
+#[test]
+fn a_resumed_leader_that_resigns_at_once_waits_for_the_answers_of_the_earlier_life() {
+    let (scene, memory) = leader();
+    let mut scene = scene.restarted(NANO, second_life(memory));
+    scene.answer_all();
+    assert!(scene.leads());
+    scene.event(Event::Resign { cooldown: K });
+    scene.settle_answers();
+    scene.live(V - NANO);
+    assert!(scene.my_lock().is_some());
+    scene.live(NANO);
+    assert!(scene.etcd.lock().is_none());
+}
+
+#[test]
+fn a_renewal_does_not_count_as_news_and_a_resignation_does() {
+    let (mut scene, _) = leader();
+    let (version, answer_version) = (scene.view().version, scene.view().answer_version);
+    scene.live(T * 2);
+    assert!(scene.view().version > version);
+    assert_eq!(scene.view().answer_version, answer_version);
+    scene.event(Event::Resign { cooldown: K });
+    assert_eq!(scene.view().answer_version, answer_version + 1);
+}
+
+#[test]
+fn a_process_stopped_before_etcd_has_answered_releases_the_lock_after_the_earlier_answers_have_expired() {
+    for resumes in [true, false] {
+        let (scene, memory) = leader();
+        let not_before = scene.now().boot.after(V);
+        let inheritance =
+            if resumes { Inheritance::Resume(memory) } else { Inheritance::Release { memory, not_before } };
+        let mut scene = scene.restarted(Duration::ZERO, Settings { inheritance, ..life(2) });
+        scene.event(Event::Stop);
+        scene.live(V - NANO);
+        assert!(!scene.has_exited() && scene.etcd.lock().is_some());
+        scene.live(NANO);
+        assert!(scene.has_exited() && scene.etcd.lock().is_none());
+    }
+}
+
+#[test]
+fn a_stopped_process_that_cannot_reach_etcd_leaves_the_saved_state_to_the_next_one() {
+    let (scene, memory) = leader();
+    let mut scene = scene.restarted(NANO, second_life(memory.clone()));
+    scene.event(Event::Stop);
+    scene.pass(V + R);
+    assert!(scene.has_exited());
+    assert_eq!(scene.memory, Some(memory));
+}
+
+#[test]
+fn a_process_with_shorter_timings_keeps_the_lock_until_the_earlier_answers_have_expired() {
+    let request = TimingsRequest { lease_ttl: Some(K), ..TimingsRequest::default() };
+    let timings = Timings::new(request).expect("the timings are valid");
+    for leads_first in [false, true] {
+        let (scene, memory) = leader();
+        let (lease, validity) = (lease_of(&memory), T - M);
+        let settings = second_life(Memory { validity, ..memory });
+        let mut scene = scene.restarted(NANO, Settings { timings, application: AppHealthCheck::Checked, ..settings });
+        if leads_first {
+            scene.live(NANO);
+            assert!(scene.leads());
+            scene.etcd.overwrite_lock(ME, Some(lease));
+        } else {
+            scene.event(Event::AppHealth(AppHealth::Unhealthy));
+        }
+        scene.live(validity - NANO * 2);
+        assert!(!scene.leads() && scene.my_lock().is_some(), "leads first: {leads_first}");
+        scene.live(T);
+        assert!(scene.etcd.lock().is_none());
+    }
+}

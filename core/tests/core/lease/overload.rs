@@ -1,0 +1,143 @@
+//! An API server that is slow, throttles, or serves watches badly.
+
+use std::time::Duration;
+
+use bellwether_core::election::{Event, LeaseCall, LeaseError, LeaseErrorKind, Participation, Settings};
+
+use super::api_server::{ApiServerModel, error};
+use super::stage::{LeaseCandidateTest, M, MILLI, RIVAL, T, settings};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn throttled() -> LeaseError {
+    LeaseError { retry_after: Some(SECOND * 30), ..error(LeaseErrorKind::Throttled) }
+}
+
+#[test]
+fn a_renewal_that_only_the_watch_shows_counts_from_when_it_was_sent() {
+    let mut stage = LeaseCandidateTest::leader();
+    let before = stage.until();
+    // The renewal times out and is repeated. Then the first of the two is carried out.
+    stage.pass(T / 3 + SECOND * 3);
+    assert_eq!(stage.requests().len(), 2);
+    let first = stage.take();
+    stage.carry_out(&first);
+    stage.news();
+    assert_eq!(stage.until(), before.after(T / 3));
+}
+
+#[test]
+fn one_renewal_that_an_outage_has_delayed_does_not_end_the_term() {
+    let mut stage = LeaseCandidateTest::leader();
+    let term = stage.view().lead.expect("it leads").term;
+    stage.pass(T * 3);
+    stage.live(SECOND);
+    assert_eq!(stage.view().lead.expect("it leads").term, term);
+}
+
+#[test]
+fn a_throttled_renewal_waits_but_is_repeated_in_time() {
+    let mut stage = LeaseCandidateTest::leader();
+    stage.pass(T / 3);
+    stage.fail(throttled());
+    stage.pass(SECOND);
+    assert_eq!(stage.requests(), []);
+    stage.live(T - M);
+    assert!(stage.leads() && stage.view().jeopardy_episodes == 0);
+}
+
+#[test]
+fn throttling_does_not_prevent_a_release() {
+    let mut stage = LeaseCandidateTest::leader();
+    stage.pass(T / 3);
+    stage.fail(throttled());
+    stage.event(Event::Stop);
+    stage.settle_answers();
+    stage.fail(throttled());
+    stage.live(T);
+    assert!(stage.exited && !stage.holds());
+}
+
+#[test]
+fn a_throttled_watch_delays_only_the_watch() {
+    let mut stage = LeaseCandidateTest::leader();
+    let (sent, until) = (stage.sent, stage.until());
+    stage.end_watch(Some(throttled()));
+    stage.live(T);
+    assert_eq!((stage.sent - sent, stage.until()), (3, until.after(T)), "three renewals, and no watch");
+}
+
+#[test]
+fn a_standby_without_a_watch_reads_once_a_second() {
+    for end in [None, Some(error(LeaseErrorKind::Refused))] {
+        let mut stage = LeaseCandidateTest::standby();
+        let live = |stage: &mut LeaseCandidateTest, seconds| {
+            for _ in 0..seconds * 100 {
+                stage.end_watch(end.clone());
+                stage.live(MILLI * 10);
+            }
+        };
+        for stamp in 2..14 {
+            stage.api.rival_writes(RIVAL, T, stamp);
+            live(&mut stage, 5);
+        }
+        assert!(stage.sent < 90, "{} requests in a minute", stage.sent);
+        stage.api.edit(|object| object.spec.holder = None);
+        live(&mut stage, 1);
+        assert!(stage.leads());
+    }
+}
+
+#[test]
+fn a_watch_that_misses_a_renewal_is_replaced() {
+    let mut stage = LeaseCandidateTest::standby();
+    stage.live(SECOND);
+    stage.silence_watch();
+    for stamp in 2..4 {
+        stage.api.rival_writes(RIVAL, T, stamp);
+        stage.live(T / 3);
+    }
+    stage.api.edit(|object| object.spec.holder = None);
+    stage.catch_up();
+    assert!(stage.leads());
+}
+
+#[test]
+fn a_watch_that_reports_nothing_for_a_minute_is_replaced() {
+    let mut stage =
+        LeaseCandidateTest::of(ApiServerModel::new(), Settings { part: Participation::Observer, ..settings() });
+    stage.answer();
+    stage.silence_watch();
+    stage.live(SECOND * 60);
+    stage.api.rival_writes(RIVAL, T, 1);
+    stage.news();
+    assert!(stage.view().leader.is_some());
+}
+
+#[test]
+fn conflicts_that_no_read_explains_are_not_repeated_at_once() {
+    let mut stage = LeaseCandidateTest::leader();
+    stage.pass(T / 3);
+    for _ in 0..5000 {
+        match stage.requests().first().map(|request| &request.call) {
+            Some(LeaseCall::Read) => stage.answer(),
+            Some(_) => stage.fail(error(LeaseErrorKind::Conflict)),
+            None => {}
+        }
+        stage.pass(MILLI);
+    }
+    assert!(stage.sent < 30, "{} requests in 5 s", stage.sent);
+}
+
+#[test]
+fn a_release_does_not_wait_for_the_answer_to_a_renewal_that_the_watch_has_shown() {
+    let mut stage = LeaseCandidateTest::leader();
+    stage.pass(T / 3);
+    let renewal = stage.take();
+    stage.carry_out(&renewal);
+    stage.news();
+    stage.event(Event::Stop);
+    stage.settle_answers();
+    stage.catch_up();
+    assert!(stage.exited && !stage.holds());
+}

@@ -1,0 +1,113 @@
+//! Resuming the term of an earlier process.
+
+use bellwether_core::election::{Event, Held, Inheritance, Memory, Settings, Term, Timings, TimingsRequest};
+
+use super::stage::{CLAIM_DELAY_MAX, LeaseCandidateTest, ME, MILLI, RIVAL, T, settings, settings_with_seed};
+
+/// The saved state of this leader.
+fn memory_of(leader: &LeaseCandidateTest) -> Memory {
+    let object = leader.api.object().clone();
+    let (Some(holder), Some(acquired)) = (object.spec.holder, object.spec.acquired) else {
+        panic!("the lock has no holder")
+    };
+    let held = Held::LeaseObject { uid: object.uid, holder, acquired };
+    let term = leader.view().lead.expect("it leads").term;
+    Memory { held, ttl: T, term, sent: leader.now(), validity: settings().timings.answer_validity() }
+}
+
+/// The next process. It has already read the object.
+fn next_process(before: LeaseCandidateTest, memory: Memory, seed: u64) -> LeaseCandidateTest {
+    let settings = Settings { inheritance: Inheritance::Resume(memory), ..settings_with_seed(seed) };
+    let mut stage = LeaseCandidateTest::of(before.api, settings);
+    stage.answer();
+    assert!(!stage.leads());
+    stage
+}
+
+/// A leader has died: its term, and the next process.
+fn successor() -> (Term, LeaseCandidateTest) {
+    let leader = LeaseCandidateTest::leader();
+    let memory = memory_of(&leader);
+    (memory.term, next_process(leader, memory, 8))
+}
+
+fn assert_goes_on(stage: &LeaseCandidateTest, term: Term) {
+    assert!(stage.leads(), "{:?}", stage.view());
+    assert_eq!(stage.view().lead.expect("it leads").term, term);
+}
+
+#[test]
+fn the_watch_may_tell_of_the_resumed_lock_before_the_answer_does() {
+    let (term, mut stage) = successor();
+    let request = stage.take();
+    let answer = stage.carry_out(&request);
+    stage.news();
+    stage.event(answer);
+    assert_goes_on(&stage, term);
+}
+
+#[test]
+fn a_lost_answer_does_not_end_the_term() {
+    let (term, mut stage) = successor();
+    stage.lose_answer();
+    stage.live(T / 3);
+    assert_goes_on(&stage, term);
+}
+
+#[test]
+fn a_process_that_dies_while_it_resumes_leaves_the_term_to_the_next() {
+    let leader = LeaseCandidateTest::leader();
+    let memory = memory_of(&leader);
+    let mut second = next_process(leader, memory.clone(), 8);
+    let request = second.take();
+    second.carry_out(&request);
+    let mut third = next_process(second, memory.clone(), 9);
+    third.answer();
+    assert_goes_on(&third, memory.term);
+}
+
+#[test]
+fn another_holder_ends_it() {
+    let (term, mut stage) = successor();
+    stage.api.rival_writes(RIVAL, T, 1);
+    stage.live(T / 3);
+    assert!(!stage.leads());
+    assert_eq!(stage.api.holder().as_deref(), Some(RIVAL));
+    stage.live(T + CLAIM_DELAY_MAX);
+    assert!(stage.api.holder().is_some_and(|holder| holder.starts_with(ME)));
+    assert!(stage.view().lead.expect("it leads").term > term);
+}
+
+#[test]
+fn a_shorter_lease_is_written_only_when_the_earlier_answers_have_expired() {
+    let leader = LeaseCandidateTest::leader();
+    let memory = Memory { validity: T * 2 / 3, ..memory_of(&leader) };
+    let timings = Timings::new(TimingsRequest { lease_ttl: Some(T / 3), ..TimingsRequest::default() }).expect("valid");
+    let settings = Settings { inheritance: Inheritance::Resume(memory.clone()), timings, ..settings_with_seed(8) };
+    let mut stage = LeaseCandidateTest::of(leader.api, settings);
+    for (lives, duration) in [(MILLI, T), (T / 2, T), (T / 3, T / 3)] {
+        stage.live(lives);
+        assert_goes_on(&stage, memory.term);
+        assert_eq!(stage.api.object().spec.duration, Some(duration));
+    }
+}
+
+#[test]
+fn a_process_that_is_stopped_at_once_releases_the_inherited_lock() {
+    for (resumes, answers) in [(true, 0), (true, 1), (true, 2), (false, 0), (false, 1)] {
+        let leader = LeaseCandidateTest::leader();
+        let memory = memory_of(&leader);
+        let validity = memory.validity;
+        let not_before = LeaseCandidateTest::standby().now().after(validity);
+        let inheritance =
+            if resumes { Inheritance::Resume(memory) } else { Inheritance::Release { memory, not_before } };
+        let mut stage = LeaseCandidateTest::of(leader.api, Settings { inheritance, ..settings_with_seed(8) });
+        (0..answers).for_each(|_| stage.answer());
+        stage.event(Event::Stop);
+        stage.settle_answers();
+        stage.live(validity - MILLI);
+        assert!(stage.holds(), "{resumes}, {answers}: an answer of the earlier process is still valid");
+        stage.live(MILLI);
+        assert!(stage.exited && !stage.holds(), "{resumes}, {answers}");
+    }
+}

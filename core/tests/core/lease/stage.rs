@@ -1,0 +1,238 @@
+//! One candidate in a test. The test moves the clock, and the API server answers when the test tells it to.
+
+use std::time::Duration;
+
+use bellwether_core::election::{
+    Candidate, Effect, Event, Identity, Instant, LeaseAnswer, LeaseCall, LeaseEffect, LeaseError, LeaseErrorKind,
+    LeaseEvent, LeaseRequest, LockKind, OpId, PublicState, Reading, Revision, Settings, Timings, TimingsRequest, View,
+    WallTime, WatchId,
+};
+
+use super::api_server::{ApiServerModel, error};
+
+pub const ME: &str = "web-1";
+pub const RIVAL: &str = "web-0_00000000deadbeef";
+/// The default timings: T is the lease TTL, M the safety margin.
+pub const T: Duration = Duration::from_secs(15);
+pub const M: Duration = Duration::from_secs(3);
+/// The longest claim delay of a standby if no standby is in line.
+pub const CLAIM_DELAY_MAX: Duration = Duration::from_millis(300);
+/// The longest claim delay of a standby if other standbys are in line.
+pub const QUEUED_CLAIM_DELAY_MAX: Duration = Duration::from_millis(2400);
+/// The longest delay if no object exists yet: the candidate waits before it creates the object, and again before it
+/// takes the lock.
+pub const CREATION_DELAY_MAX: Duration = Duration::from_millis(600);
+pub const MILLI: Duration = Duration::from_millis(1);
+
+const ROUNDS_MAX: usize = 10_000;
+
+pub struct LeaseCandidateTest {
+    pub api: ApiServerModel,
+    candidate: Candidate,
+    now: Duration,
+    requests: Vec<LeaseRequest>,
+    watch: Option<(WatchId, Revision)>,
+    settling: Vec<OpId>,
+    pub exited: bool,
+    /// How many requests it has sent, watches included.
+    pub sent: usize,
+}
+
+pub fn settings() -> Settings {
+    settings_with_seed(7)
+}
+
+/// Each process has its own seed, and so its own name.
+pub fn settings_with_seed(seed: u64) -> Settings {
+    let timings = Timings::new(TimingsRequest::default()).expect("the default timings are valid");
+    Settings::bare(Identity::new(ME), timings, LockKind::Lease, seed)
+}
+
+impl LeaseCandidateTest {
+    pub fn new(api: ApiServerModel) -> Self {
+        Self::of(api, settings())
+    }
+
+    pub fn of(api: ApiServerModel, settings: Settings) -> Self {
+        let now = Duration::from_secs(3600);
+        let candidate = Candidate::new(settings, reading(now));
+        let (requests, settling) = (Vec::new(), Vec::new());
+        let mut stage = Self { api, candidate, now, requests, watch: None, settling, exited: false, sent: 0 };
+        stage.take_effects();
+        stage
+    }
+
+    /// The only candidate of its election.
+    pub fn leader() -> Self {
+        let mut stage = Self::new(ApiServerModel::new());
+        stage.live(CREATION_DELAY_MAX);
+        assert!(stage.leads(), "{:?}", stage.view());
+        stage
+    }
+
+    /// A standby that has just read that a rival leads.
+    pub fn standby() -> Self {
+        let mut api = ApiServerModel::new();
+        api.rival_writes(RIVAL, T, 1);
+        let mut stage = Self::new(api);
+        stage.answer();
+        assert_eq!(stage.view().state, PublicState::Standby);
+        stage
+    }
+
+    pub fn view(&self) -> &View {
+        self.candidate.view()
+    }
+
+    pub fn leads(&self) -> bool {
+        self.view().leads(reading(self.now))
+    }
+
+    pub fn now(&self) -> Instant {
+        reading(self.now).boot
+    }
+
+    /// When it stops leading if no further answer arrives.
+    pub fn until(&self) -> Instant {
+        self.view().lead.expect("it leads").until.boot()
+    }
+
+    pub fn requests(&self) -> &[LeaseRequest] {
+        &self.requests
+    }
+
+    pub fn holds(&self) -> bool {
+        self.api.holder().is_some_and(|holder| holder.starts_with(ME))
+    }
+
+    /// Removes and returns the oldest request. It is lost, or carried out later.
+    pub fn take(&mut self) -> LeaseRequest {
+        assert!(!self.requests.is_empty(), "there is no pending request");
+        self.requests.remove(0)
+    }
+
+    /// The API server carries out the request now. The returned event is its answer, which a test can deliver at any
+    /// time.
+    pub fn carry_out(&mut self, request: &LeaseRequest) -> Event {
+        Event::Lease(LeaseEvent::Answered { id: request.id, result: self.api.call(&request.call) })
+    }
+
+    /// The oldest request is carried out and answered.
+    pub fn answer(&mut self) {
+        let request = self.take();
+        let answer = self.carry_out(&request);
+        self.event(answer);
+    }
+
+    /// The oldest request is carried out, and its answer is lost.
+    pub fn lose_answer(&mut self) {
+        let request = self.take();
+        self.carry_out(&request);
+        let result: Result<LeaseAnswer, _> = Err(error(LeaseErrorKind::Unknown));
+        self.event(Event::Lease(LeaseEvent::Answered { id: request.id, result }));
+    }
+
+    /// The oldest request fails, and is not carried out.
+    pub fn fail(&mut self, error: LeaseError) {
+        let id = self.take().id;
+        self.event(Event::Lease(LeaseEvent::Answered { id, result: Err(error) }));
+    }
+
+    /// The watch ends, if one is open.
+    pub fn end_watch(&mut self, error: Option<LeaseError>) {
+        if let Some((watch, _)) = self.watch.take() {
+            self.event(Event::Lease(LeaseEvent::WatchEnded { watch, error }));
+        }
+    }
+
+    /// The open watch never reports anything again.
+    pub fn silence_watch(&mut self) {
+        self.watch = None;
+    }
+
+    /// The watch reports all changes that it has not reported yet.
+    pub fn news(&mut self) {
+        while let Some((watch, from)) = self.watch {
+            let Some((at, object)) = self.api.changes.iter().find(|(at, _)| *at > from).cloned() else { return };
+            self.watch = Some((watch, at));
+            self.event(Event::Lease(match object {
+                Some(object) => LeaseEvent::Changed { watch, object },
+                None => LeaseEvent::Deleted { watch, at },
+            }));
+        }
+    }
+
+    /// Every answer given out has expired.
+    pub fn settle_answers(&mut self) {
+        for id in std::mem::take(&mut self.settling) {
+            self.event(Event::AnswersSettled { id });
+        }
+    }
+
+    pub fn event(&mut self, event: Event) {
+        self.candidate.handle_event(reading(self.now), event);
+        self.take_effects();
+    }
+
+    /// Time passes, and no request is answered.
+    pub fn pass(&mut self, lasts: Duration) {
+        self.run(lasts, |_| {});
+    }
+
+    /// Time passes. The API server answers every request and reports every change at once.
+    pub fn live(&mut self, lasts: Duration) {
+        self.run(lasts, Self::catch_up);
+    }
+
+    pub fn catch_up(&mut self) {
+        self.news();
+        while !self.requests.is_empty() {
+            self.answer();
+            self.news();
+        }
+    }
+
+    fn run(&mut self, lasts: Duration, each_time: impl Fn(&mut Self)) {
+        let end = self.now + lasts;
+        for _ in 0..ROUNDS_MAX {
+            each_time(self);
+            let due = self.candidate.poll_timeout().map(|at| Duration::from_nanos(at.nanos()));
+            self.now = due.map_or(end, |due| due.min(end));
+            if due.is_none_or(|due| due > end) {
+                return each_time(self);
+            }
+            self.candidate.handle_timeout(reading(self.now));
+            self.take_effects();
+        }
+        panic!("more than {ROUNDS_MAX} timeouts in {lasts:?}");
+    }
+
+    fn take_effects(&mut self) {
+        while let Some(effect) = self.candidate.poll_effect() {
+            self.sent +=
+                usize::from(matches!(effect, Effect::Lease(LeaseEffect::Request(_) | LeaseEffect::Watch { .. })));
+            match effect {
+                Effect::Lease(LeaseEffect::Request(request)) => self.requests.push(request),
+                Effect::Lease(LeaseEffect::Watch { watch, from }) => self.watch = Some((watch, from)),
+                Effect::Lease(LeaseEffect::Unwatch(_)) => self.watch = None,
+                Effect::SettleAnswers(id) => self.settling.push(id),
+                Effect::Exit => self.exited = true,
+                Effect::Tell(_) => {}
+                other => panic!("unexpected effect of a bare candidate: {other:?}"),
+            }
+        }
+        let due = self.candidate.poll_timeout();
+        assert!(due.is_none_or(|at| at > self.now()), "a hot loop: due at {due:?}, now {:?}", self.now());
+    }
+}
+
+fn reading(now: Duration) -> Reading {
+    let nanos = u64::try_from(now.as_nanos()).expect("a test lasts some hours at most");
+    let wall = 1_700_000_000_000_000_000 + i64::try_from(nanos).expect("a test lasts some hours at most");
+    Reading { boot: Instant::from_nanos(nanos), wall: WallTime::from_unix_nanos(wall) }
+}
+
+/// Whether a request would release the lock.
+pub fn releases(request: &LeaseRequest) -> bool {
+    matches!(&request.call, LeaseCall::Write(write) if write.spec.holder.is_none())
+}

@@ -1,0 +1,27 @@
+//! The core through its public API: tests for every rule of the protocol.
+#![expect(clippy::unchecked_time_subtraction, reason = "a test that subtracts too much should panic")]
+
+mod adversity;
+mod announcement;
+mod application;
+mod campaign;
+mod endpoints;
+mod etcd;
+mod inheritance;
+mod jeopardy;
+mod late;
+mod late_answers;
+mod lease;
+mod line;
+mod lost_answers;
+mod observation;
+mod once;
+mod publication;
+mod queue;
+mod random_walks;
+mod renewal;
+mod scene;
+mod standing_down;
+mod turn;
+mod vetoes;
+mod work;

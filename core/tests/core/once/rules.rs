@@ -1,0 +1,275 @@
+//! The rules that decide which machine may start a job.
+
+use std::time::Duration;
+
+use bellwether_core::election::{Identity, WallTime};
+use bellwether_core::once::rules::{ask, end};
+use bellwether_core::once::{
+    Ending, JobInterval, JobRecord, KeepAlive, ObservedRecord, RefusalReason, RunId, RunState, StartRequest,
+    StartVerdict, Trouble, UnknownReason,
+};
+
+const HOUR: i64 = 3600;
+const TTL: Duration = Duration::from_secs(15);
+
+fn at(seconds: i64) -> WallTime {
+    WallTime::from_unix_nanos((1_800_000_000 + seconds) * 1_000_000_000)
+}
+
+fn host(number: u8) -> Identity {
+    Identity::new(&format!("host-{number}"))
+}
+
+fn plain(run: u128) -> StartRequest {
+    StartRequest::every(
+        RunId::random(run),
+        JobInterval::new(Duration::from_hours(24)).expect("a day is a valid interval"),
+    )
+}
+
+fn kept(run: u128, take_over: bool) -> StartRequest {
+    StartRequest { keep_alive: Some(KeepAlive::new(TTL, take_over).expect("the TTL is valid")), ..plain(run) }
+}
+
+fn first_look(record: &JobRecord) -> ObservedRecord<'_> {
+    ObservedRecord { record: Some(record), unchanged_for: Duration::ZERO, renewed: false }
+}
+
+/// The record that is written if this verdict starts the job.
+fn begun(verdict: StartVerdict) -> JobRecord {
+    match verdict {
+        StartVerdict::Begin(record) => record,
+        other => panic!("expected a start, got {other:?}"),
+    }
+}
+
+/// The record that is written if this verdict refuses the start with a report on this trouble.
+fn reported(verdict: StartVerdict, trouble: Trouble) -> JobRecord {
+    match verdict {
+        StartVerdict::Report(record, _) if record.report.as_ref().is_some_and(|it| it.trouble == Some(trouble)) => {
+            record
+        }
+        other => panic!("expected a report on {trouble:?}, got {other:?}"),
+    }
+}
+
+/// A start for the second of three scheduled times, in hours.
+fn scheduled(run: u128, hours: [i64; 3]) -> StartRequest {
+    StartRequest::scheduled(RunId::random(run), hours.map(|hour| at(hour * HOUR)))
+}
+
+fn failed(by: &StartRequest) -> JobRecord {
+    end(&host(1), by.run, Ending::Exited(3), Some(&taken(by)), at(5)).expect("a host can end its own run")
+}
+
+fn silent_for_a_ttl(record: &JobRecord) -> ObservedRecord<'_> {
+    ObservedRecord { unchanged_for: TTL, ..first_look(record) }
+}
+
+/// host-1 takes the run of second 0.
+fn taken(by: &StartRequest) -> JobRecord {
+    begun(ask(&host(1), by, ObservedRecord::default(), at(0)))
+}
+
+#[test]
+fn with_different_clocks_one_host_gets_the_run_each_day() {
+    let record = taken(&plain(1));
+    for seconds in [-3, 0, 3, 11 * HOUR] {
+        let verdict = ask(&host(2), &plain(2), first_look(&record), at(seconds));
+        assert_eq!(verdict, StartVerdict::NotYours(RefusalReason::Taken), "{seconds}");
+    }
+    // With changes of the clocks, days have 23 to 25 hours.
+    for seconds in [23 * HOUR, 24 * HOUR, 25 * HOUR] {
+        let next = begun(ask(&host(2), &plain(2), first_look(&record), at(seconds)));
+        assert_eq!((next.by, next.slot, next.starts), (host(2), at(seconds), 1));
+    }
+}
+
+#[test]
+fn the_same_id_gets_the_same_answer_on_the_same_host_only() {
+    let record = taken(&plain(1));
+    assert_eq!(ask(&host(1), &plain(1), first_look(&record), at(30)), StartVerdict::Yours);
+    assert_eq!(
+        ask(&host(2), &plain(1), first_look(&record), at(30)),
+        StartVerdict::NotYours(RefusalReason::Taken),
+        "another host must not get the run with the same id"
+    );
+    let next_day = ask(&host(1), &plain(1), first_look(&record), at(24 * HOUR));
+    assert!(matches!(next_day, StartVerdict::Begin(_)), "a constant id can take every scheduled time");
+}
+
+#[test]
+fn a_scheduled_time_is_the_same_instant_for_different_clocks() {
+    let record = taken(&StartRequest { slot: Some(at(0)), ..plain(1) });
+    let late = StartRequest { slot: Some(at(0)), ..plain(2) };
+    assert_eq!(ask(&host(2), &late, first_look(&record), at(20 * HOUR)), StartVerdict::NotYours(RefusalReason::Taken));
+    let missed = StartRequest { slot: Some(at(24 * HOUR)), ..plain(2) };
+    assert_eq!(begun(ask(&host(2), &missed, first_look(&record), at(40 * HOUR))).slot, at(24 * HOUR));
+}
+
+#[test]
+fn a_repeated_request_keeps_a_run_alive_and_its_end_is_recorded_once() {
+    let record = taken(&kept(1, false));
+    let StartVerdict::Continue(renewed) = ask(&host(1), &kept(1, false), first_look(&record), at(5)) else {
+        panic!("expected the run to continue")
+    };
+    assert_ne!(renewed, record, "other hosts must see that the run continues");
+    assert_eq!(
+        end(&host(2), RunId::random(1), Ending::Exited(0), Some(&renewed), at(9)),
+        None,
+        "the run of another host"
+    );
+    assert_eq!(
+        end(&host(1), RunId::random(2), Ending::Exited(0), Some(&renewed), at(9)),
+        None,
+        "another id than that of the run"
+    );
+    let ended =
+        end(&host(1), RunId::random(1), Ending::Exited(0), Some(&renewed), at(9)).expect("a host can end its own run");
+    assert_eq!((ended.state, ended.last_success), (RunState::Ended { exit_code: 0, at: at(9) }, Some(at(9))));
+    assert_eq!(end(&host(1), RunId::random(1), Ending::Exited(3), Some(&ended), at(10)), None);
+    assert_eq!(ask(&host(1), &kept(1, false), first_look(&ended), at(11)), StartVerdict::NotYours(RefusalReason::Over));
+}
+
+#[test]
+fn the_next_run_is_skipped_while_the_last_one_still_runs() {
+    let (record, next_day) = (taken(&kept(1, false)), at(24 * HOUR));
+    let look = |unchanged_for: u64, renewed: bool| {
+        let seen = ObservedRecord { record: Some(&record), unchanged_for: Duration::from_secs(unchanged_for), renewed };
+        ask(&host(2), &kept(2, false), seen, next_day)
+    };
+    assert_eq!(look(0, false), StartVerdict::Unknown(UnknownReason::MayStillRun(Duration::from_secs(5))));
+    assert_eq!(look(12, false), StartVerdict::Unknown(UnknownReason::MayStillRun(Duration::from_secs(3))));
+    reported(look(0, true), Trouble::Hangs);
+    assert!(matches!(look(15, false), StartVerdict::Begin(_)), "the run was not renewed within its TTL");
+    assert!(matches!(look(15, true), StartVerdict::Begin(_)), "the run was not renewed again within its TTL");
+}
+
+#[test]
+fn a_running_command_prevents_another_with_a_shorter_interval_or_a_future_time() {
+    let record = taken(&kept(1, false));
+    let seen = ObservedRecord { record: Some(&record), unchanged_for: Duration::from_hours(3), renewed: false };
+    let hourly = StartRequest {
+        every: JobInterval::new(Duration::from_hours(1)).expect("an hour is a valid interval"),
+        ..kept(2, false)
+    };
+    let early = StartRequest { slot: Some(at(12 * HOUR)), ..kept(2, false) };
+    for question in [hourly, early] {
+        let verdict = ask(&host(2), &question, seen, at(3 * HOUR));
+        assert!(matches!(verdict, StartVerdict::Unknown(UnknownReason::MayStillRun(_))), "{verdict:?}");
+        assert!(matches!(ask(&host(2), &question, seen, at(12 * HOUR)), StartVerdict::Begin(_)));
+    }
+}
+
+#[test]
+fn a_run_is_taken_over_once_after_its_ttl_without_a_renewal() {
+    let record = taken(&kept(1, true));
+    let look = |record: &JobRecord, by: u8, question: &StartRequest, unchanged_for: u64| {
+        let seen =
+            ObservedRecord { record: Some(record), unchanged_for: Duration::from_secs(unchanged_for), renewed: false };
+        ask(&host(by), question, seen, at(60))
+    };
+    let wait = StartVerdict::NotYours(RefusalReason::TakenForNow(Duration::from_secs(5)));
+    assert_eq!(look(&record, 2, &kept(2, true), 0), wait);
+    // The new host must also allow a takeover.
+    reported(look(&record, 2, &kept(2, false), 60), Trouble::Lost);
+    let second = begun(look(&record, 2, &kept(2, true), 15));
+    assert_eq!((&second.by, second.slot, second.starts), (&host(2), record.slot, 2));
+    // A run starts at most twice.
+    reported(look(&second, 3, &kept(3, true), 60), Trouble::Lost);
+}
+
+#[test]
+fn a_run_that_was_stopped_gracefully_is_taken_over_at_once() {
+    let stopped = |take_over| {
+        let record = taken(&kept(1, take_over));
+        end(&host(1), RunId::random(1), Ending::Stopped, Some(&record), at(5)).expect("a host can end its own run")
+    };
+    assert_eq!(begun(ask(&host(2), &kept(2, true), first_look(&stopped(true)), at(6))).starts, 2);
+    reported(ask(&host(2), &kept(2, true), first_look(&stopped(false)), at(6)), Trouble::Lost);
+}
+
+#[test]
+fn a_host_that_waited_until_the_next_scheduled_time_does_not_get_the_old_run() {
+    let record = taken(&kept(1, true));
+    let old = StartRequest { slot: Some(at(-24 * HOUR)), ..kept(2, true) };
+    let seen = ObservedRecord { record: Some(&record), unchanged_for: Duration::from_mins(1), renewed: false };
+    assert_eq!(ask(&host(2), &old, seen, at(60)), StartVerdict::NotYours(RefusalReason::Taken));
+}
+
+#[test]
+fn a_record_from_the_far_future_is_reported_at_once() {
+    let record = begun(ask(&host(1), &plain(1), ObservedRecord::default(), at(365 * 24 * HOUR)));
+    let verdict = ask(&host(2), &plain(2), first_look(&record), at(24 * HOUR));
+    assert_eq!(verdict, StartVerdict::Unknown(UnknownReason::InFuture));
+}
+
+#[test]
+fn with_a_schedule_a_late_start_does_not_run_and_uneven_gaps_do() {
+    let record = taken(&scheduled(1, [-19, 0, 5]));
+    let late = ask(&host(2), &scheduled(2, [-19, 0, 5]), first_look(&record), at(4 * HOUR));
+    assert_eq!(late, StartVerdict::NotYours(RefusalReason::Taken));
+    let next = begun(ask(&host(2), &scheduled(2, [0, 5, 24]), first_look(&record), at(5 * HOUR)));
+    assert_eq!((next.longest_gap(), next.report), (Duration::from_hours(19), None));
+}
+
+#[test]
+fn a_missed_time_is_reported_and_a_changed_schedule_is_not() {
+    let record = taken(&scheduled(1, [-24, 0, 24]));
+    let report =
+        |hours: [i64; 3]| begun(ask(&host(2), &scheduled(2, hours), first_look(&record), at(hours[1] * HOUR))).report;
+    assert_eq!(report([24, 48, 72]).map(|it| (it.missed_after, it.up_to)), Some((Some(at(0)), at(48 * HOUR))));
+    for changed in [[-18, 6, 30], [5, 6, 7], [0, 168, 336]] {
+        assert_eq!(report(changed), None, "{changed:?}");
+    }
+}
+
+#[test]
+fn a_repeated_run_never_uses_up_the_next_one() {
+    let record = failed(&plain(1));
+    for seen in [first_look(&record), ObservedRecord::default()] {
+        let repeated = begun(ask(&host(2), &StartRequest { again: true, ..plain(2) }, seen, at(23 * HOUR)));
+        assert_eq!(begun(ask(&host(3), &plain(3), first_look(&repeated), at(24 * HOUR))).report, None);
+    }
+}
+
+#[test]
+fn a_run_is_not_repeated_while_its_command_can_be_alive() {
+    let (record, again) = (taken(&kept(1, false)), StartRequest { again: true, ..kept(2, false) });
+    let verdict = |seen, seconds| ask(&host(2), &again, seen, at(seconds));
+    assert_eq!(verdict(first_look(&record), 5), StartVerdict::NotYours(RefusalReason::StillRunning));
+    assert_eq!(
+        verdict(silent_for_a_ttl(&record), HOUR),
+        StartVerdict::NotYours(RefusalReason::MayRunUntil(at(12 * HOUR)))
+    );
+    assert!(matches!(verdict(first_look(&record), 12 * HOUR), StartVerdict::Unknown(_)));
+    assert_eq!(begun(verdict(silent_for_a_ttl(&record), 12 * HOUR)).slot, at(0));
+}
+
+#[test]
+fn a_failure_goes_to_one_start_even_if_that_one_runs_the_next_time() {
+    let record = failed(&plain(1));
+    let next_night = |record| begun(ask(&host(3), &plain(3), first_look(record), at(24 * HOUR)));
+    assert_eq!(next_night(&record).report_to(RunId::random(3)).and_then(|it| it.trouble), Some(Trouble::Failed(3)));
+    let told = reported(ask(&host(2), &plain(2), first_look(&record), at(9)), Trouble::Failed(3));
+    assert_eq!(next_night(&told).report, None);
+}
+
+#[test]
+fn a_run_that_hangs_is_reported_once_for_each_time_that_it_prevents() {
+    let mut record = taken(&kept(1, false));
+    for day in [1, 2] {
+        let verdict = |record: &JobRecord, run| {
+            ask(&host(2), &plain(run), ObservedRecord { renewed: true, ..first_look(record) }, at(day * 24 * HOUR))
+        };
+        record = reported(verdict(&record, 2), Trouble::Hangs);
+        assert_eq!(verdict(&record, 3), StartVerdict::NotYours(RefusalReason::StillRunning));
+    }
+}
+
+#[test]
+fn a_machine_that_was_only_cut_off_keeps_the_run_that_was_reported_as_lost() {
+    let lost = reported(ask(&host(2), &plain(2), silent_for_a_ttl(&taken(&kept(1, false))), at(60)), Trouble::Lost);
+    let verdict = ask(&host(1), &kept(1, false), first_look(&lost), at(90));
+    assert!(matches!(&verdict, StartVerdict::Continue(record) if record.trouble().is_none()), "{verdict:?}");
+}

@@ -1,0 +1,256 @@
+//! The core of `bellwether once`, without IO: how it reacts to each answer.
+
+use std::time::Duration;
+
+use bellwether_core::election::{Identity, Instant, Reading, StopTime, Timings, TimingsRequest, Until, WallTime};
+use bellwether_core::once::{
+    CommandOutcome, Ending, Grant, JobInterval, KeepAlive, OnceResult, Reply, RunId, RunLimits, Runner, RunnerAction,
+    RunnerWarning, StartRequest,
+};
+
+const SIGINT: i32 = 2;
+const SIGTERM: i32 = 15;
+
+fn at(millis: u64) -> Reading {
+    let boot = Instant::from_nanos((1_000_000 + millis) * 1_000_000);
+    let wall = WallTime::from_unix_nanos(
+        (1_800_000_000_000 + i64::try_from(millis).expect("the times in a test are short")) * 1_000_000,
+    );
+    Reading { boot, wall }
+}
+
+fn timings() -> Timings {
+    Timings::new(TimingsRequest { stop_time: StopTime::Default, ..TimingsRequest::default() })
+        .expect("the default timings are valid")
+}
+
+/// A runner that has sent its request at 0.
+fn runner(take_over: bool) -> Runner {
+    let keep_alive = KeepAlive::new(Duration::from_secs(15), take_over).expect("15 s is a valid TTL");
+    let every = JobInterval::new(Duration::from_hours(24)).expect("a day is a valid interval");
+    let limits = RunLimits {
+        keep_alive,
+        timings: timings(),
+        wait: Duration::from_mins(1),
+        max_run: Some(Duration::from_hours(2)),
+    };
+    let mut runner = Runner::new(StartRequest::every(RunId::random(1), every), limits, at(0));
+    assert_eq!(acts(&mut runner), [RunnerAction::SendRequest]);
+    runner
+}
+
+fn acts(runner: &mut Runner) -> Vec<RunnerAction> {
+    std::iter::from_fn(|| runner.next_action()).collect()
+}
+
+/// Lets the runner start its command. Returns the instant until which the command may run.
+fn started(runner: &mut Runner) -> Until {
+    runner.answered(at(10), yours());
+    match acts(runner).as_slice() {
+        [RunnerAction::Start(until)] => *until,
+        other => panic!("expected a start, got {other:?}"),
+    }
+}
+
+fn unknown() -> Reply {
+    Reply::Unknown { ask_again_in: Duration::from_secs(1), why: "no answer".into(), watched_ttl: None }
+}
+
+fn yours() -> Reply {
+    Reply::Yours(Grant { by: Identity::new("a"), slot: at(0).wall, starts: 1 })
+}
+
+/// Answers the request that is due at this time. Returns what the runner does then.
+fn answer(runner: &mut Runner, millis: u64, reply: Reply) -> Vec<RunnerAction> {
+    runner.due(at(millis));
+    acts(runner);
+    runner.answered(at(millis), reply);
+    acts(runner)
+}
+
+#[test]
+fn a_host_that_does_not_get_the_run_ends_without_output() {
+    let mut runner = runner(false);
+    runner.answered(at(10), Reply::NotYours { look_again_in: None });
+    assert_eq!(acts(&mut runner), [RunnerAction::Exit(OnceResult::Elsewhere)]);
+}
+
+#[test]
+fn the_run_of_a_command_is_renewed_and_its_end_is_recorded() {
+    let mut runner = runner(false);
+    started(&mut runner);
+    runner.due(at(4_999));
+    assert_eq!(acts(&mut runner), []);
+    runner.due(at(5_000));
+    assert_eq!(acts(&mut runner), [RunnerAction::SendRequest]);
+    runner.answered(at(5_010), yours());
+    assert!(matches!(acts(&mut runner).as_slice(), [RunnerAction::Extend(_)]));
+    runner.command_ended(at(6_000), CommandOutcome::Exited(3));
+    assert_eq!(acts(&mut runner), [RunnerAction::End(Ending::Exited(3))]);
+    runner.end_written(at(6_010), false);
+    runner.due(at(6_510));
+    assert_eq!(acts(&mut runner), [RunnerAction::End(Ending::Exited(3))], "the end is sent again until it is recorded");
+    runner.end_written(at(6_520), true);
+    assert_eq!(acts(&mut runner), [RunnerAction::Exit(OnceResult::Ended(3))]);
+}
+
+#[test]
+fn an_outage_stops_a_command_that_can_be_taken_over_and_no_other() {
+    let lasts = |take_over| started(&mut runner(take_over)).boot().since(at(0).boot).as_secs();
+    assert_eq!(lasts(true), 10, "15 s, less 3 s for clocks and 2 s to stop");
+    assert_eq!(lasts(false), 24 * 3600 * 3 / 16 - 2, "well before another run could begin");
+}
+
+#[test]
+fn a_run_that_was_taken_over_is_stopped_at_once() {
+    let mut runner = runner(true);
+    started(&mut runner);
+    runner.due(at(5_000));
+    assert_eq!(acts(&mut runner), [RunnerAction::SendRequest]);
+    runner.answered(at(5_010), Reply::NotYours { look_again_in: None });
+    assert_eq!(acts(&mut runner), [RunnerAction::Stop]);
+    runner.command_ended(at(6_000), CommandOutcome::Exited(143));
+    assert_eq!(
+        acts(&mut runner),
+        [RunnerAction::Warn(RunnerWarning::TakenOver), RunnerAction::Exit(OnceResult::CutShort)]
+    );
+}
+
+#[test]
+fn a_runner_without_an_answer_fails_after_its_wait_with_the_reason() {
+    let mut runner = runner(false);
+    let (mut now, mut asked) = (10, 1);
+    loop {
+        runner.answered(at(now), unknown());
+        match acts(&mut runner).as_slice() {
+            [] => {}
+            [RunnerAction::Exit(OnceResult::Unknown(why))] => break assert_eq!(why, "no answer"),
+            other => panic!("{other:?}"),
+        }
+        now = runner.wake_at().expect("a runner without an answer retries").nanos() / 1_000_000 - 1_000_000;
+        runner.due(at(now));
+        assert_eq!(acts(&mut runner), [RunnerAction::SendRequest]);
+        asked += 1;
+    }
+    assert_eq!((now, asked), (60_000, 61));
+}
+
+#[test]
+fn a_runner_that_may_take_over_waits_until_the_next_scheduled_time() {
+    let mut runner = runner(true);
+    let again = Reply::NotYours { look_again_in: Some(Duration::from_secs(5)) };
+    runner.answered(at(10), again.clone());
+    assert_eq!(runner.wake_at(), Some(at(5_010).boot));
+    runner.due(at(24 * 3_600_000));
+    assert_eq!(acts(&mut runner), [RunnerAction::SendRequest]);
+    runner.answered(at(24 * 3_600_000), again);
+    assert_eq!(acts(&mut runner), [RunnerAction::Exit(OnceResult::Elsewhere)]);
+}
+
+#[test]
+fn a_shutdown_leaves_the_run_to_others_unless_it_ends_well_and_ctrl_c_ends_it() {
+    for (signal, code, ending) in
+        [(SIGTERM, 143, Ending::Stopped), (SIGTERM, 0, Ending::Exited(0)), (SIGINT, 130, Ending::Exited(130))]
+    {
+        let mut runner = runner(true);
+        started(&mut runner);
+        runner.handle_stop_signal(at(1_000), signal);
+        assert_eq!(acts(&mut runner), [RunnerAction::Signal(signal)], "the command is not killed at once");
+        runner.command_ended(at(3_000), CommandOutcome::Exited(code));
+        assert_eq!(acts(&mut runner), [RunnerAction::End(ending)]);
+        runner.end_written(at(3_010), true);
+        assert_eq!(acts(&mut runner), [RunnerAction::Exit(OnceResult::Ended(code))]);
+    }
+}
+
+#[test]
+fn a_runner_stopped_during_its_request_reports_the_run_as_stopped() {
+    let mut runner = runner(false);
+    runner.handle_stop_signal(at(5), SIGTERM);
+    assert_eq!(acts(&mut runner), [RunnerAction::End(Ending::Stopped)]);
+    runner.end_written(at(10), true);
+    assert_eq!(acts(&mut runner), [RunnerAction::Exit(OnceResult::Signal(SIGTERM))]);
+}
+
+#[test]
+fn a_runner_that_is_stopped_before_the_start_does_not_wait_for_the_store() {
+    let mut runner = runner(false);
+    runner.handle_stop_signal(at(5), SIGINT);
+    assert_eq!(acts(&mut runner), [RunnerAction::End(Ending::Stopped)]);
+    runner.end_written(at(10), false);
+    assert_eq!(acts(&mut runner), [RunnerAction::Exit(OnceResult::Signal(SIGINT))]);
+}
+
+#[test]
+fn a_request_without_a_timely_answer_is_repeated() {
+    let mut runner = runner(true);
+    runner.answered(at(11_000), yours());
+    assert_eq!(acts(&mut runner), []);
+    runner.due(at(11_000));
+    assert_eq!(acts(&mut runner), [RunnerAction::SendRequest]);
+}
+
+#[test]
+fn a_runner_watches_a_run_for_its_whole_ttl_even_with_a_shorter_wait() {
+    let mut runner = runner(false);
+    let watched_ttl = Some(Duration::from_mins(2));
+    assert_eq!(
+        answer(&mut runner, 10, Reply::Unknown { ask_again_in: Duration::ZERO, why: String::new(), watched_ttl }),
+        []
+    );
+    assert_eq!(answer(&mut runner, 121_000, unknown()), []);
+    assert!(matches!(answer(&mut runner, 300_000, unknown())[..], [RunnerAction::Exit(OnceResult::Unknown(_))]));
+}
+
+#[test]
+fn a_runner_that_stands_by_waits_an_hour_for_the_store() {
+    let mut runner = runner(true);
+    answer(&mut runner, 10, Reply::NotYours { look_again_in: Some(Duration::from_secs(5)) });
+    for millis in [6_000, 81_000] {
+        assert_eq!(answer(&mut runner, millis, unknown()), []);
+    }
+    assert!(matches!(answer(&mut runner, 3_606_000, unknown())[..], [RunnerAction::Exit(OnceResult::Unknown(_))]));
+}
+
+#[test]
+fn after_an_outage_a_command_starts_again_only_with_its_whole_input() {
+    for (can_repeat, then) in [(true, RunnerAction::SendRequest), (false, RunnerAction::Exit(OnceResult::CutShort))] {
+        let mut runner = runner(true);
+        started(&mut runner);
+        runner.command_ended(at(11_000), CommandOutcome::CutShort { can_repeat });
+        runner.end_written(at(80_000), false);
+        assert_eq!(
+            acts(&mut runner),
+            [RunnerAction::Warn(RunnerWarning::NotRenewed), RunnerAction::End(Ending::Stopped)]
+        );
+        runner.due(at(81_000));
+        runner.end_written(at(81_010), true);
+        assert_eq!(acts(&mut runner), [RunnerAction::End(Ending::Stopped), then]);
+    }
+}
+
+#[test]
+fn a_jump_of_the_clock_causes_a_renewal_and_is_named_if_that_comes_too_late() {
+    let mut runner = runner(true);
+    started(&mut runner);
+    let jumped = Reading { wall: at(61_000).wall, ..at(1_000) };
+    runner.due(jumped);
+    assert_eq!(acts(&mut runner), [RunnerAction::SendRequest]);
+    runner.answered(jumped, yours());
+    runner.command_ended(jumped, CommandOutcome::CutShort { can_repeat: true });
+    assert!(acts(&mut runner).contains(&RunnerAction::Warn(RunnerWarning::ClockJumped(Duration::from_mins(1)))));
+}
+
+#[test]
+fn max_run_does_not_wait_for_a_request_and_leaves_nothing_to_take_over() {
+    let mut runner = runner(true);
+    started(&mut runner);
+    runner.due(at(7_200_000));
+    assert_eq!(runner.wake_at(), Some(at(7_200_010).boot));
+    runner.due(at(7_200_010));
+    runner.command_ended(at(7_200_020), CommandOutcome::Exited(0));
+    assert_eq!(
+        acts(&mut runner),
+        [RunnerAction::SendRequest, RunnerAction::TimeOut, RunnerAction::End(Ending::Exited(124))]
+    );
+}

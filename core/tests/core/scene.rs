@@ -1,0 +1,378 @@
+//! One candidate in a test. The test moves the clock, and etcd answers when the test tells it to. Until then, the
+//! effects wait here.
+
+mod answers;
+mod rivals;
+mod seen;
+
+use std::time::Duration;
+
+use bellwether_core::election::{
+    Call, Candidate, Effect, EndpointId, EtcdEffect, Event, Held, Identity, Inheritance, Instant, LeaseId, LockKind,
+    Memory, Notice, OpId, Operation, PublicState, Publication, Reading, Revision, Role, Settings, StreamId, Timings,
+    TimingsRequest, WallTime, WatchId, WatchTarget,
+};
+
+pub use answers::{Pending, failed};
+pub use rivals::{candidate_lease, candidate_name};
+
+use crate::etcd::{EtcdModel, nanos};
+
+pub const ME: &str = "web-1";
+pub const RIVAL: &str = "web-0";
+pub const RIVAL_LEASE: LeaseId = LeaseId(4711);
+/// The default timings: T is the lease TTL, K the keep-alive interval, R the attempt timeout, M the safety margin, and
+/// HEDGE the delay before a request is also sent to another endpoint.
+pub const T: Duration = Duration::from_secs(15);
+pub const K: Duration = Duration::from_secs(5);
+pub const R: Duration = Duration::from_millis(2500);
+pub const M: Duration = Duration::from_secs(3);
+pub const HEDGE: Duration = Duration::from_millis(500);
+/// The shorter HEDGE of releases and claims: between a release and a claim there is no leader.
+pub const HANDOVER_HEDGE: Duration = Duration::from_millis(100);
+/// The time between the release of the lock at exit and the revocation of the lease.
+pub const REVOKE_DELAY: Duration = Duration::from_millis(20);
+pub const NANO: Duration = Duration::from_nanos(1);
+pub const MILLI: Duration = Duration::from_millis(1);
+
+/// More timeouts than an hour of any test here needs.
+const TIMEOUTS_MAX: usize = 20_000;
+
+/// A watch that is open.
+#[derive(Clone, Debug)]
+pub struct OpenedWatch {
+    pub id: WatchId,
+    pub endpoint: EndpointId,
+    pub target: WatchTarget,
+    pub from: Revision,
+    created: bool,
+}
+
+/// The lease in a leader's saved state.
+pub fn lease_of(memory: &Memory) -> LeaseId {
+    let Held::EtcdLease { lease, .. } = memory.held else { panic!("the lock is in etcd: {memory:?}") };
+    lease
+}
+
+pub struct CandidateTest {
+    pub etcd: EtcdModel,
+    /// A second cluster, and the endpoint that belongs to it.
+    pub other_cluster: Option<(EndpointId, EtcdModel)>,
+    /// An endpoint at which no server listens.
+    pub is_down: Option<EndpointId>,
+    candidate: Candidate,
+    boot: u64,
+    wall: i64,
+    pending: Vec<Pending>,
+    watches: Vec<OpenedWatch>,
+    closed: Vec<StreamId>,
+    settling: Vec<OpId>,
+    publications: Vec<Publication>,
+    /// The orders for the work that the test has not read yet.
+    pub orders: Vec<Effect>,
+    /// The saved state for the next process.
+    pub memory: Option<Memory>,
+    pub redials: Vec<EndpointId>,
+    notices: Vec<Notice>,
+    /// The effects of each turn that had effects, in their order.
+    pub turns: Vec<Vec<Effect>>,
+    exited: bool,
+}
+
+impl CandidateTest {
+    /// A candidate that has just started, with the default timings and one endpoint.
+    pub fn new() -> Self {
+        Self::with(TimingsRequest::default(), 1, 1)
+    }
+
+    /// The same, but the candidate publishes its role.
+    pub fn publishing() -> Self {
+        Self::start(TimingsRequest::default(), 1, 1, true)
+    }
+
+    pub fn with_endpoints(count: usize) -> Self {
+        Self::with(TimingsRequest::default(), count, 1)
+    }
+
+    pub fn with_timings(timings: TimingsRequest) -> Self {
+        Self::with(timings, 1, 1)
+    }
+
+    pub fn with(timings: TimingsRequest, endpoints: usize, seed: u64) -> Self {
+        Self::start(timings, endpoints, seed, false)
+    }
+
+    fn start(timings: TimingsRequest, endpoints: usize, seed: u64, publishes: bool) -> Self {
+        let timings = Timings::new(timings).expect("the timings of a test are valid");
+        Self::of(Settings { publishes, ..Settings::bare(Identity::new(ME), timings, LockKind::etcd(endpoints), seed) })
+    }
+
+    /// A candidate with these settings, and a new etcd.
+    pub fn of(settings: Settings) -> Self {
+        Self::among(EtcdModel::new(), nanos(Duration::from_hours(1)), settings, None)
+    }
+
+    /// The process dies. After this time, another process of the same candidate starts on the same machine.
+    pub fn restarted(self, after: Duration, settings: Settings) -> Self {
+        let boot = self.boot + nanos(after);
+        let mut etcd = self.etcd;
+        etcd.expire(boot);
+        let kept = match &settings.inheritance {
+            Inheritance::Resume(memory) | Inheritance::Release { memory, .. } => Some(memory.clone()),
+            Inheritance::Nothing => None,
+        };
+        Self::among(etcd, boot, settings, kept)
+    }
+
+    fn among(etcd: EtcdModel, boot: u64, settings: Settings, memory: Option<Memory>) -> Self {
+        let wall = 1_700_000_000_000_000_000;
+        let now = Reading { boot: Instant::from_nanos(boot), wall: WallTime::from_unix_nanos(wall) };
+        let mut scene = Self {
+            etcd,
+            other_cluster: None,
+            is_down: None,
+            candidate: Candidate::new(settings, now),
+            boot,
+            wall,
+            pending: Vec::new(),
+            watches: Vec::new(),
+            closed: Vec::new(),
+            settling: Vec::new(),
+            publications: Vec::new(),
+            orders: Vec::new(),
+            memory,
+            redials: Vec::new(),
+            notices: Vec::new(),
+            turns: Vec::new(),
+            exited: false,
+        };
+        scene.take_effects();
+        scene
+    }
+
+    /// All endpoints have answered their first probe. Before that, they get no other request.
+    pub fn after_probes(mut self) -> Self {
+        while self.is_pending(Operation::Probe) {
+            self.answer(Operation::Probe);
+        }
+        self
+    }
+
+    /// A leader that is the only candidate.
+    pub fn leader(mut self) -> Self {
+        self.answer_all();
+        assert!(self.leads(), "the only candidate leads: {:?}", self.view());
+        self.notices.clear();
+        self
+    }
+
+    /// The heir: a standby directly behind a rival, which leads.
+    pub fn heir(mut self) -> Self {
+        self.rival_registers(RIVAL, RIVAL_LEASE);
+        self.rival_claims(RIVAL, RIVAL_LEASE);
+        self.standing_by()
+    }
+
+    /// A standby behind a rival that leads and another standby.
+    pub fn third(mut self) -> Self {
+        self.rival_registers(RIVAL, RIVAL_LEASE);
+        self.rival_claims(RIVAL, RIVAL_LEASE);
+        self.rival_registers("web-0b", LeaseId(4712));
+        self.standing_by()
+    }
+
+    /// A standby behind this many candidates in all: a rival that leads, and other standbys.
+    pub fn behind(mut self, others: usize) -> Self {
+        self.rival_registers(RIVAL, RIVAL_LEASE);
+        self.rival_claims(RIVAL, RIVAL_LEASE);
+        for place in 1..others {
+            self.rival_registers(&candidate_name(place), candidate_lease(place));
+        }
+        self.standing_by()
+    }
+
+    fn standing_by(mut self) -> Self {
+        self.answer_all();
+        assert_eq!(self.state(), PublicState::Standby);
+        self.notices.clear();
+        self
+    }
+
+    // ---- the clock
+
+    pub fn now(&self) -> Reading {
+        Reading { boot: Instant::from_nanos(self.boot), wall: WallTime::from_unix_nanos(self.wall) }
+    }
+
+    /// Time passes. The candidate's timeouts are handled, but no request is answered.
+    pub fn pass(&mut self, duration: Duration) {
+        self.run(duration, false);
+    }
+
+    /// Time passes and etcd answers everything at once.
+    pub fn live(&mut self, duration: Duration) {
+        self.run(duration, true);
+    }
+
+    /// Time passes while the process is frozen: it handles nothing.
+    pub fn freeze(&mut self, duration: Duration) {
+        self.move_clock_to(self.boot + nanos(duration));
+    }
+
+    /// The wall clock runs ahead, because it was set or because the boot clock stood still.
+    pub fn wall_jumps(&mut self, duration: Duration) {
+        self.wall += i64::try_from(duration.as_nanos()).expect("a jump of less than 292 years");
+    }
+
+    /// Tells the candidate the time although no timeout is due.
+    pub fn wake(&mut self) {
+        self.candidate.handle_timeout(self.now());
+        self.take_effects();
+    }
+
+    /// Time passes. etcd receives every request, but none of its answers arrives.
+    pub fn unheard(&mut self, duration: Duration) {
+        let end = self.boot + nanos(duration);
+        for _ in 0..TIMEOUTS_MAX {
+            for pending in std::mem::take(&mut self.pending) {
+                self.apply(&pending);
+            }
+            let next = self.candidate.poll_timeout().map_or(end, Instant::nanos);
+            self.move_clock_to(next.min(end));
+            if next > end {
+                return;
+            }
+            self.wake();
+        }
+        panic!("more than {TIMEOUTS_MAX} timeouts in {duration:?}");
+    }
+
+    fn run(&mut self, duration: Duration, answering: bool) {
+        let end = self.boot + nanos(duration);
+        for _ in 0..TIMEOUTS_MAX {
+            if answering {
+                self.answer_all();
+            }
+            match self.candidate.poll_timeout() {
+                Some(at) if at.nanos() <= end => {
+                    self.move_clock_to(at.nanos());
+                    self.wake();
+                }
+                Some(_) | None => {
+                    self.move_clock_to(end);
+                    if answering {
+                        self.answer_all();
+                    }
+                    return;
+                }
+            }
+        }
+        panic!("more than {TIMEOUTS_MAX} timeouts in {duration:?}");
+    }
+
+    fn move_clock_to(&mut self, boot: u64) {
+        self.wall += i64::try_from(boot - self.boot).expect("time moves forward, by less than 292 years");
+        self.boot = boot;
+        self.etcd.expire(boot);
+    }
+
+    // ---- what the candidate does
+
+    /// Feeds one event in the same way as the driver: timeouts that are due come first.
+    pub fn event(&mut self, event: impl Into<Event>) {
+        if self.candidate.poll_timeout().is_some_and(|at| at <= self.now().boot) {
+            self.candidate.handle_timeout(self.now());
+        }
+        self.candidate.handle_event(self.now(), event.into());
+        self.take_effects();
+    }
+
+    fn take_effects(&mut self) {
+        let mut turn = Vec::new();
+        while let Some(effect) = self.candidate.poll_effect() {
+            turn.push(effect.clone());
+            match effect {
+                Effect::Etcd(EtcdEffect::Request(request)) => {
+                    let is_releasing = matches!(request.call, Call::DeleteLock { .. } | Call::Revoke { .. });
+                    assert!(
+                        !is_releasing || self.memory.is_none(),
+                        "{:?} although the term is still remembered",
+                        request.call
+                    );
+                    self.pending.push(Pending::Call(request));
+                }
+                Effect::Etcd(EtcdEffect::KeepAlive { stream, endpoint, lease }) => {
+                    assert!(!self.closed.contains(&stream), "a keep-alive on {stream:?}, which was closed");
+                    self.pending.push(Pending::KeepAlive { stream, endpoint, lease });
+                }
+                Effect::Etcd(EtcdEffect::CloseStream(stream)) => self.closed.push(stream),
+                Effect::Etcd(EtcdEffect::Redial(endpoint)) => self.redials.push(endpoint),
+                Effect::Etcd(EtcdEffect::Watch { watch, endpoint, target, from }) => {
+                    self.watches.push(OpenedWatch { id: watch, endpoint, target, from, created: false });
+                }
+                Effect::Etcd(EtcdEffect::Unwatch(watch)) => self.watches.retain(|open| open.id != watch),
+                Effect::SettleAnswers(id) => self.settling.push(id),
+                Effect::Publish(publication) => self.publications.push(publication),
+                Effect::StartWork { .. } | Effect::ExtendWork { .. } | Effect::StopWork { .. } => {
+                    self.orders.push(effect);
+                }
+                Effect::Lease(effect) => unreachable!("the lock is in etcd, but {effect:?} is for a Lease"),
+                Effect::Remember(memory) => self.memory = Some(memory),
+                Effect::Forget => self.memory = None,
+                Effect::Tell(notice) => self.notices.push(notice),
+                Effect::Exit => self.exited = true,
+            }
+        }
+        if !turn.is_empty() {
+            self.turns.push(turn);
+        }
+        if let Some(at) = self.candidate.poll_timeout() {
+            assert!(at > self.now().boot, "a hot loop: due at {at:?}, now {:?}", self.now().boot);
+        }
+    }
+
+    pub fn settle_answers(&mut self) {
+        let id = self.settling.pop().expect("the candidate waits for answers to settle");
+        self.event(Event::AnswersSettled { id });
+    }
+
+    pub fn is_settling(&self) -> bool {
+        !self.settling.is_empty()
+    }
+
+    pub fn settling(&self) -> &[OpId] {
+        &self.settling
+    }
+
+    // ---- what the cluster is shown
+
+    pub fn publications(&self) -> &[Publication] {
+        &self.publications
+    }
+
+    /// The role published last.
+    pub fn role(&self) -> Role {
+        self.publications.last().expect("a candidate publishes a role when it starts").role.clone()
+    }
+
+    /// The role published last is now visible in the cluster.
+    pub fn role_is_seen(&mut self) {
+        let id = self.publications.last().expect("a candidate publishes a role when it starts").id;
+        self.event(Event::Published { id });
+    }
+
+    /// Waits at most one interval for the next keep-alive, and returns its stream.
+    pub fn until_next_keep_alive(&mut self) -> StreamId {
+        for _ in 0..TIMEOUTS_MAX {
+            if let Some(Pending::KeepAlive { stream, .. }) =
+                self.pending.iter().find(|pending| pending.operation() == Operation::KeepAlive)
+            {
+                return *stream;
+            }
+            let at = self.candidate.poll_timeout().expect("a held lease is renewed");
+            self.move_clock_to(at.nanos());
+            self.wake();
+        }
+        panic!("no keep-alive after {TIMEOUTS_MAX} timeouts");
+    }
+}

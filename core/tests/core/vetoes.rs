@@ -1,0 +1,112 @@
+//! No candidate leads beside keys of the other layout, or in a store that is marked as reset for its epoch.
+
+use bellwether_core::election::{
+    AppHealthCheck, CallErrorKind, EndpointId, Epoch, Identity, LockKind, NotLeading, Operation, PublicState, Reason,
+    Settings, Timings, TimingsRequest, Vetoes, WatchTarget,
+};
+
+use crate::etcd::EtcdModel;
+use crate::queue::queued;
+use crate::scene::{CandidateTest, HEDGE, K, ME, NANO, RIVAL, RIVAL_LEASE, T};
+
+const VETOES: [(Vetoes, Reason, NotLeading); 2] = [
+    (Vetoes { other_layout: true, reset_in: None }, Reason::OtherLayout, NotLeading::OtherLayout),
+    (Vetoes { other_layout: false, reset_in: Some(Epoch(0)) }, Reason::StoreReset, NotLeading::StoreReset),
+];
+
+fn with_epoch(epoch: u64) -> Settings {
+    let timings = Timings::new(TimingsRequest::default()).expect("the default timings are valid");
+    Settings { epoch: Epoch(epoch), ..Settings::bare(Identity::new(ME), timings, LockKind::etcd(1), 10 + epoch) }
+}
+
+#[test]
+fn a_leader_resigns_at_its_next_renewal_and_leads_again_when_the_veto_is_gone() {
+    for (vetoes, reason, why) in VETOES {
+        for scene in [CandidateTest::new(), queued(1, AppHealthCheck::NotChecked)] {
+            let mut scene = scene.leader();
+            scene.etcd.vetoes = vetoes;
+            scene.live(K);
+            assert_eq!(scene.transitions(), [(PublicState::StandingDown, reason)]);
+            assert!(scene.etcd.lock().is_some(), "its answers are still valid");
+            scene.settle_answers();
+            scene.live(T * 2);
+            assert_eq!((scene.etcd.lock(), scene.view().not_leading.as_ref()), (None, Some(&why)));
+            scene.etcd.vetoes = Vetoes::default();
+            scene.live(K);
+            assert!(scene.leads());
+        }
+    }
+}
+
+#[test]
+fn a_claim_that_shows_a_veto_makes_no_leader() {
+    for (vetoes, ..) in VETOES {
+        let mut scene = CandidateTest::new().heir();
+        scene.etcd.vetoes = vetoes;
+        scene.rival_dies();
+        scene.answer_all();
+        assert_eq!((scene.transitions(), scene.etcd.lock()), (vec![], None));
+    }
+}
+
+#[test]
+fn a_vetoed_candidate_never_enters_a_queue() {
+    let mut scene = queued(1, AppHealthCheck::NotChecked);
+    scene.etcd.vetoes.other_layout = true;
+    let before = scene.etcd.header(EndpointId(0)).revision;
+    scene.live(T * 2);
+    assert_eq!(scene.etcd.header(EndpointId(0)).revision, before);
+}
+
+#[test]
+fn after_a_wipe_only_a_newcomer_with_a_higher_epoch_leads() {
+    let mut scene = CandidateTest::of(with_epoch(1)).leader();
+    scene.etcd.wipe();
+    scene.live(K);
+    for epoch in 0..3 {
+        scene = scene.restarted(T + NANO, with_epoch(epoch));
+        scene.live(T);
+        assert_eq!(scene.view().not_leading, (epoch < 2).then_some(NotLeading::StoreReset));
+    }
+}
+
+#[test]
+fn a_term_that_is_given_out_again_shows_a_wipe_although_no_revision_went_back() {
+    let mut scene = CandidateTest::new().leader();
+    let token = scene.token();
+    scene.etcd = EtcdModel::new();
+    scene.rival_registers(RIVAL, RIVAL_LEASE);
+    scene.rival_claims(RIVAL, RIVAL_LEASE);
+    assert_eq!(scene.etcd.lock().map(|lock| lock.create_revision), Some(token));
+    scene.live(K);
+    assert_eq!(scene.etcd.vetoes.reset_in, Some(Epoch(0)));
+}
+
+/// Returns the store as it was before one read showed it wiped.
+fn read_a_wiped_store(scene: &mut CandidateTest) -> EtcdModel {
+    let before = scene.etcd.clone();
+    scene.etcd.wipe();
+    scene.end_watch(&WatchTarget::Lock, CallErrorKind::Unavailable);
+    scene.pass(HEDGE);
+    scene.answer(Operation::Observe);
+    assert_eq!(scene.view().not_leading, Some(NotLeading::StoreReset));
+    before
+}
+
+#[test]
+fn a_mark_that_was_lost_is_written_again() {
+    let mut scene = CandidateTest::new().heir();
+    read_a_wiped_store(&mut scene);
+    scene.answer(Operation::Observe);
+    scene.fail(Operation::MarkReset, CallErrorKind::Unavailable);
+    scene.live(K);
+    assert_eq!(scene.etcd.vetoes.reset_in, Some(Epoch(0)));
+}
+
+#[test]
+fn one_answer_of_another_store_leaves_no_mark_in_the_right_one() {
+    let mut scene = CandidateTest::with_endpoints(3).heir();
+    scene.etcd = read_a_wiped_store(&mut scene);
+    scene.live(T * 2);
+    assert_eq!(scene.etcd.vetoes.reset_in, None);
+}
