@@ -60,8 +60,8 @@ impl EtcdLock {
             AnnouncementState::Due { at, .. } if now.boot >= at => {
                 self.announcement = AnnouncementState::Counting { token };
                 // After a watch has failed, a read is already planned, with a backoff.
-                if self.is_observation_fresh {
-                    self.observe_at = now.boot;
+                if !self.reads.is_backing_off() {
+                    self.reads.read_at(now.boot);
                 }
             }
             AnnouncementState::Writing { .. } => {
@@ -79,7 +79,7 @@ impl EtcdLock {
     /// Decides after a read of the line whether an announcement is needed.
     pub(super) fn on_candidates_counted(&mut self) {
         if let AnnouncementState::Counting { token } = self.announcement {
-            let is_long = usize::try_from(self.candidates_total).unwrap_or(usize::MAX) > self.front;
+            let is_long = self.line.is_longer_than(self.keys.front);
             self.announcement =
                 if is_long { AnnouncementState::Writing { token } } else { AnnouncementState::Done { token } };
         }
@@ -107,7 +107,7 @@ impl EtcdLock {
     pub(super) fn lock_watch_target(&self) -> WatchTarget {
         if self.is_queue() {
             self.front_watch_target()
-        } else if self.link.is_follower() && self.ahead != Ahead::Nobody && self.is_behind_the_front() {
+        } else if self.link.is_follower() && *self.line.ahead() != Ahead::Nobody && self.is_behind_the_front() {
             WatchTarget::Announcement
         } else {
             WatchTarget::Lock
@@ -115,9 +115,6 @@ impl EtcdLock {
     }
 
     fn is_behind_the_front(&self) -> bool {
-        let mut front = self.candidates.iter().take(self.front);
-        self.place().is_some()
-            && self.candidates.len() >= self.front
-            && front.all(|candidate| candidate.identity != self.settings.identity)
+        self.place().is_some() && self.line.has_front_without(self.keys.front, &self.settings.identity)
     }
 }

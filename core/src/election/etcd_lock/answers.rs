@@ -1,12 +1,11 @@
 //! Checks whether an answer of etcd may be used, and passes it to the code that waits for it.
 
 use super::calls::{Call, Operation};
+use super::direct_requests::Direct;
 use super::endpoints::Membership;
 use super::errors::{CallError, CallErrorKind};
-use super::observed_state::Registration;
 use super::pending_requests::SentRequest;
 use super::replies::{Answer, Body, EtcdEvent, Header};
-use super::reset::LostHistory;
 use super::{EtcdLock, failure, timeout_error};
 use crate::election::contract::LockTask;
 use crate::election::ids::{EndpointId, LeaseId, OpId, Revision};
@@ -15,14 +14,8 @@ use crate::election::notice::{ClaimResult, Notice, Reason};
 
 impl EtcdLock {
     pub(super) fn on_answered(&mut self, now: Reading, id: OpId, result: Result<Answer, CallError>) {
-        if let Some(place) = self.probes.iter().position(|sent| sent.id == id) {
-            let sent = self.probes.swap_remove(place);
-            self.on_probed(now, &sent, result);
-        } else if let Some(place) = self.store_checks.iter().position(|sent| sent.id == id) {
-            let sent = self.store_checks.swap_remove(place);
-            self.on_store_checked(now, &sent, result);
-        } else if let Some(sent) = self.marking.take_if(|sent| sent.id == id) {
-            self.on_marked(&sent, result);
+        if let Some((purpose, sent)) = self.direct.finish(id) {
+            self.on_direct_answer(now, purpose, &sent, result);
         } else if self.is_awaiting_confirm(id) {
             self.on_confirm_answered(now, id, result);
         } else {
@@ -35,6 +28,20 @@ impl EtcdLock {
                     }
                 }
             }
+        }
+    }
+
+    pub(super) fn on_direct_answer(
+        &mut self,
+        now: Reading,
+        purpose: Direct,
+        sent: &SentRequest,
+        result: Result<Answer, CallError>,
+    ) {
+        match purpose {
+            Direct::Probe => self.on_probed(now, sent, result),
+            Direct::StoreCheck => self.on_store_checked(now, sent, result),
+            Direct::Mark => self.on_marked(sent, result),
         }
     }
 
@@ -92,6 +99,32 @@ impl EtcdLock {
         self.on_lease_missing(lease);
     }
 
+    /// Notes a failure of something that is repeated until it works. These failures show whether etcd answers.
+    pub(super) fn note_failure(&mut self, now: Reading, endpoint: EndpointId, operation: Operation, error: CallError) {
+        // "Out of space" is an answer: reads and renewals still work.
+        if error.kind != CallErrorKind::NoSpace {
+            self.contact.note_failure(now.boot);
+        }
+        self.endpoints.note_failure(now.boot, endpoint, operation, error.kind);
+        if error.kind == CallErrorKind::Timeout {
+            self.watches.close_on(endpoint, &mut self.out);
+        }
+        self.report(failure(endpoint, operation, error));
+    }
+
+    /// Updates whether etcd is reachable, and reports each change.
+    pub(super) fn advance_contact(&mut self, now: Reading) {
+        if let Some(change) = self.contact.advance(now.boot, self.attempt_timeout()) {
+            self.report(change);
+        }
+        let renewal = self.settings.timings.keepalive_interval() + self.attempt_timeout();
+        if self.contact.is_unreachable() && self.contact.is_silent_for(now.boot, renewal) {
+            // A lock counts as idle only while etcd answers. If one operation fails again and again but keep-alives are
+            // answered, the count goes on.
+            self.campaign.end_idle_time();
+        }
+    }
+
     pub(super) fn expire_requests(&mut self, now: Reading) {
         for id in self.pending.overdue(now.boot, self.attempt_timeout()) {
             self.on_request_failed(now, id, timeout_error());
@@ -122,8 +155,7 @@ impl EtcdLock {
         {
             lease.renew_by(now.boot);
         }
-        self.answered_at = Some(now.boot);
-        self.failing_since = None;
+        self.contact.note_answer(now.boot);
         match floor {
             Some(floor) if header.revision < floor => self.on_store_reset(now, floor, header.revision),
             Some(_) | None => true,
@@ -134,16 +166,16 @@ impl EtcdLock {
     /// Returns whether the answer may be used. Only a candidate that is already barred may use it, because it cannot
     /// lead.
     pub(super) fn on_store_reset(&mut self, now: Reading, seen: Revision, shows: Revision) -> bool {
-        let lost = self.known_history();
-        self.revision_seen = shows;
-        self.endpoints.forget_revisions();
-        if self.is_barred() {
+        let was_barred = self.is_barred();
+        if was_barred {
             self.observed_lock.forget(Revision(0));
-            return true;
+        } else {
+            self.report(Notice::StoreReset { seen, now: shows });
+            self.bar(now);
         }
-        self.report(Notice::StoreReset { seen, now: shows });
-        self.bar(now, lost);
-        false
+        self.history.restart_at(shows);
+        self.endpoints.forget_revisions();
+        was_barred
     }
 
     /// Remembers the revision of each answer from this candidate's store, also if no code waits for the answer any
@@ -158,15 +190,15 @@ impl EtcdLock {
             self.endpoints.note_revision(endpoint, header.revision);
         }
         if self.is_of_own_store(origin) {
-            self.revision_seen = self.revision_seen.max(header.revision);
+            self.history.note_revision(header.revision);
         }
     }
 
     /// Bars this candidate from leading until its process is restarted. It releases everything and only follows the
     /// leader. If clients may still rely on its answers, it lets the lease expire instead of revoking it.
-    pub(super) fn bar(&mut self, now: Reading, lost: LostHistory) {
-        self.lost_history = Some(lost);
-        self.veto = None;
+    pub(super) fn bar(&mut self, now: Reading) {
+        self.history.lose(&self.endpoints);
+        self.veto.lift();
         let must_keep_lock = self.link.is_follower() && (self.must_keep_lock() || self.is_resuming());
         let answers_are_valid =
             self.link.term().is_some() || self.link.directive.task == LockTask::Keep || must_keep_lock;
@@ -174,17 +206,17 @@ impl EtcdLock {
             self.link.lose(Reason::StoreReset);
         }
         self.pending.give_up_all();
-        self.drop_watches();
+        self.watches.close_all(&mut self.out);
         // The revisions of a reset store start again from a lower number.
         self.observed_lock.forget(Revision(0));
         self.forget_ahead();
-        self.registration = Registration::None;
+        self.own_key.forget();
         if answers_are_valid {
             self.drop_lease();
         } else {
             self.revoke_lease(now);
         }
-        self.observe_at = now.boot;
+        self.reads.read_at(now.boot);
     }
 }
 

@@ -8,7 +8,7 @@ use super::calls::{Call, Operation};
 use super::endpoints::Agreement;
 use super::keys::LockKey;
 use super::lease::Lease;
-use super::observed_state::{Ahead, Registration};
+use super::observed_state::Ahead;
 use super::pending_requests::SentRequest;
 use super::replies::Header;
 use crate::election::ids::{LeaseId, Term};
@@ -23,14 +23,45 @@ const CLAIM_DELAY_MAX: Duration = Duration::from_millis(200);
 /// After the lock has been free for this long, no other candidate wants it, and a cool-down ends.
 pub(super) const UNCLAIMED_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How long a renewal waits for the answer to a claim. The watch may show this candidate's own claim before the answer
+/// arrives. That answer usually allows the candidate to lead without another renewal. It will arrive soon, and a
+/// renewal in between would only delay it.
+const CLAIM_ANSWER_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// The times that decide when to claim, and what to do with a lock that this candidate holds without leading.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Campaign {
+    /// How long this candidate lets the heir go first when the lock is free.
+    claim_delay: Option<Duration>,
+    /// Since when the lock key is attached to this candidate's lease although the candidate does not lead.
+    idle_since: Option<Instant>,
+    /// When this candidate was last not allowed to lead, for example because its application was unhealthy.
+    ineligible_at: Option<Instant>,
+}
+
+impl Campaign {
+    /// The lock is held. When it is free again, the delay is drawn again.
+    pub(super) const fn forget_claim_delay(&mut self) {
+        self.claim_delay = None;
+    }
+
+    pub(super) const fn end_idle_time(&mut self) {
+        self.idle_since = None;
+    }
+
+    pub(super) const fn note_ineligible(&mut self, now: Instant) {
+        self.ineligible_at = Some(now);
+    }
+}
+
 impl EtcdLock {
     pub(super) fn advance_campaign(&mut self, now: Reading) {
         self.resolve_idle_lock(now);
         if self.claim_at().is_some_and(|at| now.boot >= at) && !self.pending.is_pending(Operation::Claim) {
             let lease = self.held_lease().expect("only a holder of a lease may claim").id;
             self.request(now, Call::Claim { lease, record: self.record(now, Some(now.wall)) });
-        } else if self.observed_lock.free_since().is_some() && self.claim_delay.is_none() {
-            self.claim_delay = Some(self.out.random.between(CLAIM_DELAY_MIN, CLAIM_DELAY_MAX));
+        } else if self.observed_lock.free_since().is_some() && self.campaign.claim_delay.is_none() {
+            self.campaign.claim_delay = Some(self.out.random.between(CLAIM_DELAY_MIN, CLAIM_DELAY_MAX));
         }
     }
 
@@ -40,15 +71,15 @@ impl EtcdLock {
             && self.link.is_standing_by()
             && !self.is_barred()
             && !self.is_kept_out()
-            && self.agreement == Agreement::Agreed
+            && self.comparison.agreement() == Agreement::Agreed
             && self.may_lead()
             && !self.link.directive.work_is_running
-            && matches!(self.registration, Registration::Registered { .. })
+            && self.place().is_some()
             && self.held_lease().is_some_and(|lease| lease.last_keep_alive.is_some());
         let free_since = self.observed_lock.free_since().filter(|_| may)?;
-        let in_turn = match self.ahead {
+        let in_turn = match self.line.ahead() {
             Ahead::Nobody => free_since,
-            Ahead::Unknown | Ahead::Candidate { .. } => free_since.after(self.claim_delay?),
+            Ahead::Unknown | Ahead::Candidate { .. } => free_since.after(self.campaign.claim_delay?),
         };
         let back = self.link.not_before().map(|until| until.min(free_since.after(UNCLAIMED_TIMEOUT)));
         Some(back.map_or(in_turn, |back| back.max(in_turn)))
@@ -106,12 +137,12 @@ impl EtcdLock {
         let freed_at = self
             .observed_lock
             .freed_at()
-            .filter(|freed_at| self.ineligible_at.is_none_or(|ineligible_at| *freed_at > ineligible_at));
+            .filter(|freed_at| self.campaign.ineligible_at.is_none_or(|ineligible_at| *freed_at > ineligible_at));
         if let Some(freed_at) = freed_at {
             self.report(Notice::TookOver(now.boot.since(freed_at)));
         }
         self.pending.give_up(Operation::Claim);
-        self.idle_since = None;
+        self.campaign.idle_since = None;
         let right = self.held_lease().and_then(Lease::right).expect("only a confirmed renewal makes a leader");
         self.link.win(term, right, reason);
     }
@@ -129,13 +160,27 @@ impl EtcdLock {
         (!self.is_barred() && self.may_lead() && !staying_away && lock.is_unmodified()).then_some(lock)
     }
 
+    /// Notes since when the lock is held without leading. Runs at every `advance`, because if etcd answers nothing but
+    /// keep-alives, no read triggers it.
+    pub(super) fn note_idle_lock(&mut self, now: Reading) {
+        if !self.is_held() || !(self.link.is_standing_by() || self.link.is_in_jeopardy()) {
+            self.campaign.idle_since = None;
+        } else if self.campaign.idle_since.is_none() && !self.contact.is_unreachable() {
+            self.campaign.idle_since = Some(now.boot);
+            let delay = if self.pending.is_pending(Operation::Claim) { CLAIM_ANSWER_TIMEOUT } else { Duration::ZERO };
+            if let Some(lease) = self.held_lease_mut() {
+                lease.renew_by(now.boot.after(delay));
+            }
+        }
+    }
+
     /// Resolves a lock key that has my lease although I do not lead, for example because a claim or a release seemed to
     /// be lost. If I may lead, the next confirmed renewal adopts the key. Otherwise the key is deleted. If neither has
     /// happened after one lease TTL, the lease is revoked, because otherwise no candidate could ever lead again. The
     /// key is not deleted while clients may still rely on earlier answers: it protects them even if another writer has
     /// overwritten it.
     fn resolve_idle_lock(&mut self, now: Reading) {
-        let Some(since) = self.idle_since else { return };
+        let Some(since) = self.campaign.idle_since else { return };
         if now.boot >= since.after(self.lease_ttl()) {
             if self.link.is_in_jeopardy() {
                 self.abandon_lease(now);
@@ -174,11 +219,7 @@ impl EtcdLock {
 
     pub(super) fn campaign_deadline(&self) -> Option<Instant> {
         let claim = self.claim_at().filter(|_| !self.pending.is_pending(Operation::Claim));
-        let retry = match self.registration {
-            Registration::Taken { retry_at } => Some(retry_at),
-            Registration::None | Registration::Registered { .. } | Registration::Leaving { .. } => None,
-        };
-        let revoke = self.idle_since.map(|since| since.after(self.lease_ttl()));
-        claim.into_iter().chain(retry).chain(revoke).chain(self.absent_until()).min()
+        let revoke = self.campaign.idle_since.map(|since| since.after(self.lease_ttl()));
+        claim.into_iter().chain(self.own_key.retry_at()).chain(revoke).chain(self.absent_until()).min()
     }
 }

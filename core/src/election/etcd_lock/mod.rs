@@ -9,7 +9,13 @@ mod answers;
 mod calls;
 mod campaign;
 mod contact;
+mod direct_requests;
 mod endpoints;
+mod history;
+mod own_key;
+mod read_schedule;
+mod status;
+mod watches;
 mod errors;
 mod keys;
 mod lease;
@@ -33,9 +39,8 @@ mod veto;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::backoff::Backoff;
 use super::contract::{Directive, LeadershipLink, LockTask, LockUpdate};
-use super::ids::{EndpointId, Identity, LeaseId, Revision};
+use super::ids::EndpointId;
 use super::instant::{Instant, Reading};
 use super::notice::Notice;
 use super::outbox::Outbox;
@@ -43,144 +48,89 @@ use super::settings::{LockKind, Settings};
 use super::view::{CandidateView, EndpointView};
 use announcement::AnnouncementState;
 pub use calls::{CANDIDATES_LISTED_MAX, Call, EtcdEffect, Operation, Place, Request, WatchTarget};
-use endpoints::{Agreement, EndpointPool};
+use campaign::Campaign;
+use contact::Contact;
+use direct_requests::DirectRequests;
+use endpoints::EndpointPool;
+use history::History;
+use own_key::OwnKey;
+use read_schedule::ReadSchedule;
+use stores::StoreComparison;
+use watches::Watches;
 pub use errors::{CallError, CallErrorKind, Unsupported};
 pub use keys::{CandidateKey, CandidateRecord, LockKey, Vetoes};
 use lease::{Lease, LeaseState};
 pub use line::order_of_claims;
-use observed_state::{ActiveWatch, Ahead, LineEntry, ObservedLock, Registration};
-use pending_requests::{PendingRequests, RequestSender, SentRequest};
+use observed_state::{ObservedLine, ObservedLock};
+use pending_requests::{PendingRequests, RequestSender};
 use release::ReleaseState;
 pub use replies::{Alarms, Answer, Body, EtcdEvent, Header, WatchedChange};
-use reset::{LostHistory, SeenLock};
 use resume::Inherited;
 pub use settings::{EtcdKeys, FRONT_SIZE, Layout};
-use veto::Veto;
+use veto::KnownVeto;
 
-/// The lock as this candidate knows it, and the state that is needed to win, keep and release it.
+/// The lock as this candidate knows it, and the state that is needed to win, keep and release it. Each part keeps its
+/// own fields right. The methods of this type say what one part means for the others.
 #[derive(Debug)]
 pub(super) struct EtcdLock {
     settings: Arc<Settings>,
-    endpoints_total: usize,
-    /// How many candidates at the front of the line watch the lock key itself.
-    front: usize,
+    keys: EtcdKeys,
     pub(super) out: Outbox,
     link: LeadershipLink,
-    release_state: ReleaseState,
-    /// Present once this candidate has found that the store was wiped or restored.
-    lost_history: Option<LostHistory>,
-    /// The last write of the reset mark, until it is answered.
-    marking: Option<SentRequest>,
-    veto: Option<Veto>,
-    /// The store revision to which `veto` belongs; `None` before the first read.
-    vetoes_read_at: Option<Revision>,
 
+    // What this candidate holds, and what it does with it.
     lease: LeaseState,
-    registration: Registration,
-    /// Whether its next registration is the first one.
-    entry: LineEntry,
-    /// The lease of another process that has registered this identity, and when this candidate first noticed it.
-    identity_taken_by: Option<(Option<LeaseId>, Instant)>,
-    observed_lock: ObservedLock,
-    ahead: Ahead,
-    /// The store revision to which `ahead` belongs.
-    ahead_revision: Revision,
-
-    endpoints: EndpointPool,
-    pending: PendingRequests,
-    /// The probes in flight, at most one per endpoint.
-    probes: Vec<SentRequest>,
-    alarms: Alarms,
-    /// Requests in flight that check whether an endpoint belongs to the store in which this candidate is registered.
-    store_checks: Vec<SentRequest>,
-    agreement: Agreement,
-    start_over_not_before: Instant,
-    /// In a queue: until when this candidate has no key, because its endpoints lead to several stores.
-    compare_again_at: Option<Instant>,
-
-    /// In a queue: the last part of the oldest key's name.
-    front_key: Option<Identity>,
-    lock_watch: Option<ActiveWatch>,
-    ahead_watch: Option<ActiveWatch>,
-    /// Whether the lock was read after the last failure of a watch.
-    is_observation_fresh: bool,
-    observe_at: Instant,
-    watch_backoff: Backoff,
-
-    /// The highest revision in any header from this candidate's store.
-    revision_seen: Revision,
-    newest_lock: SeenLock,
-    answered_at: Option<Instant>,
-    failing_since: Option<Instant>,
-    is_unreachable: bool,
-
-    /// How long this candidate lets the heir go first when the lock is free.
-    claim_delay: Option<Duration>,
-    /// Since when the lock key is attached to this candidate's lease although the candidate does not lead.
-    idle_since: Option<Instant>,
-    /// When this candidate was last not allowed to lead, for example because its application was unhealthy.
-    ineligible_at: Option<Instant>,
-
-    announcement: AnnouncementState,
-    candidates: Vec<CandidateView>,
-    candidates_total: u64,
+    own_key: OwnKey,
     inherited: Inherited,
-    /// The deadline for leading with the inherited lease. Until then its keep-alives hold the lock.
-    resume_by: Option<Instant>,
+    campaign: Campaign,
+    announcement: AnnouncementState,
+    release_state: ReleaseState,
+
+    // What it knows of the store.
+    observed_lock: ObservedLock,
+    line: ObservedLine,
+    veto: KnownVeto,
+    alarms: Alarms,
+    history: History,
+
+    // How it asks the store.
+    endpoints: EndpointPool,
+    comparison: StoreComparison,
+    contact: Contact,
+    pending: PendingRequests,
+    direct: DirectRequests,
+    watches: Watches,
+    reads: ReadSchedule,
 }
 
 impl EtcdLock {
     pub(super) fn new(settings: Arc<Settings>, directive: Directive, now: Reading, mut out: Outbox) -> Self {
-        let LockKind::Etcd(EtcdKeys { endpoints: endpoints_total, front, layout: _ }) = settings.lock else {
-            unreachable!("the settings are of another lock")
-        };
-        let endpoints = EndpointPool::new(now.boot, endpoints_total, &mut out.random);
+        let LockKind::Etcd(keys) = settings.lock else { unreachable!("the settings are of another lock") };
+        let endpoints = EndpointPool::new(now.boot, keys.endpoints, &mut out.random);
         let inherited = Inherited::of(settings.inheritance.clone());
         Self {
             settings,
-            endpoints_total,
-            front,
+            keys,
             out,
             link: LeadershipLink::new(directive),
-            release_state: ReleaseState::None,
-            lost_history: None,
-            marking: None,
-            veto: None,
-            vetoes_read_at: None,
             lease: LeaseState::None,
-            registration: Registration::None,
-            entry: LineEntry::First,
-            identity_taken_by: None,
-            observed_lock: ObservedLock::unknown(),
-            ahead: Ahead::Unknown,
-            ahead_revision: Revision(0),
-            endpoints,
-            pending: PendingRequests::default(),
-            probes: Vec::new(),
-            alarms: Alarms::default(),
-            store_checks: Vec::new(),
-            agreement: Agreement::Pending,
-            start_over_not_before: now.boot,
-            compare_again_at: None,
-            front_key: None,
-            lock_watch: None,
-            ahead_watch: None,
-            is_observation_fresh: true,
-            observe_at: now.boot,
-            watch_backoff: Backoff::STORE,
-            revision_seen: Revision(0),
-            newest_lock: SeenLock::NONE,
-            answered_at: None,
-            failing_since: None,
-            is_unreachable: false,
-            claim_delay: None,
-            idle_since: None,
-            ineligible_at: None,
-            announcement: AnnouncementState::None,
-            candidates: Vec::new(),
-            candidates_total: 0,
+            own_key: OwnKey::default(),
             inherited,
-            resume_by: None,
+            campaign: Campaign::default(),
+            announcement: AnnouncementState::None,
+            release_state: ReleaseState::None,
+            observed_lock: ObservedLock::unknown(),
+            line: ObservedLine::UNKNOWN,
+            veto: KnownVeto::default(),
+            alarms: Alarms::default(),
+            history: History::EMPTY,
+            endpoints,
+            comparison: StoreComparison::new(now.boot),
+            contact: Contact::default(),
+            pending: PendingRequests::default(),
+            direct: DirectRequests::default(),
+            watches: Watches::default(),
+            reads: ReadSchedule::new(now.boot),
         }
     }
 
@@ -254,12 +204,12 @@ impl EtcdLock {
             self.held_lease().and_then(|lease| lease.deadline(attempt_timeout)),
             self.pending.deadline(attempt_timeout),
             self.probe_deadline(),
-            self.compare_again_at,
+            self.comparison.absent_until(),
             self.observation_deadline(),
             self.campaign_deadline(),
             self.announcement_deadline(),
             self.release_state.deadline(),
-            self.contact_deadline(),
+            self.contact.deadline(attempt_timeout),
             self.inheritance_deadline(),
         ]
         .into_iter()
@@ -278,11 +228,11 @@ impl EtcdLock {
     }
 
     pub(super) fn candidates(&self) -> &[CandidateView] {
-        &self.candidates
+        self.line.candidates()
     }
 
     pub(super) const fn candidates_total(&self) -> u64 {
-        self.candidates_total
+        self.line.total()
     }
 
     pub(super) fn endpoint_views(&self) -> Vec<EndpointView> {
@@ -318,7 +268,7 @@ impl EtcdLock {
     fn sender(&mut self, now: Reading) -> (&mut PendingRequests, RequestSender<'_>) {
         let sender = RequestSender {
             now,
-            floor: self.revision_seen,
+            floor: self.history.revision(),
             attempt_timeout: self.settings.timings.attempt_timeout(),
             hedge_delay: self.settings.timings.hedge_delay(),
             queued: self.queue_lease(),

@@ -1,9 +1,9 @@
 //! What a candidate knows about the lock key and its place in the line, and since when.
 
-use super::calls::WatchTarget;
-use super::keys::LockKey;
-use crate::election::ids::{EndpointId, Identity, LeaseId, Revision, WatchId};
+use super::keys::{CandidateKey, LockKey};
+use crate::election::ids::{Identity, LeaseId, Revision};
 use crate::election::instant::Instant;
+use crate::election::view::CandidateView;
 use crate::protections::Protection;
 
 /// The lock key at a revision of the store.
@@ -117,34 +117,63 @@ impl Ahead {
     }
 }
 
-/// Whether a candidate has been in line before.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum LineEntry {
-    /// It has not been in line.
-    First,
-    /// It has been in line and registers again. Its pod does not count as newer than those that stayed in line.
-    Again,
-}
-
-/// This candidate's own registration.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Registration {
-    /// Not registered: the next `advance` registers, if the candidate belongs in the line.
-    None,
-    /// In line, at this place.
-    Registered { create_revision: Revision },
-    /// Another process has registered this identity. The next attempt is at `retry_at`.
-    Taken { retry_at: Instant },
-    /// The candidate key is being deleted. The next registration is at the end of the line.
-    Leaving { create_revision: Revision },
-}
-
-/// An open watch.
+/// The line as of the last read.
 #[derive(Clone, Debug)]
-pub(super) struct ActiveWatch {
-    pub(super) id: WatchId,
-    pub(super) endpoint: EndpointId,
-    pub(super) target: WatchTarget,
-    /// The deadline for etcd's acknowledgement; `None` after it has arrived.
-    pub(super) acknowledge_by: Option<Instant>,
+pub(super) struct ObservedLine {
+    /// The oldest candidates.
+    candidates: Vec<CandidateView>,
+    total: u64,
+    /// The last part of the oldest key's name.
+    oldest_key: Option<Identity>,
+    ahead: Ahead,
+    /// The store revision to which `ahead` belongs.
+    ahead_revision: Revision,
+}
+
+impl ObservedLine {
+    pub(super) const UNKNOWN: Self =
+        Self { candidates: Vec::new(), total: 0, oldest_key: None, ahead: Ahead::Unknown, ahead_revision: Revision(0) };
+
+    pub(super) fn on_read(&mut self, oldest: Vec<CandidateKey>, total: u64) {
+        self.oldest_key = oldest.first().map(|first| first.identity.clone());
+        let view = |key: CandidateKey| CandidateView { identity: key.owner().clone(), record: key.record };
+        self.candidates = oldest.into_iter().map(view).collect();
+        self.total = total;
+    }
+
+    /// Returns whether another candidate is ahead than before.
+    pub(super) fn set_ahead(&mut self, ahead: Ahead, at: Revision) -> bool {
+        let has_changed = self.ahead != ahead;
+        (self.ahead, self.ahead_revision) = (ahead, at);
+        has_changed
+    }
+
+    pub(super) const fn ahead(&self) -> &Ahead {
+        &self.ahead
+    }
+
+    pub(super) const fn ahead_revision(&self) -> Revision {
+        self.ahead_revision
+    }
+
+    pub(super) fn candidates(&self) -> &[CandidateView] {
+        &self.candidates
+    }
+
+    pub(super) const fn total(&self) -> u64 {
+        self.total
+    }
+
+    pub(super) fn oldest_key(&self) -> Option<Identity> {
+        self.oldest_key.clone()
+    }
+
+    pub(super) const fn is_longer_than(&self, front: usize) -> bool {
+        self.total > front as u64
+    }
+
+    /// Whether other candidates than `me` fill the first `front` places.
+    pub(super) fn has_front_without(&self, front: usize, me: &Identity) -> bool {
+        self.candidates.get(..front).is_some_and(|front| front.iter().all(|candidate| candidate.identity != *me))
+    }
 }

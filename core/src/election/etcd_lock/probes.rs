@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::calls::{Call, EtcdEffect, Operation, Request};
+use super::direct_requests::Direct;
 use super::errors::CallError;
 use super::pending_requests::SentRequest;
 use super::replies::{Answer, Body, Header};
@@ -22,9 +23,9 @@ impl EtcdLock {
 
     pub(super) fn advance_probes(&mut self, now: Reading) {
         for endpoint in self.endpoints.take_due(now.boot) {
-            if self.probes.iter().all(|sent| sent.endpoint != endpoint) {
+            if !self.direct.is_probing(endpoint) {
                 let sent = self.send_once(now, endpoint, Call::Probe);
-                self.probes.push(sent);
+                self.direct.add(Direct::Probe, sent);
             }
         }
     }
@@ -75,7 +76,7 @@ impl EtcdLock {
         self.endpoints.note_failure(now.boot, endpoint, operation, error.kind);
         if self.endpoints.preferred().is_none() {
             // No endpoint gets requests any more, so no other failure will show that etcd does not answer.
-            self.failing_since.get_or_insert(now.boot);
+            self.contact.note_failure(now.boot);
         }
         self.report(failure(endpoint, operation, error));
     }
@@ -101,19 +102,12 @@ impl EtcdLock {
     }
 
     pub(super) fn expire_probes(&mut self, now: Reading) {
-        let timeout = self.probe_timeout();
-        let is_overdue = |sent: &SentRequest| now.boot >= sent.at.boot.after(timeout);
-        for sent in self.probes.extract_if(.., |sent| is_overdue(sent)).collect::<Vec<_>>() {
-            self.on_probed(now, &sent, Err(timeout_error()));
-        }
-        for sent in self.store_checks.extract_if(.., |sent| is_overdue(sent)).collect::<Vec<_>>() {
-            self.on_store_checked(now, &sent, Err(timeout_error()));
+        for (purpose, sent) in self.direct.take_overdue(now.boot, self.probe_timeout()) {
+            self.on_direct_answer(now, purpose, &sent, Err(timeout_error()));
         }
     }
 
     pub(super) fn probe_deadline(&self) -> Option<Instant> {
-        let timeout = self.probe_timeout();
-        let overdue = self.probes.iter().chain(&self.store_checks).map(|sent| sent.at.boot.after(timeout));
-        overdue.chain(self.endpoints.next_probe()).min()
+        self.direct.deadline(self.probe_timeout()).into_iter().chain(self.endpoints.next_probe()).min()
     }
 }

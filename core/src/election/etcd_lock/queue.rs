@@ -13,14 +13,13 @@ use super::campaign::UNCLAIMED_TIMEOUT;
 use super::endpoints::Agreement;
 use super::keys::LockKey;
 use super::lease::Lease;
-use super::observed_state::{Ahead, LineEntry};
+use super::observed_state::Ahead;
 use super::pending_requests::SentRequest;
 use super::replies::{Header, WatchedChange};
-use super::settings::{EtcdKeys, Layout};
+use super::settings::Layout;
 use crate::election::ids::{Identity, LeaseId, PodRevision, Term};
 use crate::election::instant::{Instant, Reading};
 use crate::election::notice::Reason;
-use crate::election::settings::LockKind;
 use crate::protections::Protection;
 
 /// A candidate that is not next reads who leads after a random delay of up to this duration, so that not all candidates
@@ -29,7 +28,7 @@ const OBSERVE_DELAY_MAX: Duration = Duration::from_secs(1);
 
 impl EtcdLock {
     pub(super) fn is_queue(&self) -> bool {
-        matches!(self.settings.lock, LockKind::Etcd(EtcdKeys { layout: Layout::Queue, .. }))
+        self.keys.layout == Layout::Queue
     }
 
     /// The pod revision, if it affects the order of the line. In a queue only the age of the keys counts, because the
@@ -71,30 +70,13 @@ impl EtcdLock {
 
     /// Whether what this candidate has found in the store forbids it to take the lock.
     pub(super) fn is_kept_out(&self) -> bool {
-        self.veto.is_some() || self.compare_again_at.is_some()
+        self.veto.get().is_some() || self.comparison.absent_until().is_some()
     }
 
     /// Whether this candidate may create its key. In a queue it reads the vetoes first, because its key would end the
     /// term of a leader with the other layout.
     pub(super) fn may_register(&self) -> bool {
-        !self.must_stay_out() && (!self.is_queue() || self.vetoes_read_at.is_some())
-    }
-
-    /// Keeps this candidate out of the queue while its endpoints lead to several stores. Only its key can show that this
-    /// has ended. So it registers once per lease TTL, for as long as the checks of the endpoints take.
-    pub(super) fn stay_out_of_several_stores(&mut self, now: Reading) {
-        let applies = self.is_queue() && self.link.is_follower() && self.agreement == Agreement::Disagreed;
-        self.compare_again_at = self.compare_again_at.filter(|at| applies && now.boot < *at);
-        let is_compared = self.place().is_some() && self.store_checks.is_empty() && self.endpoints.are_all_tried();
-        if applies && is_compared {
-            self.compare_again_at = self.compare_again_at.or(Some(now.boot.after(self.lease_ttl())));
-            self.leave_line();
-        }
-    }
-
-    /// Whether this candidate has compared the stores with a key, and may have left the queue because they differ.
-    pub(super) fn has_found_several_stores(&self) -> bool {
-        self.is_queue() && self.entry == LineEntry::Again && self.agreement == Agreement::Disagreed
+        !self.must_stay_out() && (!self.is_queue() || self.veto.was_read())
     }
 
     /// In a queue, a new key may be gone again before the next probe of a refused endpoint.
@@ -114,7 +96,8 @@ impl EtcdLock {
     }
 
     /// Whether the candidate ahead holds the lock now.
-    pub(super) fn is_ahead_leading(&self, ahead: &Ahead, lock: &LockKey) -> bool {
+    pub(super) fn is_ahead_leading(&self, lock: &LockKey) -> bool {
+        let ahead = self.line.ahead();
         match ahead {
             Ahead::Candidate { create_revision, .. } if self.is_queue() => *create_revision == lock.create_revision,
             Ahead::Candidate { .. } | Ahead::Unknown | Ahead::Nobody => !self.is_queue() && ahead.is(&lock.holder),
@@ -123,28 +106,28 @@ impl EtcdLock {
 
     /// The key that is the lock.
     pub(super) fn lock_target(&self) -> WatchTarget {
-        self.front_key.clone().map_or(WatchTarget::Lock, WatchTarget::Candidate)
+        self.line.oldest_key().filter(|_| self.is_queue()).map_or(WatchTarget::Lock, WatchTarget::Candidate)
     }
 
     /// The key in front, or the whole queue while it is empty.
     pub(super) fn front_watch_target(&self) -> WatchTarget {
-        self.front_key.clone().map_or(WatchTarget::Line, WatchTarget::Candidate)
+        self.line.oldest_key().map_or(WatchTarget::Line, WatchTarget::Candidate)
     }
 
     /// The key in front has changed. Only a read shows which key is in front now.
     pub(super) fn on_front_changed(&mut self, now: Reading, change: &WatchedChange) {
-        let is_next = self.ahead == Ahead::Nobody;
+        let is_next = *self.line.ahead() == Ahead::Nobody;
         if let WatchedChange::Deleted(at) = change {
             self.on_lock_observed(now, *at, None);
         }
         let wait = if is_next { Duration::ZERO } else { self.out.random.between(Duration::ZERO, OBSERVE_DELAY_MAX) };
-        self.observe_at = self.observe_at.min(now.boot.after(wait));
+        self.reads.read_by(now.boot.after(wait));
     }
 
     /// Whether this candidate may lead by a key that it did not have to claim. A claim is only sent while all endpoints
     /// lead to one store, and a queue has no claims.
     pub(super) fn may_take_front(&self) -> bool {
-        !self.is_queue() || self.agreement == Agreement::Agreed
+        !self.is_queue() || self.comparison.agreement() == Agreement::Agreed
     }
 
     /// Leads if an observation shows this candidate's key in front. Like a claim, the observation confirms the

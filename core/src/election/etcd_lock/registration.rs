@@ -1,4 +1,4 @@
-//! This candidate's place in the line: its own key, attached to its lease.
+//! Enters the line and leaves it.
 
 use std::time::Duration;
 
@@ -6,11 +6,11 @@ use super::EtcdLock;
 use super::calls::{Call, Operation};
 use super::endpoints::Agreement;
 use super::keys::{CandidateKey, CandidateRecord};
-use super::observed_state::{LineEntry, Registration};
+use super::own_key::Registration;
 use super::pending_requests::SentRequest;
 use super::replies::Header;
 use crate::election::contract::LockTask;
-use crate::election::ids::LeaseId;
+use crate::election::ids::{LeaseId, Revision};
 use crate::election::instant::{Reading, WallTime};
 use crate::election::notice::Notice;
 
@@ -18,11 +18,14 @@ use crate::election::notice::Notice;
 const EXPIRY_SLACK: Duration = Duration::from_secs(1);
 
 impl EtcdLock {
+    /// This candidate's place in the line, if it is registered.
+    pub(super) const fn place(&self) -> Option<Revision> {
+        self.own_key.place()
+    }
+
     pub(super) fn advance_registration(&mut self, now: Reading) {
-        if let Registration::Taken { retry_at } = self.registration
-            && now.boot >= retry_at
-        {
-            self.registration = Registration::None;
+        if self.own_key.retry_at().is_some_and(|at| now.boot >= at) {
+            self.own_key.forget();
         }
         if self.link.directive.task.is_standing_down() {
             return;
@@ -36,7 +39,7 @@ impl EtcdLock {
     }
 
     fn update_registration(&mut self, now: Reading, lease: LeaseId) {
-        match self.registration {
+        match self.own_key.state() {
             Registration::None if self.is_resuming() => {
                 if let Some(call) = self.resume_call(now, lease).filter(|_| !self.pending.is_pending(Operation::Resume))
                 {
@@ -47,7 +50,7 @@ impl EtcdLock {
                 if self.belongs_in_line() && self.may_register() && !self.pending.is_pending(Operation::Register) =>
             {
                 let record = self.record(now, None);
-                let pod_revision = record.pod_revision.filter(|_| self.entry == LineEntry::First);
+                let pod_revision = record.pod_revision.filter(|_| !self.own_key.was_in_line());
                 self.request(now, Call::Register { lease, record: CandidateRecord { pod_revision, ..record } });
             }
             Registration::Leaving { create_revision } => {
@@ -75,7 +78,7 @@ impl EtcdLock {
     pub(super) fn withdraw_if_ineligible(&mut self, now: Reading) {
         self.end_absence(now);
         if self.link.is_follower() && (!self.may_lead() || self.must_stay_out()) {
-            self.ineligible_at = Some(now.boot);
+            self.campaign.note_ineligible(now.boot);
             self.pending.give_up(Operation::Claim);
             self.leave_line();
         }
@@ -88,16 +91,48 @@ impl EtcdLock {
             // has never led with it.
             return;
         }
-        if let Registration::Registered { create_revision } = self.registration {
-            self.registration = Registration::Leaving { create_revision };
+        if let Some(place) = self.place() {
+            self.own_key.leave(place);
+        }
+    }
+
+    /// Notices when another writer has deleted this candidate's own key.
+    pub(super) fn check_registration(&mut self, at: Revision, listed: &[CandidateKey], total: u64) {
+        let is_kept_out = self.is_queue() && self.link.is_follower() && self.is_kept_out() && !self.must_keep_lock();
+        if self.own_key.state() == Registration::None && (!self.belongs_in_line() || is_kept_out) {
+            self.remove_late_key(listed);
+        }
+        let Some(create_revision) = self.place() else { return };
+        if at < create_revision {
+            return;
+        }
+        let complete = u64::try_from(listed.len()).is_ok_and(|listed| listed == total);
+        let name = self.key_name();
+        let mine = listed.iter().find(|candidate| candidate.identity == name);
+        match mine {
+            Some(key) if key.create_revision == create_revision => {}
+            Some(_) => self.own_key.forget(),
+            None if complete => self.own_key.forget(),
+            None => {}
+        }
+    }
+
+    /// A late claim can write this candidate's key although the candidate is not in line any more. This deletes such a
+    /// key.
+    fn remove_late_key(&mut self, listed: &[CandidateKey]) {
+        let Some(lease) = self.held_lease().map(|lease| lease.id) else { return };
+        let name = self.key_name();
+        let mine = |key: &&CandidateKey| key.identity == name && key.lease == Some(lease);
+        if let Some(create_revision) = listed.iter().find(mine).map(|key| key.create_revision) {
+            self.own_key.leave(create_revision);
         }
     }
 
     /// Whether the start is complete: the candidate is in line if it belongs there, the lock was read, and all
     /// reachable endpoints belong to one store.
     fn may_stand_by(&self) -> bool {
-        let placed = match self.registration {
-            Registration::Registered { .. } => self.agreement == Agreement::Agreed,
+        let placed = match self.own_key.state() {
+            Registration::Registered { .. } => self.comparison.agreement() == Agreement::Agreed,
             Registration::None => !self.may_lead() && !self.endpoints.has_other_store(),
             Registration::Taken { .. } | Registration::Leaving { .. } => false,
         };
@@ -111,7 +146,7 @@ impl EtcdLock {
 
     /// The key is deleted. A late answer to its registration would show it as this candidate's place again.
     pub(super) fn on_unregistered(&mut self) {
-        self.registration = Registration::None;
+        self.own_key.forget();
         self.pending.give_up(Operation::Register);
     }
 
@@ -127,14 +162,12 @@ impl EtcdLock {
             return;
         }
         if key.lease == Some(lease) {
-            if self.link.is_starting() && self.endpoints_total > 1 {
+            if self.link.is_starting() && self.keys.endpoints > 1 {
                 self.forget_store();
                 self.pending.give_up(Operation::Observe);
-                self.revision_seen = header.revision;
+                self.history.note_revision(header.revision);
             }
-            self.identity_taken_by = None;
-            self.entry = LineEntry::Again;
-            self.registration = Registration::Registered { create_revision: key.create_revision };
+            self.own_key.on_registered(key.create_revision);
             self.on_new_place(sent.endpoint);
             self.check_refused_endpoints(now);
             self.forget_ahead();
@@ -142,12 +175,7 @@ impl EtcdLock {
             // The key of an earlier process of this candidate disappears when its lease expires. The key of another pod
             // stays.
             let retry_at = now.boot.after(self.settings.timings.keepalive_interval());
-            self.registration = Registration::Taken { retry_at };
-            let since = match self.identity_taken_by {
-                Some((lease, since)) if lease == key.lease => since,
-                Some(_) | None => now.boot,
-            };
-            self.identity_taken_by = Some((key.lease, since));
+            let since = self.own_key.on_taken(now.boot, key.lease, retry_at);
             let is_alive = now.boot >= since.after(self.lease_ttl() + EXPIRY_SLACK);
             self.report(Notice::IdentityTaken { lease: key.lease, is_alive });
         }

@@ -106,8 +106,8 @@ impl EtcdLock {
         self.disregard_earlier_requests();
         // Only a read can show when the key was deleted, and whether a new one exists.
         if self.observed_lock.lock().is_some_and(|lock| lock.create_revision == deleted) {
-            self.observed_lock.forget(self.revision_seen);
-            self.idle_since = None;
+            self.observed_lock.forget(self.history.revision());
+            self.campaign.end_idle_time();
         }
         if !self.link.is_leaving() && self.release_state != ReleaseState::None {
             self.finish_release(true);
@@ -144,12 +144,12 @@ impl EtcdLock {
         }
         self.forget_ahead();
         self.leave_line();
-        self.observed_lock.forget(self.revision_seen);
+        self.observed_lock.forget(self.history.revision());
         self.report_released();
     }
 
     fn leave(&mut self) {
-        self.drop_watches();
+        self.watches.close_all(&mut self.out);
         self.pending.give_up_all();
         self.report_released();
     }

@@ -11,7 +11,6 @@ use super::calls::{Call, EtcdEffect, Operation, Request};
 use super::errors::CallError;
 use super::keys::{CandidateKey, LockKey};
 use super::lease::{AnsweredKeepAlive, AttemptStage, KeepAliveStream, Lease, LeaseState, RenewalAttempt};
-use super::observed_state::Registration;
 use super::replies::{Answer, Body, Header};
 use super::resume::Inherited;
 use super::{EtcdLock, timeout_error};
@@ -90,7 +89,7 @@ impl EtcdLock {
     /// but its answers are lost: then each keep-alive would hold the lock although no candidate leads. So no keep-alive
     /// is sent until a read is answered.
     pub(super) fn has_no_recent_answer(&self, now: Reading) -> bool {
-        self.answered_at.is_none_or(|at| now.boot >= at.after(self.lease_ttl()))
+        self.contact.is_silent_for(now.boot, self.lease_ttl())
     }
 
     fn wants_lease(&self) -> bool {
@@ -183,7 +182,7 @@ impl EtcdLock {
             queued,
             call: Call::Confirm,
         })));
-        let floor = self.revision_seen.max(self.endpoints.revision(endpoint));
+        let floor = self.history.revision().max(self.endpoints.revision(endpoint));
         let Some(lease) = self.held_lease_mut() else { return };
         debug_assert!(keep_alive.arrived <= now.boot, "the confirm leaves after the keep-alive's answer");
         let stage = AttemptStage::Confirm { id, keep_alive, floor };
@@ -274,7 +273,7 @@ impl EtcdLock {
             return;
         }
         if self.link.is_in_jeopardy() {
-            self.idle_since = None;
+            self.campaign.end_idle_time();
             let right = self.held_lease().and_then(Lease::right).expect("a renewal was confirmed just now");
             self.link.regain(right);
         } else if self.link.is_standing_by()
@@ -408,8 +407,8 @@ impl EtcdLock {
     fn forget_lease(&mut self) -> Vec<KeepAliveStream> {
         let streams = self.held_lease().map(Lease::streams).unwrap_or_default();
         self.lease = LeaseState::None;
-        self.registration = Registration::None;
-        self.idle_since = None;
+        self.own_key.forget();
+        self.campaign.end_idle_time();
         if self.is_resuming() {
             self.inherited = Inherited::Nothing;
         }
@@ -452,7 +451,7 @@ impl EtcdLock {
             lease.oldest_stream = oldest_stream;
             lease.renew_by(now.boot);
         }
-        self.drop_watches();
+        self.watches.close_all(&mut self.out);
     }
 
     fn close_streams(&mut self, streams: Vec<KeepAliveStream>) {

@@ -10,7 +10,6 @@ use super::EtcdLock;
 use super::calls::{Call, Operation};
 use super::keys::{CandidateKey, LockKey};
 use super::lease::{Lease, LeaseState};
-use super::observed_state::Registration;
 use super::pending_requests::SentRequest;
 use super::replies::Header;
 use crate::election::contract::LockUpdate;
@@ -28,8 +27,8 @@ pub(super) enum Inherited {
     /// It is not known yet which cluster answers.
     Waiting(Inheritance),
     /// This process has taken over the earlier lease. It does not know yet whether the lock key is still attached to
-    /// it.
-    Resuming(Memory),
+    /// it. Its keep-alives hold the lock, so from the first one on it has a deadline for leading.
+    Resuming { memory: Memory, lead_by: Option<Instant> },
 }
 
 impl Inherited {
@@ -44,7 +43,7 @@ impl Inherited {
     pub(super) const fn memory(&self) -> Option<&Memory> {
         match self {
             Self::Waiting(Inheritance::Resume(memory) | Inheritance::Release { memory, .. })
-            | Self::Resuming(memory) => Some(memory),
+            | Self::Resuming { memory, .. } => Some(memory),
             Self::Waiting(Inheritance::Nothing) | Self::Nothing => None,
         }
     }
@@ -84,7 +83,7 @@ impl EtcdLock {
             let term = memory.term;
             self.link.notify(LockUpdate::Resuming { validity: memory.validity });
             self.lease = LeaseState::Held(Lease::granted(lease, now.boot));
-            self.inherited = Inherited::Resuming(memory);
+            self.inherited = Inherited::Resuming { memory, lead_by: None };
             self.report(Notice::Resuming { term });
         }
     }
@@ -106,16 +105,12 @@ impl EtcdLock {
     /// Ends an attempt to resume after one lease TTL. Until this process leads, its keep-alives hold the lock although
     /// no process leads.
     fn expire_resuming(&mut self, now: Reading) {
-        let Inherited::Resuming(Memory { term, .. }) = self.inherited else {
-            self.resume_by = None;
-            return;
-        };
-        if self.resume_by.is_none() && self.held_lease().is_some_and(|lease| lease.last_keep_alive.is_some()) {
-            self.resume_by = Some(now.boot.after(self.lease_ttl()));
-        }
-        if self.link.is_starting() && self.resume_by.is_some_and(|by| now.boot >= by) {
+        let has_renewed = self.held_lease().is_some_and(|lease| lease.last_keep_alive.is_some());
+        let after_ttl = now.boot.after(self.lease_ttl());
+        let Inherited::Resuming { memory: Memory { term, .. }, ref mut lead_by } = self.inherited else { return };
+        *lead_by = lead_by.or(has_renewed.then_some(after_ttl));
+        if self.link.is_starting() && lead_by.is_some_and(|by| now.boot >= by) {
             self.report(Notice::NotResumed { term });
-            self.resume_by = None;
             self.drop_lease();
         }
     }
@@ -127,12 +122,12 @@ impl EtcdLock {
     }
 
     pub(super) const fn is_resuming(&self) -> bool {
-        matches!(self.inherited, Inherited::Resuming(_))
+        matches!(self.inherited, Inherited::Resuming { .. })
     }
 
     /// The call that replaces the earlier process with this one, if there is a term to resume.
     pub(super) fn resume_call(&self, now: Reading, lease: LeaseId) -> Option<Call> {
-        let Inherited::Resuming(Memory { term, .. }) = self.inherited else { return None };
+        let Inherited::Resuming { memory: Memory { term, .. }, .. } = self.inherited else { return None };
         Some(Call::Resume { lease, token: term.token, record: self.record(now, Some(now.wall)) })
     }
 
@@ -145,12 +140,12 @@ impl EtcdLock {
         candidate: Option<CandidateKey>,
         lock: Option<LockKey>,
     ) {
-        let Inherited::Resuming(Memory { term, .. }) = self.inherited else { return };
+        let Inherited::Resuming { memory: Memory { term, .. }, .. } = self.inherited else { return };
         if self.held_lease().is_none_or(|held| held.id != lease) {
             return;
         }
         if let Some(key) = candidate {
-            self.registration = Registration::Registered { create_revision: key.create_revision };
+            self.own_key.on_resumed(key.create_revision);
             self.on_new_place(sent.endpoint);
             self.on_lock_observed(now, header.revision, lock);
             if let Some(lease) = self.held_lease_mut() {
@@ -207,16 +202,13 @@ impl EtcdLock {
     }
 
     pub(super) fn inheritance_deadline(&self) -> Option<Instant> {
-        let release_at = match &self.inherited {
+        match &self.inherited {
             Inherited::Waiting(Inheritance::Release { not_before, .. }) => {
                 // Until the cluster is known, this waits for an answer of etcd, not for a time.
                 self.endpoints.cluster().map(|_| *not_before)
             }
-            Inherited::Waiting(Inheritance::Nothing | Inheritance::Resume(_))
-            | Inherited::Nothing
-            | Inherited::Resuming(_) => None,
-        };
-        let resume_by = self.resume_by.filter(|_| self.link.is_starting() && self.is_resuming());
-        release_at.into_iter().chain(resume_by).min()
+            Inherited::Resuming { lead_by, .. } => lead_by.filter(|_| self.link.is_starting()),
+            Inherited::Waiting(Inheritance::Nothing | Inheritance::Resume(_)) | Inherited::Nothing => None,
+        }
     }
 }

@@ -10,35 +10,59 @@ use super::endpoints::{Agreement, NoConfirmingEndpoint};
 use super::errors::CallError;
 use super::keys::{CandidateKey, LockKey};
 use super::lease::Lease;
-use super::observed_state::{LineEntry, Registration};
 use super::pending_requests::SentRequest;
 use super::replies::{Answer, Body, EtcdEvent, Header};
-use super::{EtcdLock, SeenLock};
+use super::EtcdLock;
+use super::veto::KnownVeto;
+use super::direct_requests::Direct;
 use crate::election::contract::LockUpdate;
 use crate::election::effect::Effect;
 use crate::election::ids::{EndpointId, Revision};
-use crate::election::instant::Reading;
+use crate::election::instant::{Instant, Reading};
 use crate::election::notice::{Notice, Reason};
 use crate::protections::Protection;
+
+/// The result of the comparison, and how often it is repeated.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct StoreComparison {
+    agreement: Agreement,
+    start_over_not_before: Instant,
+    /// In a queue: until when this candidate has no key, because its endpoints lead to several stores.
+    compare_again_at: Option<Instant>,
+}
+
+impl StoreComparison {
+    pub(super) const fn new(now: Instant) -> Self {
+        Self { agreement: Agreement::Pending, start_over_not_before: now, compare_again_at: None }
+    }
+
+    pub(super) const fn agreement(&self) -> Agreement {
+        self.agreement
+    }
+
+    pub(super) const fn absent_until(&self) -> Option<Instant> {
+        self.compare_again_at
+    }
+}
 
 impl EtcdLock {
     /// Whether there are several endpoints to compare, and a key of this candidate to compare them with.
     pub(super) fn can_compare_stores(&self) -> bool {
-        self.endpoints_total > 1 && self.place().is_some()
+        self.keys.endpoints > 1 && self.place().is_some()
     }
 
     pub(super) fn advance_stores(&mut self, now: Reading) {
         let timeout = self.lease_ttl();
-        self.agreement = self.endpoints.agreement(now.boot, timeout);
+        self.comparison.agreement = self.endpoints.agreement(now.boot, timeout);
         if Protection::NO_STORE_CHECK.is_off() {
-            self.agreement = Agreement::Agreed;
+            self.comparison.agreement = Agreement::Agreed;
             return;
         }
         if self.can_compare_stores() {
             for endpoint in self.endpoints.unchecked() {
                 self.check_store(now, endpoint);
             }
-            if self.endpoints.are_in_doubt() && self.store_checks.is_empty() {
+            if self.endpoints.are_in_doubt() && !self.direct.is_checking_any() {
                 match self.endpoints.confirming_endpoint(now.boot, timeout) {
                     Ok(Some(confirming_endpoint)) => self.check_store(now, confirming_endpoint),
                     Ok(None) => {}
@@ -50,10 +74,27 @@ impl EtcdLock {
         self.stay_out_of_several_stores(now);
     }
 
+    /// Keeps this candidate out of the queue while its endpoints lead to several stores. Only its key can show that this
+    /// has ended. So it registers once per lease TTL, for as long as the checks of the endpoints take.
+    fn stay_out_of_several_stores(&mut self, now: Reading) {
+        let applies = self.is_queue() && self.link.is_follower() && self.comparison.agreement == Agreement::Disagreed;
+        self.comparison.compare_again_at = self.comparison.compare_again_at.filter(|at| applies && now.boot < *at);
+        let is_compared = self.place().is_some() && !self.direct.is_checking_any() && self.endpoints.are_all_tried();
+        if applies && is_compared {
+            self.comparison.compare_again_at = self.comparison.compare_again_at.or(Some(now.boot.after(self.lease_ttl())));
+            self.leave_line();
+        }
+    }
+
+    /// Whether this candidate has compared the stores with a key, and may have left the queue because they differ.
+    pub(super) fn has_found_several_stores(&self) -> bool {
+        self.is_queue() && self.own_key.was_in_line() && self.comparison.agreement == Agreement::Disagreed
+    }
+
     /// This candidate has registered a new key through this endpoint. The checks in flight are about an older key.
     pub(super) fn on_new_place(&mut self, endpoint: EndpointId) {
         self.endpoints.registered_through(endpoint);
-        self.store_checks.clear();
+        self.direct.give_up_checks();
     }
 
     /// A check over an earlier connection shows nothing about the new one. But the connection to a refused endpoint is
@@ -61,15 +102,15 @@ impl EtcdLock {
     pub(super) fn on_connected(&mut self, endpoint: EndpointId) {
         self.endpoints.note_connection(endpoint);
         if !self.endpoints.is_refused(endpoint) {
-            self.store_checks.retain(|sent| sent.endpoint != endpoint);
+            self.direct.give_up_check(endpoint);
         }
     }
 
     /// Reads this candidate's key from this endpoint.
     pub(super) fn check_store(&mut self, now: Reading, endpoint: EndpointId) {
-        if self.store_checks.iter().all(|sent| sent.endpoint != endpoint) {
+        if !self.direct.is_checking(endpoint) {
             let sent = self.send_once(now, endpoint, Call::Confirm);
-            self.store_checks.push(sent);
+            self.direct.add(Direct::StoreCheck, sent);
         }
     }
 
@@ -102,7 +143,7 @@ impl EtcdLock {
                 self.check_store(now, other);
             }
         }
-        self.revision_seen = self.revision_seen.max(self.endpoints.revision(endpoint));
+        self.history.note_revision(self.endpoints.revision(endpoint));
     }
 
     /// Whether this is the key that this candidate has registered. If the key was deleted and created again, it does
@@ -115,7 +156,7 @@ impl EtcdLock {
     pub(super) fn on_other_store(&mut self, now: Reading, endpoint: EndpointId, found: Header) {
         let pinned = self.endpoints.cluster().unwrap_or(found.cluster);
         let found = found.cluster;
-        self.cancel_watches_on(endpoint);
+        self.watches.close_on(endpoint, &mut self.out);
         if self.link.is_starting() {
             self.report(Notice::SeveralClusters { endpoint, pinned, found });
             return;
@@ -124,7 +165,7 @@ impl EtcdLock {
         self.out.push(Effect::Etcd(EtcdEffect::Redial(endpoint)));
         if self.endpoints.preferred().is_none() {
             // No endpoint gets requests any more, so no other failure will show that etcd does not answer.
-            self.failing_since.get_or_insert(now.boot);
+            self.contact.note_failure(now.boot);
         }
     }
 
@@ -141,7 +182,7 @@ impl EtcdLock {
     /// No endpoint shows this candidate's key any more, so the candidate must register again.
     fn lose_registration(&mut self) {
         self.endpoints.forget_own_store();
-        self.registration = Registration::None;
+        self.own_key.forget();
         self.forget_ahead();
     }
 
@@ -149,7 +190,7 @@ impl EtcdLock {
     /// which it has registered does not answer any more, or if most endpoints belong to another store.
     fn choose_another_store(&mut self, now: Reading) {
         let has_compared = self.can_compare_stores() || self.has_found_several_stores();
-        let may = self.link.is_starting() && has_compared && now.boot >= self.start_over_not_before;
+        let may = self.link.is_starting() && has_compared && now.boot >= self.comparison.start_over_not_before;
         if !may || !self.endpoints.has_other_store() {
             return;
         }
@@ -160,35 +201,34 @@ impl EtcdLock {
     }
 
     fn start_over(&mut self, now: Reading) {
-        self.start_over_not_before = now.boot.after(self.lease_ttl());
+        self.comparison.start_over_not_before = now.boot.after(self.lease_ttl());
         if let Some((lease, endpoint)) = self.held_lease().map(|lease| lease.id).zip(self.endpoints.preferred()) {
             // The answer does not matter: if this request fails, the lease expires.
             self.send_once(now, endpoint, Call::Revoke { lease });
         }
         self.drop_lease();
         self.pending.give_up_all();
-        self.probes.clear();
-        self.store_checks.clear();
+        self.direct.give_up_probes();
+        self.direct.give_up_checks();
         self.endpoints.start_over(now.boot);
         self.forget_store();
-        self.observe_at = now.boot;
+        self.reads.read_at(now.boot);
     }
 
     /// Forgets everything that may come from another store.
     pub(super) fn forget_store(&mut self) {
-        self.drop_watches();
+        self.watches.close_all(&mut self.out);
         self.forget_ahead();
-        self.entry = LineEntry::First;
+        self.own_key.forget_store();
         self.observed_lock.forget(Revision(0));
-        self.revision_seen = Revision(0);
-        self.newest_lock = SeenLock::NONE;
-        (self.veto, self.vetoes_read_at) = (None, None);
+        self.history.forget_store();
+        self.veto = KnownVeto::default();
     }
 
     /// Whether data from this endpoint belongs to the store in which this candidate is registered. With several
     /// endpoints, the candidate cannot know this before it has registered for the first time.
     pub(super) fn is_of_own_store(&self, origin: Option<EndpointId>) -> bool {
-        if self.link.is_starting() && self.endpoints_total > 1 && self.place().is_none() {
+        if self.link.is_starting() && self.keys.endpoints > 1 && self.place().is_none() {
             return false;
         }
         origin.map_or(!self.endpoints.has_other_store(), |endpoint| self.endpoints.is_trusted(endpoint))
@@ -198,17 +238,13 @@ impl EtcdLock {
     #[expect(clippy::wildcard_enum_match_arm, reason = "only what etcd answers comes from an endpoint")]
     pub(super) fn origin(&self, event: &EtcdEvent) -> Option<EndpointId> {
         match event {
-            EtcdEvent::Answered { id, .. } => {
-                let sent_once = self.probes.iter().chain(&self.store_checks).find(|sent| sent.id == *id);
-                sent_once.map(|sent| sent.endpoint).or_else(|| self.pending.endpoint_of(*id))
-            }
+            EtcdEvent::Answered { id, .. } => self.direct.endpoint_of(*id).or_else(|| self.pending.endpoint_of(*id)),
             EtcdEvent::KeepAliveAnswered { stream, .. } => {
                 let streams = self.held_lease().map(Lease::streams).unwrap_or_default();
                 streams.iter().find(|open| open.id == *stream).map(|open| open.endpoint)
             }
             EtcdEvent::WatchCreated { watch, .. } | EtcdEvent::WatchChanged { watch, .. } => {
-                let watches = self.lock_watch.iter().chain(&self.ahead_watch);
-                watches.into_iter().find(|open| open.id == *watch).map(|open| open.endpoint)
+                self.watches.find(*watch).map(|(_, endpoint)| endpoint)
             }
             _ => None,
         }

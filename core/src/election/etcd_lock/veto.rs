@@ -20,18 +20,47 @@ pub(super) enum Veto {
     Reset(Epoch),
 }
 
-impl EtcdLock {
-    /// Stores the veto at revision `at`, unless a newer state is known.
-    pub(super) fn on_vetoes_read(&mut self, at: Revision, vetoes: Vetoes) {
-        if self.is_barred() || self.vetoes_read_at.is_some_and(|known| at < known) {
-            return;
+/// The veto that the newest read has shown.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct KnownVeto {
+    veto: Option<Veto>,
+    /// The store revision of that read.
+    read_at: Option<Revision>,
+}
+
+impl KnownVeto {
+    pub(super) const fn get(&self) -> Option<Veto> {
+        self.veto
+    }
+
+    pub(super) const fn was_read(&self) -> bool {
+        self.read_at.is_some()
+    }
+
+    /// A barred candidate needs no veto.
+    pub(super) const fn lift(&mut self) {
+        self.veto = None;
+    }
+
+    /// Stores the veto for a candidate of this epoch, unless a newer state is known. Returns whether it was stored.
+    fn update(&mut self, at: Revision, vetoes: Vetoes, epoch: Epoch) -> bool {
+        if self.read_at.is_some_and(|known| at < known) {
+            return false;
         }
-        let reset =
-            vetoes.reset_in.filter(|epoch| *epoch >= self.settings.epoch && !Protection::NO_RESET_MARK.is_off());
+        let reset = vetoes.reset_in.filter(|marked| *marked >= epoch && !Protection::NO_RESET_MARK.is_off());
         let other_layout = vetoes.other_layout && !Protection::NO_LAYOUT_CHECK.is_off();
         self.veto = reset.map(Veto::Reset).or_else(|| other_layout.then_some(Veto::OtherLayout));
-        self.vetoes_read_at = Some(at);
-        match self.veto {
+        self.read_at = Some(at);
+        true
+    }
+}
+
+impl EtcdLock {
+    pub(super) fn on_vetoes_read(&mut self, at: Revision, vetoes: Vetoes) {
+        if self.is_barred() || !self.veto.update(at, vetoes, self.settings.epoch) {
+            return;
+        }
+        match self.veto.get() {
             Some(Veto::OtherLayout) => self.report(Notice::OtherLayout),
             Some(Veto::Reset(epoch)) => self.report(Notice::ResetMarkFound { epoch }),
             None => {}
@@ -41,8 +70,8 @@ impl EtcdLock {
     /// A leader resigns, so it keeps the lock until its answers have expired. No watch reports the end of a veto, so
     /// the candidate reads more often meanwhile.
     pub(super) fn obey_veto(&mut self, now: Reading) {
-        let Some(veto) = self.veto else { return };
-        self.ineligible_at = Some(now.boot);
+        let Some(veto) = self.veto.get() else { return };
+        self.campaign.note_ineligible(now.boot);
         self.observe_soon(now);
         if self.link.leading_term().is_some() {
             self.link.notify(LockUpdate::MustResign(match veto {

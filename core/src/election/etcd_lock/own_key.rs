@@ -1,0 +1,80 @@
+//! This candidate's own key, which is its place in the line.
+
+use crate::election::ids::{LeaseId, Revision};
+use crate::election::instant::Instant;
+
+/// The state of the key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Registration {
+    /// Not registered: the next `advance` registers, if the candidate belongs in the line.
+    #[default]
+    None,
+    /// In line, at this place.
+    Registered { create_revision: Revision },
+    /// Another process has registered this identity. The next attempt is at `retry_at`.
+    Taken { retry_at: Instant },
+    /// The candidate key is being deleted. The next registration is at the end of the line.
+    Leaving { create_revision: Revision },
+}
+
+/// The key, and what earlier registrations have shown.
+#[derive(Clone, Debug, Default)]
+pub(super) struct OwnKey {
+    state: Registration,
+    was_in_line: bool,
+    /// The lease of another process that has registered this identity, and when this candidate first noticed it.
+    taken_by: Option<(Option<LeaseId>, Instant)>,
+}
+
+impl OwnKey {
+    pub(super) const fn state(&self) -> Registration {
+        self.state
+    }
+
+    pub(super) const fn place(&self) -> Option<Revision> {
+        match self.state {
+            Registration::Registered { create_revision } => Some(create_revision),
+            Registration::None | Registration::Taken { .. } | Registration::Leaving { .. } => None,
+        }
+    }
+
+    /// Whether it has been in line in this store. Then its pod does not count as newer than those that stayed in line.
+    pub(super) const fn was_in_line(&self) -> bool {
+        self.was_in_line
+    }
+
+    pub(super) const fn retry_at(&self) -> Option<Instant> {
+        if let Registration::Taken { retry_at } = self.state { Some(retry_at) } else { None }
+    }
+
+    pub(super) const fn on_registered(&mut self, create_revision: Revision) {
+        *self = Self { state: Registration::Registered { create_revision }, was_in_line: true, taken_by: None };
+    }
+
+    /// This process has taken over the key of an earlier one.
+    pub(super) const fn on_resumed(&mut self, create_revision: Revision) {
+        self.state = Registration::Registered { create_revision };
+    }
+
+    /// The key exists with the lease of another process. Returns since when that lease is known to have it.
+    pub(super) fn on_taken(&mut self, now: Instant, by: Option<LeaseId>, retry_at: Instant) -> Instant {
+        let since = self.taken_by.filter(|(lease, _)| *lease == by).map_or(now, |(_, since)| since);
+        self.state = Registration::Taken { retry_at };
+        self.taken_by = Some((by, since));
+        since
+    }
+
+    /// The key with this revision must be deleted.
+    pub(super) const fn leave(&mut self, create_revision: Revision) {
+        self.state = Registration::Leaving { create_revision };
+    }
+
+    /// The candidate has no key any more.
+    pub(super) const fn forget(&mut self) {
+        self.state = Registration::None;
+    }
+
+    pub(super) const fn forget_store(&mut self) {
+        self.was_in_line = false;
+    }
+}

@@ -1,0 +1,102 @@
+//! The open watches: at most one for the lock, and one for the candidate ahead.
+
+use super::calls::{EtcdEffect, WatchTarget};
+use crate::election::effect::Effect;
+use crate::election::ids::{EndpointId, Revision, WatchId};
+use crate::election::instant::Instant;
+use crate::election::outbox::Outbox;
+
+/// What a watch is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Watched {
+    /// Who holds the lock.
+    Lock,
+    /// Which candidate is directly ahead of this one.
+    Ahead,
+}
+
+#[derive(Clone, Debug)]
+struct Watch {
+    id: WatchId,
+    purpose: Watched,
+    endpoint: EndpointId,
+    target: WatchTarget,
+    /// The deadline for etcd's acknowledgement; `None` after it has arrived.
+    acknowledge_by: Option<Instant>,
+}
+
+/// The lock's watch comes first, so that its effects do.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Watches(Vec<Watch>);
+
+impl Watches {
+    /// Watches `target` for changes after the revision `known`, unless a watch for this purpose is open.
+    pub(super) fn open(
+        &mut self,
+        purpose: Watched,
+        endpoint: EndpointId,
+        target: WatchTarget,
+        known: Revision,
+        acknowledge_by: Instant,
+        out: &mut Outbox,
+    ) {
+        if self.0.iter().any(|watch| watch.purpose == purpose) {
+            return;
+        }
+        let (id, from) = (out.next_watch(), Revision(known.0 + 1));
+        out.push(Effect::Etcd(EtcdEffect::Watch { watch: id, endpoint, target: target.clone(), from }));
+        self.0.push(Watch { id, purpose, endpoint, target, acknowledge_by: Some(acknowledge_by) });
+        self.0.sort_by_key(|watch| watch.purpose != Watched::Lock);
+    }
+
+    pub(super) fn acknowledge(&mut self, id: WatchId) {
+        if let Some(watch) = self.0.iter_mut().find(|watch| watch.id == id) {
+            watch.acknowledge_by = None;
+        }
+    }
+
+    /// The purpose and the endpoint of a watch, if it is open.
+    pub(super) fn find(&self, id: WatchId) -> Option<(Watched, EndpointId)> {
+        self.0.iter().find(|watch| watch.id == id).map(|watch| (watch.purpose, watch.endpoint))
+    }
+
+    /// Forgets a watch that has ended. Returns its purpose, if it was open.
+    pub(super) fn forget(&mut self, id: WatchId) -> Option<Watched> {
+        let place = self.0.iter().position(|watch| watch.id == id)?;
+        Some(self.0.remove(place).purpose)
+    }
+
+    pub(super) fn close(&mut self, purpose: Watched, out: &mut Outbox) {
+        self.close_where(out, |watch| watch.purpose == purpose);
+    }
+
+    /// Closes the watch for this purpose if it watches something else than `target`.
+    pub(super) fn close_unless(&mut self, purpose: Watched, target: &WatchTarget, out: &mut Outbox) {
+        self.close_where(out, |watch| watch.purpose == purpose && watch.target != *target);
+    }
+
+    /// Closes the watches on this endpoint. If it does not answer in time, its watches may be silent too.
+    pub(super) fn close_on(&mut self, endpoint: EndpointId, out: &mut Outbox) {
+        self.close_where(out, |watch| watch.endpoint == endpoint);
+    }
+
+    pub(super) fn close_all(&mut self, out: &mut Outbox) {
+        self.close_where(out, |_| true);
+    }
+
+    fn close_where(&mut self, out: &mut Outbox, is_meant: impl Fn(&Watch) -> bool) {
+        for watch in self.0.extract_if(.., |watch| is_meant(watch)) {
+            out.push(Effect::Etcd(EtcdEffect::Unwatch(watch.id)));
+        }
+    }
+
+    /// The watches that etcd has not acknowledged in time.
+    pub(super) fn overdue(&self, now: Instant) -> Vec<(WatchId, EndpointId)> {
+        let late = self.0.iter().filter(|watch| watch.acknowledge_by.is_some_and(|by| now >= by));
+        late.map(|watch| (watch.id, watch.endpoint)).collect()
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.0.iter().filter_map(|watch| watch.acknowledge_by).min()
+    }
+}
