@@ -12,10 +12,11 @@ use prometheus::{
     Encoder, Gauge, GaugeVec, Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts,
     Registry, TextEncoder,
 };
+use strum::{VariantArray as _, VariantNames as _};
 
 use crate::election::{
-    CallErrorKind, ClaimResult, NotLeading, Notice, Operation, PublicState, Reading, Reason, RenewalFailure, Timings,
-    View,
+    CallErrorKind, ClaimResult, Named as _, NotLeading, Notice, Operation, PublicState, Reading, Reason,
+    RenewalFailure, Timings, View,
 };
 use crate::kubernetes::KubernetesReport;
 use api_server::ApiServerMetrics;
@@ -29,7 +30,7 @@ const RENEWAL_BUCKETS: [f64; 13] = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0
 /// etcd.
 const FAILOVER_BUCKETS: [f64; 13] = [0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 15.0, 60.0];
 
-/// All metrics of this process. Each label has a fixed set of values, such as [`PublicState::ALL`], so that clients and
+/// All metrics of this process. Each label has a fixed set of values, such as the names of [`PublicState`], so that clients and
 /// servers cannot add series without limit. Only job names are free: `jobs.rs` says what limits them.
 #[derive(Debug)]
 pub struct Metrics {
@@ -129,28 +130,28 @@ impl Metrics {
 
     /// Creates series at zero. `rate()` misses the first event of a series that does not exist before it.
     fn start_at_zero(&self) {
-        for reason in REASONS {
-            for to in states_after(reason) {
+        for reason in Reason::VARIANTS {
+            for to in states_after(*reason) {
                 self.transitions.with_label_values(&[to.as_str(), reason.as_str()]);
             }
         }
         self.renewals.with_label_values(&["ok"]);
-        for failure in RENEWAL_FAILURES {
+        for failure in RenewalFailure::VARIANTS {
             self.renewals.with_label_values(&[failure.as_str()]);
         }
-        for result in CLAIM_RESULTS {
+        for result in ClaimResult::VARIANTS {
             self.claims.with_label_values(&[result.as_str()]);
         }
-        for operation in OPERATIONS {
+        for operation in Operation::VARIANTS {
             for kind in [CallErrorKind::Unavailable, CallErrorKind::Timeout] {
                 self.etcd_errors.with_label_values(&[operation.as_str(), kind.as_str()]);
             }
         }
-        for push in PushKind::ALL {
+        for &push in PushKind::VARIANTS {
             self.push_gauge(push);
         }
-        for (path, codes) in RequestPath::ALL {
-            for code in codes {
+        for path in RequestPath::VARIANTS {
+            for code in path.codes() {
                 self.http_requests.with_label_values(&[path.as_str(), code]);
             }
         }
@@ -264,11 +265,11 @@ impl ViewGauges {
         self.leading.set(i64::from(leads));
         self.master_status.with_label_values(&[&self.election]).set(if leads { 1.0 } else { 0.0 });
         let state = if expired { PublicState::Jeopardy } else { view.state };
-        for each in PublicState::ALL {
+        for &each in PublicState::VARIANTS {
             self.state.with_label_values(&[each.as_str()]).set(i64::from(each == state));
         }
         let reason = if expired { Some("jeopardy") } else { view.not_leading.as_ref().map(NotLeading::as_str) };
-        for each in NotLeading::NAMES {
+        for &each in NotLeading::VARIANTS {
             self.not_leading.with_label_values(&[each]).set(i64::from(reason == Some(each)));
         }
         let leader = view.leader.as_ref().filter(|_| !expired);
@@ -302,53 +303,6 @@ const fn states_after(reason: Reason) -> &'static [PublicState] {
         Reason::Stopped => &[PublicState::StandingDown, PublicState::Stopped],
     }
 }
-
-const REASONS: [Reason; 21] = [
-    Reason::Registered,
-    Reason::LooksOn,
-    Reason::Inherited,
-    Reason::Claimed,
-    Reason::Adopted,
-    Reason::Resumed,
-    Reason::UntilPassed,
-    Reason::ClockJumped,
-    Reason::StreamEnded,
-    Reason::LeaseLost,
-    Reason::LockDeleted,
-    Reason::LockOverwritten,
-    Reason::Resigned,
-    Reason::Stopped,
-    Reason::WorkFinished,
-    Reason::WorkFailed,
-    Reason::AppUnhealthy,
-    Reason::Superseded,
-    Reason::StoreReset,
-    Reason::SeveralClusters,
-    Reason::OtherLayout,
-];
-
-const RENEWAL_FAILURES: [RenewalFailure; 4] =
-    [RenewalFailure::Timeout, RenewalFailure::Error, RenewalFailure::RaftTermChanged, RenewalFailure::LeaseGone];
-
-const CLAIM_RESULTS: [ClaimResult; 4] =
-    [ClaimResult::Won, ClaimResult::HeldAlready, ClaimResult::Lost, ClaimResult::LeaseGone];
-
-const OPERATIONS: [Operation; 14] = [
-    Operation::Resume,
-    Operation::Probe,
-    Operation::Grant,
-    Operation::Observe,
-    Operation::Register,
-    Operation::Unregister,
-    Operation::Claim,
-    Operation::Announce,
-    Operation::MarkReset,
-    Operation::Confirm,
-    Operation::DeleteLock,
-    Operation::Revoke,
-    Operation::KeepAlive,
-    Operation::Watch,
-];
 
 /// Creates metrics and registers them.
 struct MetricFactory<'a>(&'a Registry);

@@ -15,8 +15,8 @@ use tracing::{debug, error, info, warn};
 
 use crate::config::{Config, LockConfig};
 use crate::election::{
-    CallErrorKind, ClaimResult, EndpointId, Identity, Instant, Notice, Operation, PublicState, Reading, RenewalFailure,
-    Term,
+    CallErrorKind, ClaimResult, EndpointId, Identity, Instant, Named as _, Notice, Operation, PublicState, Reading,
+    RenewalFailure, Term,
 };
 use crate::etcd::LockKeyName;
 use crate::kubernetes::KubernetesReport;

@@ -8,8 +8,8 @@ use super::shared::SidecarInfo;
 use super::version::{AnswerVersion, ProcessNonce};
 use crate::config::Compat;
 use crate::election::{
-    CandidateView, EndpointHealth, EndpointView, Instant, KnownLeader, NotLeading, Participation, PodRevision,
-    PublicState, Reading, RecentTerm, Term, Timings, View, WallTime,
+    CandidateView, EndpointHealth, EndpointView, Instant, KnownLeader, Named as _, NotLeading, Participation,
+    PodRevision, PublicState, Reading, RecentTerm, Term, Timings, View, WallTime,
 };
 use crate::timestamps::{millis, seconds};
 

@@ -17,7 +17,7 @@ use super::query::{bad_request, truncated};
 use super::refusal::{Refusal, json};
 use super::sender::check_sender;
 use super::{HttpError, Shared};
-use crate::election::{NotLeading, Participation};
+use crate::election::Participation;
 use crate::jobs::{ASK_AGAIN, AnswerJson, JobsFault, RunJson, StartDecision};
 use crate::once::JobName;
 
@@ -118,41 +118,11 @@ pub(super) async fn forget(State(shared): State<Arc<Shared>>, Job(job): Job) -> 
     Ok(json(status, &ForgottenBody { forgotten, job: job.as_str() }))
 }
 
-/// Why no run may start here now, if there is a reason. These are the reasons why this candidate does not lead, except
-/// those that concern only the lock.
+/// Why no run may start here now, if there is a reason.
 fn obstacle(shared: &Shared) -> Option<String> {
     let view = shared.view();
-    match shared.snapshot(&view).not_leading() {
-        Some(
-            why @ (NotLeading::StandingDown
-            | NotLeading::StoreReset
-            | NotLeading::SeveralClusters
-            | NotLeading::OtherLayout
-            | NotLeading::UnsupportedServer(_)
-            | NotLeading::EtcdCorrupt
-            | NotLeading::AppStarting(_)
-            | NotLeading::AppUnhealthy(_)),
-        ) => Some(format!("this sidecar takes no runs now: {}", why.sentence())),
-        Some(
-            NotLeading::Starting
-            | NotLeading::EtcdUnreachable
-            | NotLeading::IdentityTaken
-            | NotLeading::LockHeld(_)
-            | NotLeading::LockWithoutLease(_)
-            | NotLeading::LockFree
-            | NotLeading::Unconfirmed
-            | NotLeading::CoolingDown(_)
-            | NotLeading::Jeopardy
-            | NotLeading::EtcdNoSpace
-            | NotLeading::NeverLeads
-            | NotLeading::WorkStopping
-            | NotLeading::ApiServerUnreachable
-            | NotLeading::ApiServerRefuses(_)
-            | NotLeading::Coordinated
-            | NotLeading::LeaseDeleted { .. },
-        )
-        | None => None,
-    }
+    let why = shared.snapshot(&view).not_leading().filter(|why| why.forbids_jobs())?;
+    Some(format!("this sidecar takes no runs now: {}", why.sentence()))
 }
 
 fn not_known(job: &JobName, fault: &JobsFault) -> Refusal {

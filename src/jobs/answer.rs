@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{JobAnswer, StartDecision};
 use crate::config::HumanDuration;
+use crate::election::Named as _;
 use crate::once::{JobName, JobRecord, RefusalReason, Report, RunState, StartRequest, Trouble, UnknownReason};
 use crate::timestamps::{millis, seconds};
 
@@ -88,7 +89,8 @@ impl RunJson {
             RunState::Ended { exit_code, at } => (None, Some(at), Some(exit_code)),
             RunState::Lost { at, .. } => (None, Some(at), None),
         };
-        let state = trouble.filter(|trouble| *trouble == Trouble::Lost).map_or(record.state.as_str(), Trouble::as_str);
+        let state =
+            trouble.filter(|trouble| *trouble == Trouble::Lost).map_or(record.state.as_str(), |lost| lost.as_str());
         Self {
             job: job.to_string(),
             every_ms: millis(record.every.interval()),

@@ -4,8 +4,12 @@ use std::error::Error;
 use std::fmt;
 use std::time::Duration;
 
+use crate::election::Named as _;
+use strum::{IntoStaticStr, VariantArray};
+
 /// The kinds of call to the API server, for logs and metrics.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
 pub enum ApiOperation {
     /// Read one pod.
     Get,
@@ -22,27 +26,13 @@ pub enum ApiOperation {
     /// Read and write the Lease that is the lock.
     Lease,
     /// Watch that Lease. It can fail for a long time while reads and writes succeed.
+    #[strum(serialize = "lease")]
     LeaseWatch,
 }
 
-impl ApiOperation {
-    /// The name in logs and metric labels: a bounded label set.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Get => "get",
-            Self::List => "list",
-            Self::Watch => "watch",
-            Self::Patch => "patch",
-            Self::Event => "event",
-            Self::Status => "status",
-            Self::Lease | Self::LeaseWatch => "lease",
-        }
-    }
-}
-
 /// The kinds of failure. They differ in what an operator or this program does next.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum ApiCode {
     /// 401: the token is not accepted.
     Unauthorized,
@@ -67,23 +57,6 @@ pub enum ApiCode {
 }
 
 impl ApiCode {
-    /// The name in logs and metric labels: a bounded label set.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Unauthorized => "unauthorized",
-            Self::Forbidden => "forbidden",
-            Self::NotFound => "not_found",
-            Self::Conflict => "conflict",
-            Self::Throttled => "throttled",
-            Self::Rejected => "rejected",
-            Self::Timeout => "timeout",
-            Self::Unavailable => "unavailable",
-            Self::Unusable => "unusable",
-            Self::Other => "other",
-        }
-    }
-
     /// Whether only a person can solve it.
     pub(super) const fn needs_a_person(self) -> bool {
         match self {

@@ -1,8 +1,10 @@
 //! Metrics of the API server and the pod's label. They exist only when this sidecar uses the API server.
 
 use prometheus::{IntCounterVec, IntGauge};
+use strum::VariantArray as _;
 
 use super::MetricFactory;
+use crate::election::Named as _;
 use crate::kubernetes::{ApiCode, ApiOperation, KubernetesReport};
 
 /// What this sidecar uses the API server for.
@@ -31,16 +33,6 @@ struct LabelMetrics {
     patches: IntCounterVec,
 }
 
-const OPERATIONS: [ApiOperation; 7] = [
-    ApiOperation::Get,
-    ApiOperation::List,
-    ApiOperation::Watch,
-    ApiOperation::Patch,
-    ApiOperation::Event,
-    ApiOperation::Status,
-    ApiOperation::Lease,
-];
-
 /// The codes that alerts use. Their series start at zero: `rate()` misses the first event of a series that does not
 /// exist before it.
 const INITIAL_CODES: [ApiCode; 5] =
@@ -59,7 +51,7 @@ impl ApiServerMetrics {
             "Failed calls to the Kubernetes API server, by operation and kind of failure.",
             &["operation", "code"],
         )?;
-        for operation in OPERATIONS {
+        for operation in ApiOperation::VARIANTS {
             for code in INITIAL_CODES {
                 errors.with_label_values(&[operation.as_str(), code.as_str()]);
             }
@@ -100,7 +92,7 @@ impl LabelMetrics {
     fn observe(&self, report: &KubernetesReport) {
         match report {
             KubernetesReport::Patched(result) => {
-                self.patches.with_label_values(&[result.map_or("ok", ApiCode::as_str)]).inc();
+                self.patches.with_label_values(&[result.map_or("ok", |code| code.as_str())]).inc();
             }
             KubernetesReport::Synced(synced) => self.synced.set(i64::from(*synced)),
             KubernetesReport::Failed(_)

@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use tracing::{debug, error, info, warn};
 
 use crate::config::{LabelConfig, LabelOffReason, PodLabelConfig};
+use crate::election::Named as _;
 use crate::kubernetes::{ApiCode, ApiFault, ApiOperation, KubernetesReport};
 
 /// Writes these log lines.
@@ -43,7 +44,7 @@ impl LabelReporter {
         match report {
             KubernetesReport::Published(_) => {}
             KubernetesReport::Patched(result) => {
-                debug!(result = result.map_or("ok", ApiCode::as_str), "a label was patched");
+                debug!(result = result.map_or("ok", |code| code.as_str()), "a label was patched");
             }
             KubernetesReport::Synced(synced) => self.synced(*synced),
             KubernetesReport::Failed(fault) => self.failed(fault),

@@ -2,7 +2,7 @@
 
 use tracing::{info, warn};
 
-use crate::election::{PublicState, Reason, Term};
+use crate::election::{Named as _, PublicState, Reason, Term};
 
 /// Logs that the candidate changed its state, why, and what it does next.
 pub(super) fn transition(from: PublicState, to: PublicState, reason: Reason, term: Option<Term>) {
@@ -50,7 +50,7 @@ pub(super) fn transition(from: PublicState, to: PublicState, reason: Reason, ter
 }
 
 /// Why a candidate that led, or was in jeopardy, lost its term, as a clause.
-const fn why_lost(reason: Reason) -> &'static str {
+fn why_lost(reason: Reason) -> &'static str {
     match reason {
         Reason::LockDeleted => "its lock is gone: it has expired, or another client has deleted it",
         Reason::LockOverwritten => "another client has overwritten the lock",
@@ -77,7 +77,7 @@ const fn why_lost(reason: Reason) -> &'static str {
 }
 
 /// Why a leader gives up a term that it could keep, as the end of a clause.
-const fn why_given_up(reason: Reason) -> &'static str {
+fn why_given_up(reason: Reason) -> &'static str {
     match reason {
         Reason::AppUnhealthy => ", because the application is not healthy",
         Reason::WorkFailed => ", because a hook failed",

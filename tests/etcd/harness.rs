@@ -7,7 +7,8 @@ use anyhow::{Context as _, Result, bail, ensure};
 use bellwether::config::{EtcdConfig, LockKeyName};
 use bellwether::election::{
     Answer, Body, Call, CallError, CandidateRecord, EndpointId, Epoch, EtcdEvent, Header, Identity, LeaseId, LockKey,
-    OpId, PodRevision, Request, Revision, StreamId, Timings, TimingsRequest, WallTime, WatchId, WatchTarget,
+    Named as _, OpId, PodRevision, Request, Revision, StreamId, Timings, TimingsRequest, WallTime, WatchId,
+    WatchTarget,
 };
 use bellwether::etcd::Etcd;
 use support::etcd::{EtcdCluster, EtcdOptions, EtcdServer};

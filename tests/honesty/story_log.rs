@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, ensure};
 use bellwether::election::{
     Answer, Body, Call, CallError, CallErrorKind, CandidateKey, CandidateRecord, Epoch, Header, LeaseId, LockKey,
-    Nonce, Revision, WallTime, WatchTarget, WatchedChange,
+    Named as _, Nonce, Revision, WallTime, WatchTarget, WatchedChange,
 };
 
 use crate::tested_etcd::{SentCall, TestedEtcd, WatchReport};

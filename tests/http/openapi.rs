@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::client::{Answer, Client, Events};
 use crate::sidecar::{LEAD, Options, Sidecar, advance, jeopardy, leading, standby, starting};
+use bellwether::election::Named as _;
 
 struct Document {
     root: Value,
@@ -282,7 +283,7 @@ async fn refusals_look_as_documented_everywhere() -> Result<()> {
 fn every_path_that_is_served_is_documented() -> Result<()> {
     let document = Document::read()?;
     let documented: BTreeSet<_> = document.operations().map(|(path, ..)| path).collect();
-    assert_eq!(documented, RequestPath::served().map(RequestPath::as_str).collect());
+    assert_eq!(documented, RequestPath::served().map(|path| path.as_str()).collect());
     Ok(())
 }
 

@@ -8,9 +8,10 @@ use super::etcd_lock::{Alarms, EtcdLock};
 use super::event::Event;
 use super::instant::{Instant, Reading};
 use super::lease_lock::LeaseLock;
+use super::not_leading::NotLeading;
 use super::outbox::Outbox;
 use super::settings::{LockKind, Memory, Settings};
-use super::view::{CandidateView, EndpointView, KnownLeader, NotLeading, StoreContact};
+use super::view::{CandidateView, EndpointView, KnownLeader, StoreContact};
 
 /// The lock of a candidate.
 #[derive(Debug)]

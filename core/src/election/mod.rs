@@ -11,6 +11,8 @@ mod instant;
 mod leadership;
 mod lease_lock;
 mod lock;
+mod named;
+mod not_leading;
 mod notice;
 mod outbox;
 mod random;
@@ -37,6 +39,8 @@ pub use lease_lock::{
     Holder, LeaseAnswer, LeaseCall, LeaseEffect, LeaseError, LeaseErrorKind, LeaseEvent, LeaseNote, LeaseObject,
     LeaseRequest, LeaseSpec, LeaseWrite, NotedStandby, NotedTerm, STANDBYS_MAX, Uid,
 };
+pub use named::Named;
+pub use not_leading::NotLeading;
 pub use notice::{ClaimResult, Notice, Reason, RenewalFailure};
 pub use random::Random;
 pub use settings::{AppHealthCheck, Held, Inheritance, LockKind, Memory, Participation, Settings};
@@ -44,6 +48,6 @@ pub use timings::{
     ETCD_ELECTION_SAFE_TTL, LEASE_TTL_MAX, LEASE_TTL_MIN, StopTime, TimingFault, Timings, TimingsRequest,
 };
 pub use view::{
-    CandidateView, EndpointHealth, EndpointView, KnownLeader, Lead, NotLeading, PublicState, RECENT_TERMS_MAX,
-    RecentTerm, StoreContact, View,
+    CandidateView, EndpointHealth, EndpointView, KnownLeader, Lead, PublicState, RECENT_TERMS_MAX, RecentTerm,
+    StoreContact, View,
 };

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use strum::{IntoStaticStr, VariantArray};
+
 use super::etcd_lock::{Alarms, CallErrorKind, Operation, WatchTarget};
 use super::ids::{ClusterId, EndpointId, Epoch, Identity, LeaseId, Revision, Term};
 use super::view::PublicState;
@@ -144,7 +146,8 @@ pub enum Notice {
 }
 
 /// Why a transition happened: the `reason` label of `bellwether_transitions_total`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
 pub enum Reason {
     /// The start is over, and the candidate waits for the lock.
     Registered,
@@ -190,38 +193,9 @@ pub enum Reason {
     OtherLayout,
 }
 
-impl Reason {
-    /// The name in logs and metric labels.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Registered => "registered",
-            Self::LooksOn => "looks_on",
-            Self::Inherited => "inherited",
-            Self::Claimed => "claimed",
-            Self::Adopted => "adopted",
-            Self::Resumed => "resumed",
-            Self::UntilPassed => "until_passed",
-            Self::ClockJumped => "clock_jumped",
-            Self::StreamEnded => "stream_ended",
-            Self::LeaseLost => "lease_lost",
-            Self::LockDeleted => "lock_deleted",
-            Self::LockOverwritten => "lock_overwritten",
-            Self::Resigned => "resigned",
-            Self::Stopped => "stopped",
-            Self::WorkFinished => "work_finished",
-            Self::WorkFailed => "work_failed",
-            Self::AppUnhealthy => "app_unhealthy",
-            Self::Superseded => "superseded",
-            Self::StoreReset => "store_reset",
-            Self::SeveralClusters => "several_clusters",
-            Self::OtherLayout => "other_layout",
-        }
-    }
-}
-
 /// How a renewal attempt failed: the `result` label of `bellwether_renewals_total`, which can also be `ok`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
 pub enum RenewalFailure {
     /// Not answered and confirmed within the attempt timeout.
     Timeout,
@@ -233,21 +207,9 @@ pub enum RenewalFailure {
     LeaseGone,
 }
 
-impl RenewalFailure {
-    /// The name in metric labels.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Timeout => "timeout",
-            Self::Error => "error",
-            Self::RaftTermChanged => "raft_term_changed",
-            Self::LeaseGone => "lease_gone",
-        }
-    }
-}
-
 /// How a claim was answered: the `result` label of `bellwether_claims_total`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
 pub enum ClaimResult {
     /// This transaction created the key.
     Won,
@@ -257,17 +219,4 @@ pub enum ClaimResult {
     Lost,
     /// The lease of this candidate did not exist any more.
     LeaseGone,
-}
-
-impl ClaimResult {
-    /// The name in metric labels.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Won => "won",
-            Self::HeldAlready => "held_already",
-            Self::Lost => "lost",
-            Self::LeaseGone => "lease_gone",
-        }
-    }
 }

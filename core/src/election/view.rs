@@ -1,12 +1,13 @@
 //! The public state of a candidate. It is published before any effect of the same event is carried out.
 
-use std::sync::Arc;
 use std::time::Duration;
+
+use strum::{IntoStaticStr, VariantArray};
 
 use super::etcd_lock::{Alarms, CallErrorKind, CandidateRecord, Operation, Unsupported};
 use super::ids::{Epoch, Identity, Term};
 use super::instant::{Reading, Until, WallTime};
-use super::notice::Reason;
+use super::not_leading::NotLeading;
 use crate::protections::Protection;
 
 /// A snapshot of the candidate, with everything that is needed to answer a request at any later instant.
@@ -57,6 +58,28 @@ pub struct Lead {
 }
 
 impl View {
+    /// The view of a candidate that knows nothing yet.
+    #[must_use]
+    pub fn starting(epoch: Epoch, since: WallTime) -> Self {
+        Self {
+            version: 0,
+            answer_version: 0,
+            state: PublicState::Starting,
+            lead: None,
+            leader: None,
+            epoch,
+            since,
+            contact: StoreContact::Connecting,
+            not_leading: Some(NotLeading::Starting),
+            candidates: Vec::new(),
+            candidates_total: None,
+            recent_terms: Vec::new(),
+            endpoints: Vec::new(),
+            jeopardy_episodes: 0,
+            alarms: Alarms::default(),
+        }
+    }
+
     /// Whether this candidate leads at `now`. Every request checks the clock, so the answer is right even if a timer
     /// was late or the process was frozen.
     #[must_use]
@@ -67,10 +90,27 @@ impl View {
     /// Whether `/leader` gives the same answer for both views, apart from the time left.
     #[must_use]
     pub fn has_same_answer(&self, other: &Self) -> bool {
-        let term = |view: &Self| view.lead.map(|lead| lead.term);
-        (self.state, &self.leader, self.epoch, self.since, self.contact, &self.not_leading)
-            == (other.state, &other.leader, other.epoch, other.since, other.contact, &other.not_leading)
-            && term(self) == term(other)
+        // The pattern names every field, so that a new one must be put on one side.
+        let Self {
+            state,
+            lead,
+            leader,
+            epoch,
+            since,
+            contact,
+            not_leading,
+            version: _,
+            answer_version: _,
+            candidates: _,
+            candidates_total: _,
+            recent_terms: _,
+            endpoints: _,
+            jeopardy_episodes: _,
+            alarms: _,
+        } = self;
+        (state, leader, epoch, since) == (&other.state, &other.leader, &other.epoch, &other.since)
+            && (contact, not_leading) == (&other.contact, &other.not_leading)
+            && lead.map(|lead| lead.term) == other.lead.map(|lead| lead.term)
     }
 
     /// How long clients may rely on an answer given at `now`: `min(until − now, validity)`. Zero if it does not lead.
@@ -84,7 +124,8 @@ impl View {
 }
 
 /// The state of a candidate, as the API, the log and the metrics show it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
 pub enum PublicState {
     /// Not ready yet: the lock's store was not reached, or the identity is taken.
     Starting,
@@ -100,25 +141,6 @@ pub enum PublicState {
     Stopped,
 }
 
-impl PublicState {
-    /// Every state, for metrics that set one and clear the others.
-    pub const ALL: [Self; 6] =
-        [Self::Starting, Self::Standby, Self::Leading, Self::Jeopardy, Self::StandingDown, Self::Stopped];
-
-    /// The name in JSON, logs and metric labels.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Starting => "starting",
-            Self::Standby => "standby",
-            Self::Leading => "leading",
-            Self::Jeopardy => "jeopardy",
-            Self::StandingDown => "standing_down",
-            Self::Stopped => "stopped",
-        }
-    }
-}
-
 /// The leader as this candidate knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KnownLeader {
@@ -129,7 +151,8 @@ pub struct KnownLeader {
 }
 
 /// Whether the store of the lock answers: etcd, or the API server of Kubernetes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum StoreContact {
     /// No answer yet since the start.
     Connecting,
@@ -137,210 +160,6 @@ pub enum StoreContact {
     Connected,
     /// There was no answer for longer than the attempt timeout.
     Unreachable,
-}
-
-impl StoreContact {
-    /// The name in JSON.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Connecting => "connecting",
-            Self::Connected => "connected",
-            Self::Unreachable => "unreachable",
-        }
-    }
-}
-
-/// Why a candidate does not lead, for `/status` and the table of `bellwether status`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum NotLeading {
-    /// It is starting.
-    Starting,
-    /// etcd has not answered for longer than the attempt timeout.
-    EtcdUnreachable,
-    /// Another live candidate has this identity.
-    IdentityTaken,
-    /// Another candidate holds the lock.
-    LockHeld(Identity),
-    /// The lock key has no lease: it blocks everyone until an operator deletes it.
-    LockWithoutLease(Identity),
-    /// The lock is free. This candidate is about to claim it, or lets the heir claim first.
-    LockFree,
-    /// This candidate holds the lock, but no renewal is confirmed yet.
-    Unconfirmed,
-    /// It resigned, or its lock was removed, for this reason. It lets other candidates claim first for a while.
-    CoolingDown(Reason),
-    /// `until` has passed.
-    Jeopardy,
-    /// It is standing down, or has stopped.
-    StandingDown,
-    /// The store was wiped or restored: restart with a higher `--epoch`.
-    StoreReset,
-    /// The endpoints lead to more than one store.
-    SeveralClusters,
-    /// The lock key is used both as a single key and as a queue.
-    OtherLayout,
-    /// No endpoint leads to an etcd that can hold a lock.
-    UnsupportedServer(Unsupported),
-    /// etcd's CORRUPT alarm is raised.
-    EtcdCorrupt,
-    /// etcd's NOSPACE alarm is raised, and the lock is free.
-    EtcdNoSpace,
-    /// `--never-lead`.
-    NeverLeads,
-    /// The application has not been healthy yet. The cause, if it is known.
-    AppStarting(Option<Arc<str>>),
-    /// The application is not healthy. The cause, if it is known.
-    AppUnhealthy(Option<Arc<str>>),
-    /// The work that it started as leader has not ended yet.
-    WorkStopping,
-    /// The API server has not answered for longer than the attempt timeout.
-    ApiServerUnreachable,
-    /// The API server refuses a request that the lock needs, with this message.
-    ApiServerRefuses(Arc<str>),
-    /// The API server chooses the holder of the Lease.
-    Coordinated,
-    /// The Lease was deleted while it had a holder, which may not know that yet.
-    LeaseDeleted {
-        /// That holder.
-        holder: Identity,
-        /// How long this candidate waits, from when it learned of the deletion.
-        wait: Duration,
-    },
-}
-
-impl NotLeading {
-    /// Every name, for metrics that set one and clear the others.
-    pub const NAMES: [&'static str; 24] = [
-        "starting",
-        "etcd_unreachable",
-        "identity_taken",
-        "lock_held",
-        "lock_without_lease",
-        "lock_free",
-        "unconfirmed",
-        "cooling_down",
-        "jeopardy",
-        "standing_down",
-        "store_reset",
-        "several_clusters",
-        "other_layout",
-        "unsupported_server",
-        "etcd_corrupt",
-        "etcd_no_space",
-        "never_leads",
-        "app_starting",
-        "app_unhealthy",
-        "work_stopping",
-        "api_server_unreachable",
-        "api_server_refuses",
-        "coordinated",
-        "lease_deleted",
-    ];
-
-    /// The name in metric labels: one of [`NAMES`](Self::NAMES).
-    #[must_use]
-    pub const fn as_str(&self) -> &'static str {
-        match self {
-            Self::Starting => "starting",
-            Self::EtcdUnreachable => "etcd_unreachable",
-            Self::IdentityTaken => "identity_taken",
-            Self::LockHeld(_) => "lock_held",
-            Self::LockWithoutLease(_) => "lock_without_lease",
-            Self::LockFree => "lock_free",
-            Self::Unconfirmed => "unconfirmed",
-            Self::CoolingDown(_) => "cooling_down",
-            Self::Jeopardy => "jeopardy",
-            Self::StandingDown => "standing_down",
-            Self::StoreReset => "store_reset",
-            Self::SeveralClusters => "several_clusters",
-            Self::OtherLayout => "other_layout",
-            Self::UnsupportedServer(_) => "unsupported_server",
-            Self::EtcdCorrupt => "etcd_corrupt",
-            Self::EtcdNoSpace => "etcd_no_space",
-            Self::NeverLeads => "never_leads",
-            Self::AppStarting(_) => "app_starting",
-            Self::AppUnhealthy(_) => "app_unhealthy",
-            Self::WorkStopping => "work_stopping",
-            Self::ApiServerUnreachable => "api_server_unreachable",
-            Self::ApiServerRefuses(_) => "api_server_refuses",
-            Self::Coordinated => "coordinated",
-            Self::LeaseDeleted { .. } => "lease_deleted",
-        }
-    }
-
-    /// One sentence for a person.
-    #[must_use]
-    pub fn sentence(&self) -> String {
-        match self {
-            Self::Starting => "it is starting: it has not read the lock yet, or is not in line for it".into(),
-            Self::EtcdUnreachable => "etcd does not answer, or refuses; the holder of the lock is not known".into(),
-            Self::IdentityTaken => {
-                "another live candidate has the same identity; if two clusters or installations share this etcd, give each its \
-                 own --namespace (election.namespace in the charts)"
-                    .into()
-            }
-            Self::LockHeld(holder) => format!("{holder} holds the lock"),
-            Self::LockWithoutLease(holder) => {
-                format!("the lock key has no lease (value: {holder}), so no candidate can lead until it is deleted")
-            }
-            Self::LockFree => {
-                "the lock is free; it claims the lock now, or after the candidate that has waited longest".into()
-            }
-            Self::Unconfirmed => "it holds the lock, but no renewal has been confirmed yet".into(),
-            Self::CoolingDown(reason) => {
-                format!("{}; for a while it claims the lock only if no other candidate does", cool_down_cause(*reason))
-            }
-            Self::Jeopardy => "it held the lock, but could not renew in time".into(),
-            Self::StandingDown => "it is standing down".into(),
-            Self::StoreReset => {
-                "the store of the lock was wiped or restored; stop all sidecars, then start them with a higher --epoch".into()
-            }
-            Self::SeveralClusters => "--etcd-endpoints names more than one etcd cluster".into(),
-            Self::OtherLayout => {
-                "the lock key is used with both --lock etcd and --lock queue; give all replicas the same --lock".into()
-            }
-            Self::UnsupportedServer(server) => {
-                format!("--etcd-endpoints leads to {}, which cannot hold a lock", server.name())
-            }
-            Self::EtcdCorrupt => {
-                "etcd has raised its CORRUPT alarm: the lock of a leader that died stays until an operator has repaired etcd"
-                    .into()
-            }
-            Self::EtcdNoSpace => "the lock is free, but etcd is out of space and refuses claims".into(),
-            Self::NeverLeads => "it was started with --never-lead".into(),
-            Self::AppStarting(cause) => {
-                with_cause("its application has not been healthy yet (--app-health)", cause.as_deref())
-            }
-            Self::AppUnhealthy(cause) => with_cause("its application is not healthy (--app-health)", cause.as_deref()),
-            Self::WorkStopping => "the work that it ran as leader has not ended yet".into(),
-            Self::ApiServerUnreachable => "the API server does not answer; the holder of the lock is not known".into(),
-            Self::ApiServerRefuses(words) => format!("the API server refuses a request that the lock needs: {words}"),
-            Self::Coordinated => {
-                "the Lease has a strategy, so the API server chooses its holder; use another --lease-name".into()
-            }
-            Self::LeaseDeleted { holder, wait } => format!(
-                "the Lease was deleted while {holder} held it, and {holder} may still lead; it waits until {:.0} s after the deletion",
-                wait.as_secs_f64().ceil()
-            ),
-        }
-    }
-}
-
-fn with_cause(sentence: &str, cause: Option<&str>) -> String {
-    cause.map_or_else(|| sentence.to_owned(), |cause| format!("{sentence}: {cause}"))
-}
-
-#[expect(clippy::wildcard_enum_match_arm, reason = "no other reason is followed by a cool-down")]
-const fn cool_down_cause(reason: Reason) -> &'static str {
-    match reason {
-        Reason::WorkFailed => "its --on-lead hook failed",
-        Reason::LockDeleted | Reason::LockOverwritten => "another client deleted or overwrote its lock",
-        Reason::SeveralClusters => "another candidate led in another etcd cluster",
-        Reason::OtherLayout => "the lock key was used with both --lock etcd and --lock queue",
-        Reason::StoreReset => "the store was marked as wiped or restored",
-        _ => "it was asked to resign",
-    }
 }
 
 /// A candidate of the election, as of the last observation.

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use strum::IntoStaticStr;
+
 use super::job::{JobInterval, KeepAlive, Neighbours, RunId, StartRequest};
 use super::trouble::{Report, Trouble};
 use crate::election::{Identity, WallTime};
@@ -39,7 +41,8 @@ pub struct JobRecord {
 }
 
 /// The state of a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum RunState {
     /// A replica took it, and nothing more is known.
     Taken,
@@ -65,19 +68,6 @@ pub enum RunState {
         /// Whether another machine may start it again.
         take_over: bool,
     },
-}
-
-impl RunState {
-    /// The name in JSON and in tables.
-    #[must_use]
-    pub const fn as_str(&self) -> &'static str {
-        match self {
-            Self::Taken => "taken",
-            Self::Running { .. } => "running",
-            Self::Ended { .. } => "ended",
-            Self::Lost { .. } => "lost",
-        }
-    }
 }
 
 impl JobRecord {

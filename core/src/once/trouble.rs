@@ -1,10 +1,13 @@
 //! What a person must be told about a job. Each report goes to one start, so that cron sends one mail.
 
+use strum::IntoStaticStr;
+
 use super::job::RunId;
 use crate::election::{Identity, WallTime};
 
 /// What is wrong with a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum Trouble {
     /// It ended with this exit code.
     Failed(u8),
@@ -12,18 +15,6 @@ pub enum Trouble {
     Lost,
     /// It was still running at a later scheduled time.
     Hangs,
-}
-
-impl Trouble {
-    /// The name in JSON.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Failed(_) => "failed",
-            Self::Lost => "lost",
-            Self::Hangs => "hangs",
-        }
-    }
 }
 
 /// What a start has found. It stays in the record: that start gets it again after a lost answer, and no other one does.

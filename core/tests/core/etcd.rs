@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bellwether_core::election::{
     Alarms, Answer, Body, CANDIDATES_LISTED_MAX, Call, CallError, CallErrorKind, CandidateKey, CandidateRecord,
-    ClusterId, EndpointId, Header, Identity, LeaseId, LockKey, MemberId, Place, RaftTerm, Revision, Vetoes,
+    ClusterId, EndpointId, Header, Identity, LeaseId, LockKey, MemberId, Named as _, Place, RaftTerm, Revision, Vetoes,
     WatchTarget, WatchedChange,
 };
 

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::Serialize;
+use strum::IntoStaticStr;
 
 use crate::cli::output::printable;
 use crate::config::HumanDuration;
-use crate::election::{WallTime, order_of_claims};
+use crate::election::{Named as _, WallTime, order_of_claims};
 use crate::jobs::RunJson;
 
 /// The part of a sidecar that was started with `--never-lead`. It has a state too, but that means nothing for an
@@ -96,8 +97,9 @@ pub struct ListedCandidate {
 }
 
 /// The role of a candidate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
 pub enum CandidateRole {
     /// It holds the lock.
     Leader,
@@ -110,18 +112,6 @@ pub enum CandidateRole {
     /// It is the sidecar that sent this report, and it does not want to lead now. It was registered when it last read
     /// the list of candidates.
     Left,
-}
-
-impl CandidateRole {
-    const fn as_str(self) -> &'static str {
-        match self {
-            Self::Leader => "leader",
-            Self::Heir => "heir",
-            Self::Standby => "standby",
-            Self::Unknown => "unknown",
-            Self::Left => "left",
-        }
-    }
 }
 
 /// Whether the list of candidates is current.

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use super::report::{ListState, RegisteredCandidate, ReportSource, ReportedLeader, StatusReport, with_roles};
 use crate::cli::ask::ask;
 use crate::config::ApiAddress;
-use crate::election::NotLeading;
+use crate::election::{Named as _, NotLeading};
 
 /// Requests `/status`.
 pub async fn read_status(address: &ApiAddress, timeout: Duration) -> anyhow::Result<StatusReport> {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use bellwether::election::{Body, Call, Identity, WatchTarget};
+use bellwether::election::{Body, Call, Identity, Named as _, WatchTarget};
 
 use super::{LEASE, LONG, OTHER, QUIET};
 use crate::story_log::{ANSWER_TIMEOUT, StoryLog, ask, claim, expect_answer, grant, register};

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use bellwether::election::{
     Answer, AppHealth, CallError, Candidate, Epoch, EtcdEvent, EtcdKeys, Event, Identity, Inheritance, Instant,
-    LockKind, Nonce, OpId, PodRevision, PublicState, Revision, Settings, StreamId, Term, Timings, View, WatchId,
+    LockKind, Named as _, Nonce, OpId, PodRevision, PublicState, Revision, Settings, StreamId, Term, Timings, View,
+    WatchId,
 };
 
 use crate::clock::{MachineClock, nanos};

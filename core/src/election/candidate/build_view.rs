@@ -3,28 +3,17 @@
 use super::Candidate;
 use crate::election::instant::Reading;
 use crate::election::lock::Lock;
+use crate::election::not_leading::NotLeading;
 use crate::election::notice::Notice;
 use crate::election::settings::Settings;
-use crate::election::view::{KnownLeader, NotLeading, PublicState, RECENT_TERMS_MAX, RecentTerm, View};
+use crate::election::view::{KnownLeader, PublicState, RECENT_TERMS_MAX, RecentTerm, View};
 
 /// The view before anything is known.
 pub(super) fn initial_view(settings: &Settings, lock: &Lock, now: Reading) -> View {
     View {
-        version: 0,
-        answer_version: 0,
-        state: PublicState::Starting,
-        lead: None,
-        leader: None,
-        epoch: settings.epoch,
-        since: now.wall,
-        contact: lock.contact(),
-        not_leading: Some(NotLeading::Starting),
-        candidates: Vec::new(),
         candidates_total: lock.candidates_total(),
-        recent_terms: Vec::new(),
         endpoints: lock.endpoint_views(),
-        jeopardy_episodes: 0,
-        alarms: lock.alarms(),
+        ..View::starting(settings.epoch, now.wall)
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use strum::{IntoStaticStr, VariantArray};
+
 use super::keys::CandidateRecord;
 use crate::election::ids::{EndpointId, Epoch, Identity, LeaseId, OpId, Revision, StreamId, WatchId};
 
@@ -181,7 +183,8 @@ impl Call {
 }
 
 /// Every kind of operation on etcd, for logs and metrics.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
 pub enum Operation {
     /// [`Call::Probe`]
     Probe,
@@ -208,32 +211,10 @@ pub enum Operation {
     /// [`Call::Revoke`]
     Revoke,
     /// [`EtcdEffect::KeepAlive`]
+    #[strum(serialize = "keepalive")]
     KeepAlive,
     /// [`EtcdEffect::Watch`]
     Watch,
-}
-
-impl Operation {
-    /// The name in logs and metric labels.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Probe => "probe",
-            Self::Grant => "grant",
-            Self::Observe => "observe",
-            Self::Register => "register",
-            Self::Unregister => "unregister",
-            Self::Claim => "claim",
-            Self::Resume => "resume",
-            Self::Announce => "announce",
-            Self::MarkReset => "mark_reset",
-            Self::Confirm => "confirm",
-            Self::DeleteLock => "delete_lock",
-            Self::Revoke => "revoke",
-            Self::KeepAlive => "keepalive",
-            Self::Watch => "watch",
-        }
-    }
 }
 
 /// A place in the line, and which other candidates to read to find out who claims directly before it.

@@ -1,5 +1,7 @@
 //! The errors of requests to etcd.
 
+use strum::{IntoStaticStr, VariantNames};
+
 /// Why a call, a stream or a watch failed: a message for the log, and a kind for decisions and metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallError {
@@ -10,7 +12,8 @@ pub struct CallError {
 }
 
 /// The kinds of failure. Each needs its own reaction of the core or of an operator.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr, VariantNames)]
+#[strum(serialize_all = "snake_case")]
 pub enum CallErrorKind {
     /// No connection, connection cut, no etcd leader. The call may have been applied.
     Unavailable,
@@ -36,28 +39,9 @@ pub enum CallErrorKind {
     Other,
 }
 
-impl CallErrorKind {
-    /// The name in logs and metric labels.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Unavailable => "unavailable",
-            Self::Timeout => "timeout",
-            Self::LeaseNotFound => "lease_not_found",
-            Self::Compacted => "compacted",
-            Self::Unauthenticated => "unauthenticated",
-            Self::PermissionDenied => "permission_denied",
-            Self::NoSpace => "no_space",
-            Self::Corrupt => "corrupt",
-            Self::Tls => "tls",
-            Self::Unsupported(_) => "unsupported",
-            Self::Other => "other",
-        }
-    }
-}
-
 /// Servers that speak etcd's protocol but cannot hold a lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum Unsupported {
     /// A learner, a member of etcd that serves no linearizable read and no lease until it is promoted.
     Learner,
@@ -68,16 +52,6 @@ pub enum Unsupported {
 }
 
 impl Unsupported {
-    /// The name in JSON.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Learner => "learner",
-            Self::GrpcProxy => "grpc_proxy",
-            Self::Kine => "kine",
-        }
-    }
-
     /// The name to use in a sentence.
     #[must_use]
     pub const fn name(self) -> &'static str {

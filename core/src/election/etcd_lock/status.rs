@@ -6,7 +6,8 @@ use super::own_key::Registration;
 use super::veto::Veto;
 use crate::election::ids::Term;
 use crate::election::instant::{Instant, Reading};
-use crate::election::view::{KnownLeader, NotLeading, StoreContact};
+use crate::election::not_leading::NotLeading;
+use crate::election::view::{KnownLeader, StoreContact};
 
 impl EtcdLock {
     /// When the known leader is too old to be reported, if etcd still does not answer.

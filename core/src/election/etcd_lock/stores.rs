@@ -5,16 +5,16 @@
 //! answers belongs to another store, no candidate claims the lock, unless more than half of the endpoints belong to one
 //! store. Only endpoints that are down are left out.
 
+use super::EtcdLock;
 use super::calls::{Call, EtcdEffect, Operation};
+use super::direct_requests::Direct;
 use super::endpoints::{Agreement, NoConfirmingEndpoint};
 use super::errors::CallError;
 use super::keys::{CandidateKey, LockKey};
 use super::lease::Lease;
 use super::pending_requests::SentRequest;
 use super::replies::{Answer, Body, EtcdEvent, Header};
-use super::EtcdLock;
 use super::veto::KnownVeto;
-use super::direct_requests::Direct;
 use crate::election::contract::LockUpdate;
 use crate::election::effect::Effect;
 use crate::election::ids::{EndpointId, Revision};
@@ -81,7 +81,8 @@ impl EtcdLock {
         self.comparison.compare_again_at = self.comparison.compare_again_at.filter(|at| applies && now.boot < *at);
         let is_compared = self.place().is_some() && !self.direct.is_checking_any() && self.endpoints.are_all_tried();
         if applies && is_compared {
-            self.comparison.compare_again_at = self.comparison.compare_again_at.or(Some(now.boot.after(self.lease_ttl())));
+            self.comparison.compare_again_at =
+                self.comparison.compare_again_at.or(Some(now.boot.after(self.lease_ttl())));
             self.leave_line();
         }
     }

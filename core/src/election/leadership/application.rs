@@ -7,10 +7,10 @@ use super::{CoolDown, Leadership};
 use crate::election::contract::LockTask;
 use crate::election::event::AppHealth;
 use crate::election::instant::Reading;
+use crate::election::not_leading::NotLeading;
 use crate::election::notice::Reason;
 use crate::election::outbox::Outbox;
 use crate::election::settings::{AppHealthCheck, Participation};
-use crate::election::view::NotLeading;
 
 /// What is known about the application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,6 +9,7 @@
 
 use std::time::Duration;
 
+use crate::election::Named as _;
 use crate::election::ids::{OpId, Term};
 use crate::election::instant::Instant;
 use crate::election::notice::Reason;

@@ -6,8 +6,9 @@ use super::LeaseLock;
 use super::calls::{LeaseError, LeaseErrorKind};
 use crate::election::ids::{Revision, Term};
 use crate::election::instant::{Instant, Reading};
+use crate::election::not_leading::NotLeading;
 use crate::election::notice::Notice;
-use crate::election::view::{CandidateView, KnownLeader, NotLeading, StoreContact};
+use crate::election::view::{CandidateView, KnownLeader, StoreContact};
 use crate::protections::Protection;
 
 impl LeaseLock {

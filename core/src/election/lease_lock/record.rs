@@ -6,8 +6,8 @@ use super::object::{Holder, LeaseObject};
 use super::watch::SILENCE_MAX;
 use crate::election::ids::Revision;
 use crate::election::instant::{Instant, Reading};
+use crate::election::not_leading::NotLeading;
 use crate::election::timings::LEASE_TTL_MAX;
-use crate::election::view::NotLeading;
 use crate::protections::Protection;
 
 /// How many holders of deleted objects are told apart. There is more than one only if the object is deleted again and

@@ -5,7 +5,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use bellwether::election::{AppHealth, Effect, Epoch, Event, LeaseAnswer, LeaseEffect, LeaseEvent, Notice, Revision};
+use bellwether::election::{
+    AppHealth, Effect, Epoch, Event, LeaseAnswer, LeaseEffect, LeaseEvent, Named as _, Notice, Revision,
+};
 
 use super::LeaseRule;
 use super::machine::{LeasePausePoint, LeaseTurnStep, MachinePause};

@@ -7,7 +7,7 @@
 //! An edge that is not in the list always fails a run. An edge that is never taken fails a run of [`SEEDS_FOR_ALL`]
 //! seeds or more.
 
-use bellwether::election::{Layout, PublicState, Reason};
+use bellwether::election::{Layout, Named as _, PublicState, Reason};
 
 use super::Summary;
 use crate::Weather;

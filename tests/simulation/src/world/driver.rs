@@ -3,7 +3,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use bellwether::election::{Call, Effect, Epoch, EtcdEffect, EtcdEvent, Event, Notice, OpId, PublicState, Revision};
+use bellwether::election::{
+    Call, Effect, Epoch, EtcdEffect, EtcdEvent, Event, Named as _, Notice, OpId, PublicState, Revision,
+};
 
 use super::{World, WorldEvent};
 use crate::invariants::{effects_per_input_are_bounded, no_hot_loop, queues_are_bounded};

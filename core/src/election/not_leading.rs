@@ -1,0 +1,175 @@
+//! The reasons why a candidate does not lead. A variant's name, in snake case, is the word in JSON and in metrics.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use strum::{IntoStaticStr, VariantNames};
+
+use super::etcd_lock::Unsupported;
+use super::ids::Identity;
+use super::notice::Reason;
+
+/// Why a candidate does not lead, for `/status` and the table of `bellwether status`.
+#[derive(Clone, Debug, PartialEq, Eq, IntoStaticStr, VariantNames)]
+#[strum(serialize_all = "snake_case")]
+pub enum NotLeading {
+    /// It is starting.
+    Starting,
+    /// etcd has not answered for longer than the attempt timeout.
+    EtcdUnreachable,
+    /// Another live candidate has this identity.
+    IdentityTaken,
+    /// Another candidate holds the lock.
+    LockHeld(Identity),
+    /// The lock key has no lease: it blocks everyone until an operator deletes it.
+    LockWithoutLease(Identity),
+    /// The lock is free. This candidate is about to claim it, or lets the heir claim first.
+    LockFree,
+    /// This candidate holds the lock, but no renewal is confirmed yet.
+    Unconfirmed,
+    /// It resigned, or its lock was removed, for this reason. It lets other candidates claim first for a while.
+    CoolingDown(Reason),
+    /// `until` has passed.
+    Jeopardy,
+    /// It is standing down, or has stopped.
+    StandingDown,
+    /// The store was wiped or restored: restart with a higher `--epoch`.
+    StoreReset,
+    /// The endpoints lead to more than one store.
+    SeveralClusters,
+    /// The lock key is used both as a single key and as a queue.
+    OtherLayout,
+    /// No endpoint leads to an etcd that can hold a lock.
+    UnsupportedServer(Unsupported),
+    /// etcd's CORRUPT alarm is raised.
+    EtcdCorrupt,
+    /// etcd's NOSPACE alarm is raised, and the lock is free.
+    EtcdNoSpace,
+    /// `--never-lead`.
+    NeverLeads,
+    /// The application has not been healthy yet. The cause, if it is known.
+    AppStarting(Option<Arc<str>>),
+    /// The application is not healthy. The cause, if it is known.
+    AppUnhealthy(Option<Arc<str>>),
+    /// The work that it started as leader has not ended yet.
+    WorkStopping,
+    /// The API server has not answered for longer than the attempt timeout.
+    ApiServerUnreachable,
+    /// The API server refuses a request that the lock needs, with this message.
+    ApiServerRefuses(Arc<str>),
+    /// The API server chooses the holder of the Lease.
+    Coordinated,
+    /// The Lease was deleted while it had a holder, which may not know that yet.
+    LeaseDeleted {
+        /// That holder.
+        holder: Identity,
+        /// How long this candidate waits, from when it learned of the deletion.
+        wait: Duration,
+    },
+}
+
+impl NotLeading {
+    /// Whether no scheduled job may start here either. A reason that concerns only the lock does not forbid it.
+    #[must_use]
+    pub const fn forbids_jobs(&self) -> bool {
+        match self {
+            Self::StandingDown
+            | Self::StoreReset
+            | Self::SeveralClusters
+            | Self::OtherLayout
+            | Self::UnsupportedServer(_)
+            | Self::EtcdCorrupt
+            | Self::AppStarting(_)
+            | Self::AppUnhealthy(_) => true,
+            Self::Starting
+            | Self::EtcdUnreachable
+            | Self::IdentityTaken
+            | Self::LockHeld(_)
+            | Self::LockWithoutLease(_)
+            | Self::LockFree
+            | Self::Unconfirmed
+            | Self::CoolingDown(_)
+            | Self::Jeopardy
+            | Self::EtcdNoSpace
+            | Self::NeverLeads
+            | Self::WorkStopping
+            | Self::ApiServerUnreachable
+            | Self::ApiServerRefuses(_)
+            | Self::Coordinated
+            | Self::LeaseDeleted { .. } => false,
+        }
+    }
+
+    /// One sentence for a person.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        match self {
+            Self::Starting => "it is starting: it has not read the lock yet, or is not in line for it".into(),
+            Self::EtcdUnreachable => "etcd does not answer, or refuses; the holder of the lock is not known".into(),
+            Self::IdentityTaken => {
+                "another live candidate has the same identity; if two clusters or installations share this etcd, give each its \
+                 own --namespace (election.namespace in the charts)"
+                    .into()
+            }
+            Self::LockHeld(holder) => format!("{holder} holds the lock"),
+            Self::LockWithoutLease(holder) => {
+                format!("the lock key has no lease (value: {holder}), so no candidate can lead until it is deleted")
+            }
+            Self::LockFree => {
+                "the lock is free; it claims the lock now, or after the candidate that has waited longest".into()
+            }
+            Self::Unconfirmed => "it holds the lock, but no renewal has been confirmed yet".into(),
+            Self::CoolingDown(reason) => {
+                format!("{}; for a while it claims the lock only if no other candidate does", cool_down_cause(*reason))
+            }
+            Self::Jeopardy => "it held the lock, but could not renew in time".into(),
+            Self::StandingDown => "it is standing down".into(),
+            Self::StoreReset => {
+                "the store of the lock was wiped or restored; stop all sidecars, then start them with a higher --epoch".into()
+            }
+            Self::SeveralClusters => "--etcd-endpoints names more than one etcd cluster".into(),
+            Self::OtherLayout => {
+                "the lock key is used with both --lock etcd and --lock queue; give all replicas the same --lock".into()
+            }
+            Self::UnsupportedServer(server) => {
+                format!("--etcd-endpoints leads to {}, which cannot hold a lock", server.name())
+            }
+            Self::EtcdCorrupt => {
+                "etcd has raised its CORRUPT alarm: the lock of a leader that died stays until an operator has repaired etcd"
+                    .into()
+            }
+            Self::EtcdNoSpace => "the lock is free, but etcd is out of space and refuses claims".into(),
+            Self::NeverLeads => "it was started with --never-lead".into(),
+            Self::AppStarting(cause) => {
+                with_cause("its application has not been healthy yet (--app-health)", cause.as_deref())
+            }
+            Self::AppUnhealthy(cause) => with_cause("its application is not healthy (--app-health)", cause.as_deref()),
+            Self::WorkStopping => "the work that it ran as leader has not ended yet".into(),
+            Self::ApiServerUnreachable => "the API server does not answer; the holder of the lock is not known".into(),
+            Self::ApiServerRefuses(words) => format!("the API server refuses a request that the lock needs: {words}"),
+            Self::Coordinated => {
+                "the Lease has a strategy, so the API server chooses its holder; use another --lease-name".into()
+            }
+            Self::LeaseDeleted { holder, wait } => format!(
+                "the Lease was deleted while {holder} held it, and {holder} may still lead; it waits until {:.0} s after the deletion",
+                wait.as_secs_f64().ceil()
+            ),
+        }
+    }
+}
+
+fn with_cause(sentence: &str, cause: Option<&str>) -> String {
+    cause.map_or_else(|| sentence.to_owned(), |cause| format!("{sentence}: {cause}"))
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "no other reason is followed by a cool-down")]
+const fn cool_down_cause(reason: Reason) -> &'static str {
+    match reason {
+        Reason::WorkFailed => "its --on-lead hook failed",
+        Reason::LockDeleted | Reason::LockOverwritten => "another client deleted or overwrote its lock",
+        Reason::SeveralClusters => "another candidate led in another etcd cluster",
+        Reason::OtherLayout => "the lock key was used with both --lock etcd and --lock queue",
+        Reason::StoreReset => "the store was marked as wiped or restored",
+        _ => "it was asked to resign",
+    }
+}
