@@ -3,6 +3,8 @@
 mod api_server;
 mod jobs;
 mod labels;
+#[cfg(test)]
+mod tests;
 
 use std::time::Duration;
 
