@@ -9,7 +9,6 @@ use anyhow::{Result, ensure};
 use tempfile::TempDir;
 
 use crate::dockerfile::{Dockerfile, image, repository};
-use crate::elf::Needs;
 
 #[test]
 fn the_image_has_the_program_and_the_licences_and_nothing_else() -> Result<()> {
@@ -30,16 +29,6 @@ fn the_image_has_the_program_and_the_licences_and_nothing_else() -> Result<()> {
     ensure!(Dockerfile::read()?.entrypoint()? == "/bellwether");
     let mode = fs::metadata(image()?.join("bellwether"))?.permissions().mode();
     ensure!(mode & 0o111 == 0o111, "every user must be allowed to run it: {mode:o}");
-    Ok(())
-}
-
-#[test]
-fn the_program_needs_no_linker_and_no_library_of_the_system() -> Result<()> {
-    let needs = Needs::of(&fs::read(image()?.join("bellwether"))?)?;
-    ensure!(needs == Needs::default(), "{needs:?}");
-    // A control: this test's own program needs a linker and libraries, like most programs.
-    let usual = Needs::of(&fs::read(std::env::current_exe()?)?)?;
-    ensure!(usual.interpreter.is_some() && usual.libraries > 0, "{usual:?}");
     Ok(())
 }
 

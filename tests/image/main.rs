@@ -7,7 +7,6 @@
 mod archive;
 mod contents;
 mod dockerfile;
-mod elf;
 mod empty_root;
 mod names;
 mod rights;

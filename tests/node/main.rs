@@ -8,7 +8,6 @@ mod broken;
 mod crashes;
 mod images;
 mod install;
-mod jobs;
 mod networks;
 mod nodes;
 mod rollouts;

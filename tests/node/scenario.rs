@@ -109,12 +109,6 @@ impl Scenario {
         self.client().pod_object(&self.namespace, name.as_str().context("a pod has a name")?)
     }
 
-    /// The pod template of the release's Deployment.
-    pub fn pod_template(&self) -> Result<Value> {
-        let path = format!("/apis/apps/v1/namespaces/{}/deployments/demo-bellwether", self.namespace);
-        Ok(self.client().get(&path)?.ok()?["spec"]["template"].clone())
-    }
-
     /// Waits until a pod leads that `is_it` accepts, and returns it.
     pub fn wait_for_leader(&self, is_it: impl Fn(&Value) -> bool) -> Result<Value> {
         self.wait_for("a leader", || Ok(leader(self.client(), &self.namespace)?.filter(&is_it)))
