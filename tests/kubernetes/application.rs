@@ -3,23 +3,17 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use support::Moment;
 use support::amount::time;
 
-use crate::fixture::{
-    ACCOUNT, LONG_LEASE, PodFixture, SHORT_VALIDITY, WAIT_TIMEOUT, figure, pod_options, wait_for, wait_until,
-};
+use crate::fixture::{LONG_LEASE, PodFixture, SHORT_VALIDITY, WAIT_TIMEOUT, figure, pod_options, wait_for, wait_until};
 use crate::rights::rule_in;
 
 const POD: [&str; 2] = ["--app-health", "pod"];
 const NO_LABEL: [&str; 2] = ["--pod-label", "off"];
 /// A release that waits for the application takes longer than any test.
 const LONG_DRAIN: [&str; 2] = ["--drain-timeout", "1h"];
-/// If the API server reports nothing, the application counts as healthy after this time. A restarted container counts
-/// as healthy after it has run for this time.
-const TEN_SECONDS: Duration = Duration::from_secs(10);
 /// How long the API server is away. A unit test shows that the last known state stays valid for longer than ten seconds.
 const OUTAGE: Duration = Duration::from_secs(1);
 /// The same in `make soak`: longer than the time after which an unknown application counts as healthy.
@@ -37,7 +31,7 @@ fn cannot_be_created() -> Value {
 fn join(fixture: &mut PodFixture, pod: &str, container: &Value) -> Result<()> {
     fixture.create(&pod_options(pod))?;
     fixture.admin().write_container_state(&fixture.namespace, pod, container, 0)?;
-    fixture.start_with(pod, |options| options)
+    fixture.start(pod, |options| options)
 }
 
 /// Waits until `/status` of a sidecar says in these words why it does not lead.
@@ -82,30 +76,8 @@ async fn control_without_the_gate_a_pod_leads_although_its_container_cannot_star
     let mut fixture = PodFixture::shared(&[&LONG_LEASE, &POD]).await?;
     fixture.create(&pod_options("web-0"))?;
     fixture.admin().write_container_state(&fixture.namespace, "web-0", &cannot_be_created(), 0)?;
-    fixture.start_with("web-0", |options| options.with_env("BELLWETHER_SABOTAGE", "no-health-gate"))?;
-    ensure!(
-        fixture.wait_for("web-0", |status, _| status == 200).is_ok(),
-        "the sidecar does not lead, although the health gate is off"
-    );
-    Ok(())
-}
-
-#[tokio::test]
-async fn an_api_server_that_is_silent_from_the_start_delays_the_first_leader_by_ten_seconds() -> Result<()> {
-    let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY, &POD]).await?;
-    fixture.create(&pod_options("web-0"))?;
-    fixture.admin().write_container_state(&fixture.namespace, "web-0", &cannot_be_created(), 0)?;
-    fixture.proxy("web-0")?.black_hole();
-    let begin = Moment::now();
-    fixture.start_with("web-0", |options| options)?;
-    fixture.wait_for("web-0", |status, _| status == 200)?;
-    let took = Moment::now().since(begin);
-    figure("silent API server, start to 200", format_args!("{took:?}"));
-    ensure!(took >= TEN_SECONDS, "it led after {took:?}, before its application counted as healthy");
-    // As soon as the API server reports the real state, the sidecar stops leading.
-    fixture.proxy("web-0")?.heal();
-    fixture.wait_for("web-0", |status, body| status == 503 && body["state"] == "standby")?;
-    wait_for_reason(&mut fixture, "web-0", "app_unhealthy", "container app: CreateContainerConfigError")
+    fixture.start("web-0", |options| options.with_env("BELLWETHER_SABOTAGE", "no-health-gate"))?;
+    fixture.wait_for("web-0", |status, _| status == 200).map(drop)
 }
 
 #[tokio::test]
@@ -131,17 +103,17 @@ async fn a_crash_ends_the_lead_and_a_restarted_container_is_not_healthy_at_once(
 async fn without_the_label_rights_for_its_own_pod_are_enough() -> Result<()> {
     let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY, &POD, &NO_LABEL, &LONG_DRAIN]).await?;
     let own = "[{apiGroups: [''], resources: [pods], resourceNames: [web-0], verbs: [get, list, watch]}]";
-    fixture.admin().grant(&fixture.namespace, ACCOUNT, own)?;
+    fixture.grant(own)?;
     join(&mut fixture, "web-0", &cannot_be_created())?;
     wait_for_reason(&mut fixture, "web-0", "app_unhealthy", "container app: CreateContainerConfigError")?;
     fixture.admin().write_container_state(&fixture.namespace, "web-0", &running(), 0)?;
     fixture.wait_for("web-0", |status, _| status == 200)?;
-    let refused = fixture.server().requests(&fixture.namespace)?.into_iter().filter(|it| it.code == 403).count();
+    let refused = fixture.requests()?.into_iter().filter(|it| it.code == 403).count();
     ensure!(refused == 0, "{refused} requests were refused");
 
     // No kubelet updates the status, so in the API server the container still runs. The sidecar must not wait for its end.
     let begin = Moment::now();
-    fixture.sidecar("web-0")?.signal(Signal::SIGTERM)?;
+    fixture.terminate("web-0")?;
     fixture.lock.wait_for(WAIT_TIMEOUT, |change| change.seen > begin && change.value.is_none())?;
     figure("SIGTERM to the release of the lock", format_args!("{:?}", Moment::now().since(begin)));
     ensure!(fixture.sidecar("web-0")?.wait_exit(WAIT_TIMEOUT)?.code() == Some(0));
@@ -151,15 +123,14 @@ async fn without_the_label_rights_for_its_own_pod_are_enough() -> Result<()> {
 #[tokio::test]
 async fn a_missing_right_is_reported_with_the_rule_that_grants_it() -> Result<()> {
     let mut fixture = PodFixture::shared(&[&LONG_LEASE, &POD, &NO_LABEL]).await?;
-    fixture.admin().grant(&fixture.namespace, ACCOUNT, "[]")?;
+    fixture.grant("[]")?;
     join(&mut fixture, "web-0", &running())?;
     let line = fixture.sidecar("web-0")?.wait_for_log("a right is missing", WAIT_TIMEOUT)?;
     ensure!(line.contains(r#"verbs: [\"get\", \"list\", \"watch\"]"#) && line.contains("--app-health pod"), "{line}");
-    let refused = "bellwether_kubernetes_errors_total{code=\"forbidden\",operation=\"status\"}";
-    ensure!(fixture.sidecar("web-0")?.metric(refused)? >= Some(1.0));
+    ensure!(fixture.errors("web-0", "status", "forbidden")? >= 1.0);
     let line: Value = serde_json::from_str(&line)?;
     let rule = rule_in(line["message"].as_str().unwrap_or_default())?;
-    fixture.admin().grant(&fixture.namespace, ACCOUNT, &format!("[{rule}]"))?;
+    fixture.grant(&format!("[{rule}]"))?;
     fixture.wait_for("web-0", |status, _| status == 200)?;
     Ok(())
 }

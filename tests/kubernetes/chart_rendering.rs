@@ -40,6 +40,27 @@ fn on_kubernetes_1_28_a_native_sidecar_has_no_quick_release() -> Result<()> {
     Ok(())
 }
 
+/// The rules of docs/kubernetes.md. The tests of the label and of the Lease show that each of them is needed.
+#[test]
+fn the_sidecar_gets_the_documented_rights_and_no_others() -> Result<()> {
+    let pods = json!({"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "list", "watch", "patch"]});
+    let events = json!({"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create"]});
+    let create = json!({"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["create"]});
+    let lock = json!({
+        "apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "resourceNames": ["demo-bellwether"],
+        "verbs": ["get", "list", "watch", "update"],
+    });
+    for (kind, rules) in [("etcd", json!([pods, events])), ("lease", json!([lock, create, pods, events]))] {
+        let mut rights = manifests(&helm("template", "demo", "shop", &["--set", &format!("lock.kind={kind}")])?)?;
+        rights.retain(|it| it.api_version().starts_with("rbac."));
+        let kinds: Vec<_> = rights.iter().map(|it| &it.object["kind"]).collect();
+        ensure!(kinds == ["Role", "RoleBinding"], "{kinds:?}");
+        ensure!(rights[0].object["rules"] == rules, "{}", rights[0].text);
+        ensure!(rights[1].object["roleRef"]["kind"] == "Role", "{}", rights[1].text);
+    }
+    Ok(())
+}
+
 #[test]
 fn by_default_the_start_needs_no_network_and_telemetry_has_ipv6() -> Result<()> {
     let sidecar = native_sidecar(&[])?;

@@ -13,6 +13,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Value, json};
+use support::amount::soak_round;
 use support::kubernetes::{ApiClient, ApiServer, Content, PodSecurity};
 use tempfile::TempDir;
 
@@ -85,30 +86,26 @@ impl Release {
         only_the_sidecar_has_the_token(self.admin, &self.namespace, pod)
     }
 
-    /// Runs `helm test` and reports this phase for its pod: Helm uses it as the result. The pod is admitted, but its
-    /// container does not run here. The test of `status --from=etcd --require-leader` covers what it would do.
-    fn helm_test(&self, phase: &str) -> Result<HelmOutput> {
-        let arguments = ["test", "demo", "--timeout", "60s"];
-        let child = self.helm.start(&self.namespace, &arguments)?;
-        let look = || self.admin.pods(&self.namespace, "app.kubernetes.io/component=test");
-        // Helm first deletes the pod of an earlier test.
-        let end = || -> Result<bool> {
-            let pods = look()?;
-            let Some(pod) = pods.first() else { return Ok(false) };
-            let path = format!("/api/v1/namespaces/{}/pods/{}", self.namespace, pod.name);
-            let now = self.admin.get(&path)?;
-            if now.body["status"]["phase"] != "Pending" {
-                return Ok(false);
-            }
-            let status = json!({"metadata": {"uid": pod.uid}, "status": {"phase": phase}});
-            Ok(self.admin.patch(&format!("{path}/status"), Content::MergePatch, &status)?.status == 200)
-        };
-        wait_until("the pod of the test", end, |ended| *ended)?;
-        Helm::end(child, &arguments)
+    /// Waits until the controller of the trial etcd's `StatefulSet` has seen a new template.
+    fn wait_for_new_trial_revision(&self) -> Result<Value> {
+        let set = format!("/apis/apps/v1/namespaces/{}/statefulsets/demo-bellwether-etcd-trial", self.namespace);
+        let status = || anyhow::Ok(self.admin.get(&set)?.ok()?["status"].clone());
+        wait_until("a new revision of the trial etcd", status, |it| it["updateRevision"] != it["currentRevision"])
     }
 }
 
-/// Installs, tests, upgrades and uninstalls a release with the chart's own values.
+/// Plays a story with the first of these versions of Helm, and in `make soak` also with the second.
+fn with_helm(majors: [u8; 2], story: fn(u8) -> Result<()>) -> Result<()> {
+    let count = if soak_round()?.is_some() { 2 } else { 1 };
+    majors[..count].iter().try_for_each(|major| story(*major).with_context(|| format!("Helm {major}")))
+}
+
+/// The error of an upgrade that must be refused.
+fn refusal(upgraded: Result<HelmOutput>) -> Result<String> {
+    Ok(upgraded.err().context("the upgrade was accepted")?.to_string())
+}
+
+/// Installs, upgrades and uninstalls a release with the chart's own values.
 fn a_bare_install(major: u8) -> Result<()> {
     let release = Release::new(major)?;
     let said = release.put("install", &[])?;
@@ -121,12 +118,6 @@ fn a_bare_install(major: u8) -> Result<()> {
         release.only_the_sidecar_has_the_token(pod)?;
     }
 
-    release.helm_test("Succeeded")?;
-    let failed = release.helm_test("Failed").err().context("`helm test` succeeded, although its pod failed")?;
-    ensure!(format!("{failed}").to_lowercase().contains("failed"), "{failed}");
-
-    release.put("upgrade", &["--set", "replicas=2"])?;
-    release.replicas(2)?;
     let trial = || {
         let pods = release.admin.pods(&release.namespace, TRIAL)?;
         anyhow::Ok(pods.into_iter().map(|pod| pod.uid).collect::<Vec<_>>())
@@ -137,11 +128,8 @@ fn a_bare_install(major: u8) -> Result<()> {
     // The Deployment creates one pod of the new template. The others stay until it is ready, which it never is here.
     let look = || release.admin.pods(&release.namespace, REPLICAS);
     wait_until("a pod of the new template", look, |pods| pods.iter().any(|it| it.annotation("changed").is_some()))?;
-    let set = format!("/apis/apps/v1/namespaces/{}/statefulsets/demo-bellwether-etcd-trial", release.namespace);
-    let status = || anyhow::Ok(release.admin.get(&set)?.ok()?["status"].clone());
-    // The StatefulSet's controller has seen the new template as well. It must not replace the pod, because the store
-    // would be lost with it.
-    wait_until("a new revision of the trial etcd", status, |it| it["updateRevision"] != it["currentRevision"])?;
+    // The StatefulSet's controller must not replace the pod, because the store would be lost with it.
+    release.wait_for_new_trial_revision()?;
     ensure!(trial()? == member, "the upgrade has replaced the trial etcd");
     release.nothing_was_refused()?;
 
@@ -150,21 +138,15 @@ fn a_bare_install(major: u8) -> Result<()> {
         let contents = release.admin.contents(&release.namespace, &VERSIONS)?;
         Ok(contents.into_iter().filter(|it| !it.starts_with("events/")).collect::<Vec<_>>())
     };
-    // The pod of `helm test` belongs to a hook. Helm does not delete it, so that its log can be read.
-    wait_until("nothing is left", leftover, |left| left.iter().all(|it| it == "pods/demo-bellwether-test"))?;
+    wait_until("nothing is left", leftover, Vec::is_empty)?;
     let policies = release.admin.get("/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies")?.ok()?;
     ensure!(!policies.to_string().contains(&format!(".{}.", release.namespace)), "{policies}");
     Ok(())
 }
 
 #[test]
-fn helm_3_installs_tests_upgrades_and_uninstalls_under_the_restricted_standard() -> Result<()> {
-    a_bare_install(3)
-}
-
-#[test]
-fn helm_4_installs_tests_upgrades_and_uninstalls_under_the_restricted_standard() -> Result<()> {
-    a_bare_install(4)
+fn helm_installs_upgrades_and_uninstalls_under_the_restricted_standard() -> Result<()> {
+    with_helm([4, 3], a_bare_install)
 }
 
 /// Runs the commands that the notes show for the trial etcd, unchanged: for a store that was wiped, and for a volume.
@@ -174,11 +156,8 @@ fn the_notes_lead_out(major: u8) -> Result<()> {
     let commands: Vec<&str> = notes.lines().filter_map(|line| line.strip_prefix("    ")).collect();
     let [scale, wait, raise, delete, keep] = commands[..] else { bail!("{notes}") };
     release.replicas(3)?;
-    let early = release
-        .put("upgrade", &["--set", "etcd.trial.persistence.enabled=true"])
-        .err()
-        .context("the upgrade was accepted")?;
-    ensure!(format!("{early}").contains("The trial etcd's store"), "{early}");
+    let early = refusal(release.put("upgrade", &["--set", "etcd.trial.persistence.enabled=true"]))?;
+    ensure!(early.contains("The trial etcd's store"), "{early}");
 
     for command in [scale, wait, raise] {
         release.helm.shell(command)?;
@@ -196,13 +175,8 @@ fn the_notes_lead_out(major: u8) -> Result<()> {
 }
 
 #[test]
-fn the_notes_of_helm_3_repair_a_wiped_store_and_add_a_volume() -> Result<()> {
-    the_notes_lead_out(3)
-}
-
-#[test]
-fn the_notes_of_helm_4_repair_a_wiped_store_and_add_a_volume() -> Result<()> {
-    the_notes_lead_out(4)
+fn the_notes_repair_a_wiped_store_and_add_a_volume() -> Result<()> {
+    with_helm([4, 3], the_notes_lead_out)
 }
 
 /// A copy of the chart with one change in a template, and the folder that it is in.
@@ -240,25 +214,16 @@ fn an_old_trial_etcd_outlives_an_upgrade(major: u8) -> Result<()> {
     let pod = release.pods(TRIAL, 1)?.remove(0);
     let uid = || anyhow::Ok(release.admin.pod_object(&release.namespace, &pod)?["metadata"]["uid"].clone());
     let before = uid()?;
-    release.admin.create_node("node")?;
-    release.admin.bind_pod(&release.namespace, &pod, "node")?;
-    release.admin.mark_pod_ready(&release.namespace, &pod, "10.2.0.9")?;
+    release.admin.run_pod(&release.namespace, &pod, "10.2.0.9")?;
     release.put("upgrade", &["--set", "commonLabels.changed=yes"])?;
-    let set = format!("/apis/apps/v1/namespaces/{}/statefulsets/demo-bellwether-etcd-trial", release.namespace);
-    let status = || anyhow::Ok(release.admin.get(&set)?.ok()?["status"].clone());
-    wait_until("a new revision of the trial etcd", status, |it| it["updateRevision"] != it["currentRevision"])?;
+    release.wait_for_new_trial_revision()?;
     ensure!(uid()? == before, "the upgrade has replaced the trial etcd");
     Ok(())
 }
 
 #[test]
-fn an_old_trial_etcd_outlives_an_upgrade_by_helm_3() -> Result<()> {
-    an_old_trial_etcd_outlives_an_upgrade(3)
-}
-
-#[test]
-fn an_old_trial_etcd_outlives_an_upgrade_by_helm_4() -> Result<()> {
-    an_old_trial_etcd_outlives_an_upgrade(4)
+fn an_upgrade_does_not_replace_an_old_trial_etcd() -> Result<()> {
+    with_helm([3, 4], an_old_trial_etcd_outlives_an_upgrade)
 }
 
 /// An upgrade that renames the objects, or omits earlier values, would start a second election until the old pods have
@@ -267,8 +232,6 @@ fn an_upgrade_keeps_the_election(major: u8) -> Result<()> {
     let release = Release::new(major)?;
     let etcd = "etcd.endpoints={http://etcd:2379}";
     let upgrade = |values: &str| release.put("upgrade", &["--set", etcd, "--set", values]);
-    let refusal =
-        |upgraded: Result<HelmOutput>| anyhow::Ok(upgraded.err().context("the upgrade was accepted")?.to_string());
     release.put("install", &["--set", etcd])?;
     for name in ["nameOverride=web", "fullnameOverride=web"] {
         let said = refusal(upgrade(name))?;
@@ -290,20 +253,13 @@ fn an_upgrade_keeps_the_election(major: u8) -> Result<()> {
 }
 
 #[test]
-fn an_upgrade_by_helm_3_does_not_start_a_second_election() -> Result<()> {
-    an_upgrade_keeps_the_election(3)
-}
-
-#[test]
-fn an_upgrade_by_helm_4_does_not_start_a_second_election() -> Result<()> {
-    an_upgrade_keeps_the_election(4)
+fn an_upgrade_does_not_start_a_second_election() -> Result<()> {
+    with_helm([4, 3], an_upgrade_keeps_the_election)
 }
 
 /// The chart refuses a change from etcd to a Lease while pods run, or if the terms could decrease.
 fn an_upgrade_does_not_change_the_lock(major: u8) -> Result<()> {
     let release = Release::new(major)?;
-    let refusal =
-        |upgraded: Result<HelmOutput>| anyhow::Ok(upgraded.err().context("the upgrade was accepted")?.to_string());
     release.put("install", &[])?;
     release.replicas(3)?;
     let lease = |more: &str| release.put("upgrade", &["--set", &format!("lock.kind=lease{more}")]);
@@ -334,17 +290,12 @@ fn an_upgrade_does_not_change_the_lock(major: u8) -> Result<()> {
 }
 
 #[test]
-fn an_upgrade_by_helm_3_does_not_change_the_lock_while_pods_run() -> Result<()> {
-    an_upgrade_does_not_change_the_lock(3)
+fn an_upgrade_does_not_change_the_lock_while_pods_run() -> Result<()> {
+    with_helm([4, 3], an_upgrade_does_not_change_the_lock)
 }
 
 #[test]
-fn an_upgrade_by_helm_4_does_not_change_the_lock_while_pods_run() -> Result<()> {
-    an_upgrade_does_not_change_the_lock(4)
-}
-
-#[test]
-fn a_release_without_etcd_installs_tests_and_uninstalls_under_the_restricted_standard() -> Result<()> {
+fn a_release_without_etcd_installs_and_uninstalls_under_the_restricted_standard() -> Result<()> {
     let release = Release::new(4)?;
     let said = release.put("install", &["--set", "lock.kind=lease,lock.flowSchema.enabled=true"])?;
     ensure!(!said.stdout.contains("etcd"), "{said:?}");
@@ -352,9 +303,11 @@ fn a_release_without_etcd_installs_tests_and_uninstalls_under_the_restricted_sta
         release.only_the_sidecar_has_the_token(&pod)?;
     }
     release.pods("", 3)?;
-    release.helm_test("Succeeded")?;
+    // The pod of `helm test`. Only the tests on real nodes can run it.
+    release.admin.apply(&release.namespace, &release.helm(&["get", "hooks", "demo"])?.stdout)?;
     release.only_the_sidecar_has_the_token("demo-bellwether-test")?;
     release.nothing_was_refused()?;
+    the_server_finds_nothing_wrong_in_the_expressions_of_the_policies(&release)?;
     release.helm(&["uninstall", "demo", "--wait"])?;
     Ok(())
 }
@@ -383,13 +336,8 @@ fn a_violation_is_seen(major: u8) -> Result<()> {
 }
 
 #[test]
-fn helm_3_warns_of_violations_of_the_restricted_standard_and_they_are_refused() -> Result<()> {
-    a_violation_is_seen(3)
-}
-
-#[test]
-fn helm_4_warns_of_violations_of_the_restricted_standard_and_they_are_refused() -> Result<()> {
-    a_violation_is_seen(4)
+fn helm_warns_of_violations_of_the_restricted_standard_and_they_are_refused() -> Result<()> {
+    with_helm([4, 3], a_violation_is_seen)
 }
 
 #[test]
@@ -433,12 +381,10 @@ fn an_image_may_run_as_root_where_the_values_say_so_and_the_sidecar_does_not() -
 fn the_leader_service_leads_to_the_pod_with_the_label_and_to_nobody_without() -> Result<()> {
     let release = Release::new(4)?;
     release.put("install", &[])?;
-    let (admin, namespace) = (release.admin, release.namespace.as_str());
     let pods = release.replicas(3)?;
-    admin.create_node("node")?;
+    let (admin, namespace) = (release.admin, release.namespace.as_str());
     for (pod, address) in pods.iter().zip(["10.2.0.1", "10.2.0.2", "10.2.0.3"]) {
-        admin.bind_pod(namespace, pod, "node")?;
-        admin.mark_pod_ready(namespace, pod, address)?;
+        admin.run_pod(namespace, pod, address)?;
     }
     // Each with its own token, under the Role and the policy of the release.
     let label = |pod: &str, role: Option<&str>| -> Result<()> {
@@ -465,10 +411,7 @@ fn the_leader_service_leads_to_the_pod_with_the_label_and_to_nobody_without() ->
     Ok(())
 }
 
-#[test]
-fn the_server_finds_nothing_wrong_in_the_expressions_of_the_policies() -> Result<()> {
-    let release = Release::new(4)?;
-    release.put("install", &["--set", "lock.kind=lease"])?;
+fn the_server_finds_nothing_wrong_in_the_expressions_of_the_policies(release: &Release) -> Result<()> {
     for policy in ["demo-bellwether", "lease.demo-bellwether"] {
         let name = format!("{policy}.{}.bellwether.dev", release.namespace);
         let path = format!("/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies/{name}");

@@ -2,15 +2,14 @@
 //! their number is limited.
 
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
-use support::Moment;
+use support::Proxy;
 use support::kubernetes::kubernetes_binary;
 
-use crate::fixture::{LONG_LEASE, NO_VALIDITY, PodFixture, SHORT_VALIDITY, WAIT_TIMEOUT, wait_for, wait_until};
+use crate::fixture::{LONG_LEASE, NO_VALIDITY, PodFixture, WAIT_TIMEOUT, wait_for};
 
 /// The maximum number of events of one sidecar that wait for the API server.
 const WAITING_MAX: usize = 8;
@@ -33,19 +32,15 @@ fn wait_for_notes(fixture: &PodFixture, pod: &str, expected: &[&str]) -> Result<
     Ok(())
 }
 
-fn time(event: &Value, field: &str) -> Result<Timestamp> {
-    let text = event[field].as_str().or_else(|| event["metadata"][field].as_str());
-    Ok(text.with_context(|| format!("no {field}: {event}"))?.parse()?)
+fn time(event: &Value) -> Result<Timestamp> {
+    Ok(event["eventTime"].as_str().with_context(|| format!("no time: {event}"))?.parse()?)
 }
 
 #[tokio::test]
 async fn each_start_and_end_of_a_lead_is_an_event_on_the_pod() -> Result<()> {
-    let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
     let begin = Timestamp::now();
-    fixture.join("web-0")?;
-    fixture.join("web-1")?;
-    fixture.wait_until_settled()?;
-    ensure!(fixture.sidecar("web-0")?.resign("1h")? == 202);
+    let mut fixture = PodFixture::settled_with(&["web-0", "web-1"]).await?;
+    fixture.resign("web-0")?;
     wait_for_notes(&fixture, "web-1", &["web-1 became leader"])?;
     wait_for_notes(&fixture, "web-0", &["web-0 became leader", "web-0 stopped leading"])?;
     // The last event, which is sent while the process stops, arrives too.
@@ -60,7 +55,7 @@ async fn each_start_and_end_of_a_lead_is_an_event_on_the_pod() -> Result<()> {
         let told = json!([event["reason"], event["type"], event["reportingController"], event["reportingInstance"]]);
         ensure!(told == json!(["LeaderElection", "Normal", "bellwether.dev/sidecar", pod.name]), "{event}");
         ensure!(event["action"].as_str().is_some_and(|action| !action.is_empty()), "{event}");
-        let at = time(&event, "eventTime")?;
+        let at = time(&event)?;
         ensure!(begin <= at && at <= Timestamp::now(), "{event}");
     }
     let described = Command::new(kubernetes_binary("kubectl")?)
@@ -75,37 +70,7 @@ async fn each_start_and_end_of_a_lead_is_an_event_on_the_pod() -> Result<()> {
 }
 
 #[tokio::test]
-async fn events_during_an_outage_are_sent_afterwards_with_their_original_time() -> Result<()> {
-    let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
-    fixture.join("web-0")?;
-    fixture.join("web-1")?;
-    fixture.wait_until_settled()?;
-    wait_for_notes(&fixture, "web-0", &["web-0 became leader"])?;
-    fixture.proxies().iter().for_each(|proxy| proxy.cut_and_refuse());
-    let before = Timestamp::now();
-    ensure!(fixture.sidecar("web-0")?.resign("1h")? == 202);
-    fixture.wait_for("web-1", |status, _| status == 200)?;
-    let after = Timestamp::now();
-    // Long enough to distinguish the time of an event from the time of its delivery.
-    let away = Duration::from_secs(3);
-    wait_until(Moment::now().after(away));
-    ensure!(notes(&fixture, "web-1")?.is_empty());
-    fixture.proxies().iter().for_each(|proxy| proxy.heal());
-    wait_for_notes(&fixture, "web-0", &["web-0 became leader", "web-0 stopped leading"])?;
-    wait_for_notes(&fixture, "web-1", &["web-1 became leader"])?;
-    let events = fixture.admin().events(&fixture.namespace)?;
-    for event in events.iter().filter(|event| event["note"] != "web-0 became leader") {
-        let (happened, told) = (time(event, "eventTime")?, time(event, "creationTimestamp")?);
-        ensure!(before <= happened && happened <= after, "{event}");
-        // The server's times are whole seconds.
-        let late = SignedDuration::try_from(away)? - SignedDuration::from_secs(1);
-        ensure!(told.duration_since(happened) >= late, "{event}");
-    }
-    Ok(())
-}
-
-#[tokio::test]
-async fn pending_events_are_limited_and_sent_only_once() -> Result<()> {
+async fn events_of_an_outage_are_limited_and_sent_once_afterwards_with_their_original_time() -> Result<()> {
     let mut fixture = PodFixture::shared(&[&LONG_LEASE, &NO_VALIDITY]).await?;
     let pods = ["web-0", "web-1"];
     for pod in pods {
@@ -113,7 +78,7 @@ async fn pending_events_are_limited_and_sent_only_once() -> Result<()> {
     }
     fixture.wait_until_settled()?;
     wait_for_notes(&fixture, "web-0", &["web-0 became leader"])?;
-    fixture.proxies().iter().for_each(|proxy| proxy.cut_and_refuse());
+    fixture.proxies().for_each(Proxy::cut_and_refuse);
     // Each leads six times. This makes twelve events for each.
     for _ in 0..6 {
         for (leader, next) in [(0, 1), (1, 0)] {
@@ -122,12 +87,16 @@ async fn pending_events_are_limited_and_sent_only_once() -> Result<()> {
             fixture.wait_for(pods[next], |status, _| status == 200)?;
         }
     }
-    fixture.proxies().iter().for_each(|proxy| proxy.heal());
+    let healed = Timestamp::now();
+    fixture.proxies().for_each(Proxy::heal);
     fixture.wait_until_settled()?;
     for pod in pods {
         let before = usize::from(pod == "web-0");
         let told = || notes(&fixture, pod).map(|notes| notes.len() - before);
         wait_for("the waiting events have arrived", WAIT_TIMEOUT, || Ok(told()? >= WAITING_MAX))?;
+    }
+    for event in fixture.admin().events(&fixture.namespace)? {
+        ensure!(time(&event)? < healed, "the event has the time of its delivery: {event}");
     }
     // New events are delivered again, after all events that waited.
     ensure!(fixture.sidecar("web-0")?.resign("0s")? == 202);

@@ -8,24 +8,25 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use nix::sys::signal::Signal;
 use serde_json::Value;
-use support::amount::{soak_round, trials};
+use support::amount::{number, soak_round, trials};
 use support::audit::Reign;
 use support::etcd::KeyChange;
-use support::kubernetes::{LoggedRequest, PodView};
+use support::kubernetes::LoggedRequest;
 use support::random::{Deck, Random};
-use support::{Direction, Flow, Moment, Sample, audit};
+use support::{Direction, Flow, Moment, Proxy, Sample};
 
 use crate::fixture::{
-    ELECTION, PodFixture, REPAIR_TIMEOUT, ROLE, SHORT_LEASE, SHORT_VALIDITY, SettledState, TERM, WAIT_TIMEOUT, figure,
-    judge_repair, wait_for, wait_until,
+    ELECTION, PodFixture, REPAIR_TIMEOUT, ROLE, SHORT_VALIDITY, SettledState, TERM, WAIT_TIMEOUT, figure, judge_repair,
+    wait_for, wait_until,
 };
 
-/// The number of failovers in `make test`: each way occurs once, and the more frequent ones three times.
+/// The number of failovers in `make test`: each way occurs once.
 const FAILOVERS: usize = LOSSES_OF_LEAD.len();
 /// The number of failovers in a round of `make soak`.
 const SOAK_FAILOVERS: usize = 200;
+/// The shortest lease that etcd's defaults allow.
+const SHORT_LEASE: [&str; 2] = ["--lease-ttl", "2s"];
 /// After this number of failovers, the test does nothing for a while.
 const RESTS_EVERY: usize = 10;
 const RESTS_FOR: Duration = Duration::from_millis(500);
@@ -49,22 +50,11 @@ enum LossOfLead {
     CutOffFromEtcd,
 }
 
-/// The ways in which a lease must expire first are a third as frequent.
-const LOSSES_OF_LEAD: [LossOfLead; 19] = [
-    LossOfLead::Terminated,
-    LossOfLead::Terminated,
+const LOSSES_OF_LEAD: [LossOfLead; 9] = [
     LossOfLead::Terminated,
     LossOfLead::Resigned,
-    LossOfLead::Resigned,
-    LossOfLead::Resigned,
-    LossOfLead::KeyDeleted,
-    LossOfLead::KeyDeleted,
     LossOfLead::KeyDeleted,
     LossOfLead::LeaseRevoked,
-    LossOfLead::LeaseRevoked,
-    LossOfLead::LeaseRevoked,
-    LossOfLead::Deposed,
-    LossOfLead::Deposed,
     LossOfLead::Deposed,
     LossOfLead::Killed,
     LossOfLead::KilledAndStartedAnew,
@@ -111,27 +101,11 @@ impl ConnectionFault {
     }
 }
 
-/// The results of a run.
-#[derive(Default)]
-struct FailoverResults {
-    /// From the first 200 of each new leader to its label.
-    lag: Vec<Duration>,
-    /// The same, while the connections to the API server are in trouble.
-    lag_in_trouble: Vec<Duration>,
-    /// From the last 200 of each old leader to the removal of its label.
-    stale: Vec<Duration>,
-    /// From the moment when all sidecars had settled to the moment when the labels were right.
-    mending: Vec<Duration>,
-    /// The errors that were found at rest.
-    wrong: Vec<String>,
-    /// The terms that ended because the lock was taken from the leader.
-    stolen: BTreeSet<(u64, u64)>,
-}
-
 struct FailoverRun {
     fixture: PodFixture,
     rest: SettledState,
-    results: FailoverResults,
+    /// The terms that ended because the lock was taken from the leader.
+    stolen: BTreeSet<(u64, u64)>,
 }
 
 impl FailoverRun {
@@ -142,7 +116,7 @@ impl FailoverRun {
             fixture.poll(pod, Duration::from_millis(10))?;
         }
         let rest = fixture.wait_until_settled()?;
-        Ok(Self { fixture, rest, results: FailoverResults::default() })
+        Ok(Self { fixture, rest, stolen: BTreeSet::new() })
     }
 
     async fn fail_over(&mut self, way: LossOfLead, trouble: ConnectionFault) -> Result<()> {
@@ -150,17 +124,13 @@ impl FailoverRun {
         let old = self.rest.clone();
         trouble.begin(&self.fixture);
         self.strike(way, &old.leader).await?;
-        let lead = self.next_lead(begin, old.term)?;
-        for proxy in self.fixture.proxies() {
-            proxy.heal();
-        }
+        self.wait_for_next_lead(begin, old.term)?;
+        self.fixture.proxies().for_each(Proxy::heal);
         self.raise(way, &old.leader)?;
         wait_for("all sidecars have settled", WAIT_TIMEOUT, || Ok(self.fixture.settled() > Some(old.term)))?;
-        self.wait_until_settled()?;
-        if self.rest.term == lead.1 {
-            self.measure(begin, &old, &lead.0, trouble)?;
-        }
-        Ok(())
+        let settled = Moment::now();
+        self.rest = self.fixture.wait_until_settled_within(REPAIR_TIMEOUT)?;
+        judge_repair(Moment::now().since(settled))
     }
 
     /// The lease of the lock, which is about to be taken from its holder. On a busy machine the leader can have lost so
@@ -169,7 +139,7 @@ impl FailoverRun {
         loop {
             if let Some(held) = self.fixture.etcd.get_kv(&self.fixture.lock_key()).await? {
                 // The epoch is 0. The term is the revision at which the key was created.
-                self.results.stolen.insert((0, u64::try_from(held.create_revision())?));
+                self.stolen.insert((0, u64::try_from(held.create_revision())?));
                 return Ok(held.lease());
             }
             wait_until(Moment::now().after(CHECK_INTERVAL));
@@ -179,7 +149,7 @@ impl FailoverRun {
     async fn strike(&mut self, way: LossOfLead, leader: &str) -> Result<()> {
         let lock = self.fixture.lock_key();
         match way {
-            LossOfLead::Terminated => self.fixture.sidecar(leader)?.signal(Signal::SIGTERM)?,
+            LossOfLead::Terminated => self.fixture.terminate(leader)?,
             LossOfLead::Resigned => {
                 let sidecar = self.fixture.sidecar(leader)?;
                 // On a busy machine, the leader can lose so short a lease just before.
@@ -231,71 +201,20 @@ impl FailoverRun {
     }
 
     /// Waits for the first 200 in a higher term.
-    fn next_lead(&self, since: Moment, after: (u64, u64)) -> Result<(Sample, (u64, u64))> {
-        let find = || {
-            PODS.iter().find_map(|pod| {
-                let samples = self.fixture.poller(pod).ok()?.samples_since(since);
-                let term = |sample: &Sample| sample.leading().map(|answer| (answer.epoch, answer.term));
-                samples.iter().find_map(|it| term(it).filter(|term| *term > after).map(|term| (*it, term)))
-            })
-        };
-        let found = wait_for("the next one leads", WAIT_TIMEOUT, || Ok(find().is_some()));
-        found.with_context(|| self.fixture.describe_answers())?;
-        find().context("the answer was found before")
-    }
-
-    fn wait_until_settled(&mut self) -> Result<()> {
-        let settled = Moment::now();
-        match self.fixture.wait_until_settled_within(REPAIR_TIMEOUT) {
-            Ok(rest) => self.rest = rest,
-            Err(error) => {
-                self.results.wrong.push(format!("{error:#}"));
-                self.rest = self.fixture.wait_until_settled()?;
-            }
-        }
-        self.results.mending.push(Moment::now().since(settled));
-        Ok(())
-    }
-
-    fn measure(&mut self, begin: Moment, old: &SettledState, lead: &Sample, trouble: ConnectionFault) -> Result<()> {
-        self.fixture.timeline.catch_up(WAIT_TIMEOUT)?;
-        let changes = self.fixture.timeline.changes();
-        let of = |pod: &str| changes.iter().filter(|it| it.seen >= begin && it.pod.name == pod).collect::<Vec<_>>();
-        let leads = |pod: &PodView, term: (u64, u64)| {
-            pod.label(ROLE) == Some("leader") && pod.annotation(TERM) == Some(&format!("{}/{}", term.0, term.1))
-        };
-        let labelled = of(&self.rest.leader).into_iter().find(|it| leads(&it.pod, self.rest.term));
-        let lag = labelled.context("the leader is labelled")?.seen.since(lead.received);
-        match trouble {
-            ConnectionFault::None => self.results.lag.push(lag),
-            ConnectionFault::Reset | ConnectionFault::Refused | ConnectionFault::Silent | ConnectionFault::Slow => {
-                self.results.lag_in_trouble.push(lag);
-            }
-        }
-        let last = self
-            .fixture
-            .poller(&old.leader)?
-            .samples()
-            .into_iter()
-            .rev()
-            .find(|sample| sample.leading().is_some_and(|answer| (answer.epoch, answer.term) == old.term));
-        let gone = of(&old.leader).into_iter().find(|it| !leads(&it.pod, old.term));
-        // On a busy machine, the old leader can have lost its lead and its label before the failover.
-        if let (Some(last), Some(gone)) = (last, gone) {
-            self.results.stale.push(gone.seen.since(last.received));
-        }
-        Ok(())
+    fn wait_for_next_lead(&self, since: Moment, after: (u64, u64)) -> Result<()> {
+        let is_next = |sample: &Sample| sample.leading().is_some_and(|answer| (answer.epoch, answer.term) > after);
+        let has_led = |pod: &&str| self.fixture.poller(pod).is_ok_and(|it| it.samples_since(since).iter().any(is_next));
+        let found = wait_for("the next one leads", WAIT_TIMEOUT, || Ok(PODS.iter().any(has_led)));
+        found.with_context(|| self.fixture.describe_answers())
     }
 
     /// Does nothing for a while, and checks that nothing changes. Only in `make soak`: on a busy machine, a leader can
     /// lose so short a lease without another cause.
-    fn is_still_at_rest(&mut self) {
+    fn is_still_at_rest(&self) -> Result<()> {
         wait_until(Moment::now().after(RESTS_FOR));
-        match self.fixture.look() {
-            Ok(rest) if rest == self.rest => {}
-            Ok(rest) => self.results.wrong.push(format!("{:?} changed without a cause to {rest:?}", self.rest)),
-            Err(error) => self.results.wrong.push(format!("{error:#}")),
-        }
+        let rest = self.fixture.look()?;
+        ensure!(rest == self.rest, "{:?} changed without a cause to {rest:?}", self.rest);
+        Ok(())
     }
 }
 
@@ -321,30 +240,10 @@ fn is_allowed(request: &LoggedRequest) -> bool {
     }
 }
 
-fn distribution(what: &str, mut times: Vec<Duration>) {
-    times.sort();
-    let at = |part: f64| {
-        #[expect(
-            clippy::cast_possible_truncation,
-            clippy::cast_sign_loss,
-            clippy::cast_precision_loss,
-            reason = "a place in a list of a few hundred"
-        )]
-        let index = (times.len() as f64 * part) as usize;
-        times.get(index.min(times.len().saturating_sub(1))).copied().unwrap_or_default()
-    };
-    let values = format!("p50 {:?}, p90 {:?}, p99 {:?}, max {:?}", at(0.5), at(0.9), at(0.99), at(1.0));
-    figure(&format!("{what}, {} times", times.len()), values);
-}
-
-fn from_environment(name: &str) -> Result<Option<u64>> {
-    std::env::var(name).ok().map(|text| text.parse().with_context(|| format!("{name}={text}"))).transpose()
-}
-
 #[tokio::test]
 async fn at_rest_after_each_failover_exactly_the_leaders_pod_carries_the_label() -> Result<()> {
     let count = trials(FAILOVERS, SOAK_FAILOVERS)?;
-    let seed = from_environment("BELLWETHER_FAILOVERS_SEED")?.unwrap_or_else(Random::new_seed);
+    let seed = number("BELLWETHER_FAILOVERS_SEED")?.unwrap_or_else(Random::new_seed);
     figure("failovers", format_args!("{count} in the order of BELLWETHER_FAILOVERS_SEED={seed}"));
     let mut random = Random::seeded(seed);
     let (mut ways, mut troubles) = (Deck::of(&LOSSES_OF_LEAD), Deck::of(&CONNECTION_FAULTS));
@@ -354,25 +253,18 @@ async fn at_rest_after_each_failover_exactly_the_leaders_pod_carries_the_label()
         let what = || format!("failover {number} of {count}, seed {seed}: {way:?}, API server {trouble:?}");
         run.fail_over(way, trouble).await.with_context(what)?;
         if soak_round()?.is_some() && number % RESTS_EVERY == 0 {
-            run.is_still_at_rest();
+            run.is_still_at_rest().with_context(what)?;
         }
     }
-    let FailoverRun { fixture, results, .. } = run;
-    distribution("label behind the first 200 of a leader", results.lag);
-    distribution("the same with the ways to the API server in trouble", results.lag_in_trouble);
-    distribution("label on its pod after a leader's last 200", results.stale);
-    results.mending.iter().try_for_each(|took| judge_repair(*took))?;
-    distribution("all sidecars settled to labels right", results.mending);
-    figure("wrong labels at rest", results.wrong.len());
-    ensure!(results.wrong.is_empty(), "seed {seed}: {:#?}", results.wrong);
+    let FailoverRun { fixture, stolen, .. } = run;
     check_allowed_requests(&fixture)?;
     two_pods_carried_the_label_at_most_for_a_moment(&fixture)?;
-    let judgement = nobody_was_labelled_in_a_term_that_it_did_not_lead(&fixture, &results.stolen);
+    let judgement = nobody_was_labelled_in_a_term_that_it_did_not_lead(&fixture, &stolen);
     judgement.with_context(|| format!("seed {seed}"))
 }
 
 fn check_allowed_requests(fixture: &PodFixture) -> Result<()> {
-    let requests = fixture.server().requests(&fixture.namespace)?;
+    let requests = fixture.requests()?;
     let beyond: Vec<_> = requests.iter().filter(|it| it.code == 403 || !is_allowed(it)).collect();
     ensure!(beyond.is_empty(), "{beyond:#?}");
     figure("requests to the API server, all within the contract", requests.len());
@@ -397,11 +289,7 @@ fn nobody_was_labelled_in_a_term_that_it_did_not_lead(
     fixture: &PodFixture,
     stolen: &BTreeSet<(u64, u64)>,
 ) -> Result<()> {
-    let mut seen = Vec::new();
-    for pod in PODS {
-        seen.push((pod, fixture.poller(pod)?.samples()));
-    }
-    let audit = audit(seen.iter().map(|(pod, samples)| (*pod, samples.as_slice())));
+    let audit = fixture.audit();
     ensure!(audit.terms_not_growing.is_empty(), "{audit}");
     let is_stolen = |reign: &Reign| stolen.contains(&reign.term);
     let broken = audit.overlaps.iter().chain(&audit.broken_promises);

@@ -1,27 +1,22 @@
-//! Pods as objects in their own namespace, and a real sidecar for each. Each sidecar reaches the real API server and
-//! the real etcd through its own proxies.
+//! Replicas whose sidecars label their pods and have their lock in a real etcd. Each reaches etcd through its own proxy.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, JoinHandle};
+use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
-use serde_json::Value;
 use support::amount::soak_round;
 use support::etcd::{EtcdOptions, EtcdServer, KeyTimeline};
-use support::kubernetes::{ApiClient, ApiServer, PodOptions, PodSecurity, PodTimeline, Server, TokenMount};
-use support::{Poller, PollerOptions, Proxy, Sidecar, SidecarOptions};
+pub use support::kubernetes::{ACCOUNT, WAIT_TIMEOUT};
+use support::kubernetes::{PodOptions, PodTimeline, Replicas};
+use support::{PollerOptions, Proxy, SidecarOptions};
 pub use support::{figure, wait_for, wait_until};
 
 mod rest;
 
 pub use rest::SettledState;
 
-/// How long to wait for a condition that must become true. This is far more than a loaded machine needs: only failing
-/// tests reach it.
-pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for the repair of a label. It takes less than a second, unless the machine is busy. If no watch had
 /// reported the wrong label, the sidecar would find it when its watch ends, which is after 30 to 60 s.
 pub const REPAIR_TIMEOUT: Duration = Duration::from_secs(25);
@@ -37,8 +32,6 @@ pub const ROLE: &str = "bellwether.dev/role";
 pub const ELECTION: &str = "bellwether.dev/election";
 /// The annotation with the term.
 pub const TERM: &str = "bellwether.dev/term";
-/// The service account of every pod of a fixture.
-pub const ACCOUNT: &str = "sidecar";
 /// The rights that the sidecar needs, and no others.
 pub const RULES: &str = "[{apiGroups: [''], resources: [pods], verbs: [get, list, watch, patch]},
     {apiGroups: [events.k8s.io], resources: [events], verbs: [create]}]";
@@ -47,8 +40,6 @@ pub const RULES: &str = "[{apiGroups: [''], resources: [pods], verbs: [get, list
 pub const LONG_LEASE: [&str; 2] = ["--lease-ttl", "60s"];
 /// The same, but renewed often, so that a test can wait for the next renewal.
 pub const OFTEN_RENEWED: [&str; 4] = ["--lease-ttl", "60s", "--keepalive-interval", "500ms"];
-/// The shortest lease that etcd's defaults allow.
-pub const SHORT_LEASE: [&str; 2] = ["--lease-ttl", "2s"];
 /// Answers that are valid for 0 s: only the label can delay a release.
 pub const NO_VALIDITY: [&str; 2] = ["--answer-validity", "0s"];
 /// Answers are valid for a short time, so a lock is released soon.
@@ -60,9 +51,6 @@ pub fn judge_repair(took: Duration) -> Result<()> {
     ensure!(soak_round()?.is_none() || took < REPAIR_PROMISE, "the label was right only after {took:?}");
     Ok(())
 }
-
-/// For how long a new leader may delay its own label to remove the label from other pods.
-pub const STRIP_FIRST: Duration = Duration::from_millis(500);
 
 /// How often [`in_one_of_some_tries`] tries.
 const TRIES: usize = 5;
@@ -80,85 +68,55 @@ pub async fn in_one_of_some_tries(check: impl AsyncFn() -> Result<()>) -> Result
     check().await
 }
 
-/// Repeats an action in a thread, until this is dropped.
-pub struct Repeater {
-    stop: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
-}
-
-impl Repeater {
-    /// Starts to repeat `act`, with this pause after each call.
-    pub fn start(every: Duration, act: impl Fn() + Send + 'static) -> Result<Self> {
-        let stop = Arc::new(AtomicBool::new(false));
-        let stopped = Arc::clone(&stop);
-        let act = move || {
-            while !stopped.load(Ordering::Relaxed) {
-                act();
-                thread::sleep(every);
-            }
-        };
-        let thread = thread::Builder::new().name("again and again".to_owned()).spawn(act)?;
-        Ok(Self { stop, thread: Some(thread) })
-    }
-}
-
-impl Drop for Repeater {
-    fn drop(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
-        if let Some(thread) = self.thread.take() {
-            // The thread's own panic has been printed already.
-            thread.join().ok();
-        }
-    }
-}
-
-/// What belongs to one pod.
-struct PodSidecar {
-    pod: String,
-    mount: TokenMount,
-    proxy: Arc<Proxy>,
-    to_etcd: Proxy,
-    poller: Option<Poller>,
-    sidecar: Option<Sidecar>,
-}
-
-impl PodSidecar {
-    fn etcd_endpoint(&self) -> String {
-        format!("http://{}", self.to_etcd.address())
-    }
-}
-
-/// The pods and sidecars of one election.
+/// The pods and sidecars of one election, and its etcd.
 pub struct PodFixture {
-    actors: Vec<PodSidecar>,
+    replicas: Replicas,
+    to_etcd: BTreeMap<String, Proxy>,
     arguments: Vec<String>,
     /// Every change of the pods.
     pub timeline: PodTimeline,
     /// Every change of the lock key.
     pub lock: KeyTimeline,
-    /// The namespace of the pods.
-    pub namespace: String,
     /// The etcd of the election.
     pub etcd: EtcdServer,
-    server: Server,
+}
+
+impl Deref for PodFixture {
+    type Target = Replicas;
+
+    fn deref(&self) -> &Replicas {
+        &self.replicas
+    }
+}
+
+impl DerefMut for PodFixture {
+    fn deref_mut(&mut self) -> &mut Replicas {
+        &mut self.replicas
+    }
 }
 
 impl PodFixture {
     /// A fixture on the API server that all tests share. The sidecars are started with these arguments.
     pub async fn shared(arguments: &[&[&str]]) -> Result<Self> {
-        Self::on(Server::Shared(ApiServer::shared()?), arguments).await
+        Self::of(Replicas::shared(RULES)?, arguments).await
     }
 
     /// A fixture with its own API server, which the test may break.
     pub async fn alone(arguments: &[&[&str]]) -> Result<Self> {
-        Self::on(Server::Own(Box::new(ApiServer::start()?)), arguments).await
+        Self::of(Replicas::alone(RULES)?, arguments).await
     }
 
-    async fn on(server: Server, arguments: &[&[&str]]) -> Result<Self> {
-        let api = server.get();
-        let namespace = api.admin().create_namespace("fixture", PodSecurity::Restricted)?;
-        api.admin().create_service_account(&namespace, ACCOUNT)?;
-        api.admin().grant(&namespace, ACCOUNT, RULES)?;
+    /// A fixture in which the first of these pods leads, and all labels are right.
+    pub async fn settled_with(pods: &[&str]) -> Result<Self> {
+        let mut fixture = Self::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
+        for pod in pods {
+            fixture.join(pod)?;
+        }
+        ensure!(fixture.wait_until_settled()?.leader == pods[0]);
+        Ok(fixture)
+    }
+
+    async fn of(replicas: Replicas, arguments: &[&[&str]]) -> Result<Self> {
         let etcd = EtcdServer::start_with(EtcdOptions {
             heartbeat_interval: Duration::from_millis(20),
             election_timeout: Duration::from_millis(200),
@@ -169,29 +127,13 @@ impl PodFixture {
         });
         let etcd = etcd.await?;
         Ok(Self {
-            actors: Vec::new(),
+            to_etcd: BTreeMap::new(),
             arguments: arguments.concat().iter().map(ToString::to_string).collect(),
-            timeline: PodTimeline::start(api, &namespace)?,
-            lock: KeyTimeline::start(etcd.endpoint(), lock_key(&namespace))?,
-            namespace,
+            timeline: PodTimeline::start(replicas.server(), &replicas.namespace)?,
+            lock: KeyTimeline::start(etcd.endpoint(), lock_key(&replicas.namespace))?,
+            replicas,
             etcd,
-            server,
         })
-    }
-
-    /// The API server.
-    pub fn server(&self) -> &ApiServer {
-        self.server.get()
-    }
-
-    /// The API server, for tests that break it.
-    pub fn server_mut(&mut self) -> Result<&mut ApiServer> {
-        self.server.get_mut()
-    }
-
-    /// A client that may do everything.
-    pub fn admin(&self) -> &ApiClient {
-        self.server().admin()
     }
 
     /// The lock key of the election.
@@ -199,86 +141,63 @@ impl PodFixture {
         lock_key(&self.namespace)
     }
 
-    // ---- pods and sidecars
-
     /// Creates a pod as the chart would, and starts its sidecar. Returns when the sidecar stands by or leads. So the
     /// candidates are in line in the order of joining.
     pub fn join(&mut self, pod: &str) -> Result<()> {
+        self.join_without(pod, "")
+    }
+
+    /// As [`join`](Self::join), with this protection turned off.
+    pub fn join_without(&mut self, pod: &str, sabotage: &str) -> Result<()> {
         self.create(&pod_options(pod))?;
-        self.start(pod)
+        self.start(pod, |options| options.with_env("BELLWETHER_SABOTAGE", sabotage))?;
+        self.wait_for(pod, |_, body| body["state"] != "starting").map(drop)
     }
 
     /// Creates a pod; its sidecar is not started.
     pub fn create(&mut self, pod: &PodOptions) -> Result<()> {
-        self.admin().create_pod(&self.namespace, pod)?;
-        self.adopt(&pod.name)
-    }
-
-    /// Adds a pod that exists already, in place of an earlier pod of the same name. Its sidecar is not started.
-    pub fn adopt(&mut self, pod: &str) -> Result<()> {
-        let mount = self.server().mount_token(&self.namespace, pod)?;
-        let proxy = Arc::new(Proxy::start(self.server().address())?);
-        let to_etcd = Proxy::start(self.etcd.client_address(0).parse()?)?;
-        self.actors.retain(|actor| actor.pod != pod);
-        self.actors.push(PodSidecar { pod: pod.to_owned(), mount, proxy, to_etcd, poller: None, sidecar: None });
-        Ok(())
-    }
-
-    /// Starts the sidecar of a pod and waits until it stands by or leads.
-    pub fn start(&mut self, pod: &str) -> Result<()> {
-        self.start_with(pod, |options| options)?;
-        self.wait_for(pod, |_, body| body["state"] != "starting").map(drop)
+        self.to_etcd.insert(pod.name.clone(), Proxy::start(self.etcd.client_address(0).parse()?)?);
+        self.replicas.create(pod)
     }
 
     /// Starts the sidecar of a pod with changed options. Does not wait for anything.
-    pub fn start_with(&mut self, pod: &str, change: impl FnOnce(SidecarOptions) -> SidecarOptions) -> Result<()> {
+    pub fn start(&mut self, pod: &str, change: impl FnOnce(SidecarOptions) -> SidecarOptions) -> Result<()> {
         let options = change(self.options(pod)?);
-        self.actor_mut(pod)?.sidecar = Some(Sidecar::start(&options)?);
-        Ok(())
+        self.run(&options)
     }
 
     /// The options with which the sidecar of a pod is started.
     pub fn options(&self, pod: &str) -> Result<SidecarOptions> {
-        let actor = self.actor(pod)?;
-        let kubeconfig = actor.mount.kubeconfig(actor.proxy.address())?.display().to_string();
-        let mut options = SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), pod, &[actor.etcd_endpoint()]).with(&[
-            "--kubeconfig",
-            &kubeconfig,
-            "--namespace",
-            &self.namespace,
-            "--pod-name",
-            pod,
-        ]);
+        let place = ["--kubeconfig", &self.kubeconfig(pod)?, "--namespace", &self.namespace, "--pod-name", pod];
+        Ok(self.options_for_etcd(pod)?.with(&place))
+    }
+
+    /// The same without any settings for the API server.
+    pub fn options_for_etcd(&self, pod: &str) -> Result<SidecarOptions> {
+        let endpoint = format!("http://{}", self.proxy_to_etcd(pod)?.address());
+        let mut options = SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), pod, &[endpoint]);
         options.arguments.extend(self.arguments.iter().cloned());
         Ok(options)
     }
 
-    /// The options with which the sidecar is started as in a cluster. It gets its settings from the environment and the
-    /// mounted service account.
-    pub fn options_in_cluster(&self, pod: &str) -> Result<SidecarOptions> {
-        let actor = self.actor(pod)?;
-        let binary = actor.mount.in_cluster(env!("CARGO_BIN_EXE_bellwether").as_ref(), actor.proxy.address())?;
-        let mut options = SidecarOptions::new(binary, pod, &[actor.etcd_endpoint()]);
-        options = options.with_env("BELLWETHER_POD_NAME", pod);
-        options.arguments.extend(self.arguments.iter().cloned());
-        Ok(options)
+    /// Sends SIGTERM.
+    pub fn terminate(&mut self, pod: &str) -> Result<()> {
+        self.sidecar(pod)?.signal(Signal::SIGTERM)
     }
 
     /// Sends SIGTERM and waits until the sidecar has exited.
     pub fn stop(&mut self, pod: &str) -> Result<()> {
+        self.terminate(pod)?;
         let sidecar = self.sidecar(pod)?;
-        sidecar.signal(Signal::SIGTERM)?;
         let status = sidecar.wait_exit(WAIT_TIMEOUT)?;
         ensure!(status.code() == Some(0), "{pod}: {status}\n{}", sidecar.log_tail());
         Ok(())
     }
 
-    fn actor(&self, pod: &str) -> Result<&PodSidecar> {
-        self.actors.iter().find(|actor| actor.pod == pod).with_context(|| format!("there is no {pod}"))
-    }
-
-    fn actor_mut(&mut self, pod: &str) -> Result<&mut PodSidecar> {
-        self.actors.iter_mut().find(|actor| actor.pod == pod).with_context(|| format!("there is no {pod}"))
+    /// Makes a leader resign, and wait for longer than any test before it tries again.
+    pub fn resign(&mut self, pod: &str) -> Result<()> {
+        ensure!(self.sidecar(pod)?.resign("1h")? == 202);
+        Ok(())
     }
 
     /// Ends the lease of the leader, as if its time was over. So no test has to wait for that, and leases can be so long
@@ -297,55 +216,21 @@ impl PodFixture {
         wait_for(&format!("{pod} renews its lease"), WAIT_TIMEOUT, || Ok(renewals()? >= enough))
     }
 
-    /// The sidecar of a pod.
-    pub fn sidecar(&mut self, pod: &str) -> Result<&mut Sidecar> {
-        self.actor_mut(pod)?.sidecar.as_mut().with_context(|| format!("{pod} has no sidecar"))
-    }
-
-    /// The proxy between the sidecar of a pod and the API server.
-    pub fn proxy(&self, pod: &str) -> Result<&Proxy> {
-        Ok(&self.actor(pod)?.proxy)
-    }
-
     /// The proxy between the sidecar of a pod and etcd.
     pub fn proxy_to_etcd(&self, pod: &str) -> Result<&Proxy> {
-        Ok(&self.actor(pod)?.to_etcd)
+        self.to_etcd.get(pod).with_context(|| format!("there is no {pod}"))
     }
 
-    /// Every proxy in front of the API server.
-    pub fn proxies(&self) -> Vec<Arc<Proxy>> {
-        self.actors.iter().map(|actor| Arc::clone(&actor.proxy)).collect()
-    }
-
-    /// What the kubelet mounts into the sidecar of a pod.
-    pub fn mount(&self, pod: &str) -> Result<&TokenMount> {
-        Ok(&self.actor(pod)?.mount)
-    }
-
-    /// The pods, in order of joining.
-    pub fn names(&self) -> Vec<String> {
-        self.actors.iter().map(|actor| actor.pod.clone()).collect()
-    }
-
-    /// Starts to poll `/leader` of a pod's sidecar. The polling continues after a restart, which uses the same ports.
+    /// Starts to poll `/leader` of a pod's sidecar.
     pub fn poll(&mut self, pod: &str, interval: Duration) -> Result<()> {
-        let options = PollerOptions { interval, timeout: WAIT_TIMEOUT, ..PollerOptions::default() };
-        let poller = self.sidecar(pod)?.poll(options)?;
-        self.actor_mut(pod)?.poller = Some(poller);
-        Ok(())
-    }
-
-    /// The poller of a pod's sidecar.
-    pub fn poller(&self, pod: &str) -> Result<&Poller> {
-        self.actor(pod)?.poller.as_ref().with_context(|| format!("{pod} is not polled"))
-    }
-
-    /// Waits until `/leader` of a pod's sidecar gives an answer that `is_it` accepts.
-    pub fn wait_for(&self, pod: &str, is_it: impl Fn(u16, &Value) -> bool) -> Result<Value> {
-        let sidecar = self.actor(pod)?.sidecar.as_ref().with_context(|| format!("{pod} has no sidecar"))?;
-        sidecar.wait_for(WAIT_TIMEOUT, is_it)
+        self.poll_with(pod, PollerOptions { interval, timeout: WAIT_TIMEOUT, ..PollerOptions::default() })
     }
 }
+
+/// A way to end the lead of a pod.
+pub type Stop = fn(&mut PodFixture, &str) -> Result<()>;
+/// A leader releases its lock when its process ends, and when it resigns.
+pub const STOPS: [Stop; 2] = [PodFixture::terminate, PodFixture::resign];
 
 /// A pod as the chart would make it.
 pub fn pod_options(name: &str) -> PodOptions {

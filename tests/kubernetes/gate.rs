@@ -1,18 +1,18 @@
 //! A proxy between one sidecar and the real API server that handles each request separately. It can count a request,
-//! hold it, refuse it, or silence its answer. The server answers all other requests.
+//! hold it, refuse it, or end its answer. The server answers all other requests.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 
-use anyhow::{Context as _, Result, anyhow};
-use futures_util::stream;
+use anyhow::{Result, anyhow};
+use futures_util::{StreamExt as _, TryStreamExt as _};
 use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt as _, Full, StreamBody};
-use hyper::body::{Bytes, Frame, Incoming};
+use http_body_util::{BodyExt as _, BodyStream, Full, StreamBody};
+use hyper::body::{Bytes, Incoming};
 use hyper::header::AUTHORIZATION;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
@@ -20,12 +20,12 @@ use hyper_util::rt::TokioIo;
 use kube::client::Body;
 use kube::{Client, Config};
 use serde_json::{Value, json};
-use support::{Moment, SidecarOptions};
+use support::Moment;
 use tempfile::TempDir;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
-use crate::fixture::{LONG_LEASE, PodFixture, SHORT_VALIDITY, WAIT_TIMEOUT, pod_options, wait_for};
+use crate::fixture::{LONG_LEASE, PodFixture, ROLE, SHORT_VALIDITY, WAIT_TIMEOUT, pod_options, wait_for};
 
 /// A request of the sidecar.
 #[derive(Clone, Debug)]
@@ -49,6 +49,11 @@ impl GateRequest {
             && self.uri.split('?').next().is_some_and(|path| path.ends_with(&format!("/{pod}")))
     }
 
+    /// Whether it is a patch that sets the leader's label.
+    pub fn sets_the_label(&self) -> bool {
+        self.body["metadata"]["labels"][ROLE] == "leader"
+    }
+
     /// Whether it opens a watch by this kind of selector.
     pub fn watches_by(&self, selector: &str) -> bool {
         self.uri.contains("watch=true") && self.uri.contains(selector)
@@ -66,19 +71,13 @@ pub enum GateAction {
     Refuse(u16),
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum AnswerFate {
-    Silent,
-    Ended,
-}
-
 type Rule = Box<dyn Fn(&GateRequest) -> GateAction + Send>;
 
 struct GateState {
     rule: Mutex<Rule>,
     asked: Mutex<Vec<GateRequest>>,
-    /// The fate of answers that have begun, by the number of their request.
-    fates: watch::Sender<BTreeMap<usize, AnswerFate>>,
+    /// The numbers of the requests whose answers must end.
+    ended: watch::Sender<BTreeSet<usize>>,
     open: watch::Sender<bool>,
     connections: AtomicUsize,
     late_statuses: Mutex<Vec<u16>>,
@@ -88,15 +87,17 @@ struct GateState {
 /// `web-0` leads behind a gate, through which it watches its own pod and the others.
 pub async fn leader_behind_a_gate() -> Result<(PodFixture, Gate)> {
     let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
-    fixture.create(&pod_options("web-0"))?;
-    let gate = Gate::start(&fixture)?;
-    let options = gate.before(&fixture, fixture.options("web-0")?)?;
-    fixture.start_with("web-0", |_| options)?;
+    let gate = Gate::join(&mut fixture, "web-0", "", |_| GateAction::Pass)?;
     fixture.wait_until_settled()?;
     for selector in ["fieldSelector", "labelSelector"] {
         wait_for(selector, WAIT_TIMEOUT, || Ok(gate.asked().iter().any(|asked| asked.watches_by(selector))))?;
     }
     Ok((fixture, gate))
+}
+
+/// A rule that holds every patch that sets the leader's label.
+pub fn hold_the_label(asked: &GateRequest) -> GateAction {
+    if asked.sets_the_label() { GateAction::Hold } else { GateAction::Pass }
 }
 
 /// A running gate. Dropping it ends its connections.
@@ -112,8 +113,26 @@ type Fault = Box<dyn std::error::Error + Send + Sync>;
 type Answer = Response<UnsyncBoxBody<Bytes, Fault>>;
 
 impl Gate {
-    /// A gate in front of the API server of this fixture. At first, everything passes.
-    pub fn start(fixture: &PodFixture) -> Result<Self> {
+    /// As [`PodFixture::join_without`], but the sidecar reaches the API server through a gate with this rule.
+    pub fn join(
+        fixture: &mut PodFixture,
+        pod: &str,
+        sabotage: &str,
+        rule: impl Fn(&GateRequest) -> GateAction + Send + 'static,
+    ) -> Result<Self> {
+        fixture.create(&pod_options(pod))?;
+        let gate = Self::start(fixture, Box::new(rule))?;
+        let user = json!({"tokenFile": fixture.mount(pod)?.token_file()});
+        std::fs::write(gate.kubeconfig(), gate.kubeconfig_of(&fixture.namespace, &user))?;
+        let kubeconfig = gate.kubeconfig().display().to_string();
+        let place = ["--kubeconfig", &kubeconfig, "--namespace", &fixture.namespace, "--pod-name", pod];
+        let options = fixture.options_for_etcd(pod)?.with(&place).with_env("BELLWETHER_SABOTAGE", sabotage);
+        fixture.run(&options)?;
+        fixture.wait_for(pod, |_, body| body["state"] != "starting")?;
+        Ok(gate)
+    }
+
+    fn start(fixture: &PodFixture, rule: Rule) -> Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
@@ -126,9 +145,9 @@ impl Gate {
             (tokio::net::TcpListener::from_std(listener)?, Client::try_from(config)?)
         };
         let shared = Arc::new(GateState {
-            rule: Mutex::new(Box::new(|_| GateAction::Pass)),
+            rule: Mutex::new(rule),
             asked: Mutex::default(),
-            fates: watch::channel(BTreeMap::new()).0,
+            ended: watch::channel(BTreeSet::new()).0,
             open: watch::channel(false).0,
             connections: AtomicUsize::new(0),
             late_statuses: Mutex::default(),
@@ -139,16 +158,6 @@ impl Gate {
         let serve = move || runtime.block_on(serve(listener, theirs, stopped));
         let thread = thread::Builder::new().name(format!("gate {address}")).spawn(serve)?;
         Ok(Self { address, shared, folder: TempDir::new()?, stop: Some(stop), thread: Some(thread) })
-    }
-
-    /// Changes the options so that the sidecar of a pod connects through this gate.
-    pub fn before(&self, fixture: &PodFixture, mut options: SidecarOptions) -> Result<SidecarOptions> {
-        let user = json!({"tokenFile": fixture.mount(&options.identity)?.token_file()});
-        std::fs::write(self.kubeconfig(), self.kubeconfig_of(&fixture.namespace, &user))?;
-        let flag = options.arguments.iter().position(|argument| argument == "--kubeconfig");
-        let flag = flag.context("a fixture gives a kubeconfig")?;
-        options.arguments[flag + 1] = self.kubeconfig().display().to_string();
-        Ok(options)
     }
 
     /// The file that the sidecar reads.
@@ -180,31 +189,29 @@ impl Gate {
         self.set_rule(|_| GateAction::Pass);
     }
 
+    /// Waits until the sidecar has sent a patch that sets the leader's label.
+    pub fn wait_for_the_label(&self) -> Result<()> {
+        wait_for("the patch is sent", WAIT_TIMEOUT, || Ok(self.asked().iter().any(GateRequest::sets_the_label)))
+    }
+
     /// Passes on all held requests, and all later ones that the rule would hold.
     pub fn open(&self) {
         self.shared.open.send_replace(true);
     }
 
-    /// The status codes of the server's answers to held requests, as far as they have arrived.
-    pub fn late_statuses(&self) -> Vec<u16> {
-        lock(&self.shared.late_statuses).clone()
-    }
-
-    /// Silences the answers to these requests so far: their connections stay open, but nothing arrives any more.
-    /// Returns how many these are.
-    pub fn silence(&self, which: impl Fn(&GateRequest) -> bool) -> usize {
-        self.decide(AnswerFate::Silent, which)
+    /// Opens the gate. Returns the status codes of the server's answers to the patches that [`hold_the_label`] has held.
+    pub fn deliver_the_label(&self) -> Result<Vec<u16>> {
+        let held = self.asked().iter().filter(|asked| asked.sets_the_label()).count();
+        self.open();
+        wait_for("the patches arrive", WAIT_TIMEOUT, || Ok(lock(&self.shared.late_statuses).len() >= held))?;
+        Ok(lock(&self.shared.late_statuses).clone())
     }
 
     /// Ends the answers to these requests so far, like a watch whose time is over. Returns how many these are.
     pub fn end(&self, which: impl Fn(&GateRequest) -> bool) -> usize {
-        self.decide(AnswerFate::Ended, which)
-    }
-
-    fn decide(&self, fate: AnswerFate, which: impl Fn(&GateRequest) -> bool) -> usize {
         let asked = self.asked();
         let numbers: Vec<_> = (0..asked.len()).filter(|number| which(&asked[*number])).collect();
-        self.shared.fates.send_modify(|fates| fates.extend(numbers.iter().map(|number| (*number, fate))));
+        self.shared.ended.send_modify(|ended| ended.extend(&numbers));
         numbers.len()
     }
 
@@ -299,24 +306,9 @@ async fn answer(shared: Arc<GateState>, request: Request<Incoming>) -> Result<An
 
 async fn pass(shared: &Arc<GateState>, request: Request<Body>, number: usize) -> Result<Answer> {
     let (parts, body) = shared.upstream.send(request).await?.into_parts();
-    let fates = shared.fates.subscribe();
-    let frames = stream::unfold((body, fates), move |(mut body, mut fates)| async move {
-        let decided = async {
-            let fate = fates.wait_for(|fates| fates.contains_key(&number)).await.ok();
-            fate.and_then(|fates| fates.get(&number).copied())
-        };
-        tokio::select! {
-            biased;
-            fate = decided => match fate {
-                Some(AnswerFate::Silent) => std::future::pending().await,
-                Some(AnswerFate::Ended) | None => None,
-            },
-            frame = body.frame() => {
-                let frame: Result<Frame<Bytes>, Fault> = frame?.map_err(Into::into);
-                Some((frame, (body, fates)))
-            }
-        }
-    });
+    let mut ended = shared.ended.subscribe();
+    let end = async move { ended.wait_for(|ended| ended.contains(&number)).await.is_ok() };
+    let frames = BodyStream::new(body).take_until(end).map_err(Fault::from);
     let mut answer = Response::from_parts(parts, StreamBody::new(frames).boxed_unsync());
     answer.headers_mut().remove(hyper::header::TRANSFER_ENCODING);
     Ok(answer)

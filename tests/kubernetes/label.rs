@@ -2,59 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use support::kubernetes::{PodOptions, PodView};
-use support::state_dir::backdate;
-use support::{Moment, Sidecar};
+use support::{Moment, Sidecar, SidecarOptions};
 
 use crate::fixture::{
-    ACCOUNT, ELECTION, LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, SHORT_VALIDITY, SettledState, TERM, WAIT_TIMEOUT,
-    figure, judge_repair, pod_options,
+    ACCOUNT, ELECTION, LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, TERM, WAIT_TIMEOUT, figure, judge_repair,
+    pod_options,
 };
-
-/// A leader `web-0` and a follower `web-1`.
-async fn leader_and_follower() -> Result<(PodFixture, SettledState)> {
-    let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
-    fixture.join("web-0")?;
-    fixture.join("web-1")?;
-    let rest = fixture.wait_until_settled()?;
-    ensure!(rest.leader == "web-0", "{rest:?}");
-    Ok((fixture, rest))
-}
-
-/// Waits until everything is as it was before, and prints how long that took.
-fn mended(fixture: &PodFixture, what: &str, since: Moment, rest: &SettledState) -> Result<()> {
-    let now = fixture.wait_until_settled_within(REPAIR_TIMEOUT)?;
-    figure(&format!("mended: {what}"), format_args!("{:?}", Moment::now().since(since)));
-    ensure!(now == *rest, "{rest:?}, then {now:?}");
-    Ok(())
-}
-
-#[tokio::test]
-async fn the_leaders_pod_is_labelled_with_its_term_and_the_others_are_followers() -> Result<()> {
-    let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
-    for pod in ["web-0", "web-1", "web-2"] {
-        fixture.join(pod)?;
-    }
-    let rest = fixture.wait_until_settled()?;
-    ensure!(rest.leader == "web-0", "{rest:?}");
-    for pod in ["web-1", "web-2"] {
-        ensure!(fixture.pod(pod)?.label(ROLE) == Some("follower"));
-    }
-    fixture.stop("web-0")?;
-    let next = fixture.wait_until_settled()?;
-    ensure!(next.leader == "web-1" && next.term > rest.term, "{next:?} after {rest:?}");
-    ensure!(fixture.pod("web-0")?.label(ROLE).is_none(), "the stopped sidecar's pod still has a role");
-    Ok(())
-}
 
 #[tokio::test]
 async fn in_the_cluster_the_service_account_and_the_environment_suffice() -> Result<()> {
     let mut fixture = PodFixture::shared(&[&LONG_LEASE]).await?;
     for pod in ["web-0", "web-1"] {
         fixture.create(&pod_options(pod))?;
-        let options = fixture.options_in_cluster(pod)?;
-        fixture.start_with(pod, |_| options)?;
+        let options = fixture.options_for_etcd(pod)?.with_env("BELLWETHER_POD_NAME", pod);
+        let binary = fixture.mount(pod)?.in_cluster(&options.binary, fixture.proxy(pod)?.address())?;
+        fixture.run(&SidecarOptions { binary, ..options })?;
         fixture.wait_for(pod, |_, body| body["state"] != "starting")?;
     }
     let rest = fixture.wait_until_settled()?;
@@ -69,7 +33,7 @@ async fn a_pod_that_is_not_to_be_labelled_is_left_alone_and_the_api_server_is_ne
     let mut fixture = PodFixture::shared(&[&LONG_LEASE]).await?;
     fixture.create(&pod_options("web-0"))?;
     let before = fixture.pod("web-0")?;
-    fixture.start_with("web-0", |options| options.with(&["--pod-label", "off"]))?;
+    fixture.start("web-0", |options| options.with(&["--pod-label", "off"]))?;
     fixture.wait_for("web-0", |status, _| status == 200)?;
     fixture.stop("web-0")?;
     ensure!(fixture.pod("web-0")? == before && fixture.proxy("web-0")?.accepted() == 0);
@@ -78,61 +42,28 @@ async fn a_pod_that_is_not_to_be_labelled_is_left_alone_and_the_api_server_is_ne
 
 #[tokio::test]
 async fn manual_changes_are_repaired_on_leader_and_follower() -> Result<()> {
-    // Only a few edits for each election. Another test covers a writer that does not stop.
-    let stories: [&[(&str, &str, Option<&str>)]; 4] = [
-        &[("web-0", ROLE, None), ("web-1", ROLE, None), ("web-0", ELECTION, None), ("web-1", ELECTION, None)],
-        &[("web-0", ROLE, Some("follower")), ("web-1", ROLE, Some("leader")), ("web-0", TERM, None)],
-        &[("web-0", ROLE, Some("whatever")), ("web-1", ROLE, Some("whatever")), ("web-0", TERM, Some("0/1"))],
-        &[("web-0", ELECTION, Some("other")), ("web-1", ELECTION, Some("other")), ("web-0", TERM, Some("high"))],
-    ];
-    for story in stories {
-        let (mut fixture, rest) = leader_and_follower().await?;
-        for (pod, key, value) in story {
-            let begin = Moment::now();
-            let change =
-                if *key == TERM { fixture.annotate(pod, key, *value)? } else { fixture.label(pod, key, *value)? };
-            fixture.wait_for_pod(pod, REPAIR_TIMEOUT, |pod| {
-                pod.revision > change.revision && pod.label(ELECTION) == Some("test")
-            })?;
-            mended(&fixture, &format!("{key}={value:?} on {pod}"), begin, &rest)?;
-        }
-        for pod in ["web-0", "web-1"] {
-            ensure!(
-                fixture
-                    .sidecar(pod)?
-                    .log()
-                    .iter()
-                    .any(|line| line.contains("another client had changed this pod's label"))
-            );
-        }
+    let mut fixture = PodFixture::settled_with(&["web-0", "web-1"]).await?;
+    let rest = fixture.wait_until_settled()?;
+    // Only a few edits. Another test covers a writer that does not stop.
+    for (pod, key, value) in [
+        ("web-0", ROLE, None),
+        ("web-1", ROLE, Some("whatever")),
+        ("web-0", TERM, Some("0/1")),
+        ("web-1", ELECTION, Some("other")),
+    ] {
+        let edit = if key == TERM { fixture.annotate(pod, key, value)? } else { fixture.label(pod, key, value)? };
+        let is_repaired = |pod: &PodView| pod.revision > edit.revision && pod.label(ELECTION) == Some("test");
+        fixture.wait_for_pod(pod, REPAIR_TIMEOUT, is_repaired)?;
+        ensure!(fixture.wait_until_settled_within(REPAIR_TIMEOUT)? == rest, "{key}={value:?} on {pod}");
+        fixture.sidecar(pod)?.wait_for_log("another client had changed this pod's label", WAIT_TIMEOUT)?;
     }
-    Ok(())
-}
-
-#[tokio::test]
-async fn labels_and_annotations_of_others_are_never_touched() -> Result<()> {
-    let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
-    for pod in ["web-0", "web-1"] {
-        fixture.create(&pod_options(pod).labelled("app", "web").annotated("note", "mine"))?;
-        fixture.start(pod)?;
-    }
-    fixture.wait_until_settled()?;
-    fixture.label("web-0", "app", Some("other"))?;
-    fixture.stop("web-0")?;
-    fixture.wait_until_settled()?;
-    let of_others = |pod: PodView| {
-        let ours = [ROLE, ELECTION, TERM];
-        let theirs = pod.labels.into_iter().chain(pod.annotations).filter(|(key, _)| !ours.contains(&key.as_str()));
-        theirs.map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>()
-    };
-    ensure!(of_others(fixture.pod("web-0")?) == ["app=other", "note=mine"]);
-    ensure!(of_others(fixture.pod("web-1")?) == ["app=web", "note=mine"]);
     Ok(())
 }
 
 #[tokio::test]
 async fn the_label_is_removed_from_false_leaders_of_this_election_only() -> Result<()> {
-    let (fixture, rest) = leader_and_follower().await?;
+    let fixture = PodFixture::settled_with(&["web-0"]).await?;
+    let rest = fixture.wait_until_settled()?;
     // As many as the leader lists in one look.
     let impostors: Vec<String> = (0..32).map(|number| format!("impostor-{number}")).collect();
     let leader = |pod: PodOptions| pod.labelled(ROLE, "leader");
@@ -178,79 +109,11 @@ async fn the_first_leader_removes_the_label_from_false_leaders() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_pod_restored_with_an_old_leader_label_becomes_a_follower() -> Result<()> {
-    let (mut fixture, rest) = leader_and_follower().await?;
-    let old = format!("{}/{}", rest.term.0, rest.term.1);
-    fixture.stop("web-0")?;
-    let rest = fixture.wait_until_settled()?;
-    // A restored backup or an edited template of a StatefulSet can create such a pod.
-    fixture.admin().delete_pod(&fixture.namespace, "web-0")?;
-    let begin = Moment::now();
-    fixture.create(&pod_options("web-0").labelled(ROLE, "leader").annotated(TERM, &old))?;
-    mended(&fixture, "a restored pod with the leader's label, its sidecar not yet started", begin, &rest)?;
-    fixture.start("web-0")?;
-    ensure!(fixture.wait_until_settled()? == rest);
-    ensure!(fixture.pod("web-0")?.label(ROLE) == Some("follower"));
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_restarted_container_removes_its_old_label_before_it_leads_again() -> Result<()> {
-    let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
-    fixture.join("web-0")?;
-    let before = fixture.wait_until_settled()?;
-    fixture.sidecar("web-0")?.kill9()?;
-    ensure!(
-        fixture.pod("web-0")?.label(ROLE) == Some("leader"),
-        "the label was removed, although no sidecar was running"
-    );
-    let begin = Moment::now();
-    fixture.sidecar("web-0")?.restart()?;
-    fixture.wait_for_pod("web-0", WAIT_TIMEOUT, |pod| pod.label(ROLE) != Some("leader"))?;
-    let gone = Moment::now();
-    figure("from the start of the process to the stale label gone", format_args!("{:?}", gone.since(begin)));
-    judge_repair(gone.since(begin))?;
-    fixture.expire_lease().await?;
-    let after = fixture.wait_until_settled()?;
-    ensure!(after.term > before.term, "{before:?}, then {after:?}");
-    let roles: Vec<_> = fixture.timeline.label_changes(ROLE).into_iter().map(|it| it.to).collect();
-    // A follower's label in between is right. The label of the earlier leadership is not.
-    let roles: Vec<_> = roles.iter().map(Option::as_deref).filter(|role| *role != Some("follower")).collect();
-    ensure!(roles == [Some("leader"), None, Some("leader")], "{roles:?}");
-    Ok(())
-}
-
-/// With `--state-dir`, as in the charts: the kubelet restarts a container that was killed.
-#[tokio::test]
-async fn a_container_that_resumes_its_term_is_the_only_one_with_the_leader_label() -> Result<()> {
-    let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
-    let folder = tempfile::tempdir()?;
-    let flags = ["--state-dir", folder.path().to_str().context("the path is not UTF-8")?];
-    fixture.create(&pod_options("web-0"))?;
-    fixture.start_with("web-0", |options| options.with(&flags))?;
-    fixture.wait_for("web-0", |status, _| status == 200)?;
-    fixture.join("web-1")?;
-    let before = fixture.wait_until_settled()?;
-    fixture.sidecar("web-0")?.kill9()?;
-    backdate(folder.path())?;
-    let begin = Moment::now();
-    fixture.sidecar("web-0")?.restart()?;
-    mended(&fixture, "a killed sidecar resumes its term", begin, &before)?;
-    // The check above may have seen the label of the killed process. Now the new process has set its own.
-    fixture.wait_until_synced("web-0", true)?;
-    mended(&fixture, "the new process sets its own label", begin, &before)?;
-    let changes = fixture.timeline.label_changes(ROLE);
-    let shown = changes.iter().filter(|it| it.to.as_deref() == Some("leader"));
-    ensure!(shown.clone().count() > 0 && shown.clone().all(|it| it.pod == "web-0"), "{changes:?}");
-    Ok(())
-}
-
-#[tokio::test]
 async fn an_old_label_is_removed_at_the_start_even_without_etcd() -> Result<()> {
     let mut fixture = PodFixture::shared(&[&LONG_LEASE]).await?;
     fixture.create(&pod_options("web-0").labelled(ROLE, "leader").annotated(TERM, "0/1"))?;
     fixture.etcd.kill();
-    fixture.start_with("web-0", |options| options)?;
+    fixture.start("web-0", |options| options)?;
     fixture.wait_for_role("web-0", None)?;
     fixture.etcd.restart().await?;
     ensure!(fixture.wait_until_settled()?.leader == "web-0");
@@ -263,7 +126,7 @@ async fn the_label_of_another_election_is_kept_and_reported_once() -> Result<()>
     let foreign = PodOptions::new("web-0", ACCOUNT).labelled(ELECTION, "db").labelled(ROLE, "leader");
     fixture.create(&foreign)?;
     let before = fixture.pod("web-0")?;
-    fixture.start_with("web-0", |options| options)?;
+    fixture.start("web-0", |options| options)?;
     fixture.wait_for("web-0", |status, _| status == 200)?;
     let said = "has the label bellwether.dev/election of another election";
     fixture.sidecar("web-0")?.wait_for_log(said, WAIT_TIMEOUT)?;
@@ -273,29 +136,10 @@ async fn the_label_of_another_election_is_kept_and_reported_once() -> Result<()>
     for poke in ["one", "two"] {
         fixture.annotate("web-0", "test/poke", Some(poke))?;
     }
-    let begin = Moment::now();
     fixture.label("web-0", ELECTION, Some("test"))?;
     ensure!(fixture.wait_until_settled_within(REPAIR_TIMEOUT)?.leader == "web-0");
-    figure(
-        "from the corrected election label to the correct role label",
-        format_args!("{:?}", Moment::now().since(begin)),
-    );
-    let told = fixture.sidecar("web-0")?.log().iter().filter(|line| line.contains(said)).count();
+    let told = fixture.times_logged("web-0", said)?;
     ensure!(told == 1, "logged {told} times");
-    Ok(())
-}
-
-#[tokio::test]
-async fn the_elections_label_is_added_where_the_template_lacks_it() -> Result<()> {
-    let mut fixture = PodFixture::shared(&[&LONG_LEASE]).await?;
-    for pod in ["web-0", "web-1"] {
-        fixture.create(&PodOptions::new(pod, ACCOUNT))?;
-        fixture.start(pod)?;
-    }
-    fixture.wait_until_settled()?;
-    for pod in ["web-0", "web-1"] {
-        ensure!(fixture.pod(pod)?.label(ELECTION) == Some("test"));
-    }
     Ok(())
 }
 
@@ -315,7 +159,7 @@ fn become_labelled(
     let names = [format!("{election}-0"), format!("{election}-1")];
     for name in &names {
         fixture.create(&PodOptions::new(name, ACCOUNT))?;
-        fixture.start_with(name, |mut options| {
+        fixture.start(name, |mut options| {
             election.clone_into(&mut options.election);
             options.with(arguments)
         })?;

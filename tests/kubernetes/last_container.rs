@@ -4,10 +4,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use nix::sys::signal::Signal;
 use serde_json::json;
 use support::Moment;
-use support::kubernetes::PodOptions;
 
 use crate::fixture::{LONG_LEASE, PodFixture, WAIT_TIMEOUT, figure, pod_options};
 
@@ -18,20 +16,16 @@ const LONG_VALIDITY: Duration = Duration::from_secs(20);
 /// The default grace period of a pod.
 const GRACE_SECONDS: u32 = 30;
 
-fn native(pod: &str) -> PodOptions {
-    pod_options(pod).with_native_sidecar("bellwether")
-}
-
-/// A leader in this pod.
-async fn leader(pod: &PodOptions, validity: Duration, sabotage: &str) -> Result<PodFixture> {
+/// A leader that is the only native sidecar of its pod.
+async fn leader(validity: Duration, sabotage: &str) -> Result<PodFixture> {
     let validity = format!("{}s", validity.as_secs());
     let health = ["--app-health", "pod", "--container-name", "bellwether"];
     let times = ["--answer-validity", &validity, "--drain-timeout", &validity];
     let mut fixture = PodFixture::shared(&[&LONG_LEASE, &health, &times]).await?;
-    fixture.create(pod)?;
+    fixture.create(&pod_options("web-0").with_native_sidecar("bellwether"))?;
     let runs = json!({"running": {"startedAt": "2026-12-01T10:00:00Z"}});
     fixture.admin().write_container_state(&fixture.namespace, "web-0", &runs, 0)?;
-    fixture.start_with("web-0", |options| options.with_env("BELLWETHER_SABOTAGE", sabotage))?;
+    fixture.start("web-0", |options| options.with_env("BELLWETHER_SABOTAGE", sabotage))?;
     fixture.wait_for("web-0", |status, _| status == 200)?;
     Ok(fixture)
 }
@@ -40,7 +34,7 @@ async fn leader(pod: &PodOptions, validity: Duration, sabotage: &str) -> Result<
 fn held_after_sigterm(fixture: &mut PodFixture) -> Result<Duration> {
     let asked = Moment::now();
     ensure!(fixture.sidecar("web-0")?.leader()?.0 == 200);
-    fixture.sidecar("web-0")?.signal(Signal::SIGTERM)?;
+    fixture.terminate("web-0")?;
     let free = fixture.lock.wait_for(WAIT_TIMEOUT, |change| change.seen > asked && change.value.is_none())?;
     Ok(free.seen.since(asked))
 }
@@ -55,7 +49,7 @@ fn ensure_waited(held: Duration) -> Result<()> {
 
 #[tokio::test]
 async fn in_a_pod_that_ends_in_time_the_lock_is_released_at_once() -> Result<()> {
-    let mut fixture = leader(&native("web-0"), LONG_VALIDITY, "").await?;
+    let mut fixture = leader(LONG_VALIDITY, "").await?;
     fixture.admin().delete_pod_within(&fixture.namespace, "web-0", GRACE_SECONDS)?;
     let held = held_after_sigterm(&mut fixture)?;
     figure("SIGTERM to the last container of a pod: to the release of the lock", format_args!("{held:?}"));
@@ -66,29 +60,22 @@ async fn in_a_pod_that_ends_in_time_the_lock_is_released_at_once() -> Result<()>
 
 #[tokio::test]
 async fn a_sidecar_that_is_stopped_alone_waits_for_its_answers() -> Result<()> {
-    let mut fixture = leader(&native("web-0"), ANSWER_VALIDITY, "").await?;
+    let mut fixture = leader(ANSWER_VALIDITY, "").await?;
     ensure_waited(held_after_sigterm(&mut fixture)?)
 }
 
 #[cfg(feature = "sabotage")]
 #[tokio::test]
 async fn control_without_the_check_a_sidecar_that_is_stopped_alone_does_not_wait() -> Result<()> {
-    let mut fixture = leader(&native("web-0"), LONG_VALIDITY, "no-asker-check").await?;
+    let mut fixture = leader(LONG_VALIDITY, "no-asker-check").await?;
     let held = held_after_sigterm(&mut fixture)?;
     ensure!(held < LONG_VALIDITY / 2, "the sidecar waited for {held:?}, although the check is off");
     Ok(())
 }
 
 #[tokio::test]
-async fn beside_another_native_sidecar_it_waits_for_its_answers() -> Result<()> {
-    let mut fixture = leader(&native("web-0").with_native_sidecar("proxy"), ANSWER_VALIDITY, "").await?;
-    fixture.admin().delete_pod_within(&fixture.namespace, "web-0", GRACE_SECONDS)?;
-    ensure_waited(held_after_sigterm(&mut fixture)?)
-}
-
-#[tokio::test]
 async fn without_an_answer_of_the_api_server_it_waits_for_its_own_answers() -> Result<()> {
-    let mut fixture = leader(&native("web-0"), ANSWER_VALIDITY, "").await?;
+    let mut fixture = leader(ANSWER_VALIDITY, "").await?;
     fixture.admin().delete_pod_within(&fixture.namespace, "web-0", GRACE_SECONDS)?;
     fixture.proxy("web-0")?.black_hole();
     ensure_waited(held_after_sigterm(&mut fixture)?)

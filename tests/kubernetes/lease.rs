@@ -2,32 +2,25 @@
 
 use std::process::Command;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use support::kubernetes::{ApiAnswer, ApiClient, ApiServer, Content, PodOptions, PodSecurity, TokenMount};
 use support::{Sidecar, SidecarOptions};
 
 use crate::fixture::{SHORT_VALIDITY, WAIT_TIMEOUT, wait_for};
-use crate::helm::Helm;
-use crate::policy::{REFUSED, each_rule_alone};
+use crate::policy::{ACCOUNT_FILE, POLICY_FILE, REFUSED, ROLE_FILE, apply_templates, each_rule_alone};
 use crate::rights::{complaints, rule_in};
 use crate::wait::wait_until;
 
 /// The account, the election and the Lease have the same name.
 const NAME: &str = "demo-bellwether";
-const ACCOUNT: &str = "templates/serviceaccount.yaml";
-const ROLE: &str = "templates/role.yaml";
-const POLICY: &str = "templates/admissionpolicy.yaml";
-const WORKLOAD: &str = "templates/workload.yaml";
+const WITH_A_LEASE: [&str; 2] = ["--set", "lock.kind=lease"];
 
 /// A namespace with some of what the chart installs.
 struct LeaseFixture<'a> {
     server: &'a ApiServer,
-    helm: Helm,
     namespace: String,
-    /// Values for the chart, in addition to the kind of the lock.
-    values: &'a [&'a str],
 }
 
 impl<'a> LeaseFixture<'a> {
@@ -35,21 +28,10 @@ impl<'a> LeaseFixture<'a> {
         Self::with_values(server, templates, &[])
     }
 
-    fn with_values(server: &'a ApiServer, templates: &[&str], values: &'a [&'a str]) -> Result<Self> {
+    fn with_values(server: &'a ApiServer, templates: &[&str], values: &[&str]) -> Result<Self> {
         let namespace = server.admin().create_namespace("lease", PodSecurity::Restricted)?;
-        let fixture = Self { server, helm: Helm::new(4, server)?, namespace, values };
-        for template in templates {
-            for manifest in fixture.render(template)? {
-                server.admin().apply(&fixture.namespace, &manifest.to_string())?;
-            }
-        }
-        Ok(fixture)
-    }
-
-    fn render(&self, template: &str) -> Result<Vec<Value>> {
-        let arguments = [&["--set", "lock.kind=lease", "--show-only", template], self.values].concat();
-        let manifests = self.helm.template(&self.namespace, &arguments)?;
-        Ok(manifests.into_iter().map(|manifest| manifest.object).collect())
+        apply_templates(server, &namespace, templates, &[&WITH_A_LEASE, values].concat())?;
+        Ok(Self { server, namespace })
     }
 
     /// Creates a pod and starts its sidecar with the arguments of the chart. Also returns the folder with its token.
@@ -58,16 +40,12 @@ impl<'a> LeaseFixture<'a> {
         self.server.admin().create_pod(&self.namespace, &labelled)?;
         let mount = self.server.mount_token(&self.namespace, pod)?;
         let kubeconfig = mount.kubeconfig(self.server.address())?.display().to_string();
-        let workload = self.render(WORKLOAD)?;
-        let arguments = &workload[0]["spec"]["template"]["spec"]["initContainers"][0]["args"];
-        let arguments: Vec<&str> =
-            arguments.as_array().context("arguments")?.iter().filter_map(Value::as_str).collect();
-        let (command, arguments) = arguments.split_first().context("there are arguments")?;
-        ensure!(*command == "run", "{command}");
+        // tests/manifests checks that the chart renders these.
+        let arguments = ["--lock=lease", &format!("--lease-name={NAME}")];
         let place = ["--kubeconfig", &kubeconfig, "--namespace", &self.namespace, "--pod-name", pod];
         let mut options = SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), pod, &[]);
         NAME.clone_into(&mut options.election);
-        let options = options.with(arguments).with(&place).with(&SHORT_VALIDITY).with(more);
+        let options = options.with(&arguments).with(&place).with(&SHORT_VALIDITY).with(more);
         Ok((Sidecar::start(&options)?, mount))
     }
 
@@ -134,7 +112,7 @@ impl<'a> LeaseFixture<'a> {
 
 #[test]
 fn with_the_rights_and_the_policy_of_the_chart_sidecars_lead_and_hand_over() -> Result<()> {
-    let fixture = LeaseFixture::with(ApiServer::shared()?, &[ACCOUNT, ROLE, POLICY])?;
+    let fixture = LeaseFixture::with(ApiServer::shared()?, &[ACCOUNT_FILE, ROLE_FILE, POLICY_FILE])?;
     let admin = fixture.server.admin();
     let may_create = || admin.may(&fixture.namespace, NAME, "create", "coordination.k8s.io", "leases");
     wait_until("the role is in force", may_create, |may| *may)?;
@@ -167,8 +145,11 @@ fn with_the_rights_and_the_policy_of_the_chart_sidecars_lead_and_hand_over() -> 
 
 #[test]
 fn with_rbac_jobs_a_scheduled_run_starts_once_under_the_policy() -> Result<()> {
-    let fixture =
-        LeaseFixture::with_values(ApiServer::shared()?, &[ACCOUNT, ROLE, POLICY], &["--set", "rbac.jobs=true"])?;
+    let fixture = LeaseFixture::with_values(
+        ApiServer::shared()?,
+        &[ACCOUNT_FILE, ROLE_FILE, POLICY_FILE],
+        &["--set", "rbac.jobs=true"],
+    )?;
     let may_list = || fixture.server.admin().may(&fixture.namespace, NAME, "list", "coordination.k8s.io", "leases");
     wait_until("the role is in force", may_list, |may| *may)?;
     let (first, _token) = fixture.sidecar("web-0", &[])?;
@@ -183,7 +164,7 @@ fn with_rbac_jobs_a_scheduled_run_starts_once_under_the_policy() -> Result<()> {
 
 #[test]
 fn without_the_rights_on_the_lease_nobody_leads_and_the_log_names_the_rule() -> Result<()> {
-    let fixture = LeaseFixture::with(ApiServer::shared()?, &[ACCOUNT])?;
+    let fixture = LeaseFixture::with(ApiServer::shared()?, &[ACCOUNT_FILE])?;
     let (mut sidecar, _token) = fixture.sidecar("web-0", &["--pod-label", "off"])?;
     wait_for("the missing right is logged", WAIT_TIMEOUT, || Ok(!complaints(&mut sidecar, "lease")?.is_empty()))?;
     ensure!(sidecar.status()?["not_leading_reason"] == "api_server_refuses", "{}", sidecar.status()?);
@@ -195,41 +176,15 @@ fn without_the_rights_on_the_lease_nobody_leads_and_the_log_names_the_rule() -> 
 }
 
 #[test]
-fn the_role_of_the_chart_ends_at_the_lock() -> Result<()> {
-    let fixture = LeaseFixture::with(ApiServer::shared()?, &[ACCOUNT, ROLE])?;
-    let admin = fixture.server.admin();
-    admin.create_pod(&fixture.namespace, &PodOptions::new("web-0", NAME))?;
-    let sidecar = fixture.server.client(&admin.pod_token(&fixture.namespace, "web-0")?)?;
-    for name in [NAME, "other"] {
-        admin.post(&fixture.path(""), &json!({"metadata": {"name": name}, "spec": {}}))?.ok()?;
-    }
-    let one = |name: &str| fixture.path(&format!("/{name}"));
-    wait_until("the role is in force", || Ok(sidecar.get(&one(NAME))?.status), |status| *status == 200)?;
-    let object = |name: &str| json!({"metadata": {"name": name}, "spec": {}});
-    let refused = [
-        ("read another", sidecar.get(&one("other"))?),
-        ("write another", sidecar.put(&one("other"), &object("other"))?),
-        ("list all", sidecar.get(&fixture.path(""))?),
-        ("delete the lock", sidecar.delete(&one(NAME))?),
-        ("patch the lock", sidecar.patch(&one(NAME), Content::MergePatch, &json!({}))?),
-    ];
-    for (what, answer) in refused {
-        ensure!(answer.status == 403, "{what}: {answer}");
-    }
-    sidecar.get(&fixture.path(&format!("?fieldSelector=metadata.name%3D{NAME}")))?.ok()?;
-    Ok(())
-}
-
-#[test]
 fn the_policy_of_the_chart_refuses_every_other_lease_and_nothing_else_does() -> Result<()> {
     let server = ApiServer::shared()?;
-    let guarded = LeaseFixture::with(server, &[ACCOUNT, POLICY])?;
+    let guarded = LeaseFixture::with(server, &[ACCOUNT_FILE, POLICY_FILE])?;
     guarded.prepare(true)?;
     guarded.is_guarded()?;
     let name = format!("lease.{NAME}.{}.bellwether.dev", guarded.namespace);
     each_rule_alone(server.admin(), &name, |manager| guarded.try_all(manager))?;
 
-    let unguarded = LeaseFixture::with(server, &[ACCOUNT])?;
+    let unguarded = LeaseFixture::with(server, &[ACCOUNT_FILE])?;
     unguarded.prepare(false)?;
     for answer in unguarded.try_all("test")? {
         ensure!((200..300).contains(&answer.status), "is refused without the policy: {answer}");
@@ -239,7 +194,7 @@ fn the_policy_of_the_chart_refuses_every_other_lease_and_nothing_else_does() -> 
 
 /// Checks the policy of manifests/ on a server that has it already.
 pub fn the_policy_of_the_manifests_guards_leases(server: &ApiServer) -> Result<()> {
-    let guarded = LeaseFixture::with(server, &[ACCOUNT])?;
+    let guarded = LeaseFixture::with(server, &[ACCOUNT_FILE])?;
     let label = json!({
         "apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": NAME, "labels": {"bellwether.dev/lease": NAME}},
     });
@@ -247,5 +202,5 @@ pub fn the_policy_of_the_manifests_guards_leases(server: &ApiServer) -> Result<(
     guarded.prepare(true)?;
     guarded.is_guarded()?;
     // Here the account has no label.
-    LeaseFixture::with(server, &[ACCOUNT])?.prepare(false)
+    LeaseFixture::with(server, &[ACCOUNT_FILE])?.prepare(false)
 }

@@ -4,7 +4,6 @@ mod api_server_faults;
 mod application;
 mod chart_rendering;
 mod charts;
-mod cluster;
 mod conflicts;
 mod events;
 mod failovers;

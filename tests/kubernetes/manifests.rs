@@ -3,21 +3,15 @@
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use support::kubernetes::{ApiClient, ApiServer, PodSecurity, kubernetes_binary};
 use tempfile::TempDir;
 
 use crate::pods::{nothing_was_refused, only_the_sidecar_has_the_token, wait_for_pods};
 
-/// A namespace to which a part of manifests/ was applied without a warning.
-struct AppliedManifest {
-    admin: &'static ApiClient,
-    namespace: String,
-}
-
 /// Runs `kubectl apply` with `--filename` or `--kustomize`, as the files themselves describe it. Runs it twice: the
-/// second run must replace no pod.
-fn apply(how: &str, what: &str) -> Result<AppliedManifest> {
+/// second run must replace no pod. Returns the new namespace.
+fn apply(how: &str, what: &str) -> Result<String> {
     let server = ApiServer::shared()?;
     let namespace = server.admin().create_namespace("manifests", PodSecurity::Restricted)?;
     let cache = TempDir::with_prefix("bellwether-kubectl-")?;
@@ -33,7 +27,7 @@ fn apply(how: &str, what: &str) -> Result<AppliedManifest> {
         templates.push(generations(server.admin(), &namespace)?);
     }
     ensure!(!templates[0].is_empty() && templates[0] == templates[1], "{what}: {templates:?}");
-    Ok(AppliedManifest { admin: server.admin(), namespace })
+    Ok(namespace)
 }
 
 /// The workloads, each with its generation, which counts the changes.
@@ -48,47 +42,24 @@ fn generations(admin: &ApiClient, namespace: &str) -> Result<Vec<String>> {
     Ok(found)
 }
 
-impl AppliedManifest {
-    /// Checks that this number of pods with the sidecar is admitted, and that only the sidecar has the token.
-    fn runs(&self, with_sidecar: &str, count: usize) -> Result<()> {
-        for pod in wait_for_pods(self.admin, &self.namespace, with_sidecar, count)? {
-            only_the_sidecar_has_the_token(self.admin, &self.namespace, &pod)?;
+#[test]
+fn each_manifest_runs_in_a_restricted_namespace_and_only_the_sidecar_has_the_token() -> Result<()> {
+    let admin = ApiServer::shared()?.admin();
+    // Each has three replicas. Some also have the pod of an etcd.
+    for (how, what, election, pods) in [
+        ("--filename", "trial.yaml", "=trial-bellwether", 4),
+        ("--filename", "external-etcd.yaml", "", 3),
+        ("--filename", "lease.yaml", "=lease-bellwether", 3),
+        ("--kustomize", "examples/queue-worker", "=queue", 3),
+        ("--kustomize", "examples/cron-worker", "=reports", 4),
+        ("--kustomize", "examples/stateful-set", "=store", 4),
+    ] {
+        let namespace = apply(how, what)?;
+        for pod in wait_for_pods(admin, &namespace, &format!("bellwether.dev/election{election}"), 3).context(what)? {
+            only_the_sidecar_has_the_token(admin, &namespace, &pod).context(what)?;
         }
-        nothing_was_refused(self.admin, &self.namespace)
+        wait_for_pods(admin, &namespace, "", pods).context(what)?;
+        nothing_was_refused(admin, &namespace).context(what)?;
     }
-}
-
-#[test]
-fn the_trial_runs_in_a_restricted_namespace() -> Result<()> {
-    let trial = apply("--filename", "trial.yaml")?;
-    trial.runs("bellwether.dev/election=trial-bellwether", 3)?;
-    wait_for_pods(trial.admin, &trial.namespace, "", 4)?;
-    nothing_was_refused(trial.admin, &trial.namespace)
-}
-
-#[test]
-fn the_manifest_for_an_existing_etcd_runs_in_a_restricted_namespace() -> Result<()> {
-    apply("--filename", "external-etcd.yaml")?.runs("bellwether.dev/election", 3)
-}
-
-#[test]
-fn the_manifest_without_an_etcd_runs_in_a_restricted_namespace() -> Result<()> {
-    let lease = apply("--filename", "lease.yaml")?;
-    lease.runs("bellwether.dev/election=lease-bellwether", 3)?;
-    wait_for_pods(lease.admin, &lease.namespace, "", 3).map(drop)
-}
-
-#[test]
-fn the_queue_worker_runs_in_a_restricted_namespace() -> Result<()> {
-    apply("--kustomize", "examples/queue-worker")?.runs("bellwether.dev/election=queue", 3)
-}
-
-#[test]
-fn the_cron_worker_runs_in_a_restricted_namespace() -> Result<()> {
-    apply("--kustomize", "examples/cron-worker")?.runs("bellwether.dev/election=reports", 3)
-}
-
-#[test]
-fn the_stateful_set_runs_in_a_restricted_namespace() -> Result<()> {
-    apply("--kustomize", "examples/stateful-set")?.runs("bellwether.dev/election=store", 3)
+    Ok(())
 }

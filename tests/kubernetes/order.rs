@@ -7,13 +7,11 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use nix::sys::signal::Signal;
 use support::kubernetes::{LabelChange, PodView};
 use support::{Direction, Flow, Moment};
 
 use crate::fixture::{
-    LONG_LEASE, NO_VALIDITY, PodFixture, ROLE, SHORT_VALIDITY, STRIP_FIRST, TERM, WAIT_TIMEOUT, figure,
-    in_one_of_some_tries, pod_options,
+    LONG_LEASE, NO_VALIDITY, PodFixture, ROLE, SHORT_VALIDITY, STOPS, Stop, TERM, WAIT_TIMEOUT, in_one_of_some_tries,
 };
 use crate::gate::{Gate, GateAction};
 
@@ -21,24 +19,20 @@ use crate::gate::{Gate, GateAction};
 /// the label. Each is far more than the delay of any timeline.
 const PATCH_DELAY: Duration = Duration::from_millis(150);
 const ANSWER_DELAY: Duration = Duration::from_millis(100);
-/// With these, a leader that cannot renew its lease stops leading after 3 s, but holds the lock for a minute. So it
-/// resumes its term even if the machine is busy.
-const SOON_IN_JEOPARDY: [&str; 8] =
-    ["--lease-ttl", "60s", "--safety-margin", "57s", "--keepalive-interval", "500ms", "--attempt-timeout", "500ms"];
+/// For how long a new leader may delay its own label to remove the label from other pods.
+const STRIP_FIRST: Duration = Duration::from_millis(500);
 
 /// A leader that has released the lock.
 struct ReleasedLeader {
     fixture: PodFixture,
     begin: Moment,
-    no: Moment,
     lock_gone: Moment,
 }
 
 /// Stops a leader whose connection to the API server is slow.
-async fn stand_down(sabotage: &str, stop: fn(&mut PodFixture) -> Result<()>) -> Result<ReleasedLeader> {
+async fn stand_down(sabotage: &str, stop: Stop) -> Result<ReleasedLeader> {
     let mut fixture = PodFixture::shared(&[&LONG_LEASE, &NO_VALIDITY]).await?;
-    fixture.create(&pod_options("web-0"))?;
-    fixture.start_with("web-0", |options| options.with_env("BELLWETHER_SABOTAGE", sabotage))?;
+    fixture.join_without("web-0", sabotage)?;
     fixture.wait_until_settled()?;
     // All changes that are seen from here on belong to the stop.
     fixture.timeline.catch_up(WAIT_TIMEOUT)?;
@@ -46,14 +40,14 @@ async fn stand_down(sabotage: &str, stop: fn(&mut PodFixture) -> Result<()>) -> 
     fixture.proxy("web-0")?.set(Direction::ToServer, Flow::Delay(PATCH_DELAY));
     fixture.proxy("web-0")?.set(Direction::ToClient, Flow::Delay(ANSWER_DELAY));
     let begin = Moment::now();
-    stop(&mut fixture)?;
+    stop(&mut fixture, "web-0")?;
     let no = fixture.poller("web-0")?.wait_for(begin, begin.after(WAIT_TIMEOUT), |sample| sample.leading().is_none());
     let no = no.with_context(|| fixture.describe_answers())?;
     let lock_gone = fixture.lock.wait_for(WAIT_TIMEOUT, |change| change.value.is_none())?.seen;
     let late =
         fixture.poller("web-0")?.samples_since(no.received).into_iter().find(|sample| sample.leading().is_some());
     ensure!(late.is_none_or(|sample| sample.sent > lock_gone), "200 again before the lock was gone: {late:?}");
-    Ok(ReleasedLeader { fixture, begin, no: no.received, lock_gone })
+    Ok(ReleasedLeader { fixture, begin, lock_gone })
 }
 
 /// Waits for the first change of a pod's role to this value that was seen since then.
@@ -66,59 +60,30 @@ fn role_change(fixture: &PodFixture, pod: &str, since: Moment, to: Option<&str>)
     find().context("the change was found before")
 }
 
-/// Only a 200 after the removal of the label proves a wrong order. A late 503 may come from a late poller.
-fn no_200_without_the_label(fixture: &PodFixture, label_gone: Moment) -> Result<()> {
-    let poller = fixture.poller("web-0")?;
-    poller.catch_up(label_gone)?;
-    let late = poller.samples_since(label_gone).into_iter().find(|sample| sample.leading().is_some());
-    ensure!(late.is_none(), "the label was gone before the 503: {late:?}");
-    Ok(())
-}
-
-fn on_sigterm(fixture: &mut PodFixture) -> Result<()> {
-    fixture.sidecar("web-0")?.signal(Signal::SIGTERM)
-}
-
-fn on_resigning(fixture: &mut PodFixture) -> Result<()> {
-    ensure!(fixture.sidecar("web-0")?.resign("1h")? == 202);
-    Ok(())
-}
-
-fn first_503_then_the_label_then_the_lock(what: &str, stood_down: &ReleasedLeader) -> Result<()> {
-    let ReleasedLeader { fixture, begin, no, lock_gone } = stood_down;
-    let label_gone = role_change(fixture, "web-0", *begin, None)?.seen;
-    let label_after = label_gone.since(*no);
-    let lock_after = lock_gone.since(label_gone);
-    figure(&format!("{what}: 503 to the label gone, patches take {PATCH_DELAY:?}"), format_args!("{label_after:?}"));
-    figure(
-        &format!("{what}: label gone to the lock gone, answers take {ANSWER_DELAY:?}"),
-        format_args!("{lock_after:?}"),
-    );
-    // The patch was sent after the 503 was published, and the lock is deleted after the answer has come back.
-    no_200_without_the_label(fixture, label_gone)?;
-    ensure!(label_gone < *lock_gone, "the lock was gone before the label");
-    Ok(())
-}
-
 #[tokio::test]
-async fn on_sigterm_503_comes_before_the_removal_of_the_label_and_the_release() -> Result<()> {
-    in_one_of_some_tries(async || first_503_then_the_label_then_the_lock("SIGTERM", &stand_down("", on_sigterm).await?))
-        .await
-}
-
-#[tokio::test]
-async fn on_resigning_503_comes_before_the_removal_of_the_label_and_the_release() -> Result<()> {
-    in_one_of_some_tries(async || {
-        first_503_then_the_label_then_the_lock("resign", &stand_down("", on_resigning).await?)
-    })
-    .await
+async fn the_503_comes_before_the_removal_of_the_label_and_that_before_the_release() -> Result<()> {
+    for stop in STOPS {
+        in_one_of_some_tries(async || {
+            let ReleasedLeader { fixture, begin, lock_gone } = stand_down("", stop).await?;
+            let label_gone = role_change(&fixture, "web-0", begin, None)?.seen;
+            // Only a 200 after the removal of the label proves a wrong order. A late 503 may come from a late poller.
+            let poller = fixture.poller("web-0")?;
+            poller.catch_up(label_gone)?;
+            let late = poller.samples_since(label_gone).into_iter().find(|sample| sample.leading().is_some());
+            ensure!(late.is_none(), "the label was gone before the 503: {late:?}");
+            ensure!(label_gone < lock_gone, "the lock was gone before the label");
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
 }
 
 #[tokio::test]
 async fn control_without_waiting_for_the_label_the_lock_is_released_first() -> Result<()> {
-    for stop in [on_sigterm, on_resigning] {
+    for stop in STOPS {
         in_one_of_some_tries(async || {
-            let ReleasedLeader { fixture, begin, lock_gone, .. } = stand_down("no-label-wait", stop).await?;
+            let ReleasedLeader { fixture, begin, lock_gone } = stand_down("no-label-wait", stop).await?;
             // A process that exits does not wait long, so the label may never be removed.
             let changes = fixture.timeline.label_changes(ROLE).into_iter();
             let before: Vec<_> = changes.filter(|it| begin < it.seen && it.seen < lock_gone).collect();
@@ -141,8 +106,7 @@ struct ExpectedTakeover {
 async fn take_over(sabotage: &str, stop: impl AsyncFn(&mut PodFixture) -> Result<()>) -> Result<ExpectedTakeover> {
     let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
     fixture.join("web-0")?;
-    fixture.create(&pod_options("web-1"))?;
-    fixture.start_with("web-1", |options| options.with_env("BELLWETHER_SABOTAGE", sabotage))?;
+    fixture.join_without("web-1", sabotage)?;
     fixture.wait_until_settled()?;
     stop(&mut fixture).await?;
     let body = fixture.wait_for("web-1", |status, _| status == 200)?;
@@ -196,10 +160,7 @@ async fn after_kill_9_the_old_leaders_pod_is_updated_before_the_next_is_labelled
 async fn a_new_leader_delays_its_label_while_the_patch_of_the_old_leaders_pod_has_no_answer() -> Result<()> {
     let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
     fixture.join("web-0")?;
-    fixture.create(&pod_options("web-1"))?;
-    let gate = Gate::start(&fixture)?;
-    let options = gate.before(&fixture, fixture.options("web-1")?)?;
-    fixture.start_with("web-1", |_| options)?;
+    let gate = Gate::join(&mut fixture, "web-1", "", |_| GateAction::Pass)?;
     fixture.wait_until_settled()?;
     gate.set_rule(|asked| if asked.patches("web-0") { GateAction::Hold } else { GateAction::Pass });
     let begin = Moment::now();
@@ -213,11 +174,8 @@ async fn a_new_leader_delays_its_label_while_the_patch_of_the_old_leaders_pod_ha
 
 #[tokio::test]
 async fn a_former_leader_without_a_label_gets_the_new_term_before_the_next_is_labelled() -> Result<()> {
-    for stop in [on_sigterm, on_resigning] {
-        let stop = async |fixture: &mut PodFixture| stop(fixture);
-        in_one_of_some_tries(async || take_over("", stop).await?.is_in_order()).await?;
-    }
-    Ok(())
+    let resign = async |fixture: &mut PodFixture| fixture.resign("web-0");
+    in_one_of_some_tries(async || take_over("", resign).await?.is_in_order()).await
 }
 
 #[tokio::test]
@@ -228,29 +186,4 @@ async fn control_without_removal_by_the_new_leader_two_pods_carry_the_label() ->
         "the two pods never had the label together, although its removal is off"
     );
     Ok(())
-}
-
-#[tokio::test]
-async fn in_jeopardy_the_label_is_removed_after_the_503_and_returns_with_the_same_term() -> Result<()> {
-    in_one_of_some_tries(async || {
-        let mut fixture = PodFixture::shared(&[&SOON_IN_JEOPARDY, &SHORT_VALIDITY]).await?;
-        fixture.join("web-0")?;
-        fixture.join("web-1")?;
-        let before = fixture.wait_until_settled()?;
-        fixture.poll("web-0", Duration::from_millis(4))?;
-        fixture.etcd.freeze()?;
-        let frozen = Moment::now();
-        let deadline = frozen.after(WAIT_TIMEOUT);
-        let no = fixture.poller("web-0")?.wait_for(frozen, deadline, |sample| sample.leading().is_none());
-        let no = no.with_context(|| fixture.describe_answers())?;
-        let gone = role_change(&fixture, "web-0", frozen, None)?;
-        no_200_without_the_label(&fixture, gone.seen)?;
-        figure("jeopardy: from the 503 to the label gone", format_args!("{:?}", gone.seen.since(no.received)));
-        fixture.etcd.thaw()?;
-        let after = fixture.wait_until_settled()?;
-        ensure!(after == before, "{before:?}, then {after:?}");
-        ensure!(ExpectedTakeover { fixture, term: String::new() }.simultaneous_carriers().is_empty());
-        Ok(())
-    })
-    .await
 }

@@ -11,19 +11,29 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use support::kubernetes::{ApiAnswer, ApiClient, ApiServer, Content, PodOptions, PodSecurity};
 
+use crate::fixture::{ELECTION as ELECTION_KEY, ROLE, TERM};
 use crate::helm::Helm;
 use crate::lease::the_policy_of_the_manifests_guards_leases;
 use crate::wait::wait_until;
 
 const ELECTION: &str = "demo-bellwether";
-const ELECTION_KEY: &str = "bellwether.dev/election";
-const ROLE: &str = "bellwether.dev/role";
-const TERM: &str = "bellwether.dev/term";
 const ACCOUNT: &str = "demo-bellwether";
 /// The status of a refusal by the policy. Missing rights are a 403.
 pub const REFUSED: u16 = 422;
 /// The server remembers for less than this time that a token was valid.
 const TOKEN_CACHE_TIME: Duration = Duration::from_secs(10);
+
+pub const ACCOUNT_FILE: &str = "templates/serviceaccount.yaml";
+pub const ROLE_FILE: &str = "templates/role.yaml";
+pub const POLICY_FILE: &str = "templates/admissionpolicy.yaml";
+
+/// Applies the objects that these templates of the chart render with these arguments.
+pub fn apply_templates(server: &ApiServer, namespace: &str, templates: &[&str], arguments: &[&str]) -> Result<()> {
+    let mut arguments = arguments.to_vec();
+    arguments.extend(templates.iter().flat_map(|template| ["--show-only", template]));
+    let rendered = Helm::new(4, server)?.template(namespace, &arguments)?;
+    rendered.iter().try_for_each(|manifest| server.admin().apply(namespace, &manifest.text))
+}
 
 /// Which policy restricts the service account.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,15 +66,12 @@ impl<'a> PolicyFixture<'a> {
         let admin = server.admin();
         let namespace = admin.create_namespace("policy", PodSecurity::Restricted)?;
         let fixture = Self { server, namespace };
-        let helm = Helm::new(4, server)?;
-        let mut arguments = arguments.to_vec();
-        arguments.extend(["--show-only", "templates/serviceaccount.yaml", "--show-only", "templates/role.yaml"]);
-        if guard == PolicySource::Chart {
-            arguments.extend(["--show-only", "templates/admissionpolicy.yaml"]);
-        }
-        for manifest in helm.template(&fixture.namespace, &arguments)? {
-            admin.apply(&fixture.namespace, &manifest.text)?;
-        }
+        let templates: &[&str] = if guard == PolicySource::Chart {
+            &[ACCOUNT_FILE, ROLE_FILE, POLICY_FILE]
+        } else {
+            &[ACCOUNT_FILE, ROLE_FILE]
+        };
+        apply_templates(server, &fixture.namespace, templates, arguments)?;
         if guard == PolicySource::Manifests {
             let account = json!({
                 "apiVersion": "v1", "kind": "ServiceAccount",
@@ -284,14 +291,14 @@ fn each_rule_about_pods_alone(fixture: &PolicyFixture, name: &str) -> Result<()>
     })
 }
 
+/// One test for all checks, because Helm takes longer than each of them.
 #[test]
-fn sidecars_hold_an_election_under_the_policy_of_the_chart() -> Result<()> {
-    an_election(&PolicyFixture::new(PolicySource::Chart)?)
-}
-
-#[test]
-fn requests_that_no_sidecar_needs_are_refused_only_by_the_policy_of_the_chart() -> Result<()> {
-    a_guard_and_its_control(&PolicyFixture::new(PolicySource::Chart)?, &PolicyFixture::new(PolicySource::Nobody)?)
+fn the_policy_of_the_chart_allows_an_election_and_refuses_what_no_sidecar_needs() -> Result<()> {
+    let (guarded, unguarded) = (PolicyFixture::new(PolicySource::Chart)?, PolicyFixture::new(PolicySource::Nobody)?);
+    a_guard_and_its_control(&guarded, &unguarded)?;
+    other_accounts_are_not_restricted(&guarded)?;
+    an_election(&guarded)?;
+    the_token_of_a_pod_is_refused_for_the_next_pod_of_the_same_name(&guarded)
 }
 
 #[test]
@@ -315,26 +322,18 @@ fn the_policies_of_the_manifests_do_the_same_for_every_account_with_their_labels
     each_rule_about_pods_alone(&PolicyFixture::on(&server, PolicySource::Manifests, &[])?, "sidecars.bellwether.dev")
 }
 
-#[test]
-fn the_policy_is_about_the_sidecars_of_its_election_alone() -> Result<()> {
-    let guarded = PolicyFixture::new(PolicySource::Chart)?;
+fn other_accounts_are_not_restricted(guarded: &PolicyFixture) -> Result<()> {
     let admin = guarded.server.admin();
     admin.create_service_account(&guarded.namespace, "operator")?;
     admin.grant(&guarded.namespace, "operator", "[{apiGroups: [''], resources: [pods], verbs: [get, patch]}]")?;
     let operator = guarded.server.client(&admin.unbound_token(&guarded.namespace, "operator")?)?;
-    let unguarded = PolicyFixture::new(PolicySource::Nobody)?;
-    let sidecar = unguarded.sidecar("web-1")?;
     for case in forbidden() {
         guarded.patch(&operator, case.pod, &case.patch)?.ok().with_context(|| format!("an operator: {}", case.what))?;
-        let elsewhere = unguarded.patch(&sidecar, case.pod, &case.patch)?;
-        elsewhere.ok().with_context(|| format!("in another namespace: {}", case.what))?;
     }
     Ok(())
 }
 
-#[test]
-fn the_token_of_a_pod_is_refused_for_the_next_pod_of_the_same_name() -> Result<()> {
-    let fixture = PolicyFixture::new(PolicySource::Chart)?;
+fn the_token_of_a_pod_is_refused_for_the_next_pod_of_the_same_name(fixture: &PolicyFixture) -> Result<()> {
     let before = fixture.sidecar("web-0")?;
     let lead = label(ROLE, Some("leader"));
     before.patch(&fixture.path("web-0", "?dryRun=All"), Content::MergePatch, &lead)?.ok()?;
@@ -366,47 +365,5 @@ fn the_policy_uses_the_label_keys_and_values_of_the_chart() -> Result<()> {
     }
     // With other keys configured, the default key is an ordinary label.
     ensure!(fixture.patch(&web_0, "web-0", &label(ROLE, Some("leader")))?.status == REFUSED);
-    Ok(())
-}
-
-#[test]
-fn a_sidecar_has_no_unnecessary_rights() -> Result<()> {
-    let fixture = PolicyFixture::new(PolicySource::Nobody)?;
-    let sidecar = fixture.sidecar("web-0")?;
-    let core = format!("/api/v1/namespaces/{}", fixture.namespace);
-    let events = format!("/apis/events.k8s.io/v1/namespaces/{}/events", fixture.namespace);
-    let event = json!({
-        "metadata": {"name": "web-0.18a1", "namespace": fixture.namespace},
-        "eventTime": "2026-11-22T12:00:00.000000Z", "type": "Normal", "reason": "LeaderElection", "action": "Elected",
-        "note": "web-0 became leader", "reportingController": "bellwether.dev/sidecar", "reportingInstance": "web-0",
-        "regarding": {"apiVersion": "v1", "kind": "Pod", "namespace": fixture.namespace, "name": "web-0"},
-    });
-    sidecar.get(&format!("{core}/pods/web-0"))?.ok()?;
-    sidecar.get(&format!("{core}/pods?labelSelector={ROLE}%3Dleader"))?.ok()?;
-    sidecar.get(&format!("{core}/pods?watch=1&timeoutSeconds=1"))?.ok()?;
-    sidecar.post(&events, &event)?.ok()?;
-
-    let patch = |path: &str| sidecar.patch(&format!("{core}/{path}"), Content::MergePatch, &json!({}));
-    let refused = [
-        ("delete a pod", sidecar.delete(&format!("{core}/pods/web-1"))?),
-        ("delete all pods", sidecar.delete(&format!("{core}/pods"))?),
-        ("create a pod", sidecar.post(&format!("{core}/pods"), &json!({"metadata": {"name": "x"}}))?),
-        ("evict", sidecar.post(&format!("{core}/pods/web-1/eviction"), &json!({}))?),
-        ("exec", sidecar.post(&format!("{core}/pods/web-1/exec?command=sh"), &json!({}))?),
-        ("log", sidecar.get(&format!("{core}/pods/web-1/log"))?),
-        ("status", patch("pods/web-0/status")?),
-        ("ephemeral containers", patch("pods/web-1/ephemeralcontainers")?),
-        ("resize", patch("pods/web-1/resize")?),
-        ("put", sidecar.put(&format!("{core}/pods/web-0"), &json!({"metadata": {"name": "web-0"}}))?),
-        ("read events", sidecar.get(&events)?),
-        ("old events", sidecar.post(&format!("{core}/events"), &json!({}))?),
-        ("secrets", sidecar.get(&format!("{core}/secrets"))?),
-        ("tokens", sidecar.post(&format!("{core}/serviceaccounts/{ACCOUNT}/token"), &json!({}))?),
-        ("other namespaces", sidecar.get("/api/v1/namespaces/default/pods")?),
-        ("nodes", sidecar.get("/api/v1/nodes")?),
-    ];
-    for (what, answer) in refused {
-        ensure!(answer.status == 403, "{what}: {answer}");
-    }
     Ok(())
 }

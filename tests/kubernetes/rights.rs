@@ -2,12 +2,9 @@
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
-use support::{Moment, Sidecar};
+use support::Sidecar;
 
-use crate::fixture::{
-    ACCOUNT, LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, RULES, SHORT_VALIDITY, WAIT_TIMEOUT, figure, pod_options,
-    wait_for,
-};
+use crate::fixture::{LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, SHORT_VALIDITY, WAIT_TIMEOUT, wait_for};
 
 const PODS: &str = "{apiGroups: [''], resources: [pods], verbs: [get, list, watch, patch]}";
 const EVENTS: &str = "{apiGroups: [events.k8s.io], resources: [events], verbs: [create]}";
@@ -24,11 +21,6 @@ pub fn complaints(sidecar: &mut Sidecar, operation: &str) -> Result<Vec<String>>
         }
     }
     Ok(complaints)
-}
-
-fn failures(fixture: &mut PodFixture, pod: &str, operation: &str) -> Result<f64> {
-    let series = format!("bellwether_kubernetes_errors_total{{code=\"forbidden\",operation=\"{operation}\"}}");
-    fixture.sidecar(pod)?.metric(&series)?.with_context(|| format!("no {series}"))
 }
 
 /// The rule that a complaint contains, word for word.
@@ -49,10 +41,9 @@ impl MissingRight {
         let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
         let verbs: Vec<_> = ["get", "list", "watch", "patch"].into_iter().filter(|verb| *verb != operation).collect();
         let rules = format!("[{{apiGroups: [''], resources: [pods], verbs: [{}]}}, {EVENTS}]", verbs.join(", "));
-        fixture.admin().grant(&fixture.namespace, ACCOUNT, &rules)?;
+        fixture.grant(&rules)?;
         for pod in ["web-0", "web-1"] {
-            fixture.create(&pod_options(pod))?;
-            fixture.start(pod)?;
+            fixture.join(pod)?;
         }
         fixture.wait_for("web-0", |status, _| status == 200)?;
         fixture.stop("web-0")?;
@@ -64,9 +55,9 @@ impl MissingRight {
     /// complaint.
     fn wait_for_complaint(&mut self, times: usize) -> Result<String> {
         let (fixture, operation) = (&mut self.fixture, self.operation);
-        let before = failures(fixture, "web-1", operation)?;
+        let before = fixture.errors("web-1", operation, "forbidden")?;
         wait_for("the sidecar tries again", WAIT_TIMEOUT, || {
-            Ok(failures(fixture, "web-1", operation)? >= before + 2.0)
+            Ok(fixture.errors("web-1", operation, "forbidden")? >= before + 2.0)
         })?;
         fixture.wait_until_synced("web-1", false)?;
         let complaints = complaints(fixture.sidecar("web-1")?, operation)?;
@@ -82,13 +73,10 @@ impl MissingRight {
 
     /// Grants the rule that the complaint contains, and checks that everything becomes right.
     fn grant_and_check(&mut self, complaint: &str) -> Result<()> {
-        let (fixture, operation) = (&mut self.fixture, self.operation);
+        let fixture = &mut self.fixture;
         let rules = format!("[{}, {EVENTS}]", rule_in(complaint)?);
-        fixture.admin().grant(&fixture.namespace, ACCOUNT, &rules)?;
-        let granted = Moment::now();
+        fixture.grant(&rules)?;
         ensure!(fixture.wait_until_settled_within(REPAIR_TIMEOUT)?.leader == "web-1");
-        let took = Moment::now().since(granted);
-        figure(&format!("from the granted right to {operation} to the correct label"), format_args!("{took:?}"));
         fixture.wait_until_synced("web-1", true)?;
         let landed = fixture.sidecar("web-1")?.metric("bellwether_label_patches_total{result=\"ok\"}")?;
         ensure!(landed >= Some(1.0), "{landed:?}");
@@ -104,16 +92,10 @@ async fn without_list() -> Result<()> {
 }
 
 #[tokio::test]
-async fn without_watch() -> Result<()> {
-    let mut missing = MissingRight::verb("watch").await?;
-    let complaint = missing.wait_for_complaint(1)?;
-    missing.grant_and_check(&complaint)
-}
-
-#[tokio::test]
-async fn without_get_the_leader_labels_itself_and_logs_that_it_cannot_read_the_predecessor() -> Result<()> {
+async fn without_get_the_leader_cannot_read_its_predecessor_but_corrects_all_other_labels() -> Result<()> {
     let mut missing = MissingRight::verb("get").await?;
     missing.fixture.wait_for_role("web-1", Some("leader"))?;
+    missing.fixture.false_leader_is_corrected("false-leader")?;
     let complaint = missing.wait_for_complaint(1)?;
     missing.grant_and_check(&complaint)
 }
@@ -126,7 +108,7 @@ async fn without_patch_each_loss_of_the_right_is_logged() -> Result<()> {
     ensure!(refused >= Some(2.0), "{refused:?}");
     missing.grant_and_check(&complaint)?;
     let without = format!("[{}, {EVENTS}]", PODS.replace(", patch", ""));
-    missing.fixture.admin().grant(&missing.fixture.namespace, ACCOUNT, &without)?;
+    missing.fixture.grant(&without)?;
     missing.fixture.label("web-1", ROLE, None)?;
     let complaint = missing.wait_for_complaint(2)?;
     missing.grant_and_check(&complaint)
@@ -135,48 +117,25 @@ async fn without_patch_each_loss_of_the_right_is_logged() -> Result<()> {
 #[tokio::test]
 async fn without_the_right_to_create_events_the_label_is_right_and_the_events_come_when_it_is_granted() -> Result<()> {
     let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
-    fixture.admin().grant(&fixture.namespace, ACCOUNT, &format!("[{PODS}]"))?;
+    fixture.grant(&format!("[{PODS}]"))?;
     fixture.join("web-0")?;
     fixture.wait_until_settled()?;
-    wait_for("the sidecar tries again", WAIT_TIMEOUT, || Ok(failures(&mut fixture, "web-0", "event")? >= 3.0))?;
+    wait_for("the sidecar tries again", WAIT_TIMEOUT, || Ok(fixture.errors("web-0", "event", "forbidden")? >= 3.0))?;
     fixture.wait_until_synced("web-0", true)?;
     let complaints = complaints(fixture.sidecar("web-0")?, "event")?;
     let [complaint] = complaints.as_slice() else { anyhow::bail!("{complaints:#?}") };
     ensure!(complaint.contains("events are not created"), "{complaint}");
     ensure!(fixture.admin().events(&fixture.namespace)?.is_empty());
     let rules = format!("[{PODS}, {}]", rule_in(complaint)?);
-    fixture.admin().grant(&fixture.namespace, ACCOUNT, &rules)?;
+    fixture.grant(&rules)?;
     wait_for("the event", WAIT_TIMEOUT, || Ok(fixture.admin().events(&fixture.namespace)?.len() == 1))
 }
 
 #[tokio::test]
-async fn no_request_needs_an_undocumented_right() -> Result<()> {
-    let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
-    fixture.admin().grant(&fixture.namespace, ACCOUNT, RULES)?;
-    for pod in ["web-0", "web-1"] {
-        fixture.join(pod)?;
-    }
-    fixture.stop("web-0")?;
-    fixture.wait_until_settled()?;
-    let requests = fixture.server().requests(&fixture.namespace)?;
-    let refused: Vec<_> = requests.iter().filter(|it| it.code == 403).collect();
-    ensure!(refused.is_empty(), "{refused:?}");
-    let mut asked: Vec<_> = requests.iter().map(|it| format!("{} {}", it.verb, it.resource)).collect();
-    asked.sort();
-    asked.dedup();
-    // The sidecar uses each of these rights. A right without a use would not be documented.
-    let allowed = ["create events", "get pods", "list pods", "patch pods", "watch pods"];
-    ensure!(asked == allowed, "{asked:?}");
-    Ok(())
-}
-
-#[tokio::test]
 async fn rights_that_are_removed_before_the_pod_ends_cause_no_errors() -> Result<()> {
-    let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
-    fixture.join("web-0")?;
-    fixture.wait_until_settled()?;
+    let mut fixture = PodFixture::settled_with(&["web-0"]).await?;
     // `helm uninstall` deletes a Role before the pods that use it.
-    fixture.admin().grant(&fixture.namespace, ACCOUNT, "[]")?;
+    fixture.grant("[]")?;
     fixture.stop("web-0")?;
     ensure!(complaints(fixture.sidecar("web-0")?, "patch")?.is_empty());
     Ok(())

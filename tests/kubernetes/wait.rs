@@ -6,10 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use support::Moment;
+use support::kubernetes::WAIT_TIMEOUT;
 
-/// How long to wait for a condition that must become true. This is far more than a loaded machine needs: only failing
-/// tests reach it.
-pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use support::kubernetes::Elector;
 
-use crate::fixture::{Election, LEASE, LONG, WAIT_TIMEOUT, figure, gap};
+use crate::fixture::{Election, LEASE, LONG, WAIT_TIMEOUT};
 
 #[test]
 fn the_lock_changes_hands_with_a_go_program_in_both_directions() -> Result<()> {
@@ -26,6 +26,5 @@ fn the_lock_changes_hands_with_a_go_program_in_both_directions() -> Result<()> {
         ensure!(election.sidecar(name)?.wait_exit(WAIT_TIMEOUT)?.code() == Some(0));
     }
     go.wait_until_leading(WAIT_TIMEOUT)?;
-    figure("longest time between two leading sidecars", gap(&election.judge()?));
-    Ok(())
+    election.judge().map(drop)
 }

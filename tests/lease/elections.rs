@@ -1,4 +1,4 @@
-//! Elections while the API server works.
+//! Elections with one fault at most. The simulation plays the rules of the Lease, and `faults` combines real faults.
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
@@ -7,27 +7,24 @@ use support::kubernetes::{Content, LoggedRequest};
 use support::state_dir::backdate;
 use support::wait_for;
 
-use crate::fixture::{Election, LONG, SHORT, WAIT_TIMEOUT, figure, gap};
+use crate::fixture::{Election, LONG, RULES, WAIT_TIMEOUT};
+
+/// With these, a leader that cannot renew its lock stops leading after 4 s, but holds the lock for a minute. So it keeps
+/// its term, even if the machine is busy.
+const SOON_IN_JEOPARDY: [&str; 8] =
+    ["--lease-ttl", "60s", "--safety-margin", "56s", "--keepalive-interval", "1s", "--attempt-timeout", "1s"];
 
 #[test]
-fn the_lock_changes_hands_after_a_signal_a_resignation_and_a_kill() -> Result<()> {
-    let mut election = Election::shared(&SHORT)?;
-    for name in ["web-0", "web-1", "web-2"] {
-        election.join(name, &[])?;
-    }
-    let mut first = String::new();
-    // On a busy machine, a leader can lose so short a lease just before.
-    wait_for("the leader resigns", WAIT_TIMEOUT, || {
-        first = election.next_leader(None)?;
-        Ok(election.sidecar(&first)?.resign("1s")? == 202)
-    })?;
-    let second = election.next_leader(Some(&first))?;
-    election.sidecar(&second)?.signal(Signal::SIGTERM)?;
-    ensure!(election.sidecar(&second)?.wait_exit(WAIT_TIMEOUT)?.code() == Some(0));
-    let third = election.next_leader(Some(&second))?;
-    election.sidecar(&third)?.signal(Signal::SIGKILL)?;
-    election.next_leader(Some(&third))?;
-    figure("longest without a leader, with a killed leader", gap(&election.judge()?));
+fn a_leader_without_answers_is_in_jeopardy_and_then_resumes_its_term() -> Result<()> {
+    let mut election = Election::shared(&SOON_IN_JEOPARDY)?;
+    election.join("web-0", &[])?;
+    let before = election.wait_for("web-0", |status, _| status == 200)?;
+    election.proxy("web-0")?.black_hole();
+    let body = election.wait_for("web-0", |status, _| status == 503)?;
+    ensure!(body["state"] == "jeopardy", "{body}");
+    election.proxy("web-0")?.heal();
+    let after = election.wait_for("web-0", |status, _| status == 200)?;
+    ensure!(after["term"] == before["term"], "{before}, then {after}");
     Ok(())
 }
 
@@ -37,8 +34,8 @@ fn the_lease_names_the_leader_its_term_and_the_next_candidate() -> Result<()> {
     election.join("web-0", &[])?;
     let leader = election.next_leader(None)?;
     election.join("web-1", &["--pod-revision", "new"])?;
-    let term = election.sidecar("web-1")?.wait_for(WAIT_TIMEOUT, |_, body| body["name"] == "web-0")?["term"].clone();
-    let status = election.sidecar("web-0")?.wait_for(WAIT_TIMEOUT, |_, body| body["leading"] == true)?;
+    let term = election.wait_for("web-1", |_, body| body["name"] == "web-0")?["term"].clone();
+    let status = election.wait_for("web-0", |_, body| body["leading"] == true)?;
     ensure!(term == status["term"] && leader == "web-0");
     wait_for("web-1 is listed", WAIT_TIMEOUT, || Ok(election.listed_standbys()? == ["web-1"]))?;
     let object = election.object()?;
@@ -60,9 +57,9 @@ fn a_leader_whose_lease_is_taken_or_deleted_stops_and_leads_only_in_a_new_term()
     election.admin().patch(&election.path(), Content::MergePatch, &taken)?.ok()?;
     election.sidecar("web-0")?.wait_for_log("another client has overwritten the lock", WAIT_TIMEOUT)?;
     let again = |before: u64| move |status, body: &Value| status == 200 && body["term"].as_u64() > Some(before);
-    let second = election.sidecar("web-0")?.wait_for(WAIT_TIMEOUT, again(first))?["term"].as_u64().unwrap_or_default();
+    let second = election.wait_for("web-0", again(first))?["term"].as_u64().unwrap_or_default();
     election.admin().delete(&election.path())?.ok()?;
-    election.sidecar("web-0")?.wait_for(WAIT_TIMEOUT, again(second))?;
+    election.wait_for("web-0", again(second))?;
     election.judge()?;
     Ok(())
 }
@@ -84,12 +81,12 @@ fn the_next_process_resumes_the_term() -> Result<()> {
     let path = folder.path().display().to_string();
     let mut election = Election::shared(&LONG)?;
     election.join("web-0", &["--state-dir", &path])?;
-    let before = election.sidecar("web-0")?.wait_for(WAIT_TIMEOUT, |status, _| status == 200)?;
+    let before = election.wait_for("web-0", |status, _| status == 200)?;
     election.join("web-1", &[])?;
     election.sidecar("web-0")?.kill9()?;
     backdate(folder.path())?;
     election.sidecar("web-0")?.restart()?;
-    let after = election.sidecar("web-0")?.wait_for(WAIT_TIMEOUT, |status, _| status == 200)?;
+    let after = election.wait_for("web-0", |status, _| status == 200)?;
     ensure!(before["term"] == after["term"], "{before} {after}");
     election.judge()?;
     Ok(())
@@ -97,7 +94,8 @@ fn the_next_process_resumes_the_term() -> Result<()> {
 
 #[test]
 fn without_the_right_to_watch_the_lock_changes_hands_and_the_log_says_so_once() -> Result<()> {
-    let mut election = Election::without_watches(&LONG)?;
+    let mut election = Election::shared(&LONG)?;
+    election.grant(&RULES.replace(" watch,", ""))?;
     election.join("web-0", &["--answer-validity", "0s"])?;
     election.next_leader(None)?;
     election.join("web-1", &[])?;
@@ -109,8 +107,7 @@ fn without_the_right_to_watch_the_lock_changes_hands_and_the_log_says_so_once() 
     election.next_leader(Some("web-0"))?;
     let complaint = "noticed late, because a right is missing";
     election.sidecar("web-1")?.wait_for_log(complaint, WAIT_TIMEOUT)?;
-    let log = election.sidecar("web-1")?.log();
-    ensure!(log.iter().filter(|line| line.contains(complaint)).count() == 1, "{log:#?}");
+    ensure!(election.times_logged("web-1", complaint)? == 1);
     election.judge()?;
     Ok(())
 }

@@ -10,11 +10,14 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
 use support::amount::{number, time};
+use support::kubernetes::Replicas;
 use support::{Deck, Direction, Flow, Moment, Random};
 
-use crate::fixture::{Election, SHORT, SHORT_TTL, WAIT_TIMEOUT, figure};
+use crate::fixture::{Election, RULES, WAIT_TIMEOUT, figure};
 
 const NAMES: [&str; 3] = ["web-0", "web-1", "web-2"];
+/// The shortest lease that leaves enough time for the delays of a busy machine.
+const TTL: Duration = Duration::from_secs(5);
 /// The duration in `make test`: a few faults. The simulation tries them by the thousand.
 const TIME: Duration = Duration::from_secs(15);
 /// The duration in a round of `make soak`.
@@ -96,7 +99,7 @@ fn under_random_faults_at_most_one_leads_and_the_election_recovers() -> Result<(
     let time = minutes.map_or(time(TIME, SOAK_TIME)?, |minutes| Duration::from_secs(60 * minutes));
     figure("seed", seed);
     let mut random = Random::seeded(seed);
-    let mut election = Election::alone(&SHORT)?;
+    let mut election = Election::of(Replicas::alone(RULES)?, &["--lease-ttl", &format!("{}s", TTL.as_secs())]);
     let folders = tempfile::tempdir()?;
     for name in NAMES {
         let folder = folders.path().join(name).display().to_string();
@@ -110,7 +113,7 @@ fn under_random_faults_at_most_one_leads_and_the_election_recovers() -> Result<(
     while !deadline.passed() {
         let leader = election.next_leader(None)?;
         let faults = choose(&leader, &mut deck, &mut random);
-        let lasts = random.between(Duration::from_millis(50), SHORT_TTL + Duration::from_secs(2));
+        let lasts = random.between(Duration::from_millis(50), TTL + Duration::from_secs(2));
         let story = format!("trial {trials}, seed {seed}: {faults:?} for {lasts:?}");
         suffer(&mut election, &faults, lasts).with_context(|| story.clone())?;
         thread::sleep(random.between(Duration::ZERO, Duration::from_secs(1)));

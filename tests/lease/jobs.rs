@@ -2,14 +2,13 @@
 
 use anyhow::{Result, ensure};
 use serde_json::Value;
+use support::wait_for;
 
 use crate::fixture::{Election, WAIT_TIMEOUT};
-use support::Moment;
 
 /// The rights that docs/once.md lists for jobs, in addition to those for the lock.
 const RULES: &str =
     "[{apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, list, watch, create, update]}]";
-const ACCOUNT: &str = "sidecar";
 const IDS: [&str; 2] = ["0b0b6f0e-1111-4111-8111-000000000001", "0b0b6f0e-1111-4111-8111-000000000002"];
 
 fn ask(election: &mut Election, sidecar: &str, method: &str, target: &str) -> Result<(u16, Value)> {
@@ -28,12 +27,8 @@ fn a_run_starts_once_and_a_missing_right_is_named() -> Result<()> {
         status == 503 && body["error"].as_str().is_some_and(|why| why.contains("need to get, list, create and update")),
         "{body}"
     );
-    election.admin().grant(&election.namespace, ACCOUNT, RULES)?;
-    let deadline = Moment::now().after(WAIT_TIMEOUT);
-    while ask(&mut election, "web-0", "POST", &one)?.0 != 200 {
-        ensure!(!deadline.passed(), "the job is still refused, although the rights were granted");
-        std::thread::sleep(std::time::Duration::from_millis(200));
-    }
+    election.grant(RULES)?;
+    wait_for("the job is allowed", WAIT_TIMEOUT, || Ok(ask(&mut election, "web-0", "POST", &one)?.0 == 200))?;
     ensure!(ask(&mut election, "web-0", "POST", &one)?.0 == 200, "a repeated request for the same run was refused");
     let (status, body) = ask(&mut election, "web-1", "POST", &other)?;
     ensure!(status == 409 && body["by"] == "web-0", "{status} {body}");

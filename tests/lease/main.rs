@@ -7,4 +7,3 @@ mod faults;
 mod fixture;
 mod jobs;
 mod kubeconfig;
-mod outages;

@@ -34,9 +34,9 @@ pub mod helm;
 mod janitor;
 mod objects;
 mod pods;
+mod replicas;
 mod runtime;
 mod shared;
-mod throttle;
 mod timeline;
 
 pub use api::{ApiAnswer, ApiClient, Content};
@@ -47,8 +47,8 @@ pub use controllers::{ControllerManager, Elector};
 pub use credentials::TokenMount;
 pub use objects::{Manifest, PodSecurity, manifests};
 pub use pods::{PodOptions, PodView};
-pub use shared::{Server, SharedServers};
-pub use throttle::Throttle;
+pub use replicas::{ACCOUNT, Replicas, WAIT_TIMEOUT};
+pub use shared::SharedServers;
 pub use timeline::{LabelChange, PodChange, PodTimeline};
 
 /// How long a server may take until it is ready. It takes 2 to 4 s on an idle machine, with one second of processor

@@ -26,10 +26,6 @@ pub enum Content {
     Json,
     /// The fields to change; null removes one.
     MergePatch,
-    /// The same, with lists merged by key.
-    StrategicMergePatch,
-    /// A list of operations.
-    JsonPatch,
     /// Server-side apply.
     Apply,
 }
@@ -39,8 +35,6 @@ impl Content {
         match self {
             Self::Json => "application/json",
             Self::MergePatch => "application/merge-patch+json",
-            Self::StrategicMergePatch => "application/strategic-merge-patch+json",
-            Self::JsonPatch => "application/json-patch+json",
             Self::Apply => "application/apply-patch+yaml",
         }
     }

@@ -23,16 +23,12 @@ pub struct LoggedRequest {
     pub uri: String,
     /// The resource, like `pods` or `pods/status`; empty for other paths.
     pub resource: String,
-    /// Its namespace.
-    pub namespace: String,
     /// Its name; empty for a collection.
     pub name: String,
     /// The status of the answer.
     pub code: u64,
     /// The body that was sent; `Null` if there was none, or if the server did not read it because of missing rights.
     pub body: Value,
-    /// When the server received it, by the wall clock: RFC 3339 with microseconds.
-    pub received: String,
 }
 
 impl LoggedRequest {
@@ -53,11 +49,9 @@ impl LoggedRequest {
             pod: entry["user"]["extra"]["authentication.kubernetes.io/pod-name"][0].as_str().map(str::to_owned),
             uri: text(&entry["requestURI"]),
             resource,
-            namespace: text(&object["namespace"]),
             name: text(&object["name"]),
             code: entry["responseStatus"]["code"].as_u64().unwrap_or_default(),
             body: entry["requestObject"].clone(),
-            received: text(&entry["requestReceivedTimestamp"]),
             verb,
         })
     }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 use tempfile::TempDir;
@@ -54,14 +54,6 @@ impl Helm {
     /// # Errors
     /// When Helm is missing or fails, with its output.
     pub fn run(&self, namespace: &str, arguments: &[&str]) -> Result<HelmOutput> {
-        Self::end(self.start(namespace, arguments)?, arguments)
-    }
-
-    /// Starts a command. [`end`](Self::end) waits for it.
-    ///
-    /// # Errors
-    /// When Helm is missing or fails, with its output.
-    pub fn start(&self, namespace: &str, arguments: &[&str]) -> Result<Child> {
         let home = |name: &str| self.home.path().join(name);
         let mut command = Command::new(&self.binary);
         command
@@ -71,10 +63,11 @@ impl Helm {
             .env("HELM_CACHE_HOME", home("cache"))
             .env("HELM_CONFIG_HOME", home("config"))
             .env("HELM_DATA_HOME", home("data"))
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
-        command.spawn().with_context(|| format!("cannot start {}", self.binary.display()))
+            .stdin(Stdio::null());
+        let output = command.output().with_context(|| format!("cannot start {}", self.binary.display()))?;
+        let (stdout, stderr) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
+        ensure!(output.status.success(), "helm {}: {}\n{stdout}{stderr}", arguments.join(" "), output.status);
+        Ok(HelmOutput { stdout, stderr })
     }
 
     /// Runs a line for a shell, in which `helm` and `kubectl` exist, in the top folder of the repository.
@@ -94,24 +87,6 @@ impl Helm {
         let output = command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")).output()?;
         ensure!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
         Ok(())
-    }
-
-    /// Waits for the end of a command, which must succeed.
-    ///
-    /// # Errors
-    /// When Helm is missing or fails, with its output.
-    pub fn end(child: Child, arguments: &[&str]) -> Result<HelmOutput> {
-        let output = child.wait_with_output()?;
-        let said = HelmOutput { stdout: String::from_utf8(output.stdout)?, stderr: String::from_utf8(output.stderr)? };
-        ensure!(
-            output.status.success(),
-            "helm {}: {}\n{}{}",
-            arguments.join(" "),
-            output.status,
-            said.stdout,
-            said.stderr
-        );
-        Ok(said)
     }
 
     /// The objects from `helm template` for the chart as the release `demo`, with these arguments.

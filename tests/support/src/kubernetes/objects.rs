@@ -103,16 +103,6 @@ impl ApiClient {
         Ok(())
     }
 
-    /// Deletes a service account. Its tokens are refused after 10 s at the latest, because the server remembers for
-    /// that long that a token was valid. A service account of the same name that is created later is another one.
-    ///
-    /// # Errors
-    /// The error from the server.
-    pub fn delete_service_account(&self, namespace: &str, name: &str) -> Result<()> {
-        self.delete(&format!("/api/v1/namespaces/{namespace}/serviceaccounts/{name}"))?.ok()?;
-        Ok(())
-    }
-
     /// Binds a Role with these rules (a list, as in YAML) to a service account. They replace the rules of an earlier
     /// [`grant`](Self::grant). Waits until the server checks requests with them. An empty list removes all rights.
     ///
@@ -196,33 +186,28 @@ impl ApiClient {
     }
 
     /// The path of an object, from its kind and name. The server says what the kind is called in paths.
-    ///
-    /// # Errors
-    /// When the server does not know the kind.
-    pub fn path_of(&self, namespace: &str, object: &Value) -> Result<String> {
-        let (collection, namespaced) = self.collection_of(object)?;
+    fn path_of(&self, namespace: &str, object: &Value) -> Result<String> {
+        let version = object["apiVersion"].as_str().with_context(|| format!("no apiVersion: {object}"))?;
         let name = object["metadata"]["name"].as_str().with_context(|| format!("no name: {object}"))?;
         let namespace = object["metadata"]["namespace"].as_str().unwrap_or(namespace);
-        let (root, plural) = collection.rsplit_once('/').context("the path has no slash")?;
-        Ok(if namespaced {
+        let (root, resources) = self.resources(version)?;
+        let resource = resources.iter().find(|resource| resource["kind"] == object["kind"]);
+        let resource = resource.with_context(|| format!("{version} has no {}", object["kind"]))?;
+        let plural = resource["name"].as_str().context("the resource has no name")?;
+        Ok(if resource["namespaced"] == true {
             format!("{root}/namespaces/{namespace}/{plural}/{name}")
         } else {
-            format!("{collection}/{name}")
+            format!("{root}/{plural}/{name}")
         })
     }
 
-    fn collection_of(&self, object: &Value) -> Result<(String, bool)> {
-        let version = object["apiVersion"].as_str().with_context(|| format!("no apiVersion: {object}"))?;
-        let kind = object["kind"].as_str().with_context(|| format!("no kind: {object}"))?;
+    /// The path of an API version, and its resources without their sub-resources.
+    fn resources(&self, version: &str) -> Result<(String, Vec<Value>)> {
         let root = if version.contains('/') { format!("/apis/{version}") } else { format!("/api/{version}") };
         let known = self.get(&root)?.ok().with_context(|| format!("the server does not serve {version}"))?;
-        let resources = known["resources"].as_array().context("the answer has no list of resources")?;
-        let is_it = |resource: &&Value| {
-            resource["kind"] == kind && resource["name"].as_str().is_some_and(|name| !name.contains('/'))
-        };
-        let resource = resources.iter().find(is_it).with_context(|| format!("{version} has no {kind}"))?;
-        let plural = resource["name"].as_str().context("the resource has no name")?;
-        Ok((format!("{root}/{plural}"), resource["namespaced"] == true))
+        let mut resources = known["resources"].as_array().cloned().context("the answer has no list of resources")?;
+        resources.retain(|resource| resource["name"].as_str().is_some_and(|name| !name.contains('/')));
+        Ok((root, resources))
     }
 
     /// The names of everything in a namespace, as `kind/name`, without what the control plane itself creates there.
@@ -232,9 +217,8 @@ impl ApiClient {
     pub fn contents(&self, namespace: &str, versions: &[&str]) -> Result<Vec<String>> {
         let mut found = Vec::new();
         for version in versions {
-            let root = if version.contains('/') { format!("/apis/{version}") } else { format!("/api/{version}") };
-            let known = self.get(&root)?.ok()?;
-            for resource in known["resources"].as_array().context("the answer has no list of resources")? {
+            let (root, resources) = self.resources(version)?;
+            for resource in resources {
                 let plural = resource["name"].as_str().context("the resource has no name")?;
                 let verbs = resource["verbs"].as_array();
                 let listed = verbs.is_some_and(|verbs| verbs.contains(&json!("list")));

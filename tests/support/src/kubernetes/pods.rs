@@ -8,6 +8,9 @@ use serde_json::{Value, json};
 
 use super::api::{ApiClient, Content};
 
+/// The node of every pod.
+const NODE: &str = "node";
+
 /// A pod to create. It meets the restricted standard.
 #[derive(Clone, Debug)]
 pub struct PodOptions {
@@ -19,8 +22,6 @@ pub struct PodOptions {
     pub labels: BTreeMap<String, String>,
     /// Its annotations.
     pub annotations: BTreeMap<String, String>,
-    /// The node that it is bound to. The node need not exist.
-    pub node: String,
     /// Its init containers that continue to run next to the other containers.
     pub native_sidecars: Vec<String>,
 }
@@ -34,7 +35,6 @@ impl PodOptions {
             service_account: service_account.to_owned(),
             labels: BTreeMap::new(),
             annotations: BTreeMap::new(),
-            node: "node".to_owned(),
             native_sidecars: Vec::new(),
         }
     }
@@ -77,7 +77,7 @@ impl PodOptions {
         json!({
             "metadata": {"name": self.name, "labels": self.labels, "annotations": self.annotations},
             "spec": {
-                "nodeName": self.node,
+                "nodeName": NODE,
                 "serviceAccountName": self.service_account,
                 "automountServiceAccountToken": false,
                 "securityContext": {"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}},
@@ -201,31 +201,15 @@ impl ApiClient {
         PodView::of(&self.patch(&path(namespace, name), Content::MergePatch, patch)?.ok()?)
     }
 
-    /// Creates a node, if there is none of this name. `EndpointSlices` leave out a pod whose node does not exist.
+    /// Does for a pending pod what the scheduler and a kubelet would do: it is bound, runs and is ready at this address.
     ///
     /// # Errors
     /// The error from the server.
-    pub fn create_node(&self, name: &str) -> Result<()> {
-        self.apply_object("", &json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}}))?.ok()?;
-        Ok(())
-    }
-
-    /// Binds a pending pod to a node, as the scheduler would.
-    ///
-    /// # Errors
-    /// The error from the server.
-    pub fn bind_pod(&self, namespace: &str, name: &str, node: &str) -> Result<()> {
-        let target = json!({"apiVersion": "v1", "kind": "Node", "name": node});
-        let binding = json!({"metadata": {"name": name}, "target": target});
+    pub fn run_pod(&self, namespace: &str, name: &str, address: &str) -> Result<()> {
+        // `EndpointSlices` leave out a pod whose node does not exist.
+        self.apply_object("", &json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": NODE}}))?.ok()?;
+        let binding = json!({"metadata": {"name": name}, "target": {"apiVersion": "v1", "kind": "Node", "name": NODE}});
         self.post(&format!("{}/binding", path(namespace, name)), &binding)?.ok()?;
-        Ok(())
-    }
-
-    /// Writes what a kubelet writes into the status of a running pod: it is ready, at this address.
-    ///
-    /// # Errors
-    /// The error from the server.
-    pub fn mark_pod_ready(&self, namespace: &str, name: &str, address: &str) -> Result<()> {
         let conditions = ["Initialized", "PodScheduled", "ContainersReady", "Ready"];
         let conditions = conditions.map(|kind| json!({"type": kind, "status": "True"}));
         let status = json!({"status": {

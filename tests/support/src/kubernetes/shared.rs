@@ -82,33 +82,3 @@ impl ApiServer {
         Ok(server)
     }
 }
-
-/// The API server of a test.
-pub enum Server {
-    /// The server of all tests, which no test may break.
-    Shared(&'static ApiServer),
-    /// A server for this test alone.
-    Own(Box<ApiServer>),
-}
-
-impl Server {
-    /// The server.
-    #[must_use]
-    pub fn get(&self) -> &ApiServer {
-        match self {
-            Self::Shared(server) => server,
-            Self::Own(server) => server,
-        }
-    }
-
-    /// The server, for a test that breaks it.
-    ///
-    /// # Errors
-    /// When other tests use it.
-    pub fn get_mut(&mut self) -> Result<&mut ApiServer> {
-        match self {
-            Self::Shared(_) => Err(anyhow!("a test must not break the API server that all tests share")),
-            Self::Own(server) => Ok(server),
-        }
-    }
-}

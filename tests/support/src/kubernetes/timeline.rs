@@ -33,12 +33,8 @@ pub struct PodChange {
 pub struct LabelChange {
     /// When the server's message was read.
     pub seen: Moment,
-    /// The resourceVersion of the pod after the change.
-    pub revision: u64,
     /// The name of the pod.
     pub pod: String,
-    /// The old value.
-    pub from: Option<String>,
     /// The new value; `None` also if the pod was deleted.
     pub to: Option<String>,
 }
@@ -133,7 +129,7 @@ impl PodTimeline {
             let to = if deleted { None } else { pod.label(key).map(str::to_owned) };
             let from = present.insert(pod.uid.clone(), to.clone()).flatten();
             if from != to {
-                label_changes.push(LabelChange { seen, revision: pod.revision, pod: pod.name, from, to });
+                label_changes.push(LabelChange { seen, pod: pod.name, to });
             }
         }
         label_changes
@@ -174,20 +170,15 @@ struct NamespaceWatch {
     shared: Arc<SharedPodChanges>,
 }
 
-/// How a watch ended.
-enum End {
-    /// It can continue from the last change.
-    Broken(anyhow::Error),
-    /// The server does not have the changes after the last one any more.
-    Forgotten,
-}
+/// The server does not have the changes after the last one any more.
+struct Forgotten;
 
 impl NamespaceWatch {
     async fn follow(&mut self, mut revision: String) {
         loop {
             let trouble = match self.watch(&mut revision).await {
-                End::Broken(error) => format!("{error:#}"),
-                End::Forgotten => match self.list().await {
+                Err(error) => format!("{error:#}"),
+                Ok(Forgotten) => match self.list().await {
                     Ok(listed) => {
                         revision = listed;
                         continue;
@@ -220,18 +211,12 @@ impl NamespaceWatch {
         Ok(revision)
     }
 
-    async fn watch(&self, revision: &mut String) -> End {
-        match self.read(revision).await {
-            Ok(end) => end,
-            Err(error) => End::Broken(error),
-        }
-    }
-
-    async fn read(&self, revision: &mut String) -> Result<End> {
+    /// Records changes until the watch ends. After an error, the next watch can continue from the last change.
+    async fn watch(&self, revision: &mut String) -> Result<Forgotten> {
         let query = format!("?watch=1&allowWatchBookmarks=true&resourceVersion={revision}");
         let response = self.send(&query).await?;
         if response.status() == http::StatusCode::GONE {
-            return Ok(End::Forgotten);
+            return Ok(Forgotten);
         }
         if !response.status().is_success() {
             bail!("the watch request failed with {}", response.status());
@@ -247,7 +232,7 @@ impl NamespaceWatch {
                 let event: Value = serde_json::from_slice(&line)?;
                 if event["type"] == "ERROR" {
                     let code = &event["object"]["code"];
-                    return if *code == 410 { Ok(End::Forgotten) } else { bail!("the watch ended: {event}") };
+                    return if *code == 410 { Ok(Forgotten) } else { bail!("the watch ended: {event}") };
                 }
                 let latest = event["object"]["metadata"]["resourceVersion"].as_str();
                 latest.context("the event has no revision")?.clone_into(revision);
