@@ -1,12 +1,8 @@
 #!/usr/bin/env bash
-# Checks the alert rules and runs their tests with promtool, from `PROMTOOL` or the PATH (Debian package prometheus).
+# Checks the alert rules and runs their tests with promtool.
 #
 #   scripts/check-rules.sh               check the rules and run their tests
 #   scripts/check-rules.sh --self-test   break one alert at a time, and check that its tests fail
-#   scripts/check-rules.sh --rendered    run the tests on a PrometheusRule from stdin, rendered for the election of the tests:
-#     helm template web charts/bellwether --namespace shop --kube-version 1.36.0 \
-#       --set fullnameOverride=web,metrics.prometheusRule.enabled=true \
-#       --show-only templates/monitoring-prometheusrule.yaml | scripts/check-rules.sh --rendered
 #
 # The self-test breaks an alert in four ways: it never fires; it does not wait (its `for:` is removed); it waits for 55
 # minutes; it treats all elections of a namespace as one.
@@ -21,31 +17,11 @@ die() {
   exit 1
 }
 
-find_promtool() {
-  promtool=${PROMTOOL:-$(type -P promtool || true)}
-  [[ -n $promtool ]] || die "no promtool: install it, or name it in PROMTOOL (scripts/tools.sh with promtool -- …)"
-}
-
 # Prints promtool's output only when it fails.
 check_rules() {
   local said
-  said=$("$promtool" check rules "$rules" 2>&1) || die "$said"
-  said=$("$promtool" test rules "$tests"/*.yaml 2>&1) || die "$said"
-}
-
-# In a PrometheusRule the groups are below `spec:`, indented by two columns.
-check_rendered() {
-  local folder said
-  folder=$(scratch)
-  sed -n '/^spec:$/,$ s/^  //p' >"$folder/${rules##*/}"
-  [[ -s $folder/${rules##*/} ]] || die "no PrometheusRule on stdin"
-  said=$("$promtool" test rules "$folder"/tests/*.yaml 2>&1) || die "$said"
-}
-
-# Copies the tests into the temporary folder and prints its path. The tests name the rules by a relative path.
-scratch() {
-  cp -r "$tests" "$scratch_folder/tests"
-  printf '%s' "$scratch_folder"
+  said=$(promtool check rules "$rules" 2>&1) || die "$said"
+  said=$(promtool test rules "$tests"/*.yaml 2>&1) || die "$said"
 }
 
 # alerts FILE: the names of all alerts in it.
@@ -66,8 +42,9 @@ spoil() {
 }
 
 self_test() {
-  local folder how alert own tried=0 missed=()
-  folder=$(scratch)
+  local how alert own tried=0 missed=()
+  # The tests name the rules by a relative path.
+  cp -r "$tests" "$folder/tests"
   for alert in $(alerts "$rules"); do
     # Only the test files that name the alert run: they must find the fault without the others.
     mapfile -t own < <(grep -l "$alert" "$folder"/tests/*.yaml)
@@ -76,8 +53,8 @@ self_test() {
       spoil "$how" "$alert" <"$rules" >"$folder/${rules##*/}"
       if cmp -s "$rules" "$folder/${rules##*/}"; then continue; fi
       tried=$((tried + 1))
-      "$promtool" check rules "$folder/${rules##*/}" >/dev/null 2>&1 || die "$alert, $how: promtool cannot read it"
-      if "$promtool" test rules "${own[@]}" >/dev/null 2>&1; then missed+=("$alert, $how"); fi
+      promtool check rules "$folder/${rules##*/}" >/dev/null 2>&1 || die "$alert, $how: promtool cannot read it"
+      if promtool test rules "${own[@]}" >/dev/null 2>&1; then missed+=("$alert, $how"); fi
     done
   done
   [[ $tried -ge $(alerts "$rules" | wc -l) ]] || die "the self-test spoiled only $tried rules"
@@ -88,12 +65,10 @@ self_test() {
   printf '%d spoiled rules, all found\n' "$tried"
 }
 
-find_promtool
-scratch_folder=$(mktemp -d)
-trap 'rm -rf "$scratch_folder"' EXIT
+folder=$(mktemp -d)
+trap 'rm -rf "$folder"' EXIT
 case ${1:-} in
   '') check_rules ;;
   --self-test) self_test ;;
-  --rendered) check_rendered ;;
-  *) die "usage: scripts/check-rules.sh [--self-test | --rendered]" ;;
+  *) die "usage: scripts/check-rules.sh [--self-test]" ;;
 esac

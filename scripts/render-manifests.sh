@@ -1,15 +1,13 @@
 #!/usr/bin/env bash
-# Renders the plain manifests of manifests/ from the chart.
+# Renders the plain manifests of manifests/ from the chart, for `make generate`.
 #
-#   scripts/render-manifests.sh             writes them
-#   scripts/render-manifests.sh --check     fails, and shows the difference, if the manifests are out of date
+#   scripts/render-manifests.sh FOLDER    the folder that has charts/ and manifests/
 #
-# Helm's labels and the namespace are removed, so that the manifests can be applied to any namespace. Needs Helm 4, from
-# BELLWETHER_HELM_BIN (a folder, see scripts/tools.sh) or as `helm` on the PATH. Another version of Helm may render the
-# same in another order.
+# Helm's labels and the namespace are removed, so that the manifests can be applied to any namespace. Needs helm-4 on the
+# PATH. Another version of Helm may render the same in another order.
 set -euo pipefail
 shopt -s inherit_errexit
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "${1:?usage: scripts/render-manifests.sh FOLDER}"
 
 # A placeholder for the namespace. The script removes it wherever it is known to occur, and fails if one is left.
 readonly namespace=the-namespace
@@ -21,30 +19,13 @@ die() {
   exit 1
 }
 
-find_helm() {
-  local candidate
-  for candidate in "${BELLWETHER_HELM_BIN:-/nonexistent}/helm-4" helm-4 helm; do
-    if [[ $("$candidate" version --template '{{.Version}}' 2>/dev/null) == v4.* ]]; then
-      printf '%s' "$candidate"
-      return
-    fi
-  done
-  die "no Helm 4: run it with \`scripts/tools.sh with helm -- …\`"
-}
-
 # render RELEASE [ARGUMENT…]: renders the chart, without the labels and comments that only Helm uses.
 render() {
-  local release=$1 log
-  shift
-  log=$(mktemp)
-  "$helm" template "$release" charts/bellwether --namespace "$namespace" --kube-version "$kubernetes" --skip-tests \
-    "$@" 2>"$log" |
+  helm-4 template "$1" charts/bellwether --namespace "$namespace" --kube-version "$kubernetes" --skip-tests "${@:2}" |
     sed -E \
       -e '/^# Source: /d' \
       -e '/^ *(helm\.sh\/chart|app\.kubernetes\.io\/managed-by): /d' \
-      -e '/^[[:space:]]*$/d' ||
-    { cat "$log" >&2 && rm "$log" && die "helm does not render $release"; }
-  rm "$log"
+      -e '/^[[:space:]]*$/d'
 }
 
 # Objects without a namespace go to the one of `kubectl apply --namespace`. Kubernetes then looks for a binding's
@@ -95,7 +76,7 @@ policy() {
 write() {
   local file=$1 comment=$2 text
   text=$(cat)
-  mkdir -p "$(dirname "$folder/$file")"
+  [[ -n $text ]] || die "$file: nothing was rendered"
   if grep -nE "$namespace|the-account|the-election|the-lease|[Hh]elm" <<<"$text" >&2; then
     die "$file: the lines above should not be there; this script has to learn about them"
   fi
@@ -104,7 +85,7 @@ write() {
     echo '# Rendered from charts/bellwether by scripts/render-manifests.sh. Do not edit: change the chart, or that script.'
     sed 's/^/# /; s/ $//' <<<"$comment"
     echo "$text"
-  } >"$folder/$file"
+  } >"manifests/$file"
 }
 
 render_all() {
@@ -143,22 +124,4 @@ election of the account. trial.yaml, external-etcd.yaml, lease.yaml and the comp
 the Lease that the account may write, in addition to those of its jobs. lease.yaml and components/lease set it.'
 }
 
-helm=$(find_helm)
-readonly helm
-case ${1:-} in
-  '')
-    folder=manifests
-    render_all
-    ;;
-  --check)
-    folder=$(mktemp -d)
-    trap 'rm -rf "$folder"' EXIT
-    render_all
-    differs=
-    while IFS= read -r file; do
-      diff -u "manifests/$file" "$folder/$file" || differs=yes
-    done < <(cd "$folder" && find . -type f)
-    [[ -z $differs ]] || die "manifests/ differs from what the chart renders: run scripts/render-manifests.sh"
-    ;;
-  *) die "usage: scripts/render-manifests.sh [--check]" ;;
-esac
+render_all

@@ -1,5 +1,6 @@
 # The chart installs your containers with the sidecar next to them. The sections from `image` on are the sidecar's. The library chart
 # bellwether-lib, which adds the sidecar to your own chart, has the same ones.
+# `make generate` writes this file from the library's values.yaml and from values.own.yaml.
 
 # -- Replaces the chart's name in the names of objects, and so the election's name. If you change it later, set `election.name` to the
 # old full name to keep the election

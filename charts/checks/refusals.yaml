@@ -1,0 +1,143 @@
+# Values that charts/bellwether must refuse on Kubernetes 1.27: arguments for Helm, and a part of the message. `make lint` checks it.
+
+- arguments: --set timings.leaseTtl=15sec
+  message: does not match pattern '^([0-9]+(h|m|s|ms))*$'
+- arguments: --set label.preset=raft
+  message: value must be one of 'bellwether', 'leader-labeler'
+- arguments: --set timings.leaseTtl=1s1m
+  message: write the largest unit first
+- arguments: --set timings.leaseTtl=1s
+  message: whole seconds from 2s to 1h
+- arguments: --set timings.leaseTtl=2s500ms
+  message: whole seconds from 2s to 1h
+- arguments: --set timings.safetyMargin=5ms
+  message: 'timings.safetyMargin is 5ms: use at least 10ms'
+- arguments: --set timings.attemptTimeout=5s
+  message: keepaliveInterval 5s + 2 × attemptTimeout 5s + safetyMargin 3s = 18s > 15s
+- arguments: --set timings.answerValidity=20s
+  message: timings.answerValidity 20s > drainTimeout 10s
+- arguments: --set terminationGracePeriodSeconds=14
+  message: 'terminationGracePeriodSeconds 14 is too short to release the lock: timings.drainTimeout 10s + 5s = 15s'
+- arguments: --set etcd.trial.enabled=false
+  message: etcd.endpoints is empty
+- arguments: --set 'etcd.endpoints={http://me:secret@a:2379}'
+  message: contains credentials
+- arguments: --set 'etcd.endpoints={https://a:1,http://b:1}'
+  message: mixes http and https
+- arguments: --set 'etcd.endpoints={http://a:1,http://a:1}'
+  message: lists a member twice
+- arguments: --set 'etcd.endpoints={https://a:2379}'
+  message: etcd.tls.ca is empty
+- arguments: --set 'etcd.endpoints={https://a:2379}' --set etcd.tls.ca.existingSecret=s --set etcd.tls.ca.file=/ca.pem
+  message: etcd.tls.ca sets more than one
+- arguments: --set 'etcd.endpoints={http://a:2379}' --set etcd.tls.ca.existingSecret=s
+  message: etcd.tls is set, but etcd.endpoints use http
+- arguments: --set 'etcd.endpoints={https://a:2379}' --set etcd.tls.ca.existingSecret=s --set etcd.tls.client.certFile=/c.pem
+  message: only one of certFile and keyFile
+- arguments: >-
+    --set 'etcd.endpoints={https://a:2379}' --set etcd.tls.ca.existingSecret=s --set etcd.tls.client.existingSecret=s --set
+    etcd.tls.client.certFile=/c.pem --set etcd.tls.client.keyFile=/k.pem
+  message: sets both existingSecret and certFile
+- arguments: --set 'etcd.endpoints={http://a:2379}' --set etcd.auth.user=me
+  message: only one of user and passwordFile
+- arguments: --set 'etcd.endpoints={http://a:2379}' --set etcd.auth.existingSecret=s --set etcd.auth.user=me --set etcd.auth.passwordFile=/p
+  message: etcd.auth sets both
+- arguments: --set lock.kind=configmap
+  message: value must be one of 'etcd', 'lease', 'queue'
+- arguments: --set lock.leaseName=web
+  message: lock.leaseName is set, but lock.kind is etcd
+- arguments: --set lock.kind=queue,lock.leaseName=web
+  message: lock.leaseName is set, but lock.kind is queue
+- arguments: --set lock.flowSchema.enabled=true
+  message: lock.flowSchema.enabled is set, but lock.kind is etcd
+- arguments: --set lock.kind=lease --set 'etcd.endpoints={http://a:2379}'
+  message: 'etcd.endpoints is set, but lock.kind is lease, which uses no etcd: remove etcd.endpoints, or set lock.kind to etcd'
+- arguments: --set lock.kind=lease,etcd.auth.existingSecret=s
+  message: etcd.auth.existingSecret is set, but lock.kind is lease
+- arguments: --set lock.kind=lease,etcd.trial.persistence.enabled=true
+  message: etcd.trial.persistence.enabled is set, but lock.kind is lease
+- arguments: --set lock.kind=lease,election.lockKey=/a
+  message: election.lockKey is set, but lock.kind is lease
+- arguments: --set lock.kind=lease --set 'networkPolicy.etcdTo[0].podSelector.a=b'
+  message: networkPolicy.etcdTo is set, but lock.kind is lease
+- arguments: --set lock.kind=lease,election.name=Web_1
+  message: 'election.name is "Web_1", which is not a valid name for a Lease: set lock.leaseName'
+- arguments: --set lock.kind=lease,election.namespace=other
+  message: remove election.namespace
+- arguments: --set 'sidecar.extraArgs={--lock=lease}'
+  message: 'sidecar.extraArgs has --lock: set lock.kind'
+- arguments: --set 'sidecar.extraEnv[0].name=BELLWETHER_LEASE_NAME'
+  message: 'sidecar.extraEnv has BELLWETHER_LEASE_NAME: set lock.kind'
+- arguments: --set lock.kind=lease --set 'sidecar.extraArgs={--etcd-user=me}'
+  message: sidecar.extraArgs has --etcd-user, but lock.kind is lease
+- arguments: --set lock.kind=lease,label.enabled=false,serviceAccount.create=false
+  message: serviceAccount.name is empty
+- arguments: --set label.follower=leader
+  message: label.leader and label.follower are both "leader"
+- arguments: --set label.key=bellwether.dev/election
+  message: the role and the election need separate labels
+- arguments: --set serviceAccount.create=false
+  message: serviceAccount.name is empty
+- arguments: --set serviceAccount.create=false --set serviceAccount.name=default
+  message: serviceAccount.name is "default"
+- arguments: --set sidecar.mode=native
+  message: has no native sidecars
+- arguments: --set telemetry.port=4040
+  message: http.listen and telemetry.port both use port 4040
+- arguments: --set telemetry.host=127.0.0.1
+  message: would restart the sidecar again and again
+- arguments: --set-json 'containers=[{"name":"a","image":"a","ports":[{"containerPort":4040}]}]'
+  message: local API both listen on port 4040
+- arguments: --set 'sidecar.extraEnv[0].name=BELLWETHER_ELECTION'
+  message: sidecar.extraEnv sets BELLWETHER_ELECTION
+- arguments: --set appHealth.target=,appHealth.interval=1s
+  message: appHealth.target is empty, so interval, timeout and startGrace have no effect
+- arguments: --set 'label.enabled=false,appHealth.target=pod?ready=true'
+  message: needs an API token, and there is none because label.enabled is false
+- arguments: --set appHealth.interval=1s
+  message: appHealth.target is pod, which has none
+- arguments: --set election.neverLead=true --set appHealth.target=tcp://localhost:80
+  message: appHealth.target and election.neverLead are both set
+- arguments: --set appHealth.target=https://localhost
+  message: does not match pattern '^(pod
+- arguments: --set podSecurityContext.runAsUser=0 --set 'containers[0].name=a'
+  message: '(CreateContainerConfigError): set restrictContainers to false'
+- arguments: --set restrictContainers=false --set-json 'containers=[{"name":"a","securityContext":{"runAsUser":0,"runAsNonRoot":true}}]'
+  message: '(CreateContainerConfigError): remove runAsNonRoot'
+- arguments: --set-json 'containers=[]'
+  message: containers is empty
+- arguments: --set sidecar.name=poller
+  message: the sidecar's name
+- arguments: --set telemetry.port=8080
+  message: both listen on port 8080
+- arguments: --set 'volumes[0].name=bellwether-etcd'
+  message: which is a volume of the sidecar
+- arguments: --set 'workload.volumeClaimTemplates[0].a=b'
+  message: a Deployment has none
+- arguments: --set workload.strategy.type=OnDelete
+  message: only a StatefulSet supports
+- arguments: --set workload.kind=StatefulSet --set workload.strategy.type=Recreate
+  message: only a Deployment supports
+- arguments: --set podDisruptionBudget.minAvailable=3
+  message: no node could be drained
+- arguments: --set-string podDisruptionBudget.minAvailable=75%
+  message: no node could be drained
+- arguments: --set podDisruptionBudget.maxUnavailable=0
+  message: no node could be drained
+- arguments: --set networkPolicy.enabled=true --set hostNetwork=true
+  message: has no effect with hostNetwork
+- arguments: --set 'podLabels.bellwether\.dev/role=leader'
+  message: which the chart or the sidecar sets
+- arguments: --set-string 'podAnnotations.bellwether\.dev/term=1'
+  message: which the sidecar sets
+- arguments: --set extraPodSpec.hostNetwork=true
+  message: extraPodSpec has hostNetwork, for which the chart has its own value
+- arguments: --set 'service.leader.ports[0].port=80' --set 'service.leader.ports[0].targetPort=web'
+  message: service.leader.ports has the targetPort "web", but no container has a port with this name
+- arguments: --set workload.kind=StatefulSet --set service.headless.enabled=false
+  message: service.headless.enabled is false
+# All faults are reported at once.
+- arguments: --set podDisruptionBudget.minAvailable=3 --set sidecar.mode=native
+  message: no node could be drained
+- arguments: --set podDisruptionBudget.minAvailable=3 --set sidecar.mode=native
+  message: has no native sidecars

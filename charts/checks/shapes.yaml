@@ -1,0 +1,58 @@
+# What the charts must render. `make lint` checks it. Each row has the cluster and the values in bellwether/ci (`shop` is the
+# library's example), a regular expression, and the number of lines that must match it.
+
+- [1.28/bare, 'restartPolicy: Always', 0]
+- [1.29/bare, 'restartPolicy: Always', 1]
+- [1.29/bare, 'kind: ValidatingAdmissionPolicy$', 0]
+- [1.30/bare, 'kind: ValidatingAdmissionPolicy$', 1]
+- [1.36/bare, 'name: bellwether-token$', 2]
+- [1.36/bare, 'serviceAccountToken:', 1]
+- [1.36/label-off, 'serviceAccountToken|kind: Role|kind: ValidatingAdmissionPolicy|-leader"$', 0]
+- [1.36/shop, 'kind: (ServiceAccount|Role|RoleBinding|Service|ValidatingAdmissionPolicy|ValidatingAdmissionPolicyBinding)$', 8]
+# The mount and its volume, which is in memory.
+- [1.36/bare, 'name: bellwether-state$', 2]
+- [1.36/bare, 'emptyDir: \{medium: Memory, sizeLimit: 1Mi\}', 1]
+- [1.36/label-off, 'bellwether-state|STATE_DIR|volumeMounts|volumes:', 0]
+- [1.36/bare, 'NEVER_LEAD|APP_HEALTH|CONTAINER_NAME', 2]
+# `pod` reads the pod's own status. It needs a token, and the name of the sidecar's container.
+- [1.36/bare, 'value: "pod"', 1]
+- [1.36/shop, 'value: "pod"', 1]
+- [1.36/classic-sidecar, 'value: "pod"|BELLWETHER_CONTAINER_NAME', 2]
+- [1.36/label-off, 'APP_HEALTH|CONTAINER_NAME', 0]
+- [1.36/everything, 'name: BELLWETHER_APP_HEALTH', 6]
+# On OpenShift the chart's own ids are omitted, because OpenShift would refuse them. Ids from the values stay.
+- [1.36/bare, 'runAs(User|Group): |fsGroup: ', 9]
+- [openshift/bare, 'runAs(User|Group): |fsGroup: ', 0]
+- [openshift/statefulset, 'runAsUser: 1000$|fsGroup: 1000$', 4]
+# On the node's network, two pods must not share a node, because they use the same ports.
+- [1.36/host-network, 'requiredDuringSchedulingIgnoredDuringExecution:', 1]
+- [1.36/bare, 'requiredDuringSchedulingIgnoredDuringExecution:', 0]
+# With a Lease as the lock there is nothing for etcd. The rights are for one Lease, and for pods only as the label and the health need.
+- [1.36/lease, '[Ee]tcd|ETCD|2379', 0]
+- [1.36/lease-alone, '[Ee]tcd|ETCD|2379', 0]
+# Twice: the replicas' sidecar, and that of the pod for `helm test`. Arguments, because an older sidecar ignores unknown variables.
+- [1.36/lease, '^ +- --lock=lease$', 2]
+- [1.36/lease, '^ +- --lease-name=night-shift\.lock$', 2]
+- [1.36/lease-alone, '^ +- --lease-name=demo-bellwether$', 2]
+- [1.28/lease, '^ +- --lock=lease$', 1]
+- [1.28/lease, 'helm.sh/hook: test', 0]
+- [1.36/lease, 'BELLWETHER_LOCK|BELLWETHER_LEASE', 0]
+- [1.36/bare, '--lock|--lease', 0]
+# The chart has no Lease object: Helm would remove the holder with each upgrade, and delete the object with the release.
+- [1.36/lease, 'kind: Lease$', 0]
+- [1.36/lease, 'resourceNames: \["night-shift\.lock"\]', 1]
+- [1.36/lease, 'resources: \[pods\]', 2]
+- [1.36/lease-alone, 'kind: (ServiceAccount|Role|RoleBinding)$|serviceAccountToken:', 7]
+- [1.36/lease-alone, 'resources: \[pods\]|resources: \[events\]', 0]
+- [1.36/lease, 'kind: ValidatingAdmissionPolicy$', 2]
+- [1.36/lease-alone, 'kind: ValidatingAdmissionPolicy$', 1]
+- [1.29/lease, 'kind: ValidatingAdmissionPolicy$', 0]
+- [1.36/lease, 'kind: FlowSchema$', 1]
+- [1.28/lease, 'kind: FlowSchema$', 0]
+- [1.36/lease, 'port: 6443', 1]
+# A queue is in etcd, and cannot store the state of a process. Twice: the sidecar, and the pod for `helm test`.
+- [1.36/queue, '--lock=queue', 2]
+- [1.36/queue, 'name: BELLWETHER_ETCD_ENDPOINTS', 2]
+- [1.36/queue, 'STATE_DIR|bellwether-state', 0]
+# The security context of one container must not get into another.
+- [1.36/everything, 'runAsUser: 1001', 1]

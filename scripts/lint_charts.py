@@ -1,0 +1,296 @@
+"""The checks of scripts/lint-charts.sh. Each check returns its findings."""
+
+import difflib
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from itertools import product
+from pathlib import Path
+from typing import Any
+
+import chart_values
+import yaml
+from validate_manifests import validate
+
+HELMS = ("helm-3", "helm-4")
+# The oldest and the newest Kubernetes that the charts support, and those around the versions that the templates compare with:
+# 1.28 and 1.29 brought native sidecars, 1.30 the admission policies. 1.33 is the oldest version that is still maintained.
+VERSIONS = ("1.25", "1.27", "1.28", "1.29", "1.30", "1.33", "1.36")
+NEWEST = VERSIONS[-1]
+# The clusters for which the charts are rendered, each with its version and the APIs that it reports. Without a report the
+# templates decide by the version.
+POLICY = "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy"
+CLUSTERS: dict[str, tuple[str, list[str]]] = {version: (version, []) for version in VERSIONS} | {
+    "1.33": ("1.33", ["v1/Pod", POLICY, f"{POLICY}Binding", "flowcontrol.apiserver.k8s.io/v1/FlowSchema"]),
+    "openshift": (NEWEST, ["security.openshift.io/v1"]),
+}
+EXAMPLE = "bellwether-lib/examples/shop"
+EXCEPTIONS = Path("scripts/lint-charts.exceptions")
+
+Findings = Iterable[str]
+
+
+def run(*command: str | Path) -> subprocess.CompletedProcess[str]:
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    # Helm reports that it follows the link to the library.
+    done.stderr = re.sub(r".*found symbolic link.*\n", "", done.stderr)
+    return done
+
+
+def fails(*command: str | Path) -> Findings:
+    done = run(*command)
+    return [f"{shlex.join(map(str, command))}: {done.stdout}{done.stderr}"] if done.returncode else []
+
+
+def in_parallel(check: Callable[..., Findings], cases: Iterable[tuple[Any, ...]]) -> Findings:
+    with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
+        return [finding for findings in pool.map(lambda case: list(check(*case)), cases) for finding in findings]
+
+
+def load(file: Path) -> Any:
+    return yaml.safe_load(file.read_text())
+
+
+def copy_sources(to: Path) -> Path:
+    for folder in ("charts", "manifests"):
+        shutil.copytree(folder, to / folder, symlinks=True)
+    return to
+
+
+# --- generated files ---------------------------------------------------------------------------------------------------
+
+
+def generate(root: Path) -> Findings:
+    chart_values.write(root / "charts")
+    for chart in ("bellwether", "bellwether-lib"):
+        yield from fails("helm-docs", "--chart-search-root", root / "charts", "--chart-to-generate", root / "charts" / chart,
+                         "--template-files", "README.md.gotmpl", "--sort-values-order", "file", "--log-level", "error")
+    yield from fails("scripts/render-manifests.sh", root)
+
+
+def out_of_date(root: Path, copy: Path) -> Findings:
+    """Generates the files in the copy, and compares them."""
+    yield from generate(copy)
+    for folder in ("charts", "manifests"):
+        for finding in fails("diff", "--recursive", "--unified", "--no-dereference", root / folder, copy / folder):
+            yield f"run `make generate`: {finding}"
+
+
+# --- charts ------------------------------------------------------------------------------------------------------------
+
+
+def ci_values(charts: Path) -> list[Path]:
+    return sorted(charts.glob("bellwether/ci/*-values.yaml"))
+
+
+def helm_lint(charts: Path) -> Findings:
+    def lint(helm: str, case: tuple[str, Path]) -> Findings:
+        return fails(helm, "lint", "--strict", "--kube-version", NEWEST, charts / case[0], "--values", case[1])
+
+    cases = [(chart, charts / chart / "values.yaml") for chart in ("bellwether", "bellwether-lib", EXAMPLE)]
+    return in_parallel(lint, product(HELMS, cases + [("bellwether", values) for values in ci_values(charts)]))
+
+
+def packed_library(charts: Path) -> Findings:
+    """Gives the example the library as an archive, as a user's chart gets it."""
+    return [finding for helm in HELMS for finding in fails(helm, "dependency", "update", charts / EXAMPLE)]
+
+
+def differences(one: str, other: str) -> Findings:
+    """Ignores blank lines and spaces at the end of lines: Helm 4 leaves them where Helm 3 does not."""
+    old, new = ([line.rstrip() for line in text.splitlines() if line.strip()] for text in (one, other))
+    return difflib.unified_diff(old, new, *HELMS)
+
+
+def render(chart: Path, values: Path, cluster: str, to: Path) -> Findings:
+    version, apis = CLUSTERS[cluster]
+    # The chart refuses these values there: charts/checks/refusals.yaml.
+    if version < "1.28" and re.search(r"^ *mode: native$", values.read_text(), flags=re.MULTILINE):
+        return
+    arguments = ["--namespace=demo", f"--values={values}", f"--kube-version={version}", *(f"--api-versions={api}" for api in apis)]
+    old, new = (run(helm, "template", "demo", chart, *arguments) for helm in HELMS)
+    yield from (f"{shlex.join(map(str, done.args))}: {done.stderr}" for done in (old, new) if done.returncode)
+    yield from (f"{values} for {cluster}: {line}" for line in differences(old.stdout, new.stdout))
+    to.parent.mkdir(parents=True, exist_ok=True)
+    to.write_text(new.stdout)
+
+
+def render_all(charts: Path, folder: Path) -> Findings:
+    """Writes FOLDER/CLUSTER/NAME.yaml for each ci/NAME-values.yaml, and for the example."""
+    cases = [(charts / "bellwether", values, values.name.removesuffix("-values.yaml")) for values in ci_values(charts)]
+    cases.append((charts / EXAMPLE, charts / EXAMPLE / "values.yaml", "shop"))
+    return in_parallel(render, [(chart, values, cluster, folder / cluster / f"{name}.yaml")
+                                for chart, values, name in cases for cluster in CLUSTERS])
+
+
+def wrong_shapes(rendered: Path, shapes: list[tuple[str, str, int]]) -> Findings:
+    for name, pattern, expected in shapes:
+        count = sum(bool(re.search(pattern, line)) for line in (rendered / f"{name}.yaml").read_text().splitlines())
+        if count != expected:
+            yield f"{name}: {count} lines match {pattern}, not {expected}"
+
+
+def not_refused(chart: Path, arguments: str, *parts: str) -> Findings:
+    """Both Helms must refuse the arguments, with a message that has these parts."""
+    for helm in HELMS:
+        done = run(helm, "template", "demo", chart, "--kube-version=1.27.0", *shlex.split(arguments))
+        if done.returncode == 0:
+            yield f"{helm} accepts {arguments}"
+        elif missing := [part for part in parts if part not in done.stderr]:
+            yield f"{helm} refuses {arguments}, but does not say {missing}: {done.stderr}"
+
+
+def unknown_values_pass(chart: Path) -> Findings:
+    properties = json.loads((chart / "values.schema.json").read_text())["properties"]
+    keys = ["unknown", *(f"{key}.unknown_{key}" for key, schema in properties.items() if "properties" in schema)]
+    messages = [f"additional properties '{key.split('.')[-1]}' not allowed" for key in keys]
+    return not_refused(chart, " ".join(f"--set {key}=1" for key in keys), *messages)
+
+
+def schema_faults(schema: Any, path: str) -> Findings:
+    """Every object that names its fields must refuse other fields. Elements of lists are exempt: they are Kubernetes' own types
+    (containers, volumes), which are checked after rendering. Every pattern must be a regular expression."""
+    if isinstance(schema, dict):
+        is_exempt = {"items", "if", "then", "else"} & set(path.split("/"))
+        if isinstance(schema.get("properties"), dict) and not is_exempt and schema.get("additionalProperties") is not False:
+            yield f"{path} lets unknown keys pass"
+        if isinstance(schema.get("pattern"), str):
+            re.compile(schema["pattern"])
+    for key, part in schema.items() if isinstance(schema, dict) else enumerate(schema):
+        if isinstance(part, dict | list):
+            yield from schema_faults(part, f"{path}/{key}")
+
+
+def different_versions(charts: Path) -> Findings:
+    application, library = load(charts / "bellwether/Chart.yaml"), load(charts / "bellwether-lib/Chart.yaml")
+    [built_for] = re.findall(r'define "bellwether.appVersion" -}}\n(.*)\n', (charts / "bellwether-lib/templates/_names.tpl").read_text())
+    if len(versions := {built_for, application["appVersion"], library["appVersion"]}) != 1:
+        yield f"different appVersions: {sorted(versions)}"
+    if application["dependencies"][0]["version"] != library["version"]:
+        yield "bellwether depends on another version of bellwether-lib"
+
+
+# --- manifests, and what the charts render -----------------------------------------------------------------------------
+
+
+def repository_files(*patterns: str) -> list[Path]:
+    """Also new files that are not committed."""
+    listed = run("git", "ls-files", "--cached", "--others", "--exclude-standard", "--", *patterns).stdout.splitlines()
+    return [file for file in sorted(set(map(Path, listed))) if file.exists()]
+
+
+def collect_manifests(to: Path) -> Findings:
+    """Collects everything that users apply with kubectl: built Kustomizations, and files that belong to none."""
+    to.mkdir()
+    kustomizations = {file.parent: load(file) for file in repository_files("*kustomization.yaml")}
+    used = {(folder / part).resolve() for folder, content in kustomizations.items() for part in content.get("components", [])}
+    for folder, content in kustomizations.items():
+        if content.get("kind") != "Component":
+            yield from fails("kubectl", "kustomize", folder, "--output", to / f"{'-'.join(folder.parts)}.yaml")
+        elif folder.resolve() not in used:
+            yield f"{folder}: no Kustomization here uses this component, so it is not checked"
+    others = ["*/Chart.yaml", "*/values.yaml", "*/templates/*", "*/ci/*", "examples/compose/*"]
+    for file in repository_files("manifests/*.yaml", "examples/*.yaml", *(f":!{pattern}" for pattern in others)):
+        if not kustomizations.keys() & set(file.parents):
+            shutil.copy(file, to / "-".join(file.parts))
+
+
+def kube_score(file: Path) -> Findings:
+    done = run("kube-score", "score", "--kubernetes-version", f"v{NEWEST}", "--output-format", "ci", file)
+    # It exits with 1 and a list if it has findings, and with 1 and no list if it could not read the file.
+    if done.returncode and not done.stdout:
+        yield f"{file}: kube-score could not look at it"
+    values = "".join(path.read_text() for path in ci_values(Path("charts")))
+    for line in re.findall(r"^\[(?:CRITICAL|WARNING)\].*", done.stdout, flags=re.MULTILINE):
+        # Findings about a container that a values file defines concern the user, not the chart.
+        container = re.search(r"\] .*: \(([a-z0-9-]+)\) ", line)
+        if not (container and f"- name: {container[1]}\n" in values):
+            yield f"{file}: {line}"
+
+
+def pod_security(*files: Path) -> Findings:
+    done = run("pod-security", *files)
+    return ((done.stdout + done.stderr).splitlines() or ["pod-security failed"]) if done.returncode else []
+
+
+def without_exceptions(findings: Findings, must_need_all: bool = True) -> Findings:
+    findings = list(findings)
+    patterns = [line for line in EXCEPTIONS.read_text().splitlines() if line and not line.startswith("#")]
+    yield from (finding for finding in findings if not any(re.search(pattern, finding) for pattern in patterns))
+    for pattern in patterns if must_need_all else []:
+        if not any(re.search(pattern, finding) for finding in findings):
+            yield f"{EXCEPTIONS}: nothing needs {pattern} any more"
+
+
+def promtool(rules: Path) -> Findings:
+    return fails("promtool", "check", "rules", "--lint=all", "--lint-fatal", rules)
+
+
+def rendered_rules(files: list[Path], scratch: Path) -> Findings:
+    """The chart changes the rules, to limit them to its release."""
+    texts = {text for file in files for text in file.read_text().split("\n---\n") if "\nkind: PrometheusRule\n" in text}
+    if not texts:
+        yield "no PrometheusRule was rendered"
+    for text in texts:
+        scratch.write_text(yaml.safe_dump(yaml.safe_load(text)["spec"]))
+        yield from promtool(scratch)
+
+
+# --- the command line --------------------------------------------------------------------------------------------------
+
+
+def all_checks(work: Path) -> Iterator[tuple[str, Findings]]:
+    charts, rendered = copy_sources(work) / "charts", work / "rendered"
+    chart = charts / "bellwether"
+    yield "generated files are up to date", out_of_date(Path(), copy_sources(work / "generated"))
+    yield "charts: their versions", different_versions(charts)
+    yield "charts: the example's dependency", packed_library(charts)
+    yield "charts: helm lint, Helm 3 and 4", helm_lint(charts)
+    for schema in sorted(charts.glob("*/values.schema.json")):
+        yield f"charts: the schema of {schema.parent.name} is closed", schema_faults(json.loads(schema.read_text()), "")
+    yield "charts: unknown values are refused", unknown_values_pass(chart)
+    refusals = [(chart, case["arguments"], case["message"]) for case in load(charts / "checks/refusals.yaml")]
+    yield "charts: wrong values are refused", in_parallel(not_refused, refusals)
+    yield "charts: Helm 3 and 4 render the same", render_all(charts, rendered)
+    yield "rendered: shapes", wrong_shapes(rendered, load(charts / "checks/shapes.yaml"))
+    for cluster, (version, _) in CLUSTERS.items():
+        yield f"rendered: valid for {cluster}", validate(version, sorted(rendered.glob(f"{cluster}/*.yaml")))
+    everything = sorted(rendered.glob("*/*.yaml"))
+    yield "rendered: rules", rendered_rules(everything, work / "rules.yaml")
+    yield "manifests: Kustomize builds them", collect_manifests(work / "applied")
+    manifests = sorted(work.glob("applied/*.yaml"))
+    # They need native sidecars.
+    for version in ("1.29", "1.33", NEWEST):
+        yield f"manifests: valid for {version}", validate(version, manifests, skip_newer=True)
+    # The library's example has a user's containers.
+    scored = [(file,) for file in [*sorted(rendered.glob(f"{NEWEST}/*.yaml")), *manifests] if file.stem != "shop"]
+    findings = [*in_parallel(kube_score, scored), *pod_security(*everything), *pod_security(*manifests)]
+    yield "rendered and manifests: kube-score, the restricted Pod Security Standard", without_exceptions(findings)
+    yield "rules and their tests", fails("scripts/check-rules.sh")
+    yield "metrics, rules, dashboard and pages agree", fails(sys.executable, "scripts/check_observability.py")
+    yield "Dockerfile", fails("hadolint", "Dockerfile")
+
+
+def report(checks: Callable[[Path], Iterable[tuple[str, Findings]]]) -> None:
+    """Runs every check, even after a finding. The exit code is 1 if there are findings."""
+    failed = []
+    with tempfile.TemporaryDirectory() as work:
+        for name, findings in checks(Path(work)):
+            print(f"== {name}", flush=True)
+            if found := list(findings):
+                print(*found, sep="\n", flush=True)
+                failed.append(f"failed: {name}")
+    sys.exit("\n".join(failed) or None)
+
+
+if __name__ == "__main__":
+    if sys.argv[1:] not in ([], ["--write"]):
+        sys.exit("usage: scripts/lint-charts.sh [--self-test | --write]")
+    report((lambda _: [("generated files", generate(Path.cwd()))]) if sys.argv[1:] else all_checks)
