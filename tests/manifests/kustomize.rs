@@ -1,6 +1,7 @@
 //! Runs `kubectl kustomize` and reads its output.
 
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -23,6 +24,11 @@ impl Objects {
         let documents = serde_norway::Deserializer::from_str(text).map(Value::deserialize);
         let objects = documents.collect::<Result<Vec<_>, _>>()?;
         Ok(Self(objects.into_iter().filter(|object| !object.is_null()).collect()))
+    }
+
+    /// Reads a file of manifests/.
+    pub fn read(file: &str) -> Result<Self> {
+        Self::parse(&fs::read_to_string(manifests().join(file))?)
     }
 
     /// All of them.
@@ -67,33 +73,19 @@ pub fn kustomize(folder: &Path) -> Result<Objects> {
     Objects::parse(&String::from_utf8(output.stdout)?)
 }
 
-/// A user's kustomization in its own folder, together with the components.
-pub struct Kustomization(TempDir);
-
-impl Kustomization {
-    /// With these files, `kustomization.yaml` among them. The components are `sidecar` and `lease`.
-    pub fn with(files: &[(&str, &str)]) -> Result<Self> {
-        let folder = TempDir::with_prefix("bellwether-manifests-")?;
-        for name in ["sidecar", "lease"] {
-            let component = folder.path().join(name);
-            fs::create_dir(&component)?;
-            for entry in fs::read_dir(manifests().join("components").join(name))? {
-                let entry = entry?;
-                fs::copy(entry.path(), component.join(entry.file_name()))?;
-            }
-        }
-        for (path, content) in files {
-            let path = folder.path().join(path);
-            fs::create_dir_all(path.parent().context("a file is in a folder")?)?;
-            fs::write(path, content)?;
-        }
-        Ok(Self(folder))
+/// Builds a user's kustomization from these files, `kustomization.yaml` among them. The components are next to them, in
+/// the folders `sidecar` and `lease`.
+pub fn build_files(files: &[(&str, &str)]) -> Result<Objects> {
+    let folder = TempDir::with_prefix("bellwether-manifests-")?;
+    for name in ["sidecar", "lease"] {
+        symlink(manifests().join("components").join(name), folder.path().join(name))?;
     }
-
-    /// The objects that it builds.
-    pub fn build(&self) -> Result<Objects> {
-        kustomize(self.0.path())
+    for (path, content) in files {
+        let path = folder.path().join(path);
+        fs::create_dir_all(path.parent().context("a file is in a folder")?)?;
+        fs::write(path, content)?;
     }
+    kustomize(folder.path())
 }
 
 /// The names in a list of containers, volumes, … in order.

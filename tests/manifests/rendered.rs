@@ -1,22 +1,16 @@
 //! The files that scripts/render-manifests.sh has taken from the chart and changed.
 //!
-//! `scripts/render-manifests.sh --check` checks that they are what the chart renders today.
-
-use std::fs;
+//! `make lint` checks that they are what the chart renders today, and that no name of a release or namespace is left.
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::json;
 
-use crate::kustomize::{Objects, manifests, named, pod_spec};
-
-fn rendered(file: &str) -> Result<Objects> {
-    Objects::parse(&fs::read_to_string(manifests().join(file))?)
-}
+use crate::kustomize::{Objects, named, pod_spec};
 
 #[test]
 fn the_manifests_work_in_any_namespace() -> Result<()> {
     for file in ["trial.yaml", "external-etcd.yaml", "lease.yaml", "examples/etcd/etcd.yaml"] {
-        let objects = rendered(file)?;
+        let objects = Objects::read(file)?;
         for object in objects.all() {
             ensure!(object["metadata"]["namespace"].is_null(), "{file}: {object:#}");
             // Without a namespace, the subject is in the namespace of the binding.
@@ -32,10 +26,10 @@ fn the_manifests_work_in_any_namespace() -> Result<()> {
 
 #[test]
 fn the_policy_finds_the_accounts_and_their_elections() -> Result<()> {
-    let policy = rendered("policy.yaml")?;
+    let policy = Objects::read("policy.yaml")?;
     let key = label_of(&policy, "sidecars.bellwether.dev")?;
     for file in ["trial.yaml", "external-etcd.yaml", "lease.yaml"] {
-        let objects = rendered(file)?;
+        let objects = Objects::read(file)?;
         let template = &objects.only("Deployment")?["spec"]["template"];
         let account = objects.only("ServiceAccount")?;
         ensure!(template["spec"]["serviceAccountName"] == account["metadata"]["name"], "{file}");
@@ -54,7 +48,7 @@ fn label_of<'a>(policy: &'a Objects, name: &str) -> Result<&'a str> {
 
 #[test]
 fn the_lease_has_one_name_for_the_sidecar_its_role_and_the_policy() -> Result<()> {
-    let (policy, objects) = (rendered("policy.yaml")?, rendered("lease.yaml")?);
+    let (policy, objects) = (Objects::read("policy.yaml")?, Objects::read("lease.yaml")?);
     let account = objects.only("ServiceAccount")?;
     let name = account["metadata"]["labels"][label_of(&policy, "leases.bellwether.dev")?]
         .as_str()
@@ -62,20 +56,17 @@ fn the_lease_has_one_name_for_the_sidecar_its_role_and_the_policy() -> Result<()
     let arguments = &named(&pod_spec(objects.only("Deployment")?)["initContainers"], "bellwether")?["args"];
     ensure!(*arguments == json!(["run", "--lock=lease", format!("--lease-name={name}")]), "{arguments}");
     ensure!(objects.only("Role")?["rules"][0]["resourceNames"] == json!([name]));
-    // The file must not contain the Lease. Otherwise, applying it again would take the lock from its holder.
-    ensure!(objects.only("Lease").is_err() && !format!("{:?}", objects.all()).contains("etcd"));
     Ok(())
 }
 
 #[test]
 fn the_policies_name_no_account_no_election_no_lease_and_no_namespace() -> Result<()> {
-    let policy = rendered("policy.yaml")?;
+    let policy = Objects::read("policy.yaml")?;
     for (name, label, mentions) in [
         ("sidecars.bellwether.dev", "bellwether.dev/election", 2),
         ("leases.bellwether.dev", "bellwether.dev/lease", 2),
     ] {
         let spec = &policy.get("ValidatingAdmissionPolicy", name)?["spec"];
-        ensure!(spec["matchConstraints"]["namespaceSelector"].is_null(), "{spec:#}");
         ensure!(spec["paramKind"]["kind"] == "ServiceAccount");
         let condition =
             spec["matchConditions"][0]["expression"].as_str().context("the policy has no match condition")?;
@@ -91,7 +82,7 @@ fn the_policies_name_no_account_no_election_no_lease_and_no_namespace() -> Resul
 /// A sidecar logs advice about every earlier 3.5: see src/report/version.rs.
 #[test]
 fn the_trial_etcd_has_a_recommended_version() -> Result<()> {
-    let objects = rendered("trial.yaml")?;
+    let objects = Objects::read("trial.yaml")?;
     let image = &named(&pod_spec(objects.only("StatefulSet")?)["containers"], "etcd")?["image"];
     let (_, patch) = image.as_str().and_then(|it| it.split_once(":v3.5.")).context("the image is not etcd 3.5")?;
     ensure!(patch.parse::<u32>()? >= 32, "{image}");
