@@ -8,9 +8,11 @@ use serde::{Deserialize, Serialize};
 use support::Moment;
 use support::kubernetes::{ApiServer, PodOptions};
 
-use crate::contestant::{Contestant, LEASE_TTL};
+use crate::args::Amounts;
+use crate::contestant::Contestant::{self, BellwetherLeaseAtOnce, ClientGo};
+use crate::contestant::LEASE_TTL;
 use crate::environment::{Programs, Stores};
-use crate::group::Group;
+use crate::group::{Group, in_parallel};
 use crate::stats::median;
 
 const NAMESPACE: &str = "default";
@@ -22,8 +24,22 @@ const RULES: &str =
 /// line.
 const SETTLE: Duration = Duration::from_secs(LEASE_TTL.as_secs() + 1);
 
+pub const AMOUNTS: Amounts<Amount> = Amounts {
+    whole: Amount {
+        quiet: Duration::from_mins(1),
+        failovers: 5,
+        // Standbys of client-go send a request every few seconds, so a hundred of them show enough.
+        elections: &[(BellwetherLeaseAtOnce, 3), (BellwetherLeaseAtOnce, 1000), (ClientGo, 3), (ClientGo, 100)],
+    },
+    quick: Amount {
+        quiet: Duration::from_secs(10),
+        failovers: 1,
+        elections: &[(BellwetherLeaseAtOnce, 3), (ClientGo, 3)],
+    },
+};
+
 /// How much to measure.
-#[derive(Clone, Debug)]
+#[derive(Clone, Copy, Debug)]
 pub struct Amount {
     /// How long all candidates are left alone.
     pub quiet: Duration,
@@ -50,7 +66,7 @@ pub struct ApiLoad {
 ///
 /// # Errors
 /// When a program does not start, or no other candidate takes over.
-pub fn measure(programs: &Programs, amount: &Amount) -> Result<Vec<ApiLoad>> {
+pub fn measure(programs: &Programs, amount: Amount) -> Result<Vec<ApiLoad>> {
     let server = ApiServer::start()?;
     let admin = server.admin();
     admin.create_service_account(NAMESPACE, ACCOUNT)?;
@@ -58,22 +74,9 @@ pub fn measure(programs: &Programs, amount: &Amount) -> Result<Vec<ApiLoad>> {
     admin.create_pod(NAMESPACE, &PodOptions::new("sidecars", ACCOUNT))?;
     let token = server.mount_token(NAMESPACE, "sidecars")?;
     let stores = Stores { etcd: String::new(), tls: None, kubeconfig: Some(token.kubeconfig(server.address())?) };
-    std::thread::scope(|scope| {
-        let measured: Vec<_> = amount
-            .elections
-            .iter()
-            .map(|&(contestant, candidates)| {
-                let (server, stores) = (&server, &stores);
-                scope.spawn(move || {
-                    measure_one(programs, server, stores, contestant, candidates, amount)
-                        .with_context(|| format!("requests of {candidates} × {}", contestant.name()))
-                })
-            })
-            .collect();
-        measured
-            .into_iter()
-            .map(|one| one.join().map_err(|_panic| anyhow::anyhow!("a measurement has a bug"))?)
-            .collect()
+    in_parallel(amount.elections, |&(contestant, candidates)| {
+        measure_one(programs, &server, &stores, contestant, candidates, amount)
+            .with_context(|| format!("requests of {candidates} × {}", contestant.name()))
     })
 }
 
@@ -83,12 +86,12 @@ fn measure_one(
     stores: &Stores,
     contestant: Contestant,
     candidates: usize,
-    amount: &Amount,
+    amount: Amount,
 ) -> Result<ApiLoad> {
     let election = format!("asks-{candidates}");
     let lease = contestant.election(&election);
     let mut group = Group::start(contestant, programs, stores, &election, 1)?;
-    group.join_many(candidates - 1)?;
+    group.join(candidates - 1)?;
     std::thread::sleep(SETTLE);
 
     let (before, begun) = (count(server, &lease)?, Moment::now());

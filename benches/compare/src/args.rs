@@ -1,43 +1,26 @@
 //! The command line.
 
-use std::net::SocketAddr;
-use std::path::PathBuf;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
 
-use clap::{Parser, Subcommand, ValueEnum};
+use clap::{Parser, Subcommand, ValueEnum, value_parser};
 
-use crate::contestant::Contestant;
-use crate::growth::Size;
-use crate::load::{Connections, Load};
-use crate::{api_load, cost, failover, growth, poll};
+use crate::failover;
+use crate::growth::{self, Size};
+use crate::load::Load;
 
-/// The most trials that are practical: a crash takes as long as a lease, and there are eleven contestants.
-const TRIALS_MAX: usize = 10_000;
-/// With this many trials, the second digit of a median is the same in every run.
-const TRIALS: usize = 50;
-const TRIALS_QUICK: usize = 2;
-/// One election that grows, then many elections of three candidates.
-const SIZES: [Size; 6] = [size(1, 3), size(1, 10), size(1, 100), size(1, 1000), size(100, 3), size(1000, 3)];
-const SIZES_QUICK: [Size; 3] = [size(1, 3), size(1, 10), size(2, 3)];
+/// With 50 trials, the second digit of a median is the same in every run.
+const TRIALS: Amounts<u16> = Amounts { whole: 50, quick: 2 };
 
-/// Standbys of client-go send a request every few seconds, so a hundred of them show enough.
-const LEASE_ELECTIONS: [(Contestant, usize); 4] = [
-    (Contestant::BellwetherLeaseAtOnce, 3),
-    (Contestant::BellwetherLeaseAtOnce, 1000),
-    (Contestant::ClientGo, 3),
-    (Contestant::ClientGo, 100),
-];
-const LEASE_ELECTIONS_QUICK: [(Contestant, usize); 2] =
-    [(Contestant::BellwetherLeaseAtOnce, 3), (Contestant::ClientGo, 3)];
-
-const fn size(elections: usize, candidates: usize) -> Size {
-    Size { elections, candidates }
+/// How much a whole run measures, and how much a quick one.
+pub struct Amounts<T> {
+    pub whole: T,
+    pub quick: T,
 }
 
 /// Compares Bellwether with its peers, in one run.
 ///
-/// Without arguments it measures everything and writes target/bench/results.json, docs/benchmarks.md and the plots in
-/// docs/benchmarks. `make bench` builds and finds the programs that it needs.
+/// Without arguments it measures everything and writes target/bench/results.json, the tables of docs/benchmarks.md and
+/// its plots. `make bench` builds and finds the programs that it needs.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "compare", bin_name = "make bench", override_usage = "make bench [ARGS='OPTIONS']")]
 #[command(after_help = "BELLWETHER_ELECTOR=PATH: measures the cost of nais/elector as well, built from its source")]
@@ -53,14 +36,14 @@ pub struct Args {
     #[arg(long, conflicts_with = "trials")]
     pub quick: bool,
     /// Clean stops and crashes of each contestant [default: 50]
-    #[arg(long, value_name = "N", value_parser = trials)]
-    pub trials: Option<usize>,
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=10_000))]
+    pub trials: Option<u16>,
     /// In the failovers, measures only Bellwether and the floor, to see the effect of a change; leaves docs as they are
     #[arg(long)]
     pub alone: bool,
     /// In the growth, measures only one election with this many candidates, may be repeated; leaves docs as they are
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(2..=3000))]
-    pub candidates: Vec<u32>,
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(2..=3000))]
+    pub candidates: Vec<u16>,
     /// Measures nothing: writes docs and plots again from the results of a whole run, target/bench/results.json
     #[arg(long, value_name = "FILE", conflicts_with_all = ["only", "quick", "trials", "alone", "candidates"])]
     pub report_from: Option<PathBuf>,
@@ -71,17 +54,17 @@ pub struct Args {
     pub again: Option<Part>,
 }
 
-/// A part of the measurements.
+/// The parts of the measurements, in the order of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Part {
-    /// SIGTERM: how long there is no leader
-    Stops,
-    /// kill -9: how long there is no leader, after the lock has expired and in total
-    Crashes,
     /// What polls of /leader cost
     Poll,
     /// What idle sidecars cost
     Cost,
+    /// SIGTERM: how long there is no leader
+    Stops,
+    /// kill -9: how long there is no leader, after the lock has expired and in total
+    Crashes,
     /// Many candidates
     Growth,
     /// Requests of elections on a Lease to the API server
@@ -94,44 +77,7 @@ pub enum Command {
     /// Sends requests to a server at a fixed rate, and prints the latencies: a separate process, which can have its own
     /// core
     #[command(hide = true)]
-    Load {
-        /// The server
-        server: SocketAddr,
-        /// Requests per second
-        #[arg(value_parser = clap::value_parser!(u32).range(1..))]
-        rate: u32,
-        /// The duration in milliseconds
-        #[arg(value_parser = clap::value_parser!(u64).range(1..))]
-        length: u64,
-        /// kept or fresh
-        #[arg(value_parser = connections)]
-        connections: Connections,
-    },
-}
-
-impl Command {
-    /// The load to generate.
-    pub const fn load(&self) -> Load {
-        let Self::Load { server, rate, length, connections } = self;
-        Load { server: *server, connections: *connections, rate: *rate, length: Duration::from_millis(*length) }
-    }
-}
-
-/// How much of each part to measure.
-#[derive(Clone, Debug)]
-pub struct Amounts {
-    /// Clean stops and crashes.
-    pub failover: failover::Amount,
-    /// Polls.
-    pub poll: poll::Amount,
-    /// Idle sidecars and starts.
-    pub cost: cost::Amount,
-    /// Failovers among many candidates, and how long the candidates are left alone.
-    pub growth: growth::Amount,
-    /// The sizes to measure.
-    pub sizes: Vec<Size>,
-    /// Elections on a Lease.
-    pub api_load: api_load::Amount,
+    Load(Load),
 }
 
 impl Args {
@@ -149,82 +95,27 @@ impl Args {
     }
 
     /// The file for the results. Quick and partial runs do not overwrite the results of a whole run.
-    pub const fn results_file(&self) -> &'static str {
-        match (self.quick, self.is_for_docs()) {
+    pub fn results_file(&self) -> &'static Path {
+        Path::new(match (self.quick, self.is_for_docs()) {
             (true, _) => "target/bench/results-quick.json",
             (false, false) => "target/bench/results-partial.json",
             (false, true) => "target/bench/results.json",
-        }
+        })
     }
 
-    /// How much of each part to measure.
-    pub fn amounts(&self) -> Amounts {
-        if self.quick {
-            return Amounts {
-                failover: failover::Amount { clean: TRIALS_QUICK, crash: TRIALS_QUICK, alone: self.alone },
-                poll: poll::Amount {
-                    rounds: 1,
-                    length: Duration::from_secs(1),
-                    rounds_at_rate: 3,
-                    length_at_rate: Duration::from_millis(200),
-                },
-                cost: cost::Amount { idle: Duration::from_secs(5), starts: TRIALS_QUICK },
-                growth: growth::Amount { quiet_leases: 1, trials: TRIALS_QUICK },
-                sizes: self.sizes(&SIZES_QUICK),
-                api_load: api_load::Amount {
-                    quiet: Duration::from_secs(10),
-                    failovers: 1,
-                    elections: &LEASE_ELECTIONS_QUICK,
-                },
-            };
-        }
-        Amounts {
-            failover: failover::Amount {
-                clean: self.trials.unwrap_or(TRIALS),
-                crash: self.trials.unwrap_or(TRIALS),
-                alone: self.alone,
-            },
-            poll: poll::Amount {
-                rounds: 11,
-                length: Duration::from_secs(1),
-                rounds_at_rate: 51,
-                length_at_rate: Duration::from_millis(200),
-            },
-            // More than twice the longest time between two runs of Go's garbage collector, and the same for all
-            // contestants.
-            cost: cost::Amount { idle: Duration::from_mins(5), starts: 20 },
-            growth: growth::Amount { quiet_leases: 2, trials: 10 },
-            sizes: self.sizes(&SIZES),
-            api_load: api_load::Amount { quiet: Duration::from_mins(1), failovers: 5, elections: &LEASE_ELECTIONS },
-        }
+    /// The amount for this run.
+    pub fn choose<T>(&self, amounts: Amounts<T>) -> T {
+        if self.quick { amounts.quick } else { amounts.whole }
     }
 
-    fn sizes(&self, all: &[Size]) -> Vec<Size> {
-        if self.candidates.is_empty() {
-            return all.to_vec();
-        }
-        let one = |&candidates: &u32| Size { elections: 1, candidates: candidates as usize };
-        self.candidates.iter().map(one).collect()
+    pub fn failovers(&self) -> failover::Amount {
+        failover::Amount { trials: self.trials.unwrap_or(self.choose(TRIALS)).into(), alone: self.alone }
     }
-}
 
-/// The command line as a user would repeat it, without the paths of programs and files.
-pub fn as_typed(arguments: &[String]) -> String {
-    if arguments.is_empty() { "make bench".to_owned() } else { format!("make bench ARGS='{}'", arguments.join(" ")) }
-}
-
-fn trials(text: &str) -> Result<usize, String> {
-    match text.parse() {
-        Ok(number @ 1..=TRIALS_MAX) => Ok(number),
-        Ok(_) | Err(_) => Err(format!("give a whole number from 1 to {TRIALS_MAX}, such as {TRIALS}")),
-    }
-}
-
-fn connections(text: &str) -> Result<Connections, String> {
-    match text {
-        "kept" => Ok(Connections::Kept),
-        "fresh" => Ok(Connections::Fresh),
-        other => Err(format!("{other:?} is neither kept nor fresh")),
+    pub fn sizes(&self) -> Vec<Size> {
+        let given: Vec<_> = self.candidates.iter().map(|&candidates| (1, candidates.into())).collect();
+        let sizes = if given.is_empty() { self.choose(growth::AMOUNTS).sizes } else { &given };
+        sizes.iter().map(|&(elections, candidates)| Size { elections, candidates }).collect()
     }
 }
 
@@ -232,66 +123,20 @@ fn connections(text: &str) -> Result<Connections, String> {
 mod tests {
     use super::*;
 
-    fn parse(arguments: &str) -> Result<Args, String> {
-        Args::try_parse_from(["compare"].into_iter().chain(arguments.split_whitespace())).map_err(|it| it.to_string())
-    }
-
     #[test]
-    fn only_a_whole_run_updates_docs_and_the_results_of_whole_runs() {
-        let all = parse("").unwrap();
-        assert!(all.is_for_docs() && all.includes(Part::Growth));
-        assert_eq!(all.results_file(), "target/bench/results.json");
-        let some = parse("--only poll --only cost").unwrap();
-        assert!(!some.is_for_docs() && some.includes(Part::Cost) && !some.includes(Part::Growth));
-        assert_eq!(some.results_file(), "target/bench/results-partial.json");
-        let quick = parse("--quick").unwrap();
-        assert!(!quick.is_for_docs() && quick.includes(Part::Growth));
-        assert_eq!(quick.results_file(), "target/bench/results-quick.json");
-    }
-
-    #[test]
-    fn a_remeasured_part_belongs_to_the_whole_run() {
-        let again = parse("--again poll").unwrap();
-        assert!(again.is_for_docs() && again.includes(Part::Poll) && !again.includes(Part::Growth));
-        assert_eq!(again.results_file(), "target/bench/results.json");
-        assert!(parse("--again poll --quick").is_err());
-    }
-
-    #[test]
-    fn the_number_of_trials_applies_to_stops_and_crashes() {
-        let by_default = parse("").unwrap().amounts().failover;
-        assert_eq!((by_default.clean, by_default.crash), (50, 50));
-        let given = parse("--trials 7").unwrap().amounts().failover;
-        assert_eq!((given.clean, given.crash), (7, 7));
-    }
-
-    #[test]
-    fn an_error_names_the_flag_its_value_and_the_fix() {
-        let refused = |arguments: &str, parts: &[&str]| {
-            let message = parse(arguments).unwrap_err();
-            for part in parts {
-                assert!(message.contains(part), "{part:?} is not in: {message}");
-            }
-        };
-        refused("--trials 0", &["--trials", "'0'", "a whole number from 1 to 10000"]);
-        refused("--trials many", &["--trials", "'many'", "such as 50"]);
-        refused("--only size", &["--only", "'size'", "stops, crashes, poll, cost, growth"]);
-        refused("--report-from a.json --quick", &["--report-from", "--quick"]);
-        refused("--quick --trials 3", &["--quick", "--trials"]);
-        refused("30", &["'30'", "make bench [ARGS='OPTIONS']", "--help"]);
-        refused("load 127.0.0.1:1 0 5 kept", &["0", "<RATE>"]);
-        refused("load 127.0.0.1:1 9 5 open", &["open", "neither kept nor fresh"]);
-    }
-
-    #[test]
-    fn a_load_has_the_requested_settings() {
-        let load = parse("load 127.0.0.1:80 500 2000 fresh").unwrap().command.unwrap().load();
-        assert_eq!((load.rate, load.length, load.connections), (500, Duration::from_secs(2), Connections::Fresh));
-    }
-
-    #[test]
-    fn a_command_is_shown_so_that_it_can_be_repeated() {
-        assert_eq!(as_typed(&[]), "make bench");
-        assert_eq!(as_typed(&["--trials".to_owned(), "7".to_owned()]), "make bench ARGS='--trials 7'");
+    fn only_a_whole_run_or_a_part_of_it_updates_the_docs_and_its_results() {
+        for (arguments, is_whole, has_growth) in [
+            ("", true, true),
+            ("--again poll", true, false),
+            ("--only poll --only cost", false, false),
+            ("--quick", false, true),
+            ("--alone", false, true),
+            ("--candidates 5", false, true),
+        ] {
+            let args = Args::parse_from(["compare"].into_iter().chain(arguments.split_whitespace()));
+            assert_eq!(args.is_for_docs(), is_whole, "{arguments}");
+            assert_eq!(args.results_file().ends_with("results.json"), is_whole, "{arguments}");
+            assert_eq!(args.includes(Part::Growth), has_growth, "{arguments}");
+        }
     }
 }

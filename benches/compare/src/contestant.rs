@@ -1,37 +1,30 @@
 //! The contestants. Each one runs as three processes that answer `/leader`.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use support::HttpResponse;
+use support::ports::free_loopback_address;
 
 use crate::environment::{Programs, Stores};
 
 /// The TTL of every lease on etcd, and client-go's default `LeaseDuration`.
 pub const LEASE_TTL: Duration = Duration::from_secs(15);
 
-/// A program with certain settings.
+/// A program with certain settings. docs/benchmarks.md describes each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub enum Contestant {
-    /// Bellwether with `--answer-validity 0s`: it releases the lock at once.
     BellwetherAtOnce,
-    /// Bellwether with its defaults: an answer is valid for a second, and a release waits for that.
     Bellwether,
-    /// Bellwether in a queue of keys. It releases the lock at once.
     BellwetherQueue,
-    /// Bellwether with its lock on a Lease object. It releases the lock at once.
     BellwetherLeaseAtOnce,
-    /// Bellwether with its lock on a Lease object, and with its defaults.
     BellwetherLease,
-    /// `concurrency.Session` and `concurrency.Election` of etcd's Go client.
     EtcdElection,
-    /// The classic lock, directly on etcd's Go client.
     EtcdRecipe,
-    /// The election of `etcd3`, etcd's client for Node.js.
     Javascript,
-    /// client-go's leader election with its defaults: 15 s, 10 s, 2 s.
     ClientGo,
     /// client-go with the shortest lease that the API server accepts. It tries as often as client-go's own limit of 5
     /// requests per second allows.
@@ -40,6 +33,19 @@ pub enum Contestant {
     ClientGoUnlimited,
     /// An existing sidecar, `nais/elector`, with its defaults. No other candidate can lead before the leader's pod is
     /// deleted, and there is no kubelet here to do that. So its cost is measured, but not its failover.
+    Elector,
+}
+
+/// What a contestant runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Program {
+    /// Its `--lock` and its `--answer-validity`.
+    Bellwether(&'static str, &'static str),
+    /// A Go sidecar on etcd, by the name of its folder.
+    GoOnEtcd(&'static str),
+    Javascript,
+    /// Its lease duration, renew deadline, retry period and requests per second.
+    ClientGo([&'static str; 4]),
     Elector,
 }
 
@@ -86,75 +92,41 @@ impl Contestant {
         }
     }
 
-    /// The name in identities and keys.
-    const fn slug(self) -> &'static str {
+    const fn program(self) -> Program {
         match self {
-            Self::BellwetherAtOnce => "bellwether-0s",
-            Self::Bellwether => "bellwether",
-            Self::BellwetherQueue => "bellwether-queue-0s",
-            Self::BellwetherLeaseAtOnce => "bellwether-lease-0s",
-            Self::BellwetherLease => "bellwether-lease",
-            Self::EtcdElection => "etcd-election",
-            Self::EtcdRecipe => "etcd-recipe",
-            Self::Javascript => "javascript",
-            Self::ClientGo => "client-go",
-            Self::ClientGoFast => "client-go-fast",
-            Self::ClientGoUnlimited => "client-go-unlimited",
-            Self::Elector => "elector",
+            Self::BellwetherAtOnce => Program::Bellwether("etcd", "0s"),
+            Self::Bellwether => Program::Bellwether("etcd", "1s"),
+            Self::BellwetherQueue => Program::Bellwether("queue", "0s"),
+            Self::BellwetherLeaseAtOnce => Program::Bellwether("lease", "0s"),
+            Self::BellwetherLease => Program::Bellwether("lease", "1s"),
+            Self::EtcdElection => Program::GoOnEtcd("etcd-election"),
+            Self::EtcdRecipe => Program::GoOnEtcd("etcd-recipe"),
+            Self::Javascript => Program::Javascript,
+            Self::ClientGo => Program::ClientGo(["15s", "10s", "2s", "0"]),
+            Self::ClientGoFast => Program::ClientGo(["1s", "600ms", "200ms", "0"]),
+            Self::ClientGoUnlimited => Program::ClientGo(["1s", "600ms", "10ms", "-1"]),
+            Self::Elector => Program::Elector,
         }
+    }
+
+    /// The name in identities and keys.
+    fn slug(self) -> String {
+        format!("{self:?}").to_lowercase()
     }
 
     /// Whether it is Bellwether.
     pub const fn is_ours(self) -> bool {
-        match self {
-            Self::BellwetherAtOnce
-            | Self::Bellwether
-            | Self::BellwetherQueue
-            | Self::BellwetherLeaseAtOnce
-            | Self::BellwetherLease => true,
-            Self::EtcdElection
-            | Self::EtcdRecipe
-            | Self::Javascript
-            | Self::ClientGo
-            | Self::ClientGoFast
-            | Self::ClientGoUnlimited
-            | Self::Elector => false,
-        }
+        matches!(self.program(), Program::Bellwether(..))
     }
 
     /// Whether its lock is a key in etcd. A watcher can see when such a key is deleted.
-    pub const fn is_on_etcd(self) -> bool {
-        match self {
-            Self::BellwetherAtOnce
-            | Self::Bellwether
-            | Self::BellwetherQueue
-            | Self::EtcdElection
-            | Self::EtcdRecipe
-            | Self::Javascript => true,
-            Self::BellwetherLeaseAtOnce
-            | Self::BellwetherLease
-            | Self::ClientGo
-            | Self::ClientGoFast
-            | Self::ClientGoUnlimited
-            | Self::Elector => false,
-        }
+    pub fn is_on_etcd(self) -> bool {
+        self.lock("").is_some()
     }
 
     /// Whether it sends so many requests to its store that it disturbs the others.
     pub const fn is_busy(self) -> bool {
-        match self {
-            Self::ClientGoFast | Self::ClientGoUnlimited => true,
-            Self::BellwetherAtOnce
-            | Self::Bellwether
-            | Self::BellwetherQueue
-            | Self::BellwetherLeaseAtOnce
-            | Self::BellwetherLease
-            | Self::EtcdElection
-            | Self::EtcdRecipe
-            | Self::Javascript
-            | Self::ClientGo
-            | Self::Elector => false,
-        }
+        matches!(self, Self::ClientGoFast | Self::ClientGoUnlimited)
     }
 
     /// What a watcher must watch in the election of this name.
@@ -192,7 +164,18 @@ impl Contestant {
         format!("/contest/{}", self.election(election))
     }
 
-    /// The command that starts one of its processes.
+    /// The file of its program.
+    pub fn file(self, programs: &Programs) -> Result<PathBuf> {
+        Ok(match self.program() {
+            Program::Bellwether(..) => programs.bellwether.clone(),
+            Program::GoOnEtcd(name) => programs.go.join(name),
+            Program::Javascript => programs.node.clone(),
+            Program::ClientGo(_) => programs.go.join("client-go"),
+            Program::Elector => programs.elector.clone().context("BELLWETHER_ELECTOR is not set")?,
+        })
+    }
+
+    /// The command that starts one of its processes on free ports, and the address of its `/leader`.
     ///
     /// # Errors
     /// When a store that it needs is missing.
@@ -202,119 +185,73 @@ impl Contestant {
         stores: &Stores,
         election: &str,
         identity: &str,
-        addresses: Addresses,
-    ) -> Result<Command> {
-        let mut command = match self {
-            Self::BellwetherAtOnce => self.bellwether(programs, stores, election, "0s"),
-            Self::Bellwether => self.bellwether(programs, stores, election, "1s"),
-            Self::BellwetherQueue => {
-                let mut command = self.bellwether(programs, stores, election, "0s");
-                command.args(["--lock", "queue", "--lock-key", &self.key(election)]);
+    ) -> Result<(Command, SocketAddr)> {
+        let (http, telemetry) = (free_loopback_address()?, free_loopback_address()?.to_string());
+        let (name, key) = (self.election(election), self.key(election));
+        let kubeconfig = || stores.kubeconfig.as_ref().context("a Lease needs an API server");
+        let mut command = Command::new(self.file(programs)?);
+        match self.program() {
+            Program::Bellwether(lock, validity) => {
+                command.args(["run", "--namespace", "default", "--election", &name, "--lock", lock]);
+                command.args(["--answer-validity", validity, "--log-level", "warn", "--telemetry", &telemetry]);
+                if lock == "lease" {
+                    command.args(["--pod-label", "off", "--kubeconfig"]).arg(kubeconfig()?);
+                } else {
+                    let flags = ["--etcd-endpoints", "--etcd-ca-file", "--etcd-cert-file", "--etcd-key-file"];
+                    connect_to_etcd(&mut command, stores, flags);
+                }
+                if lock == "queue" {
+                    command.args(["--lock-key", &key]);
+                }
+            }
+            Program::GoOnEtcd(_) | Program::Javascript => {
+                if self == Self::Javascript {
+                    command.arg(programs.javascript.join("sidecar.js"));
+                } else {
+                    command.args(["--telemetry", &telemetry]);
+                }
+                command.args(["--key", &key, "--ttl", &LEASE_TTL.as_secs().to_string()]);
+                connect_to_etcd(&mut command, stores, ["--endpoints", "--ca", "--cert", "--key-file"]);
+            }
+            Program::ClientGo([lease, deadline, retry, rate]) => {
+                command.arg("--kubeconfig").arg(kubeconfig()?).args(["--lease", &name, "--telemetry", &telemetry]);
+                command.args(["--lease-duration", lease, "--renew-deadline", deadline, "--retry-period", retry]);
+                command.args(["--requests-per-second", rate]);
+            }
+            Program::Elector => {
+                // Its identity is the host name, so `unshare` gives the process its own host name.
+                command = Command::new("unshare");
                 command
+                    .args(["--uts", "sh", "-c", r#"hostname "$0" && exec "$@""#, identity])
+                    .arg(self.file(programs)?);
+                command.args(["--election", &name, "--election-namespace", "default", "--metrics-address", &telemetry]);
+                // `0` means that it does not listen there.
+                command.args(["--probe-address", "0"]).env("KUBECONFIG", kubeconfig()?);
             }
-            Self::BellwetherLeaseAtOnce => self.on_a_lease(programs, stores, election, "0s")?,
-            Self::BellwetherLease => self.on_a_lease(programs, stores, election, "1s")?,
-            Self::EtcdElection => self.on_etcd(Command::new(programs.go.join("etcd-election")), stores, election),
-            Self::EtcdRecipe => self.on_etcd(Command::new(programs.go.join("etcd-recipe")), stores, election),
-            Self::Javascript => {
-                let mut node = Command::new(&programs.node);
-                node.arg(programs.javascript.join("sidecar.js"));
-                self.on_etcd(node, stores, election)
-            }
-            Self::ClientGo => self.client_go(programs, stores, election, ["15s", "10s", "2s"], "0")?,
-            Self::ClientGoFast => self.client_go(programs, stores, election, ["1s", "600ms", "200ms"], "0")?,
-            Self::ClientGoUnlimited => self.client_go(programs, stores, election, ["1s", "600ms", "10ms"], "-1")?,
-            Self::Elector => return self.elector(programs, stores, election, identity, addresses),
-        };
-        command.args(["--identity", identity, "--http", &addresses.http.to_string()]);
-        if self != Self::Javascript {
-            command.args(["--telemetry", &addresses.telemetry.to_string()]);
         }
-        Ok(apart(command))
-    }
-
-    fn bellwether(self, programs: &Programs, stores: &Stores, election: &str, validity: &str) -> Command {
-        let mut command = Command::new(&programs.bellwether);
-        command.args(["run", "--namespace", "default", "--election", &self.election(election)]);
-        command.args(["--etcd-endpoints", &stores.etcd, "--answer-validity", validity, "--log-level", "warn"]);
-        if let Some(tls) = &stores.tls {
-            command.arg("--etcd-ca-file").arg(&tls.ca);
-            command.arg("--etcd-cert-file").arg(&tls.certificate).arg("--etcd-key-file").arg(&tls.key);
+        if self != Self::Elector {
+            command.args(["--identity", identity]);
         }
-        command
-    }
-
-    fn on_a_lease(self, programs: &Programs, stores: &Stores, election: &str, validity: &str) -> Result<Command> {
-        let kubeconfig = stores.kubeconfig.as_ref().context("a Lease needs an API server")?;
-        let mut command = Command::new(&programs.bellwether);
-        command.args(["run", "--namespace", "default", "--election", &self.election(election), "--lock", "lease"]);
-        command.args(["--pod-label", "off", "--answer-validity", validity, "--log-level", "warn"]);
-        command.arg("--kubeconfig").arg(kubeconfig);
-        Ok(command)
-    }
-
-    fn on_etcd(self, mut command: Command, stores: &Stores, election: &str) -> Command {
-        command.args(["--key", &self.key(election), "--ttl", &LEASE_TTL.as_secs().to_string()]);
-        command.args(["--endpoints", &stores.etcd]);
-        if let Some(tls) = &stores.tls {
-            command.arg("--ca").arg(&tls.ca).arg("--cert").arg(&tls.certificate).arg("--key-file").arg(&tls.key);
-        }
-        command
-    }
-
-    fn client_go(
-        self,
-        programs: &Programs,
-        stores: &Stores,
-        election: &str,
-        [lease, deadline, retry]: [&str; 3],
-        requests_per_second: &str,
-    ) -> Result<Command> {
-        let kubeconfig = stores.kubeconfig.as_ref().context("client-go needs an API server")?;
-        let mut command = Command::new(programs.go.join("client-go"));
-        command.arg("--kubeconfig").arg(kubeconfig).args(["--lease", &self.election(election)]);
-        command.args(["--lease-duration", lease, "--renew-deadline", deadline, "--retry-period", retry]);
-        command.args(["--requests-per-second", requests_per_second]);
-        Ok(command)
-    }
-
-    /// Its identity is the host name, so `unshare` gives the process its own host name.
-    fn elector(
-        self,
-        programs: &Programs,
-        stores: &Stores,
-        election: &str,
-        identity: &str,
-        addresses: Addresses,
-    ) -> Result<Command> {
-        let mut command = Command::new("unshare");
-        command.args(["--uts", "sh", "-c", r#"hostname "$0" && exec "$@""#, identity]);
-        command.arg(programs.elector.as_ref().context("BELLWETHER_ELECTOR is not set")?);
-        command.args(["--election", &self.election(election), "--election-namespace", "default"]);
-        command.args(["--http", &addresses.http.to_string(), "--metrics-address", &addresses.telemetry.to_string()]);
-        // `0` means that it does not listen there.
-        command.args(["--probe-address", "0"]);
-        command.env("KUBECONFIG", stores.kubeconfig.as_ref().context("the elector needs an API server")?);
-        Ok(apart(command))
+        command.args(["--http", &http.to_string()]);
+        Ok((apart(command), http))
     }
 
     /// Whether this answer of one of its processes says that this process leads.
     pub fn reports_leading(self, identity: &str, answer: &HttpResponse) -> bool {
-        match self {
-            Self::BellwetherAtOnce
-            | Self::Bellwether
-            | Self::BellwetherQueue
-            | Self::BellwetherLeaseAtOnce
-            | Self::BellwetherLease
-            | Self::EtcdElection
-            | Self::EtcdRecipe
-            | Self::Javascript
-            | Self::ClientGo
-            | Self::ClientGoFast
-            | Self::ClientGoUnlimited => answer.status == 200,
-            // Every process names the leader, like the old sidecar.
-            Self::Elector => answer.text().contains(&format!(r#""name":"{identity}""#)),
+        // Every process of the elector names the leader, like the old sidecar.
+        if self == Self::Elector {
+            answer.text().contains(&format!(r#""name":"{identity}""#))
+        } else {
+            answer.status == 200
         }
+    }
+}
+
+/// Adds etcd's address and the files for TLS, with the flags that the program has for them.
+fn connect_to_etcd(command: &mut Command, stores: &Stores, [endpoints, ca, certificate, key]: [&str; 4]) {
+    command.args([endpoints, &stores.etcd]);
+    if let Some(tls) = &stores.tls {
+        command.arg(ca).arg(&tls.ca).arg(certificate).arg(&tls.certificate).arg(key).arg(&tls.key);
     }
 }
 
@@ -325,13 +262,4 @@ fn apart(mut command: Command) -> Command {
     }
     command.stdin(Stdio::null()).stdout(Stdio::null());
     command
-}
-
-/// Where a process listens.
-#[derive(Clone, Copy, Debug)]
-pub struct Addresses {
-    /// For the application.
-    pub http: SocketAddr,
-    /// For Prometheus.
-    pub telemetry: SocketAddr,
 }

@@ -10,10 +10,10 @@ use anyhow::{Context as _, Result, ensure};
 use serde::{Deserialize, Serialize};
 use support::etcd::ClientTls;
 use support::kubernetes::{ApiClient, ApiServer, PodOptions};
-use support::ports::free_loopback_address;
 use support::{HttpClient, HttpResponse, Moment, Process};
 
-use crate::contestant::{Addresses, Contestant};
+use crate::args::Amounts;
+use crate::contestant::Contestant;
 use crate::environment::{Programs, Storage, Stores, start_etcd};
 use crate::group::{Group, WAIT_TIMEOUT};
 use crate::process_cost::{HeldResources, held, used};
@@ -36,10 +36,16 @@ const NAMESPACE: &str = "default";
 const MEMBERS: usize = 2;
 /// From the last start until the idle time is measured. By then, allocators and connections have settled. Go's garbage
 /// collector runs at least every two minutes, so it also runs within the measured time.
-pub const SETTLE: Duration = Duration::from_secs(30);
+const SETTLE: Duration = Duration::from_secs(30);
 /// The time between two attempts to connect to a process that is starting. The measured times of a start are only as
 /// exact as this.
 const CONNECT_INTERVAL: Duration = Duration::from_micros(200);
+
+pub const AMOUNTS: Amounts<Amount> = Amounts {
+    // More than twice the longest time between two runs of Go's garbage collector, and the same for all contestants.
+    whole: Amount { idle: Duration::from_mins(5), starts: 20 },
+    quick: Amount { idle: Duration::from_secs(5), starts: 2 },
+};
 
 /// The role of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +54,16 @@ pub enum Role {
     Leader,
     /// Waits for it.
     Standby,
+}
+
+impl Role {
+    /// The name in tables.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Leader => "leader",
+            Self::Standby => "standby",
+        }
+    }
 }
 
 /// A contestant in one of the roles.
@@ -197,12 +213,11 @@ fn starts(contestants: &[Contestant], programs: &Programs, stores: &Stores, amou
     }
     for turn in 0..amount {
         for row in &mut rows {
-            let addresses = Addresses { http: free_loopback_address()?, telemetry: free_loopback_address()? };
             let election = format!("start-{turn}");
             let identity = row.contestant.identity(0);
-            let command = row.contestant.command(programs, stores, &election, &identity, addresses)?;
+            let (command, http) = row.contestant.command(programs, stores, &election, &identity)?;
             let leads = |answer: &HttpResponse| row.contestant.reports_leading(&identity, answer);
-            let (answered, led) = start(command, addresses.http, leads).with_context(|| row.contestant.name())?;
+            let (answered, led) = start(command, http, leads).with_context(|| row.contestant.name())?;
             row.to_first_answer.push(answered);
             row.to_first_200.push(led);
         }
@@ -233,21 +248,8 @@ fn start(
 }
 
 fn bytes_of(contestant: Contestant, programs: &Programs) -> Result<u64> {
-    let of = |program: &Path| Ok::<u64, anyhow::Error>(std::fs::metadata(program)?.len());
-    match contestant {
-        Contestant::BellwetherAtOnce
-        | Contestant::Bellwether
-        | Contestant::BellwetherQueue
-        | Contestant::BellwetherLeaseAtOnce
-        | Contestant::BellwetherLease => of(&programs.bellwether),
-        Contestant::EtcdElection => of(&programs.go.join("etcd-election")),
-        Contestant::EtcdRecipe => of(&programs.go.join("etcd-recipe")),
-        Contestant::Javascript => Ok(of(&programs.node.canonicalize()?)? + folder_bytes(&programs.javascript)?),
-        Contestant::ClientGo | Contestant::ClientGoFast | Contestant::ClientGoUnlimited => {
-            of(&programs.go.join("client-go"))
-        }
-        Contestant::Elector => of(programs.elector.as_ref().context("BELLWETHER_ELECTOR is not set")?),
-    }
+    let modules = if contestant == Contestant::Javascript { folder_bytes(&programs.javascript)? } else { 0 };
+    Ok(std::fs::metadata(contestant.file(programs)?)?.len() + modules)
 }
 
 fn folder_bytes(folder: &Path) -> Result<u64> {

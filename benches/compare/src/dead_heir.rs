@@ -11,7 +11,7 @@ use support::etcd::ClientTls;
 use crate::contestant::Contestant;
 use crate::environment::{Programs, Storage, Stores, start_etcd};
 use crate::failover::{CRASH_POLL_INTERVAL, first_leading};
-use crate::group::Group;
+use crate::group::{Group, in_parallel};
 use crate::stats::Times;
 
 /// The first leader, and the two candidates behind it, in the order of the line.
@@ -27,20 +27,11 @@ const NEXT: usize = 2;
 pub fn measure(programs: &Programs, trials: usize) -> Result<Vec<(Contestant, Times)>> {
     let etcd = start_etcd(Storage::Disk, ClientTls::Off)?;
     let stores = Stores::of(&etcd, None);
-    std::thread::scope(|scope| {
-        let (contestants, stores) = (Contestant::ALL.into_iter().filter(|it| it.is_on_etcd()), &stores);
-        let measured: Vec<_> =
-            contestants.map(|it| (it, scope.spawn(move || measure_one(it, programs, stores, trials)))).collect();
-        let results = measured.into_iter().map(|(contestant, times)| {
-            let times = times.join().map_err(|_panic| anyhow::anyhow!("a trial has a bug"))?;
-            Ok((contestant, times.with_context(|| format!("{}, a dead heir", contestant.name()))?))
-        });
-        results.collect()
+    in_parallel(Contestant::ALL.into_iter().filter(|it| it.is_on_etcd()), |contestant| {
+        let times =
+            (0..trials).map(|trial| stop_before_dead_heir(contestant, programs, &stores, &format!("heir-{trial}")));
+        Ok((contestant, times.collect::<Result<_>>().with_context(|| format!("{}, a dead heir", contestant.name()))?))
     })
-}
-
-fn measure_one(contestant: Contestant, programs: &Programs, stores: &Stores, trials: usize) -> Result<Times> {
-    (0..trials).map(|trial| stop_before_dead_heir(contestant, programs, stores, &format!("heir-{trial}"))).collect()
 }
 
 fn stop_before_dead_heir(
@@ -51,7 +42,7 @@ fn stop_before_dead_heir(
 ) -> Result<Duration> {
     let mut group = Group::start(contestant, programs, stores, election, 1)?;
     for _ in [HEIR, NEXT] {
-        group.join()?;
+        group.join(1)?;
     }
     ensure!(group.wait_until_settled()? == LEADER, "the first candidate does not lead");
     let poller = group.members[NEXT].poll(CRASH_POLL_INTERVAL)?;

@@ -7,7 +7,7 @@ use support::etcd::ClientTls;
 use support::{Moment, PollOutcome, Sample};
 
 use crate::contestant::Contestant;
-use crate::environment::{Programs, Storage, Stores, start_etcd};
+use crate::environment::{Programs, Storage, Stores, runtime, start_etcd};
 use crate::failover::CLEAN_POLL_INTERVAL;
 use crate::group::{Group, WAIT_TIMEOUT};
 use crate::stats::Times;
@@ -34,7 +34,7 @@ pub fn measure(programs: &Programs, trials: usize) -> Result<Deletion> {
     let mut group = Group::start(Contestant::Bellwether, programs, &stores, ELECTION, 2)?;
     let lock = Contestant::Bellwether.lock(ELECTION).context("the lock is not on etcd")?;
     let watcher = Watcher::start(&stores.etcd, &lock)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let runtime = runtime()?;
     let mut client = runtime.block_on(Client::connect([stores.etcd.as_str()], None))?;
     let mut deletion = Deletion::default();
     for _ in 0..trials {

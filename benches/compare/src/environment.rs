@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, ensure};
 use support::etcd::{ClientTls, EtcdCluster, EtcdOptions};
 use support::kubernetes::ApiServer;
+use tokio::runtime::Runtime;
 
 /// The programs, as `scripts/tools.sh` has found or built them.
 #[derive(Clone, Debug)]
@@ -85,7 +86,12 @@ impl Storage {
 /// When it does not start.
 pub fn start_etcd(storage: Storage, tls: ClientTls) -> Result<EtcdCluster> {
     let options = EtcdOptions { tls, folder: Some(storage.folder()?), ..EtcdOptions::default() };
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(EtcdCluster::start(options))
+    runtime()?.block_on(EtcdCluster::start(options))
+}
+
+/// A runtime for etcd's client, on the calling thread.
+pub fn runtime() -> Result<Runtime> {
+    Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?)
 }
 
 /// How to reach the stores.

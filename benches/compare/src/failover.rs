@@ -15,7 +15,7 @@ use support::{Moment, Poller};
 use crate::contestant::Contestant;
 use crate::environment::{Programs, Storage, Stores, start_etcd};
 use crate::floor::{self, Floor};
-use crate::group::{Group, WAIT_TIMEOUT};
+use crate::group::{Group, Member, WAIT_TIMEOUT, in_parallel};
 use crate::stats::Times;
 use crate::watcher::Watcher;
 
@@ -27,19 +27,19 @@ pub const CLEAN_POLL_INTERVAL: Duration = Duration::from_micros(500);
 pub const CRASH_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often an application polls the leader's own sidecar. The next leader must wait until the last answer has
 /// expired.
-pub const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How many trials of one contestant run before the next contestant's turn.
-pub const TRIALS_IN_A_ROW: usize = 5;
+const TRIALS_IN_A_ROW: usize = 5;
 /// A standby of client-go tries again after its retry period of 2 s and a random time of up to 1.2 times as much.
 const ATTEMPT_INTERVAL_MAX: Duration = Duration::from_millis(4400);
 /// The time between two crashes, so that no two locks expire together.
-pub const STAGGER: Duration = Duration::from_millis(350);
+const STAGGER: Duration = Duration::from_millis(350);
 /// The number of elections of each contestant in which leaders crash at the same time. Most of a crash is waiting.
-pub const PARALLEL_CRASHES: usize = 2;
+const PARALLEL_CRASHES: usize = 2;
 /// On storage without requirements, only one of this many stops is measured.
 const REDUCED_STOPS_DIVISOR: usize = 5;
 /// How much longer each flush takes on a slower disk, such as a network volume in a cloud.
-pub const EXTRA_FLUSH_TIME: Duration = Duration::from_millis(3);
+const EXTRA_FLUSH_TIME: Duration = Duration::from_millis(3);
 
 /// The result of one trial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,17 +54,31 @@ pub struct Trial {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Trials(pub Vec<Trial>);
 
-impl Trials {
-    /// The times of all trials from the signal.
-    #[expect(clippy::wrong_self_convention, reason = "the times from something, not a conversion from it")]
-    pub fn from_signal(&self) -> Times {
-        self.0.iter().map(|trial| trial.from_signal).collect()
-    }
+/// The moment from which a trial's time counts.
+#[derive(Clone, Copy)]
+pub enum Origin {
+    Signal,
+    Release,
+}
 
-    /// The times from the deletion of the lock, for the trials in which a watcher saw it.
-    #[expect(clippy::wrong_self_convention, reason = "the times from something, not a conversion from it")]
-    pub fn from_release(&self) -> Times {
-        self.0.iter().filter_map(|trial| trial.from_release).collect()
+impl Origin {
+    /// The name in tables.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Signal => "the signal",
+            Self::Release => "the lock's deletion",
+        }
+    }
+}
+
+impl Trials {
+    /// The times of the trials that have this moment.
+    pub fn times(&self, origin: Origin) -> Times {
+        let time = |trial: &Trial| match origin {
+            Origin::Signal => Some(trial.from_signal),
+            Origin::Release => trial.from_release,
+        };
+        self.0.iter().filter_map(time).collect()
     }
 }
 
@@ -75,6 +89,13 @@ pub struct Failover {
     pub clean: Vec<CleanStops>,
     /// kill -9, with etcd on disk.
     pub crash: Vec<(Contestant, Trials)>,
+}
+
+impl Failover {
+    /// The stops with etcd on the normal disk.
+    pub fn on_disk(&self) -> Option<&CleanStops> {
+        self.clean.iter().find(|it| it.storage == Storage::Disk)
+    }
 }
 
 /// SIGTERM with the store on one kind of storage.
@@ -91,10 +112,8 @@ pub struct CleanStops {
 /// How many trials each contestant gets.
 #[derive(Clone, Copy, Debug)]
 pub struct Amount {
-    /// With SIGTERM.
-    pub clean: usize,
-    /// With kill -9.
-    pub crash: usize,
+    /// With SIGTERM, and as many with kill -9.
+    pub trials: usize,
     /// Whether to measure only Bellwether and the floor.
     pub alone: bool,
 }
@@ -102,7 +121,7 @@ pub struct Amount {
 impl Amount {
     /// The number of stops on storage without requirements.
     pub const fn reduced_stops(self) -> usize {
-        self.clean.div_ceil(REDUCED_STOPS_DIVISOR)
+        self.trials.div_ceil(REDUCED_STOPS_DIVISOR)
     }
 
     fn contestants(self) -> impl Iterator<Item = Contestant> {
@@ -118,36 +137,26 @@ pub fn stops(programs: &Programs, amount: Amount) -> Result<Vec<CleanStops>> {
     let api_server = ApiServer::start()?;
     let on = |storage: Storage| {
         let etcd = start_etcd(storage, ClientTls::Off)?;
-        let (clean_stops, _stall) = match storage {
-            Storage::Disk => (amount.clean, None),
+        let (trials, _stall) = match storage {
+            Storage::Disk => (amount.trials, None),
             Storage::SlowDisk => {
                 let pid = etcd.pid(0).context("etcd has ended")?;
                 (amount.reduced_stops(), Some(DiskStall::begin(pid, EXTRA_FLUSH_TIME)?))
             }
             Storage::Memory => (amount.reduced_stops(), None),
         };
-        let amount = Amount { clean: clean_stops, ..amount };
+        let amount = Amount { trials, ..amount };
         clean(programs, &Stores::of(&etcd, Some(&api_server)), storage, amount)
     };
     [Storage::Disk, Storage::SlowDisk, Storage::Memory].into_iter().map(on).collect()
-}
-
-/// Ends leaders with kill -9.
-///
-/// # Errors
-/// When a program does not start, or no other candidate takes over.
-pub fn crashes(programs: &Programs, amount: Amount) -> Result<Vec<(Contestant, Trials)>> {
-    let api_server = ApiServer::start()?;
-    let etcd = start_etcd(Storage::Disk, ClientTls::Off)?;
-    crash(programs, &Stores::of(&etcd, Some(&api_server)), amount)
 }
 
 fn clean(programs: &Programs, stores: &Stores, storage: Storage, amount: Amount) -> Result<CleanStops> {
     let mut floor = Floor::default();
     let mut trials: BTreeMap<Contestant, Trials> = BTreeMap::new();
     let mut done = 0;
-    while done < amount.clean {
-        let in_a_row = TRIALS_IN_A_ROW.min(amount.clean - done);
+    while done < amount.trials {
+        let in_a_row = TRIALS_IN_A_ROW.min(amount.trials - done);
         // Contestants on the API server do not depend on etcd's storage.
         for contestant in amount.contestants().filter(|it| it.is_on_etcd() || storage == Storage::Disk) {
             floor.extend(&floor::measure(&stores.etcd, 1)?);
@@ -157,7 +166,7 @@ fn clean(programs: &Programs, stores: &Stores, storage: Storage, amount: Amount)
         }
         floor.extend(&floor::measure(&stores.etcd, in_a_row)?);
         done += in_a_row;
-        eprintln!("failover, SIGTERM, etcd {}: {done} of {}", storage.name(), amount.clean);
+        eprintln!("failover, SIGTERM, etcd {}: {done} of {}", storage.name(), amount.trials);
     }
     Ok(CleanStops { storage, floor, trials: trials.into_iter().collect() })
 }
@@ -210,16 +219,25 @@ fn stop_leader(group: &mut Group<'_>, leader: usize, watcher: Option<&Watcher>) 
     let now = Moment::now();
     let fresh = application.wait_for(now, now.after(WAIT_TIMEOUT), |sample| sample.leading().is_some());
     fresh.context("the leader does not answer 200")?;
+    terminate(&mut group.members[leader], &pollers, watcher)
+}
+
+/// Sends SIGTERM to the leader, and waits until one of the pollers sees the next one.
+pub fn terminate(leader: &mut Member, pollers: &[Poller], watcher: Option<&Watcher>) -> Result<Trial> {
     let signalled = Moment::now();
-    group.members[leader].signal(Signal::SIGTERM)?;
-    let led = first_leading(&pollers, signalled)?;
+    leader.signal(Signal::SIGTERM)?;
+    let led = first_leading(pollers, signalled)?;
     let released = watcher.map(|watcher| watcher.next_deletion(WAIT_TIMEOUT)).transpose()?;
     Ok(Trial { from_signal: led.since(signalled), from_release: released.map(|released| led.since(released)) })
 }
 
 fn poll_others(group: &Group<'_>, leader: usize, interval: Duration) -> Result<Vec<Poller>> {
-    let others = group.members.iter().enumerate().filter(|(it, _)| *it != leader);
-    let pollers = others.map(|(_, member)| member.poll(interval)).collect::<Result<Vec<_>>>()?;
+    poll_all((0..group.members.len()).filter(|it| *it != leader).map(|it| &group.members[it]), interval)
+}
+
+/// Returns when each of them has answered.
+pub fn poll_all<'a>(members: impl Iterator<Item = &'a Member>, interval: Duration) -> Result<Vec<Poller>> {
+    let pollers = members.map(|member| member.poll(interval)).collect::<Result<Vec<_>>>()?;
     let begun = Moment::now();
     for poller in &pollers {
         poller.wait_for(begun, begun.after(WAIT_TIMEOUT), |_| true).context("a member does not answer")?;
@@ -242,7 +260,14 @@ pub fn first_leading(pollers: &[Poller], since: Moment) -> Result<Moment> {
     }
 }
 
-fn crash(programs: &Programs, stores: &Stores, amount: Amount) -> Result<Vec<(Contestant, Trials)>> {
+/// Ends leaders with kill -9.
+///
+/// # Errors
+/// When a program does not start, or no other candidate takes over.
+pub fn crashes(programs: &Programs, amount: Amount) -> Result<Vec<(Contestant, Trials)>> {
+    let api_server = ApiServer::start()?;
+    let etcd = start_etcd(Storage::Disk, ClientTls::Off)?;
+    let stores = Stores::of(&etcd, Some(&api_server));
     // Contestants that try a hundred times a second would disturb the others.
     let (busy, quiet): (Vec<_>, Vec<_>) = amount.contestants().partition(|it| it.is_busy());
     let mut trials: BTreeMap<Contestant, Trials> = BTreeMap::new();
@@ -250,10 +275,10 @@ fn crash(programs: &Programs, stores: &Stores, amount: Amount) -> Result<Vec<(Co
         let mut groups = Vec::new();
         for election in 0..PARALLEL_CRASHES {
             for &contestant in &contestants {
-                groups.push(CrashGroup::start(contestant, programs, stores, &format!("{name}-{election}"))?);
+                groups.push(CrashGroup::start(contestant, programs, &stores, &format!("{name}-{election}"))?);
             }
         }
-        let rounds = amount.crash.div_ceil(PARALLEL_CRASHES);
+        let rounds = amount.trials.div_ceil(PARALLEL_CRASHES);
         for done in 1..=rounds {
             for (contestant, trial) in crash_round(&mut groups)? {
                 trials.entry(contestant).or_default().0.push(trial);
@@ -301,17 +326,8 @@ impl<'a> CrashGroup<'a> {
 
 /// One crash in each group, in parallel but not at the same moment.
 fn crash_round(groups: &mut [CrashGroup<'_>]) -> Result<Vec<(Contestant, Trial)>> {
-    std::thread::scope(|scope| {
-        let trials: Vec<_> = (0..)
-            .zip(groups)
-            .map(|(turn, it)| scope.spawn(move || (it.group.contestant, it.crash(STAGGER * turn))))
-            .collect();
-        trials
-            .into_iter()
-            .map(|trial| {
-                let (contestant, trial) = trial.join().map_err(|_panic| anyhow::anyhow!("a trial has a bug"))?;
-                Ok((contestant, trial.with_context(|| format!("{}, kill -9", contestant.name()))?))
-            })
-            .collect()
+    in_parallel((0..).zip(groups), |(turn, it)| {
+        let contestant = it.group.contestant;
+        Ok((contestant, it.crash(STAGGER * turn).with_context(|| format!("{}, kill -9", contestant.name()))?))
     })
 }

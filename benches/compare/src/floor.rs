@@ -11,6 +11,7 @@ use etcd_client::{Client, Compare, CompareOp, EventType, PutOptions, Txn, TxnOp}
 use serde::{Deserialize, Serialize};
 use support::Moment;
 
+use crate::environment::runtime;
 use crate::group::SETTLE;
 use crate::stats::Times;
 
@@ -40,8 +41,7 @@ impl Floor {
 /// # Errors
 /// When etcd refuses.
 pub fn measure(endpoint: &str, trials: usize) -> Result<Floor> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async {
+    runtime()?.block_on(async {
         let mut client = Client::connect([endpoint], None).await?;
         let mut floor = Floor::default();
         for _ in 0..trials {

@@ -1,15 +1,15 @@
 //! The processes of one contestant in one election.
 
 use std::fs::File;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail};
 use nix::sys::signal::Signal;
-use support::ports::free_loopback_address;
-use support::{HttpClient, Moment, Poller, PollerOptions, Process};
+use support::{HttpClient, Moment, Poller, PollerOptions, Process, wait_for};
 
-use crate::contestant::{Addresses, Contestant};
+use crate::contestant::Contestant;
 use crate::environment::{Programs, Stores};
 
 /// The deadline for a start, an election or an exit, which take seconds on a busy machine.
@@ -24,12 +24,36 @@ pub const SETTLE: Duration = Duration::from_millis(500);
 /// One process.
 pub struct Member {
     contestant: Contestant,
-    identity: String,
-    addresses: Addresses,
+    election: String,
+    pub identity: String,
+    http: SocketAddr,
     process: Process,
 }
 
 impl Member {
+    /// Starts it, with its log in target/bench/log.
+    pub fn start(
+        contestant: Contestant,
+        programs: &Programs,
+        stores: &Stores,
+        election: &str,
+        identity: &str,
+    ) -> Result<Self> {
+        let (mut command, http) = contestant.command(programs, stores, election, identity)?;
+        let log = Path::new("target/bench/log");
+        std::fs::create_dir_all(log)?;
+        command.stderr(File::create(log.join(identity))?);
+        let (election, identity) = (election.to_owned(), identity.to_owned());
+        Ok(Self { contestant, election, identity, http, process: Process::spawn(command)? })
+    }
+
+    /// Waits until it has ended, and starts it again with the same name.
+    pub fn restart(&mut self, programs: &Programs, stores: &Stores) -> Result<()> {
+        self.process.wait_exit(WAIT_TIMEOUT).with_context(|| self.identity.clone())?;
+        *self = Self::start(self.contestant, programs, stores, &self.election, &self.identity)?;
+        Ok(())
+    }
+
     /// Its process id.
     pub fn pid(&self) -> u32 {
         self.process.pid()
@@ -37,7 +61,7 @@ impl Member {
 
     /// Whether it says that it leads; `None` when it does not answer.
     pub fn leads(&self) -> Option<bool> {
-        let answer = HttpClient::new(self.addresses.http, REQUEST_TIMEOUT).get("/leader").ok()?;
+        let answer = HttpClient::new(self.http, REQUEST_TIMEOUT).get("/leader").ok()?;
         Some(self.contestant.reports_leading(&self.identity, &answer))
     }
 
@@ -54,7 +78,7 @@ impl Member {
     /// # Errors
     /// When no thread can be started.
     pub fn poll(&self, interval: Duration) -> Result<Poller> {
-        Poller::start(self.addresses.http, PollerOptions { interval, ..PollerOptions::default() })
+        Poller::start(self.http, PollerOptions { interval, ..PollerOptions::default() })
     }
 }
 
@@ -82,55 +106,32 @@ impl<'a> Group<'a> {
         members: usize,
     ) -> Result<Self> {
         let mut group = Self { contestant, programs, stores, election: election.to_owned(), members: Vec::new() };
-        for member in 0..members {
-            let started = group.start_member(&contestant.identity(member))?;
+        for _ in 0..members {
+            let started = group.next_member()?;
             group.members.push(started);
         }
         group.wait_until_settled()?;
         Ok(group)
     }
 
-    /// Starts one more process, behind the others.
-    ///
-    /// # Errors
-    /// When it does not start, or does not answer.
-    pub fn join(&mut self) -> Result<()> {
-        let started = self.start_member(&self.contestant.identity(self.members.len()))?;
-        self.members.push(started);
-        self.wait_until_settled()?;
-        Ok(())
-    }
-
     /// Starts this many more processes, one after another: each has its port before the next one looks for a free one.
     ///
     /// # Errors
     /// When one does not start, or does not answer.
-    pub fn join_many(&mut self, members: usize) -> Result<()> {
+    pub fn join(&mut self, members: usize) -> Result<()> {
         for _ in 0..members {
-            let started = self.start_member(&self.contestant.identity(self.members.len()))?;
-            let deadline = Moment::now().after(WAIT_TIMEOUT);
-            while started.leads().is_none() {
-                ensure!(!deadline.passed(), "{} does not answer; see target/bench/log", started.identity);
-                std::thread::sleep(CHECK_INTERVAL);
-            }
+            let started = self.next_member()?;
+            let what = format!("{} answers; see target/bench/log", started.identity);
+            wait_for(&what, WAIT_TIMEOUT, || Ok(started.leads().is_some()))?;
             self.members.push(started);
         }
         self.wait_until_settled()?;
         Ok(())
     }
 
-    fn start_member(&self, identity: &str) -> Result<Member> {
-        let addresses = Addresses { http: free_loopback_address()?, telemetry: free_loopback_address()? };
-        let mut command = self.contestant.command(self.programs, self.stores, &self.election, identity, addresses)?;
-        let log = Path::new("target/bench/log");
-        std::fs::create_dir_all(log)?;
-        command.stderr(File::create(log.join(identity))?);
-        Ok(Member {
-            contestant: self.contestant,
-            identity: identity.to_owned(),
-            addresses,
-            process: Process::spawn(command)?,
-        })
+    fn next_member(&self) -> Result<Member> {
+        let identity = self.contestant.identity(self.members.len());
+        Member::start(self.contestant, self.programs, self.stores, &self.election, &identity)
     }
 
     /// Waits until exactly one process leads and all others answer, and then a little longer.
@@ -163,9 +164,17 @@ impl<'a> Group<'a> {
     /// # Errors
     /// When it has not ended, or does not start.
     pub fn replace(&mut self, member: usize) -> Result<()> {
-        let identity = self.members[member].identity.clone();
-        self.members[member].process.wait_exit(WAIT_TIMEOUT).with_context(|| identity.clone())?;
-        self.members[member] = self.start_member(&identity)?;
-        Ok(())
+        self.members[member].restart(self.programs, self.stores)
     }
+}
+
+/// Measures each item in its own thread.
+pub fn in_parallel<I: Send, T: Send>(
+    items: impl IntoIterator<Item = I>,
+    measure: impl Fn(I) -> Result<T> + Sync,
+) -> Result<Vec<T>> {
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = items.into_iter().map(|item| scope.spawn(|| measure(item))).collect();
+        threads.into_iter().map(|thread| thread.join().map_err(|_panic| anyhow!("a measurement has a bug"))?).collect()
+    })
 }

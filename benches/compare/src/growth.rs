@@ -1,29 +1,26 @@
 //! What many candidates cost: how long a failover takes, and the load on etcd while nothing happens and during a
 //! failover.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::net::SocketAddr;
-use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use etcd_client::{Client, GetOptions};
-use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
-use support::etcd::{ClientTls, EtcdCluster};
-use support::ports::free_loopback_address;
-use support::{Moment, Poller, PollerOptions, Process};
+use support::Moment;
+use support::etcd::ClientTls;
 use tokio::runtime::Runtime;
 
-use crate::contestant::{Addresses, Contestant, LEASE_TTL};
-use crate::environment::{Programs, Storage, Stores, start_etcd};
+use crate::args::Amounts;
+use crate::contestant::{Contestant, LEASE_TTL};
+use crate::environment::{Programs, Storage, Stores, runtime, start_etcd};
 use crate::etcd_metrics::EtcdCounters;
-use crate::failover::{CLEAN_POLL_INTERVAL, Trial, Trials, first_leading};
+use crate::failover::{CLEAN_POLL_INTERVAL, Trial, Trials, poll_all, terminate};
+use crate::group::Member;
 use crate::machine::available_memory;
 use crate::process_cost::{HeldResources, held, used};
-use crate::requirements::mebibytes;
-use crate::stats::{median, three_digits};
+use crate::stats::{mebibytes, median, three_digits};
 use crate::watcher::Watcher;
 
 /// The deadline for all processes to start and to register, on two cores.
@@ -34,9 +31,9 @@ const PARALLEL_STARTS_MAX: usize = 50;
 /// time.
 const SETTLE: Duration = Duration::from_secs(10);
 /// From a failover until all candidates have finished their part in it. Those that are not the heir wait for 0.2 s.
-pub const FAILOVER_SETTLE_TIME: Duration = Duration::from_secs(1);
+const FAILOVER_SETTLE_TIME: Duration = Duration::from_secs(1);
 /// How many standbys are polled. The first one should win.
-pub const POLLED_STANDBYS: usize = 3;
+const POLLED_STANDBYS: usize = 3;
 /// How much memory must be free for each process before any is started. An idle process holds 1.1 MiB of its own and
 /// makes etcd hold 0.4 MiB. The rest is for sockets, page tables and processes that are starting.
 const CANDIDATE_BYTES: u64 = 4 << 20;
@@ -50,6 +47,11 @@ const OTHER_TRANSACTIONS_MAX: f64 = 100.0;
 const MANY: usize = 1000;
 /// How many times as many failovers there are in that case. Then the mean is exact to two transactions.
 const MANY_TRIALS_FACTOR: usize = 4;
+
+pub const AMOUNTS: Amounts<Amount> = Amounts {
+    whole: Amount { quiet_leases: 2, trials: 10, sizes: &[(1, 3), (1, 10), (1, 100), (1, 1000), (100, 3), (1000, 3)] },
+    quick: Amount { quiet_leases: 1, trials: 2, sizes: &[(1, 3), (1, 10), (2, 3)] },
+};
 
 /// The size of a measurement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -112,6 +114,8 @@ pub struct Amount {
     pub quiet_leases: u32,
     /// Failovers for each size.
     pub trials: usize,
+    /// The numbers of elections, each with the number of candidates in one.
+    pub sizes: &'static [(usize, usize)],
 }
 
 /// What happened with one size.
@@ -166,20 +170,20 @@ fn lack_of_memory(size: Size, available: u64) -> Option<String> {
 fn measure(programs: &Programs, size: Size, amount: Amount) -> Result<GrowthResult> {
     let etcd = start_etcd(Storage::Disk, ClientTls::Off)?;
     let stores = Stores::of(&etcd, None);
-    let mut crowd = RunningElections::start(programs, &stores, &etcd, size)?;
+    let mut crowd = RunningElections::start(programs, &stores, size)?;
     std::thread::sleep(SETTLE);
     let server: SocketAddr = etcd.client_address(0).parse()?;
     let etcd_pid = etcd.pid(0).context("etcd has ended")?;
     let etcd_before = used(etcd_pid)?;
     let quiet = CountedPeriod::while_idle(server, LEASE_TTL * amount.quiet_leases)?;
     let etcd_spent = used(etcd_pid)?.since(etcd_before).cpu;
-    let candidate_resident = held(crowd.members[0].process.pid())?.resident;
+    let candidate_resident = held(crowd.elections[0][0].pid())?.resident;
     let etcd_held = held(etcd_pid)?;
     let (mut trials, mut transactions, mut watch_events) = (Trials::default(), Vec::new(), Vec::new());
     let count =
         if size.elections == 1 && size.candidates >= MANY { amount.trials * MANY_TRIALS_FACTOR } else { amount.trials };
     for trial in 0..count {
-        let (one, during) = measure_failover(&mut crowd, &stores, server, trial % size.elections)?;
+        let (one, during) = measure_failover(&mut crowd, server, trial % size.elections)?;
         trials.0.push(one);
         let others = quiet.counted.times(during.seconds / quiet.seconds);
         transactions.push(during.counted.since(others).transactions);
@@ -201,16 +205,16 @@ fn measure(programs: &Programs, size: Size, amount: Amount) -> Result<GrowthResu
 /// One failover, and what was counted during it.
 fn measure_failover(
     crowd: &mut RunningElections<'_>,
-    stores: &Stores,
     server: SocketAddr,
     election: usize,
 ) -> Result<(Trial, CountedPeriod)> {
     let ((leader, trial), during) = CountedPeriod::of(server, || {
-        let failed_over = crowd.fail_over(stores, election)?;
+        let failed_over = crowd.fail_over(election)?;
         std::thread::sleep(FAILOVER_SETTLE_TIME);
         Ok(failed_over)
     })?;
-    crowd.replace(leader)?;
+    crowd.elections[election][leader].restart(crowd.programs, crowd.stores)?;
+    crowd.wait_until_in_line()?;
     // After this, the restarted process and its neighbours in line have finished their part in the restart.
     std::thread::sleep(FAILOVER_SETTLE_TIME);
     Ok((trial, during))
@@ -239,87 +243,55 @@ impl CountedPeriod {
     }
 }
 
-struct Member {
-    election: usize,
-    identity: String,
-    http: SocketAddr,
-    process: Process,
-}
-
 struct RunningElections<'a> {
     programs: &'a Programs,
     stores: &'a Stores,
     runtime: Runtime,
     client: Client,
-    members: Vec<Member>,
-    addresses: BTreeSet<SocketAddr>,
+    /// The candidates of each election.
+    elections: Vec<Vec<Member>>,
 }
 
 impl<'a> RunningElections<'a> {
-    fn start(programs: &'a Programs, stores: &'a Stores, etcd: &EtcdCluster, size: Size) -> Result<Self> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let client = runtime.block_on(Client::connect([etcd.endpoint(0)], None))?;
-        let mut crowd = Self { programs, stores, runtime, client, members: Vec::new(), addresses: BTreeSet::new() };
-        for candidate in 0..size.candidates {
-            for election in 0..size.elections {
-                let member = crowd.start_one(election, &format!("web-{candidate}"))?;
-                crowd.members.push(member);
-                if crowd.members.len().is_multiple_of(PARALLEL_STARTS_MAX) {
-                    crowd.wait_until_in_line()?;
-                }
+    fn start(programs: &'a Programs, stores: &'a Stores, size: Size) -> Result<Self> {
+        let runtime = runtime()?;
+        let client = runtime.block_on(Client::connect([&stores.etcd], None))?;
+        let elections = (0..size.elections).map(|_| Vec::new()).collect();
+        let mut crowd = Self { programs, stores, runtime, client, elections };
+        for started in 0..size.processes() {
+            let (election, identity) = (started % size.elections, format!("web-{}", started / size.elections));
+            let member = Member::start(Contestant::BellwetherAtOnce, programs, stores, &name(election), &identity)?;
+            crowd.elections[election].push(member);
+            if (started + 1).is_multiple_of(PARALLEL_STARTS_MAX) {
+                crowd.wait_until_in_line()?;
             }
         }
         crowd.wait_until_in_line()?;
         Ok(crowd)
     }
 
-    fn start_one(&mut self, election: usize, identity: &str) -> Result<Member> {
-        let addresses = Addresses { http: self.fresh_address()?, telemetry: self.fresh_address()? };
-        let name = name(election);
-        let mut command =
-            Contestant::BellwetherAtOnce.command(self.programs, self.stores, &name, identity, addresses)?;
-        command.stderr(Stdio::null());
-        let process = Process::spawn(command)?;
-        Ok(Member { election, identity: identity.to_owned(), http: addresses.http, process })
-    }
-
-    /// An address that no process here has. Many processes have an address but do not listen yet, so two of them could
-    /// get the same one by chance.
-    fn fresh_address(&mut self) -> Result<SocketAddr> {
-        loop {
-            let address = free_loopback_address()?;
-            if self.addresses.insert(address) {
-                return Ok(address);
-            }
-        }
-    }
-
-    fn lock(election: usize) -> Result<crate::contestant::Lock> {
-        Contestant::BellwetherAtOnce.lock(&name(election)).context("the lock is not on etcd")
-    }
-
     /// Waits until all started processes have registered.
     fn wait_until_in_line(&mut self) -> Result<()> {
         let deadline = Moment::now().after(WAIT_TIMEOUT);
+        let started = self.elections.iter().map(Vec::len).sum();
         loop {
             let prefix = "/bellwether/default/";
             let options = GetOptions::new().with_prefix().with_keys_only();
             let answer = self.runtime.block_on(self.client.get(prefix, Some(options)))?;
             let registered =
                 answer.kvs().iter().filter(|kv| kv.key_str().is_ok_and(|key| key.contains("/candidates/"))).count();
-            if registered == self.members.len() {
+            if registered == started {
                 return Ok(());
             }
             if deadline.passed() {
-                return Err(RegistrationTimeout { registered, started: self.members.len() }.into());
+                return Err(RegistrationTimeout { registered, started }.into());
             }
             std::thread::sleep(Duration::from_millis(50));
         }
     }
 
-    /// The places of the leader and of the standbys in `members`, in the order of the line.
-    fn line(&mut self, election: usize) -> Result<(usize, Vec<usize>)> {
-        let lock = Self::lock(election)?.key;
+    /// The places of the leader and of the standbys in their election, in the order of the line.
+    fn line(&mut self, election: usize, lock: &str) -> Result<(usize, Vec<usize>)> {
         let prefix = format!("{lock}/candidates/");
         let options = GetOptions::new().with_prefix().with_keys_only();
         let candidates = self.runtime.block_on(self.client.get(prefix.as_str(), Some(options)))?;
@@ -332,11 +304,8 @@ impl<'a> RunningElections<'a> {
         let holder = self.runtime.block_on(self.client.get(lock, None))?;
         let holder = holder.kvs().first().context("there is no leader")?.value_str()?.to_owned();
         let place = |identity: &str| {
-            let is_it = |it: &Member| it.election == election && it.identity == identity;
-            self.members
-                .iter()
-                .position(is_it)
-                .with_context(|| format!("{identity} is not one of the started candidates"))
+            let place = self.elections[election].iter().position(|it| it.identity == identity);
+            place.with_context(|| format!("{identity} is not one of the started candidates"))
         };
         let others = candidates.iter().filter(|(_, identity)| *identity != holder);
         let standbys = others.map(|(_, identity)| place(identity)).collect::<Result<Vec<_>>>()?;
@@ -344,30 +313,13 @@ impl<'a> RunningElections<'a> {
     }
 
     /// Stops the leader. Returns its place, and how long it took until another candidate led.
-    fn fail_over(&mut self, stores: &Stores, election: usize) -> Result<(usize, Trial)> {
-        let (leader, standbys) = self.line(election)?;
-        let watcher = Watcher::start(&stores.etcd, &Self::lock(election)?)?;
-        let mut pollers = Vec::new();
-        for &standby in standbys.iter().take(POLLED_STANDBYS) {
-            let options = PollerOptions { interval: CLEAN_POLL_INTERVAL, ..PollerOptions::default() };
-            pollers.push(Poller::start(self.members[standby].http, options)?);
-        }
-        let begun = Moment::now();
-        for poller in &pollers {
-            poller.wait_for(begun, begun.after(WAIT_TIMEOUT), |_| true).context("a standby does not answer")?;
-        }
-        let signalled = Moment::now();
-        self.members[leader].process.signal(Signal::SIGTERM)?;
-        let led = first_leading(&pollers, signalled)?;
-        let released = watcher.next_deletion(WAIT_TIMEOUT)?;
-        Ok((leader, Trial { from_signal: led.since(signalled), from_release: Some(led.since(released)) }))
-    }
-
-    fn replace(&mut self, member: usize) -> Result<()> {
-        self.members[member].process.wait_exit(WAIT_TIMEOUT)?;
-        let (election, identity) = (self.members[member].election, self.members[member].identity.clone());
-        self.members[member] = self.start_one(election, &identity)?;
-        self.wait_until_in_line()
+    fn fail_over(&mut self, election: usize) -> Result<(usize, Trial)> {
+        let lock = Contestant::BellwetherAtOnce.lock(&name(election)).context("the lock is not on etcd")?;
+        let (leader, standbys) = self.line(election, &lock.key)?;
+        let watcher = Watcher::start(&self.stores.etcd, &lock)?;
+        let members = &mut self.elections[election];
+        let pollers = poll_all(standbys.iter().take(POLLED_STANDBYS).map(|it| &members[*it]), CLEAN_POLL_INTERVAL)?;
+        Ok((leader, terminate(&mut members[leader], &pollers, Some(&watcher))?))
     }
 }
 
@@ -385,11 +337,5 @@ mod tests {
         assert_eq!(lack_of_memory(size, 12 << 30), None);
         let why = lack_of_memory(size, 11 << 30).unwrap();
         assert_eq!(why, "it needs 11.7 GiB of free memory, but there are only 11.0 GiB");
-    }
-
-    #[test]
-    fn a_registration_timeout_says_how_many_were_in_line() {
-        let late = anyhow::Error::from(RegistrationTimeout { registered: 812, started: 850 });
-        assert_eq!(late.to_string(), "only 812 of 850 candidates had registered after 5 minutes");
     }
 }

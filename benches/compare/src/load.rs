@@ -17,14 +17,14 @@ use support::Moment;
 use crate::stats::Times;
 
 /// With this many connections, one slow answer does not delay the next request. A sidecar rarely has as many pollers.
-pub const CONNECTIONS: usize = 16;
+const CONNECTIONS: usize = 16;
 /// A server that is more than this many requests behind cannot handle the rate. That is a finding, not a latency.
 const BACKLOG_MAX: usize = 20_000;
 /// The largest answer. An answer of `/leader` is a tenth as large.
 const ANSWER_BYTES_MAX: usize = 8 * 1024;
 
 /// How connections are used.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize, clap::ValueEnum)]
 pub enum Connections {
     /// Each connection is opened only once.
     Kept,
@@ -32,17 +32,31 @@ pub enum Connections {
     Fresh,
 }
 
+impl Connections {
+    pub const ALL: [Self; 2] = [Self::Kept, Self::Fresh];
+
+    /// The name in tables and plots.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Kept => "kept connections",
+            Self::Fresh => "a connection per request",
+        }
+    }
+}
+
 /// The load to generate.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Load {
-    /// The server.
-    pub server: SocketAddr,
-    /// How connections are used.
-    pub connections: Connections,
-    /// Requests per second.
-    pub rate: u32,
-    /// For how long to send requests.
-    pub length: Duration,
+    /// The server
+    server: SocketAddr,
+    /// Requests per second
+    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+    rate: u32,
+    /// For how many milliseconds to send requests
+    millis: u64,
+    /// How connections are used
+    #[arg(ignore_case = true)]
+    connections: Connections,
 }
 
 /// A connection, and the request on it.
@@ -60,7 +74,7 @@ pub fn run(load: &Load) -> Result<Times> {
     let mut lanes: Vec<LoadConnection> =
         (0..CONNECTIONS).map(|_| LoadConnection { stream: None, due: None, answer: Vec::new() }).collect();
     let gap = Duration::from_secs(1) / load.rate;
-    let amount = u32::try_from((load.length.as_nanos() / gap.as_nanos()).max(1))?;
+    let amount = u32::try_from((Duration::from_millis(load.millis).as_nanos() / gap.as_nanos()).max(1))?;
     let begun = Moment::now().after(Duration::from_millis(10));
     let mut waiting: VecDeque<Moment> = VecDeque::new();
     let mut times = Times::default();
@@ -201,7 +215,7 @@ mod tests {
     #[test]
     fn a_stall_delays_every_request_that_is_due_during_it() {
         let server = server(20, Duration::from_millis(100));
-        let load = Load { server, connections: Connections::Fresh, rate: 500, length: Duration::from_millis(200) };
+        let load = Load { server, connections: Connections::Fresh, rate: 500, millis: 200 };
         let times = run(&load).unwrap();
         assert_eq!(times.len(), 100);
         // A request is due every 2 ms. So about fifty of them waited, for half of the stall on average.

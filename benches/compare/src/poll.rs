@@ -12,9 +12,10 @@ use anyhow::{Context as _, Result, ensure};
 use serde::{Deserialize, Serialize};
 use support::etcd::ClientTls;
 use support::ports::free_loopback_address;
-use support::{HttpClient, Moment, Process};
+use support::{HttpClient, Process, wait_for};
 
-use crate::contestant::{Addresses, Contestant};
+use crate::args::Amounts;
+use crate::contestant::Contestant;
 use crate::environment::{Programs, Storage, Stores, start_etcd};
 use crate::group::WAIT_TIMEOUT;
 use crate::load::Connections;
@@ -25,9 +26,17 @@ use crate::stats::{Times, median};
 const SERVER_CORE: &str = "0";
 const CLIENT_CORE: &str = "1";
 /// Connections of `wrk`. They keep a server busy all the time, and are far fewer than a sidecar's limit of 128.
-pub const WRK_CONNECTIONS: u32 = 32;
+const WRK_CONNECTIONS: u32 = 32;
+/// The length of a round at the highest rate.
+const WRK_ROUND: &str = "1s";
+/// The length of a round at a fixed rate. It is shorter than the time between two moments at which the machine does
+/// something else.
+const ROUND_MILLIS: &str = "200";
 /// The rates at which latency is measured, in percent of the Go handler's highest rate. The requirements use one half.
-pub const PARTS: [u32; 4] = [10, 25, 50, 75];
+const PARTS: [u32; 4] = [10, 25, 50, 75];
+
+pub const AMOUNTS: Amounts<Amount> =
+    Amounts { whole: Amount { rounds: 11, rounds_at_rate: 51 }, quick: Amount { rounds: 1, rounds_at_rate: 3 } };
 
 /// A server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -98,7 +107,7 @@ impl RateLatencies {
 }
 
 /// All results.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Polls {
     /// The highest rates, as medians of the rounds.
     pub most: Vec<HighestRate>,
@@ -113,13 +122,8 @@ pub struct Polls {
 pub struct Amount {
     /// Rounds of each server at its highest rate.
     pub rounds: usize,
-    /// The length of such a round.
-    pub length: Duration,
     /// Rounds of each server at each rate.
     pub rounds_at_rate: usize,
-    /// The length of such a round. It is shorter than the time between two moments at which the machine does something
-    /// else.
-    pub length_at_rate: Duration,
 }
 
 /// Measures all of it.
@@ -134,11 +138,11 @@ pub fn measure(programs: &Programs, amount: Amount) -> Result<Polls> {
     let servers = Server::ALL.map(|server| RunningServer::start(server, programs, &stores));
     let [bellwether, go] = servers;
     let servers = [bellwether?, go?];
-    let mut polls = Polls { most: Vec::new(), at_rate: Vec::new(), answer_bytes: Vec::new() };
+    let mut polls = Polls::default();
     for server in &servers {
         polls.answer_bytes.push((server.server, server.answer_bytes()?));
     }
-    for connections in [Connections::Kept, Connections::Fresh] {
+    for connections in Connections::ALL {
         let most = most(&servers, connections, amount)?;
         let of_go = most
             .iter()
@@ -159,22 +163,17 @@ struct RunningServer {
 
 impl RunningServer {
     fn start(server: Server, programs: &Programs, stores: &Stores) -> Result<Self> {
-        let address = free_loopback_address()?;
-        let addresses = Addresses { http: address, telemetry: free_loopback_address()? };
-        let command = match server {
-            Server::Bellwether => Contestant::Bellwether.command(programs, stores, "poll", "web-0", addresses)?,
+        let (command, address) = match server {
+            Server::Bellwether => Contestant::Bellwether.command(programs, stores, "poll", "web-0")?,
             Server::GoHandler => {
-                let mut handler = Command::new(programs.go.join("handler"));
-                handler.args(["--http", &address.to_string()]).stdin(Stdio::null()).stdout(Stdio::null());
-                handler
+                let (mut handler, address) = (Command::new(programs.go.join("handler")), free_loopback_address()?);
+                handler.args(["--http", &address.to_string()]);
+                (handler, address)
             }
         };
         let running = Self { server, address, process: Process::spawn(pinned(SERVER_CORE, &command))? };
-        let deadline = Moment::now().after(WAIT_TIMEOUT);
-        while running.client().get("/leader").map_or(0, |answer| answer.status) != 200 {
-            ensure!(!deadline.passed(), "{} does not answer 200", server.name());
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        let leads = || Ok(running.client().get("/leader").is_ok_and(|answer| answer.status == 200));
+        wait_for(&format!("{} answers 200", server.name()), WAIT_TIMEOUT, leads)?;
         Ok(running)
     }
 
@@ -208,7 +207,7 @@ fn most(servers: &[RunningServer], connections: Connections, amount: Amount) -> 
     for _ in 0..amount.rounds {
         for (server, rounds) in servers.iter().zip(&mut rounds) {
             let before = used(server.process.pid())?;
-            let (answers, per_second) = wrk(server.address, connections, amount.length)?;
+            let (answers, per_second) = wrk(server.address, connections)?;
             let spent = used(server.process.pid())?.since(before).cpu;
             rounds.push((per_second, answers / spent.as_secs_f64()));
         }
@@ -222,16 +221,9 @@ fn most(servers: &[RunningServer], connections: Connections, amount: Amount) -> 
 }
 
 /// Runs `wrk`. Returns the number of answers, and the answers per second.
-fn wrk(address: SocketAddr, connections: Connections, length: Duration) -> Result<(f64, f64)> {
+fn wrk(address: SocketAddr, connections: Connections) -> Result<(f64, f64)> {
     let mut wrk = Command::new("wrk");
-    wrk.args([
-        "--threads",
-        "1",
-        "--connections",
-        &WRK_CONNECTIONS.to_string(),
-        "--duration",
-        &format!("{}s", length.as_secs()),
-    ]);
+    wrk.args(["--threads", "1", "--connections", &WRK_CONNECTIONS.to_string(), "--duration", WRK_ROUND]);
     if connections == Connections::Fresh {
         wrk.args(["--header", "Connection: close"]);
     }
@@ -262,7 +254,7 @@ fn at_rates(
             .collect();
         for _ in 0..amount.rounds_at_rate {
             for (server, row) in servers.iter().zip(&mut rows) {
-                row.rounds.push(load(server.address, connections, rate, amount.length_at_rate)?);
+                row.rounds.push(load(server.address, connections, rate)?);
             }
         }
         all.extend(rows);
@@ -271,13 +263,9 @@ fn at_rates(
 }
 
 /// Runs [`crate::load::run`] in a process on the client's core.
-fn load(address: SocketAddr, connections: Connections, rate: u32, length: Duration) -> Result<Times> {
+fn load(address: SocketAddr, connections: Connections, rate: u32) -> Result<Times> {
     let mut command = Command::new(Path::new("/proc/self/exe").canonicalize()?);
-    command.args(["load", &address.to_string(), &rate.to_string(), &length.as_millis().to_string()]);
-    command.arg(match connections {
-        Connections::Kept => "kept",
-        Connections::Fresh => "fresh",
-    });
+    command.args(["load", &address.to_string(), &rate.to_string(), ROUND_MILLIS, &format!("{connections:?}")]);
     let output = pinned(CLIENT_CORE, &command).stdout(Stdio::piped()).stderr(Stdio::inherit()).output()?;
     ensure!(output.status.success(), "{rate} requests per second: {}", output.status);
     Ok(serde_json::from_slice(&output.stdout)?)

@@ -74,7 +74,8 @@ pub fn held(pid: u32) -> Result<HeldResources> {
     })
 }
 
-fn field(status: &str, name: &str) -> Result<u64> {
+/// The number after this name in a file such as /proc/meminfo.
+pub fn field(status: &str, name: &str) -> Result<u64> {
     let line = status.lines().find(|line| line.starts_with(name)).with_context(|| format!("no {name}"))?;
     Ok(line.split_whitespace().nth(1).with_context(|| format!("no number in {line}"))?.parse()?)
 }

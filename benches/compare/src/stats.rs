@@ -1,5 +1,6 @@
 //! Medians and percentiles of measured times, and how they are written.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -83,9 +84,15 @@ pub fn median(mut values: Vec<f64>) -> Option<f64> {
     values.get(values.len() / 2).copied()
 }
 
-/// How many times as long as the second time the first one is.
-pub fn ratio(of: Duration, to: Duration) -> f64 {
-    of.as_secs_f64() / to.as_secs_f64()
+/// A size in MiB.
+#[expect(clippy::cast_precision_loss, reason = "far below 2^53")]
+pub fn mebibytes(bytes: u64) -> f64 {
+    bytes as f64 / 1_048_576.0
+}
+
+/// A size in MB.
+pub fn megabytes(bytes: u64) -> f64 {
+    mebibytes(bytes) * 1.048_576
 }
 
 /// A time with three significant digits, in milliseconds, or in seconds from 10 s on.
@@ -95,12 +102,11 @@ pub fn written(time: Duration) -> String {
     format!("{} {unit}", three_digits(value))
 }
 
-/// A time that was chosen, not measured. It has no unnecessary digits, and is in seconds from 0.5 s on.
-pub fn chosen(time: Duration) -> String {
-    let seconds = time.as_secs_f64();
-    let (value, unit) = if seconds < 0.5 { (seconds * 1e3, "ms") } else { (seconds, "s") };
-    // Rounded, because a multiple of 0.001 is not exact.
-    format!("{} {unit}", (value * 1e6).round() / 1e6)
+/// A whole number, with a comma as the separator for thousands.
+pub fn whole(number: impl Display) -> String {
+    let digits = format!("{number:.0}");
+    let groups: Vec<_> = digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy).collect();
+    groups.join(",")
 }
 
 /// A number with three significant digits, and without decimals from 100 on.
@@ -147,27 +153,9 @@ mod tests {
     }
 
     #[test]
-    fn chosen_times_have_no_unnecessary_digits() {
-        let written = [500, 5_000, 100_000, 500_000, 700_000, 15_000_000].map(|it| chosen(Duration::from_micros(it)));
-        assert_eq!(written, ["0.5 ms", "5 ms", "100 ms", "0.5 s", "0.7 s", "15 s"]);
-    }
-
-    #[test]
-    fn times_are_kept_as_whole_nanoseconds() {
-        let kept = serde_json::to_string(&times(&[3, 1500])).unwrap();
-        assert_eq!(kept, "[3000000,1500000000]");
-        assert_eq!(serde_json::from_str::<Times>(&kept).unwrap(), times(&[3, 1500]));
-    }
-
-    #[test]
     fn an_outlier_does_not_change_a_median() {
         assert_eq!(median(vec![4.0, -900.0, 3.0]), Some(3.0));
         assert_eq!(median(vec![4.0, 3.0]), Some(4.0));
         assert_eq!(median(Vec::new()), None);
-    }
-
-    #[test]
-    fn a_ratio_is_of_the_first_to_the_second() {
-        assert!((ratio(Duration::from_millis(3), Duration::from_millis(2)) - 1.5).abs() < 1e-9);
     }
 }

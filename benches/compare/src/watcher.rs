@@ -10,6 +10,7 @@ use support::Moment;
 use tokio::sync::oneshot;
 
 use crate::contestant::Lock;
+use crate::environment::runtime;
 
 /// Far more than a trial causes.
 const PENDING_DELETIONS_MAX: usize = 64;
@@ -31,7 +32,7 @@ impl Watcher {
         let (stop, stopped) = oneshot::channel();
         let (begun, has_begun) = sync_channel(1);
         let (endpoint, lock) = (endpoint.to_owned(), lock.clone());
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let runtime = runtime()?;
         let watch = move || {
             let watching = async {
                 let options = lock.is_prefix.then(|| WatchOptions::new().with_prefix());

@@ -1,0 +1,254 @@
+//! The results as Markdown tables, which are also readable on a terminal.
+
+use std::time::Duration;
+
+use crate::contestant::Contestant;
+use crate::cost::Costs;
+use crate::failover::{Origin, Trials};
+use crate::floor::Floor;
+use crate::growth::GrowthResult;
+use crate::poll::Polls;
+use crate::requirements::{self, Requirement};
+use crate::results::Results;
+use crate::stats::{Times, mebibytes, megabytes, three_digits, whole, written};
+
+/// The cells of a row, each after the title of its column.
+type Row = Vec<(&'static str, String)>;
+
+/// Each table that has figures, with its name in docs/benchmarks.md.
+pub fn all(results: &Results) -> Vec<(String, String)> {
+    let mut all = vec![("run".to_owned(), run(results)), ("machine".to_owned(), machine(results))];
+    let mut add = |name: &str, text: String| all.push((name.to_owned(), text));
+    for clean in &results.failover.clean {
+        for origin in [Origin::Signal, Origin::Release] {
+            let name = format!("SIGTERM, etcd {}, from {}", clean.storage.name(), origin.name());
+            add(&name, failovers(&clean.trials, origin, Some(&clean.floor)));
+        }
+    }
+    let (crash, floor) = (&results.failover.crash, results.failover.on_disk().map(|clean| &clean.floor));
+    if !crash.is_empty() {
+        add("kill -9, from the signal", failovers(crash, Origin::Signal, None));
+        add("kill -9, from the lock's deletion", failovers(crash, Origin::Release, floor));
+    }
+    add("dead heir", table(&results.dead_heir, |(who, times)| percentiles("", who.name(), times)));
+    let deletion = [
+        ("until a watcher saw the deletion", &results.deletion.to_event),
+        ("until the old leader answered 503", &results.deletion.to_503),
+    ];
+    let deletion = deletion.into_iter().filter(|(_, times)| !times.is_empty());
+    add("deleted key", table(deletion, |(until, times)| percentiles("from sending the delete request", until, times)));
+    if let Some(polls) = &results.polls {
+        add("polls, highest rate", highest_rates(polls));
+        add("polls, latency", latencies(polls));
+    }
+    if let Some(costs) = &results.costs {
+        add("idle sidecars", idle(costs));
+        add("size and start", programs(costs));
+    }
+    add("many candidates, failovers", table(&results.growth, growth_failovers));
+    let left_out = results.left_out.iter().map(|why| format!("left out: {why}"));
+    add("many candidates, idle", with_notes(table(&results.growth, growth_idle), left_out));
+    add("requests to the API server", api_load(results));
+    add("requirements", verdict(&requirements::of(results)));
+    all.retain(|(_, text)| !text.is_empty());
+    all
+}
+
+/// Columns of numbers are aligned to the right. Without rows, the text is empty.
+fn table<T>(items: impl IntoIterator<Item = T>, row: impl Fn(T) -> Row) -> String {
+    let rows: Vec<Row> = items.into_iter().map(row).collect();
+    let Some(first) = rows.first() else { return String::new() };
+    let mut lines = vec![String::from("|"); rows.len() + 2];
+    for (column, (title, _)) in first.iter().enumerate() {
+        let cells: Vec<&str> = rows.iter().map(|row| row[column].1.as_str()).collect();
+        // The line below the titles has at least three characters in each column.
+        let width = cells.iter().chain([title]).map(|cell| cell.chars().count()).fold(3, usize::max);
+        let is_numbers = column > 0 && !cells.iter().any(|cell| cell.starts_with(char::is_alphabetic));
+        let rule = "-".repeat(width - 1) + if is_numbers { ":" } else { "-" };
+        for (line, cell) in lines.iter_mut().zip([*title, rule.as_str()].into_iter().chain(cells)) {
+            let cell = if is_numbers { format!(" {cell:>width$} |") } else { format!(" {cell:<width$} |") };
+            line.push_str(&cell);
+        }
+    }
+    lines.join("\n") + "\n"
+}
+
+/// Adds each note as a paragraph.
+fn with_notes(text: String, notes: impl IntoIterator<Item = String>) -> String {
+    notes.into_iter().fold(text, |text, note| format!("{text}\n{note}\n"))
+}
+
+fn run(results: &Results) -> String {
+    let (date, minutes, command) = (&results.date, results.took.as_secs().div_ceil(60), &results.command);
+    let again = results
+        .again
+        .iter()
+        .map(|it| format!("The part `{}` was measured again on {}, with Bellwether {}.", it.part, it.date, it.version));
+    with_notes(format!("This run began on {date}, and took {minutes} minutes:\n\n```sh\n{command}\n```\n"), again)
+}
+
+fn machine(results: &Results) -> String {
+    let machine = &results.machine;
+    let facts = [
+        ("processor", machine.processor.clone()),
+        ("cores", machine.cores.to_string()),
+        ("memory", format!("{} GiB", three_digits(mebibytes(machine.memory) / 1024.0))),
+        ("Linux", machine.kernel.clone()),
+        ("file system of \"on disk\"", machine.file_system.clone()),
+        ("append of 4 KiB and fdatasync there, median", written(machine.append)),
+    ];
+    let facts = table(facts, |(name, value)| vec![("machine", name.to_owned()), ("", value)]);
+    let versions = results.versions.iter().cloned();
+    facts + "\n" + &table(versions, |(name, version)| vec![("program or library", name), ("version", version)])
+}
+
+fn verdict(all: &[Requirement]) -> String {
+    let table = table(all, |it| {
+        vec![
+            ("requirement", it.what.clone()),
+            ("bound", it.formatted_bound()),
+            ("measured", it.formatted_measurement()),
+            ("holds", if it.holds() { "yes" } else { "**NO**" }.to_owned()),
+        ]
+    });
+    format!("{} of {} requirements hold.\n\n{table}", all.iter().filter(|it| it.holds()).count(), all.len())
+}
+
+fn percentile(times: &Times, percent: f64) -> String {
+    times.percentile(percent).map_or_else(String::new, written)
+}
+
+fn percentiles(title: &'static str, name: &str, times: &Times) -> Row {
+    vec![
+        (title, name.to_owned()),
+        ("trials", times.len().to_string()),
+        ("median", percentile(times, 50.0)),
+        ("p95", percentile(times, 95.0)),
+        ("p99", percentile(times, 99.0)),
+        ("longest", percentile(times, 100.0)),
+    ]
+}
+
+/// One row for each contestant that has such times, after the rows of the floor.
+fn failovers(trials: &[(Contestant, Trials)], origin: Origin, floor: Option<&Floor>) -> String {
+    let floors =
+        floor.map(|it| [("floor", it.settled.clone()), ("floor, right after other requests", it.busy.clone())]);
+    let contestants = trials.iter().map(|(who, trials)| (who.name(), trials.times(origin)));
+    let rows = floors.into_iter().flatten().chain(contestants).filter(|(_, times)| !times.is_empty());
+    table(rows, |(name, times)| {
+        let mut row = percentiles("", name, &times);
+        if let Some((median, floor)) = times.median().zip(floor.and_then(|floor| floor.settled.median())) {
+            row.push(("median ÷ floor's", three_digits(median.div_duration_f64(floor))));
+        }
+        row
+    })
+}
+
+fn highest_rates(polls: &Polls) -> String {
+    let table = table(&polls.most, |it| {
+        vec![
+            ("", it.server.name().to_owned()),
+            ("connections", it.connections.name().to_owned()),
+            ("answers per second", whole(it.per_second)),
+            ("answers per CPU second", whole(it.per_cpu_second)),
+        ]
+    });
+    let bytes: Vec<String> = polls.answer_bytes.iter().map(|(it, bytes)| format!("{} {bytes}", it.name())).collect();
+    with_notes(table, [format!("Bytes of an answer, headers included: {}.", bytes.join(", "))])
+}
+
+fn latencies(polls: &Polls) -> String {
+    let short = |time: Option<Duration>| match time {
+        Some(time) if time.as_millis() == 0 => format!("{} µs", three_digits(time.as_secs_f64() * 1e6)),
+        time => time.map_or_else(String::new, written),
+    };
+    table(&polls.at_rate, |it| {
+        vec![
+            ("", it.server.name().to_owned()),
+            ("connections", it.connections.name().to_owned()),
+            ("load", format!("{} %", it.part)),
+            ("requests per second", whole(it.rate)),
+            ("p50", short(it.latency(50.0))),
+            ("p99", short(it.latency(99.0))),
+            ("p99.9", short(it.latency(99.9))),
+            ("longest of all", short(it.longest())),
+            ("requests", whole(it.requests())),
+        ]
+    })
+}
+
+fn idle(costs: &Costs) -> String {
+    let table = table(&costs.idle, |it| {
+        vec![
+            ("", it.contestant.name().to_owned()),
+            ("role", it.role.name().to_owned()),
+            ("resident MiB", three_digits(mebibytes(it.held.resident))),
+            ("of these anonymous", three_digits(mebibytes(it.held.anonymous))),
+            ("CPU, % of a core", three_digits(it.cpu_percent)),
+            ("CPU s per hour", three_digits(it.cpu_percent / 100.0 * 3600.0)),
+            ("context switches per s", three_digits(it.context_switches)),
+            ("threads", it.held.threads.to_string()),
+            ("connections", it.held.connections.to_string()),
+        ]
+    });
+    let ended = costs.ended.iter().map(|(who, role)| {
+        format!("{} is missing as {}: it ended by itself while nothing happened.", who.name(), role.name())
+    });
+    with_notes(format!("While nothing happened for {} s:\n\n{table}", costs.idle_time.as_secs()), ended)
+}
+
+fn programs(costs: &Costs) -> String {
+    let table = table(&costs.programs, |it| {
+        vec![
+            ("", it.contestant.name().to_owned()),
+            ("program MB", three_digits(megabytes(it.bytes))),
+            ("first answer, median", percentile(&it.to_first_answer, 50.0)),
+            ("p95", percentile(&it.to_first_answer, 95.0)),
+            ("first 200, median", percentile(&it.to_first_200, 50.0)),
+            ("p95", percentile(&it.to_first_200, 95.0)),
+        ]
+    });
+    let image = match costs.image_bytes.map(megabytes).map(three_digits) {
+        Some(size) => {
+            format!("Bellwether's image holds {size} MB: the program, which needs no libraries, and the licences.")
+        }
+        None => "Bellwether's image was not built: run `make image-binary` first.".to_owned(),
+    };
+    with_notes(table, [image])
+}
+
+fn growth_failovers(it: &GrowthResult) -> Row {
+    let (signal, release) = (it.trials.times(Origin::Signal), it.trials.times(Origin::Release));
+    vec![
+        ("elections × candidates", it.size.to_string()),
+        ("failovers", signal.len().to_string()),
+        ("from the signal, median", percentile(&signal, 50.0)),
+        ("p95", percentile(&signal, 95.0)),
+        ("from the lock's deletion, median", percentile(&release, 50.0)),
+        ("p95", percentile(&release, 95.0)),
+        ("transactions per failover", it.distinguishable_transactions().map_or_else(|| "—".to_owned(), three_digits)),
+        ("watch events per failover", three_digits(it.watch_events)),
+    ]
+}
+
+fn growth_idle(it: &GrowthResult) -> Row {
+    vec![
+        ("elections × candidates", it.size.to_string()),
+        ("keep-alives per s", three_digits(it.keep_alives)),
+        ("transactions per s", three_digits(it.idle_transactions)),
+        ("etcd's CPU, % of a core", three_digits(it.etcd_cpu_percent)),
+        ("etcd's resident MiB", three_digits(mebibytes(it.etcd.resident))),
+        ("one candidate's resident MiB", three_digits(mebibytes(it.candidate_resident))),
+    ]
+}
+
+fn api_load(results: &Results) -> String {
+    table(&results.api_load, |it| {
+        vec![
+            ("contestant", it.contestant.name().to_owned()),
+            ("candidates", whole(it.candidates)),
+            ("requests per hour", whole(it.per_hour)),
+            ("requests per failover", three_digits(it.per_failover.max(0.0))),
+        ]
+    })
+}
