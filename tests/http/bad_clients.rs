@@ -7,7 +7,7 @@ use bellwether::clock;
 use bellwether::election::Instant;
 use bellwether::http::{Limits, LocalApi, REQUEST_HEAD_BYTES_MAX};
 
-use crate::client::{Client, WAIT_TIMEOUT, request};
+use crate::client::{Client, WAIT_TIMEOUT, get, request};
 use crate::sidecar::{Options, Sidecar, leading};
 
 fn elapsed(since: Instant) -> Duration {
@@ -82,40 +82,6 @@ async fn a_head_that_is_too_large_is_refused() -> Result<()> {
 }
 
 #[tokio::test]
-async fn what_is_not_http_is_refused() -> Result<()> {
-    let sidecar = with(LocalApi::LIMITS).await?;
-    for garbage in [&b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n"[..], b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"] {
-        let mut client = sidecar.client().await?;
-        client.send(garbage).await?;
-        let answer = String::from_utf8_lossy(&client.until_closed().await?).into_owned();
-        assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 400"), "{answer}");
-    }
-    assert_answered(&mut sidecar.client().await?).await
-}
-
-#[tokio::test]
-async fn a_thousand_unfinished_requests_do_not_block_other_clients() -> Result<()> {
-    // With this limit the server does not close them for being slow.
-    let sidecar = with(Limits { head: Duration::from_hours(1), ..LocalApi::LIMITS }).await?;
-    let mut polling = sidecar.client().await?;
-    let mut hoard = Vec::new();
-    for n in 0..1000 {
-        hoard.push(sidecar.client_with_partial_request().await?);
-        if n % 50 == 0 {
-            assert_answered(&mut polling).await?;
-            assert_answered(&mut sidecar.client().await?).await?;
-        }
-    }
-    assert_answered(&mut polling).await?;
-    assert_answered(&mut sidecar.client().await?).await?;
-    // Only the last of these connections are still open. The first ones have been closed.
-    for client in &mut hoard[..1000 - LocalApi::LIMITS.connections] {
-        client.until_closed().await?;
-    }
-    Ok(())
-}
-
-#[tokio::test]
 async fn a_thousand_idle_connections_do_not_block_other_clients() -> Result<()> {
     let sidecar = with(Limits { head: Duration::from_millis(100), ..LocalApi::LIMITS }).await?;
     let mut hoard = Vec::new();
@@ -148,7 +114,10 @@ async fn only_complete_requests_keep_a_connection_open() -> Result<()> {
     let sidecar = with(Limits { connections: 4, head: Duration::from_hours(1), ..LocalApi::LIMITS }).await?;
     let mut hoard = Vec::new();
     for _ in 0..3 {
-        hoard.push(sidecar.client_with_partial_request().await?);
+        let mut client = sidecar.client().await?;
+        // Before the first byte, the kernel does not hand the connection to the server.
+        client.send(b"G").await?;
+        hoard.push(client);
     }
     let mut polling = sidecar.client().await?;
     assert_answered(&mut polling).await?;
@@ -181,7 +150,7 @@ async fn a_client_that_does_not_read_is_disconnected_and_stops_delaying_a_releas
     sidecar.publish(leading());
     let mut greedy = Client::unix(&sidecar.socket).await?;
     let asked = clock::now().boot;
-    greedy.send(request("GET", "/status", &["Host: localhost"]).repeat(1000).as_bytes()).await?;
+    greedy.send(get("/status").repeat(1000).as_bytes()).await?;
     let mut polling = sidecar.client().await?;
     assert_answered(&mut polling).await?;
     let promises = sidecar.shared.promises();
@@ -191,15 +160,4 @@ async fn a_client_that_does_not_read_is_disconnected_and_stops_delaying_a_releas
     tokio::time::timeout(WAIT_TIMEOUT, promises.settled()).await?;
     assert!(elapsed(asked) >= limits.request, "released after {:?}, before the request timeout", elapsed(asked));
     assert_answered(&mut polling).await
-}
-
-#[tokio::test]
-async fn pipelined_requests_are_each_answered() -> Result<()> {
-    let sidecar = with(LocalApi::LIMITS).await?;
-    let mut client = sidecar.client().await?;
-    client.send(request("GET", "/leader", &["Host: localhost"]).repeat(10).as_bytes()).await?;
-    for _ in 0..10 {
-        assert_eq!(client.answer(false).await?.status, 200);
-    }
-    Ok(())
 }

@@ -1,11 +1,8 @@
 //! `/check`: whether a term is the one held now.
 
-use std::time::Duration;
-
 use anyhow::Result;
-use futures_util::FutureExt;
 
-use crate::sidecar::{LEAD, Sidecar, advance, jeopardy, leading, standby};
+use crate::sidecar::{Sidecar, jeopardy, leading, standby};
 
 #[tokio::test]
 async fn only_the_current_term_of_the_leader_is_200() -> Result<()> {
@@ -43,41 +40,8 @@ async fn only_the_current_term_of_the_leader_is_200() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_term_ends_by_the_clock() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
-    let mut client = sidecar.client().await?;
-    advance(LEAD.saturating_sub(Duration::from_millis(300)));
-    assert_eq!(client.ask("GET", "/check?term=48300").await?.json()["valid_for_ms"], 300);
-    advance(Duration::from_millis(300));
-    let answer = client.ask("GET", "/check?term=48300").await?;
-    assert_eq!((answer.status, &answer.json()["name"]), (412, &"".into()));
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_200_delays_the_release_and_a_412_does_not() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    let mut client = sidecar.client().await?;
-    let promises = sidecar.shared.promises();
-    sidecar.publish(leading());
-    client.ask("GET", "/check?term=48299").await?;
-    sidecar.publish(standby());
-    assert!(promises.settled().now_or_never().is_some());
-    sidecar.publish(leading());
-    client.ask("GET", "/check?term=48300").await?;
-    sidecar.publish(standby());
-    advance(Duration::from_millis(999));
-    assert!(promises.settled().now_or_never().is_none(), "the answer is still valid");
-    advance(Duration::from_millis(1));
-    assert!(promises.settled().now_or_never().is_some());
-    Ok(())
-}
-
-#[tokio::test]
 async fn an_invalid_term_is_refused_with_an_example() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
+    let sidecar = Sidecar::showing(leading()).await?;
     let mut client = sidecar.client().await?;
     for (query, why) in [
         ("", "term is missing"),

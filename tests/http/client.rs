@@ -222,6 +222,11 @@ impl Events {
     }
 }
 
+/// `GET target` with `Host: localhost` and no other header.
+pub fn get(target: &str) -> String {
+    request("GET", target, &["Host: localhost"])
+}
+
 pub fn request(method: &str, target: &str, headers: &[&str]) -> String {
     let mut text = format!("{method} {target} HTTP/1.1\r\n");
     for header in headers {

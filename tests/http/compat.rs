@@ -1,128 +1,50 @@
-//! `--compat`: answers for the clients of other sidecars follow the same rules as our own answers.
+//! `--compat`: the answers that the clients of other sidecars expect. Their promises are tested with all others.
 
 use std::time::Duration;
 
 use anyhow::Result;
 use bellwether::config::Compat;
-#[cfg(feature = "sabotage")]
-use bellwether::protections::Protection;
-use futures_util::FutureExt;
 
 use crate::client::Events;
-use crate::sidecar::{
-    LEAD, ME, OTHER, Options, Sidecar, advance, jeopardy, leading, pause_after_next_reading, standby,
-};
-
-/// Every kind of answer that can name this replica.
-const NAMING: [(Compat, &str); 5] = [
-    (Compat::LeaderElector, "/any/path"),
-    (Compat::Instana, "/health"),
-    (Compat::Instana, "/any/path"),
-    (Compat::Nais, "/"),
-    (Compat::Nais, "/any/path"),
-];
+use crate::sidecar::{ME, OTHER, Options, Sidecar, jeopardy, leading, standby};
 
 async fn start(compat: Compat) -> Result<Sidecar> {
     Sidecar::start_with(Options { compat: Some(compat), ..Options::default() }).await
 }
 
 #[tokio::test]
-async fn the_release_waits_for_every_answer_that_names_this_replica() -> Result<()> {
-    for (compat, path) in NAMING {
-        let sidecar = start(compat).await?;
-        sidecar.publish(leading());
-        let answer = sidecar.client().await?.ask("GET", path).await?;
-        assert!(answer.status == 200 && answer.body.contains(ME), "{compat:?} {path}: {answer:?}");
-        sidecar.publish(standby());
-        let promises = sidecar.shared.promises();
-        advance(Duration::from_millis(999));
-        assert!(promises.settled().now_or_never().is_none(), "{compat:?} {path}: the answer is still valid");
-        advance(Duration::from_millis(1));
-        assert!(promises.settled().now_or_never().is_some(), "{compat:?} {path}: the answer has expired");
-    }
-    Ok(())
-}
-
-#[tokio::test]
-async fn the_release_does_not_wait_for_answers_that_name_another() -> Result<()> {
-    for (compat, path) in NAMING {
+async fn every_unknown_path_names_the_leader_and_our_own_paths_keep_their_meaning() -> Result<()> {
+    for (compat, body) in [
+        (Compat::LeaderElector, r#"{"name":"web-0"}"#),
+        (Compat::Instana, r#"{"name":"web-0"}"#),
+        (Compat::Nais, r#"{"name":"web-0","last_update":"2026-11-22T07:00:00Z"}"#),
+    ] {
         let sidecar = start(compat).await?;
         sidecar.publish(standby());
-        let answer = sidecar.client().await?.ask("GET", path).await?;
-        assert!(answer.status == 200 && answer.body.contains(OTHER), "{compat:?} {path}: {answer:?}");
-        assert!(sidecar.shared.promises().settled().now_or_never().is_some(), "{compat:?} {path}");
+        let mut client = sidecar.client().await?;
+        for path in ["/", "/anything", "/deep/er?x=y", "/leader/"] {
+            let answer = client.ask("GET", path).await?;
+            assert_eq!((answer.status, answer.body.trim()), (200, body), "{compat:?} {path}");
+            assert_eq!(answer.header("content-type"), Some("application/json"), "{compat:?} {path}");
+            let refused = client.ask("DELETE", path).await?;
+            assert_eq!((refused.status, refused.header("allow")), (405, Some("GET,HEAD")), "{compat:?} {path}");
+        }
+        assert_eq!(client.ask("GET", "/leader").await?.status, 503, "{compat:?}");
     }
     Ok(())
 }
 
-/// What `path` answers after `until` has passed, while the driver has not published a new view yet.
-async fn answer_after_expiry(compat: Compat, path: &str) -> Result<String> {
-    let sidecar = start(compat).await?;
-    sidecar.publish(leading());
-    advance(LEAD);
-    Ok(sidecar.client().await?.ask("GET", path).await?.body)
-}
-
 #[tokio::test]
-async fn once_until_has_passed_no_path_names_this_replica() -> Result<()> {
-    for (compat, path) in NAMING {
-        let told = answer_after_expiry(compat, path).await?;
-        assert!(!told.contains(ME), "{compat:?} {path}: {told}");
-    }
-    Ok(())
-}
-
-/// The control of the test above.
-#[cfg(feature = "sabotage")]
-#[tokio::test]
-async fn control_without_the_check_every_path_would_name_this_replica() -> Result<()> {
-    Protection::turn_off(Some(Protection::NO_REQUEST_CHECK));
-    for (compat, path) in NAMING {
-        let told = answer_after_expiry(compat, path).await;
-        assert!(told?.contains(ME), "{compat:?} {path}");
-    }
-    Protection::turn_off(None);
-    Ok(())
-}
-
-/// What a client receives if the process is stopped between reading the clock and writing the answer. The stop is
-/// longer than the lead.
-async fn received_after_a_pause(compat: Compat, path: &str) -> Result<String> {
-    let sidecar = start(compat).await?;
-    sidecar.publish(leading());
-    let mut client = sidecar.client().await?;
-    pause_after_next_reading(LEAD);
-    client.send(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").as_bytes()).await?;
-    Ok(String::from_utf8(client.until_closed().await?)?)
-}
-
-#[tokio::test]
-async fn an_answer_that_expired_before_it_was_written_is_not_written() -> Result<()> {
-    for (compat, path) in NAMING {
-        assert_eq!(received_after_a_pause(compat, path).await?, "", "{compat:?} {path}");
-    }
-    Ok(())
-}
-
-/// The control of the test above.
-#[cfg(feature = "sabotage")]
-#[tokio::test]
-async fn control_without_the_check_it_would_be_written() -> Result<()> {
-    Protection::turn_off(Some(Protection::NO_REQUEST_CHECK));
-    for (compat, path) in NAMING {
-        let heard = received_after_a_pause(compat, path).await;
-        assert!(heard?.contains(ME), "{compat:?} {path}");
-    }
-    Protection::turn_off(None);
-    Ok(())
-}
-
-#[tokio::test]
-async fn instanas_health_is_500_while_no_leader_is_known() -> Result<()> {
+async fn instanas_health_is_200_while_a_leader_is_known() -> Result<()> {
     let sidecar = start(Compat::Instana).await?;
-    sidecar.publish(jeopardy());
-    let answer = sidecar.client().await?.ask("GET", "/health").await?;
-    assert_eq!((answer.status, answer.body.as_str()), (500, "Invalid leader"));
+    let mut client = sidecar.client().await?;
+    for (view, expected) in [(standby(), (200, "Valid leader set: &{web-0}")), (jeopardy(), (500, "Invalid leader"))] {
+        sidecar.publish(view);
+        let answer = client.ask("GET", "/health").await?;
+        assert_eq!((answer.status, answer.body.as_str()), expected);
+        assert_eq!(answer.header("content-type"), Some("text/plain; charset=utf-8"));
+    }
+    assert_eq!(client.ask("POST", "/health").await?.status, 405);
     Ok(())
 }
 
@@ -136,13 +58,10 @@ async fn the_nais_stream_names_each_leader_and_delays_the_release() -> Result<()
         (own.kind.as_str(), own.data.as_str()),
         ("", r#"{"name":"web-1","last_update":"2026-11-22T07:00:00Z"}"#)
     );
-    assert!(sidecar.shared.promises().settled().now_or_never().is_none(), "the event is still valid");
-    sidecar.publish(standby());
+    sidecar.assert_release_waits_a_second("the event");
     assert_eq!(stream.next().await?.json()["name"], OTHER);
     sidecar.publish(jeopardy());
     assert_eq!(stream.next().await?.json()["name"], "");
-    advance(Duration::from_secs(1));
-    assert!(sidecar.shared.promises().settled().now_or_never().is_some());
     Ok(())
 }
 

@@ -11,15 +11,13 @@ use bellwether::http::{Limits, LocalApi};
 use bellwether::metrics::PushKind;
 #[cfg(feature = "sabotage")]
 use bellwether::protections::Protection;
-use futures_util::FutureExt;
 
-use crate::client::{Client, Event, Events, request};
+use crate::client::{Client, Event, Events, get};
 use crate::sidecar::{LEAD, Options, Sidecar, advance, eventually, jeopardy, leading, pause_after_readings, standby};
 
 #[tokio::test]
 async fn a_stream_begins_with_the_current_state_and_reports_each_change() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(standby());
+    let sidecar = Sidecar::showing(standby()).await?;
     let mut events = Events::open(sidecar.api, &[]).await?;
     let head = events.answer();
     assert_eq!(head.header("content-type"), Some("text/event-stream"));
@@ -40,8 +38,7 @@ async fn a_stream_begins_with_the_current_state_and_reports_each_change() -> Res
 
 #[tokio::test]
 async fn a_client_that_returns_with_the_current_version_gets_no_event() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(standby());
+    let sidecar = Sidecar::showing(standby()).await?;
     let id = Events::open(sidecar.api, &[]).await?.next().await?.id;
     let mut events = Events::open(sidecar.api, &[&format!("Last-Event-ID: {id}")]).await?;
     assert_eq!(events.next().await?, Event::default(), "a comment is sent with the head");
@@ -51,35 +48,6 @@ async fn a_client_that_returns_with_the_current_version_gets_no_event() -> Resul
         let mut events = Events::open(sidecar.api, &[&past]).await?;
         assert_eq!(events.next().await?.json()["leading"], true, "{past}");
     }
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_renewal_is_no_news() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
-    let mut events = Events::open(sidecar.api, &[]).await?;
-    assert_eq!(events.next().await?.json()["leading"], true);
-    for _ in 0..5 {
-        advance(Duration::from_secs(5));
-        sidecar.publish(leading());
-        sidecar.client().await?.ask("GET", "/leader").await?;
-    }
-    sidecar.publish(standby());
-    assert_eq!(events.next().await?.json()["leading"], false);
-    Ok(())
-}
-
-#[tokio::test]
-async fn the_end_of_a_lead_is_reported_although_the_driver_is_blocked() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
-    let mut events = Events::open(sidecar.api, &[]).await?;
-    let before = events.next().await?;
-    advance(LEAD);
-    let after = events.next().await?;
-    assert_eq!((&after.json()["leading"], &after.json()["state"]), (&false.into(), &"jeopardy".into()));
-    assert_ne!(after.id, before.id);
     Ok(())
 }
 
@@ -100,8 +68,7 @@ async fn an_idle_stream_sends_heartbeats() -> Result<()> {
 
 #[tokio::test]
 async fn a_request_for_another_sidecar_is_told_that_this_one_does_not_lead() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
+    let sidecar = Sidecar::showing(leading()).await?;
     for (identity, leads) in [("web-1", true), ("web-2", false)] {
         let client = sidecar.client().await?;
         let mut events = Events::on(client, &format!("/events?identity={identity}"), &[]).await?;
@@ -112,12 +79,11 @@ async fn a_request_for_another_sidecar_is_told_that_this_one_does_not_lead() -> 
 
 #[tokio::test]
 async fn a_stream_begins_after_the_answers_before_it() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
+    let sidecar = Sidecar::showing(leading()).await?;
     let mut client = Client::unix(&sidecar.socket).await?;
     // More than a socket holds. So these answers still wait to be written when the stream is requested.
-    client.send(request("GET", "/status", &["Host: localhost"]).repeat(500).as_bytes()).await?;
-    client.send(request("GET", "/events", &["Host: localhost"]).as_bytes()).await?;
+    client.send(get("/status").repeat(500).as_bytes()).await?;
+    client.send(get("/events").as_bytes()).await?;
     for _ in 0..500 {
         assert_eq!(client.answer(false).await?.status, 200);
     }
@@ -128,19 +94,13 @@ async fn a_stream_begins_after_the_answers_before_it() -> Result<()> {
 
 #[tokio::test]
 async fn the_release_waits_for_an_event_of_a_leader() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    let promises = sidecar.shared.promises();
-    sidecar.publish(standby());
+    let sidecar = Sidecar::showing(standby()).await?;
     let mut events = Events::open(sidecar.api, &[]).await?;
     events.next().await?;
-    assert!(promises.settled().now_or_never().is_some(), "an event of a standby does not delay a release");
+    assert!(sidecar.is_settled(), "an event of a standby does not delay a release");
     sidecar.publish(leading());
     assert_eq!(events.next().await?.json()["leading"], true);
-    sidecar.publish(standby());
-    advance(Duration::from_millis(999));
-    assert!(promises.settled().now_or_never().is_none(), "the event is still valid");
-    advance(Duration::from_millis(1));
-    assert!(promises.settled().now_or_never().is_some());
+    sidecar.assert_release_waits_a_second("the event");
     Ok(())
 }
 
@@ -150,9 +110,9 @@ async fn a_client_that_goes_away_frees_its_place_at_once() -> Result<()> {
     let mut open = Vec::new();
     for talks in [false, true] {
         let mut client = Client::unix(&sidecar.socket).await?;
-        client.send(request("GET", "/events", &["Host: localhost"]).as_bytes()).await?;
+        client.send(get("/events").as_bytes()).await?;
         if talks {
-            client.send(request("GET", "/leader", &["Host: localhost"]).repeat(1000).as_bytes()).await?;
+            client.send(get("/leader").repeat(1000).as_bytes()).await?;
         }
         open.push(client);
     }
@@ -182,7 +142,7 @@ impl UnreadStream {
         let socket = UnixStream::connect(&sidecar.socket)?;
         socket.set_nonblocking(true)?;
         let mut client = Client::unix_of(socket.try_clone()?)?;
-        client.send(request("GET", "/events", &["Host: localhost"]).as_bytes()).await?;
+        client.send(get("/events").as_bytes()).await?;
         eventually("it is open", || sidecar.open(PushKind::Events) == 1).await?;
         let unread = Self { sidecar, socket };
         for n in 1..200 {
@@ -239,24 +199,12 @@ async fn a_slow_reader_gets_the_newest_event_when_it_reads_again() -> Result<()>
     Ok(())
 }
 
-#[tokio::test]
-async fn a_stream_that_is_not_read_does_not_delay_a_release() -> Result<()> {
-    let unread = UnreadStream::start(LocalApi::LIMITS).await?;
-    advance(Duration::from_secs(1));
-    // First while the sidecar leads, and then when it no longer leads.
-    let promises = unread.sidecar.shared.promises();
-    assert!(promises.settled().now_or_never().is_some());
-    unread.sidecar.publish(standby());
-    assert!(promises.settled().now_or_never().is_some());
-    Ok(())
-}
-
 /// What leaves the sidecar after the release, if an event that says "I lead" has waited for its client until then.
 async fn sent_after_the_release() -> Result<String> {
     let unread = UnreadStream::start(LocalApi::LIMITS).await?;
     advance(Duration::from_secs(1));
     unread.sidecar.publish(standby());
-    ensure!(unread.sidecar.shared.promises().settled().now_or_never().is_some(), "the lock can be released");
+    ensure!(unread.sidecar.is_settled(), "the lock can be released");
     ensure!(unread.sent_so_far()?.contains(r#""leading":true"#), "the leader's event was sent before the release");
     unread.leaves(r#""state":"standby""#).await
 }
@@ -283,13 +231,12 @@ async fn control_an_event_composed_too_early_is_sent_after_the_release() -> Resu
 /// The first event of a stream whose process is stopped after this many readings of the clock. The stop is longer than
 /// the lead.
 async fn first_event_after_a_pause(readings: u32) -> Result<Event> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
+    let sidecar = Sidecar::showing(leading()).await?;
     // After this answer, the task that watches for changes has read the clock.
     assert_eq!(sidecar.client().await?.ask("GET", "/leader").await?.status, 200);
     let mut client = sidecar.client().await?;
     pause_after_readings(readings, LEAD);
-    client.send(request("GET", "/events", &["Host: localhost"]).as_bytes()).await?;
+    client.send(get("/events").as_bytes()).await?;
     ensure!(client.answer(true).await?.status == 200);
     let text = client.until_quiet().await?;
     let data = text.lines().rev().find_map(|line| line.strip_prefix("data: ")).context("no event")?;

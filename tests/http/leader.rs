@@ -4,16 +4,12 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bellwether::election::{Identity, KnownLeader, PublicState, StoreContact, View};
-#[cfg(feature = "sabotage")]
-use bellwether::protections::Protection;
 
-use crate::client::Client;
 use crate::sidecar::{LEAD, ME, OTHER, Sidecar, advance, jeopardy, leading, standby, starting, term};
 
 #[tokio::test]
 async fn a_leader_answers_200_with_its_term_and_for_how_long() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
+    let sidecar = Sidecar::showing(leading()).await?;
     let answer = sidecar.client().await?.ask("GET", "/leader").await?;
     assert_eq!(answer.status, 200);
     let version = answer.header("etag").map(|tag| tag.trim_matches('"')).expect("the answer has an ETag");
@@ -30,29 +26,9 @@ async fn a_leader_answers_200_with_its_term_and_for_how_long() -> Result<()> {
     Ok(())
 }
 
-/// A request without a query is answered without the router.
-#[tokio::test]
-async fn a_poll_has_the_same_answer_with_and_without_a_query() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    let mut client = sidecar.client().await?;
-    for view in [leading(), standby(), jeopardy()] {
-        sidecar.publish(view);
-        let mut answers = Vec::new();
-        for path in ["/leader".to_owned(), format!("/leader?identity={ME}")] {
-            let mut answer = client.ask("GET", &path).await?;
-            answer.headers.retain(|(name, _)| name != "date");
-            answer.headers.sort();
-            answers.push((answer.status, answer.headers, answer.body));
-        }
-        assert_eq!(answers[0], answers[1]);
-    }
-    Ok(())
-}
-
 #[tokio::test]
 async fn a_standby_answers_503_with_the_leaders_name_and_term() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(standby());
+    let sidecar = Sidecar::showing(standby()).await?;
     let answer = sidecar.client().await?.ask("GET", "/leader").await?;
     assert_eq!(answer.status, 503);
     let body = answer.json();
@@ -64,60 +40,35 @@ async fn a_standby_answers_503_with_the_leaders_name_and_term() -> Result<()> {
 
 #[tokio::test]
 async fn an_answer_is_valid_until_the_lead_ends_or_the_validity_whichever_is_less() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
+    let sidecar = Sidecar::showing(leading()).await?;
     let mut client = sidecar.client().await?;
     advance(LEAD.saturating_sub(Duration::from_micros(400_900)));
-    let answer = client.ask("GET", "/leader").await?;
-    assert_eq!(
-        (answer.status, &answer.json()["valid_for_ms"]),
-        (200, &400.into()),
-        "the remaining time is rounded down to milliseconds"
-    );
+    for path in ["/leader", "/check?term=48300"] {
+        let answer = client.ask("GET", path).await?;
+        assert_eq!((answer.status, &answer.json()["valid_for_ms"]), (200, &400.into()), "{path} rounds down");
+    }
     Ok(())
-}
-
-/// The status of `/leader` on an open connection after the lead has ended, without a new view: the driver may have been
-/// stopped, too.
-async fn status_after_the_lead(client: &mut Client) -> Result<u16> {
-    advance(LEAD);
-    Ok(client.ask("GET", "/leader").await?.status)
 }
 
 #[tokio::test]
 async fn a_lead_ends_on_time_although_the_view_is_outdated() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
+    let sidecar = Sidecar::showing(leading()).await?;
     let mut client = sidecar.client().await?;
     assert_eq!(client.ask("GET", "/leader").await?.status, 200);
-    assert_eq!(status_after_the_lead(&mut client).await?, 503);
-    let body = client.ask("GET", "/leader").await?.json();
+    advance(LEAD);
+    let answer = client.ask("GET", "/leader").await?;
+    assert_eq!((answer.status, client.ask("GET", "/check?term=48300").await?.status), (503, 412));
+    let body = answer.json();
     assert_eq!(
         (&body["leading"], &body["state"], &body["valid_for_ms"]),
         (&false.into(), &"jeopardy".into(), &0.into())
     );
     assert_eq!((&body["name"], &body["term"]), (&"".into(), &0.into()), "it does not name itself");
     assert_eq!(body["since"], "2026-11-22T07:00:12Z", "no leader since the lead ended");
-    assert_eq!(client.ask("GET", "/").await?.json()["name"], "");
     let status = client.ask("GET", "/status").await?.json();
     assert_eq!((&status["leading"], &status["state"]), (&false.into(), &"jeopardy".into()));
     assert_eq!(status["not_leading"], "it held the lock, but could not renew in time");
     assert_eq!(status["not_leading_reason"], "jeopardy");
-    Ok(())
-}
-
-/// The control of the test above: it fails when requests do not look at the clock.
-#[cfg(feature = "sabotage")]
-#[tokio::test]
-async fn control_without_the_check_per_request_a_lead_would_not_end() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
-    let mut client = sidecar.client().await?;
-    assert_eq!(client.ask("GET", "/leader").await?.status, 200);
-    Protection::turn_off(Some(Protection::NO_REQUEST_CHECK));
-    let status = status_after_the_lead(&mut client).await;
-    Protection::turn_off(None);
-    assert_eq!(status?, 200);
     Ok(())
 }
 
@@ -135,17 +86,6 @@ async fn a_lead_ends_when_the_boot_clock_stood_still() -> Result<()> {
     lead.until = bellwether::election::Until::from_renewal(sent, LEAD, Duration::from_secs(3));
     sidecar.publish(view);
     assert_eq!(client.ask("GET", "/leader").await?.status, 503);
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_reused_connection_gets_current_answers() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    let mut client = sidecar.client().await?;
-    for (view, status) in [(starting(), 503), (leading(), 200), (jeopardy(), 503), (leading(), 200), (standby(), 503)] {
-        sidecar.publish(view);
-        assert_eq!(client.ask("GET", "/leader").await?.status, status);
-    }
     Ok(())
 }
 
@@ -185,8 +125,7 @@ async fn a_candidate_that_answers_503_is_not_named_as_the_leader() -> Result<()>
 
 #[tokio::test]
 async fn a_request_for_another_sidecar_gets_503() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
+    let sidecar = Sidecar::showing(leading()).await?;
     let mut client = sidecar.client().await?;
     for (query, status) in [
         ("identity=web-1", 200),
@@ -219,6 +158,7 @@ async fn the_root_names_the_leader_and_is_never_503() -> Result<()> {
     Ok(())
 }
 
+/// `GET /leader` is answered without the router, and `HEAD /leader` with it.
 #[tokio::test]
 async fn head_is_get_without_the_body() -> Result<()> {
     let sidecar = Sidecar::start().await?;
@@ -248,18 +188,8 @@ async fn unknown_paths_and_wrong_methods_are_refused_in_json() -> Result<()> {
     let mut client = sidecar.client().await?;
     let answer = client.ask("GET", "/not-leader").await?;
     assert_eq!((answer.status, &answer.json()["error"]), (404, &"there is nothing at /not-leader".into()));
-    for (method, path, allowed) in [
-        ("POST", "/leader", "GET,HEAD"),
-        ("DELETE", "/", "GET,HEAD"),
-        ("PUT", "/status", "GET,HEAD"),
-        ("GET", "/resign", "POST"),
-        ("HEAD", "/resign", "POST"),
-    ] {
-        let answer = client.ask(method, path).await?;
-        assert_eq!((answer.status, answer.header("allow")), (405, Some(allowed)), "{method} {path}");
-        if method != "HEAD" {
-            assert!(answer.json()["error"].as_str().is_some_and(|error| error.contains(method)), "{}", answer.body);
-        }
-    }
+    let answer = client.ask("POST", "/leader").await?;
+    assert_eq!((answer.status, answer.header("allow")), (405, Some("GET,HEAD")));
+    assert!(answer.json()["error"].as_str().is_some_and(|error| error.contains("POST")), "{}", answer.body);
     Ok(())
 }

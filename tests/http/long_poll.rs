@@ -6,9 +6,8 @@ use anyhow::Result;
 use bellwether::clock;
 use bellwether::http::{Limits, LocalApi};
 use bellwether::metrics::PushKind;
-use futures_util::FutureExt;
 
-use crate::client::{Answer, Client, request};
+use crate::client::{Answer, Client, get};
 use crate::sidecar::{LEAD, Options, Sidecar, advance, eventually, jeopardy, leading, standby};
 
 async fn now(sidecar: &Sidecar) -> Result<Answer> {
@@ -39,8 +38,7 @@ async fn a_change_answers_a_waiting_poll() -> Result<()> {
 
 #[tokio::test]
 async fn a_head_request_waits_as_well() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(standby());
+    let sidecar = Sidecar::showing(standby()).await?;
     let mut client = sidecar.client().await?;
     client.wait(&sidecar, "HEAD", &next_change_query(&sidecar).await?).await?;
     sidecar.publish(leading());
@@ -52,8 +50,7 @@ async fn a_head_request_waits_as_well() -> Result<()> {
 
 #[tokio::test]
 async fn a_poll_with_another_version_or_none_is_answered_at_once() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(standby());
+    let sidecar = Sidecar::showing(standby()).await?;
     let before = now(&sidecar).await?.version();
     sidecar.publish(leading());
     let mut client = sidecar.client().await?;
@@ -74,13 +71,9 @@ async fn a_poll_with_another_version_or_none_is_answered_at_once() -> Result<()>
 
 #[tokio::test]
 async fn an_etag_in_quotes_is_accepted_as_a_version() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(standby());
+    let sidecar = Sidecar::showing(standby()).await?;
     let answer = now(&sidecar).await?;
-    assert_eq!(
-        answer.header("etag"),
-        Some(format!("\"{}\"", answer.json()["version"].as_str().unwrap_or("")).as_str())
-    );
+    assert_eq!(answer.header("etag"), Some(answer.json()["version"].to_string().as_str()));
     let mut client = sidecar.client().await?;
     client.wait(&sidecar, "GET", &format!("wait=1m&seen=%22{}%22", answer.version())).await?;
     sidecar.publish(leading());
@@ -90,8 +83,7 @@ async fn an_etag_in_quotes_is_accepted_as_a_version() -> Result<()> {
 
 #[tokio::test]
 async fn a_leader_never_answers_304() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
+    let sidecar = Sidecar::showing(leading()).await?;
     let seen = format!("If-None-Match: \"{}\"", now(&sidecar).await?.version());
     let answer = sidecar.client().await?.ask_with("GET", "/leader", &["Host: localhost", &seen]).await?;
     assert_eq!(answer.status, 200);
@@ -115,8 +107,7 @@ async fn after_its_wait_a_poll_gets_the_current_answer() -> Result<()> {
 
 #[tokio::test]
 async fn a_renewal_answers_no_waiting_poll() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
+    let sidecar = Sidecar::showing(leading()).await?;
     let mut client = sidecar.client().await?;
     let before = now(&sidecar).await?.version();
     client.wait(&sidecar, "GET", &format!("wait=1m&seen={before}")).await?;
@@ -133,8 +124,7 @@ async fn a_renewal_answers_no_waiting_poll() -> Result<()> {
 
 #[tokio::test]
 async fn the_end_of_a_lead_answers_a_poll_although_the_driver_is_blocked() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
+    let sidecar = Sidecar::showing(leading()).await?;
     let mut client = sidecar.client().await?;
     let before = now(&sidecar).await?.version();
     client.wait(&sidecar, "GET", &format!("wait=1m&seen={before}")).await?;
@@ -147,40 +137,20 @@ async fn the_end_of_a_lead_answers_a_poll_although_the_driver_is_blocked() -> Re
 }
 
 #[tokio::test]
-async fn a_waiting_poll_does_not_delay_a_release() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
+async fn a_poll_delays_the_release_only_by_its_answer() -> Result<()> {
+    let sidecar = Sidecar::showing(standby()).await?;
     let mut client = sidecar.client().await?;
     client.wait(&sidecar, "GET", &next_change_query(&sidecar).await?).await?;
-    // The promise of the previous answer expires.
-    advance(Duration::from_secs(1));
-    assert!(sidecar.shared.promises().settled().now_or_never().is_some());
-    sidecar.publish(standby());
-    assert!(sidecar.shared.promises().settled().now_or_never().is_some());
-    assert_eq!(client.answer(false).await?.status, 503);
-    Ok(())
-}
-
-#[tokio::test]
-async fn the_answer_to_a_long_poll_delays_the_release_like_any_other() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(standby());
-    let mut client = sidecar.client().await?;
-    client.wait(&sidecar, "GET", &next_change_query(&sidecar).await?).await?;
+    assert!(sidecar.is_settled(), "a poll that waits is no answer in progress");
     sidecar.publish(leading());
     assert_eq!(client.answer(false).await?.json()["valid_for_ms"], 1000);
-    sidecar.publish(standby());
-    advance(Duration::from_millis(999));
-    assert!(sidecar.shared.promises().settled().now_or_never().is_none(), "the answer is still valid");
-    advance(Duration::from_millis(1));
-    assert!(sidecar.shared.promises().settled().now_or_never().is_some());
+    sidecar.assert_release_waits_a_second("the answer");
     Ok(())
 }
 
 #[tokio::test]
 async fn a_poll_for_another_sidecar_gets_503_after_its_wait() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(standby());
+    let sidecar = Sidecar::showing(standby()).await?;
     let mut client = sidecar.client().await?;
     let query = next_change_query(&sidecar).await?;
     client.wait(&sidecar, "GET", &format!("identity=web-2&{query}")).await?;
@@ -192,31 +162,27 @@ async fn a_poll_for_another_sidecar_gets_503_after_its_wait() -> Result<()> {
 
 #[tokio::test]
 async fn a_client_that_goes_away_frees_its_place_at_once() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(standby());
+    let sidecar = Sidecar::showing(standby()).await?;
     let query = next_change_query(&sidecar).await?;
     let mut alone = sidecar.client().await?;
     alone.wait(&sidecar, "GET", &query).await?;
     let mut with_more_to_say = Client::unix(&sidecar.socket).await?;
     with_more_to_say.wait(&sidecar, "GET", &query).await?;
-    with_more_to_say.send(request("GET", "/status", &["Host: localhost"]).as_bytes()).await?;
+    with_more_to_say.send(get("/status").as_bytes()).await?;
     drop((alone, with_more_to_say));
     eventually("the places are free", || sidecar.open(PushKind::Polls) == 0).await
 }
 
 #[tokio::test]
 async fn requests_sent_during_a_wait_are_answered_after_it_in_order() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(standby());
+    let sidecar = Sidecar::showing(standby()).await?;
     let mut client = sidecar.client().await?;
     let wait = format!("/leader?{}", next_change_query(&sidecar).await?);
-    let requests = [("GET", "/"), ("GET", wait.as_str()), ("GET", "/status"), ("GET", "/nothing")];
-    let requests: String =
-        requests.iter().map(|(method, target)| request(method, target, &["Host: localhost"])).collect();
+    let requests = ["/", &wait, "/status", "/nothing"].map(get).concat();
     client.send(requests.as_bytes()).await?;
     assert_eq!(client.answer(false).await?.json()["name"], "web-0");
     eventually("the poll waits", || sidecar.open(PushKind::Polls) == 1).await?;
-    client.send(request("GET", "/check?term=48300", &["Host: localhost"]).as_bytes()).await?;
+    client.send(get("/check?term=48300").as_bytes()).await?;
     sidecar.publish(leading());
     assert_eq!(client.answer(false).await?.status, 200);
     assert_eq!(client.answer(false).await?.json()["candidates_total"], 2);
@@ -227,11 +193,10 @@ async fn requests_sent_during_a_wait_are_answered_after_it_in_order() -> Result<
 
 #[tokio::test]
 async fn a_client_that_sends_too_much_during_a_wait_is_answered_at_once() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(standby());
+    let sidecar = Sidecar::showing(standby()).await?;
     let mut client = sidecar.client().await?;
     client.wait(&sidecar, "GET", &next_change_query(&sidecar).await?).await?;
-    client.send(request("GET", "/", &["Host: localhost"]).repeat(400).as_bytes()).await?;
+    client.send(get("/").repeat(400).as_bytes()).await?;
     assert_eq!(client.answer(false).await?.status, 503);
     for _ in 0..400 {
         assert_eq!(client.answer(false).await?.status, 200);
@@ -242,7 +207,6 @@ async fn a_client_that_sends_too_much_during_a_wait_is_answered_at_once() -> Res
 #[tokio::test]
 async fn a_connection_with_close_is_closed_after_its_wait() -> Result<()> {
     let sidecar = Sidecar::start().await?;
-    sidecar.publish(standby());
     for head in ["HTTP/1.1\r\nHost: localhost\r\nConnection: Close", "HTTP/1.0"] {
         sidecar.publish(standby());
         let mut client = sidecar.client().await?;
@@ -256,29 +220,17 @@ async fn a_connection_with_close_is_closed_after_its_wait() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_restarted_sidecar_never_repeats_a_version() -> Result<()> {
-    let mut versions = Vec::new();
-    for _ in 0..20 {
-        let sidecar = Sidecar::start().await?;
-        sidecar.publish(leading());
-        let version = now(&sidecar).await?.version();
-        assert!(!versions.contains(&version));
-        // A version from an earlier process is never the current one, even if view and clock are the same.
-        for seen in &versions {
-            assert_eq!(
-                sidecar.client().await?.ask("GET", &format!("/leader?wait=1m&seen={seen}")).await?.version(),
-                version
-            );
-        }
-        versions.push(version);
-    }
+async fn a_version_of_an_earlier_process_is_not_current_even_with_the_same_view_and_clock() -> Result<()> {
+    let seen = now(&Sidecar::showing(leading()).await?).await?.version();
+    let restarted = Sidecar::showing(leading()).await?;
+    let answer = restarted.client().await?.ask("GET", &format!("/leader?wait=5m&seen={seen}")).await?;
+    assert_ne!(answer.version(), seen);
     Ok(())
 }
 
 #[tokio::test]
 async fn an_invalid_wait_is_refused_with_a_valid_example() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
+    let sidecar = Sidecar::showing(leading()).await?;
     let mut client = sidecar.client().await?;
     for (wait, why) in [
         ("soon", "wait: \"soon\" is not a duration; write for example 15s, 500ms or 1m30s"),

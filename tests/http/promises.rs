@@ -5,45 +5,62 @@ use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use anyhow::Result;
+use bellwether::config::Compat;
 use bellwether::http::{Limits, LocalApi};
 #[cfg(feature = "sabotage")]
 use bellwether::protections::Protection;
-use futures_util::FutureExt;
 
-use crate::client::{Client, request};
-use crate::sidecar::{LEAD, Options, Sidecar, advance, leading, pause_after_next_reading, standby};
+use crate::client::{Client, get, request};
+use crate::sidecar::{LEAD, OTHER, Options, Sidecar, advance, leading, pause_after_readings, standby};
+
+/// Every kind of request whose answer can say that this replica leads.
+const REQUESTS: [(Option<Compat>, &str); 10] = [
+    (None, "/leader"),
+    (None, "/leader?identity=web-1"),
+    (None, "/check?term=48300"),
+    (None, "/status"),
+    (None, "/"),
+    (Some(Compat::LeaderElector), "/any/path"),
+    (Some(Compat::Instana), "/health"),
+    (Some(Compat::Instana), "/any/path"),
+    (Some(Compat::Nais), "/"),
+    (Some(Compat::Nais), "/any/path"),
+];
+
+fn names_this_replica(answer: &str) -> bool {
+    answer.contains(r#""name":"web-1""#) || answer.contains("&{web-1}")
+}
+
+/// A leader, and a client that has got one answer of it.
+async fn answered(compat: Option<Compat>, path: &str) -> Result<(Sidecar, Client)> {
+    let sidecar = Sidecar::start_with(Options { compat, ..Options::default() }).await?;
+    sidecar.publish(leading());
+    let mut client = sidecar.client().await?;
+    let answer = client.ask("GET", path).await?;
+    assert!(answer.status == 200 && names_this_replica(&answer.body), "{compat:?} {path}: {answer:?}");
+    Ok((sidecar, client))
+}
 
 #[tokio::test]
-async fn the_release_waits_for_every_answer_of_a_leader() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    let mut client = sidecar.client().await?;
-    let promises = sidecar.shared.promises();
-    for path in ["/leader", "/status", "/", "/leader?identity=web-1"] {
-        sidecar.publish(leading());
-        assert_eq!(client.ask("GET", path).await?.status, 200);
-        sidecar.publish(standby());
-        assert!(promises.settled().now_or_never().is_none(), "{path}: the answer is still valid");
-        advance(Duration::from_millis(999));
-        assert!(promises.settled().now_or_never().is_none(), "{path}: the answer is still valid");
-        advance(Duration::from_millis(1));
-        assert!(promises.settled().now_or_never().is_some(), "{path}: the answer has expired");
+async fn the_release_waits_for_every_answer_of_a_leader_and_for_none_of_a_standby() -> Result<()> {
+    for (compat, path) in REQUESTS {
+        let (sidecar, mut client) = answered(compat, path).await?;
+        sidecar.assert_release_waits_a_second(&format!("{compat:?} {path}"));
+        assert!(client.ask("GET", path).await?.body.contains(OTHER), "{compat:?} {path}");
+        assert!(sidecar.is_settled(), "{compat:?} {path}");
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn the_release_does_not_wait_for_other_answers() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
+async fn the_release_does_not_wait_for_answers_that_promise_nothing() -> Result<()> {
+    let sidecar = Sidecar::showing(leading()).await?;
     let mut client = sidecar.client().await?;
-    sidecar.publish(leading());
-    assert_eq!(client.ask("GET", "/leader?identity=web-2").await?.status, 503);
-    assert_eq!(client.ask("GET", "/nothing").await?.status, 404);
-    assert_eq!(Client::tcp(sidecar.telemetry).await?.ask("GET", "/metrics").await?.status, 200);
-    sidecar.publish(standby());
-    for path in ["/leader", "/status", "/"] {
-        client.ask("GET", path).await?;
+    for (path, status) in [("/leader?identity=web-2", 503), ("/check?term=48299", 412), ("/nothing", 404)] {
+        assert_eq!(client.ask("GET", path).await?.status, status);
     }
-    assert!(sidecar.shared.promises().settled().now_or_never().is_some());
+    assert_eq!(Client::tcp(sidecar.telemetry).await?.ask("GET", "/metrics").await?.status, 200);
+    assert!(sidecar.is_settled());
     Ok(())
 }
 
@@ -53,13 +70,13 @@ async fn without_validity_there_is_nothing_to_wait_for_once_an_answer_has_left()
     sidecar.publish(leading());
     let answer = sidecar.client().await?.ask("GET", "/leader").await?;
     assert_eq!((answer.status, &answer.json()["valid_for_ms"]), (200, &0.into()));
-    assert!(sidecar.shared.promises().settled().now_or_never().is_some());
+    assert!(sidecar.is_settled());
     Ok(())
 }
 
 /// Sends requests without reading answers, until the socket is full and an answer waits to be written.
 async fn fill(socket: &UnixStream) -> Result<()> {
-    let requests = request("GET", "/status", &["Host: localhost"]).repeat(16);
+    let requests = get("/status").repeat(16);
     let mut idle = 0;
     while idle < 10 {
         match (&mut &*socket).write(requests.as_bytes()) {
@@ -94,7 +111,7 @@ async fn an_answer_that_waits_for_a_slow_client_is_not_sent_after_the_lead() -> 
     socket.set_nonblocking(true)?;
     fill(&socket).await?;
     advance(Duration::from_secs(1));
-    assert!(sidecar.shared.promises().settled().now_or_never().is_none(), "an answer waits to be written");
+    assert!(!sidecar.is_settled(), "an answer waits to be written");
     sidecar.publish(standby());
     let before = read_written(&socket)?;
     assert!(before.contains(r#""leading":true"#));
@@ -103,31 +120,60 @@ async fn an_answer_that_waits_for_a_slow_client_is_not_sent_after_the_lead() -> 
     Ok(())
 }
 
-/// What a client receives if the process is stopped between reading the clock and writing the answer. The stop is
-/// longer than the lead.
-async fn received_after_a_pause() -> Result<Vec<u8>> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
-    let mut client = sidecar.client().await?;
-    assert_eq!(client.ask("GET", "/leader").await?.status, 200);
-    pause_after_next_reading(LEAD);
-    client.send(b"GET /leader HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").await?;
-    client.until_closed().await
+/// What `path` answers after `until` has passed, without a new view: the driver may have been stopped, too.
+async fn answer_after_the_lead(compat: Option<Compat>, path: &str) -> Result<String> {
+    let (_sidecar, mut client) = answered(compat, path).await?;
+    advance(LEAD);
+    Ok(client.ask("GET", path).await?.body)
 }
 
 #[tokio::test]
-async fn a_200_that_expired_before_it_was_written_is_not_written() -> Result<()> {
-    assert_eq!(String::from_utf8(received_after_a_pause().await?)?, "");
+async fn once_until_has_passed_no_answer_names_this_replica() -> Result<()> {
+    for (compat, path) in REQUESTS {
+        let told = answer_after_the_lead(compat, path).await?;
+        assert!(!names_this_replica(&told), "{compat:?} {path}: {told}");
+    }
     Ok(())
 }
 
 /// The control of the test above.
 #[cfg(feature = "sabotage")]
 #[tokio::test]
-async fn control_without_the_check_an_expired_200_would_be_written() -> Result<()> {
+async fn control_without_the_check_per_request_a_lead_would_not_end() -> Result<()> {
     Protection::turn_off(Some(Protection::NO_REQUEST_CHECK));
-    let heard = received_after_a_pause().await;
+    for (compat, path) in REQUESTS {
+        assert!(names_this_replica(&answer_after_the_lead(compat, path).await?), "{compat:?} {path}");
+    }
     Protection::turn_off(None);
-    assert!(heard?.starts_with(b"HTTP/1.1 200"));
+    Ok(())
+}
+
+/// What a client receives if the process is stopped between reading the clock and writing the answer. The stop is
+/// longer than the lead.
+async fn received_after_a_pause(compat: Option<Compat>, path: &str) -> Result<String> {
+    let (_sidecar, mut client) = answered(compat, path).await?;
+    pause_after_readings(1, LEAD);
+    client.send(request("GET", path, &["Host: localhost", "Connection: close"]).as_bytes()).await?;
+    Ok(String::from_utf8(client.until_closed().await?)?)
+}
+
+#[tokio::test]
+async fn an_answer_that_expired_before_it_was_written_is_not_written() -> Result<()> {
+    for (compat, path) in REQUESTS {
+        assert_eq!(received_after_a_pause(compat, path).await?, "", "{compat:?} {path}");
+    }
+    Ok(())
+}
+
+/// The control of the test above.
+#[cfg(feature = "sabotage")]
+#[tokio::test]
+async fn control_without_the_check_an_expired_answer_would_be_written() -> Result<()> {
+    Protection::turn_off(Some(Protection::NO_REQUEST_CHECK));
+    for (compat, path) in REQUESTS {
+        let heard = received_after_a_pause(compat, path).await?;
+        assert!(heard.starts_with("HTTP/1.1 200") && names_this_replica(&heard), "{compat:?} {path}: {heard}");
+    }
+    Protection::turn_off(None);
     Ok(())
 }

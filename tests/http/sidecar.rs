@@ -16,6 +16,7 @@ use bellwether::election::{
 use bellwether::http::{Limits, LocalApi, Shared, SidecarInfo, Telemetry};
 use bellwether::jobs::Jobs;
 use bellwether::metrics::{ApiServerUse, Metrics, PushKind};
+use futures_util::FutureExt;
 use tempfile::TempDir;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -59,11 +60,6 @@ pub fn advance(by: Duration) {
     ELAPSED.set(ELAPSED.get() + by);
 }
 
-/// Simulates a process that is stopped for this long, right after it reads the clock the next time.
-pub fn pause_after_next_reading(by: Duration) {
-    pause_after_readings(1, by);
-}
-
 /// Simulates a process that is stopped for this long, right after this many readings of the clock.
 pub fn pause_after_readings(readings: u32, by: Duration) {
     PAUSE.set((readings, by));
@@ -83,7 +79,6 @@ pub async fn eventually(what: &str, mut holds: impl FnMut() -> bool) -> Result<(
 /// The options that a test can set.
 pub struct Options {
     pub limits: Limits,
-    pub allow_remote_resign: bool,
     pub answer_validity: Duration,
     pub commands: usize,
     pub compat: Option<Compat>,
@@ -95,7 +90,6 @@ impl Default for Options {
     fn default() -> Self {
         Self {
             limits: LocalApi::LIMITS,
-            allow_remote_resign: false,
             answer_validity: Duration::from_secs(1),
             commands: 4,
             compat: None,
@@ -122,13 +116,20 @@ impl Sidecar {
         Self::start_with(Options::default()).await
     }
 
+    /// Starts one with this view.
+    pub async fn showing(view: View) -> Result<Self> {
+        let sidecar = Self::start().await?;
+        sidecar.publish(view);
+        Ok(sidecar)
+    }
+
     pub async fn start_with(options: Options) -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let socket = folder.path().join("api.sock");
         let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let http = HttpConfig {
             listen: vec![HttpListen::Tcp(any_port), HttpListen::Unix(socket.clone())],
-            allow_remote_resign: options.allow_remote_resign,
+            allow_remote_resign: false,
         };
         let local_api = LocalApi::bind(&http).await?.with_limits(options.limits);
         let telemetry = Telemetry::bind(any_port).await?;
@@ -143,7 +144,7 @@ impl Sidecar {
             part: Participation::Candidate,
             timings,
             endpoints: vec!["https://etcd-0:2379".into(), "https://etcd-1:2379".into()],
-            allow_remote_resign: options.allow_remote_resign,
+            allow_remote_resign: false,
             compat: options.compat,
         };
         let (view, seen) = watch::channel(Arc::new(starting()));
@@ -173,6 +174,21 @@ impl Sidecar {
         self.view.send_replace(Arc::new(View { version: last.version + 1, answer_version, ..view }));
     }
 
+    /// Whether the lock could be released now.
+    pub fn is_settled(&self) -> bool {
+        self.shared.promises().settled().now_or_never().is_some()
+    }
+
+    /// Ends the lead, and checks that the release waits exactly as long as the last answer is valid.
+    #[track_caller]
+    pub fn assert_release_waits_a_second(&self, answer: &str) {
+        self.publish(standby());
+        advance(Duration::from_millis(999));
+        assert!(!self.is_settled(), "{answer} is still valid");
+        advance(Duration::from_millis(1));
+        assert!(self.is_settled(), "{answer} has expired");
+    }
+
     /// The number of connections that are event streams or waiting long polls.
     pub fn open(&self, push: PushKind) -> i64 {
         self.metrics.push_gauge(push).get()
@@ -180,14 +196,6 @@ impl Sidecar {
 
     pub async fn client(&self) -> Result<Client> {
         Client::tcp(self.api).await
-    }
-
-    /// A client that has sent the first byte of a request. Before that, the kernel does not hand the connection to the
-    /// server.
-    pub async fn client_with_partial_request(&self) -> Result<Client> {
-        let mut client = self.client().await?;
-        client.send(b"G").await?;
-        Ok(client)
     }
 }
 

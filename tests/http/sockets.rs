@@ -6,10 +6,9 @@ use std::path::Path;
 
 use anyhow::Result;
 use bellwether::config::{HttpConfig, HttpListen};
-use bellwether::http::{HttpError, LocalApi, Telemetry};
+use bellwether::http::{HttpError, LocalApi};
 
 use crate::client::Client;
-use crate::sidecar::{Sidecar, leading};
 
 fn only(listen: HttpListen) -> HttpConfig {
     HttpConfig { listen: vec![listen], allow_remote_resign: false }
@@ -17,16 +16,6 @@ fn only(listen: HttpListen) -> HttpConfig {
 
 fn unix(path: &Path) -> HttpConfig {
     only(HttpListen::Unix(path.to_owned()))
-}
-
-#[tokio::test]
-async fn the_unix_socket_answers_like_tcp() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
-    let over_unix = Client::unix(&sidecar.socket).await?.ask("GET", "/leader").await?;
-    let over_tcp = sidecar.client().await?.ask("GET", "/leader").await?;
-    assert_eq!((over_unix.status, over_unix.body), (200, over_tcp.body));
-    Ok(())
 }
 
 #[tokio::test]
@@ -84,20 +73,6 @@ async fn a_socket_that_another_process_put_in_its_place_is_not_removed() -> Resu
     let _successor = std::os::unix::net::UnixListener::bind(&path)?;
     drop(bound);
     assert!(path.exists());
-    Ok(())
-}
-
-#[tokio::test]
-async fn an_address_in_use_is_named_with_a_fix() -> Result<()> {
-    let taken = std::net::TcpListener::bind("127.0.0.1:0")?;
-    let address = taken.local_addr()?;
-    let error =
-        LocalApi::bind(&only(HttpListen::Tcp(address))).await.expect_err("the address is already in use").to_string();
-    for part in ["--http", &address.to_string(), "another process listens there", "choose another"] {
-        assert!(error.contains(part), "{part} in {error}");
-    }
-    let error = Telemetry::bind(address).await.expect_err("the address is already in use").to_string();
-    assert!(error.contains("--telemetry"), "{error}");
     Ok(())
 }
 

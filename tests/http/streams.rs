@@ -5,9 +5,8 @@ use std::time::Duration;
 use anyhow::Result;
 use bellwether::http::{Limits, LocalApi, PUSH_PLACES_MAX};
 use bellwether::metrics::PushKind;
-use futures_util::FutureExt;
 
-use crate::client::{Client, Events, request};
+use crate::client::{Client, Events, get};
 use crate::sidecar::{Options, Sidecar, advance, eventually, leading, standby};
 
 /// Few connections, and none is closed because it is slow. So a poll that has to wait for other clients gets no answer.
@@ -20,38 +19,35 @@ async fn assert_answered(client: &mut Client, status: u16) -> Result<()> {
     Ok(())
 }
 
-/// As many streams as are allowed. The first hundred clients never read.
-struct OpenStreams {
-    _never_reading: Vec<Client>,
-    reading: Vec<Events>,
+async fn wait_for_streams(sidecar: &Sidecar, count: usize) -> Result<()> {
+    eventually("the number of streams", || usize::try_from(sidecar.open(PushKind::Events)) == Ok(count)).await
 }
 
-impl OpenStreams {
-    async fn open(sidecar: &Sidecar) -> Result<Self> {
-        let mut never_reading = Vec::new();
-        for _ in 0..100 {
-            let mut client = Client::unix(&sidecar.socket).await?;
-            client.send(request("GET", "/events", &["Host: localhost"]).as_bytes()).await?;
-            never_reading.push(client);
-        }
-        let mut reading = Vec::new();
-        for _ in 100..PUSH_PLACES_MAX {
-            let mut events = Events::open(sidecar.api, &[]).await?;
-            events.next_event().await?;
-            reading.push(events);
-        }
-        eventually("all streams are open", || usize::try_from(sidecar.open(PushKind::Events)) == Ok(PUSH_PLACES_MAX))
-            .await?;
-        Ok(Self { _never_reading: never_reading, reading })
+/// Opens as many streams as are allowed. Returns a hundred clients that never read, and the streams of the others.
+async fn open_all_streams(sidecar: &Sidecar) -> Result<(Vec<Client>, Vec<Events>)> {
+    let mut never_reading = Vec::new();
+    for _ in 0..100 {
+        let mut client = Client::unix(&sidecar.socket).await?;
+        client.send(get("/events").as_bytes()).await?;
+        never_reading.push(client);
     }
+    let mut reading = Vec::new();
+    for _ in 100..PUSH_PLACES_MAX {
+        let mut events = Events::open(sidecar.api, &[]).await?;
+        events.next_event().await?;
+        reading.push(events);
+    }
+    wait_for_streams(sidecar, PUSH_PLACES_MAX).await?;
+    Ok((never_reading, reading))
 }
 
+/// One test for both claims, because it takes seconds to open the streams.
 #[tokio::test]
-async fn a_thousand_streams_with_a_hundred_unread_do_not_delay_a_poll() -> Result<()> {
+async fn a_thousand_streams_delay_no_poll_and_one_more_is_refused_until_another_ends() -> Result<()> {
     let sidecar = Sidecar::start_with(Options { limits: FEW_CONNECTIONS, ..Options::default() }).await?;
     let mut polling = sidecar.client().await?;
     assert_answered(&mut polling, 503).await?;
-    let mut crowd = OpenStreams::open(&sidecar).await?;
+    let (_never_reading, mut reading) = open_all_streams(&sidecar).await?;
     for round in 0..10 {
         sidecar.publish(leading());
         assert_answered(&mut polling, 200).await?;
@@ -60,32 +56,23 @@ async fn a_thousand_streams_with_a_hundred_unread_do_not_delay_a_poll() -> Resul
         assert_answered(&mut sidecar.client().await?, 503).await?;
         // A release waits for the promise of one second, and for nothing else.
         advance(Duration::from_secs(1));
-        assert!(sidecar.shared.promises().settled().now_or_never().is_some(), "round {round}");
+        assert!(sidecar.is_settled(), "round {round}");
     }
-    for events in &mut crowd.reading {
+    for events in &mut reading {
         while events.next_event().await?.json()["state"] != "standby" {}
     }
-    Ok(())
-}
 
-#[tokio::test]
-async fn one_stream_too_many_is_refused_until_another_ends() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
     sidecar.publish(leading());
-    let mut crowd = OpenStreams::open(&sidecar).await?;
-    let mut late = sidecar.client().await?;
-    let refused = late.ask("GET", "/events").await?;
+    let refused = polling.ask("GET", "/events").await?;
     assert_eq!((refused.status, refused.header("retry-after")), (503, Some("5")));
     // A long poll for which there is no place gets the current answer at once. A 503 would tell a leader that it does
     // not lead.
-    let version = late.ask("GET", "/leader").await?.version();
-    let at_once = late.ask("GET", &format!("/leader?wait=1m&seen={version}")).await?;
+    let version = polling.ask("GET", "/leader").await?.version();
+    let at_once = polling.ask("GET", &format!("/leader?wait=1m&seen={version}")).await?;
     assert_eq!((at_once.status, at_once.header("retry-after")), (200, Some("1")));
-    crowd.reading.pop();
-    eventually("a place is free", || usize::try_from(sidecar.open(PushKind::Events)) == Ok(PUSH_PLACES_MAX - 1))
-        .await?;
-    Events::on(late, "/events", &[]).await?.next_event().await?;
-    Ok(())
+    reading.pop();
+    wait_for_streams(&sidecar, PUSH_PLACES_MAX - 1).await?;
+    Events::on(polling, "/events", &[]).await?.next_event().await.map(drop)
 }
 
 #[tokio::test]

@@ -51,8 +51,7 @@ async fn once_ready_it_stays_ready_whatever_the_election_does() -> Result<()> {
 
 #[tokio::test]
 async fn the_telemetry_listener_does_not_serve_the_local_api() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
+    let sidecar = Sidecar::showing(leading()).await?;
     let mut client = Client::tcp(sidecar.telemetry).await?;
     assert_eq!(client.ask("GET", "/leader").await?.status, 404);
     assert_eq!(client.ask("POST", "/resign").await?.status, 404);
@@ -64,8 +63,7 @@ async fn the_telemetry_listener_does_not_serve_the_local_api() -> Result<()> {
 
 #[tokio::test]
 async fn gauges_are_computed_at_the_scrape() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
-    sidecar.publish(leading());
+    let sidecar = Sidecar::showing(leading()).await?;
     advance(Duration::from_secs(2));
     let text = scrape(&sidecar).await?;
     assert_eq!(value(&text, "bellwether_leading"), Some(1.0));
