@@ -389,6 +389,7 @@ mod tests {
             ("file:/alive?max-age=10", "has a max-age that has no unit"),
             ("file:/alive?max-age=0s", "max-age of 0s"),
             ("unix:app.sock", "write for example unix:/run/app.sock"),
+            ("unix:/run/app.sock?url=/", "unknown option \"url\"; the only one is path"),
             ("unix:/run/app.sock?path=healthz", "?path=/healthz"),
             ("unix:/run/app.sock?path=/a b", "?path=/healthz"),
         ] {

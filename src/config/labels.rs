@@ -213,14 +213,7 @@ mod tests {
     }
 
     fn outside() -> ProcessEnvironment {
-        ProcessEnvironment {
-            password: None,
-            host_name: "web-0".into(),
-            namespace_file: "/nonexistent/namespace".into(),
-            token_file: "/nonexistent/token".into(),
-            in_cluster: false,
-            elector: Vec::new(),
-        }
+        ProcessEnvironment::outside_a_cluster()
     }
 
     fn parse(flags: &KubernetesFlags, environment: &ProcessEnvironment) -> Result<PodLabelConfig, Vec<String>> {

@@ -238,14 +238,8 @@ mod tests {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let token = folder.path().join("token");
         std::fs::write(&token, "a token").expect("the file can be written");
-        let in_a_pod = ProcessEnvironment {
-            password: None,
-            host_name: "web-0".into(),
-            namespace_file: "/nonexistent/namespace".into(),
-            token_file: token,
-            in_cluster: true,
-            elector: Vec::new(),
-        };
+        let in_a_pod =
+            ProcessEnvironment { token_file: token, in_cluster: true, ..ProcessEnvironment::outside_a_cluster() };
         let mut flags = RunFlags::default();
         flags.lock.election = Some("web".into());
         flags.kind.lock = Some("lease".into());

@@ -259,14 +259,7 @@ mod tests {
     }
 
     fn environment() -> ProcessEnvironment {
-        ProcessEnvironment {
-            password: None,
-            host_name: "web-0".into(),
-            namespace_file: "/nonexistent/namespace".into(),
-            token_file: "/nonexistent/token".into(),
-            in_cluster: false,
-            elector: Vec::new(),
-        }
+        ProcessEnvironment::outside_a_cluster()
     }
 
     fn parsed(flags: &RunFlags) -> Config {

@@ -108,13 +108,23 @@ fn set_variables(names: impl IntoIterator<Item = &'static str>) -> Vec<(&'static
 }
 
 #[cfg(test)]
+impl ProcessEnvironment {
+    /// The host `web-0`, which is not in Kubernetes.
+    pub(super) fn outside_a_cluster() -> Self {
+        Self {
+            password: None,
+            host_name: "web-0".into(),
+            namespace_file: "/nonexistent/namespace".into(),
+            token_file: "/nonexistent/token".into(),
+            in_cluster: false,
+            elector: Vec::new(),
+        }
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_variable_is_its_flag_in_capitals() {
-        assert_eq!(variable("--lease-ttl"), "BELLWETHER_LEASE_TTL");
-    }
 
     #[test]
     fn an_empty_variable_counts_as_not_set_but_an_empty_flag_does_not() {

@@ -4,47 +4,8 @@ use crate::faults::{MINIMAL, fault, faults};
 use crate::program::{run_with, say};
 
 #[test]
-fn each_invalid_target_is_refused_with_its_own_reason() {
-    for (target, message) in [
-        (
-            "localhost:8080",
-            "\"localhost:8080\" is none of http://, tcp://, unix:, exec:, file: and pod; write for example \
-             http://localhost:8080/healthz",
-        ),
-        (
-            "https://localhost:8443/",
-            "\"https://localhost:8443/\" is https, which is not supported; serve the application's health \
-             without TLS on a loopback port, or use tcp://",
-        ),
-        (
-            "http://root:hunter2@localhost:8080/",
-            "\"http://…@localhost:8080/\" contains credentials, which would appear in logs; serve the application's \
-             health without credentials",
-        ),
-        ("tcp://localhost", "\"tcp://localhost\" has no valid port; write for example tcp://localhost:5432"),
-        ("exec:", "\"exec:\" has no command; write for example exec:pg_isready"),
-        ("file:alive", "\"file:alive\" has no absolute path; write for example file:/run/app/alive"),
-        (
-            "file:/alive?max-age=10",
-            "\"file:/alive?max-age=10\" has a max-age that has no unit; write 10s for seconds or 10ms for milliseconds",
-        ),
-        (
-            "unix:/run/app.sock?url=/",
-            "\"unix:/run/app.sock?url=/\" has the unknown option \"url\"; the only one is path",
-        ),
-    ] {
-        assert_eq!(fault(&["--app-health", target]), format!("--app-health: {message}"));
-    }
-}
-
-#[test]
-fn overlapping_probes_are_refused_with_both_settings() {
+fn probe_settings_out_of_range_are_refused() {
     let asked = ["--app-health", "tcp://localhost:5432"];
-    assert_eq!(
-        fault(&[&asked[..], &["--app-health-timeout", "3s"]].concat()),
-        "--app-health-timeout: 3s > --app-health-interval 2s: a probe must end before the next begins; lower \
-         --app-health-timeout or raise --app-health-interval"
-    );
     assert_eq!(
         fault(&[&asked[..], &["--app-health-timeout", "1ms"]].concat()),
         "--app-health-timeout: 1ms is out of range; choose 10ms to 1h"

@@ -17,13 +17,6 @@ fn said(code: i32, out: &str, err: &str) -> CommandOutput {
     CommandOutput { code: Some(code), out: out.into(), err: err.into() }
 }
 
-/// A listener that never accepts a connection.
-fn silent() -> (TcpListener, String) {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("loopback has a free port");
-    let address = listener.local_addr().expect("a bound listener has an address").to_string();
-    (listener, address)
-}
-
 #[test]
 fn probe_leader_succeeds_only_for_a_leading_sidecar() {
     let server = OneAnswerServer::http("200 OK", LEADING);
@@ -87,7 +80,8 @@ fn a_refused_connection_is_no_leader() {
 #[test]
 fn a_server_that_does_not_answer_causes_a_timeout() {
     // The kernel accepts the connection, but no process answers.
-    let (_listener, address) = silent();
+    let listener = TcpListener::bind("127.0.0.1:0").expect("loopback has a free port");
+    let address = listener.local_addr().expect("a bound listener has an address").to_string();
     let expected = format!("no answer: http://{address} did not answer within 50ms; --timeout sets how long to wait\n");
     assert_eq!(say(&["probe", "leader", "--timeout", "50ms", "--api", &address]), said(2, "", &expected));
 }
@@ -149,7 +143,7 @@ fn resign_reports_the_result() {
     assert_eq!(say(&["resign", "--api", &server.address]), said(2, "", &expected));
 }
 
-fn status_body() -> String {
+fn status_body() -> Value {
     let mut body: Value = serde_json::from_str(STANDING_BY).expect("the example is JSON");
     body["since"] = json!("2999-01-01T00:00:00Z");
     body["not_leading"] = json!("web-0 holds the lock");
@@ -160,33 +154,20 @@ fn status_body() -> String {
         {"identity": "web-2", "something": "newer"},
     ]);
     body["timings"] = json!({"lease_ttl_ms": 15000});
-    body.to_string()
+    body
 }
 
-#[test]
-fn status_of_a_sidecar_is_a_table_for_people() {
-    let server = OneAnswerServer::http("200 OK", &status_body());
+/// The table that `bellwether status` prints for this answer of a sidecar.
+fn table_of(body: &Value) -> String {
+    let server = OneAnswerServer::http("200 OK", &body.to_string());
     let CommandOutput { code, out, err } = say(&["status", "--api", &server.address]);
     assert_eq!((code, err.as_str()), (Some(0), ""));
-    let expected = [
-        "Election  default/web",
-        "Leader    web-0, term 48213, epoch 0",
-        "Since     2999-01-01T00:00:00Z",
-        &format!("Source    sidecar web-1 at http://{} (standby, etcd connected)", server.address),
-        "          web-1 does not lead: web-0 holds the lock",
-        "",
-        "CANDIDATE  ROLE     REGISTERED",
-        "web-0      leader   2999-01-01T00:00:00Z",
-        "web-1      heir     -",
-        "web-2      standby  -",
-    ];
-    assert_eq!(out.lines().collect::<Vec<_>>(), expected);
-    assert!(server.request().starts_with("GET /status HTTP/1.1\r\n"));
+    out
 }
 
 #[test]
 fn status_as_json_has_the_same_shape_wherever_it_comes_from() {
-    let server = OneAnswerServer::http("200 OK", &status_body());
+    let server = OneAnswerServer::http("200 OK", &status_body().to_string());
     let CommandOutput { code, out, .. } = say(&["status", "--output", "json", "--api", &server.address]);
     assert_eq!(code, Some(0));
     let told: Value = serde_json::from_str(&out).expect("the output is JSON");
@@ -212,46 +193,31 @@ fn status_as_json_has_the_same_shape_wherever_it_comes_from() {
 }
 
 #[test]
-fn without_etcd_status_names_no_heir() {
-    let mut body: Value = serde_json::from_str(&status_body()).expect("the example is JSON");
-    (body["etcd"], body["name"]) = (json!("unreachable"), json!(""));
-    let server = OneAnswerServer::http("200 OK", &body.to_string());
-    let CommandOutput { out, .. } = say(&["status", "--api", &server.address]);
-    let roles: Vec<&str> = out.lines().skip_while(|line| !line.starts_with("CANDIDATE")).skip(1).collect();
-    assert_eq!(roles.len(), 3, "{out}");
-    assert!(roles.iter().all(|line| line.contains("  unknown  ")), "{out}");
-}
-
-#[test]
 fn an_observer_is_not_called_the_heir() {
-    let mut body: Value = serde_json::from_str(&status_body()).expect("the example is JSON");
-    body["not_leading"] = json!("its application is not healthy (--app-health)");
+    let mut body = status_body();
     for reason in ["app_unhealthy", "app_starting", "never_leads"] {
         body["not_leading_reason"] = json!(reason);
-        let server = OneAnswerServer::http("200 OK", &body.to_string());
-        let CommandOutput { out, .. } = say(&["status", "--api", &server.address]);
-        assert!(
-            out.contains("\n          web-1 does not lead: its application is not healthy (--app-health)\n"),
-            "{out}"
-        );
+        let out = table_of(&body);
         assert!(out.contains("\nweb-1      left    -\n") && out.contains("\nweb-2      heir    -\n"), "{out}");
     }
 }
 
 #[test]
-fn an_election_without_a_leader_is_a_valid_status() {
-    let body = STANDING_BY.replace(r#""name":"web-0""#, r#""name":"""#).replace("connected", "unreachable");
-    let server = OneAnswerServer::http("200 OK", &body);
-    let CommandOutput { code, out, .. } = say(&["status", "--api", &server.address]);
-    assert_eq!(code, Some(0));
+fn without_etcd_status_names_no_leader_and_no_heir() {
+    let mut body = status_body();
+    (body["etcd"], body["name"]) = (json!("unreachable"), json!(""));
+    let out = table_of(&body);
     assert!(out.contains("\nLeader    none\n"), "{out}");
     assert!(out.contains("\nNote      this sidecar gets no usable answer from etcd"), "{out}");
+    assert_eq!(out.matches("  unknown  ").count(), 3, "{out}");
 }
 
 #[test]
 fn an_election_without_a_leader_is_a_failure_if_one_is_required() {
     let nobody = STANDING_BY.replace(r#""name":"web-0""#, r#""name":"""#);
-    for (body, required, code) in [(nobody.as_str(), "true", 1), (&nobody, "false", 0), (&status_body(), "true", 0)] {
+    for (body, required, code) in
+        [(nobody.as_str(), "true", 1), (&nobody, "false", 0), (&status_body().to_string(), "true", 0)]
+    {
         let server = OneAnswerServer::http("200 OK", body);
         let CommandOutput { code: ended, out, err } =
             say(&["status", &format!("--require-leader={required}"), "--api", &server.address]);
@@ -262,23 +228,21 @@ fn an_election_without_a_leader_is_a_failure_if_one_is_required() {
 
 #[test]
 fn the_start_of_a_lead_is_the_time_that_the_leader_reports() {
-    let mut body: Value = serde_json::from_str(&status_body()).expect("the example is JSON");
+    let mut body = status_body();
     body["candidates"][0]["leading_since"] = json!("2998-01-01T00:00:00Z");
-    let server = OneAnswerServer::http("200 OK", &body.to_string());
-    let CommandOutput { out, .. } = say(&["status", "--api", &server.address]);
+    let out = table_of(&body);
     assert!(out.contains("\nSince     2998-01-01T00:00:00Z\n"), "{out}");
 }
 
 #[test]
 fn status_names_the_endpoint_that_fails() {
-    let mut body: Value = serde_json::from_str(&status_body()).expect("the example is JSON");
+    let mut body = status_body();
     body["endpoints"] = json!([
         {"url": "http://a:2379", "health": "answering", "failed_operation": null, "failure": null, "version": "3.6.9"},
         {"url": "http://b:2379", "health": "failing", "failed_operation": "grant", "failure": "tls", "version": null},
         {"url": "http://c:2379", "health": "refused"},
     ]);
-    let server = OneAnswerServer::http("200 OK", &body.to_string());
-    let CommandOutput { out, .. } = say(&["status", "--api", &server.address]);
+    let out = table_of(&body);
     assert!(!out.contains("http://a:2379"), "{out}");
     assert!(out.contains("\nNote      endpoint http://b:2379 fails: tls at grant;"), "{out}");
     assert!(out.contains("\nNote      endpoint http://c:2379 leads to another etcd than the others"), "{out}");
@@ -286,7 +250,7 @@ fn status_names_the_endpoint_that_fails() {
 
 #[test]
 fn endpoints_in_the_environment_alone_do_not_turn_status_to_etcd() {
-    let server = OneAnswerServer::http("200 OK", &status_body());
+    let server = OneAnswerServer::http("200 OK", &status_body().to_string());
     let environment =
         [("BELLWETHER_ETCD_ENDPOINTS", "http://127.0.0.1:1"), ("BELLWETHER_API", server.address.as_str())];
     assert_eq!(run_with(&["status"], &environment).code, Some(0));

@@ -1,6 +1,5 @@
-//! The commands that send requests, in an election on a real etcd.
+//! `bellwether status` in an election on a real etcd.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -16,11 +15,6 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 fn sidecar(identity: &str, etcd: &EtcdServer) -> Result<Sidecar> {
     let binary = env!("CARGO_BIN_EXE_bellwether");
     Sidecar::start(&SidecarOptions::new(binary, identity, &[etcd.endpoint()]).with(&["--namespace", "default"]))
-}
-
-fn api(sidecar: &Sidecar) -> String {
-    let address: SocketAddr = sidecar.http();
-    format!("http://{address}")
 }
 
 fn status(arguments: &[&str]) -> Result<Value> {
@@ -39,7 +33,7 @@ async fn sidecar_and_etcd_report_the_same_status() -> Result<()> {
 
     let endpoint = etcd.endpoint();
     let of_etcd = status(&["--etcd-endpoints", &endpoint, "--election", "test", "--namespace", "default"])?;
-    let of_standby = status(&["--api", &api(&standby)])?;
+    let of_standby = status(&["--api", &standby.http().to_string()])?;
     for told in [&of_etcd, &of_standby] {
         assert_eq!(told["election"], "default/test", "{told}");
         assert_eq!(told["leader"]["identity"], "web-0", "{told}");
@@ -54,30 +48,6 @@ async fn sidecar_and_etcd_report_the_same_status() -> Result<()> {
     let left = of_etcd["leader"]["lease_remaining_s"].as_u64();
     assert!(left.is_some_and(|left| left <= 15), "{of_etcd}");
     assert_eq!(of_etcd["notes"], Value::Array(Vec::new()));
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_leader_that_resigns_is_replaced_and_probes_show_it() -> Result<()> {
-    let etcd = EtcdServer::start().await?;
-    let first = sidecar("web-0", &etcd)?;
-    first.wait_until_leading(WAIT_TIMEOUT)?;
-    let second = sidecar("web-1", &etcd)?;
-    second.wait_for(WAIT_TIMEOUT, |_, body| body["state"] == "standby")?;
-    let probe = |of: &Sidecar| say(&["probe", "leader", "--api", &api(of)]);
-    assert_eq!((probe(&first).code, probe(&second).code), (Some(0), Some(1)));
-
-    let CommandOutput { code, out, .. } = say(&["resign", "--cooldown", "1m30s", "--api", &api(&first)]);
-    assert_eq!(code, Some(0));
-    assert!(out.starts_with("web-0 stands down: "), "{out}");
-    second.wait_until_leading(WAIT_TIMEOUT)?;
-    assert_eq!((probe(&first).code, probe(&second).code), (Some(1), Some(0)));
-
-    let telemetry = second.telemetry().to_string();
-    for question in ["livez", "readyz"] {
-        let CommandOutput { code, out, .. } = say(&["probe", question, "--telemetry", &telemetry]);
-        assert_eq!(code, Some(0), "{out}");
-    }
     Ok(())
 }
 

@@ -11,6 +11,10 @@ use crate::program::{CommandOutput, run_with, say};
 pub const MINIMAL: [&str; 7] =
     ["run", "--election", "web", "--etcd-endpoints", "http://localhost:2379", "--identity", "web-0"];
 
+/// The same with an endpoint that needs TLS.
+pub const HTTPS: [&str; 7] =
+    ["run", "--election", "web", "--identity", "web-0", "--etcd-endpoints", "https://127.0.0.1:1"];
+
 /// Every line but the last, which points to the help.
 pub fn faults(said: &CommandOutput) -> Vec<&str> {
     assert_eq!((said.code, said.out.as_str()), (Some(64), ""), "{}", said.err);
@@ -24,12 +28,12 @@ pub fn fault(more: &[&str]) -> String {
     fault_of(&[&MINIMAL, more].concat())
 }
 
-/// As [`fault`], with other endpoints.
-fn fault_with_endpoints(endpoints: &str, more: &[&str]) -> String {
-    fault_of(&[&["run", "--election", "web", "--identity", "web-0", "--etcd-endpoints", endpoints], more].concat())
+/// As [`fault`], with an endpoint that needs TLS.
+pub fn fault_with_tls(more: &[&str]) -> String {
+    fault_of(&[&HTTPS, more].concat())
 }
 
-pub fn fault_of(arguments: &[&str]) -> String {
+fn fault_of(arguments: &[&str]) -> String {
     let said = say(arguments);
     let faults = faults(&said);
     assert_eq!(faults.len(), 1, "{faults:#?}");
@@ -37,8 +41,16 @@ pub fn fault_of(arguments: &[&str]) -> String {
 }
 
 #[test]
-fn settings_without_a_default_are_required() {
-    let said = say(&["run", "--identity", "web-0"]);
+fn settings_without_a_default_are_required_and_an_empty_variable_counts_as_not_set() {
+    let empty = [
+        ("BELLWETHER_ELECTION", ""),
+        ("BELLWETHER_ETCD_ENDPOINTS", ""),
+        ("BELLWETHER_LEASE_TTL", ""),
+        ("BELLWETHER_HTTP", ""),
+        ("BELLWETHER_ALLOW_REMOTE_RESIGN", ""),
+        ("BELLWETHER_ETCD_PASSWORD", ""),
+    ];
+    let said = run_with(&["run", "--identity", "web-0"], &empty);
     assert_eq!(
         faults(&said),
         [
@@ -82,22 +94,9 @@ fn all_faults_are_reported_at_once() {
 }
 
 #[test]
-fn a_flag_wins_over_its_variable_and_an_empty_variable_counts_as_not_set() {
+fn a_flag_wins_over_its_variable() {
     let said = run_with(&[&MINIMAL[..], &["--ttl", "1s"]].concat(), &[("BELLWETHER_LEASE_TTL", "nonsense")]);
     assert_eq!(faults(&said), ["--lease-ttl: 1s is out of range; choose 2s to 3600s"]);
-
-    let empty = [
-        ("BELLWETHER_ELECTION", ""),
-        ("BELLWETHER_ETCD_ENDPOINTS", ""),
-        ("BELLWETHER_LEASE_TTL", ""),
-        ("BELLWETHER_HTTP", ""),
-        ("BELLWETHER_ALLOW_REMOTE_RESIGN", ""),
-        ("BELLWETHER_ETCD_PASSWORD", ""),
-    ];
-    let said = run_with(&["run", "--identity", "web-0"], &empty);
-    let missing = faults(&said);
-    assert_eq!(missing.len(), 2, "{missing:#?}");
-    assert!(missing[0].starts_with("--election: is missing") && missing[1].starts_with("--etcd-endpoints: is missing"));
 }
 
 #[test]
@@ -136,103 +135,20 @@ fn the_password_is_not_taken_from_a_flag_and_not_repeated() {
     }
 }
 
+/// The flags that no other test here gives a wrong value. Each parser has its own test, with all its reasons.
 #[test]
-fn conflicting_timings_are_refused_with_both_values() {
+fn a_wrong_value_is_refused_with_its_flag() {
     for (flags, message) in [
-        (["--ttl", "15"], "--lease-ttl: \"15\" has no unit; write 15s for seconds or 15ms for milliseconds"),
-        (["--ttl", "1s"], "--lease-ttl: 1s is out of range; choose 2s to 3600s"),
-        (["--ttl", "2h"], "--lease-ttl: 7200s is out of range; choose 2s to 3600s"),
+        (&["--attempt-timeout", "1ms"][..], "--attempt-timeout: 1ms is too short; choose at least 10ms"),
         (
-            ["--ttl", "2500ms"],
-            "--lease-ttl: 2.5s is not a whole number of seconds, and etcd counts leases in seconds; choose 2s or 3s",
+            &["--reconnect-window", "5"],
+            "--reconnect-window: \"5\" has no unit; write 5s for seconds or 5ms for milliseconds",
         ),
-        (["--attempt-timeout", "1ms"], "--attempt-timeout: 1ms is too short; choose at least 10ms"),
+        (&["--lock-key", "/a/"], "--lock-key: \"/a/\" ends with '/'; leave the last '/' out"),
         (
-            ["--reconnect-window", "soon"],
-            "--reconnect-window: \"soon\" is not a duration; write for example 15s, 500ms or 1m30s",
+            &["--http", "unix:/a", "--http", "unix:/a"],
+            "--http: unix:/a collides with --http unix:/a; choose another address or port for one of them",
         ),
-        (
-            ["--keepalive-interval", "8s"],
-            "--lease-ttl: 15s is too short for two renewal attempts: --keepalive-interval 8s + 2 × --attempt-timeout \
-             2.5s + --safety-margin 3s = 16s > 15s; raise --lease-ttl or lower one of the others",
-        ),
-    ] {
-        assert_eq!(fault(&flags), message);
-    }
-}
-
-#[test]
-fn invalid_names_are_refused() {
-    for (flags, message) in [
-        (["--lock-key", "/a/"], "--lock-key: \"/a/\" ends with '/'; leave the last '/' out"),
-        (["--lock-key", ""], "--lock-key: \"\" is empty"),
-        (["--lock-key", "/a\u{7}"], "--lock-key: \"/a\\u{7}\" contains a control character; leave it out"),
-        (
-            ["--namespace", "a.b"],
-            "--namespace: \"a.b\" is not a Kubernetes namespace; use lower-case letters, digits and '-', with a letter \
-             or digit at both ends",
-        ),
-    ] {
-        assert_eq!(fault(&flags), message);
-    }
-    let long = "x".repeat(64);
-    assert_eq!(
-        fault_of(&["run", "--etcd-endpoints", "http://localhost:2379", "--identity", "web-0", "--election", &long]),
-        format!("--election: \"{long}\" is 64 bytes long; at most 63 are allowed")
-    );
-}
-
-#[test]
-fn each_invalid_endpoint_is_refused_with_its_own_reason() {
-    for (endpoints, message) in [
-        ("etcd-0:2379", "\"etcd-0:2379\" has no scheme; write http://etcd-0:2379 or https://etcd-0:2379"),
-        (
-            "",
-            "is missing; list etcd's URLs, for example --etcd-endpoints https://etcd-0:2379,https://etcd-1:2379; in \
-             Kubernetes without an etcd, use --lock lease",
-        ),
-        ("http:/etcd-0:2379", "\"http:/etcd-0:2379\" has one slash after its scheme; write http://etcd-0:2379"),
-        ("http://etcd-0", "\"http://etcd-0\" has no valid port; etcd's is usually 2379, as in http://etcd-0:2379"),
-        ("http://etcd-0:2379/v3", "\"http://etcd-0:2379/v3\" has a path; an endpoint ends with its port"),
-        (
-            "http://root:hunter2@etcd-0:2379",
-            "\"http://…@etcd-0:2379\" contains credentials; use --etcd-user with --etcd-password-file or the \
-             environment variable BELLWETHER_ETCD_PASSWORD",
-        ),
-    ] {
-        assert_eq!(fault_with_endpoints(endpoints, &[]), format!("--etcd-endpoints: {message}"));
-    }
-    let many: Vec<String> = (0..17).map(|n| format!("http://etcd-{n}:2379")).collect();
-    assert_eq!(
-        fault_with_endpoints(&many.join(","), &[]),
-        "--etcd-endpoints: 17 endpoints are listed; at most 16 are allowed"
-    );
-    assert_eq!(
-        fault_with_endpoints("http://etcd-0:2379,https://etcd-1:2379", &[]),
-        "--etcd-endpoints: both http and https endpoints are listed; use one scheme for all"
-    );
-}
-
-#[test]
-fn two_listeners_on_one_address_are_refused() {
-    for (flags, message) in [
-        (&["--http", "127.0.0.1:4041"][..], "--telemetry: 0.0.0.0:4041 collides with --http 127.0.0.1:4041"),
-        (&["--http", "localhost:1,127.0.0.1:1"], "--http: 127.0.0.1:1 collides with --http 127.0.0.1:1"),
-        (&["--http", "unix:/a", "--http", "unix:/a"], "--http: unix:/a collides with --http unix:/a"),
-        (
-            &["--telemetry", "[::]:4040", "--http", "127.0.0.1:4040"],
-            "--telemetry: [::]:4040 collides with --http 127.0.0.1:4040",
-        ),
-    ] {
-        assert_eq!(fault(flags), format!("{message}; choose another address or port for one of them"));
-    }
-}
-
-#[test]
-fn invalid_listeners_log_settings_and_switches_are_refused() {
-    for (flags, message) in [
-        (&["--http", "unix:"][..], "--http: \"unix:\" has no path; write for example unix:/run/bellwether.sock"),
-        (&["--http", "127.0.0.1"], "--http: \"127.0.0.1\" has no port; write for example 127.0.0.1:4040"),
         (
             &["--telemetry", "unix:/a"],
             "--telemetry: \"unix:/a\" is a unix socket; telemetry listens on TCP, for example 0.0.0.0:4041",
@@ -242,11 +158,6 @@ fn invalid_listeners_log_settings_and_switches_are_refused() {
     ] {
         assert_eq!(fault(flags), message);
     }
-    let path = "x".repeat(108);
-    assert_eq!(
-        fault(&["--http", &format!("unix:{path}")]),
-        format!("--http: \"unix:{path}\" has a path of 108 bytes; a unix socket's path has at most 107")
-    );
 }
 
 #[test]
@@ -274,17 +185,15 @@ fn user_and_password_must_be_set_together_and_in_one_place() {
     assert_eq!(faults(&said), ["--etcd-password-file: is set, and so is BELLWETHER_ETCD_PASSWORD; keep one of them"]);
 }
 
-const HTTPS: &str = "https://localhost:2379";
-
 #[test]
 fn the_ca_certificate_is_read_before_anything_is_started() {
     let folder = TempDir::new().expect("a temporary folder can be created");
     let text = write(&folder, "text", "not PEM at all\n");
     let broken = write(&folder, "broken", "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n");
-    let with = |ca_file: &str| fault_with_endpoints(HTTPS, &["--etcd-ca-file", ca_file]);
+    let with = |ca_file: &str| fault_with_tls(&["--etcd-ca-file", ca_file]);
 
     assert_eq!(
-        fault_with_endpoints(HTTPS, &[]),
+        fault_with_tls(&[]),
         "--etcd-ca-file: is missing; https endpoints need the PEM file of the authority that signed etcd's \
          certificates (kubeadm keeps it in /etc/kubernetes/pki/etcd/ca.crt)"
     );
@@ -309,7 +218,7 @@ fn a_client_certificate_needs_its_own_key() {
     let (certificate, key) = certificate(&folder, "web");
     let (_, other_key) = self::certificate(&folder, "other");
     let ca = ["--etcd-ca-file", certificate.as_str()];
-    let with = |more: &[&str]| fault_with_endpoints(HTTPS, &[&ca[..], more].concat());
+    let with = |more: &[&str]| fault_with_tls(&[&ca[..], more].concat());
 
     assert_eq!(
         with(&["--etcd-cert-file", &certificate]),

@@ -5,11 +5,10 @@ use rcgen::KeyPair;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::faults::{MINIMAL, certificate, faults, write};
+use crate::faults::{HTTPS, MINIMAL, certificate, faults, write};
 use crate::program::{run_with, say};
 
 const SERVER: &str = "https://127.0.0.1:1";
-const ETCD: [&str; 7] = ["run", "--election", "web", "--identity", "web-0", "--etcd-endpoints", SERVER];
 const LEASE: [&str; 7] = ["run", "--election", "web", "--identity", "web-0", "--lock", "lease"];
 
 /// rcgen cannot write this version.
@@ -54,9 +53,9 @@ fn a_file_that_may_arrive_later_has_exit_code_75() {
     for (late, why) in [(missing, "cannot be read: No such file"), (write(&folder, "empty", ""), "is empty")] {
         let config = kubeconfig(&folder, &json!({"server": SERVER, "certificate-authority": late}), &json!({}));
         for (start, more) in [
-            (ETCD, &["--etcd-ca-file", &late][..]),
-            (ETCD, &["--etcd-ca-file", &pem, "--etcd-cert-file", &late, "--etcd-key-file", &key]),
-            (ETCD, &["--etcd-ca-file", &pem, "--etcd-cert-file", &pem, "--etcd-key-file", &late]),
+            (HTTPS, &["--etcd-ca-file", &late][..]),
+            (HTTPS, &["--etcd-ca-file", &pem, "--etcd-cert-file", &late, "--etcd-key-file", &key]),
+            (HTTPS, &["--etcd-ca-file", &pem, "--etcd-cert-file", &pem, "--etcd-key-file", &late]),
             (MINIMAL, &["--etcd-user", "web", "--etcd-password-file", &late]),
             (LEASE, &["--kubeconfig", &late]),
             (LEASE, &["--kubeconfig", &config]),
@@ -68,7 +67,7 @@ fn a_file_that_may_arrive_later_has_exit_code_75() {
         assert_eq!(say(&[&["exec"], &LEASE[1..], &["--kubeconfig", &late, "--", "/bin/true"]].concat()).code, Some(75));
     }
     for never in [&folder.path().display().to_string(), "", VERSION_1] {
-        assert_eq!(say(&[&ETCD[..], &[&format!("--etcd-ca-file={never}")]].concat()).code, Some(64), "{never}");
+        assert_eq!(say(&[&HTTPS[..], &[&format!("--etcd-ca-file={never}")]].concat()).code, Some(64), "{never}");
     }
 }
 
@@ -81,7 +80,7 @@ fn a_certificate_of_version_1_is_named() {
     for said in [
         faults_of_user(&folder, &json!({"client-certificate": old, "client-key": key})),
         faults_of_user(&folder, &json!({"client-certificate-data": data, "client-key": key})),
-        faults_of(&ETCD, &["--etcd-ca-file", &ca, "--etcd-cert-file", &old, "--etcd-key-file", &key], &[]),
+        faults_of(&HTTPS, &["--etcd-ca-file", &ca, "--etcd-cert-file", &old, "--etcd-key-file", &key], &[]),
     ] {
         assert!(said.contains("X.509 version 1"), "{said:?}");
     }

@@ -15,33 +15,10 @@ fn the_help_of_the_program() {
 }
 
 #[test]
-fn the_help_of_run() {
-    insta::assert_snapshot!(help(&["run", "--help"]));
-}
-
-#[test]
-fn the_help_of_exec() {
-    insta::assert_snapshot!(help(&["exec", "--help"]));
-}
-
-#[test]
-fn the_help_of_once() {
-    insta::assert_snapshot!(help(&["once", "--help"]));
-}
-
-#[test]
-fn the_help_of_status() {
-    insta::assert_snapshot!(help(&["status", "--help"]));
-}
-
-#[test]
-fn the_help_of_resign() {
-    insta::assert_snapshot!(help(&["resign", "--help"]));
-}
-
-#[test]
-fn the_help_of_probe() {
-    insta::assert_snapshot!(help(&["probe", "--help"]));
+fn the_help_of_each_subcommand() {
+    for subcommand in ["run", "exec", "once", "status", "resign", "probe"] {
+        insta::assert_snapshot!(format!("the_help_of_{subcommand}"), help(&[subcommand, "--help"]));
+    }
 }
 
 #[test]

@@ -10,20 +10,6 @@ pub struct CommandOutput {
     pub err: String,
 }
 
-impl From<Output> for CommandOutput {
-    fn from(output: Output) -> Self {
-        let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("the command line writes UTF-8");
-        Self { code: output.status.code(), out: text(output.stdout), err: text(output.stderr) }
-    }
-}
-
-/// The binary without any environment.
-pub fn bellwether(arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_bellwether"));
-    command.args(arguments).env_clear().stdin(Stdio::null());
-    command
-}
-
 /// Runs it to its end.
 pub fn say(arguments: &[&str]) -> CommandOutput {
     run_with(arguments, &[])
@@ -32,10 +18,13 @@ pub fn say(arguments: &[&str]) -> CommandOutput {
 /// Runs it to its end in this environment. Commands that send requests wait for a minute, because an answer on a busy
 /// machine may take longer than their default.
 pub fn run_with(arguments: &[&str], environment: &[(&str, &str)]) -> CommandOutput {
-    let mut command = bellwether(arguments);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+    command.args(arguments).env_clear().stdin(Stdio::null());
     if matches!(arguments, ["probe" | "resign" | "status", ..]) && !arguments.contains(&"--help") {
         command.env("BELLWETHER_TIMEOUT", "60s");
     }
     command.envs(environment.iter().copied());
-    command.output().expect("the binary that was just built starts").into()
+    let Output { status, stdout, stderr } = command.output().expect("the binary that was just built starts");
+    let text = |bytes| String::from_utf8(bytes).expect("the command line writes UTF-8");
+    CommandOutput { code: status.code(), out: text(stdout), err: text(stderr) }
 }

@@ -1,186 +1,125 @@
 //! `bellwether run` as a process: how it starts and how it ends. No etcd is needed for that.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::net::TcpListener;
 use std::os::unix::fs::OpenOptionsExt;
-use std::os::unix::net::UnixStream;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
-use bellwether::clock;
+use anyhow::Result;
+use nix::sys::signal::Signal;
 use serde_json::Value;
-use support::{Sidecar, SidecarOptions};
+use support::ports::free_loopback_address;
+use support::process::write_program;
+use support::{Sidecar, SidecarOptions, wait_for};
 use tempfile::TempDir;
 
-use crate::program::{CommandOutput, bellwether, say};
+use crate::program::{CommandOutput, say};
 
+const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 /// Everything here takes milliseconds. A process that needs longer than this has failed.
-const DEADLINE: Duration = Duration::from_secs(60);
-
-/// Polls until `look` returns something. Another process does not announce that it listens, and the standard library
-/// can wait for its end only without a deadline.
-fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let started = clock::now().boot;
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(clock::now().boot.since(started) < DEADLINE, "timed out after {DEADLINE:?}: {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A sidecar without an etcd: no process listens at its endpoint.
-struct ChildSidecar {
-    child: Child,
-    api: String,
-    folder: TempDir,
+fn options() -> Result<SidecarOptions> {
+    Ok(SidecarOptions::new(BINARY, "web-0", &[format!("http://{}", free_loopback_address()?)]))
 }
 
-impl ChildSidecar {
-    fn start() -> Self {
-        Self::start_in(TempDir::new().expect("a temporary folder can be created"), &[])
-    }
-
-    fn start_in(folder: TempDir, more: &[&str]) -> Self {
-        let log = File::create(folder.path().join("log")).expect("a file in a temporary folder can be created");
-        Self::start_logging_to(log, folder, more)
-    }
-
-    fn start_logging_to(log: File, folder: TempDir, more: &[&str]) -> Self {
-        let socket = folder.path().join("b.sock");
-        let api = format!("unix:{}", socket.display());
-        let mut command = bellwether(&[&arguments(&api, "127.0.0.1:0"), more].concat());
-        let child = command.stdout(Stdio::null()).stderr(log).spawn();
-        let child = child.expect("the binary that was just built starts");
-        let sidecar = Self { child, api, folder };
-        eventually("the local API is up", || UnixStream::connect(&socket).ok());
-        sidecar
-    }
-
-    fn send(&self, signal: &str) {
-        let sent = Command::new("kill").args([&format!("-{signal}"), &self.child.id().to_string()]).status();
-        assert!(sent.is_ok_and(|status| status.success()), "kill -{signal}");
-    }
-
-    fn log(&self) -> String {
-        fs::read_to_string(self.folder.path().join("log")).expect("the log is text")
-    }
-
-    fn end(&mut self) -> ExitStatus {
-        eventually("the process ends", || self.child.try_wait().expect("a child can be waited for"))
-    }
+/// Starts one by a shell, with these words at the end of its command line.
+fn start_in_shell(words: &str) -> Result<Sidecar> {
+    let folder = TempDir::new()?;
+    let binary = folder.path().join("start");
+    write_program(&binary, &format!("#!/bin/bash\nexec {BINARY} \"$@\" {words}\n"))?;
+    Sidecar::start(&SidecarOptions { binary, ..options()? })
 }
 
-impl Drop for ChildSidecar {
-    fn drop(&mut self) {
-        // It has already ended, unless the test has failed.
-        self.child.kill().ok();
-        self.child.wait().ok();
-    }
-}
-
-fn arguments<'a>(http: &'a str, telemetry: &'a str) -> Vec<&'a str> {
-    let etcd = ["run", "--election", "web", "--id", "web-0", "--etcd-endpoints", "http://127.0.0.1:1"];
-    [&etcd[..], &["--http", http, "--telemetry", telemetry]].concat()
+fn assert_stops_gracefully(sidecar: &mut Sidecar, signal: Signal) -> Result<()> {
+    sidecar.signal(signal)?;
+    assert_eq!(sidecar.wait_exit(WAIT_TIMEOUT)?.code(), Some(0), "{signal}");
+    Ok(())
 }
 
 #[test]
-fn a_signal_stops_it_gracefully_with_exit_code_0() {
-    for signal in ["TERM", "INT"] {
-        let mut sidecar = ChildSidecar::start();
-        sidecar.send(signal);
-        assert_eq!(sidecar.end().code(), Some(0), "{signal}");
+fn sigterm_and_sigint_stop_it_with_exit_code_0_and_sighup_does_not() -> Result<()> {
+    for signal in [Signal::SIGTERM, Signal::SIGINT] {
+        let mut sidecar = Sidecar::start(&options()?)?;
+        sidecar.signal(Signal::SIGHUP)?;
+        sidecar.status()?;
+        assert_stops_gracefully(&mut sidecar, signal)?;
     }
+    Ok(())
 }
 
 #[test]
-fn a_log_that_cannot_be_written_does_not_stop_it() {
-    let full = OpenOptions::new().write(true).open("/dev/full").expect("Linux has a device that is always full");
-    let folder = TempDir::new().expect("a temporary folder can be created");
-    let mut sidecar = ChildSidecar::start_logging_to(full, folder, &[]);
-    sidecar.send("TERM");
-    assert_eq!(sidecar.end().code(), Some(0));
+fn a_log_that_cannot_be_written_does_not_stop_it() -> Result<()> {
+    assert_stops_gracefully(&mut start_in_shell("2>/dev/full")?, Signal::SIGTERM)
 }
 
 /// A thread may wait for a name server that does not answer, or for a file on a network that is gone. The thread cannot
 /// be interrupted, and it must not prevent the exit of the process. Here it reads a pipe to which no process writes.
 #[test]
-fn a_blocked_system_call_does_not_delay_the_exit_after_the_release() {
-    let folder = TempDir::new().expect("a temporary folder can be created");
-    let (password, pipe) = (folder.path().join("password"), folder.path().join("pipe"));
-    fs::write(&password, "secret").expect("a file in a temporary folder can be written");
-    let file = password.display().to_string();
-    let mut sidecar = ChildSidecar::start_in(folder, &["--etcd-user", "web", "--etcd-password-file", &file]);
-    let made = Command::new("mkfifo").arg(&pipe).status();
-    assert!(made.is_ok_and(|status| status.success()), "mkfifo");
-    fs::rename(&pipe, &password).expect("both are in one folder");
-    // A pipe can be opened like this only after a process has opened it for reading. Nothing is ever written.
-    let non_blocking = nix::libc::O_NONBLOCK;
-    let _silent = eventually("the password is read again", || {
-        OpenOptions::new().write(true).custom_flags(non_blocking).open(&password).ok()
-    });
-    sidecar.send("TERM");
-    assert_eq!(sidecar.end().code(), Some(0));
-}
-
-#[test]
-fn a_file_for_etcd_may_come_from_a_pipe() -> anyhow::Result<()> {
+fn a_blocked_system_call_does_not_delay_the_exit_after_the_release() -> Result<()> {
     let folder = TempDir::new()?;
-    let (binary, start) = (env!("CARGO_BIN_EXE_bellwether"), folder.path().join("start"));
-    let script = format!("#!/bin/bash\nexec {binary} \"$@\" --etcd-user web --etcd-password-file <(echo secret)\n");
-    support::process::write_program(&start, &script)?;
-    let sidecar = Sidecar::start(&SidecarOptions::new(start, "web-0", &["http://127.0.0.1:1".into()]))?;
-    sidecar.status().map(drop)
+    let (password, pipe) = (folder.path().join("password"), folder.path().join("pipe"));
+    fs::write(&password, "secret")?;
+    let file = password.display().to_string();
+    let mut sidecar = Sidecar::start(&options()?.with(&["--etcd-user", "web", "--etcd-password-file", &file]))?;
+    assert!(Command::new("mkfifo").arg(&pipe).status()?.success());
+    fs::rename(&pipe, &password)?;
+    // A pipe can be opened like this only after a process has opened it for reading. Nothing is ever written.
+    let mut silent = None;
+    wait_for("the password is read again", WAIT_TIMEOUT, || {
+        silent = OpenOptions::new().write(true).custom_flags(nix::libc::O_NONBLOCK).open(&password).ok();
+        Ok(silent.is_some())
+    })?;
+    assert_stops_gracefully(&mut sidecar, Signal::SIGTERM)
 }
 
 #[test]
-fn the_first_log_line_names_the_candidate_and_its_election() {
-    let mut sidecar = ChildSidecar::start();
-    sidecar.send("TERM");
-    assert_eq!(sidecar.end().code(), Some(0));
-    let log = sidecar.log();
-    let first: Value = serde_json::from_str(log.lines().next().unwrap_or_default()).expect("the log is JSON");
-    assert_eq!(first["message"], "campaigning", "{log}");
+fn a_file_for_etcd_may_come_from_a_pipe() -> Result<()> {
+    start_in_shell("--etcd-user web --etcd-password-file <(echo secret)")?.status().map(drop)
+}
+
+#[test]
+fn the_first_log_line_names_the_candidate_and_its_election() -> Result<()> {
+    let options = options()?;
+    let sidecar = Sidecar::start_at(options.clone(), free_loopback_address()?, "127.0.0.1:0".parse()?)?;
+    let first: Value = serde_json::from_str(&sidecar.wait_for_log("", WAIT_TIMEOUT)?)?;
+    assert_eq!(first["message"], "campaigning", "{first}");
     assert_eq!((&first["version"], &first["epoch"]), (&env!("CARGO_PKG_VERSION").into(), &0.into()));
     assert_eq!((&first["identity"], &first["lease_ttl"]), (&"web-0".into(), &"15s".into()));
-    assert_eq!(
-        (&first["local_api"], &first["etcd_endpoints"]),
-        (&sidecar.api.as_str().into(), &"http://127.0.0.1:1".into())
-    );
-    assert!(first["telemetry"].as_str().is_some_and(|at| at.starts_with("127.0.0.1:") && !at.ends_with(":0")), "{log}");
+    assert_eq!(first["local_api"], sidecar.http().to_string());
+    assert_eq!(first["etcd_endpoints"], options.etcd_endpoints[0]);
+    assert!(first["telemetry"].as_str().is_some_and(|at| at.starts_with("127.0.0.1:") && !at.ends_with(":0")));
+    Ok(())
 }
 
 #[test]
-fn sighup_does_not_stop_it() {
-    let mut sidecar = ChildSidecar::start();
-    sidecar.send("HUP");
-    assert_eq!(say(&["status", "--api", &sidecar.api]).code, Some(0));
-    sidecar.send("TERM");
-    assert_eq!(sidecar.end().code(), Some(0));
-}
-
-#[test]
-fn client_commands_understand_the_real_sidecar() {
-    let mut sidecar = ChildSidecar::start();
-    let CommandOutput { code, out, .. } = say(&["status", "--api", &sidecar.api]);
+fn client_commands_understand_the_real_sidecar() -> Result<()> {
+    let sidecar = Sidecar::start(&options()?)?;
+    let api = sidecar.http().to_string();
+    let CommandOutput { code, out, .. } = say(&["status", "--api", &api]);
     assert_eq!(code, Some(0), "{out}");
-    assert!(out.contains("/web\nLeader    none\n"), "{out}");
-    let CommandOutput { code, out, .. } = say(&["probe", "leader", "--api", &sidecar.api]);
+    assert!(out.contains("/test\nLeader    none\n"), "{out}");
+    let CommandOutput { code, out, .. } = say(&["probe", "leader", "--api", &api]);
     assert_eq!(code, Some(1), "{out}");
     assert!(out.starts_with("no: web-0 does not lead ") && out.ends_with(", and knows no leader\n"), "{out}");
-    let CommandOutput { code, err, .. } = say(&["resign", "--api", &sidecar.api, "--cooldown", "1m30s"]);
+    let CommandOutput { code, err, .. } = say(&["resign", "--api", &api, "--cooldown", "1m30s"]);
     assert_eq!(code, Some(1), "{err}");
     assert!(err.starts_with("web-0 does not lead"), "{err}");
-    sidecar.send("TERM");
-    assert_eq!(sidecar.end().code(), Some(0));
+    let telemetry = sidecar.telemetry().to_string();
+    wait_for("it is ready", WAIT_TIMEOUT, || Ok(say(&["probe", "readyz", "--telemetry", &telemetry]).code == Some(0)))
 }
 
 #[test]
-fn an_address_in_use_has_exit_code_75() {
-    let taken = TcpListener::bind("127.0.0.1:0").expect("loopback has a free port");
-    let address = taken.local_addr().expect("a bound listener has an address").to_string();
-    let CommandOutput { code, err, .. } = say(&arguments(&address, "127.0.0.1:0"));
-    assert_eq!(code, Some(75), "{err}");
-    assert!(err.contains(&address), "{err}");
+fn an_address_in_use_is_named_with_a_fix_and_has_exit_code_75() -> Result<()> {
+    let taken = TcpListener::bind("127.0.0.1:0")?;
+    let (address, endpoint) = (taken.local_addr()?.to_string(), &options()?.etcd_endpoints[0]);
+    for (flag, other) in [("--http", "--telemetry"), ("--telemetry", "--http")] {
+        let run = ["run", "--election", "web", "--etcd-endpoints", endpoint, flag, &address, other, "127.0.0.1:0"];
+        let CommandOutput { code, err, .. } = say(&run);
+        assert_eq!(code, Some(75), "{err}");
+        assert!([flag, &address, "choose another"].iter().all(|part| err.contains(part)), "{err}");
+    }
+    Ok(())
 }

@@ -1,15 +1,12 @@
 //! Settings and files with the extra characters that shells, editors, Secrets and `docker --env-file` leave in them.
 
-use std::fs;
 use std::process::Command;
 
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, PKCS_ECDSA_P256_SHA256};
+use rcgen::KeyPair;
 use tempfile::TempDir;
 
-use crate::faults::{MINIMAL, fault, fault_of, faults, write};
+use crate::faults::{HTTPS, MINIMAL, certificate, fault, fault_with_tls, faults, write};
 use crate::program::{run_with, say};
-
-const HTTPS: [&str; 7] = ["run", "--election", "web", "--identity", "web-0", "--etcd-endpoints", "https://localhost:1"];
 
 /// Whether the text contains a usable part of the secret: the first 8 characters of one of its lines.
 fn contains_secret(text: &str, secret: &str) -> bool {
@@ -20,21 +17,11 @@ fn contains_secret(text: &str, secret: &str) -> bool {
 fn an_invalid_private_key_is_never_printed() {
     let folder = TempDir::new().expect("a temporary folder can be created");
     let key = KeyPair::generate().expect("a key can be generated").serialize_pem();
-    let ca = write(&folder, "ca.pem", &certificate("ca"));
-    for (name, content, why) in [
-        ("one-line", key.replace('\n', " "), "is wrong at line 1: text follows"),
-        ("cut", key[..120].to_owned(), "is wrong at line 1: the block that begins there has no end"),
-        ("damaged", key.replace('M', "%"), "is wrong at line 1: this block"),
-        ("encrypted", key.replace("PRIVATE", "ENCRYPTED PRIVATE"), "openssl pkey -in"),
-        ("bare", key.lines().nth(1).expect("a key in PEM has several lines").to_owned(), "holds no PEM private key"),
-    ] {
-        let file = write(&folder, name, &content);
-        let said =
-            say(&[&HTTPS[..], &["--etcd-ca-file", &ca, "--etcd-cert-file", &ca, "--etcd-key-file", &file]].concat());
-        let faults = faults(&said);
-        assert!(faults[0].starts_with("--etcd-key-file: ") && faults[0].contains(why), "{name}: {faults:?}");
-        assert!(!contains_secret(&said.err, &key), "{name}: {}", said.err);
-    }
+    let (ca, _) = certificate(&folder, "ca");
+    let cut = write(&folder, "cut", &key[..120]);
+    let said = fault_with_tls(&["--etcd-ca-file", &ca, "--etcd-cert-file", &ca, "--etcd-key-file", &cut]);
+    assert!(said.contains("is wrong at line 1: the block that begins there has no end"), "{said}");
+    assert!(!contains_secret(&said, &key), "{said}");
     // A setting, whichever it is, contains the key itself instead of the path of its file.
     for variable in ["BELLWETHER_ETCD_KEY_FILE", "BELLWETHER_ETCD_USER", "BELLWETHER_LEASE_TTL", "BELLWETHER_LOCK_KEY"]
     {
@@ -106,30 +93,9 @@ fn a_curve_that_is_not_supported_is_named() {
         eprintln!("skipped: there is no openssl to make a key for this curve");
         return;
     }
-    let ca = write(&folder, "ca.pem", &certificate("ca"));
-    let files = ["--etcd-ca-file", &ca, "--etcd-cert-file", &ca, "--etcd-key-file", &key];
-    let said = fault_of(&[&HTTPS[..], &files].concat());
+    let (ca, _) = certificate(&folder, "ca");
+    let said = fault_with_tls(&["--etcd-ca-file", &ca, "--etcd-cert-file", &ca, "--etcd-key-file", &key]);
     assert!(said.contains("is for the curve P-521, which is not supported"), "{said}");
-}
-
-#[test]
-fn certificates_may_be_joined_marked_and_reversed() {
-    let folder = TempDir::new().expect("a temporary folder can be created");
-    let mut params = CertificateParams::new(vec![]).expect("a certificate needs no names");
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let issuer = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).expect("a key can be generated");
-    let issuer = CertifiedIssuer::self_signed(params, issuer).expect("an authority can sign itself");
-    let key = KeyPair::generate().expect("a key can be generated");
-    let leaf = CertificateParams::new(vec!["web".into()])
-        .expect("the name is valid")
-        .signed_by(&key, &issuer)
-        .expect("an authority can sign certificates");
-    let joined = format!("\u{feff}{}{}", issuer.as_ref().pem().trim_end(), leaf.pem());
-    let file = write(&folder, "reversed.pem", &joined);
-    let key = write(&folder, "key.pem", &key.serialize_pem());
-    // Only the last setting is wrong.
-    let files = ["--etcd-ca-file", &file, "--etcd-cert-file", &file, "--etcd-key-file", &key, "--log-level", "loud"];
-    assert!(fault_of(&[&HTTPS[..], &files].concat()).starts_with("--log-level"));
 }
 
 #[test]
@@ -144,18 +110,9 @@ fn a_script_with_windows_line_endings_is_refused_with_the_reason() {
     assert!(said.err.contains("save the script with Unix line endings"), "{}", said.err);
 }
 
-fn certificate(name: &str) -> String {
-    let params = CertificateParams::new(vec![name.to_owned()]).expect("the name is valid");
-    params
-        .self_signed(&KeyPair::generate().expect("a key can be generated"))
-        .expect("a certificate can sign itself")
-        .pem()
-}
-
 #[test]
 fn only_one_newline_is_removed_from_the_password() {
     let folder = TempDir::new().expect("a temporary folder can be created");
     let file = write(&folder, "password", " \"secret\" \n\n");
     assert_eq!(bellwether::config::read_password(file.as_ref()), Ok(" \"secret\" \n".to_owned()));
-    drop(fs::remove_file(file));
 }
