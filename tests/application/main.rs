@@ -1,7 +1,6 @@
 //! The health of the application decides whether a candidate may lead. The tests use the real binary, a real etcd, and
 //! applications that become unhealthy.
 
-mod app;
 mod exec;
 mod fixture;
 mod gate;

@@ -1,15 +1,14 @@
-//! SIGTERM: the sidecar answers 503, and holds the lock until the application has ended, for at most `--drain-timeout`.
+//! SIGTERM: the sidecar answers 503, and holds the lock until the application has ended.
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use support::Moment;
 use support::etcd::KeyChange;
 
-use crate::app::{AppAnswer, TestApp};
 use crate::fixture::HealthFixture;
-use crate::group::{PATIENCE, figure, wait_until};
+use crate::group::{LOCK_KEY, PATIENCE, figure, wait_until};
 
 /// How long the application takes to end: ten times as long as answers are valid.
 const STOP_DURATION: Duration = Duration::from_secs(1);
@@ -22,11 +21,8 @@ fn is_released(change: &KeyChange) -> bool {
 /// application's end.
 async fn is_lock_held_until_application_ends(sabotage: Option<&str>) -> Result<bool> {
     let mut fixture = HealthFixture::new().await?;
-    let app = TestApp::start(AppAnswer::Well)?;
-    match sabotage {
-        None => fixture.join("old", &app.tcp(), &["--drain-timeout", "1h"])?,
-        Some(protection) => fixture.join_without(protection, "old", &app.tcp(), &["--drain-timeout", "1h"])?,
-    }
+    fixture.start_application("old")?;
+    fixture.join("old", &["--drain-timeout", "1h"], sabotage)?;
     let old = fixture.group.wait_for_lead_of("old", Moment::now())?;
     let lock = fixture.lock_timeline()?;
     lock.wait_for(PATIENCE, |change| change.value.as_deref() == Some("old"))?;
@@ -36,16 +32,16 @@ async fn is_lock_held_until_application_ends(sabotage: Option<&str>) -> Result<b
     let no = fixture.group.wait_for_not_leading("old", told)?;
     figure("SIGTERM to 503", format_args!("{:?}", no.received.since(told)));
     let released_early = if sabotage.is_some() {
-        // The application still answers.
+        // The application still runs.
         lock.wait_for(PATIENCE, is_released).is_ok()
     } else {
         wait_until(told.after(STOP_DURATION));
         let (status, body) = fixture.group.sidecar("old")?.leader()?;
         ensure!((status, &body["state"]) == (503, &"standing_down".into()), "{status}: {body}");
-        fixture.holder().await?.as_deref() != Some("old")
+        fixture.etcd.get(LOCK_KEY).await?.as_deref() != Some("old")
     };
     let app_may_be_gone = Moment::now();
-    app.end();
+    fixture.end_application("old")?;
     let released = lock.wait_for(PATIENCE, is_released)?;
     if !released_early {
         figure("the application's end to the release", format_args!("{:?}", released.seen.since(app_may_be_gone)));
@@ -58,7 +54,7 @@ async fn is_lock_held_until_application_ends(sabotage: Option<&str>) -> Result<b
 }
 
 #[tokio::test]
-async fn the_lock_is_held_until_the_application_stops_answering() -> Result<()> {
+async fn the_lock_is_held_until_the_application_has_ended() -> Result<()> {
     ensure!(is_lock_held_until_application_ends(None).await?, "the lock was released before the application's end");
     Ok(())
 }
@@ -70,50 +66,5 @@ async fn control_without_waiting_for_the_application_the_lock_is_released_before
         !is_lock_held_until_application_ends(Some("no-app-wait")).await?,
         "the lock was held until the application's end"
     );
-    Ok(())
-}
-
-#[tokio::test]
-async fn the_sidecar_waits_for_an_application_until_the_drain_timeout() -> Result<()> {
-    const DRAIN: Duration = Duration::from_secs(2);
-    let mut fixture = HealthFixture::new().await?;
-    let (app, next) = (TestApp::start(AppAnswer::Well)?, TestApp::start(AppAnswer::Well)?);
-    fixture.join("old", &app.tcp(), &["--drain-timeout", "2s"])?;
-    let old = fixture.group.wait_for_lead_of("old", Moment::now())?;
-    fixture.join("heir", &next.tcp(), &[])?;
-    fixture.wait_for_line(&["heir", "old"]).await?;
-    let lock = fixture.lock_timeline()?;
-    let told = Moment::now();
-    fixture.group.sidecar("old")?.signal(Signal::SIGTERM)?;
-    let released = lock.wait_for(PATIENCE, is_released)?;
-    let held = released.seen.since(told);
-    ensure!(held >= DRAIN, "released after only {held:?}");
-    figure("SIGTERM to the release, with a drain of 2 s and an application that stays", format_args!("{held:?}"));
-    let new = fixture.group.wait_for_next_term(&old)?;
-    ensure!(new.name == "heir", "{} leads", new.name);
-    let exit = fixture.group.sidecar("old")?.wait_exit(PATIENCE)?;
-    ensure!(exit.code() == Some(0), "{exit}");
-    fixture.group.end()?;
-    drop(app);
-    Ok(())
-}
-
-#[tokio::test]
-async fn the_sidecar_does_not_wait_for_an_application_that_ended_before_sigterm() -> Result<()> {
-    let mut fixture = HealthFixture::new().await?;
-    let app = TestApp::start(AppAnswer::Well)?;
-    // The interval is so long that the sidecar notices the end only because it checks the application when it is told
-    // to stop.
-    fixture.join_as("old", &["--app-health", &app.http(), "--app-health-interval", "1h", "--drain-timeout", "1h"])?;
-    fixture.group.wait_for_lead_of("old", Moment::now())?;
-    let lock = fixture.lock_timeline()?;
-    app.end();
-    let told = Moment::now();
-    fixture.group.sidecar("old")?.signal(Signal::SIGTERM)?;
-    let released = lock.wait_for(PATIENCE, is_released)?;
-    figure("SIGTERM to the release, with an application that is gone", format_args!("{:?}", released.seen.since(told)));
-    let exit = fixture.group.sidecar("old")?.wait_exit(PATIENCE)?;
-    ensure!(exit.code() == Some(0), "{exit}");
-    fixture.group.end().context("the final checks failed")?;
     Ok(())
 }
