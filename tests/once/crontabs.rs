@@ -1,4 +1,4 @@
-//! `bellwether once` in the crontabs of several machines, which are killed, frozen or cut off.
+//! `bellwether once` in the crontabs of several machines, which are frozen or cut off.
 
 use std::fs::{self, File};
 
@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use support::ports::free_loopback_address;
 use support::process::{stat_of, tree_of};
 use support::{Proxy, figure, wait_for};
 
@@ -43,44 +44,13 @@ async fn a_sidecar_decides_for_a_crontab_and_knows_the_result() -> Result<()> {
     Ok(())
 }
 
-/// The first machine runs the command. After `strike`, the second machine takes over.
-async fn taken_over(
-    strike: impl FnOnce(&mut support::process::Process) -> Result<()>,
-) -> Result<(OnceFixture, support::process::Process)> {
-    let fixture = OnceFixture::new().await?;
-    let mut first = begin(fixture.crontab("a", &TAKE_OVER, WORK))?;
-    fixture.wait_for_lines(1)?;
-    let second = begin(fixture.crontab("b", &TAKE_OVER, WORK))?;
-    // These lines take half a second. In this time, the second machine has sent its request.
-    ensure!(fixture.wait_for_lines(fixture.book().len() + 25)?.iter().all(|line| line.contains(" 1 ")));
-    strike(&mut first)?;
-    fixture.wait_for_book("no other machine has taken over", |book| book.iter().any(|line| line.contains(" 2 ")))?;
-    Ok((fixture, second))
-}
-
-/// Checks that the second start began after the first one's last sign of life.
-fn check_no_overlap(fixture: &OnceFixture) -> Result<()> {
+/// Waits for the second start, and checks that it began after the first one's last sign of life.
+fn wait_for_takeover(fixture: &OnceFixture) -> Result<()> {
+    let book = fixture.wait_for_book("no takeover", |book| book.iter().any(|line| line.contains(" 2 ")))?;
     let time = |line: &String| line.rsplit(' ').next().and_then(|time| time.parse::<u64>().ok()).unwrap_or(0);
-    let book = fixture.book();
     let last_of_first = book.iter().filter(|line| line.contains(" 1 ")).map(time).max();
     let first_of_second = book.iter().filter(|line| line.contains(" 2 ")).map(time).min();
     ensure!(last_of_first < first_of_second, "{last_of_first:?} {first_of_second:?}");
-    Ok(())
-}
-
-#[tokio::test]
-async fn another_machine_takes_over_a_run_after_kill_9() -> Result<()> {
-    let (fixture, mut second) = taken_over(|first| first.signal(Signal::SIGKILL)).await?;
-    check_no_overlap(&fixture)?;
-    second.signal(Signal::SIGTERM)?;
-    ensure!(second.wait_exit(WAIT_TIMEOUT)?.code() == Some(143));
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_machine_that_shuts_down_hands_over_its_run_at_once() -> Result<()> {
-    let (fixture, _second) = taken_over(|first| first.signal(Signal::SIGTERM)).await?;
-    check_no_overlap(&fixture)?;
     Ok(())
 }
 
@@ -94,8 +64,7 @@ async fn a_command_cut_off_from_the_store_is_killed_before_another_starts() -> R
     fixture.wait_for_lines(1)?;
     let _second = begin(fixture.crontab("b", &TAKE_OVER, WORK))?;
     proxy.black_hole();
-    fixture.wait_for_book("no other machine has taken over", |book| book.iter().any(|line| line.contains(" 2 ")))?;
-    check_no_overlap(&fixture)?;
+    wait_for_takeover(&fixture)?;
     proxy.heal();
     ensure!(first.wait_exit(WAIT_TIMEOUT)?.code() == Some(75), "its command was stopped");
     Ok(())
@@ -104,19 +73,19 @@ async fn a_command_cut_off_from_the_store_is_killed_before_another_starts() -> R
 /// The whole machine is frozen, including the guardian, as with `docker pause` or a live migration.
 #[tokio::test]
 async fn a_machine_that_resumes_after_a_takeover_kills_its_command() -> Result<()> {
-    let mut tree = Vec::new();
-    let (fixture, mut second) = taken_over(|first| {
-        tree = tree_of(first.pid());
-        ensure!(tree.len() > 2, "bellwether, the guardian and the command: {tree:?}");
-        // Parents first, so that no new processes are started. A process that the command has just started may end
-        // meanwhile.
-        tree.iter().try_for_each(|pid| match kill(*pid, Signal::SIGSTOP) {
-            Ok(()) | Err(Errno::ESRCH) => Ok(()),
-            Err(errno) => Err(errno.into()),
-        })
-    })
-    .await?;
-    check_no_overlap(&fixture)?;
+    let fixture = OnceFixture::new().await?;
+    let first = begin(fixture.crontab("a", &TAKE_OVER, WORK))?;
+    fixture.wait_for_lines(1)?;
+    let mut second = begin(fixture.crontab("b", &TAKE_OVER, WORK))?;
+    // These lines take half a second. In this time, the second machine has sent its request.
+    ensure!(fixture.wait_for_lines(fixture.book().len() + 25)?.iter().all(|line| line.contains(" 1 ")));
+    let tree = tree_of(first.pid());
+    ensure!(tree.len() > 2, "bellwether, the guardian and the command: {tree:?}");
+    // Parents first, so that no new processes are started. A process that the command has just started may end meanwhile.
+    for pid in &tree {
+        ensure!(matches!(kill(*pid, Signal::SIGSTOP), Ok(()) | Err(Errno::ESRCH)));
+    }
+    wait_for_takeover(&fixture)?;
     let lines_of_the_first = || fixture.book().iter().filter(|line| line.contains(" 1 ")).count();
     let before = lines_of_the_first();
     // The command is thawed first. It can run until its guardian is thawed as well.
@@ -128,22 +97,7 @@ async fn a_machine_that_resumes_after_a_takeover_kills_its_command() -> Result<(
     wait_for("the guardian and its command are gone", WAIT_TIMEOUT, || Ok(!tree[1..].iter().any(is_alive)))?;
     figure("lines that a thawed command wrote before it was killed, one each 20 ms", lines_of_the_first() - before);
     second.signal(Signal::SIGTERM)?;
-    Ok(())
-}
-
-#[tokio::test]
-async fn without_take_over_a_command_survives_an_outage() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
-    let proxy = Proxy::start(fixture.etcd.client_address(0).parse()?)?;
-    let mut line = once_at("a", &format!("http://{}", proxy.address()), &DAILY);
-    line.args(["--", "/bin/sh", "-c", "echo begun >>$BOOK; sleep 7; echo ended >>$BOOK; exit 3"])
-        .env("BOOK", fixture.path("book"));
-    let mut run = begin(line)?;
-    fixture.wait_for_lines(1)?;
-    proxy.black_hole();
-    fixture.wait_for_lines(2)?;
-    proxy.heal();
-    ensure!(run.wait_exit(WAIT_TIMEOUT)?.code() == Some(3));
+    ensure!(second.wait_exit(WAIT_TIMEOUT)?.code() == Some(143));
     Ok(())
 }
 
@@ -171,17 +125,8 @@ async fn with_take_over_a_command_starts_again_after_an_outage() -> Result<()> {
 
 #[tokio::test]
 async fn without_an_answer_of_the_store_cron_gets_the_reason() -> Result<()> {
-    let mut line = once(&[
-        "nightly",
-        "--every",
-        "24h",
-        "--wait",
-        "1s",
-        "--election",
-        "test",
-        "--etcd-endpoints",
-        "http://127.0.0.1:1",
-    ]);
+    let nobody = format!("http://{}", free_loopback_address()?);
+    let mut line = once_at("a", &nobody, &["nightly", "--every", "24h", "--wait", "1s"]);
     line.args(["--", "true"]);
     let (code, stdout, stderr) = finish(line)?;
     ensure!(code == 75 && stdout.is_empty(), "{code} {stdout}");

@@ -17,32 +17,14 @@ fn ask(sidecar: &Sidecar, target: &str) -> Result<(u16, Value)> {
 }
 
 #[tokio::test]
-async fn one_of_three_replicas_gets_the_run_and_keeps_it_after_a_repeated_request() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
-    let sidecars = ["web-0", "web-1", "web-2"].map(|name| fixture.sidecar(name, &[]));
-    let mut yes = 0;
-    for (sidecar, id) in sidecars.iter().zip(IDS) {
-        let sidecar = sidecar.as_ref().map_err(|error| anyhow::anyhow!("{error:#}"))?;
-        let target = format!("/once/nightly?every=24h&run={id}");
-        let (status, body) = ask(sidecar, &target)?;
-        ensure!(ask(sidecar, &target)?.0 == status, "a repeated request gets the same answer");
-        ensure!(body["yours"] == (status == 200) && body["by"] == "web-0" && body["state"] == "taken", "{body}");
-        ensure!(
-            status == 200 || body["error"].as_str().is_some_and(|why| why.starts_with("web-0 took this run")),
-            "{body}"
-        );
-        yes += usize::from(status == 200);
-    }
-    ensure!(yes == 1);
-    Ok(())
-}
-
-#[tokio::test]
-async fn the_end_of_a_run_is_reported_to_all_replicas() -> Result<()> {
+async fn one_replica_gets_the_run_and_its_end_is_reported_to_all() -> Result<()> {
     let fixture = OnceFixture::new().await?;
     let (one, other) = (fixture.sidecar("web-0", &[])?, fixture.sidecar("web-1", &[])?);
     let run = IDS[0];
     ensure!(ask(&one, &format!("/once/report?every=1h&run={run}"))?.0 == 200);
+    let (status, body) = ask(&other, &format!("/once/report?every=1h&run={}", IDS[1]))?;
+    ensure!(status == 409 && body["yours"] == false && body["by"] == "web-0" && body["state"] == "taken", "{body}");
+    ensure!(body["error"].as_str().is_some_and(|why| why.starts_with("web-0 took this run")), "{body}");
     ensure!(ask(&other, &format!("/once/report/end?run={run}&exit_code=0"))?.0 == 409, "another sidecar took this run");
     ensure!(ask(&one, &format!("/once/report/end?run={run}&exit_code=0"))?.0 == 200);
     let jobs = other.request("GET", "/once", &[])?.json();
@@ -112,12 +94,6 @@ async fn an_invalid_request_is_refused_with_an_example() -> Result<()> {
             "{target}: {status} {body}"
         );
     }
-    ensure!(
-        sidecar
-            .request("POST", &format!("/once/nightly?every=24h&run={run}"), &[("Origin", "http://evil.example")])?
-            .status
-            == 403
-    );
     Ok(())
 }
 

@@ -158,8 +158,7 @@ impl WorkFixture {
 
 /// Whether a process with this pid exists and is not dead.
 pub fn is_there(pid: u32) -> bool {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    stat.rsplit_once(") ").is_some_and(|(_, rest)| !rest.starts_with(['Z', 'X']))
+    state_of(Pid::from_raw(pid.cast_signed())).is_some_and(|state| !"ZX".contains(state))
 }
 
 /// The guardian of the command that this sidecar runs at this moment, if there is one.

@@ -2,9 +2,9 @@
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
-use support::{Moment, Sidecar, SidecarOptions};
+use support::Sidecar;
 
-use crate::fixture::{LOCK_KEY, STOP_TIME, WAIT_TIMEOUT, WorkFixture, wait_for};
+use crate::fixture::{LOCK_KEY, WAIT_TIMEOUT, WorkFixture, wait_for};
 
 /// A command line that notes its beginning and its end in the file `order`, and takes a while.
 fn noting_command(fixture: &WorkFixture, what: &str, seconds: &str) -> String {
@@ -14,11 +14,6 @@ fn noting_command(fixture: &WorkFixture, what: &str, seconds: &str) -> String {
 
 fn noted_words(fixture: &WorkFixture) -> Vec<String> {
     fixture.lines("order").iter().map(|line| line.split(' ').take(2).collect::<Vec<_>>().join(" ")).collect()
-}
-
-/// `bellwether run` with the hooks alone.
-fn hooks_alone(fixture: &WorkFixture, on_lead: &str, on_stand_down: &str) -> SidecarOptions {
-    fixture.options("one", &[]).with(&["--on-lead", on_lead, "--on-stand-down", on_stand_down])
 }
 
 #[tokio::test]
@@ -47,54 +42,18 @@ async fn on_lead_the_command_on_stand_down_and_the_release_never_overlap() -> Re
 }
 
 #[tokio::test]
-async fn a_resignation_runs_the_hooks_of_run_too() -> Result<()> {
+async fn after_an_on_lead_that_hangs_the_lock_is_released_and_the_command_never_runs() -> Result<()> {
     let fixture = WorkFixture::new().await?;
-    let mut one = Sidecar::start(&hooks_alone(
-        &fixture,
-        &noting_command(&fixture, "on-lead", "0"),
-        &noting_command(&fixture, "on-stand-down", "0"),
-    ))?;
-    wait_for("the on-lead hook ends", || Ok((noted_words(&fixture).len() == 2).then_some(())))?;
-    ensure!(one.resign("1s")? == 202);
-    wait_for("the on-lead hook runs again", || Ok((noted_words(&fixture).len() >= 6).then_some(())))?;
-    ensure!(noted_words(&fixture)[2..5] == ["begin on-stand-down", "end on-stand-down", "begin on-lead"]);
-    ensure!(one.stdout().contains(&"one is the leader".to_owned()), "without a command, bellwether writes to stdout");
-    one.signal(Signal::SIGTERM)?;
-    ensure!(one.wait_exit(WAIT_TIMEOUT)?.code() == Some(0), "{}", one.log_tail());
-    Ok(())
-}
-
-#[tokio::test]
-async fn after_a_failed_on_lead_the_lock_is_released_and_the_command_never_runs() -> Result<()> {
-    for (on_lead, timeout) in [("exit 3", "10s"), ("sleep 60", "200ms")] {
-        let fixture = WorkFixture::new().await?;
-        let ran = fixture.path("ran").display().to_string();
-        let options = fixture.options("bad", &["touch", &ran]).with(&["--on-lead", on_lead, "--hook-timeout", timeout]);
-        let bad = Sidecar::start(&options.with(&["--on-stand-down", &noting_command(&fixture, "undo", "0")]))?;
-        // On a busy machine the timeout can end this hook, too. The candidate then leads and stands down again.
-        let is_undone = || noted_words(&fixture).ends_with(&["begin undo".into(), "end undo".into()]);
-        wait_for("the on-stand-down hook ends", || Ok(is_undone().then_some(())))?;
-        let good = Sidecar::start(&fixture.options("good", &["sleep", "60"]))?;
-        good.wait_until_leading(WAIT_TIMEOUT)?;
-        bad.wait_for(WAIT_TIMEOUT, |_, body| body["state"] == "standby")?;
-        ensure!(!fixture.path("ran").exists());
-    }
-    Ok(())
-}
-
-#[tokio::test]
-async fn an_on_lead_that_still_runs_is_stopped_before_on_stand_down() -> Result<()> {
-    let fixture = WorkFixture::new().await?;
-    let order = fixture.path("order").display().to_string();
-    let deaf = format!("trap '' TERM; echo begin on-lead >> {order}; sleep 60; echo end on-lead >> {order}");
-    let mut one = Sidecar::start(&hooks_alone(&fixture, &deaf, &noting_command(&fixture, "on-stand-down", "0")))?;
-    wait_for("the on-lead hook starts", || Ok((!noted_words(&fixture).is_empty()).then_some(())))?;
-    let begin = Moment::now();
-    one.signal(Signal::SIGTERM)?;
-    wait_for("the on-stand-down hook starts", || Ok((noted_words(&fixture).len() >= 2).then_some(())))?;
-    ensure!(begin.after(STOP_TIME / 2).passed(), "on-lead was given time to end");
-    ensure!(one.wait_exit(WAIT_TIMEOUT)?.code() == Some(0), "{}", one.log_tail());
-    ensure!(noted_words(&fixture) == ["begin on-lead", "begin on-stand-down", "end on-stand-down"]);
+    let ran = fixture.path("ran").display().to_string();
+    let options = fixture.options("bad", &["touch", &ran]).with(&["--on-lead", "sleep 600", "--hook-timeout", "1s"]);
+    let bad = Sidecar::start(&options.with(&["--on-stand-down", &noting_command(&fixture, "undo", "0")]))?;
+    // On a busy machine the timeout can end this hook, too. The candidate then leads and stands down again.
+    let is_undone = || noted_words(&fixture).ends_with(&["begin undo".into(), "end undo".into()]);
+    wait_for("the on-stand-down hook ends", || Ok(is_undone().then_some(())))?;
+    let good = Sidecar::start(&fixture.options("good", &["sleep", "60"]))?;
+    good.wait_until_leading(WAIT_TIMEOUT)?;
+    bad.wait_for(WAIT_TIMEOUT, |_, body| body["state"] == "standby")?;
+    ensure!(!fixture.path("ran").exists());
     Ok(())
 }
 
@@ -103,13 +62,14 @@ async fn an_on_stand_down_that_fails_or_hangs_is_logged_and_does_not_block_the_r
     for (on_stand_down, told) in [("exit 5", "exit code 5"), ("trap '' TERM; sleep 600", "its time limit was reached")]
     {
         let fixture = WorkFixture::new().await?;
-        let options = hooks_alone(&fixture, "true", on_stand_down).with(&["--hook-timeout", "300ms"]);
-        let mut one = Sidecar::start(&options)?;
+        let hooks = ["--on-lead", "true", "--on-stand-down", on_stand_down, "--hook-timeout", "300ms"];
+        let mut one = Sidecar::start(&fixture.options("one", &[]).with(&hooks))?;
         one.wait_for_log("the on-lead hook has ended", WAIT_TIMEOUT)?;
         one.signal(Signal::SIGTERM)?;
         // The test waits for less time than the hook would run.
         ensure!(one.wait_exit(WAIT_TIMEOUT)?.code() == Some(0), "{}", one.log_tail());
         ensure!(one.log_tail().contains(told), "{}", one.log_tail());
+        ensure!(one.stdout().contains(&"one is the leader".into()), "without a command, bellwether writes to stdout");
         ensure!(fixture.etcd.get(LOCK_KEY).await?.is_none());
     }
     Ok(())

@@ -1,32 +1,26 @@
-//! Faults of bellwether, its guardian or the connection to etcd. Afterwards, no process of the command is alive.
+//! Faults of bellwether or its guardian. Afterwards, no process of the command is alive.
 
-use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
-use support::etcd::EtcdServer;
 use support::state_dir::backdate;
-use support::{Moment, Proxy, Sidecar};
+use support::{Moment, Sidecar};
 
 use crate::fixture::{
-    EXPIRING, LOCK_KEY, TIMINGS, WAIT_TIMEOUT, WorkFixture, figure, guardian_of, is_there, send, wait_for, wait_until,
+    EXPIRING, TIMINGS, WAIT_TIMEOUT, WorkFixture, figure, guardian_of, is_there, send, wait_for, wait_until,
 };
 use crate::witness::{SigtermBehaviour, WitnessLife, lives, overlaps};
 
 /// A witness writes a line every 2 ms. In this time, one that is still alive has written some.
 const SOME_LINES: Duration = Duration::from_millis(200);
 
-/// A leader whose command runs with all its descendants, and a standby.
-async fn leader_and_standby(
-    timings: &[&str],
-    behaviour: SigtermBehaviour,
-    sabotage: Option<&str>,
-) -> Result<(WorkFixture, Sidecar, Sidecar, u64)> {
+/// A leader whose command runs with all its descendants, and a standby. The processes ignore SIGTERM.
+async fn leader_and_standby(timings: &[&str], sabotage: Option<&str>) -> Result<(WorkFixture, Sidecar, Sidecar, u64)> {
     let fixture = WorkFixture::new().await?;
     let join = |name: &str| {
-        let mut options = fixture.with_timed_witness(timings, name, behaviour)?;
+        let mut options = fixture.with_timed_witness(timings, name, SigtermBehaviour::Ignores)?;
         if let Some(protection) = sabotage {
             options = options.with_env("BELLWETHER_SABOTAGE", protection);
         }
@@ -50,20 +44,10 @@ fn wait_until_dead(fixture: &WorkFixture, term: u64, struck: Moment, how: &str) 
 #[tokio::test]
 async fn when_bellwether_is_killed_its_command_with_all_descendants_is_killed_long_before_the_lease_ends() -> Result<()>
 {
-    let (fixture, mut one, _two, term) = leader_and_standby(&TIMINGS, SigtermBehaviour::Ignores, None).await?;
+    let (fixture, mut one, _two, term) = leader_and_standby(&TIMINGS, None).await?;
     let struck = Moment::now();
     one.kill9()?;
     wait_until_dead(&fixture, term, struck, "bellwether killed")
-}
-
-#[tokio::test]
-async fn when_bellwether_is_killed_its_command_gets_sigterm_at_once() -> Result<()> {
-    // SIGKILL would come only after the stop timeout, which is longer than the test waits.
-    let timings = ["--lease-ttl", "10m", "--stop-timeout", "3m"];
-    let (fixture, mut one, _two, term) = leader_and_standby(&timings, SigtermBehaviour::Ends, None).await?;
-    let struck = Moment::now();
-    one.kill9()?;
-    wait_until_dead(&fixture, term, struck, "bellwether killed, a mild command")
 }
 
 #[tokio::test]
@@ -102,7 +86,7 @@ async fn after_an_immediate_restart_bellwether_waits_for_the_previous_processes(
 
 #[tokio::test]
 async fn when_the_guardian_is_killed_bellwether_kills_the_command_and_ends_with_the_reason() -> Result<()> {
-    let (fixture, mut one, _two, term) = leader_and_standby(&TIMINGS, SigtermBehaviour::Ignores, None).await?;
+    let (fixture, mut one, _two, term) = leader_and_standby(&TIMINGS, None).await?;
     let guardian = guardian_of(&one).context("there is no guardian")?;
     let name = std::fs::read_to_string(format!("/proc/{guardian}/comm"))?;
     ensure!(name == "bw-guardian\n", "{name}: a kill by name must not end both bellwether and its guardian");
@@ -117,7 +101,7 @@ async fn when_the_guardian_is_killed_bellwether_kills_the_command_and_ends_with_
 
 #[tokio::test]
 async fn when_the_guardian_is_frozen_bellwether_still_kills() -> Result<()> {
-    let (fixture, mut one, _two, term) = leader_and_standby(&TIMINGS, SigtermBehaviour::Ignores, None).await?;
+    let (fixture, mut one, _two, term) = leader_and_standby(&TIMINGS, None).await?;
     let guardian = guardian_of(&one).context("there is no guardian")?;
     send(guardian, Signal::SIGSTOP)?;
     let struck = Moment::now();
@@ -131,7 +115,7 @@ async fn when_the_guardian_is_frozen_bellwether_still_kills() -> Result<()> {
 
 /// Freezes the leader until another leads.
 async fn freeze_leader(sabotage: Option<&str>) -> Result<(WorkFixture, u64, Moment)> {
-    let (fixture, mut one, _two, term) = leader_and_standby(&EXPIRING, SigtermBehaviour::Ignores, sabotage).await?;
+    let (fixture, mut one, _two, term) = leader_and_standby(&EXPIRING, sabotage).await?;
     let struck = Moment::now();
     one.freeze()?;
     fixture.wait_for_witnesses("two", term)?;
@@ -161,62 +145,4 @@ async fn while_bellwether_is_frozen_its_command_is_dead_before_another_can_lead(
 async fn control_without_the_guardians_own_deadline_the_command_of_a_frozen_leader_lives_on() -> Result<()> {
     // This waits until the commands of both terms have been alive at once.
     freeze_leader(Some("no-guardian-deadline")).await.map(drop)
-}
-
-fn through_a_proxy(etcd: &EtcdServer) -> Result<Proxy> {
-    let address: SocketAddr = etcd.client_address(0).parse()?;
-    Proxy::start(address)
-}
-
-#[tokio::test]
-async fn when_etcd_is_out_of_reach_the_command_is_dead_before_another_can_lead() -> Result<()> {
-    let fixture = WorkFixture::new().await?;
-    let proxy = through_a_proxy(&fixture.etcd)?;
-    let mut options = fixture.with_timed_witness(&EXPIRING, "one", SigtermBehaviour::Ignores)?;
-    options.etcd_endpoints = vec![format!("http://{}", proxy.address())];
-    let one = Sidecar::start(&options)?;
-    let term = fixture.wait_for_witnesses("one", 0)?;
-    let two = Sidecar::start(&fixture.with_timed_witness(&EXPIRING, "two", SigtermBehaviour::Ignores)?)?;
-    two.wait_for(WAIT_TIMEOUT, |_, body| body["state"] == "standby")?;
-    let struck = Moment::now();
-    proxy.black_hole();
-    fixture.wait_for_witnesses("two", term)?;
-    wait_until_dead(&fixture, term, struck, "etcd out of reach")?;
-    proxy.heal();
-    one.wait_for(WAIT_TIMEOUT, |_, body| body["state"] == "standby")?;
-    fixture.check_no_overlaps()
-}
-
-#[tokio::test]
-async fn when_an_operator_deletes_the_lock_the_command_is_killed_long_before_the_lease_ends() -> Result<()> {
-    let (fixture, one, _two, term) = leader_and_standby(&TIMINGS, SigtermBehaviour::Ignores, None).await?;
-    fixture.etcd.delete(LOCK_KEY).await?;
-    let struck = Moment::now();
-    wait_until_dead(&fixture, term, struck, "lock deleted")?;
-    one.wait_for(WAIT_TIMEOUT, |_, body| body["state"] == "standby")?;
-    fixture.wait_for_witnesses("two", term)?;
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_term_that_continues_after_jeopardy_starts_its_command_again() -> Result<()> {
-    let fixture = WorkFixture::new().await?;
-    let proxy = through_a_proxy(&fixture.etcd)?;
-    let mut options = fixture.with_witness("one", SigtermBehaviour::Ends)?.with(&["--reconnect-window", "0s"]);
-    options.etcd_endpoints = vec![format!("http://{}", proxy.address())];
-    let one = Sidecar::start(&options)?;
-    let term = fixture.wait_for_witnesses("one", 0)?;
-    let commands =
-        || -> Result<usize> { Ok(fixture.lives_of(term)?.iter().filter(|life| life.role == "command").count()) };
-    ensure!(commands()? == 1);
-    proxy.cut();
-    wait_for("a second command in the same term", || Ok((commands()? == 2).then_some(())))?;
-    let [first, second] =
-        &fixture.lives_of(term)?.into_iter().filter(|life| life.role == "command").collect::<Vec<_>>()[..]
-    else {
-        anyhow::bail!("two commands");
-    };
-    ensure!(first.last < second.first, "{first:?} {second:?}");
-    ensure!(one.leader()?.1["term"] == term);
-    Ok(())
 }

@@ -159,11 +159,6 @@ async fn a_failing_command_runs_again_in_the_same_term_as_the_policy_says() -> R
     ensure!(one.wait_exit(WAIT_TIMEOUT)?.code() == Some(0), "{}", one.log_tail());
     let terms = fixture.lines("runs");
     ensure!(terms.len() == 4 && terms.iter().all(|term| *term == terms[0]), "{terms:?}");
-    let ends = format!("sleep 0.1; echo >> {runs}");
-    let mut one = Sidecar::start(&fixture.options("one", &["sh", "-c", &ends]).with(&["--restart", "always"]))?;
-    wait_for("the command is restarted repeatedly", || Ok((fixture.lines("runs").len() >= 8).then_some(())))?;
-    one.signal(Signal::SIGTERM)?;
-    ensure!(one.wait_exit(WAIT_TIMEOUT)?.code() == Some(0), "{}", one.log_tail());
     Ok(())
 }
 

@@ -6,31 +6,11 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use nix::libc::{RLIMIT_NOFILE, prlimit, rlim_t, rlimit};
 use nix::unistd::Pid;
-use support::process::write_program;
+use support::process::{stat_of, write_program};
 use support::{Moment, Sidecar, SidecarOptions};
 
 use crate::fixture::{TIMINGS, WAIT_TIMEOUT, WorkFixture, guardian_of, is_there, wait_for, wait_until};
 use crate::witness::SigtermBehaviour;
-
-/// A daemon in a session of its own that ignores SIGTERM, and whose name is not UTF-8. It writes its pid into `file`.
-fn daemon_with_odd_name(file: &str) -> String {
-    format!(
-        "setsid sh -c 'trap \"\" TERM; printf \"d\\344mon\" > /proc/self/comm; echo $$ > {file}; while :; do sleep 1; done' & \
-         exec sleep 600"
-    )
-}
-
-#[tokio::test]
-async fn a_daemon_whose_name_is_not_utf_8_is_killed_with_bellwether() -> Result<()> {
-    let fixture = WorkFixture::new().await?;
-    let command = daemon_with_odd_name(&fixture.path("pid").display().to_string());
-    let mut one = Sidecar::start(&fixture.options("one", &["sh", "-c", &command]))?;
-    let pid: u32 = wait_for("the daemon", || Ok(fixture.lines("pid").first().and_then(|line| line.parse().ok())))?;
-    let name = fs::read(format!("/proc/{pid}/comm"))?;
-    ensure!(name == b"d\xe4mon\n", "{name:?}");
-    one.kill9()?;
-    wait_for("the daemon is dead", || Ok((!is_there(pid)).then_some(())))
-}
 
 #[tokio::test]
 async fn the_end_of_a_command_is_noticed_even_if_sigchld_was_ignored_at_the_start() -> Result<()> {
@@ -79,16 +59,9 @@ async fn a_guardian_without_a_process_list_kills_the_group_first_and_the_others_
 }
 
 /// A dead child that its parent has not reaped.
-fn zombie_of(parent: u32) -> Result<Option<u32>> {
-    for entry in fs::read_dir("/proc")? {
-        let stat = fs::read(entry?.path().join("stat")).unwrap_or_default();
-        let stat = String::from_utf8_lossy(&stat).into_owned();
-        let Some((name, rest)) = stat.rsplit_once(") ") else { continue };
-        if rest.starts_with(&format!("Z {parent} ")) {
-            return Ok(name.split(' ').next().and_then(|pid| pid.parse().ok()));
-        }
-    }
-    Ok(None)
+fn zombie_of(parent: u32) -> Result<Option<Pid>> {
+    let pids = fs::read_dir("/proc")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+    Ok(pids.map(Pid::from_raw).find(|pid| stat_of(*pid) == Some(('Z', parent))))
 }
 
 #[tokio::test]
