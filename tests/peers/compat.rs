@@ -1,10 +1,8 @@
 //! `--compat`, as in `docs/migration.md`: the pod of each other sidecar with its own arguments, and the clients of its
-//! users.
+//! users. The formats of the answers are tested in `tests/http/compat.rs`.
 
 mod client;
 mod documented;
-mod instana;
 mod leader_elector;
 mod nais;
-mod promises;
 mod settings;

@@ -6,11 +6,10 @@ mod object_storage;
 mod postgres;
 
 use anyhow::{Context, Result};
-use support::etcd::EtcdServer;
 
 use crate::document::Document;
-use crate::fixture::{LeaderAndStandby, short_options};
-use crate::script::{PAUSE, Script, ScriptResult};
+use crate::fixture::LeaderAndStandby;
+use crate::script::{PAUSE, Script, ScriptResult, WAIT_TIMEOUT};
 
 /// The examples that the tests here run. Other examples in the document would not be tested, although it says that all
 /// are.
@@ -92,15 +91,11 @@ fn every_example_of_the_document_is_run() -> Result<()> {
 
 #[tokio::test]
 async fn a_standby_reads_no_term() -> Result<()> {
-    let etcd = EtcdServer::start().await?;
-    let leader = support::Sidecar::start(&short_options("web-0", &etcd))?;
-    let term = leader.wait_until_leading(crate::script::WAIT_TIMEOUT)?;
-    let standby = support::Sidecar::start(&short_options("web-1", &etcd))?;
-    standby.wait_for(crate::script::WAIT_TIMEOUT, |_, body| body["state"] == "standby")?;
+    let fixture = LeaderAndStandby::start().await?;
+    let term = fixture.old.wait_until_leading(WAIT_TIMEOUT)?;
     let text = format!("{}\nread_term && echo $epoch/$term", fencing()?.example("read-term")?);
-    for (sidecar, out) in [(&leader, format!("0/{term}\n")), (&standby, String::new())] {
-        let api = [("BELLWETHER_API".to_owned(), format!("http://{}", sidecar.http()))];
-        let ended = Script::start(&text, &[], &api)?.wait()?;
+    for (sidecar, out) in [(&fixture.old, format!("0/{term}\n")), (&fixture.new, String::new())] {
+        let ended = Script::start(&text, &[], &fixture.environment(sidecar))?.wait()?;
         assert_eq!(ended.out, out, "{ended:?}");
         assert_eq!(ended.code == Some(0), !out.is_empty(), "{ended:?}");
     }

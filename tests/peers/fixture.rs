@@ -17,24 +17,19 @@ pub struct LeaderAndStandby {
     pub new: Sidecar,
 }
 
-/// A sidecar of the election `default/web`.
-pub fn options(identity: &str, etcd: &EtcdServer) -> SidecarOptions {
+/// A sidecar of the election `default/web`, with the shortest lease that etcd grants by default.
+fn options(identity: &str, etcd: &EtcdServer) -> SidecarOptions {
     let mut options = SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), identity, &[etcd.endpoint()]);
     "web".clone_into(&mut options.election);
-    options.with(&["--namespace", "default"])
-}
-
-/// With the shortest lease TTL that etcd grants by default, so that the lease expires soon.
-pub fn short_options(identity: &str, etcd: &EtcdServer) -> SidecarOptions {
-    options(identity, etcd).with(&["--lease-ttl", "2s"])
+    options.with(&["--namespace", "default", "--lease-ttl", "2s"])
 }
 
 impl LeaderAndStandby {
     pub async fn start() -> Result<Self> {
         let etcd = EtcdServer::start().await?;
-        let old = Sidecar::start(&short_options("web-0", &etcd))?;
+        let old = Sidecar::start(&options("web-0", &etcd))?;
         old.wait_until_leading(WAIT_TIMEOUT)?;
-        let new = Sidecar::start(&short_options("web-1", &etcd))?;
+        let new = Sidecar::start(&options("web-1", &etcd))?;
         new.wait_for(WAIT_TIMEOUT, |_, body| body["state"] == "standby" && body["name"] == "web-0")?;
         Ok(Self { etcd, old, new })
     }

@@ -2,7 +2,6 @@
 
 mod candidate;
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -186,7 +185,7 @@ async fn three_sidecars_and_two_programs_hand_over_repeatedly() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_go_program_that_is_cut_off_continues_for_a_second_at_most() -> Result<()> {
     let etcd = EtcdServer::start().await?;
-    let proxy = Proxy::start(address_of(&etcd.endpoint())?)?;
+    let proxy = Proxy::start(etcd.client_address(0).parse()?)?;
     let mut program = Candidate::start(CandidateKind::EtcdctlLock, &format!("http://{}", proxy.address()), PREFIX)?;
     wait_for("the Go program leads", WAIT_TIMEOUT, || Ok(program.leads()))?;
     let queue = Queue::start_in(etcd, &["web-0"])?;
@@ -200,8 +199,4 @@ async fn a_go_program_that_is_cut_off_continues_for_a_second_at_most() -> Result
     figure("both led for", format_args!("{both:?}"));
     ensure!(both <= GO_CHECK_INTERVAL + SCHEDULING_DELAY_MAX);
     Ok(())
-}
-
-fn address_of(endpoint: &str) -> Result<SocketAddr> {
-    Ok(endpoint.trim_start_matches("http://").parse()?)
 }

@@ -1,13 +1,14 @@
 //! An application as a shell script, written as a document tells its users.
 
 use std::fs::{self, File};
-use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
-use support::{Moment, Process};
+use nix::unistd::Pid;
+use support::process::stat_of;
+use support::{Process, wait_for};
 use tempfile::TempDir;
 
 /// The deadline for things that take milliseconds, on a machine that is busy with other tests.
@@ -51,21 +52,11 @@ impl Script {
 
     /// Waits until it has paused itself.
     pub fn wait_until_paused(&mut self) -> Result<()> {
-        let deadline = Moment::now().after(WAIT_TIMEOUT);
-        loop {
-            if let Some(status) = self.process.exited()? {
-                bail!("it ended before its pause, {status}: {}{}", self.read("out")?, self.read("err")?);
-            }
-            let stat = fs::read_to_string(Path::new("/proc").join(self.process.pid().to_string()).join("stat"))?;
-            // The state comes after the name, which is in parentheses and can contain any character.
-            if stat.rsplit_once(')').is_some_and(|(_, rest)| rest.trim_start().starts_with('T')) {
-                return Ok(());
-            }
-            if deadline.passed() {
-                bail!("it has not paused: {}{}", self.read("out")?, self.read("err")?);
-            }
-            std::thread::sleep(Duration::from_millis(2));
-        }
+        let pid = Pid::from_raw(self.process.pid().cast_signed());
+        wait_for("the script pauses", WAIT_TIMEOUT, || {
+            ensure!(self.process.exited()?.is_none(), "it has ended: {}{}", self.read("out")?, self.read("err")?);
+            Ok(stat_of(pid).is_some_and(|(state, _)| state == 'T'))
+        })
     }
 
     /// Ends the pause, and waits until the script has ended.

@@ -4,19 +4,15 @@
 use std::fs::File;
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
-use nix::sys::signal::Signal;
-use serde_json::Value;
+use anyhow::{Context, Result, ensure};
 use support::etcd::EtcdServer;
 use support::ports::free_loopback_address;
-use support::{HttpClient, HttpResponse, Moment, Process};
+use support::{HttpClient, HttpResponse, Process, wait_for};
 use tempfile::TempDir;
 
 use crate::script::WAIT_TIMEOUT;
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The exit code for a configuration that is refused.
 pub const REFUSED: i32 = 64;
 
@@ -68,24 +64,16 @@ pub fn bellwether() -> Command {
 
 impl CompatSidecar {
     pub fn start(pod: &PodSettings<'_>, etcd: &EtcdServer) -> Result<Self> {
-        Self::start_with_endpoint(pod, &etcd.endpoint())
-    }
-
-    pub fn start_with_endpoint(pod: &PodSettings<'_>, endpoint: &str) -> Result<Self> {
         let (http, telemetry, folder) = (free_loopback_address()?, free_loopback_address()?, TempDir::new()?);
-        let mut command = pod.command(endpoint, http, telemetry);
+        let mut command = pod.command(&etcd.endpoint(), http, telemetry);
         let file = |name: &str| File::create(folder.path().join(name));
         command.stdout(file("out")?).stderr(file("log")?);
         let process = Process::spawn(command)?;
         let mut peer = Self { http, telemetry, process, folder };
-        let deadline = Moment::now().after(WAIT_TIMEOUT);
-        while HttpClient::new(http, REQUEST_TIMEOUT).connect().is_err() {
-            if let Some(status) = peer.process.exited()? {
-                bail!("it exited at its start, {status}:\n{}", peer.log()?);
-            }
-            ensure!(!deadline.passed(), "it does not listen on {http}:\n{}", peer.log()?);
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        wait_for("it listens", WAIT_TIMEOUT, || {
+            ensure!(peer.process.exited()?.is_none(), "it exited at its start:\n{}", peer.log()?);
+            Ok(HttpClient::new(http, WAIT_TIMEOUT).connect().is_ok())
+        })?;
         Ok(peer)
     }
 
@@ -97,45 +85,13 @@ impl CompatSidecar {
         Ok(std::fs::read_to_string(self.folder.path().join("out"))?)
     }
 
-    pub fn client(&self) -> HttpClient {
-        HttpClient::new(self.http, REQUEST_TIMEOUT)
-    }
-
-    pub fn request(&self, method: &str, path: &str) -> Result<HttpResponse> {
-        self.client().request(method, path, &[]).with_context(|| format!("{method} {path}"))
-    }
-
-    /// The name in the answer of `path`.
-    pub fn name_at(&self, path: &str) -> Result<String> {
-        let response = self.request("GET", path)?;
-        ensure!(response.status == 200, "{path}: {}", response.status);
-        Ok(response.json()["name"].as_str().context("the answer has no name")?.to_owned())
+    pub fn get(&self, path: &str) -> Result<HttpResponse> {
+        HttpClient::new(self.http, WAIT_TIMEOUT).get(path).with_context(|| format!("GET {path}"))
     }
 
     /// Waits until `/` names this candidate.
     pub fn wait_for_name(&self, name: &str) -> Result<()> {
-        let deadline = Moment::now().after(WAIT_TIMEOUT);
-        while self.name_at("/").ok().as_deref() != Some(name) {
-            ensure!(!deadline.passed(), "{name} is not named at {}:\n{}", self.http, self.log()?);
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        Ok(())
-    }
-
-    /// Waits until this sidecar has registered and stands by.
-    pub fn wait_until_standby(&self) -> Result<()> {
-        let deadline = Moment::now().after(WAIT_TIMEOUT);
-        loop {
-            let body: Value = self.request("GET", "/leader")?.json();
-            if body["state"] == "standby" {
-                return Ok(());
-            }
-            ensure!(!deadline.passed(), "it does not stand by: {body}\n{}", self.log()?);
-            std::thread::sleep(Duration::from_millis(5));
-        }
-    }
-
-    pub fn signal(&mut self, signal: Signal) -> Result<()> {
-        self.process.signal(signal)
+        let is_named = || Ok(self.get("/").is_ok_and(|answer| answer.json()["name"] == name));
+        wait_for(&format!("{name} is named"), WAIT_TIMEOUT, is_named).with_context(|| self.log().unwrap_or_default())
     }
 }

@@ -52,6 +52,7 @@ async fn the_pods_of_the_document_elect_a_leader() -> Result<()> {
             .collect();
         let peer = CompatSidecar::start(&PodSettings { compat, args: &args, env: &more }, &etcd)?;
         peer.wait_for_name(POD_NAME)?;
+        assert_eq!(peer.get("/health")?.text().starts_with("Valid leader"), compat == "instana");
     }
     Ok(())
 }
@@ -67,7 +68,7 @@ async fn the_settings_for_slow_clients_cover_five_seconds_and_end_the_warning() 
     assert!(warned.log()?.contains("polls every P seconds"), "{}", warned.log()?);
     let env = [("BELLWETHER_LEASE_TTL", "30s"), ("BELLWETHER_ANSWER_VALIDITY", "5s"), ("BELLWETHER_IDENTITY", "b")];
     let settled = CompatSidecar::start(&PodSettings { compat, args: &args, env: &env }, &etcd)?;
-    let timings = settled.request("GET", "/status")?.json()["timings"].clone();
+    let timings = settled.get("/status")?.json()["timings"].clone();
     assert_eq!((&timings["answer_validity_ms"], &timings["safety_margin_ms"]), (&5000.into(), &6000.into()));
     assert!(!settled.log()?.contains("polls every P seconds"), "{}", settled.log()?);
     Ok(())

@@ -1,11 +1,9 @@
 //! The revision of the lock as a condition in an etcd transaction.
 
 use anyhow::Result;
-use support::Sidecar;
 
 use super::{FencedWrite, fencing, run};
 use crate::fixture::LeaderAndStandby;
-use crate::script::Script;
 
 const PYTHON: &str = "python3 -c \"
 from etcd_write import etcd_write
@@ -29,17 +27,8 @@ async fn etcd_refuses_what_a_paused_old_leader_writes() -> Result<()> {
     let [of_shell, of_python, of_unguarded] = run(&mut fixture, [&shell, &python, &unguarded])?;
     assert_eq!((of_shell.code, of_python.code), (Some(1), Some(1)), "{of_shell:?} {of_python:?}");
     assert_eq!(of_unguarded.code, Some(0), "{of_unguarded:?}");
-    assert_eq!(value(&fixture, &fixture.new, "/shell")?, "new\n");
-    assert_eq!(value(&fixture, &fixture.new, "/python")?, "new\n");
-    assert_eq!(
-        value(&fixture, &fixture.new, "/unguarded")?,
-        "old\n",
-        "without the guard, the old leader's write succeeds"
-    );
+    for (key, writer) in [("/shell", "new"), ("/python", "new"), ("/unguarded", "old")] {
+        assert_eq!(fixture.etcd.get(key).await?.as_deref(), Some(writer), "{key}");
+    }
     Ok(())
-}
-
-fn value(fixture: &LeaderAndStandby, sidecar: &Sidecar, key: &str) -> Result<String> {
-    let text = format!("etcdctl get --print-value-only {key}");
-    Ok(Script::start(&text, &[], &fixture.environment(sidecar))?.wait()?.out)
 }

@@ -3,11 +3,10 @@
 use std::fs::File;
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use support::ports::free_loopback_address;
-use support::{HttpClient, Moment, Process};
+use support::{HttpClient, Process, wait_for};
 use tempfile::TempDir;
 
 use super::{FencedWrite, fencing, run};
@@ -42,12 +41,9 @@ impl Storage {
             .stderr(Stdio::null());
         let process =
             Process::spawn(command).context("cannot start minio: run this with `scripts/tools.sh with peers -- …`")?;
-        let deadline = Moment::now().after(WAIT_TIMEOUT);
         let mut client = HttpClient::new(address, WAIT_TIMEOUT);
-        while !client.get("/minio/health/ready").is_ok_and(|answer| answer.status == 200) {
-            ensure!(!deadline.passed(), "the storage at {address} is not ready");
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        let is_ready = || Ok(client.get("/minio/health/ready").is_ok_and(|answer| answer.status == 200));
+        wait_for("the storage is ready", WAIT_TIMEOUT, is_ready)?;
         Ok(Self { address, _process: process, _folder: folder })
     }
 

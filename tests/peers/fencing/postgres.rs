@@ -5,10 +5,9 @@ use std::os::unix::fs::chown;
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
-use support::{Moment, Process};
+use anyhow::{Context, Result, ensure};
+use support::{Process, wait_for};
 use tempfile::TempDir;
 
 use super::{FencedWrite, fencing, run};
@@ -58,13 +57,8 @@ impl Postgres {
             .current_dir(folder.path())
             .stderr(File::create(&log)?);
         let postgres = Self { _process: Process::spawn(server)?, folder };
-        let deadline = Moment::now().after(WAIT_TIMEOUT);
-        while postgres.say("postgres", "SELECT 1").is_err() {
-            if deadline.passed() {
-                bail!("PostgreSQL does not answer:\n{}", fs::read_to_string(&log)?);
-            }
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        wait_for("PostgreSQL answers", WAIT_TIMEOUT, || Ok(postgres.say("postgres", "SELECT 1").is_ok()))
+            .with_context(|| fs::read_to_string(&log).unwrap_or_default())?;
         Ok(postgres)
     }
 
@@ -96,12 +90,7 @@ impl Postgres {
 
     /// Waits until exactly one such row exists.
     fn wait_for_one(&self, database: &str, rows: &str) -> Result<()> {
-        let deadline = Moment::now().after(WAIT_TIMEOUT);
-        while self.say(database, &format!("SELECT count(*) {rows}"))? != "1\n" {
-            ensure!(!deadline.passed(), "not exactly one row: {rows}");
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        Ok(())
+        wait_for(rows, WAIT_TIMEOUT, || Ok(self.say(database, &format!("SELECT count(*) {rows}"))? == "1\n"))
     }
 
     fn total(&self, database: &str) -> Result<String> {
