@@ -60,5 +60,6 @@
 )]
 
 pub mod election;
+pub mod model;
 pub mod once;
 pub mod protections;

@@ -3,6 +3,7 @@
 use bellwether_core::election::{
     CallErrorKind, EndpointId, EtcdEvent, Identity, LeaseId, Operation, Request, Revision, StreamId, WatchTarget,
 };
+use bellwether_core::model::CandidateCall;
 
 use super::{CandidateTest, ME, NANO, OpenedWatch, REVOKE_DELAY};
 use crate::etcd::error;
@@ -91,9 +92,9 @@ impl CandidateTest {
         };
         match pending {
             Pending::Call(request) => {
-                let key = request.queued.map_or_else(|| ME.to_owned(), |lease| format!("{:x}", lease.0));
-                let result = etcd.call(self.boot, &Identity::new(&key), request.endpoint, &request.call);
-                EtcdEvent::Answered { id: request.id, result }
+                let call =
+                    CandidateCall { identity: Identity::new(ME), queued: request.queued, call: request.call.clone() };
+                EtcdEvent::Answered { id: request.id, result: etcd.answer(self.boot, request.endpoint, &call) }
             }
             Pending::KeepAlive { stream, endpoint, lease } => {
                 let header = etcd.header(*endpoint);

@@ -1,0 +1,99 @@
+//! A model of etcd's store, for tests. The core's stories and the simulation both use it, and `tests/honesty` compares
+//! it with a real etcd. The program does not use it.
+//!
+//! It has keys with their revisions, leases, the history of changes, and alarms. It has no clock: its user decides when
+//! a lease expires, and revokes it.
+
+mod queue;
+mod store;
+
+pub use store::EtcdStore;
+
+use crate::election::{Call, Identity, LeaseId, Revision};
+
+/// How a version of etcd behaves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Behaviour {
+    /// Versions before 3.4.31 and 3.5.13: a leader that was replaced still renews and revokes leases.
+    WithStaleLeases,
+    /// Newer versions: a leader checks with the majority before it acknowledges a keep-alive or revokes a lease that
+    /// has expired by its clock.
+    Current,
+}
+
+/// A call, and the candidate that makes it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct CandidateCall {
+    /// The candidate whose key the call is about.
+    pub identity: Identity,
+    /// In a queue: the lease that the key is named after.
+    pub queued: Option<LeaseId>,
+    /// The call.
+    pub call: Call,
+}
+
+impl CandidateCall {
+    /// Whether the server counts it against its quota: grants, and transactions with a put in any branch.
+    pub const fn takes_space(&self) -> bool {
+        match self.call {
+            Call::Grant { .. }
+            | Call::Register { .. }
+            | Call::Claim { .. }
+            | Call::Resume { .. }
+            | Call::Announce { .. }
+            | Call::MarkReset { .. } => true,
+            Call::Probe
+            | Call::Observe { .. }
+            | Call::Confirm
+            | Call::Revoke { .. }
+            | Call::Unregister { .. }
+            | Call::DeleteLock { .. } => false,
+        }
+    }
+}
+
+/// What an operator does to the data.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum OperatorAction {
+    /// Deletes the lock key.
+    DeleteLock,
+    /// Puts the lock key. An existing key keeps its create revision, and is detached from its lease.
+    PutLock {
+        /// The value.
+        holder: Identity,
+        /// The lease to attach the key to.
+        lease: Option<LeaseId>,
+    },
+    /// Deletes a candidate's key.
+    DeleteCandidate(Identity),
+    /// Revokes a lease.
+    Revoke(LeaseId),
+    /// Forgets the history before this revision.
+    Compact(Revision),
+    /// Writes a key that has nothing to do with the election.
+    PutElsewhere,
+    /// Starts or stops a candidate with the other layout on the same lock key. In a modelled queue its key has no place.
+    OtherLayout {
+        /// Whether its key exists from now on.
+        is_there: bool,
+    },
+}
+
+impl OperatorAction {
+    const fn takes_space(&self) -> bool {
+        matches!(self, Self::PutLock { .. } | Self::PutElsewhere | Self::OtherLayout { is_there: true })
+    }
+}
+
+/// Why the store did not carry out a call or an action.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StoreRefusal {
+    /// The lease does not exist.
+    LeaseNotFound,
+    /// A lease with this id was granted before.
+    LeaseExists,
+    /// The space alarm is raised.
+    NoSpace,
+    /// The revision has been compacted already, or does not exist yet.
+    NotToCompact,
+}

@@ -1,0 +1,46 @@
+//! The layout of `--lock queue`: the oldest candidate key is the lock.
+
+use super::EtcdStore;
+use crate::election::{CandidateKey, Identity, LeaseId, LockKey, WatchTarget, WatchedChange};
+
+impl EtcdStore {
+    pub(super) fn follow_the_queue(&mut self) {
+        if self.is_queue {
+            self.lock = self.front_of_the_queue();
+        }
+    }
+
+    /// The oldest key is the lock. Its `mod_revision` shows whether the key was put again while it was in front.
+    fn front_of_the_queue(&self) -> Option<LockKey> {
+        let first = self.candidates.values().min_by_key(|key| key.create_revision)?;
+        let lock = self.lock.as_ref().filter(|lock| lock.create_revision == first.create_revision);
+        Some(LockKey {
+            holder: first.name.clone().unwrap_or_else(|| first.identity.clone()),
+            lease: first.lease,
+            create_revision: first.create_revision,
+            mod_revision: lock.map_or(first.create_revision, |lock| lock.mod_revision),
+        })
+    }
+
+    /// Overwrites the key in front, or puts a new one if the queue is empty.
+    pub(super) fn operator_puts_front(&mut self, holder: &Identity, lease: Option<LeaseId>) {
+        let front = self.candidates.values().min_by_key(|key| key.create_revision).cloned();
+        let identity = front.as_ref().map_or_else(|| holder.clone(), |front| front.identity.clone());
+        let create_revision = front.map_or(self.revision, |front| front.create_revision);
+        let key = CandidateKey {
+            identity: identity.clone(),
+            name: Some(holder.clone()),
+            lease,
+            create_revision,
+            record: None,
+        };
+        self.candidates.insert(identity.clone(), key.clone());
+        self.record(WatchTarget::Candidate(identity), WatchedChange::CandidatePut(key));
+        self.lock = self.front_of_the_queue().map(|lock| LockKey { mod_revision: self.revision, ..lock });
+    }
+}
+
+/// The name of the key in a queue that is attached to this lease.
+pub(super) fn queue_key(lease: LeaseId) -> Identity {
+    Identity::new(&format!("{:x}", lease.0))
+}

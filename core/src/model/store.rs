@@ -1,0 +1,361 @@
+//! The data, and what each call does to it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use super::queue::queue_key;
+use super::{Behaviour, CandidateCall, OperatorAction, StoreRefusal};
+use crate::election::{
+    Alarms, Body, CANDIDATES_LISTED_MAX, Call, CandidateKey, CandidateRecord, Identity, Layout, LeaseId, LockKey,
+    Place, Revision, Vetoes, WatchTarget, WatchedChange,
+};
+
+/// A change with its revision, because a [`WatchedChange`] of a candidate key does not carry one.
+#[derive(Clone, Debug)]
+struct RecordedChange {
+    revision: Revision,
+    target: WatchTarget,
+    change: WatchedChange,
+}
+
+/// One copy of the data. No watch reports what a test writes to a field.
+#[derive(Clone, Debug)]
+pub struct EtcdStore {
+    /// The lock is the oldest candidate key, and candidate keys are named after leases.
+    pub is_queue: bool,
+    /// The revision of the last change.
+    pub revision: Revision,
+    /// The history before this revision is gone.
+    pub compacted: Revision,
+    /// The alarms that are raised.
+    pub alarms: Alarms,
+    /// The leases, with the TTL that each was granted.
+    pub leases: BTreeMap<LeaseId, Duration>,
+    /// The lock key.
+    pub lock: Option<LockKey>,
+    /// The candidate keys.
+    pub candidates: BTreeMap<Identity, CandidateKey>,
+    /// The keys that forbid leading.
+    pub vetoes: Vetoes,
+    behaviour: Behaviour,
+    lease_ttl_min: Duration,
+    /// The lease that the announcement is attached to, while the announcement exists.
+    announced_by: Option<LeaseId>,
+    history: VecDeque<RecordedChange>,
+}
+
+impl EtcdStore {
+    /// An empty store, which grants no lease that is shorter than `lease_ttl_min`.
+    pub fn new(behaviour: Behaviour, lease_ttl_min: Duration, layout: Layout) -> Self {
+        Self {
+            is_queue: layout == Layout::Queue,
+            revision: Revision(1),
+            compacted: Revision(0),
+            alarms: Alarms::default(),
+            leases: BTreeMap::new(),
+            lock: None,
+            candidates: BTreeMap::new(),
+            vetoes: Vetoes::default(),
+            behaviour,
+            lease_ttl_min,
+            announced_by: None,
+            history: VecDeque::new(),
+        }
+    }
+
+    /// Carries out the call of a candidate, and returns the answer.
+    ///
+    /// # Errors
+    /// Why nothing was changed.
+    pub fn call(&mut self, call: &CandidateCall) -> Result<Body, StoreRefusal> {
+        if self.alarms.no_space && call.takes_space() {
+            return Err(StoreRefusal::NoSpace);
+        }
+        let CandidateCall { identity, queued, call } = call;
+        let me = &queued.map_or_else(|| identity.clone(), queue_key);
+        let body = match call {
+            Call::Probe => self.probe(),
+            Call::Observe { place } => self.observe(*place),
+            Call::Confirm => self.confirm(me),
+            Call::Grant { lease, ttl } => self.grant(*lease, *ttl)?,
+            Call::Register { lease, record } => self.register(me, queued.map(|_| identity), *lease, record)?,
+            Call::Claim { lease, record } => self.claim(me, *lease, record)?,
+            Call::Resume { lease, token, record } => self.resume(me, *lease, *token, record)?,
+            Call::Announce { lease, token } => self.announce(me, *lease, *token)?,
+            Call::Unregister { create_revision } => self.unregister(me, *create_revision),
+            Call::DeleteLock { create_revision, lease } => self.release(*create_revision, *lease),
+            Call::Revoke { lease } => self.revoke(*lease).map(|()| Body::Gone)?,
+            Call::MarkReset { epoch } => {
+                self.increment_revision();
+                // The mark replaces the announcement.
+                (self.vetoes.reset_in, self.announced_by) = (Some(*epoch), None);
+                Body::Marked
+            }
+        };
+        self.follow_the_queue();
+        Ok(body)
+    }
+
+    /// Carries out the action of an operator.
+    ///
+    /// # Errors
+    /// Why nothing was changed.
+    pub fn operate(&mut self, action: &OperatorAction) -> Result<(), StoreRefusal> {
+        if self.alarms.no_space && action.takes_space() {
+            return Err(StoreRefusal::NoSpace);
+        }
+        match action {
+            OperatorAction::DeleteLock => self.drop_lock(),
+            OperatorAction::PutLock { holder, lease } => self.operator_puts_lock(holder, *lease)?,
+            OperatorAction::DeleteCandidate(identity) => self.drop_candidate(identity),
+            OperatorAction::Revoke(lease) => self.revoke(*lease)?,
+            OperatorAction::Compact(revision) => self.compact(*revision)?,
+            OperatorAction::PutElsewhere => self.increment_revision(),
+            OperatorAction::OtherLayout { is_there } => {
+                self.increment_revision();
+                self.vetoes.other_layout = *is_there;
+            }
+        }
+        self.follow_the_queue();
+        Ok(())
+    }
+
+    /// The changes of one key, or the puts of all candidate keys (`Line`), from a revision on.
+    pub fn changes(&self, target: &WatchTarget, from: Revision) -> Vec<WatchedChange> {
+        let first = self.history.partition_point(|recorded| recorded.revision < from);
+        let of_line =
+            |change: &WatchedChange| *target == WatchTarget::Line && matches!(change, WatchedChange::CandidatePut(_));
+        let wanted = |recorded: &&RecordedChange| recorded.target == *target || of_line(&recorded.change);
+        self.history.range(first..).filter(wanted).map(|recorded| recorded.change.clone()).collect()
+    }
+
+    fn probe(&self) -> Body {
+        let version = match self.behaviour {
+            Behaviour::WithStaleLeases => "3.4.23",
+            Behaviour::Current => "3.6.8",
+        };
+        Body::Probed { version: Some(version.to_owned()), alarms: self.alarms }
+    }
+
+    fn observe(&self, place: Option<Place>) -> Body {
+        let mut candidates: Vec<CandidateKey> = self.candidates.values().cloned().collect();
+        candidates.sort_by_key(|key| key.create_revision);
+        let mut around = place.map_or_else(Vec::new, |place| {
+            // The newest create revision to return. etcd takes 0 for no limit.
+            let newest = if place.at.0 > 1 { place.at.0 - 1 } else { i64::MAX };
+            candidates.iter().rev().filter(|key| key.create_revision.0 <= newest).take(2).cloned().collect()
+        });
+        around.extend(candidates.last().filter(|_| place.is_some_and(|place| place.last)).cloned());
+        let candidates_total = u64::try_from(candidates.len()).expect("the number of candidates fits");
+        candidates.truncate(CANDIDATES_LISTED_MAX);
+        Body::Observed { lock: self.lock.clone(), candidates, candidates_total, around, vetoes: self.vetoes }
+    }
+
+    fn increment_revision(&mut self) {
+        self.revision.0 += 1;
+    }
+
+    fn grant(&mut self, lease: LeaseId, ttl: Duration) -> Result<Body, StoreRefusal> {
+        if self.leases.contains_key(&lease) {
+            return Err(StoreRefusal::LeaseExists);
+        }
+        let ttl = ttl.max(self.lease_ttl_min);
+        self.leases.insert(lease, ttl);
+        Ok(Body::Granted { ttl })
+    }
+
+    /// All attached keys are deleted in one revision, in the order of their names. The lock key has the shorter name.
+    fn revoke(&mut self, lease: LeaseId) -> Result<(), StoreRefusal> {
+        self.leases.remove(&lease).ok_or(StoreRefusal::LeaseNotFound)?;
+        let holds_lock = !self.is_queue && self.lock.as_ref().is_some_and(|lock| lock.lease == Some(lease));
+        let attached = self.candidates.values().filter(|key| key.lease == Some(lease));
+        let candidates: Vec<Identity> = attached.map(|key| key.identity.clone()).collect();
+        let announces = self.announced_by == Some(lease);
+        if holds_lock || announces || !candidates.is_empty() {
+            self.increment_revision();
+        }
+        if announces {
+            // No watch reports this: the watch of the announcement filters deletions out.
+            self.announced_by = None;
+        }
+        if holds_lock {
+            self.lock = None;
+            self.record(WatchTarget::Lock, WatchedChange::Deleted(self.revision));
+        }
+        for identity in candidates {
+            self.candidates.remove(&identity);
+            self.record(WatchTarget::Candidate(identity), WatchedChange::Deleted(self.revision));
+        }
+        Ok(())
+    }
+
+    fn register(
+        &mut self,
+        me: &Identity,
+        name: Option<&Identity>,
+        lease: LeaseId,
+        record: &CandidateRecord,
+    ) -> Result<Body, StoreRefusal> {
+        if let Some(key) = self.candidates.get(me) {
+            return Ok(Body::Registered(key.clone()));
+        }
+        self.require(lease)?;
+        self.increment_revision();
+        let key = self.put_candidate(me, lease, record);
+        // In a queue, the value of a key is only a name.
+        let record = key.record.filter(|_| name.is_none());
+        let key = CandidateKey { name: name.cloned(), record, ..key };
+        self.candidates.insert(me.clone(), key.clone());
+        Ok(Body::Registered(key))
+    }
+
+    fn claim(&mut self, me: &Identity, lease: LeaseId, record: &CandidateRecord) -> Result<Body, StoreRefusal> {
+        if let Some(lock) = &self.lock {
+            return Ok(Body::Claimed { won: false, lock: lock.clone(), vetoes: self.vetoes });
+        }
+        self.require(lease)?;
+        self.increment_revision();
+        let lock = LockKey {
+            holder: me.clone(),
+            lease: Some(lease),
+            create_revision: self.revision,
+            mod_revision: self.revision,
+        };
+        self.put_lock(lock.clone());
+        self.put_candidate(me, lease, record);
+        Ok(Body::Claimed { won: true, lock, vetoes: self.vetoes })
+    }
+
+    fn resume(
+        &mut self,
+        me: &Identity,
+        lease: LeaseId,
+        token: Revision,
+        record: &CandidateRecord,
+    ) -> Result<Body, StoreRefusal> {
+        let locked = |lock: &LockKey| lock.create_revision == token && lock.lease == Some(lease);
+        let registered = self.candidates.get(me).is_some_and(|key| key.lease == Some(lease));
+        let candidate = if self.lock.as_ref().is_some_and(locked) && registered {
+            self.require(lease)?;
+            self.increment_revision();
+            Some(self.put_candidate(me, lease, record))
+        } else {
+            None
+        };
+        Ok(Body::Resumed { candidate, lock: self.lock.clone() })
+    }
+
+    fn announce(&mut self, me: &Identity, lease: LeaseId, token: Revision) -> Result<Body, StoreRefusal> {
+        let guarded =
+            |lock: &LockKey| [lock.create_revision, lock.mod_revision] == [token; 2] && lock.lease == Some(lease);
+        if self.lock.as_ref().is_some_and(guarded) {
+            self.require(lease)?;
+            self.increment_revision();
+            self.announced_by = Some(lease);
+            self.vetoes.reset_in = None;
+            let lock = LockKey { holder: me.clone(), lease: Some(lease), create_revision: token, mod_revision: token };
+            self.record(WatchTarget::Announcement, WatchedChange::Announced(self.revision, lock));
+        }
+        Ok(Body::Announced)
+    }
+
+    fn confirm(&self, me: &Identity) -> Body {
+        Body::Confirmed { lock: self.lock.clone(), candidate: self.candidates.get(me).cloned(), vetoes: self.vetoes }
+    }
+
+    fn unregister(&mut self, me: &Identity, create_revision: Revision) -> Body {
+        if self.candidates.get(me).is_some_and(|key| key.create_revision == create_revision) {
+            self.drop_candidate(me);
+        }
+        Body::Gone
+    }
+
+    fn release(&mut self, create_revision: Revision, lease: LeaseId) -> Body {
+        if self.is_queue {
+            return self.unregister(&queue_key(lease), create_revision);
+        }
+        if self.lock.as_ref().is_some_and(|lock| lock.create_revision == create_revision && lock.lease == Some(lease)) {
+            self.drop_lock();
+        }
+        Body::Gone
+    }
+
+    /// etcd checks the lease only in the branch of a transaction that it carries out.
+    fn require(&self, lease: LeaseId) -> Result<(), StoreRefusal> {
+        if self.leases.contains_key(&lease) { Ok(()) } else { Err(StoreRefusal::LeaseNotFound) }
+    }
+
+    /// An existing key keeps its `create_revision`, and is detached from its lease.
+    fn operator_puts_lock(&mut self, holder: &Identity, lease: Option<LeaseId>) -> Result<(), StoreRefusal> {
+        if let Some(lease) = lease {
+            self.require(lease)?;
+        }
+        self.increment_revision();
+        if self.is_queue {
+            self.operator_puts_front(holder, lease);
+            return Ok(());
+        }
+        let create_revision = self.lock.as_ref().map_or(self.revision, |lock| lock.create_revision);
+        self.put_lock(LockKey { holder: holder.clone(), lease, create_revision, mod_revision: self.revision });
+        Ok(())
+    }
+
+    fn put_lock(&mut self, lock: LockKey) {
+        self.lock = Some(lock.clone());
+        self.record(WatchTarget::Lock, WatchedChange::LockPut(lock));
+    }
+
+    fn put_candidate(&mut self, me: &Identity, lease: LeaseId, record: &CandidateRecord) -> CandidateKey {
+        let create_revision = self.candidates.get(me).map_or(self.revision, |key| key.create_revision);
+        let key = CandidateKey {
+            identity: me.clone(),
+            name: None,
+            lease: Some(lease),
+            create_revision,
+            record: Some(record.clone()),
+        };
+        self.candidates.insert(me.clone(), key.clone());
+        self.record(WatchTarget::Candidate(me.clone()), WatchedChange::CandidatePut(key.clone()));
+        key
+    }
+
+    fn drop_lock(&mut self) {
+        if self.is_queue {
+            let front = self.candidates.values().min_by_key(|key| key.create_revision).map(|key| key.identity.clone());
+            if let Some(front) = front {
+                self.drop_candidate(&front);
+            }
+            return;
+        }
+        if self.lock.take().is_some() {
+            self.increment_revision();
+            self.record(WatchTarget::Lock, WatchedChange::Deleted(self.revision));
+        }
+    }
+
+    fn drop_candidate(&mut self, identity: &Identity) {
+        if self.candidates.remove(identity).is_some() {
+            self.increment_revision();
+            self.record(WatchTarget::Candidate(identity.clone()), WatchedChange::Deleted(self.revision));
+        }
+    }
+
+    pub(super) fn record(&mut self, target: WatchTarget, change: WatchedChange) {
+        self.history.push_back(RecordedChange { revision: self.revision, target, change });
+    }
+
+    /// Drops the history before this revision. Old servers also drop a deletion at exactly this revision, so a watch
+    /// from there does not report it.
+    fn compact(&mut self, revision: Revision) -> Result<(), StoreRefusal> {
+        if revision <= self.compacted || revision > self.revision {
+            return Err(StoreRefusal::NotToCompact);
+        }
+        self.compacted = revision;
+        let keeps_deletion = self.behaviour == Behaviour::Current;
+        self.history.retain(|recorded| {
+            let is_deletion = matches!(recorded.change, WatchedChange::Deleted(_));
+            recorded.revision > revision || recorded.revision == revision && (keeps_deletion || !is_deletion)
+        });
+        Ok(())
+    }
+}
