@@ -79,10 +79,9 @@ soak: ## Repeat the long tests with many trials and new seeds for DURATION (10m)
 
 .PHONY: simulate
 simulate: ## Simulate elections on all cores, for example SEEDS=10000 (SEED=17 WEATHER=storm: one, with its story; ARGS=--help)
-	@$(WITH) protoc -- cargo run --quiet --locked --profile simulate --package simulation \
-	  --bin simulate$(if $(filter lease,$(LOCK)),-lease) \
+	@$(WITH) protoc -- cargo run --quiet --locked --profile simulate --package simulation --bin simulate \
 	  $(if $(CONTROL),--features sabotage) -- $(if $(SEED),--seed '$(SEED)',--seeds '$(SEEDS)') \
-	  $(if $(filter queue,$(LOCK)),--lock queue) $(if $(WEATHER),--weather '$(WEATHER)') $(if $(LEAVE_OUT),--leave-out '$(LEAVE_OUT)') \
+	  $(if $(LOCK),--lock '$(LOCK)') $(if $(WEATHER),--weather '$(WEATHER)') $(if $(LEAVE_OUT),--leave-out '$(LEAVE_OUT)') \
 	  $(if $(CONTROL),--control '$(CONTROL)') $(ARGS)
 
 .PHONY: simulate-once

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 use bellwether::config::{ApiServerAccess, LeaseConfig};
 use bellwether::election::{Holder, LeaseEffect, LeaseEvent, Revision, WatchId};
 use bellwether::kubernetes::{LeaseNews, Leases};
-use simulation::lease::LeaseRule;
+use simulation::Control;
 use steps::{StoreHistory, StoreStep, steps};
 use support::kubernetes::ApiServer;
 use tested_store::{LEASE, ModelLeaseStore, RealLeaseStore, TestedLeaseStore};
@@ -73,7 +73,7 @@ fn the_modelled_lease_store_answers_like_an_api_server() -> Result<()> {
 fn a_store_that_ignores_the_version_is_caught() -> Result<()> {
     let steps = steps(SEED, STEPS);
     let truth = truth(&steps)?;
-    let lies = play(&mut ModelLeaseStore::new(0, Some(LeaseRule::VersionGuard)), &steps)?;
+    let lies = play(&mut ModelLeaseStore::new(0, Some(Control::NoVersionGuard)), &steps)?;
     let difference = difference(&steps, &truth, &lies).context("the defect was not detected")?;
     ensure!(difference.contains("write to an old version: written"), "another difference was detected: {difference}");
     Ok(())

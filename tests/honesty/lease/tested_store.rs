@@ -5,7 +5,8 @@ use bellwether::election::{
     Holder, LeaseAnswer, LeaseCall, LeaseErrorKind, LeaseNote, LeaseObject, LeaseSpec, Revision, Uid,
 };
 use serde_json::{Value, json};
-use simulation::lease::{LeaseRule, LoneStore};
+use simulation::Control;
+use simulation::lease::LeaseStore;
 use support::kubernetes::{ApiAnswer, ApiClient, ApiServer, PodSecurity};
 
 pub const LEASE: &str = "web";
@@ -22,11 +23,11 @@ pub trait TestedLeaseStore {
     fn write_another(&mut self) -> Result<()>;
 }
 
-pub struct ModelLeaseStore(pub LoneStore);
+pub struct ModelLeaseStore(pub LeaseStore);
 
 impl ModelLeaseStore {
-    pub fn new(seed: u64, without: Option<LeaseRule>) -> Self {
-        Self(LoneStore::new(seed, without))
+    pub fn new(seed: u64, without: Option<Control>) -> Self {
+        Self(LeaseStore::new(seed, without))
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::fmt::{self, Write as _};
 
-use bellwether::election::Effect;
+use bellwether_core::election::Effect;
 
 /// A digest of effects. The order of the effects in a run counts. The order of the runs does not.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,32 +1,24 @@
-//! The simulation runs the shipped candidate code, unchanged, with a modelled etcd, network, clocks and operators.
+//! The simulation runs the shipped candidate code, unchanged, with modelled stores, networks, clocks and operators.
 //!
-//! One seed decides the whole run. [`etcd`] is the etcd model; `tests/honesty` compares it with a real etcd.
-//! [`Scenario`] holds what a seed decides. [`run`] plays it. If an invariant does not hold, the outcome has a
-//! [`Violation`] and the story of the run, which is its event log.
+//! One seed decides the whole run. [`run`] plays a [`Scenario`]. If an invariant does not hold, the outcome has a
+//! [`Violation`] and the story of the run, which is its event log. [`runner`] plays many.
 //!
-//! `setup` and `faults` draw what a seed decides. `world` plays the events, with one `node` for each machine and the
-//! `network` between machines and etcd. `invariants` checks the run.
+//! `world` has the machines, which are the same for every lock. `etcd_lock` and [`lease`] each add a store, with its
+//! network, its faults and its invariants. [`etcd`] is the cluster of `etcd_lock`. [`once`] simulates scheduled jobs.
 #![expect(clippy::unchecked_time_subtraction, reason = "a world that subtracts too much should panic")]
 
+mod agenda;
 mod clock;
 mod digest;
 pub mod etcd;
-mod faults;
-mod features;
-mod folder;
-mod guardian;
-mod invariants;
-mod labels;
+mod etcd_lock;
 pub mod lease;
-mod network;
-mod node;
 pub mod once;
+mod panics;
 mod random;
 pub mod runner;
 mod scenario;
-mod setup;
-mod workload;
 mod world;
 
 pub use digest::EffectsDigest;
-pub use scenario::{Control, RunOutcome, RunTally, Scenario, Violation, Weather, run};
+pub use scenario::{Control, Lock, RunOutcome, RunTally, Scenario, Violation, Weather, run, turn_off};

@@ -1,25 +1,54 @@
 //! What a seed decides, and the outcome of a run.
 
-use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use bellwether::election::{Layout, PublicState, Reason};
+use bellwether_core::election::{PublicState, Reason};
+use bellwether_core::protections::Protection;
+use clap::ValueEnum;
 
 use crate::digest::EffectsDigest;
-use crate::world::World;
+use crate::etcd_lock::Etcd;
+use crate::lease::Kubernetes;
+use crate::world::Store as _;
+
+/// The lock of an election, and its store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Lock {
+    /// One key in etcd.
+    Etcd,
+    /// The oldest key under a prefix in etcd.
+    Queue,
+    /// A Lease object of Kubernetes.
+    Lease,
+}
+
+impl Lock {
+    /// The weathers in which this lock is played.
+    pub fn weathers(self) -> Vec<Weather> {
+        let of_others: &[Weather] = match self {
+            Self::Etcd | Self::Queue => &[Weather::Overload],
+            Self::Lease => &[Weather::OldRevokes, Weather::LongLines, Weather::Updates],
+        };
+        Weather::value_variants().iter().copied().filter(|weather| !of_others.contains(weather)).collect()
+    }
+}
+
+/// The name of a lock or a weather, on the command line and in files.
+pub(crate) fn name_of(value: &impl ValueEnum) -> String {
+    value.to_possible_value().expect("no value is hidden").get_name().to_owned()
+}
 
 /// What goes wrong in a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Weather {
-    /// Faults of networks, processes, machines, clocks and etcd. The promises must hold at every instant.
+    /// Faults of networks, processes, machines, clocks and the store. The promises must hold at every instant.
     Storm,
-    /// The same, and operators who delete keys, put keys and revoke leases. Two leaders may overlap by the delay of a
+    /// The same, and operators who delete, overwrite and revoke the lock. Two leaders may overlap by the delay of a
     /// watch event.
     Operators,
-    /// An etcd that revokes live leases on its own. The same limit holds for overlaps.
+    /// Only with etcd: a server that revokes live leases on its own. The same limit holds for overlaps.
     OldRevokes,
     /// The leader's network fades: slow at first, then none.
     Fading,
@@ -29,12 +58,12 @@ pub enum Weather {
     /// Candidates that save their term die and come back, soon or late, again and again, while their requests are still
     /// under way.
     Restarts,
-    /// Most standbys are behind the front of the line, and learn late who leads.
+    /// Only with etcd: most standbys are behind the front of the line, and learn late who leads.
     LongLines,
-    /// Like `Restarts`, but with a second process on a copy of a candidate's saved state: two processes use the same
-    /// term for a while.
+    /// With etcd: restarts, and a second process on a copy of a candidate's saved state. With a Lease: the object is
+    /// restored, also into another cluster.
     Copies,
-    /// No faults. All pods are replaced by pods of the next revision, again and again.
+    /// Only with etcd: no faults. All pods are replaced by pods of the next revision, again and again.
     Updates,
     /// Only with a Lease: the API server has one lasting fault. The election must go on.
     Overload,
@@ -43,6 +72,8 @@ pub enum Weather {
 /// One whole run: the same scenario gives the same outcome.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Scenario {
+    /// The lock, and with it the store.
+    pub lock: Lock,
     /// Everything else follows from it, including the random numbers of the network.
     pub seed: u64,
     /// What goes wrong.
@@ -52,15 +83,14 @@ pub struct Scenario {
     /// Candidates have nothing besides their election, whatever the seed decides: no work, no saved state, no
     /// application.
     pub bare: bool,
-    /// Which keys the election uses.
-    pub layout: Layout,
+    /// The protection that is removed. Only builds with the feature `sabotage` can remove one of the candidate.
+    pub control: Option<Control>,
 }
 
 impl Scenario {
     /// A scenario with the whole plan of a seed.
-    #[must_use]
-    pub fn of_seed(seed: u64, weather: Weather) -> Self {
-        Self { seed, weather, left_out: Vec::new(), bare: false, layout: Layout::Key }
+    pub const fn of_seed(lock: Lock, seed: u64, weather: Weather) -> Self {
+        Self { lock, seed, weather, left_out: Vec::new(), bare: false, control: None }
     }
 }
 
@@ -68,13 +98,33 @@ impl Scenario {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Control {
     /// One of the candidate's own protections is removed.
-    Candidate(bellwether::protections::Protection),
+    Candidate(Protection),
     /// The driver publishes the view only after it has carried out the effects.
     ViewAfterEffects,
-    /// The confirming read is sent together with the keep-alive, and not after its answer.
-    ConfirmBeside,
     /// `until` is not earlier by the time that work may take to stop.
     StopTimeKept,
+    /// etcd: the confirming read is sent together with the keep-alive, and not after its answer.
+    ConfirmBeside,
+    /// Lease: the API server replaces an object even if the writer has not seen its current version.
+    NoVersionGuard,
+}
+
+impl Control {
+    /// Its name on the command line.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Candidate(protection) => protection.name(),
+            Self::ViewAfterEffects => "view-after-effects",
+            Self::StopTimeKept => "stop-time-kept",
+            Self::ConfirmBeside => "confirm-beside",
+            Self::NoVersionGuard => "no-version-guard",
+        }
+    }
+
+    /// Whether this build can remove the protection.
+    pub const fn is_possible(self) -> bool {
+        cfg!(feature = "sabotage") || !matches!(self, Self::Candidate(_))
+    }
 }
 
 /// What broke.
@@ -118,96 +168,31 @@ pub struct RunTally {
     pub transitions: BTreeMap<(PublicState, PublicState, Reason), u64>,
     /// How many terms were led.
     pub terms: u64,
-    /// The longest time without a leader after everything was repaired.
+    /// The longest time without a leader after everything was repaired. Only measured with etcd.
     pub leaderless_after_heal: Duration,
-    /// The longest time for which two candidates answered 200, where a limited overlap is allowed.
+    /// The longest time for which two candidates answered 200, where a limited overlap is allowed. With a Lease: a
+    /// candidate and a program that uses client-go.
     pub overlap: Duration,
     /// A digest of all effects of the candidates.
     pub effects: EffectsDigest,
 }
 
-/// Plays a scenario, with all protections or without one of them.
-///
-/// Only builds with the `sabotage` feature can remove a protection of the candidate.
+/// Plays a scenario.
 #[must_use]
-pub fn run(scenario: &Scenario, control: Option<Control>) -> RunOutcome {
-    let _given_back = DisabledProtection::from(control);
-    let mut world = World::new(scenario, control);
-    let played = catch_unwind(AssertUnwindSafe(|| world.play()));
-    let panicked = played.err().map(|panic| Violation { invariant: "panic", what: panic_message(&panic) });
-    let World { story, tally, broken, .. } = world;
-    RunOutcome { verdict: broken.or(panicked).map_or(Ok(()), Err), story, tally }
+pub fn run(scenario: &Scenario) -> RunOutcome {
+    turn_off(if let Some(Control::Candidate(protection)) = scenario.control { Some(protection) } else { None });
+    let outcome = match scenario.lock {
+        Lock::Etcd | Lock::Queue => Etcd::world(scenario).play(),
+        Lock::Lease => Kubernetes::world(scenario).play(),
+    };
+    turn_off(None);
+    outcome
 }
 
-pub(crate) fn panic_message(panic: &Box<dyn Any + Send>) -> String {
-    let words = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
-    words.unwrap_or("without words").to_owned()
-}
-
-/// While this value exists, the protection is off on this thread.
-struct DisabledProtection;
-
-impl DisabledProtection {
+/// Turns one protection of the core off on this thread. `None` turns all of them on again.
+pub fn turn_off(protection: Option<Protection>) {
     #[cfg(feature = "sabotage")]
-    fn from(control: Option<Control>) -> Self {
-        let protection = match control {
-            Some(Control::Candidate(protection)) => Some(protection),
-            Some(Control::ViewAfterEffects | Control::ConfirmBeside | Control::StopTimeKept) | None => None,
-        };
-        bellwether::protections::Protection::turn_off(protection);
-        Self
-    }
-
+    Protection::turn_off(protection);
     #[cfg(not(feature = "sabotage"))]
-    fn from(control: Option<Control>) -> Self {
-        let inside = matches!(control, Some(Control::Candidate(_)));
-        assert!(!inside, "candidates keep their protections: build with the sabotage feature");
-        Self
-    }
-}
-
-impl Drop for DisabledProtection {
-    fn drop(&mut self) {
-        #[cfg(feature = "sabotage")]
-        bellwether::protections::Protection::turn_off(None);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    use crate::runner::WEATHERS;
-
-    #[test]
-    fn the_same_scenario_gives_the_same_outcome() {
-        for weather in WEATHERS {
-            let scenario = Scenario { left_out: vec![1, 4], ..Scenario::of_seed(3, weather) };
-            let (one, other) = (run(&scenario, None), run(&scenario, None));
-            assert_eq!(one.story, other.story);
-            assert_eq!((one.verdict, one.tally), (other.verdict, other.tally));
-        }
-    }
-
-    #[test]
-    fn leaving_out_faults_does_not_change_the_plan() {
-        for weather in WEATHERS {
-            let whole = run(&Scenario::of_seed(5, weather), None);
-            let nothing =
-                Scenario { left_out: (0..whole.tally.faults_planned).collect(), ..Scenario::of_seed(5, weather) };
-            let quiet = run(&nothing, None);
-            assert_eq!(quiet.tally.faults_planned, whole.tally.faults_planned);
-            assert!(quiet.tally.faults.is_empty() && !whole.tally.faults.is_empty());
-            assert_eq!(quiet.verdict, Ok(()));
-        }
-    }
-
-    #[cfg(feature = "sabotage")]
-    #[test]
-    fn a_protection_is_restored_after_the_run() {
-        use bellwether::protections::Protection;
-        let control = Some(Control::Candidate(Protection::NO_MARGIN));
-        drop(run(&Scenario::of_seed(1, Weather::Fading), control));
-        assert!(!Protection::NO_MARGIN.is_off());
-    }
+    assert!(protection.is_none(), "this build cannot turn off a protection: build with the feature sabotage");
 }

@@ -2,9 +2,10 @@
 
 use std::process::ExitCode;
 
-use bellwether::protections::Protection;
+use bellwether_core::protections::Protection;
 use clap::Parser;
 use simulation::once::{JobPlan, JobTally, ONCE_TRIALS, play};
+use simulation::turn_off;
 
 /// Plays simulated crontabs with the shipped rules and the shipped runner of `bellwether once`. The store, the
 /// networks, the clocks and the machines fail.
@@ -58,14 +59,4 @@ fn main() -> ExitCode {
     }
     println!("violations: 0");
     ExitCode::from(u8::from(control.is_some()))
-}
-
-#[cfg(feature = "sabotage")]
-fn turn_off(protection: Option<Protection>) {
-    Protection::turn_off(protection);
-}
-
-#[cfg(not(feature = "sabotage"))]
-fn turn_off(protection: Option<Protection>) {
-    assert!(protection.is_none(), "this build cannot turn off a protection: build with the feature sabotage");
 }

@@ -3,5 +3,5 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    simulation::runner::command(&simulation::run)
+    simulation::runner::command()
 }

@@ -1,8 +1,6 @@
 //! Messages and steps inside the cluster that are due later.
 
-use std::collections::BTreeMap;
-
-use bellwether::election::{LeaseId, Revision, WatchTarget};
+use bellwether_core::election::{LeaseId, Revision, WatchTarget};
 
 use super::log::Proposal;
 use super::{ClientRequest, Ticket};
@@ -82,31 +80,5 @@ impl ClusterStep {
             | Self::RenewalReturned { .. }
             | Self::RenewalTimedOut { .. } => None,
         }
-    }
-}
-
-/// Steps in the order of their times. Steps of the same time stay in the order in which they were added.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Agenda {
-    steps: BTreeMap<(u64, u64), ClusterStep>,
-    count: u64,
-}
-
-impl Agenda {
-    pub(super) fn add(&mut self, at: u64, step: ClusterStep) {
-        self.count += 1;
-        self.steps.insert((at, self.count), step);
-    }
-
-    pub(super) fn next_at(&self) -> Option<u64> {
-        self.steps.first_key_value().map(|((at, _), _)| *at)
-    }
-
-    pub(super) fn take_first(&mut self) -> Option<ClusterStep> {
-        self.steps.pop_first().map(|(_, step)| step)
-    }
-
-    pub(super) fn clear(&mut self) {
-        self.steps.clear();
     }
 }

@@ -1,53 +1,13 @@
 //! What goes wrong with members, and what operators do.
 
-use bellwether::election::{Identity, LeaseId, MemberId, Revision};
+use bellwether_core::election::MemberId;
+use bellwether_core::model::{EtcdStore, OperatorAction};
 
 use super::agenda::ClusterStep;
-use super::log::{Log, Proposal};
+use super::log::{Log, LogCommand, Proposal};
 use super::members::{DiskState, MemberState, ProcessState, RaftRole};
-use super::store::{EtcdStore, LogCommand};
 use super::{Behaviour, ModelledCluster, Snapshot};
-
-/// What an operator does to the data, through the current leader.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum OperatorAction {
-    /// Deletes the lock key.
-    DeleteLock,
-    /// Puts the lock key. An existing key keeps its create revision, and is detached from its lease.
-    PutLock {
-        /// The value.
-        holder: Identity,
-        /// The lease to attach the key to.
-        lease: Option<LeaseId>,
-    },
-    /// Deletes a candidate's key.
-    DeleteCandidate(Identity),
-    /// Revokes a lease.
-    Revoke(LeaseId),
-    /// Forgets the history before this revision.
-    Compact(Revision),
-    /// Writes a key that has nothing to do with the election.
-    PutElsewhere,
-    /// Starts or stops a candidate with the other layout on the same lock key. In a modelled queue its key has no place.
-    OtherLayout {
-        /// Whether its key exists from now on.
-        is_there: bool,
-    },
-}
-
-impl From<OperatorAction> for LogCommand {
-    fn from(operation: OperatorAction) -> Self {
-        match operation {
-            OperatorAction::DeleteLock => Self::DropLock,
-            OperatorAction::PutLock { holder, lease } => Self::PutLock { holder, lease },
-            OperatorAction::DeleteCandidate(identity) => Self::DropCandidate { identity },
-            OperatorAction::Revoke(lease) => Self::Revoke { lease, stale: false },
-            OperatorAction::Compact(revision) => Self::Compact { revision },
-            OperatorAction::PutElsewhere => Self::PutElsewhere,
-            OperatorAction::OtherLayout { is_there } => Self::OtherLayout { is_there },
-        }
-    }
-}
+use crate::agenda::Agenda;
 
 impl ModelledCluster {
     /// SIGKILL. Clients lose their calls, streams and watches at this member. The model puts out nothing about it.
@@ -169,7 +129,11 @@ impl ModelledCluster {
     /// later.
     pub fn operate(&mut self, now: u64, operation: OperatorAction) -> bool {
         self.advance(now);
-        self.propose_at_leader(operation.into())
+        let command = match operation {
+            OperatorAction::Revoke(lease) => LogCommand::Revoke { lease, stale: false },
+            other => LogCommand::Operator(other),
+        };
+        self.propose_at_leader(command)
     }
 
     fn propose_at_leader(&mut self, command: LogCommand) -> bool {
@@ -223,7 +187,7 @@ impl ModelledCluster {
     /// All clients lose their calls, streams and watches.
     fn restart_with_store(&mut self, now: u64, store: &EtcdStore) {
         self.advance(now);
-        self.agenda.clear();
+        self.agenda = Agenda::new();
         self.log = Log::default();
         self.term = 1;
         self.leader = None;

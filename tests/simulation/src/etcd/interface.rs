@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether::election::{Answer, Call, CallError, Header, Identity, Layout, LeaseId, WatchedChange};
+use bellwether_core::election::{Answer, Call, CallError, Header, Identity, Layout, LeaseId, WatchedChange};
+use bellwether_core::model::Behaviour;
 
 /// Identifies a request. The caller chooses the number, and the outputs for the request carry it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -23,16 +24,6 @@ pub struct ClusterOptions {
     pub seed: u64,
     /// Which keys the election uses.
     pub layout: Layout,
-}
-
-/// How a version of etcd behaves.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Behaviour {
-    /// Versions before 3.4.31 and 3.5.13: a leader that was replaced still renews and revokes leases.
-    WithStaleLeases,
-    /// Newer versions: a leader checks with the majority before it acknowledges a keep-alive or revokes a lease that
-    /// has expired by its clock.
-    Current,
 }
 
 /// What a new etcd leader does to leases.

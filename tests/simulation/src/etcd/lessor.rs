@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use bellwether::election::LeaseId;
+use bellwether_core::election::LeaseId;
 
-use super::log::Proposal;
+use super::log::{LogCommand, Proposal};
 use super::members::{RaftRole, Timer};
-use super::store::LogCommand;
 use super::{Behaviour, LeaseExtension, ModelledCluster, SECOND, nanos};
 
 /// How often a server looks for expired leases.

@@ -6,11 +6,43 @@
 
 use std::collections::VecDeque;
 
-use super::store::LogCommand;
+use bellwether_core::election::{Body, LeaseId};
+use bellwether_core::model::{CandidateCall, EtcdStore, OperatorAction, StoreRefusal};
 
 /// More entries than a lagging member is behind in any run. A member that is further behind gets the leader's store
 /// instead.
 const ENTRIES_KEPT: usize = 2000;
+
+/// The command of a log entry.
+#[derive(Clone, Debug)]
+pub(super) enum LogCommand {
+    /// The first entry of a new etcd leader.
+    Noop,
+    Call(CandidateCall),
+    Operator(OperatorAction),
+    /// Every revoke, whoever asks for it. `stale`: queued by a server that did not lead any more when it sent it.
+    Revoke {
+        lease: LeaseId,
+        stale: bool,
+    },
+    /// The space alarm, raised or lowered.
+    Alarm {
+        raised: bool,
+    },
+}
+
+impl LogCommand {
+    pub(super) fn apply(&self, store: &mut EtcdStore) -> Result<Body, StoreRefusal> {
+        match self {
+            Self::Noop => {}
+            Self::Call(call) => return store.call(call),
+            Self::Operator(action) => store.operate(action)?,
+            Self::Revoke { lease, .. } => store.operate(&OperatorAction::Revoke(*lease))?,
+            Self::Alarm { raised } => store.alarms.no_space = *raised,
+        }
+        Ok(Body::Gone)
+    }
+}
 
 /// The member that waits for the result of an entry, and the number that it has given to the proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

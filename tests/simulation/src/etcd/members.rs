@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use bellwether::election::{Header, Identity, LeaseId, MemberId, Place, Revision, WatchTarget};
+use bellwether_core::election::{Header, LeaseId, MemberId, Revision, WatchTarget};
+use bellwether_core::model::{CandidateCall, EtcdStore};
 
 use super::Ticket;
 use super::agenda::ClusterStep;
 use super::lessor::Lessor;
 use super::log::Proposal;
-use super::store::EtcdStore;
 
 /// The state of a server's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,9 +67,7 @@ pub(super) struct PendingRead {
 /// What is read.
 #[derive(Clone, Debug)]
 pub(super) enum ReadTarget {
-    /// The lock key and the key of this candidate.
-    LockAndCandidate(Identity),
-    Observation(Option<Place>),
+    Call(CandidateCall),
     /// After the grant of a lease that exists already.
     Lifetime(LeaseId),
     /// After the revoke of a lease that does not exist.

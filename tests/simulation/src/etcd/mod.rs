@@ -1,13 +1,14 @@
-//! The modelled etcd: members, one of which leads, a log that they agree on, leases, watches, and faults.
+//! The modelled etcd: members, one of which leads, a log that they agree on, leases, watches, and faults. Each
+//! member has a copy of the store of [`bellwether_core::model`].
 //!
 //! The caller passes the time, in true nanoseconds. This model does not delay or lose messages between a client and a
 //! member: the network model does. What takes time inside a cluster (replication, elections, expiry every 500 ms, a
 //! member that lags) also takes time here. Its outputs appear when [`ModelledCluster::advance`] reaches that time.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::Duration;
 
-use bellwether::election::{CallError, CallErrorKind, ClusterId, LeaseId, MemberId, Revision, WatchTarget};
+use bellwether_core::election::{CallError, CallErrorKind, ClusterId, LeaseId, MemberId, Revision, WatchTarget};
+use bellwether_core::model::EtcdStore;
 
 mod agenda;
 mod elections;
@@ -19,20 +20,20 @@ mod members;
 mod renewals;
 mod replication;
 mod requests;
-mod store;
 #[cfg(test)]
 mod tests;
 mod truth;
 mod watches;
 
-pub use faults::OperatorAction;
-pub use interface::{Behaviour, ClientRequest, ClusterOptions, ClusterOutput, LeaseExtension, Ticket};
+pub use bellwether_core::model::{Behaviour, OperatorAction};
+pub use interface::{ClientRequest, ClusterOptions, ClusterOutput, LeaseExtension, Ticket};
 
+use crate::agenda::Agenda;
+use crate::clock::nanos;
 use crate::random::SeededRandom;
-use agenda::{Agenda, ClusterStep};
-use log::{Log, LogEntry, Proposal};
+use agenda::ClusterStep;
+use log::{Log, LogCommand, LogEntry, Proposal};
 use members::{MemberState, RaftRole};
-use store::{EtcdStore, LogCommand};
 
 /// In nanoseconds.
 const SECOND: u64 = 1_000_000_000;
@@ -80,7 +81,7 @@ pub struct ModelledCluster {
     stale_revokes: Vec<StaleRevoke>,
     /// The store is over its quota.
     is_full: bool,
-    agenda: Agenda,
+    agenda: Agenda<ClusterStep>,
     outputs: VecDeque<ClusterOutput>,
     ids: u64,
 }
@@ -107,7 +108,7 @@ impl ModelledCluster {
             checkpoints: BTreeMap::new(),
             stale_revokes: Vec::new(),
             is_full: false,
-            agenda: Agenda::default(),
+            agenda: Agenda::new(),
             outputs: VecDeque::new(),
             ids: 0,
         };
@@ -149,7 +150,7 @@ impl ModelledCluster {
         while let Some(at) = self.next_at().filter(|at| *at <= now) {
             self.now = self.now.max(at);
             if self.agenda.next_at() == Some(at) {
-                let step = self.agenda.take_first().expect("the agenda was not empty just now");
+                let (_, step) = self.agenda.take_first().expect("the agenda was not empty just now");
                 self.perform(step);
             } else {
                 self.fire_due(at);
@@ -205,8 +206,4 @@ impl ModelledCluster {
 /// A [`CallError`] of this kind, with the server's message.
 fn error(kind: CallErrorKind, words: &str) -> CallError {
     CallError { kind, message: words.to_owned() }
-}
-
-fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).expect("a run lasts less than 584 years")
 }

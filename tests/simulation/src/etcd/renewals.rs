@@ -1,7 +1,7 @@
 //! Keep-alives. A member that leads, or believes to lead, answers them. The others forward them. They are not in the
 //! log.
 
-use bellwether::election::{CallError, CallErrorKind, Header, LeaseId};
+use bellwether_core::election::{CallError, CallErrorKind, Header, LeaseId};
 
 use super::agenda::ClusterStep;
 use super::lessor::RenewalResult;

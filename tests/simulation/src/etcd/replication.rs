@@ -1,12 +1,12 @@
 //! The way of a proposal until every member has applied it.
 
-use bellwether::election::{Body, LeaseId};
+use bellwether_core::election::{Body, Call, LeaseId};
+use bellwether_core::model::{CandidateCall, StoreRefusal};
 
 use super::agenda::ClusterStep;
 use super::elections::MESSAGE_DELAY;
-use super::log::{LogEntry, Proposal};
+use super::log::{LogCommand, LogEntry, Proposal};
 use super::members::{RaftRole, Timer};
-use super::store::{CommandError, LogCommand};
 use super::{ModelledCluster, StaleRevoke, nanos};
 
 /// How long a write to a disk takes, in nanoseconds.
@@ -116,7 +116,7 @@ impl ModelledCluster {
 
     /// A committed entry changes the true state, even if no member knows yet that it is committed.
     fn apply_to_truth(&mut self, entry: &LogEntry) {
-        let done = self.truth.apply(&entry.proposal.command);
+        let done = entry.proposal.command.apply(&mut self.truth);
         if let (LogCommand::Revoke { lease, stale }, Ok(_)) = (&entry.proposal.command, done) {
             self.checkpoints.remove(lease);
             if *stale {
@@ -153,32 +153,18 @@ impl ModelledCluster {
         let me = &mut self.members[member];
         let proposal = &entry.proposal;
         let before = me.store.revision;
-        let mut result = me.store.apply(&proposal.command);
+        let mut result = proposal.command.apply(&mut me.store);
         me.applied = index;
         me.applied_term = entry.term;
         if proposal.over_quota && result.is_ok() {
-            result = Err(CommandError::NoSpace);
+            result = Err(StoreRefusal::NoSpace);
         }
         let leads = me.role == RaftRole::Leader && me.term == entry.term;
         match &proposal.command {
             LogCommand::Noop if leads => self.promote(member),
-            LogCommand::Grant { lease, .. } => self.start_lease(member, *lease),
+            LogCommand::Call(CandidateCall { call: Call::Grant { lease, .. }, .. }) => self.start_lease(member, *lease),
             LogCommand::Revoke { lease, .. } => me.lessor.remove(*lease),
-            LogCommand::Noop
-            | LogCommand::Register { .. }
-            | LogCommand::Unregister { .. }
-            | LogCommand::Claim { .. }
-            | LogCommand::Resume { .. }
-            | LogCommand::Announce { .. }
-            | LogCommand::DeleteLock { .. }
-            | LogCommand::PutLock { .. }
-            | LogCommand::DropLock
-            | LogCommand::DropCandidate { .. }
-            | LogCommand::PutElsewhere
-            | LogCommand::Compact { .. }
-            | LogCommand::MarkReset { .. }
-            | LogCommand::OtherLayout { .. }
-            | LogCommand::Alarm { .. } => {}
+            LogCommand::Noop | LogCommand::Call(_) | LogCommand::Operator(_) | LogCommand::Alarm { .. } => {}
         }
         if self.members[member].store.revision != before {
             self.notify_watches(member, before);
@@ -199,7 +185,7 @@ impl ModelledCluster {
     }
 
     /// Answers the client that waits for this entry, if it waits at this member.
-    fn answer_client(&mut self, member: usize, proposal: &Proposal, result: Result<Body, CommandError>) {
+    fn answer_client(&mut self, member: usize, proposal: &Proposal, result: Result<Body, StoreRefusal>) {
         let Some(origin) = proposal.origin.filter(|origin| origin.member == member) else { return };
         if let Some(ticket) = self.members[member].waiting.remove(&origin.id) {
             self.answer_applied(member, ticket, &proposal.command, result);

@@ -1,12 +1,12 @@
 //! Unary calls: writes, which go through the log, reads, and calls that a member answers at once.
 
-use bellwether::election::{Alarms, Answer, Body, Call, CallError, CallErrorKind, Header, Identity, LeaseId, RaftTerm};
+use bellwether_core::election::{Answer, Body, Call, CallError, CallErrorKind, Header, RaftTerm};
+use bellwether_core::model::{CandidateCall, StoreRefusal};
 
 use super::agenda::ClusterStep;
-use super::log::{Origin, Proposal};
+use super::log::{LogCommand, Origin, Proposal};
 use super::members::{PendingRead, RaftRole, ReadTarget};
-use super::store::{CommandError, LogCommand, queue_key};
-use super::{Behaviour, ClientRequest, ClusterOutput, ModelledCluster, SECOND, Ticket, error, nanos};
+use super::{ClientRequest, ClusterOutput, ModelledCluster, SECOND, Ticket, error, nanos};
 
 /// After this time without an answer, a member requests the read index again.
 const READ_RETRY_DELAY: u64 = SECOND / 2;
@@ -21,39 +21,19 @@ impl ModelledCluster {
                     // Every request says that it requires a leader.
                     self.answer(ticket, Err(error(CallErrorKind::Unavailable, "etcdserver: no leader")));
                 } else {
-                    self.handle_call(member, ticket, (identity, queued), call);
+                    self.handle_call(member, ticket, CandidateCall { identity, queued, call });
                 }
             }
         }
     }
 
-    fn handle_call(&mut self, member: usize, ticket: Ticket, who: (Identity, Option<LeaseId>), call: Call) {
-        let (name, queued) = who;
-        let identity = queued.map_or_else(|| name.clone(), queue_key);
-        match call {
-            Call::Probe => self.probe(member, ticket),
-            Call::Observe { place } => self.read(member, ticket, ReadTarget::Observation(place)),
-            Call::Confirm => self.read(member, ticket, ReadTarget::LockAndCandidate(identity)),
-            Call::Resume { lease, token, record } => {
-                self.write(member, ticket, LogCommand::Resume { identity, lease, token, record });
-            }
-            Call::Announce { lease, token } => {
-                self.write(member, ticket, LogCommand::Announce { identity, lease, token });
-            }
-            Call::MarkReset { epoch } => self.write(member, ticket, LogCommand::MarkReset { epoch }),
-            Call::Grant { lease, ttl } => self.write(member, ticket, LogCommand::Grant { lease, ttl }),
-            Call::Register { lease, record } => {
-                let name = queued.map(|_| name);
-                self.write(member, ticket, LogCommand::Register { identity, name, lease, record });
-            }
-            Call::Unregister { create_revision } => {
-                self.write(member, ticket, LogCommand::Unregister { identity, create_revision });
-            }
-            Call::Claim { lease, record } => self.write(member, ticket, LogCommand::Claim { identity, lease, record }),
-            Call::DeleteLock { create_revision, lease } => {
-                self.write(member, ticket, LogCommand::DeleteLock { create_revision, lease });
-            }
+    fn handle_call(&mut self, member: usize, ticket: Ticket, call: CandidateCall) {
+        match call.call {
+            // It answers with what this member knows, even if it is cut off from the majority.
+            Call::Probe => self.answer_read(member, ticket, &ReadTarget::Call(call)),
+            Call::Observe { .. } | Call::Confirm => self.read(member, ticket, ReadTarget::Call(call)),
             Call::Revoke { lease } => self.write(member, ticket, LogCommand::Revoke { lease, stale: false }),
+            _ => self.write(member, ticket, LogCommand::Call(call)),
         }
     }
 
@@ -76,21 +56,11 @@ impl ModelledCluster {
         5 * SECOND + 2 * nanos(self.options.election_timeout)
     }
 
-    /// Answers with what this member knows, even if it is cut off from the majority.
-    fn probe(&mut self, member: usize, ticket: Ticket) {
-        let version = match self.options.behaviour {
-            Behaviour::WithStaleLeases => "3.4.23",
-            Behaviour::Current => "3.6.8",
-        };
-        let alarms = Alarms { no_space: self.members[member].store.no_space, corrupt: false };
-        self.answer_body(member, ticket, Body::Probed { version: Some(version.to_owned()), alarms });
-    }
-
     fn write(&mut self, member: usize, ticket: Ticket, command: LogCommand) {
         let mut over_quota = false;
-        if self.is_full && command.takes_space() {
+        if self.is_full && matches!(&command, LogCommand::Call(call) if call.takes_space()) {
             let alarm = LogCommand::Alarm { raised: true };
-            let knows = self.members[member].store.no_space;
+            let knows = self.members[member].store.alarms.no_space;
             over_quota = !knows && self.random.once_in(4);
             if !knows {
                 self.propose(member, Proposal { command: alarm, origin: None, over_quota: false });
@@ -114,21 +84,24 @@ impl ModelledCluster {
         member: usize,
         ticket: Ticket,
         command: &LogCommand,
-        result: Result<Body, CommandError>,
+        result: Result<Body, StoreRefusal>,
     ) {
         match (result, command) {
             (Ok(body), _) => self.answer_body(member, ticket, body),
-            (Err(CommandError::LeaseExists), LogCommand::Grant { lease, .. }) => {
+            (
+                Err(StoreRefusal::LeaseExists),
+                LogCommand::Call(CandidateCall { call: Call::Grant { lease, .. }, .. }),
+            ) => {
                 self.read(member, ticket, ReadTarget::Lifetime(*lease));
             }
-            (Err(CommandError::LeaseNotFound), LogCommand::Revoke { .. }) => {
+            (Err(StoreRefusal::LeaseNotFound), LogCommand::Revoke { .. }) => {
                 self.read(member, ticket, ReadTarget::Nothing);
             }
-            (Err(CommandError::LeaseNotFound), _) => {
+            (Err(StoreRefusal::LeaseNotFound), _) => {
                 self.answer(ticket, Err(error(CallErrorKind::LeaseNotFound, "etcdserver: requested lease not found")));
             }
-            (Err(CommandError::NoSpace), _) => self.answer(ticket, Err(no_space())),
-            (Err(CommandError::LeaseExists | CommandError::NotToCompact), _) => {
+            (Err(StoreRefusal::NoSpace), _) => self.answer(ticket, Err(no_space())),
+            (Err(StoreRefusal::LeaseExists | StoreRefusal::NotToCompact), _) => {
                 self.answer(ticket, Err(error(CallErrorKind::Other, "refused")));
             }
         }
@@ -219,16 +192,15 @@ impl ModelledCluster {
             me.reads.iter().filter(|(_, it)| it.index.is_some_and(|at| at <= applied)).map(|(id, _)| *id).collect();
         for id in ready {
             if let Some(read) = self.members[member].reads.remove(&id) {
-                self.answer_read(member, &read);
+                self.answer_read(member, read.ticket, &read.what);
             }
         }
     }
 
-    fn answer_read(&mut self, member: usize, read: &PendingRead) {
-        let store = &self.members[member].store;
-        let body = match &read.what {
-            ReadTarget::LockAndCandidate(identity) => Ok(store.lock_and_candidate(identity)),
-            ReadTarget::Observation(place) => Ok(store.observe(*place)),
+    fn answer_read(&mut self, member: usize, ticket: Ticket, what: &ReadTarget) {
+        let store = &mut self.members[member].store;
+        let body = match what {
+            ReadTarget::Call(call) => Ok(store.call(call).expect("the store refuses no read")),
             ReadTarget::Nothing => Ok(Body::Gone),
             ReadTarget::Lifetime(lease) => match store.leases.get(lease) {
                 Some(ttl) => Ok(Body::Granted { ttl: *ttl }),
@@ -236,8 +208,8 @@ impl ModelledCluster {
             },
         };
         match body {
-            Ok(body) => self.answer_body(member, read.ticket, body),
-            Err(error) => self.answer(read.ticket, Err(error)),
+            Ok(body) => self.answer_body(member, ticket, body),
+            Err(error) => self.answer(ticket, Err(error)),
         }
     }
 }

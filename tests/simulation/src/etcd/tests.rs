@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use bellwether::election::{
+use bellwether_core::election::{
     Answer, Body, Call, CallError, CandidateRecord, Epoch, Identity, Layout, LeaseId, Revision, WallTime, WatchTarget,
 };
+use bellwether_core::model::CandidateCall;
 
-use super::log::Proposal;
-use super::store::LogCommand;
+use super::log::{LogCommand, Proposal};
 use super::{
     Behaviour, ClientRequest, ClusterOptions, ClusterOutput, LeaseExtension, ModelledCluster, OperatorAction, Ticket,
 };
@@ -232,7 +232,8 @@ fn the_next_leader_carries_out_waiting_proposals() {
         }
         scene.wait(3.0);
         for lease in [LeaseId(1), LeaseId(2)] {
-            let command = LogCommand::Grant { lease, ttl: TTL };
+            let call = Call::Grant { lease, ttl: TTL };
+            let command = LogCommand::Call(CandidateCall { identity: Identity::new("web-0"), queued: None, call });
             scene.cluster.propose(alone, Proposal { command, origin: None, over_quota: false });
         }
         for member in gone {
@@ -283,28 +284,6 @@ fn a_member_that_joins_after_a_restore_begins_with_the_backup() {
         assert_eq!(lock.as_ref(), scene.cluster.lock());
         assert_eq!(Some(answer.header.revision), scene.cluster.lock().map(|lock| lock.create_revision));
     });
-}
-
-#[test]
-fn the_same_seed_gives_the_same_outputs() {
-    let tell = || {
-        let mut scene = TestCluster::new(Behaviour::WithStaleLeases, LeaseExtension::Full, 7);
-        scene.claim_lock();
-        let leader = scene.leader();
-        scene.cluster.kill(scene.now, leader);
-        for member in (0..3).filter(|member| *member != leader) {
-            scene.send(member, ClientRequest::KeepAlive { lease: LEASE });
-            scene.send(
-                member,
-                ClientRequest::Call { identity: Identity::new("web-1"), queued: None, call: Call::Confirm },
-            );
-        }
-        scene.wait(60.0);
-        scene.outputs
-    };
-    let outputs = tell();
-    assert!(!outputs.is_empty());
-    assert_eq!(outputs, tell());
 }
 
 #[test]

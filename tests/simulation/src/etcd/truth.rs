@@ -1,8 +1,8 @@
 //! The true state of the cluster, which no client sees. The judge needs it.
 
-use bellwether::election::{CandidateKey, Identity, LeaseId, LockKey, Revision, Vetoes};
+use bellwether_core::election::{CandidateKey, Identity, LeaseId, LockKey, Revision, Vetoes};
 
-use super::members::{ProcessState, RaftRole};
+use super::members::ProcessState;
 use super::{ModelledCluster, Snapshot, StaleRevoke};
 
 impl Snapshot {
@@ -54,13 +54,6 @@ impl ModelledCluster {
     #[must_use]
     pub fn leader(&self) -> Option<usize> {
         (0..self.members.len()).find(|member| self.leads_a_majority(*member))
-    }
-
-    /// The members that believe to lead. A replaced leader is one of them until it learns that it was replaced.
-    pub fn presumed_leaders(&self) -> impl Iterator<Item = usize> + '_ {
-        let leads =
-            |member: &usize| self.members[*member].role == RaftRole::Leader && self.members[*member].is_running();
-        (0..self.members.len()).filter(leads)
     }
 
     /// Whether the member's process exists, stopped or not. If it does not exist, its kernel refuses connections.

@@ -1,6 +1,6 @@
 //! Watches report the changes that a member has applied, in order.
 
-use bellwether::election::{CallErrorKind, Revision, WatchTarget};
+use bellwether_core::election::{CallErrorKind, Revision, WatchTarget};
 
 use super::agenda::ClusterStep;
 use super::members::MemberWatch;
@@ -57,8 +57,8 @@ impl ModelledCluster {
     fn send_changes(&mut self, member: usize, ticket: Ticket, target: &WatchTarget, from: Revision) {
         let header = self.header(member);
         let me = &mut self.members[member];
-        for recorded in me.store.changes(target, from) {
-            self.outputs.push_back(ClusterOutput::WatchChanged { ticket, header, change: recorded.change });
+        for change in me.store.changes(target, from) {
+            self.outputs.push_back(ClusterOutput::WatchChanged { ticket, header, change });
         }
         if let Some(watch) = me.watches.get_mut(&ticket) {
             watch.from = watch.from.max(Revision(me.store.revision.0 + 1));

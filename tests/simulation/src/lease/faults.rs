@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::machine::LeasePausePoint;
 use crate::clock::nanos;
 use crate::random::SeededRandom;
+use crate::world::{MachineFault, PausePoint, PlannedFault};
 use crate::{Scenario, Weather};
 
 /// The first fault comes after this time.
@@ -16,7 +16,7 @@ const LAST: Duration = Duration::from_secs(140);
 
 /// The machines that a fault hits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum MachineTarget {
+pub(crate) enum MachineTarget {
     /// The machine that holds the lock at that moment.
     Holder,
     Machine(usize),
@@ -25,7 +25,7 @@ pub(super) enum MachineTarget {
 
 /// What happens to each watch.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum WatchFault {
+pub(crate) enum WatchFault {
     /// The Role does not allow it.
     Refused,
     Throttled,
@@ -40,15 +40,9 @@ impl WatchFault {
 }
 
 /// One fault. Times are nanoseconds.
-#[derive(Clone, Debug)]
-pub(super) enum LeaseFault {
-    Pauses { whom: MachineTarget, place: Option<LeasePausePoint>, lasts: u64 },
-    GuestStops { whom: MachineTarget, lasts: u64 },
-    WallJumps { whom: MachineTarget, by: i64 },
-    Dies { whom: MachineTarget, rest: u64 },
-    Stops { whom: MachineTarget, rest: u64 },
-    Resigns { whom: MachineTarget, cooldown: Duration },
-    IsIll { whom: MachineTarget, lasts: u64 },
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum LeaseFault {
+    Machine(MachineTarget, MachineFault),
     IsCut { whom: MachineTarget, to: bool, back: bool, lasts: u64 },
     IsSlow { whom: MachineTarget, most: Duration, lasts: u64 },
     WatchGoesSilent { whom: MachineTarget, ends_after: u64 },
@@ -74,13 +68,7 @@ impl LeaseFault {
     /// Its name in the summary.
     pub(super) const fn kind(&self) -> &'static str {
         match self {
-            Self::Pauses { .. } => "process stopped",
-            Self::GuestStops { .. } => "guest stopped",
-            Self::WallJumps { .. } => "wall clock set",
-            Self::Dies { .. } => "process killed",
-            Self::Stops { .. } => "process told to stop",
-            Self::Resigns { .. } => "told to resign",
-            Self::IsIll { .. } => "application ill",
+            Self::Machine(_, fault) => fault.kind(),
             Self::IsCut { .. } => "network cut",
             Self::IsSlow { .. } => "network slow",
             Self::WatchGoesSilent { .. } => "watch silent",
@@ -106,17 +94,22 @@ impl LeaseFault {
 }
 
 /// The faults of a seed, in the order of their times.
-pub(super) fn plan(scenario: &Scenario, machines: usize, servers: usize, clients: usize) -> Vec<(u64, LeaseFault)> {
+pub(super) fn plan(
+    scenario: &Scenario,
+    machines: usize,
+    servers: usize,
+    clients: usize,
+) -> Vec<PlannedFault<LeaseFault>> {
     let mut random = SeededRandom::of(scenario.seed, "lease faults");
     let count = 4 + random.below(16);
-    let mut plan: Vec<(u64, LeaseFault)> = (0..count)
+    let mut plan: Vec<_> = (0..count)
         .map(|_| {
             let at = random.nanos(CALM, LAST);
             let most = nanos(LAST) - at;
-            (at, draw(&mut random, scenario.weather, [machines, servers, clients], most))
+            PlannedFault { at, fault: draw(&mut random, scenario.weather, [machines, servers, clients], most) }
         })
         .collect();
-    plan.sort_by_key(|(at, _)| *at);
+    plan.sort_by_key(|planned| planned.at);
     plan
 }
 
@@ -141,6 +134,7 @@ fn draw(
     let seconds = |random: &mut SeededRandom, least: u64, longest: u64| {
         random.nanos(Duration::from_secs(least), Duration::from_secs(longest)).min(most)
     };
+    let time = |random: &mut SeededRandom, longest: u64| Duration::from_nanos(seconds(random, 0, longest));
     let whom = match random.below(8) {
         0..4 => MachineTarget::Holder,
         4..7 => MachineTarget::Machine(random.below(machines)),
@@ -150,19 +144,23 @@ fn draw(
     let kinds = kinds_of(weather);
     match kinds[random.below(kinds.len())] {
         0 => {
-            let place =
-                [None, Some(LeasePausePoint::BeforeView), Some(LeasePausePoint::BeforeEffects)][random.below(3)];
-            LeaseFault::Pauses { whom: one, place, lasts: seconds(random, 0, 25) }
+            let place = [None, Some(PausePoint::BeforeAnything), Some(PausePoint::InBetween)][random.below(3)];
+            let lasts = time(random, 25);
+            let in_turn = |place| MachineFault::PauseInTurn { place, lasts };
+            LeaseFault::Machine(one, place.map_or(MachineFault::Pause { lasts }, in_turn))
         }
-        1 => LeaseFault::GuestStops { whom: one, lasts: seconds(random, 0, 25) },
-        2 => LeaseFault::WallJumps { whom: one, by: [-3600, -2, 1, 5, 3600][random.below(5)] * 1_000_000_000 },
-        3 => LeaseFault::Dies { whom: one, rest: seconds(random, 0, 20) },
-        4 => LeaseFault::Stops { whom: one, rest: seconds(random, 0, 20) },
-        5 => LeaseFault::Resigns {
-            whom: MachineTarget::Holder,
-            cooldown: Duration::from_secs([0, 1, 30][random.below(3)]),
-        },
-        6 => LeaseFault::IsIll { whom, lasts: seconds(random, 0, 30) },
+        1 => LeaseFault::Machine(one, MachineFault::StopGuest { lasts: time(random, 25) }),
+        2 => {
+            let by = [-3600, -2, 1, 5, 3600][random.below(5)] * 1_000_000_000;
+            LeaseFault::Machine(one, MachineFault::WallJump { by })
+        }
+        3 => LeaseFault::Machine(one, MachineFault::Kill { rest: time(random, 20) }),
+        4 => LeaseFault::Machine(one, MachineFault::Terminate { rest: time(random, 20) }),
+        5 => {
+            let cooldown = Duration::from_secs([0, 1, 30][random.below(3)]);
+            LeaseFault::Machine(MachineTarget::Holder, MachineFault::Resign { cooldown })
+        }
+        6 => LeaseFault::Machine(whom, MachineFault::AppIll { lasts: time(random, 30) }),
         7 => {
             let (to, back) = [(true, false), (false, true), (true, true)][random.below(3)];
             LeaseFault::IsCut { whom, to, back, lasts: seconds(random, 1, 30) }
@@ -182,7 +180,7 @@ fn draw(
         14 => LeaseFault::Throttles { retry_after: Duration::from_secs(1), lasts: seconds(random, 1, 15) },
         15 => LeaseFault::Refuses { lasts: seconds(random, 1, 30) },
         16 if clients > 0 => LeaseFault::ClientStops { client: random.below(clients) },
-        16 => LeaseFault::Dies { whom: MachineTarget::Holder, rest: seconds(random, 0, 5) },
+        16 => LeaseFault::Machine(MachineTarget::Holder, MachineFault::Kill { rest: time(random, 5) }),
         17 => LeaseFault::Deletes { again: false },
         18 => LeaseFault::Deletes { again: random.coin() },
         19 => LeaseFault::Clears,

@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
-use bellwether::election::{Holder, LeaseCall, LeaseObject, LeaseSpec, LeaseWrite, WallTime};
+use bellwether_core::election::{Holder, LeaseAnswer, LeaseCall, LeaseObject, LeaseSpec, LeaseWrite, WallTime};
 
 use super::faults::HEAL;
-use super::world::{LeaseWorld, LeaseWorldEvent};
+use super::{LeaseWorld, LeaseWorldEvent};
 use crate::clock::nanos;
 use crate::random::SeededRandom;
 
@@ -57,7 +57,7 @@ enum ClientState {
 
 /// The result of a request.
 #[derive(Clone, Debug)]
-pub(super) enum ClientReply {
+pub(crate) enum ClientReply {
     Object(Option<LeaseObject>),
     Failed,
 }
@@ -176,7 +176,7 @@ impl GoClient {
 
 impl LeaseWorld {
     fn client_sends(&mut self, place: usize, doing: ClientState, call: LeaseCall) {
-        let client = &mut self.clients[place];
+        let client = &mut self.store.clients[place];
         client.number += 1;
         client.doing = doing;
         client.asks = Some(call);
@@ -192,7 +192,7 @@ impl LeaseWorld {
     }
 
     fn client_waits(&mut self, place: usize) {
-        let client = &mut self.clients[place];
+        let client = &mut self.store.clients[place];
         client.number += 1;
         client.doing = ClientState::Waiting;
         let jitter = if client.leads { 0 } else { client.random.nanos(Duration::ZERO, JITTER) };
@@ -203,7 +203,7 @@ impl LeaseWorld {
     /// `tryAcquireOrRenew`, or the end of its leadership.
     pub(super) fn client_turns(&mut self, place: usize, number: u64) {
         let now = self.now;
-        let client = &mut self.clients[place];
+        let client = &mut self.store.clients[place];
         if client.number != number {
             return;
         }
@@ -220,8 +220,8 @@ impl LeaseWorld {
     }
 
     fn client_has_lost(&mut self, place: usize) {
-        self.note(&format!("client {place} does not lead any more"));
-        let client = &mut self.clients[place];
+        self.note(format!("client {place} does not lead any more"));
+        let client = &mut self.store.clients[place];
         client.leads = false;
         if client.releases {
             self.client_sends(place, ClientState::ReleaseGet, LeaseCall::Read);
@@ -232,37 +232,40 @@ impl LeaseWorld {
 
     /// The program ends, as the package's documentation demands, and is started again.
     fn client_restarts(&mut self, place: usize) {
-        let client = &mut self.clients[place];
+        let client = &mut self.store.clients[place];
         (client.leads, client.observed, client.lease) = (false, None, None);
         self.client_waits(place);
     }
 
     pub(super) fn client_is_stopped(&mut self, place: usize) {
-        if self.clients[place].leads {
+        if self.store.clients[place].leads {
             self.client_has_lost(place);
         }
     }
 
     pub(super) fn client_asks(&mut self, place: usize, number: u64) {
-        let Some(call) = self.clients[place].asks.clone().filter(|_| self.clients[place].number == number) else {
+        let Some(call) = self.store.clients[place].asks.clone().filter(|_| self.store.clients[place].number == number)
+        else {
             return;
         };
-        if self.store_down_until.max(self.refuses_until).max(self.throttles_until) > self.now {
+        if self.store.down_until.max(self.store.refuses_until).max(self.store.throttles_until) > self.now {
             return;
         }
-        let before = self.store.object().cloned();
-        let reply = match &call {
-            LeaseCall::Read => ClientReply::Object(self.store.read().0),
-            LeaseCall::Create if before.is_some() => ClientReply::Failed,
-            LeaseCall::Create => ClientReply::Object(Some(self.store.create(self.clients[place].spec(self.now)))),
-            LeaseCall::Write(_) => {
-                self.store.write(&call).map_or(ClientReply::Failed, |object| ClientReply::Object(Some(object)))
+        let before = self.store.data.object().cloned();
+        let answer = if call == LeaseCall::Create && before.is_none() {
+            Ok(LeaseAnswer::Written(self.store.data.create(self.store.clients[place].spec(self.now))))
+        } else {
+            self.store.data.call(&call)
+        };
+        let reply = match answer {
+            Ok(LeaseAnswer::Read { object, .. }) => ClientReply::Object(object),
+            Ok(LeaseAnswer::Written(after)) => {
+                self.client_has_written(place, before, &after);
+                ClientReply::Object(Some(after))
             }
+            Err(_) => ClientReply::Failed,
         };
-        if let (ClientReply::Object(Some(after)), false) = (&reply, call == LeaseCall::Read) {
-            self.client_has_written(place, before, after);
-        }
-        let client = &mut self.clients[place];
+        let client = &mut self.store.clients[place];
         let slowly = client.random.once_in(12) && self.now < nanos(HEAL);
         let way = client
             .random
@@ -271,21 +274,21 @@ impl LeaseWorld {
     }
 
     fn client_has_written(&mut self, place: usize, before: Option<LeaseObject>, after: &LeaseObject) {
-        let me = &self.clients[place].me;
+        let me = &self.store.clients[place].me;
         let foreign = before.filter(|before| before.spec.holder.is_some() && before.spec.holder.as_ref() != Some(me));
         if let Some(before) = foreign
             && after.spec.holder.is_none()
         {
-            self.note(&format!("client {place} releases a lock that it has lost"));
-            self.judge.is_off(self.now, after.version, &before, false, &self.machines);
+            self.note(format!("client {place} releases a lock that it has lost"));
+            self.store.judge.is_off(self.now, after.version, &before, false, &self.nodes);
         }
-        self.judge.spec_changed(self.now, &self.machines);
+        self.store.judge.spec_changed(self.now, &self.nodes);
         self.tell_of_change();
     }
 
     pub(super) fn client_hears(&mut self, place: usize, number: u64, reply: ClientReply) {
         let now = self.now;
-        let client = &mut self.clients[place];
+        let client = &mut self.store.clients[place];
         if client.number != number {
             return;
         }
@@ -296,7 +299,7 @@ impl LeaseWorld {
         }
         let next = client.hears(now, reply);
         if !led && client.leads {
-            self.note(&format!("client {place} leads"));
+            self.note(format!("client {place} leads"));
         }
         match next {
             Some((doing, call)) => self.client_sends(place, doing, call),

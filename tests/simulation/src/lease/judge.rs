@@ -4,18 +4,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bellwether::election::{Holder, Instant, LeaseCall, LeaseObject, Participation, Revision, Term, WallTime};
+use bellwether_core::election::{Holder, Instant, LeaseCall, LeaseObject, Revision, Term, WallTime};
 
-use super::machine::LeaseMachine;
 use super::rules::{
-    AnsweringSidecar, InvariantResult, a_holder_is_replaced_after_its_time, answers_hold_for_their_validity,
-    at_most_one_leader_answers, nobody_leads_below_what_it_has_named, observers_write_nothing,
-    renewals_differ_by_a_second, terms_only_grow,
+    AnsweringSidecar, a_holder_is_replaced_after_its_time, answers_hold_for_their_validity, at_most_one_leader_answers,
+    nobody_leads_below_what_it_has_named, observers_write_nothing, renewals_differ_by_a_second, terms_only_grow,
 };
 use crate::clock::nanos;
+use crate::world::{InvariantResult, Node};
 
 /// A lease, and the time that work may take to stop.
 const LOSER_STOP_TIME_MAX: Duration = Duration::from_secs(25);
+
+/// The name that the running process of a machine writes into the object.
+pub(super) fn holder_of(machine: &Node) -> Holder {
+    Holder::of(&machine.identity, machine.running().nonce)
+}
 
 /// Another writer has taken the lock from this process, and was allowed to. The process leads until it learns this.
 #[derive(Clone, Debug)]
@@ -38,6 +42,8 @@ pub(super) struct LeaseJudge {
     /// The leader of the highest term since the store was restored.
     highest: Option<AnsweringSidecar>,
     led: BTreeSet<(usize, u64, Term)>,
+    /// The highest term that each process has led or named.
+    named: BTreeMap<(usize, u64), Term>,
     /// The time of the last renewal that each process has written.
     stamps: BTreeMap<(usize, u64), WallTime>,
     /// What each machine's clock showed when the object's current spec was written. Empty if that is not known.
@@ -70,80 +76,71 @@ impl LeaseJudge {
     }
 
     /// Whether the work on this machine may still exist because the lock was taken away.
-    pub(super) fn was_excused(&self, place: usize, now: u64) -> bool {
-        self.lost_at[place].is_some_and(|at| now - at < nanos(LOSER_STOP_TIME_MAX))
+    pub(super) fn was_excused(&self, node: usize, now: u64) -> bool {
+        self.lost_at[node].is_some_and(|at| now - at < nanos(LOSER_STOP_TIME_MAX))
     }
 
-    fn is_excused(&self, place: usize) -> bool {
-        self.excuses[place].is_some()
+    fn is_excused(&self, node: usize) -> bool {
+        self.excuses[node].is_some()
     }
 
     /// Checks all sidecars at one instant.
-    pub(super) fn look(&mut self, now: u64, machines: &mut [LeaseMachine]) -> InvariantResult {
-        for (place, machine) in machines.iter().enumerate() {
-            let excuse = self.excuses[place].as_ref();
+    pub(super) fn look(&mut self, now: u64, machines: &mut [Node]) -> InvariantResult {
+        for (node, machine) in machines.iter().enumerate() {
+            let excuse = self.excuses[node].as_ref();
             if excuse.is_some_and(|excuse| excuse.until <= now || excuse.life != machine.life) {
-                self.forgive(place);
+                self.forgive(node);
             }
         }
-        let answers = |(place, machine): (usize, &LeaseMachine)| {
-            machine.answers(now).map(|term| AnsweringSidecar { place, life: machine.life, term })
+        let answers = |(node, machine): (usize, &Node)| {
+            machine.answers(now).map(|term| AnsweringSidecar { node, life: machine.life, term })
         };
         self.answering = machines.iter().enumerate().filter_map(answers).collect();
         for one in self.answering.clone() {
-            let others = self.answering.iter().filter(|other| other.place > one.place);
+            let others = self.answering.iter().filter(|other| other.node > one.node);
             if let Some(other) = others.into_iter().find(|other| !self.may_overlap(one, **other)) {
                 return at_most_one_leader_answers(one, *other);
             }
             self.look_at_promises(now, one)?;
-            self.look_at_term(one, &mut machines[one.place])?;
-            self.promises[one.place] = self.promises[one.place].max(machines[one.place].promise(now));
+            self.look_at_term(one)?;
+            self.promises[one.node] = self.promises[one.node].max(machines[one.node].promise(now));
         }
         Ok(())
     }
 
     fn look_at_promises(&self, now: u64, one: AnsweringSidecar) -> InvariantResult {
-        for (place, until) in
-            self.promises.iter().enumerate().filter(|(place, until)| *place != one.place && **until > now)
+        for (node, until) in self.promises.iter().enumerate().filter(|(node, until)| *node != one.node && **until > now)
         {
             let excused =
-                self.excuses[place].as_ref().is_some_and(|excuse| !excuse.must_wait.contains(&(one.place, one.life)));
-            if !excused && !self.is_excused(one.place) {
-                return answers_hold_for_their_validity(one, place, Duration::from_nanos(until - now));
+                self.excuses[node].as_ref().is_some_and(|excuse| !excuse.must_wait.contains(&(one.node, one.life)));
+            if !excused && !self.is_excused(one.node) {
+                return answers_hold_for_their_validity(one, node, Duration::from_nanos(until - now));
             }
         }
         Ok(())
     }
 
-    fn look_at_term(&mut self, one: AnsweringSidecar, machine: &mut LeaseMachine) -> InvariantResult {
-        if !self.led.insert((one.place, one.life, one.term)) || self.is_excused(one.place) {
+    fn look_at_term(&mut self, one: AnsweringSidecar) -> InvariantResult {
+        if !self.led.insert((one.node, one.life, one.term)) || self.is_excused(one.node) {
             return Ok(());
         }
         terms_only_grow(one, self.highest)?;
         self.highest = Some(one);
-        let process = machine.process.as_mut().expect("only a running process answers");
-        nobody_leads_below_what_it_has_named(one, process.named)
+        nobody_leads_below_what_it_has_named(one, self.named.get(&(one.node, one.life)).copied())
     }
 
     /// Whether one of the two has lost its lock to a writer that may take it, and the other one does not have to wait.
     fn may_overlap(&self, one: AnsweringSidecar, other: AnsweringSidecar) -> bool {
         let gives_way = |loser: AnsweringSidecar, winner: AnsweringSidecar| {
-            let excuse = self.excuses[loser.place].as_ref();
-            excuse.is_some_and(|excuse| !excuse.must_wait.contains(&(winner.place, winner.life)))
+            let excuse = self.excuses[loser.node].as_ref();
+            excuse.is_some_and(|excuse| !excuse.must_wait.contains(&(winner.node, winner.life)))
         };
         gives_way(one, other) || gives_way(other, one)
     }
 
     /// An operator, or a program that breaks the rules, has taken the lock from its holder. If the object was deleted,
     /// a process that knows the holder must wait.
-    pub(super) fn is_off(
-        &mut self,
-        now: u64,
-        version: Revision,
-        from: &LeaseObject,
-        deleted: bool,
-        machines: &[LeaseMachine],
-    ) {
+    pub(super) fn is_off(&mut self, now: u64, version: Revision, from: &LeaseObject, deleted: bool, machines: &[Node]) {
         let is_first = self.taken_away_at.is_none_or(|at| now - at > 60_000_000_000);
         self.taken_away_at = Some(now);
         if !is_first {
@@ -151,37 +148,42 @@ impl LeaseJudge {
             self.excuses.iter_mut().flatten().for_each(|excuse| excuse.must_wait.clear());
         }
         let Some(named) = from.spec.holder.as_ref().map(Holder::identity) else { return };
-        let Some(place) = machines.iter().position(|machine| machine.identity == named) else { return };
+        let Some(node) = machines.iter().position(|machine| machine.identity == named) else { return };
         // A restored store counts its versions again from an earlier one, so they do not show what a process knows.
         let counts = self.restored_at.is_none_or(|at| now - at > 60_000_000_000);
         let version = if counts { version } else { Revision(i64::MAX) };
-        self.lost_at[place] = Some(now);
-        let holder = &machines[place];
-        let knows = |machine: &LeaseMachine| {
+        self.lost_at[node] = Some(now);
+        let holder = &machines[node];
+        let knows = |machine: &Node| {
             let leader = machine.process.as_ref().and_then(|process| process.candidate.view().leader.as_ref());
             leader.is_some_and(|leader| leader.identity == holder.identity)
         };
-        let all = machines.iter().enumerate().filter(|(other, machine)| *other != place && knows(machine));
+        let all = machines.iter().enumerate().filter(|(other, machine)| *other != node && knows(machine));
         let must_wait = if deleted && is_first {
             all.map(|(other, machine)| (other, machine.life)).collect()
         } else {
             BTreeSet::new()
         };
         let until = now + holder.clock.true_span(holder.timings.lease_ttl());
-        self.excuses[place] = Some(Excuse { life: holder.life, version, until, must_wait });
+        self.excuses[node] = Some(Excuse { life: holder.life, version, until, must_wait });
     }
 
-    /// The candidate has handled everything up to this version, and has published its view.
-    pub(super) fn knows(&mut self, place: usize, version: Revision) {
-        if self.excuses[place].as_ref().is_some_and(|excuse| excuse.version <= version) {
-            self.forgive(place);
+    /// The candidate has published its view, after it has handled everything up to the version that it has heard.
+    pub(super) fn published(&mut self, node: usize, machine: &Node) {
+        let process = machine.running();
+        if let Some(leader) = process.published.leader.as_ref().filter(|leader| leader.term.token.0 > 0) {
+            let named = self.named.entry((node, machine.life)).or_insert(leader.term);
+            *named = leader.term.max(*named);
+        }
+        if self.excuses[node].as_ref().is_some_and(|excuse| excuse.version <= process.heard) {
+            self.forgive(node);
         }
     }
 
     /// From now on it must not lead with the old lock. Its earlier answers were true as far as it could know.
-    fn forgive(&mut self, place: usize) {
-        self.excuses[place] = None;
-        self.promises[place] = 0;
+    fn forgive(&mut self, node: usize) {
+        self.excuses[node] = None;
+        self.promises[node] = 0;
     }
 
     /// The store was restored, and counts its versions from there.
@@ -192,16 +194,15 @@ impl LeaseJudge {
     }
 
     /// A candidate sends a request.
-    pub(super) fn sends(&mut self, place: usize, machine: &LeaseMachine, call: &LeaseCall) -> InvariantResult {
-        if machine.part == Participation::Observer && *call != LeaseCall::Read {
-            return observers_write_nothing(place);
+    pub(super) fn sends(&mut self, node: usize, machine: &Node, call: &LeaseCall) -> InvariantResult {
+        if machine.features.observes && *call != LeaseCall::Read {
+            return observers_write_nothing(node);
         }
-        let me = &machine.process.as_ref().expect("only a running process sends requests").holder;
         if let LeaseCall::Write(write) = call
-            && write.spec.holder.as_ref() == Some(me)
+            && write.spec.holder == Some(holder_of(machine))
         {
             let stamp = write.spec.renewed.expect("a holder always writes its renewal time");
-            renewals_differ_by_a_second(place, self.stamps.insert((place, machine.life), stamp), stamp)?;
+            renewals_differ_by_a_second(node, self.stamps.insert((node, machine.life), stamp), stamp)?;
         }
         Ok(())
     }
@@ -210,24 +211,25 @@ impl LeaseJudge {
     pub(super) fn written(
         &self,
         now: u64,
-        place: usize,
-        machine: &LeaseMachine,
+        node: usize,
+        machine: &Node,
         me: &Holder,
         before: &LeaseObject,
         after: &LeaseObject,
     ) -> InvariantResult {
-        let Some(since) = self.spec_written.get(place) else { return Ok(()) };
+        let Some(since) = self.spec_written.get(node) else { return Ok(()) };
         // A process may replace an earlier process of its own machine at once: the folder shows that the earlier one is
         // dead.
-        if machine.has_folder && before.spec.holder.as_ref().is_some_and(|holder| holder.identity() == me.identity()) {
+        let is_own = before.spec.holder.as_ref().is_some_and(|holder| holder.identity() == me.identity());
+        if is_own && machine.features.remembers {
             return Ok(());
         }
         let counted = machine.clock.reading(now).boot.since(*since) + Duration::from_nanos(1);
-        a_holder_is_replaced_after_its_time(place, me, before, after, counted)
+        a_holder_is_replaced_after_its_time(node, me, before, after, counted)
     }
 
     /// The object's spec has changed.
-    pub(super) fn spec_changed(&mut self, now: u64, machines: &[LeaseMachine]) {
+    pub(super) fn spec_changed(&mut self, now: u64, machines: &[Node]) {
         self.spec_written = machines.iter().map(|machine| machine.clock.reading(now).boot).collect();
     }
 

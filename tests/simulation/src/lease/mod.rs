@@ -1,54 +1,201 @@
-//! The simulation of the lock on a Lease object: the shipped candidate code, unchanged, with a modelled Kubernetes API
-//! server.
+//! The lock on a Lease object: modelled API servers of Kubernetes, the network to them, and their faults and
+//! invariants.
 //!
-//! [`run`] plays a seed. `setup` and `faults` draw what the seed decides. `world` plays the events, with `store` and
-//! `servers` for Kubernetes, a `machine` for each sidecar, and `go_client` for programs that use client-go. `judge`
-//! checks the invariants.
+//! `setup` and `faults` draw what a seed decides. `wire` connects the machines with the `servers`, which share one
+//! `store`. `go_client` plays programs that use client-go. `judge` and `checks` apply the `rules`.
 
-mod controls;
-mod driver;
+mod checks;
 mod execute;
 mod faults;
 mod go_client;
-mod interface;
 mod judge;
-mod machine;
 mod overload;
 mod rules;
 mod servers;
 mod setup;
 mod store;
 mod wire;
-mod work;
-mod world;
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
 
-use crate::scenario::{RunOutcome, Scenario, Violation, Weather, panic_message};
-use world::LeaseWorld;
+use bellwether_core::election::{Effect, Event, LeaseEffect, LockKind, Revision, Settings, Timings, WatchId};
 
-pub(crate) use controls::FAILURES_MAX;
-pub use controls::{LEASE_TRIALS, LeaseRule, LeaseTrial};
-pub use interface::LoneStore;
+pub use store::LeaseStore;
 
-/// The weathers that are played if none is given.
-pub const LEASE_WEATHERS: [Weather; 7] = [
-    Weather::Storm,
-    Weather::Operators,
-    Weather::Fading,
-    Weather::Handovers,
-    Weather::Restarts,
-    Weather::Copies,
-    Weather::Overload,
-];
+use crate::random::SeededRandom;
+use crate::world::{MachineFault, Store, World, WorldEvent};
+use crate::{Scenario, Weather};
+use checks::Progress;
+use faults::{LeaseFault, WatchFault};
+use go_client::{ClientReply, GoClient};
+use judge::LeaseJudge;
+use servers::{LeaseChange, SimulatedApiServer};
+use setup::LeaseSetup;
+use store::StoredChange;
+use wire::{Delay, LeaseAdapter, MachineNetwork, SentRequest};
 
-/// Plays a scenario, with all rules of the lock or without one of them.
-#[must_use]
-pub fn run(scenario: &Scenario, without: Option<LeaseRule>) -> RunOutcome {
-    let _given_back = controls::DisabledRule::from(without);
-    let mut world = LeaseWorld::new(scenario, without);
-    let played = catch_unwind(AssertUnwindSafe(|| world.play()));
-    let panicked = played.err().map(|panic| Violation { invariant: "panic", what: panic_message(&panic) });
-    let LeaseWorld { story, tally, broken, .. } = world;
-    RunOutcome { verdict: broken.or(panicked).map_or(Ok(()), Err), story, tally }
+type LeaseWorld = World<Kubernetes>;
+
+/// An event outside the machines.
+#[derive(Debug)]
+pub(crate) enum LeaseWorldEvent {
+    /// The second part of a fault hits this machine.
+    FollowUp(usize, MachineFault),
+    /// A request reaches its API server.
+    Arrives(SentRequest),
+    /// The store has not answered the API server.
+    Fails(SentRequest),
+    /// A request for a watch reaches its API server.
+    Watches { node: usize, life: u64, id: WatchId, from: Revision, server: usize },
+    /// A change reaches the machine of its watch.
+    Brings(LeaseChange),
+    /// The API server ends a watch.
+    WatchExpires { node: usize, life: u64, id: WatchId, server: usize },
+    /// All sidecars are restarted with a higher epoch, as after a restore.
+    RaisesEpoch,
+    /// A client-go program takes its next step.
+    ClientTurns { client: usize, number: u64 },
+    /// A client's request reaches the API server.
+    ClientAsks { client: usize, number: u64 },
+    /// The result reaches the client.
+    ClientHears { client: usize, number: u64, reply: ClientReply },
+}
+
+/// Everything in a run besides the machines.
+pub(crate) struct Kubernetes {
+    data: LeaseStore,
+    /// Every change of the object, with its time. The store can be restored to each of them.
+    backups: Vec<(u64, StoredChange)>,
+    servers: Vec<SimulatedApiServer>,
+    /// That of each machine.
+    networks: Vec<MachineNetwork>,
+    /// That of each machine's process.
+    adapters: Vec<LeaseAdapter>,
+    clients: Vec<GoClient>,
+    down_until: u64,
+    throttles_until: u64,
+    /// How long a throttled client is asked to wait.
+    retry_after: Duration,
+    refuses_until: u64,
+    /// The delay of the answers to writes.
+    late_writes: Delay,
+    /// What happens to watches, and until when.
+    watch_fault: Option<(WatchFault, u64)>,
+    judge: LeaseJudge,
+    progress: Progress,
+}
+
+impl Store for Kubernetes {
+    type Event = LeaseWorldEvent;
+    type Fault = LeaseFault;
+
+    /// A request, a watch, a notice or two, work.
+    const EFFECTS_MAX: usize = 12;
+    const EVENTS_MAX: u64 = 400_000;
+
+    fn world(scenario: &Scenario) -> LeaseWorld {
+        let LeaseSetup { nodes, servers, clients } = LeaseSetup::draw(scenario);
+        let (plan, without_leader_max) = if scenario.weather == Weather::Overload {
+            overload::plan(scenario.seed)
+        } else {
+            (faults::plan(scenario, nodes.len(), servers, clients), Duration::MAX)
+        };
+        let store = Self {
+            data: LeaseStore::new(scenario.seed, scenario.control),
+            backups: Vec::new(),
+            servers: (0..servers).map(|_| SimulatedApiServer::default()).collect(),
+            networks: vec![MachineNetwork::default(); nodes.len()],
+            adapters: vec![LeaseAdapter::default(); nodes.len()],
+            clients: (0..clients).map(|it| GoClient::new(it, SeededRandom::of(scenario.seed, "client"))).collect(),
+            down_until: 0,
+            throttles_until: 0,
+            retry_after: Duration::ZERO,
+            refuses_until: 0,
+            late_writes: Delay::default(),
+            watch_fault: None,
+            judge: LeaseJudge::new(nodes.len()),
+            progress: Progress::new(without_leader_max),
+        };
+        let mut world = World::new(scenario, store, nodes);
+        world.schedule_faults(plan, &scenario.left_out);
+        for node in 0..world.nodes.len() {
+            let soon = world.random.nanos(Duration::ZERO, Duration::from_secs(2));
+            world.at(soon, WorldEvent::Starts { node });
+        }
+        for client in 0..clients {
+            let soon = world.random.nanos(Duration::ZERO, Duration::from_secs(2));
+            world.at(soon, LeaseWorldEvent::ClientTurns { client, number: 0 });
+        }
+        world
+    }
+
+    fn play(world: &mut LeaseWorld) {
+        world.run_until_settled();
+        world.tally.terms = world.store.judge.terms();
+    }
+
+    fn handle_event(world: &mut LeaseWorld, event: LeaseWorldEvent) {
+        match event {
+            LeaseWorldEvent::FollowUp(node, fault) => {
+                world.strike(node, fault);
+            }
+            LeaseWorldEvent::Arrives(sent) => world.arrives(sent),
+            LeaseWorldEvent::Fails(sent) => world.store_times_out(&sent),
+            LeaseWorldEvent::Watches { node, life, id, from, server } => world.watches(node, life, id, from, server),
+            LeaseWorldEvent::Brings(news) => world.brings(news),
+            LeaseWorldEvent::WatchExpires { node, life, id, server } => world.end_expired_watch(node, life, id, server),
+            LeaseWorldEvent::RaisesEpoch => world.raises_epoch(),
+            LeaseWorldEvent::ClientTurns { client, number } => world.client_turns(client, number),
+            LeaseWorldEvent::ClientAsks { client, number } => world.client_asks(client, number),
+            LeaseWorldEvent::ClientHears { client, number, reply } => world.client_hears(client, number, reply),
+        }
+    }
+
+    fn inject_fault(world: &mut LeaseWorld, fault: LeaseFault) -> Option<&'static str> {
+        world.carry_out_fault(fault);
+        Some(fault.kind())
+    }
+
+    fn look(world: &mut LeaseWorld) {
+        world.check_progress();
+        world.check_sidecars();
+        world.check_clients();
+    }
+
+    fn process_starts(world: &mut LeaseWorld, node: usize, timings: Timings, seed: u64) -> Settings {
+        Settings::bare(world.nodes[node].identity.clone(), timings, LockKind::Lease, seed)
+    }
+
+    fn takes(world: &mut LeaseWorld, node: usize, event: &Event) -> bool {
+        world.store.adapters[node].takes(event)
+    }
+
+    fn turn_begins(world: &mut LeaseWorld, node: usize, event: Option<&Event>) {
+        if let Some(version) = event.and_then(wire::version_of) {
+            let process = world.nodes[node].running_mut();
+            process.heard = process.heard.max(version);
+        }
+    }
+
+    fn view_is_published(world: &mut LeaseWorld, node: usize) {
+        world.store.judge.published(node, &world.nodes[node]);
+    }
+
+    fn carry_out(world: &mut LeaseWorld, node: usize, effect: Effect) {
+        match effect {
+            Effect::Lease(LeaseEffect::Request(request)) => world.sends(node, request),
+            Effect::Lease(LeaseEffect::Watch { watch, from }) => world.asks_for_watch(node, watch, from),
+            Effect::Lease(LeaseEffect::Unwatch(watch)) => {
+                world.store.adapters[node].watches.remove(&watch);
+            }
+            other => unreachable!("{other:?} is another lock's, or for who publishes"),
+        }
+    }
+
+    fn process_ends(world: &mut LeaseWorld, node: usize) {
+        world.store.adapters[node] = LeaseAdapter::default();
+        for server in &mut world.store.servers {
+            server.watches.retain(|watch| watch.machine != node);
+        }
+    }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::faults::{LeaseFault, MachineTarget, WatchFault};
 use crate::clock::nanos;
 use crate::random::SeededRandom;
+use crate::world::{MachineFault, PlannedFault};
 
 /// The leader stops: up to 2 s for the last answers, 1 s until a standby without a watch reads, and the claim.
 const HANDOVER: Duration = Duration::from_secs(4);
@@ -16,7 +17,7 @@ const NEW_WATCHES: Duration = Duration::from_secs(3);
 const REPLACEMENT: Duration = Duration::from_secs(35);
 
 /// The faults of a run, and how long in all there may be no leader after the first one.
-pub(super) fn plan(seed: u64) -> (Vec<(u64, LeaseFault)>, Duration) {
+pub(super) fn plan(seed: u64) -> (Vec<PlannedFault<LeaseFault>>, Duration) {
     let mut random = SeededRandom::of(seed, "lease overload");
     let kind = random.below(7);
     let mut seconds = |least, most| random.nanos(Duration::from_secs(least), Duration::from_secs(most));
@@ -30,10 +31,11 @@ pub(super) fn plan(seed: u64) -> (Vec<(u64, LeaseFault)>, Duration) {
         4 => (LeaseFault::WatchGoesSilent { whom: everybody, ends_after: lasts }, HANDOVER),
         _ => (LeaseFault::WatchesFail { how: WatchFault::draw(&mut random), lasts }, HANDOVER),
     };
-    let mut faults = vec![(begins, fault)];
+    let mut faults = vec![PlannedFault { at: begins, fault }];
     if !matches!(kind, 1..=3) {
         let at = begins + random.nanos(Duration::from_secs(30), Duration::from_secs(90));
-        faults.push((at, LeaseFault::Stops { whom: holder, rest: nanos(Duration::from_secs(30)) }));
+        let fault = LeaseFault::Machine(holder, MachineFault::Terminate { rest: Duration::from_secs(30) });
+        faults.push(PlannedFault { at, fault });
     }
     (faults, cost)
 }

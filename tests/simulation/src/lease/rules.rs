@@ -2,19 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether::election::{Holder, LeaseObject, Term, WallTime};
+use bellwether_core::election::{Holder, LeaseObject, Term, WallTime};
 
-use crate::scenario::Violation;
-
-/// Whether an invariant holds.
-pub(super) type InvariantResult = Result<(), Violation>;
-
-fn broken(invariant: &'static str, what: String) -> InvariantResult {
-    Err(Violation { invariant, what })
-}
-
-/// No input causes more effects than this: a request, a watch, a notice or two, work.
-const EFFECTS_MAX: usize = 12;
+use crate::world::{InvariantResult, broken};
 
 /// A handover takes a handful of requests, and some more with conflicts and retries.
 const REQUESTS_PER_SECOND_MAX: usize = 20;
@@ -22,14 +12,14 @@ const REQUESTS_PER_SECOND_MAX: usize = 20;
 /// A sidecar that answers 200 at this instant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct AnsweringSidecar {
-    pub(super) place: usize,
+    pub(super) node: usize,
     pub(super) life: u64,
     pub(super) term: Term,
 }
 
 /// A leader stops, by its own clock, before another candidate may take the lock. So there are never two.
 pub(super) fn at_most_one_leader_answers(one: AnsweringSidecar, other: AnsweringSidecar) -> InvariantResult {
-    let (a, b) = (one.place, other.place);
+    let (a, b) = (one.node, other.node);
     broken("at_most_one_leader_answers", format!("{a} in term {} and {b} in term {}", one.term, other.term))
 }
 
@@ -40,18 +30,18 @@ pub(super) fn answers_hold_for_their_validity(
     promised_by: usize,
     left: Duration,
 ) -> InvariantResult {
-    let what = format!("{} leads while an answer of {promised_by} holds for {left:?}", answering.place);
+    let what = format!("{} leads while an answer of {promised_by} holds for {left:?}", answering.node);
     broken("answers_hold_for_their_validity", what)
 }
 
 /// A claim replaces a version that is newer than that of every earlier claim. Only the next process of the same machine
 /// may resume a term.
 pub(super) fn terms_only_grow(new: AnsweringSidecar, highest: Option<AnsweringSidecar>) -> InvariantResult {
-    let goes_on = |old: AnsweringSidecar| (new.place, new.term) == (old.place, old.term) && new.life > old.life;
+    let goes_on = |old: AnsweringSidecar| (new.node, new.term) == (old.node, old.term) && new.life > old.life;
     match highest {
         Some(highest) if new.term <= highest.term && !goes_on(highest) => {
-            let AnsweringSidecar { place, term, .. } = highest;
-            broken("terms_only_grow", format!("{} leads term {} after {place} led {term}", new.place, new.term))
+            let AnsweringSidecar { node, term, .. } = highest;
+            broken("terms_only_grow", format!("{} leads term {} after {node} led {term}", new.node, new.term))
         }
         Some(_) | None => Ok(()),
     }
@@ -62,7 +52,7 @@ pub(super) fn terms_only_grow(new: AnsweringSidecar, highest: Option<AnsweringSi
 pub(super) fn nobody_leads_below_what_it_has_named(new: AnsweringSidecar, named: Option<Term>) -> InvariantResult {
     match named {
         Some(named) if new.term < named => {
-            let what = format!("{} leads term {} and has named {named} before", new.place, new.term);
+            let what = format!("{} leads term {} and has named {named} before", new.node, new.term);
             broken("nobody_leads_below_what_it_has_named", what)
         }
         Some(_) | None => Ok(()),
@@ -70,10 +60,10 @@ pub(super) fn nobody_leads_below_what_it_has_named(new: AnsweringSidecar, named:
 }
 
 /// client-go compares times in whole seconds. For it, two writes with equal times are the same.
-pub(super) fn renewals_differ_by_a_second(place: usize, last: Option<WallTime>, new: WallTime) -> InvariantResult {
+pub(super) fn renewals_differ_by_a_second(node: usize, last: Option<WallTime>, new: WallTime) -> InvariantResult {
     match last {
         Some(last) if new.unix_nanos() - last.unix_nanos() < 1_000_000_000 => {
-            broken("renewals_differ_by_a_second", format!("{place} writes {new:?} after {last:?}"))
+            broken("renewals_differ_by_a_second", format!("{node} writes {new:?} after {last:?}"))
         }
         Some(_) | None => Ok(()),
     }
@@ -82,7 +72,7 @@ pub(super) fn renewals_differ_by_a_second(place: usize, last: Option<WallTime>, 
 /// The holder relies on its lease for the duration that it has written. A writer that waits for less time takes the
 /// lock from a leader.
 pub(super) fn a_holder_is_replaced_after_its_time(
-    place: usize,
+    node: usize,
     me: &Holder,
     before: &LeaseObject,
     after: &LeaseObject,
@@ -93,13 +83,13 @@ pub(super) fn a_holder_is_replaced_after_its_time(
     if after.spec.holder.as_ref() == Some(holder) || counted >= lasts {
         return Ok(());
     }
-    let what = format!("{place} replaces {holder} after {counted:?} of {lasts:?}");
+    let what = format!("{node} replaces {holder} after {counted:?} of {lasts:?}");
     broken("a_holder_is_replaced_after_its_time", what)
 }
 
 /// Only candidates change the object. Observers do not.
-pub(super) fn observers_write_nothing(place: usize) -> InvariantResult {
-    broken("observers_write_nothing", format!("{place} looks on, and writes"))
+pub(super) fn observers_write_nothing(node: usize) -> InvariantResult {
+    broken("observers_write_nothing", format!("{node} looks on, and writes"))
 }
 
 /// Work is asked to stop in time, and the candidate waits for its end. So the next leader's work begins later.
@@ -107,35 +97,22 @@ pub(super) fn work_runs_on_one_machine(working: &[usize]) -> InvariantResult {
     if working.len() < 2 { Ok(()) } else { broken("work_runs_on_one_machine", format!("it runs on {working:?}")) }
 }
 
-/// If a deadline has passed already when its turn ends, it is due again at once, and the loop spins.
-pub(super) fn no_hot_loop(place: usize, handled: Result<(), String>) -> InvariantResult {
-    handled.or_else(|what| broken("no_hot_loop", format!("{place}: {what}")))
-}
-
-/// One input causes only a handful of effects.
-pub(super) fn effects_per_input_are_bounded(place: usize, count: usize) -> InvariantResult {
-    if count <= EFFECTS_MAX {
-        return Ok(());
-    }
-    broken("effects_per_input_are_bounded", format!("{place} has {count} effects of one input"))
-}
-
 /// A candidate has at most one read under way, and one write for each version. So no request delays another one, and
 /// the API server is not flooded.
-pub(super) fn requests_are_bounded(place: usize, reads: usize, writes: usize) -> InvariantResult {
+pub(super) fn requests_are_bounded(node: usize, reads: usize, writes: usize) -> InvariantResult {
     if reads <= 1 && writes <= 1 {
         return Ok(());
     }
-    broken("requests_are_bounded", format!("{place} has {reads} reads and {writes} writes under way"))
+    broken("requests_are_bounded", format!("{node} has {reads} reads and {writes} writes under way"))
 }
 
 /// A write that fails and a watch that ends are followed by a read or a pause. Otherwise a candidate sends requests as
 /// fast as the API server answers.
-pub(super) fn requests_are_paced(place: usize, in_a_second: usize) -> InvariantResult {
+pub(super) fn requests_are_paced(node: usize, in_a_second: usize) -> InvariantResult {
     if in_a_second <= REQUESTS_PER_SECOND_MAX {
         return Ok(());
     }
-    broken("requests_are_paced", format!("{place} has sent {in_a_second} requests within a second"))
+    broken("requests_are_paced", format!("{node} has sent {in_a_second} requests within a second"))
 }
 
 /// client-go counts its time from the answer, so it leads a little longer than its lease. `most` is the limit with its

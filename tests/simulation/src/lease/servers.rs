@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use bellwether::election::{Revision, WatchId};
+use bellwether_core::election::{Revision, WatchId};
 
 use super::store::StoredChange;
 use crate::clock::nanos;
@@ -37,7 +37,7 @@ pub(super) struct SimulatedApiServer {
 
 /// A change on its way to a watch.
 #[derive(Clone, Debug)]
-pub(super) struct LeaseChange {
+pub(crate) struct LeaseChange {
     pub(super) at: u64,
     pub(super) machine: usize,
     pub(super) life: u64,

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use bellwether::election::{Epoch, Identity, Participation, StopTime, Timings, TimingsRequest};
+use bellwether_core::election::{AppHealthCheck, StopTime, Timings, TimingsRequest};
 
-use super::machine::{LeaseMachine, MachineNetwork};
-use crate::clock::MachineClock;
+use crate::clock::{MachineClock, draw_drift};
 use crate::random::SeededRandom;
+use crate::world::{CandidateFeatures, Node};
 use crate::{Scenario, Weather};
 
 #[derive(Debug)]
 pub(super) struct LeaseSetup {
-    pub(super) machines: Vec<LeaseMachine>,
+    pub(super) nodes: Vec<Node>,
     pub(super) servers: usize,
     /// How many programs that use client-go take part.
     pub(super) clients: usize,
@@ -25,57 +25,36 @@ impl LeaseSetup {
         let request = timings_request(&mut random, scenario.weather);
         let candidates = 2 + random.below(4);
         let works = random.once_in(3) && !scenario.bare;
-        let mut machines: Vec<LeaseMachine> =
+        let mut nodes: Vec<Node> =
             (0..candidates).map(|place| machine(place, &request, works, scenario, &mut random)).collect();
         if random.once_in(3) {
             let mut observer = machine(candidates, &request, false, scenario, &mut random);
-            observer.part = Participation::Observer;
-            machines.push(observer);
+            observer.features.observes = true;
+            nodes.push(observer);
         }
         let clients = if scenario.bare || !random.once_in(4) { 0 } else { 1 + random.below(2) };
-        Self { machines, servers: 1 + random.below(3), clients }
+        Self { nodes, servers: 1 + random.below(3), clients }
     }
 }
 
 fn machine(
     place: usize,
     request: &TimingsRequest,
-    has_work: bool,
+    works: bool,
     scenario: &Scenario,
     random: &mut SeededRandom,
-) -> LeaseMachine {
-    let stop_time = if has_work { StopTime::Default } else { StopTime::NoWork };
+) -> Node {
+    let stop_time = if works { StopTime::Default } else { StopTime::NoWork };
     let timings = Timings::new(TimingsRequest { stop_time, ..*request }).expect("the timings of a run are valid");
-    // Clocks differ from the true time by up to a third of what the margin allows for. Two clocks use up to two thirds
-    // of the margin, and an unnoticed stop of a guest uses a quarter.
-    let allowed = timings.safety_margin().as_nanos() * 1_000_000 / timings.lease_ttl().as_nanos() / 3;
-    let allowed = i64::try_from(allowed).expect("the value is less than a million");
-    let mut clock = MachineClock::new([-allowed, -allowed / 3, 0, allowed / 2, allowed][random.below(5)]);
+    let mut clock = MachineClock::new(draw_drift(timings, random));
     // Wall clocks may be wrong.
     clock.wall_jumps([-8, -1, 0, 1, 20][random.below(5)] * 1_000_000_000);
-    LeaseMachine {
-        identity: Identity::new(&format!("web-{place}")),
-        timings,
-        epoch: Epoch(0),
-        part: Participation::Candidate,
-        has_work,
-        has_application: random.once_in(3) && !scenario.bare,
-        ills: 0,
-        clock,
-        life: 0,
-        process: None,
-        pause: None,
-        pause_in_turn: None,
-        rest: 0,
-        server: 0,
-        network: MachineNetwork::default(),
-        clock_trouble_until: 0,
-        // With work, the next process would have to wait until the work of the earlier one has ended. Only the
-        // simulation of etcd does this.
-        has_folder: !has_work && (random.coin() || scenario.weather == Weather::Restarts),
-        folder: None,
-        works: Vec::new(),
-    }
+    let is_watched = random.once_in(3) && !scenario.bare;
+    let application = if is_watched { AppHealthCheck::Watched } else { AppHealthCheck::NotChecked };
+    // Only the simulation of etcd has machines with both work and a folder.
+    let remembers = !works && (random.coin() || scenario.weather == Weather::Restarts);
+    let features = CandidateFeatures { works, remembers, application, observes: false };
+    Node::new(&format!("web-{place}"), timings, features, clock)
 }
 
 /// Common timings, and some that leave little room.

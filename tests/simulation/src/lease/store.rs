@@ -1,8 +1,10 @@
 //! The store behind all API servers: one object, and versions that count every write of any object.
 
-use bellwether::election::{LeaseCall, LeaseEvent, LeaseNote, LeaseObject, LeaseSpec, Revision, Uid, WatchId};
+use bellwether_core::election::{
+    LeaseAnswer, LeaseCall, LeaseErrorKind, LeaseEvent, LeaseNote, LeaseObject, LeaseSpec, Revision, Uid, WatchId,
+};
 
-use super::LeaseRule;
+use crate::Control;
 use crate::random::SeededRandom;
 
 /// Before each read or write of the object, fewer than this many writes of other objects are counted.
@@ -30,14 +32,9 @@ impl StoredChange {
     }
 }
 
-/// Why the store refuses a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum LeaseStoreError {
-    Conflict,
-}
-
+/// One object. Other objects only raise the version. `tests/honesty` compares it with a real API server.
 #[derive(Clone, Debug)]
-pub(super) struct LeaseStore {
+pub struct LeaseStore {
     version: i64,
     object: Option<LeaseObject>,
     changes: Vec<StoredChange>,
@@ -47,12 +44,14 @@ pub(super) struct LeaseStore {
     /// How often it was restored.
     history: i64,
     random: SeededRandom,
-    without: Option<LeaseRule>,
+    control: Option<Control>,
 }
 
 impl LeaseStore {
-    pub(super) fn new(random: SeededRandom, without: Option<LeaseRule>) -> Self {
-        Self { version: 1000, object: None, changes: Vec::new(), compacted: 1000, uids: 0, history: 0, random, without }
+    /// An empty store, with all rules or without the one of a control.
+    pub fn new(seed: u64, control: Option<Control>) -> Self {
+        let random = SeededRandom::of(seed, "store");
+        Self { version: 1000, object: None, changes: Vec::new(), compacted: 1000, uids: 0, history: 0, random, control }
     }
 
     pub(super) const fn object(&self) -> Option<&LeaseObject> {
@@ -63,30 +62,26 @@ impl LeaseStore {
         Revision(self.version)
     }
 
-    /// A read without a cache: the object, and the version at which it was read.
-    pub(super) fn read(&mut self) -> (Option<LeaseObject>, Revision) {
-        self.others_write();
-        (self.object.clone(), self.version())
-    }
-
-    /// Carries out a write of a client, if its condition holds.
-    pub(super) fn write(&mut self, call: &LeaseCall) -> Result<LeaseObject, LeaseStoreError> {
+    /// Carries out a call, if its condition holds. A read uses no cache.
+    ///
+    /// # Errors
+    /// Why the call was not carried out.
+    pub fn call(&mut self, call: &LeaseCall) -> Result<LeaseAnswer, LeaseErrorKind> {
         match call {
-            LeaseCall::Read => unreachable!("a read writes nothing"),
-            LeaseCall::Create if self.object.is_some() => Err(LeaseStoreError::Conflict),
-            LeaseCall::Create => Ok(self.create(LeaseSpec::default())),
+            LeaseCall::Read => {
+                self.others_write();
+                Ok(LeaseAnswer::Read { object: self.object.clone(), at: self.version() })
+            }
+            LeaseCall::Create if self.object.is_some() => Err(LeaseErrorKind::Conflict),
+            LeaseCall::Create => Ok(LeaseAnswer::Written(self.create(LeaseSpec::default()))),
             LeaseCall::Write(write) => {
-                let guarded = self.without != Some(LeaseRule::VersionGuard);
+                let guarded = self.control != Some(Control::NoVersionGuard);
                 let object = self.object.as_ref().filter(|object| object.uid == write.uid);
                 let object = object.filter(|object| !guarded || object.version == write.version);
-                let mut object = object.ok_or(LeaseStoreError::Conflict)?.clone();
-                if (&object.spec, &object.note) == (&write.spec, &write.note) {
-                    // An API server stores nothing in this case, and the version stays the same.
-                    return Ok(object);
-                }
-                object.spec = write.spec.clone();
-                object.note = write.note.clone();
-                Ok(self.put(object))
+                let old = object.ok_or(LeaseErrorKind::Conflict)?;
+                let new = LeaseObject { spec: write.spec.clone(), note: write.note.clone(), ..old.clone() };
+                // An API server stores nothing if nothing changes, and the version stays the same.
+                Ok(LeaseAnswer::Written(if new == *old { new } else { self.put(new) }))
             }
         }
     }
@@ -107,7 +102,8 @@ impl LeaseStore {
         object
     }
 
-    pub(super) fn delete(&mut self) {
+    /// Deletes the object, if there is one.
+    pub fn delete(&mut self) {
         if self.object.is_some() {
             self.next_version();
             self.change(None);
@@ -118,6 +114,11 @@ impl LeaseStore {
     pub(super) fn changes_after(&self, from: Revision) -> Option<Vec<StoredChange>> {
         let known = from.0 >= self.compacted;
         known.then(|| self.changes.iter().filter(|change| change.version > from).cloned().collect())
+    }
+
+    /// The events of a watch from this version on; `None` if the version is too old.
+    pub fn watch(&self, watch: WatchId, from: Revision) -> Option<Vec<LeaseEvent>> {
+        Some(self.changes_after(from)?.into_iter().map(|change| change.into_event(watch)).collect())
     }
 
     pub(super) fn last_change(&self) -> Option<&StoredChange> {

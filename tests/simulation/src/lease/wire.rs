@@ -1,16 +1,19 @@
 //! Requests and watches on their way to an API server and back.
 
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use bellwether::election::{
-    Event, Holder, LeaseAnswer, LeaseCall, LeaseError, LeaseErrorKind, LeaseEvent, LeaseRequest, OpId, Revision,
-    WatchId,
+use bellwether_core::election::{
+    Event, Holder, Instant, LeaseAnswer, LeaseCall, LeaseError, LeaseErrorKind, LeaseEvent, LeaseObject, LeaseRequest,
+    OpId, Revision, WatchId,
 };
 
 use super::faults::WatchFault;
+use super::judge::holder_of;
 use super::rules::{requests_are_bounded, requests_are_paced};
 use super::servers::{LeaseChange, ServerWatch};
-use super::world::{LeaseWorld, LeaseWorldEvent};
+use super::{LeaseWorld, LeaseWorldEvent};
+use crate::world::WorldEvent;
 
 /// The API server ends each watch after a time between these two.
 const WATCH_TIME_MIN: Duration = Duration::from_secs(20);
@@ -21,10 +24,78 @@ const SECOND: u64 = 1_000_000_000;
 /// How long the API server waits for a store that is down.
 const STORE_TIMEOUT: u64 = 1_000_000_000;
 
+/// The network between a machine and the API servers.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct MachineNetwork {
+    /// The server that it is connected to. No fault changes it, so this is always the first one.
+    server: usize,
+    /// No request arrives before this time.
+    pub(super) cut_to_until: u64,
+    /// No answer arrives before this time.
+    pub(super) cut_back_until: u64,
+    /// Until this time, a message may take up to this long.
+    pub(super) slow: (u64, Duration),
+    /// The delay of all answers and changes.
+    pub(super) late: Delay,
+}
+
+/// A constant delay that ends at some time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Delay {
+    pub(super) by: u64,
+    pub(super) until: u64,
+}
+
+impl Delay {
+    /// The delay of a message that is sent now. No message overtakes another when the delay ends.
+    pub(super) fn at(self, now: u64) -> u64 {
+        self.by.min(self.until.saturating_sub(now))
+    }
+}
+
+/// What a process has open. It is empty while no process runs.
+#[derive(Clone, Debug, Default)]
+pub(super) struct LeaseAdapter {
+    /// Requests that have not been answered, with the boot time at which the candidate sent them.
+    reads: BTreeMap<OpId, Instant>,
+    /// Also with the version that they replace.
+    writes: BTreeMap<OpId, (Instant, Option<Revision>)>,
+    pub(super) watches: BTreeSet<WatchId>,
+    /// When it sent its requests of the last second, in true time.
+    sent: VecDeque<u64>,
+}
+
+impl LeaseAdapter {
+    /// Whether the adapter passes this event to the candidate: results of requests once, and changes while the watch is
+    /// open.
+    pub(super) fn takes(&mut self, event: &Event) -> bool {
+        let Event::Lease(event) = event else { return true };
+        match event {
+            LeaseEvent::Answered { id, .. } => self.reads.remove(id).is_some() || self.writes.remove(id).is_some(),
+            LeaseEvent::Changed { watch, .. } | LeaseEvent::Deleted { watch, .. } => self.watches.contains(watch),
+            LeaseEvent::WatchEnded { watch, .. } => self.watches.remove(watch),
+        }
+    }
+}
+
+/// The version of the store that an event shows.
+pub(super) fn version_of(event: &Event) -> Option<Revision> {
+    let Event::Lease(event) = event else { return None };
+    match event {
+        LeaseEvent::Answered { result: Ok(LeaseAnswer::Read { at, .. }), .. } | LeaseEvent::Deleted { at, .. } => {
+            Some(*at)
+        }
+        LeaseEvent::Answered { result: Ok(LeaseAnswer::Written(object)), .. } | LeaseEvent::Changed { object, .. } => {
+            Some(object.version)
+        }
+        LeaseEvent::Answered { result: Err(_), .. } | LeaseEvent::WatchEnded { .. } => None,
+    }
+}
+
 /// A request that has left its machine. It may be carried out even if the process has ended.
 #[derive(Clone, Debug)]
-pub(super) struct SentRequest {
-    pub(super) place: usize,
+pub(crate) struct SentRequest {
+    pub(super) node: usize,
     pub(super) life: u64,
     pub(super) me: Holder,
     pub(super) server: usize,
@@ -42,8 +113,8 @@ fn throttled(retry_after: Duration) -> LeaseError {
 
 impl LeaseWorld {
     /// How long a message takes in one direction.
-    pub(super) fn message_delay(&mut self, place: usize) -> u64 {
-        let (slow_until, most) = self.machines[place].network.slow;
+    pub(super) fn message_delay(&mut self, node: usize) -> u64 {
+        let (slow_until, most) = self.store.networks[node].slow;
         let most = if slow_until > self.now {
             most
         } else {
@@ -52,49 +123,47 @@ impl LeaseWorld {
         self.random.nanos(Duration::from_micros(100), most)
     }
 
-    pub(super) fn sends(&mut self, place: usize, request: LeaseRequest) {
-        let machine = &mut self.machines[place];
+    pub(super) fn sends(&mut self, node: usize, request: LeaseRequest) {
         let LeaseRequest { id, timeout, call } = request;
-        let life = machine.life;
-        let process = machine.process.as_mut().expect("only a running process sends requests");
-        let (me, began) = (process.holder.clone(), process.turn_began);
+        let (it, adapter) = (&self.nodes[node], &mut self.store.adapters[node]);
+        let (life, began, me) = (it.life, it.running().turn_began, holder_of(it));
         let replaces = if let LeaseCall::Write(write) = &call { Some(write.version) } else { None };
         if call == LeaseCall::Read {
-            process.reads.insert(id, began);
+            adapter.reads.insert(id, began);
         } else {
-            process.writes.insert(id, (began, replaces));
+            adapter.writes.insert(id, (began, replaces));
         }
-        let overdue = |sent: &bellwether::election::Instant| sent.after(timeout) <= began;
-        let reads = process.reads.values().filter(|sent| !overdue(sent)).count();
+        let overdue = |sent: &Instant| sent.after(timeout) <= began;
+        let reads = adapter.reads.values().filter(|sent| !overdue(sent)).count();
         let writes =
-            process.writes.values().filter(|(sent, of)| !overdue(sent) && of.is_some() && *of == replaces).count();
-        let is_lost = machine.network.cut_to_until > self.now;
-        let sent = SentRequest { place, life, me, server: machine.server, id, call };
-        self.record_result(requests_are_bounded(place, reads, writes));
-        self.count_request(place);
-        let verdict = self.judge.sends(place, &self.machines[place], &sent.call);
+            adapter.writes.values().filter(|(sent, of)| !overdue(sent) && of.is_some() && *of == replaces).count();
+        let is_lost = self.store.networks[node].cut_to_until > self.now;
+        let sent = SentRequest { node, life, me, server: self.store.networks[node].server, id, call };
+        self.record_result(requests_are_bounded(node, reads, writes));
+        self.count_request(node);
+        let verdict = self.store.judge.sends(node, &self.nodes[node], &sent.call);
         self.record_result(verdict);
         let no_answer = Err(error(LeaseErrorKind::Unknown, "no answer in time"));
         let given_up = Event::Lease(LeaseEvent::Answered { id, result: no_answer });
-        let span = self.machines[place].clock.true_span(timeout);
-        self.after(span, LeaseWorldEvent::Tells { place, life, event: given_up });
+        let span = self.nodes[node].clock.true_span(timeout);
+        self.after(span, WorldEvent::Tells { node, life, event: given_up });
         if !is_lost {
-            let way = self.message_delay(place);
+            let way = self.message_delay(node);
             self.after(way, LeaseWorldEvent::Arrives(sent));
         }
     }
 
-    fn count_request(&mut self, place: usize) {
-        let sent = &mut self.machines[place].process.as_mut().expect("only a running process sends requests").sent;
+    fn count_request(&mut self, node: usize) {
+        let sent = &mut self.store.adapters[node].sent;
         sent.push_back(self.now);
         sent.retain(|at| at + SECOND > self.now);
-        let verdict = requests_are_paced(place, sent.len());
+        let verdict = requests_are_paced(node, sent.len());
         self.record_result(verdict);
     }
 
     /// A request has reached its API server.
     pub(super) fn arrives(&mut self, sent: SentRequest) {
-        let server = &self.servers[sent.server];
+        let server = &self.store.servers[sent.server];
         if server.down_until > self.now {
             return self.answers(&sent, Err(error(LeaseErrorKind::Unknown, "connection refused")));
         }
@@ -102,113 +171,108 @@ impl LeaseWorld {
             let until = server.frozen_until;
             return self.at(until + 1, LeaseWorldEvent::Arrives(sent));
         }
-        if self.throttles_until > self.now {
-            return self.answers(&sent, Err(throttled(self.retry_after)));
+        if self.store.throttles_until > self.now {
+            return self.answers(&sent, Err(throttled(self.store.retry_after)));
         }
-        if self.refuses_until > self.now {
+        if self.store.refuses_until > self.now {
             return self.answers(&sent, Err(error(LeaseErrorKind::Refused, "forbidden")));
         }
-        if self.store_down_until > self.now {
+        if self.store.down_until > self.now {
             if self.random.coin() {
                 // It hangs, and is carried out when the store is back.
-                let until = self.store_down_until;
+                let until = self.store.down_until;
                 return self.at(until + 1, LeaseWorldEvent::Arrives(sent));
             }
             return self.after(STORE_TIMEOUT, LeaseWorldEvent::Fails(sent));
         }
-        let result = self.carry_out(&sent);
+        let result = self.apply(&sent);
         self.answers(&sent, result);
     }
 
-    fn carry_out(&mut self, sent: &SentRequest) -> Result<LeaseAnswer, LeaseError> {
-        if sent.call == LeaseCall::Read {
-            let (object, at) = self.store.read();
-            return Ok(LeaseAnswer::Read { object, at });
-        }
-        let before = self.store.object().cloned();
-        let after =
-            self.store.write(&sent.call).map_err(|_| error(LeaseErrorKind::Conflict, "the object has changed"))?;
+    fn apply(&mut self, sent: &SentRequest) -> Result<LeaseAnswer, LeaseError> {
+        let before = self.store.data.object().cloned();
+        let answer = self.store.data.call(&sent.call).map_err(|kind| error(kind, "the object has changed"))?;
+        let LeaseAnswer::Written(after) = answer else { return Ok(answer) };
         if let Some(before) = before.filter(|before| before.spec != after.spec) {
-            let holder = |object: &bellwether::election::LeaseObject| {
-                object.spec.holder.as_ref().map_or("nobody".into(), ToString::to_string)
-            };
+            let holder =
+                |object: &LeaseObject| object.spec.holder.as_ref().map_or("nobody".into(), ToString::to_string);
             if before.spec.holder != after.spec.holder {
-                self.note(&format!("{} → {} at {} by {}", holder(&before), holder(&after), after.version, sent.place));
+                self.note(format!("{} → {} at {} by {}", holder(&before), holder(&after), after.version, sent.node));
             }
-            let machine = &self.machines[sent.place];
-            let verdict = self.judge.written(self.now, sent.place, machine, &sent.me, &before, &after);
+            let machine = &self.nodes[sent.node];
+            let verdict = self.store.judge.written(self.now, sent.node, machine, &sent.me, &before, &after);
             self.record_result(verdict);
-            self.judge.spec_changed(self.now, &self.machines);
+            self.store.judge.spec_changed(self.now, &self.nodes);
         }
         self.tell_of_change();
         Ok(LeaseAnswer::Written(after))
     }
 
-    pub(super) fn answers(&mut self, sent: &SentRequest, result: Result<LeaseAnswer, LeaseError>) {
-        let SentRequest { place, life, id, .. } = *sent;
-        if self.machines[place].network.cut_back_until > self.now {
+    pub(super) fn store_times_out(&mut self, sent: &SentRequest) {
+        self.answers(sent, Err(error(LeaseErrorKind::Unknown, "etcdserver: request timed out")));
+    }
+
+    fn answers(&mut self, sent: &SentRequest, result: Result<LeaseAnswer, LeaseError>) {
+        let SentRequest { node, life, id, .. } = *sent;
+        if self.store.networks[node].cut_back_until > self.now {
             return;
         }
-        let at_server = if sent.call == LeaseCall::Read { 0 } else { self.late_writes.at(self.now) };
-        let way = at_server + self.message_delay(place) + self.machines[place].network.late.at(self.now);
-        self.after(
-            way,
-            LeaseWorldEvent::Tells { place, life, event: Event::Lease(LeaseEvent::Answered { id, result }) },
-        );
+        let at_server = if sent.call == LeaseCall::Read { 0 } else { self.store.late_writes.at(self.now) };
+        let way = at_server + self.message_delay(node) + self.store.networks[node].late.at(self.now);
+        self.after(way, WorldEvent::Tells { node, life, event: Event::Lease(LeaseEvent::Answered { id, result }) });
     }
 
     // ---- watches
 
     /// Reports the last change to all watches, sooner or later.
     pub(super) fn tell_of_change(&mut self) {
-        let Some(change) = self.store.last_change().cloned() else { return };
-        if self.backups.last().is_some_and(|(_, told)| told.version == change.version) {
+        let Some(change) = self.store.data.last_change().cloned() else { return };
+        if self.store.backups.last().is_some_and(|(_, told)| told.version == change.version) {
             // The last write has changed nothing.
             return;
         }
-        self.backups.push((self.now, change.clone()));
-        for server in 0..self.servers.len() {
-            let news = self.servers[server].changed(self.now, &change, &mut self.random);
+        self.store.backups.push((self.now, change.clone()));
+        for server in 0..self.store.servers.len() {
+            let news = self.store.servers[server].changed(self.now, &change, &mut self.random);
             self.bring(news);
         }
     }
 
     fn bring(&mut self, news: Vec<LeaseChange>) {
         for news in news {
-            self.at(news.at + self.machines[news.machine].network.late.at(news.at), LeaseWorldEvent::Brings(news));
+            self.at(news.at + self.store.networks[news.machine].late.at(news.at), LeaseWorldEvent::Brings(news));
         }
     }
 
-    pub(super) fn asks_for_watch(&mut self, place: usize, id: WatchId, from: Revision) {
-        let machine = &mut self.machines[place];
-        let (life, server) = (machine.life, machine.server);
-        machine.process.as_mut().expect("only a running process watches").watches.insert(id);
-        self.count_request(place);
-        let way = self.message_delay(place);
-        self.after(way, LeaseWorldEvent::Watches { place, life, id, from, server });
+    pub(super) fn asks_for_watch(&mut self, node: usize, id: WatchId, from: Revision) {
+        let (life, server) = (self.nodes[node].life, self.store.networks[node].server);
+        self.store.adapters[node].watches.insert(id);
+        self.count_request(node);
+        let way = self.message_delay(node);
+        self.after(way, LeaseWorldEvent::Watches { node, life, id, from, server });
     }
 
-    pub(super) fn watches(&mut self, place: usize, life: u64, id: WatchId, from: Revision, server: usize) {
-        let way = &self.machines[place].network;
-        let until = way.cut_to_until.max(way.cut_back_until).max(self.servers[server].frozen_until);
+    pub(super) fn watches(&mut self, node: usize, life: u64, id: WatchId, from: Revision, server: usize) {
+        let way = &self.store.networks[node];
+        let until = way.cut_to_until.max(way.cut_back_until).max(self.store.servers[server].frozen_until);
         if until > self.now {
             // The connection is made as soon as this is possible.
-            return self.at(until + 1, LeaseWorldEvent::Watches { place, life, id, from, server });
+            return self.at(until + 1, LeaseWorldEvent::Watches { node, life, id, from, server });
         }
-        if let Some((fault, _)) = self.watch_fault.filter(|(_, until)| *until > self.now) {
+        if let Some((fault, _)) = self.store.watch_fault.filter(|(_, until)| *until > self.now) {
             let error = match fault {
                 WatchFault::Refused => Some(error(LeaseErrorKind::Refused, "forbidden")),
                 WatchFault::Throttled => Some(throttled(RETRY_AFTER_MAX)),
                 WatchFault::Ended => None,
             };
-            return self.ends_watch(place, life, id, error);
+            return self.ends_watch(node, life, id, error);
         }
-        let missed = self.store.changes_after(from);
-        let fails = if self.servers[server].down_until > self.now {
+        let missed = self.store.data.changes_after(from);
+        let fails = if self.store.servers[server].down_until > self.now {
             Some(error(LeaseErrorKind::Unknown, "connection refused"))
-        } else if self.throttles_until > self.now {
-            Some(throttled(self.retry_after))
-        } else if self.refuses_until > self.now {
+        } else if self.store.throttles_until > self.now {
+            Some(throttled(self.store.retry_after))
+        } else if self.store.refuses_until > self.now {
             Some(error(LeaseErrorKind::Refused, "forbidden"))
         } else if missed.is_none() {
             Some(error(LeaseErrorKind::Unknown, "too old resource version"))
@@ -216,36 +280,36 @@ impl LeaseWorld {
             None
         };
         if fails.is_some() {
-            return self.ends_watch(place, life, id, fails);
+            return self.ends_watch(node, life, id, fails);
         }
-        let watch = ServerWatch::new(place, life, id, from);
-        let news = self.servers[server].watch(self.now, watch, missed.expect("checked above"), &mut self.random);
+        let watch = ServerWatch::new(node, life, id, from);
+        let news = self.store.servers[server].watch(self.now, watch, missed.expect("checked above"), &mut self.random);
         self.bring(news);
         let lasts = self.random.nanos(WATCH_TIME_MIN, WATCH_TIME_MAX);
-        self.after(lasts, LeaseWorldEvent::WatchExpires { place, life, id, server });
+        self.after(lasts, LeaseWorldEvent::WatchExpires { node, life, id, server });
     }
 
-    pub(super) fn ends_watch(&mut self, place: usize, life: u64, id: WatchId, error: Option<LeaseError>) {
-        let way = self.message_delay(place);
+    pub(super) fn ends_watch(&mut self, node: usize, life: u64, id: WatchId, error: Option<LeaseError>) {
+        let way = self.message_delay(node);
         let event = Event::Lease(LeaseEvent::WatchEnded { watch: id, error });
-        self.after(way, LeaseWorldEvent::Tells { place, life, event });
+        self.after(way, WorldEvent::Tells { node, life, event });
     }
 
     /// The API server ends a watch. All changes that it still had to report arrive before.
-    pub(super) fn end_expired_watch(&mut self, place: usize, life: u64, id: WatchId, server: usize) {
-        let open = &mut self.servers[server].watches;
-        let Some(at) = open.iter().position(|watch| watch.life == life && watch.id == id && watch.machine == place)
+    pub(super) fn end_expired_watch(&mut self, node: usize, life: u64, id: WatchId, server: usize) {
+        let open = &mut self.store.servers[server].watches;
+        let Some(at) = open.iter().position(|watch| watch.life == life && watch.id == id && watch.machine == node)
         else {
             return;
         };
         let last = open.remove(at).last_arrival.max(self.now);
         let event = Event::Lease(LeaseEvent::WatchEnded { watch: id, error: None });
-        self.at(last + self.machines[place].network.late.at(last) + 1, LeaseWorldEvent::Tells { place, life, event });
+        self.at(last + self.store.networks[node].late.at(last) + 1, WorldEvent::Tells { node, life, event });
     }
 
     /// A change has reached the machine of its watch. If the network is cut, it arrives after the cut.
     pub(super) fn brings(&mut self, news: LeaseChange) {
-        let until = self.machines[news.machine].network.cut_back_until;
+        let until = self.store.networks[news.machine].cut_back_until;
         if until > self.now {
             return self.at(until + 1, LeaseWorldEvent::Brings(news));
         }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether::election::WallTime;
-use bellwether::once::{Report, Trouble};
+use bellwether_core::election::WallTime;
+use bellwether_core::once::{Report, Trouble};
 
 use super::plan::{JobPlan, true_wall};
 use crate::clock::nanos;

@@ -12,7 +12,7 @@ pub use judge::{JobTally, JobViolation};
 pub use plan::JobPlan;
 pub use world::play;
 
-use bellwether::protections::Protection;
+use bellwether_core::protections::Protection;
 
 /// The rules that can be removed, and the number of seeds within which the simulation must detect this.
 pub const ONCE_TRIALS: [(Protection, u64); 4] = [

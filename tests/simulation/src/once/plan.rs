@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether::election::WallTime;
 use bellwether::schedule::{Schedule, Zone};
+use bellwether_core::election::WallTime;
 
 use crate::clock::{MachineClock, nanos};
 use crate::random::SeededRandom;

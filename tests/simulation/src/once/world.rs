@@ -4,18 +4,17 @@ mod commands;
 mod faults;
 mod store;
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
 use std::time::Duration;
 
-use bellwether::election::{Identity, Reading, StopTime, Timings, TimingsRequest, Until};
-use bellwether::once::{
+use bellwether_core::election::{Identity, Reading, StopTime, Timings, TimingsRequest, Until};
+use bellwether_core::once::{
     Ending, History, JobInterval, JobName, JobRecord, KeepAlive, OnceResult, Report, RunId, RunLimits, Runner,
     RunnerAction, StartRequest,
 };
 
 use super::judge::{JobJudge, JobTally, JobViolation};
 use super::plan::{JobPlan, PlannedStart};
+use crate::agenda::Agenda;
 use crate::random::SeededRandom;
 
 /// How long a run waits for the answer to one request, with all its calls.
@@ -128,9 +127,7 @@ struct JobWorld {
     plan: JobPlan,
     random: SeededRandom,
     now: u64,
-    queue: BinaryHeap<Reverse<(u64, u64)>>,
-    events: std::collections::BTreeMap<u64, JobWorldEvent>,
-    count: u64,
+    agenda: Agenda<JobWorldEvent>,
     record: Option<JobRecord>,
     version: u64,
     runs: Vec<JobRun>,
@@ -159,9 +156,7 @@ pub fn play(plan: JobPlan) -> Result<JobTally, JobViolation> {
         judge: JobJudge::new(&plan),
         plan,
         now: 0,
-        queue: BinaryHeap::new(),
-        events: std::collections::BTreeMap::new(),
-        count: 0,
+        agenda: Agenda::new(),
         record: None,
         version: 0,
         runs: Vec::new(),
@@ -173,10 +168,9 @@ pub fn play(plan: JobPlan) -> Result<JobTally, JobViolation> {
     };
     world.schedule();
     while world.judge.broken.is_none()
-        && let Some(Reverse((at, number))) = world.queue.pop()
+        && let Some((at, event)) = world.agenda.take_first()
     {
         world.now = at;
-        let event = world.events.remove(&number).expect("each event is handled once");
         world.handle_event(event);
     }
     for report in world.runs.iter().filter(|run| !run.has_finished).flat_map(|run| &run.unread) {
@@ -196,9 +190,7 @@ impl JobWorld {
     }
 
     fn at(&mut self, at: u64, event: JobWorldEvent) {
-        self.count += 1;
-        self.queue.push(Reverse((at.max(self.now), self.count)));
-        self.events.insert(self.count, event);
+        self.agenda.add(at.max(self.now), event);
     }
 
     fn later(&mut self, most: Duration, event: JobWorldEvent) {

@@ -1,80 +1,111 @@
 //! The simulation without one protection. It must find a violation, or it does not test this protection.
 
-use bellwether::election::Layout;
-use bellwether::protections::Protection;
+use std::ops::Range;
 
-use super::Batch;
-use crate::{Control, Weather};
+use bellwether_core::protections::Protection;
+
+use super::{Batch, FailedRun};
+use crate::Control::{self, Candidate};
+use crate::Lock::{self, Etcd, Lease, Queue};
+use crate::Scenario;
+use crate::Weather::{self, Copies, Fading, Handovers, OldRevokes, Operators, Overload, Restarts, Storm, Updates};
 
 /// A control, and when it must be detected.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct ControlTrial {
-    /// Its name on the command line.
-    pub name: &'static str,
+    /// The lock with which it must be detected.
+    pub lock: Lock,
     /// The protection that is removed.
     pub control: Control,
     /// The weather in which it must be detected.
     pub weather: Weather,
     /// The seeds within which it must be detected: several times what is needed now, because every change of the
     /// simulation changes all runs. Where most runs find nothing, they begin shortly before the first that does.
-    pub seeds: (u64, u64),
-    /// The keys that it protects, if not all kinds.
-    pub layout: Option<Layout>,
+    pub seeds: Range<u64>,
 }
 
-/// Every protection that the election depends on.
-pub const TRIALS: [ControlTrial; 14] = [
-    trial("no-request-check", Control::Candidate(Protection::NO_REQUEST_CHECK), Weather::Storm, (0, 200)),
-    trial("no-margin", Control::Candidate(Protection::NO_MARGIN), Weather::Fading, (0, 200)),
-    trial("no-confirm", Control::Candidate(Protection::NO_CONFIRM), Weather::Storm, (0, 200)),
-    trial("latest-send", Control::Candidate(Protection::LATEST_SEND), Weather::Fading, (0, 200)),
-    trial("no-raft-term-check", Control::Candidate(Protection::NO_RAFT_TERM_CHECK), Weather::OldRevokes, (0, 200)),
-    trial("no-release-floor", Control::Candidate(Protection::NO_RELEASE_FLOOR), Weather::Handovers, (0, 200)),
-    of_queue(trial("no-place-check", Control::Candidate(Protection::NO_PLACE_CHECK), Weather::Storm, (140, 1000))),
-    trial("view-after-effects", Control::ViewAfterEffects, Weather::Storm, (0, 200)),
-    trial("confirm-beside", Control::ConfirmBeside, Weather::Fading, (0, 200)),
-    trial("no-work-wait", Control::Candidate(Protection::NO_WORK_WAIT), Weather::Storm, (0, 200)),
-    trial("stop-time-kept", Control::StopTimeKept, Weather::Fading, (130, 400)),
-    trial("no-nonce-check", Control::Candidate(Protection::NO_NONCE_CHECK), Weather::Copies, (0, 200)),
-    trial("no-layout-check", Control::Candidate(Protection::NO_LAYOUT_CHECK), Weather::Operators, (0, 200)),
-    trial("no-reset-mark", Control::Candidate(Protection::NO_RESET_MARK), Weather::Operators, (0, 200)),
+/// Every protection that an election depends on.
+pub const TRIALS: [ControlTrial; 33] = [
+    trial(Etcd, Candidate(Protection::NO_REQUEST_CHECK), Storm, 0..200),
+    trial(Etcd, Candidate(Protection::NO_MARGIN), Fading, 0..200),
+    trial(Etcd, Candidate(Protection::NO_CONFIRM), Storm, 0..200),
+    trial(Etcd, Candidate(Protection::LATEST_SEND), Fading, 0..200),
+    trial(Etcd, Candidate(Protection::NO_RAFT_TERM_CHECK), OldRevokes, 0..200),
+    trial(Etcd, Candidate(Protection::NO_RELEASE_FLOOR), Handovers, 0..200),
+    trial(Etcd, Control::ViewAfterEffects, Storm, 0..200),
+    trial(Etcd, Control::ConfirmBeside, Fading, 0..200),
+    trial(Etcd, Candidate(Protection::NO_WORK_WAIT), Storm, 0..200),
+    trial(Etcd, Control::StopTimeKept, Fading, 130..400),
+    trial(Etcd, Candidate(Protection::NO_NONCE_CHECK), Copies, 0..200),
+    trial(Etcd, Candidate(Protection::NO_LAYOUT_CHECK), Operators, 0..200),
+    trial(Etcd, Candidate(Protection::NO_RESET_MARK), Operators, 0..200),
+    trial(Etcd, Candidate(Protection::NO_REVISION_ORDER), Updates, 0..50),
+    trial(Queue, Candidate(Protection::NO_PLACE_CHECK), Storm, 140..1000),
+    trial(Lease, Control::NoVersionGuard, Storm, 0..200),
+    trial(Lease, Control::ViewAfterEffects, Handovers, 0..400),
+    trial(Lease, Control::StopTimeKept, Fading, 0..400),
+    trial(Lease, Candidate(Protection::NO_REQUEST_CHECK), Storm, 0..200),
+    trial(Lease, Candidate(Protection::NO_MARGIN), Storm, 0..400),
+    trial(Lease, Candidate(Protection::LATEST_SEND), Fading, 0..400),
+    trial(Lease, Candidate(Protection::NO_WORK_WAIT), Handovers, 0..200),
+    trial(Lease, Candidate(Protection::HOLD_BY_RENEW_TIME), Storm, 0..200),
+    trial(Lease, Candidate(Protection::NO_WAIT_AFTER_DELETION), Operators, 0..400),
+    trial(Lease, Candidate(Protection::NO_READ_FLOOR), Operators, 0..400),
+    trial(Lease, Candidate(Protection::NO_OBJECT_FLOOR), Copies, 0..200),
+    trial(Lease, Candidate(Protection::NO_NOTED_TERM_CHECK), Copies, 0..200),
+    trial(Lease, Candidate(Protection::NO_INHERITED_DURATION), Restarts, 0..200),
+    trial(Lease, Candidate(Protection::NO_LATE_WRITES), Overload, 0..200),
+    trial(Lease, Candidate(Protection::NO_GIVING_UP), Overload, 0..200),
+    trial(Lease, Candidate(Protection::NO_RETRY_LIMIT), Overload, 0..200),
+    trial(Lease, Candidate(Protection::NO_WATCH_PAUSE), Overload, 0..200),
+    trial(Lease, Candidate(Protection::NO_WATCH_CHECK), Overload, 0..200),
 ];
 
-const fn trial(name: &'static str, control: Control, weather: Weather, seeds: (u64, u64)) -> ControlTrial {
-    ControlTrial { name, control, weather, seeds, layout: None }
+const fn trial(lock: Lock, control: Control, weather: Weather, seeds: Range<u64>) -> ControlTrial {
+    ControlTrial { lock, control, weather, seeds }
 }
 
-const fn of_queue(trial: ControlTrial) -> ControlTrial {
-    ControlTrial { layout: Some(Layout::Queue), ..trial }
-}
-
-/// The invariants that say that applications relied on two leaders, or on a wrong one. A control must break one of
-/// them. A run that only has no leader, or that panics, does not prove that the protection is needed.
-pub const SAFETY: [&str; 8] = [
+/// The invariants that say that a lock was taken too early, or that applications relied on two leaders or on a wrong
+/// one. A run that only has no leader, sends too many requests, or panics does not prove that a protection is needed.
+const SAFETY: [&str; 12] = [
     "at_most_one_leader_answers",
     "answers_hold_for_their_validity",
-    "no_leader_without_lease_and_key",
     "terms_only_grow",
+    // etcd
+    "no_leader_without_lease_and_key",
     "no_leader_against_a_veto",
     "resign_deletes_only_own_key",
     "child_runs_only_inside_a_term",
     "superseded_ends_by_until",
+    // Lease
+    "nobody_leads_below_what_it_has_named",
+    "a_holder_is_replaced_after_its_time",
+    "work_runs_on_one_machine",
+    "a_client_overlaps_for_a_bounded_time",
 ];
 
 impl ControlTrial {
-    /// The runs without the protection, in the given weather.
-    #[must_use]
-    pub fn batch(&self, weather: Weather) -> Batch {
-        let (layout, (first, end)) = (self.layout.unwrap_or(Layout::Key), self.seeds);
-        Batch { control: Some(self.control), layout, ..Batch::of(weather, first..end) }
+    /// The runs without the protection.
+    pub fn batch(&self) -> Batch {
+        let scenario = Scenario { control: Some(self.control), ..Scenario::of_seed(self.lock, 0, self.weather) };
+        Batch::of(scenario, self.seeds.clone())
+    }
+}
+
+impl FailedRun {
+    /// Whether this failure shows that the protection that was removed is needed.
+    pub fn is_proof(&self) -> bool {
+        let proofs: &[&str] = match self.scenario.weather {
+            // The protections for these two weathers are there for progress. They do not prevent two leaders.
+            Overload => &["the_election_goes_on", "requests_are_paced"],
+            Updates => &["an_update_hands_over_twice_at_most"],
+            _ => &SAFETY,
+        };
+        proofs.contains(&self.violation.invariant)
     }
 
-    /// Whether this build can remove the protection. Only builds with the feature `sabotage` have switches inside the
-    /// candidate.
-    pub const fn is_possible(&self) -> bool {
-        match self.control {
-            Control::Candidate(_) => cfg!(feature = "sabotage"),
-            Control::ViewAfterEffects | Control::ConfirmBeside | Control::StopTimeKept => true,
-        }
+    /// Without one of its rules, the lock on a Lease often breaks another invariant first. The search goes on then.
+    pub(super) fn is_side_effect(&self) -> bool {
+        self.scenario.lock == Lease && self.scenario.control.is_some() && !self.is_proof()
     }
 }

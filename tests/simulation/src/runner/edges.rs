@@ -7,10 +7,10 @@
 //! An edge that is not in the list always fails a run. An edge that is never taken fails a run of [`SEEDS_FOR_ALL`]
 //! seeds or more.
 
-use bellwether::election::{Layout, Named as _, PublicState, Reason};
+use bellwether_core::election::{Named as _, PublicState, Reason};
 
 use super::Summary;
-use crate::Weather;
+use crate::{Lock, Weather};
 
 use PublicState::{Jeopardy, Leading, Standby, StandingDown, Starting, Stopped};
 use Weather::{Copies, Fading, Handovers, LongLines, OldRevokes, Operators, Restarts, Storm};
@@ -98,8 +98,8 @@ const fn edge(
 
 impl Edge {
     /// In a queue candidates save no state, so none resumes the term of an earlier process.
-    fn is_in(&self, layout: Layout) -> bool {
-        layout == Layout::Key || !matches!(self.key.2, Reason::Inherited | Reason::Superseded)
+    fn is_in(&self, lock: Lock) -> bool {
+        lock != Lock::Queue || !matches!(self.key.2, Reason::Inherited | Reason::Superseded)
     }
 }
 
@@ -113,18 +113,18 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    /// The coverage of these runs. Their elections used these keys.
-    pub fn of(summary: &Summary, layout: Layout) -> Self {
+    /// The coverage of these runs. `None` for a Lease: the list is that of the locks in etcd.
+    pub fn of(summary: &Summary, lock: Lock) -> Option<Self> {
         let (mut unseen, mut unlisted) = (Vec::new(), Vec::new());
         for (weather, runs) in &summary.weathers {
-            let required = || EDGES.iter().filter(|edge| edge.weathers.contains(weather) && edge.is_in(layout));
+            let required = || EDGES.iter().filter(|edge| edge.weathers.contains(weather) && edge.is_in(lock));
             unseen.extend(
                 required().filter(|edge| !runs.tally.transitions.contains_key(&edge.key)).map(|edge| (*weather, edge)),
             );
             let unknown = runs.first.iter().filter(|(key, _)| EDGES.iter().all(|edge| edge.key != **key));
-            unlisted.extend(unknown.map(|(key, (_, seed))| (*weather, *key, *seed)));
+            unlisted.extend(unknown.map(|(key, seed)| (*weather, *key, *seed)));
         }
-        Self { unseen, unlisted }
+        (lock != Lock::Lease).then_some(Self { unseen, unlisted })
     }
 }
 

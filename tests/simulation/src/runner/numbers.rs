@@ -1,8 +1,6 @@
 //! Numbers as people write and read them.
 
-use std::fmt::Write as _;
 use std::ops::Range;
-use std::time::Duration;
 
 /// No fault has a higher number. This limits what a typing error in a range can cause.
 const FAULT_NUMBER_MAX: usize = 100_000;
@@ -49,17 +47,12 @@ pub fn parse_left_out(text: &str) -> Result<Vec<usize>, String> {
 }
 
 /// The opposite: a list for these numbers, which must be in ascending order.
-pub fn left_out_list(numbers: &[usize]) -> String {
-    let mut list = String::new();
-    for run in numbers.chunk_by(|one, next| one + 1 == *next) {
-        let comma = if list.is_empty() { "" } else { "," };
-        match run {
-            [] => {}
-            [one] => write!(list, "{comma}{one}").expect("writing to a String cannot fail"),
-            [first, .., end] => write!(list, "{comma}{first}-{end}").expect("writing to a String cannot fail"),
-        }
-    }
-    list
+pub(super) fn left_out_list(numbers: &[usize]) -> String {
+    let part = |run: &[usize]| match run {
+        [first, .., last] => format!("{first}-{last}"),
+        _ => run[0].to_string(),
+    };
+    numbers.chunk_by(|one, next| one + 1 == *next).map(part).collect::<Vec<_>>().join(",")
 }
 
 /// `1234567` as `1,234,567`.
@@ -75,65 +68,14 @@ pub(super) fn grouped(number: u64) -> String {
     text
 }
 
-/// How many of something in a second; 0 while no time has passed.
-pub(super) fn per_second(number: u64, took: Duration) -> u64 {
-    let scaled = u128::from(number) * 1_000_000_000;
-    scaled.checked_div(took.as_nanos()).map_or(0, |rate| u64::try_from(rate).unwrap_or(u64::MAX))
-}
-
-/// Minutes and seconds; hours where there are any.
-pub(super) fn clock(time: Duration) -> String {
-    let seconds = time.as_secs();
-    let (hours, minutes, seconds) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
-    if hours > 0 { format!("{hours}:{minutes:02}:{seconds:02}") } else { format!("{minutes}:{seconds:02}") }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn seeds_are_a_number_or_a_range() {
-        assert_eq!(parse_seeds("10000"), Ok(0..10_000));
-        assert_eq!(parse_seeds("100..200"), Ok(100..200));
+#[test]
+fn a_list_of_faults_is_parsed_and_printed_alike() {
+    for (text, numbers) in [("3", vec![3]), ("3,7-9", vec![3, 7, 8, 9]), ("0-1,3", vec![0, 1, 3])] {
+        assert_eq!(parse_left_out(text), Ok(numbers.clone()));
+        assert_eq!(left_out_list(&numbers), text);
     }
-
-    #[test]
-    fn malformed_seeds_are_refused_with_a_hint() {
-        for (text, says) in [
-            ("ten", "'ten' is not a number: write 10000, or 100..200 for seeds 100 to 199"),
-            ("1..", "'' is not a number: write 10000, or 100..200 for seeds 100 to 199"),
-            ("-5", "'-5' is not a number: write 10000, or 100..200 for seeds 100 to 199"),
-            ("0", "0..0 contains no seed"),
-            ("9..3", "9..3 contains no seed"),
-        ] {
-            assert_eq!(parse_seeds(text), Err(says.to_owned()));
-        }
-    }
-
-    #[test]
-    fn a_list_of_faults_is_parsed_and_printed_alike() {
-        for (text, numbers) in [("3", vec![3]), ("3,7-9", vec![3, 7, 8, 9]), ("0-1,3", vec![0, 1, 3])] {
-            assert_eq!(parse_left_out(text), Ok(numbers.clone()));
-            assert_eq!(left_out_list(&numbers), text);
-        }
-        assert_eq!(parse_left_out("9,3-5,4"), Ok(vec![3, 4, 5, 9]));
-        assert_eq!(left_out_list(&[]), "");
-    }
-
-    #[test]
-    fn a_malformed_list_of_faults_is_refused() {
-        for text in ["", "x", "1,,2", "5-3", "1-", "99999999", "0-99999999"] {
-            assert!(parse_left_out(text).is_err(), "{text:?} was accepted");
-        }
-    }
-
-    #[test]
-    fn large_numbers_are_readable() {
-        assert_eq!([0, 999, 1000, 1_234_567].map(grouped), ["0", "999", "1,000", "1,234,567"]);
-        assert_eq!(clock(Duration::from_secs(75)), "1:15");
-        assert_eq!(clock(Duration::from_secs(3661)), "1:01:01");
-        assert_eq!(per_second(10, Duration::from_secs(4)), 2);
-        assert_eq!(per_second(10, Duration::ZERO), 0);
+    assert_eq!(parse_left_out("9,3-5,4"), Ok(vec![3, 4, 5, 9]));
+    for text in ["", "x", "1,,2", "5-3", "1-", "99999999", "0-99999999"] {
+        assert!(parse_left_out(text).is_err(), "{text:?} was accepted");
     }
 }

@@ -1,151 +1,159 @@
-//! The output at the end: figures, and each failing run with the command that plays it again.
+//! The output: progress, figures, and a failing run with the command that plays it again.
 
-use std::fmt::Write as _;
-
-use bellwether::election::Layout;
+use std::fmt::Display;
+use std::io::{IsTerminal as _, Write as _, stderr, stdout};
+use std::time::Duration;
 
 use super::edges::{SEEDS_FOR_ALL, edge_name};
-use super::numbers::{grouped, per_second};
-use super::{Coverage, EDGES, FailedRun, Shrunk, Summary, left_out_list, weather_name};
-use crate::RunTally;
+use super::numbers::{grouped, left_out_list};
+use super::{Batch, Coverage, FailedRun, Shrunk, Summary};
+use crate::scenario::name_of;
+use crate::{Control, Lock, Scenario};
 
-/// How many lines of a story are shown.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum StoryLength {
-    /// All lines.
-    Whole,
-    /// The last lines.
-    Last(usize),
+/// How many lines of the end of a story are shown.
+const STORY_LINES: usize = 40;
+/// The time between two lines of progress on a terminal, where each replaces the one before…
+const TERMINAL_INTERVAL: Duration = Duration::from_millis(200);
+/// …and elsewhere, so that the log of a run of an hour stays readable.
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
+const ERASE_LINE: &str = "\r\x1b[K";
+
+/// This fails if no process reads the output any more. The exit code still says the result.
+pub(super) fn say(line: impl Display) {
+    writeln!(stdout(), "{line}").ok();
 }
 
-/// The figures of a batch.
-pub(super) fn figures(summary: &Summary) -> String {
+/// The progress of a batch.
+pub(super) struct Progress {
+    on_terminal: bool,
+    shown_at: Duration,
+}
+
+impl Progress {
+    pub(super) fn new() -> Self {
+        Self { on_terminal: stderr().is_terminal(), shown_at: Duration::ZERO }
+    }
+
+    /// It names the oldest run under way. So a run that never ends can be played alone.
+    pub(super) fn show(&mut self, batch: &Batch, summary: &Summary, oldest: u64) {
+        let (interval, before, after) =
+            if self.on_terminal { (TERMINAL_INTERVAL, ERASE_LINE, "") } else { (LOG_INTERVAL, "", "\n") };
+        if summary.took >= self.shown_at + interval {
+            self.shown_at = summary.took;
+            let Scenario { seed, weather, .. } = batch.scenario(oldest);
+            let (done, all, seconds) = (grouped(summary.runs()), grouped(batch.runs()), summary.took.as_secs());
+            let line = format!("{done} of {all} runs, {seconds} s, at seed {seed} in {}", name_of(&weather));
+            write!(stderr(), "{before}{line}{after}").ok();
+        }
+    }
+
+    pub(super) fn end(&self) {
+        if self.on_terminal {
+            write!(stderr(), "{ERASE_LINE}").ok();
+        }
+    }
+}
+
+pub(super) fn figures(batch: &Batch, summary: &Summary) {
     let total = summary.total();
-    let mut text = String::new();
-    let mut line = |name: &str, value: String| writeln!(text, "  {name:<34} {value:>16}").expect("writes cannot fail");
+    let line = |name: &str, value: String| say(format!("  {name:<44} {value:>16}"));
+    let rest = if summary.runs() == batch.runs() { "" } else { ", not all played" };
+    say(format!("{} seeds in {} weathers{rest}", grouped(batch.seeds), batch.weathers.len()));
     line("runs", grouped(summary.runs()));
-    line("runs per second", grouped(per_second(summary.runs(), summary.took)));
     line("duration", format!("{:.1} s", summary.took.as_secs_f64()));
     line("simulated time", format!("{} h", grouped(total.simulated.as_secs() / 3600)));
     line("turns of candidates", grouped(total.turns));
-    line("transitions", grouped(summary.transitions()));
+    line("transitions", grouped(total.transitions.values().sum()));
     line("terms led", grouped(total.terms));
-    line("longest leaderless after repair", format!("{:.3} s", total.leaderless_after_heal.as_secs_f64()));
+    if !total.leaderless_after_heal.is_zero() {
+        line("longest leaderless after repair", format!("{:.3} s", total.leaderless_after_heal.as_secs_f64()));
+    }
+    let overlap = if batch.first.lock == Lock::Lease { "longest overlap with client-go" } else { "longest overlap" };
     for (weather, runs) in &summary.weathers {
-        let name = format!("longest overlap, {}", weather_name(*weather));
-        line(&name, format!("{:.6} s", runs.tally.overlap.as_secs_f64()));
+        line(&format!("{overlap}, {}", name_of(weather)), format!("{:.6} s", runs.tally.overlap.as_secs_f64()));
     }
     line("digest of all effects", total.effects.to_string());
-    text + &faults(&total) + &transitions(summary)
-}
-
-fn faults(total: &RunTally) -> String {
-    let mut text = String::from("\nFaults by kind\n");
+    say("\nFaults by kind");
     for (kind, number) in &total.faults {
-        writeln!(text, "  {kind:<34} {:>16}", grouped(*number)).expect("writing to a String cannot fail");
+        line(kind, grouped(*number));
     }
-    text
+    let names: Vec<String> = summary.weathers.keys().map(|weather| format!("{:>12}", name_of(weather))).collect();
+    say(format!("\n{:<46} {}", "Transitions", names.join(" ")));
+    for edge in total.transitions.keys() {
+        let numbers = summary.weathers.values().map(|runs| runs.tally.transitions.get(edge).copied().unwrap_or(0));
+        let numbers: Vec<String> = numbers.map(|number| format!("{:>12}", grouped(number))).collect();
+        say(format!("  {:<44} {}", edge_name(*edge), numbers.join(" ")));
+    }
 }
 
-fn transitions(summary: &Summary) -> String {
-    let mut text = format!("\n{:<46}", "Transitions");
-    for weather in summary.weathers.keys() {
-        write!(text, " {:>12}", weather_name(*weather)).expect("writing to a String cannot fail");
+/// Prints the edges that differ from the list. Returns whether that is no failure. Edges that were never taken are one
+/// only after enough runs.
+pub(super) fn coverage(batch: &Batch, summary: &Summary) -> bool {
+    let Some(Coverage { unseen, unlisted }) = Coverage::of(summary, batch.first.lock) else { return true };
+    say("\nEdges");
+    for (weather, key, seed) in &unlisted {
+        let (name, weather) = (edge_name(*key), name_of(weather));
+        say(format!("  {name}: not in the list of src/runner/edges.rs, first taken by seed {seed} in {weather}"));
     }
-    text.push('\n');
-    for edge in &EDGES {
-        write!(text, "  {:<44}", edge_name(edge.key)).expect("writing to a String cannot fail");
-        for (weather, runs) in &summary.weathers {
-            let number = runs.tally.transitions.get(&edge.key).copied().unwrap_or_default();
-            let shown = if number == 0 && !edge.weathers.contains(weather) { "-".into() } else { grouped(number) };
-            write!(text, " {shown:>12}").expect("writing to a String cannot fail");
-        }
-        text.push('\n');
+    if summary.runs() < batch.runs() || batch.seeds < SEEDS_FOR_ALL {
+        say(format!("  a run of fewer than {} seeds need not take every edge", grouped(SEEDS_FOR_ALL)));
+        return unlisted.is_empty();
     }
-    text
+    for (weather, edge) in &unseen {
+        say(format!("  {}: never taken in {} ({})", edge_name(edge.key), name_of(weather), edge.origin));
+    }
+    if unseen.is_empty() {
+        say("  every edge of the state machine was taken in each of its weathers");
+    }
+    unlisted.is_empty() && unseen.is_empty()
 }
 
-/// The edges that differ from the list, and whether this is a failure. Edges that were never taken are one only after
-/// enough runs.
-pub(super) fn coverage(coverage: &Coverage, seeds: u64, is_whole: bool) -> (String, bool) {
-    let mut text = String::new();
-    for (weather, key, seed) in &coverage.unlisted {
-        let (name, weather) = (edge_name(*key), weather_name(*weather));
-        writeln!(text, "  {name}: not in the list of src/runner/edges.rs, first taken by seed {seed} in {weather}")
-            .expect("writing to a String cannot fail");
-    }
-    for edge in &EDGES {
-        let unseen = coverage.unseen.iter().filter(|(_, other)| other.key == edge.key);
-        let weathers: Vec<&str> = unseen.map(|(weather, _)| weather_name(*weather)).collect();
-        if !weathers.is_empty() {
-            let (name, origin) = (edge_name(edge.key), edge.origin);
-            writeln!(text, "  {name}: never taken in {} ({origin})", weathers.join(", "))
-                .expect("writing to a String cannot fail");
-        }
-    }
-    let matters = is_whole && seeds >= SEEDS_FOR_ALL;
-    if !coverage.unseen.is_empty() && !matters {
-        writeln!(text, "  (a run of fewer than {} seeds need not take every edge)", grouped(SEEDS_FOR_ALL))
-            .expect("writing to a String cannot fail");
-    }
-    if text.is_empty() {
-        text = "  every edge of the state machine was taken in each of its weathers\n".into();
-    }
-    (format!("\nEdges\n{text}"), !coverage.unlisted.is_empty() || (matters && !coverage.unseen.is_empty()))
+/// Prints whether the control was detected, and returns that.
+pub(super) fn detection(control: Control, summary: &Summary) -> bool {
+    let proof = summary.failure.as_ref().filter(|failure| failure.is_proof());
+    say(match proof {
+        Some(it) => format!("\n{} was detected by {} in run {}", control.name(), it.violation.invariant, it.place + 1),
+        None => format!("\n{} was not detected in {} runs", control.name(), grouped(summary.runs())),
+    });
+    proof.is_some()
 }
 
-/// A failing run: what broke, its story, and the command that plays it again.
-pub(super) fn failure(failure: &FailedRun, control: Option<&str>, length: StoryLength) -> String {
-    let scenario = &failure.scenario;
-    let (weather, seed) = (weather_name(scenario.weather), scenario.seed);
-    let mut text = format!("Seed {seed} in {weather} broke {}\n", failure.violation);
-    text += &story(&failure.story, length);
-    writeln!(text, "To repeat: {}", again(failure, control)).expect("writing to a String cannot fail");
-    text
+/// Prints what broke, the story, and the command that plays it again.
+pub(super) fn failure(failure: &FailedRun, whole_story: bool) {
+    let FailedRun { scenario, violation, .. } = failure;
+    say(format!("\nSeed {} in {} broke {violation}", scenario.seed, name_of(&scenario.weather)));
+    story(&failure.story, whole_story);
+    say(format!("To repeat: {}", scenario.command()));
 }
 
-/// A failing run after shrinking.
-pub(super) fn shrunk(shrunk: &Shrunk, control: Option<&str>, length: StoryLength) -> String {
-    let planned = shrunk.failure.faults_planned;
-    let (left, runs) = (shrunk.faults_left.len(), shrunk.runs);
+pub(super) fn shrunk(shrunk: &Shrunk, whole_story: bool) {
+    let (runs, left, planned) = (shrunk.runs, shrunk.faults_left.len(), shrunk.failure.faults_planned);
     let sure = if shrunk.is_minimal { "all of them are needed" } else { "perhaps fewer are enough" };
-    let numbers = if left == 0 { String::new() } else { format!(" ({})", left_out_list(&shrunk.faults_left)) };
-    let mut text = format!("Shrunk in {runs} runs to {left} of {planned} faults{numbers}, {sure}:\n");
-    writeln!(text, "{}", shrunk.failure.violation).expect("writing to a String cannot fail");
-    text += &story(&shrunk.failure.story, length);
-    writeln!(text, "To repeat: {}", again(&shrunk.failure, control)).expect("writing to a String cannot fail");
-    text
+    say(format!(
+        "\nShrunk in {runs} runs to {left} of {planned} faults ({}), {sure}:",
+        left_out_list(&shrunk.faults_left)
+    ));
+    failure(&shrunk.failure, whole_story);
 }
 
-/// The lines of a story, each indented.
-pub(super) fn story(story: &[String], length: StoryLength) -> String {
-    let skipped = match length {
-        StoryLength::Whole => 0,
-        StoryLength::Last(most) => story.len().saturating_sub(most),
-    };
-    let mut text = String::new();
+pub(super) fn story(story: &[String], is_whole: bool) {
+    let skipped = if is_whole { 0 } else { story.len().saturating_sub(STORY_LINES) };
     if skipped > 0 {
-        writeln!(text, "    … {} lines before (--whole-story shows them)", grouped(skipped as u64))
-            .expect("writing to a String cannot fail");
+        say(format!("    … {skipped} lines before (--whole-story shows them)"));
     }
-    story[skipped..].iter().for_each(|line| writeln!(text, "    {line}").expect("writing to a String cannot fail"));
-    text
+    for line in &story[skipped..] {
+        say(format!("    {line}"));
+    }
 }
 
-fn again(failure: &FailedRun, control: Option<&str>) -> String {
-    let scenario = &failure.scenario;
-    let mut command = format!("make simulate SEED={} WEATHER={}", scenario.seed, weather_name(scenario.weather));
-    if !scenario.left_out.is_empty() {
-        write!(command, " LEAVE_OUT={}", left_out_list(&scenario.left_out)).expect("writing to a String cannot fail");
+impl Scenario {
+    /// The command that plays it, and shrinks it if it fails.
+    pub fn command(&self) -> String {
+        let (lock, weather) = (name_of(&self.lock), name_of(&self.weather));
+        let mut words = vec![format!("make simulate LOCK={lock} SEED={} WEATHER={weather}", self.seed)];
+        words.extend((!self.left_out.is_empty()).then(|| format!("LEAVE_OUT={}", left_out_list(&self.left_out))));
+        words.extend(self.control.map(|control| format!("CONTROL={}", control.name())));
+        words.extend(self.bare.then(|| "ARGS=--bare".to_owned()));
+        words.join(" ")
     }
-    if scenario.layout == Layout::Queue {
-        command += " LOCK=queue";
-    }
-    if scenario.bare {
-        command += " ARGS=--bare";
-    }
-    if let Some(control) = control {
-        write!(command, " CONTROL={control}").expect("writing to a String cannot fail");
-    }
-    command
 }

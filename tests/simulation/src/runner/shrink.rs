@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::{FailedRun, Play, play_guarded};
-use crate::{Control, Scenario};
+use super::{FailedRun, Play};
+use crate::Scenario;
 
 /// How many runs shrinking may take. A plan has some dozens of faults, of which two or three matter. To find them by
 /// halving takes about twice as many runs as there are faults. Then one run for each fault that is left shows that it
@@ -25,10 +25,10 @@ pub struct Shrunk {
 }
 
 /// Leaves out faults of a failing run, many at once first, as long as the same invariant breaks.
-pub fn shrink(play: Play<'_>, failure: &FailedRun, control: Option<Control>, stop: &AtomicBool) -> Shrunk {
+pub fn shrink(play: Play<'_>, failure: &FailedRun, stop: &AtomicBool) -> Shrunk {
     let given = &failure.scenario.left_out;
     let left = (0..failure.faults_planned).filter(|fault| !given.contains(fault)).collect();
-    let mut shrinking = Shrinking { play, control, stop, runs: 0, best: failure.clone(), left };
+    let mut shrinking = Shrinking { play, stop, runs: 0, best: failure.clone(), left };
     let mut width = shrinking.left.len();
     let mut is_minimal = width == 0;
     while width > 0 {
@@ -42,7 +42,6 @@ pub fn shrink(play: Play<'_>, failure: &FailedRun, control: Option<Control>, sto
 
 struct Shrinking<'a> {
     play: Play<'a>,
-    control: Option<Control>,
     stop: &'a AtomicBool,
     runs: u32,
     best: FailedRun,
@@ -74,7 +73,7 @@ impl Shrinking<'_> {
         left_out.extend(&self.left[places]);
         left_out.sort_unstable();
         let scenario = Scenario { left_out, ..self.best.scenario.clone() };
-        let outcome = play_guarded(self.play, &scenario, self.control);
+        let outcome = (self.play)(&scenario);
         let Err(violation) = outcome.verdict else { return Some(false) };
         let same = violation.invariant == self.best.violation.invariant;
         if same {

@@ -26,8 +26,8 @@ pub struct FailedRun {
 pub struct WeatherRuns {
     /// The number of runs.
     pub number: u64,
-    /// For each edge of the state machine, the first run that took it: its place and its seed.
-    pub first: BTreeMap<EdgeKey, (u64, u64)>,
+    /// For each edge of the state machine, the first seed that took it.
+    pub first: BTreeMap<EdgeKey, u64>,
     /// The sum of their tallies. For times without a leader and for overlaps it is the longest one.
     pub tally: RunTally,
 }
@@ -37,12 +37,8 @@ pub struct WeatherRuns {
 pub struct Summary {
     /// The runs of each weather.
     pub weathers: BTreeMap<Weather, WeatherRuns>,
-    /// The runs that broke something, in the order in which they began.
-    pub failures: Vec<FailedRun>,
-    /// Runs that took much longer than all others. They may have ended later.
-    pub endless: Vec<Scenario>,
-    /// How many runs were asked for.
-    pub planned: u64,
+    /// The first run that broke something.
+    pub failure: Option<FailedRun>,
     /// How long it took.
     pub took: Duration,
 }
@@ -53,24 +49,21 @@ impl Summary {
         runs.number += 1;
         add(&mut runs.tally, &outcome.tally);
         for edge in outcome.tally.transitions.keys() {
-            let first = runs.first.entry(*edge).or_insert((place, scenario.seed));
-            *first = (*first).min((place, scenario.seed));
+            let first = runs.first.entry(*edge).or_insert(scenario.seed);
+            *first = scenario.seed.min(*first);
         }
         if let Err(violation) = outcome.verdict {
             let (story, faults_planned) = (outcome.story, outcome.tally.faults_planned);
-            let before = self.failures.partition_point(|failure| failure.place < place);
-            self.failures.insert(before, FailedRun { place, scenario, violation, story, faults_planned });
+            let failure = FailedRun { place, scenario, violation, story, faults_planned };
+            if !failure.is_side_effect() && self.failure.as_ref().is_none_or(|first| place < first.place) {
+                self.failure = Some(failure);
+            }
         }
     }
 
     /// How many runs have ended.
     pub fn runs(&self) -> u64 {
         self.weathers.values().map(|runs| runs.number).sum()
-    }
-
-    /// How many changes of state there were.
-    pub fn transitions(&self) -> u64 {
-        self.weathers.values().flat_map(|runs| runs.tally.transitions.values()).sum()
     }
 
     /// The tally of all weathers together.
@@ -84,7 +77,6 @@ impl Summary {
 fn add(sum: &mut RunTally, one: &RunTally) {
     sum.simulated += one.simulated;
     sum.turns += one.turns;
-    sum.faults_planned += one.faults_planned;
     sum.terms += one.terms;
     for (kind, number) in &one.faults {
         *sum.faults.entry(kind).or_default() += number;

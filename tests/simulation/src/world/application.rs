@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether::election::{AppHealth, Event};
+use bellwether_core::election::{AppHealth, AppHealthCheck, Event};
 
-use super::{World, WorldEvent};
+use super::{Store, World, WorldEvent};
 
 /// The time from the start of a process until the first check of its application has a result.
 const FIRST_CHECK_MIN: Duration = Duration::from_millis(20);
@@ -12,9 +12,9 @@ const FIRST_CHECK_MAX: Duration = Duration::from_secs(1);
 /// One application in this many does not end when it is asked to.
 const STAYS_ONE_IN: u64 = 4;
 
-impl World {
+impl<S: Store> World<S> {
     pub(super) fn schedule_first_app_check(&mut self, node: usize) {
-        if !self.nodes[node].features.is_checked {
+        if !self.nodes[node].features.is_checked() {
             return;
         }
         let life = self.nodes[node].life;
@@ -30,8 +30,8 @@ impl World {
     }
 
     /// The application is unhealthy for one more reason, for this long. Returns whether its health is checked.
-    pub(crate) fn application_falls_ill(&mut self, node: usize, lasts: u64) -> bool {
-        if !self.nodes[node].features.is_checked {
+    pub(super) fn application_falls_ill(&mut self, node: usize, lasts: u64) -> bool {
+        if !self.nodes[node].features.is_checked() {
             return false;
         }
         self.nodes[node].ills += 1;
@@ -47,7 +47,7 @@ impl World {
         }
     }
 
-    pub(super) fn report_health(&mut self, node: usize) {
+    pub(crate) fn report_health(&mut self, node: usize) {
         let it = &self.nodes[node];
         let health = if it.ills == 0 { AppHealth::Healthy } else { AppHealth::Unhealthy };
         if it.process.as_ref().is_some_and(|process| process.looks_at_app) {
@@ -56,32 +56,14 @@ impl World {
     }
 
     /// The candidate is asked to stop, and so is its application, which ends some time later, or never.
-    pub(crate) fn end_application(&mut self, node: usize) {
-        if !self.nodes[node].features.is_checked || self.feature_random.once_in(STAYS_ONE_IN) {
+    pub(super) fn end_application(&mut self, node: usize) {
+        if self.nodes[node].features.application != AppHealthCheck::Checked || self.feature_random.once_in(STAYS_ONE_IN)
+        {
             return;
         }
         let life = self.nodes[node].life;
-        let drain = self.setup.timings.drain_timeout().max(Duration::from_millis(100));
+        let drain = self.nodes[node].timings.drain_timeout().max(Duration::from_millis(100));
         let later = self.feature_random.nanos(Duration::from_millis(1), drain * 3 / 2);
         self.after(later, WorldEvent::Tells { node, life, event: Event::AppExit });
-    }
-
-    /// From now on the health of applications does not change. If all candidates have checked applications, all of
-    /// these stay unhealthy in one run of four. Otherwise at least one candidate that may lead is healthy.
-    pub(super) fn applications_settle(&mut self) {
-        let may_lead: Vec<usize> = (0..self.nodes.len()).filter(|node| !self.nodes[*node].features.observes).collect();
-        let all_are_looked_at = may_lead.iter().all(|node| self.nodes[*node].features.is_checked);
-        let nobody = all_are_looked_at && self.feature_random.once_in(4);
-        // The second process on a copy may have ended for good, so it cannot be the healthy one.
-        let lasting = may_lead.len() - usize::from(self.setup.twin.is_some());
-        let spared = may_lead[self.feature_random.below(lasting)];
-        for node in may_lead {
-            let ill = nobody || (node != spared && self.feature_random.once_in(3));
-            if self.nodes[node].features.is_checked {
-                self.nodes[node].ills = u32::from(ill);
-                self.report_health(node);
-            }
-        }
-        self.all_stay_ill = nobody;
     }
 }

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use bellwether::election::{Event, Instant, OpId, Term, Until};
+use bellwether_core::election::{Event, Instant, OpId, Term, Until};
 
-use super::{World, WorldEvent};
+use super::guardian::{Guardian, GuardianInstant, GuardianOutcome};
+use super::invariants::stops_within_the_stop_time;
+use super::{Store, World, WorldEvent};
+use crate::Control;
 use crate::clock::nanos;
-use crate::guardian::{Guardian, GuardianInstant, GuardianOutcome};
-use crate::invariants::{stops_within_the_stop_time, the_news_stops_the_work};
-use crate::scenario::Control;
 
 /// The time from the order to start until the command runs.
 const STARTS_WITHIN: Duration = Duration::from_millis(200);
@@ -16,14 +16,14 @@ const STARTS_WITHIN: Duration = Duration::from_millis(200);
 /// smallest margin.
 const TIMER_DELAY_MAX: Duration = Duration::from_millis(20);
 /// A guardian notices at most this late that the wall clock has run ahead, because no timer fires for that.
-pub(super) const GUARDIAN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const GUARDIAN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// One command in this many takes its whole stop time to end, or longer.
 const SLOW_ONE_IN: u64 = 4;
 
-impl World {
+impl<S: Store> World<S> {
     pub(super) fn starts_work(&mut self, node: usize, id: OpId, term: Term, until: Until) {
         let life = self.nodes[node].life;
-        let stop_time = self.setup.working_timings.stop_time();
+        let stop_time = self.nodes[node].timings.stop_time();
         let starts = self.now + self.feature_random.nanos(Duration::ZERO, STARTS_WITHIN);
         let earlier = self.nodes[node].guardians.iter().any(|guardian| guardian.life == life);
         assert!(!earlier, "{node} starts work before its earlier work has ended");
@@ -41,7 +41,7 @@ impl World {
 
     pub(super) fn stops_work(&mut self, node: usize, id: OpId, kill_at: Instant) {
         let (life, at) = (self.nodes[node].life, self.moment(node));
-        let stop_time = self.setup.working_timings.stop_time();
+        let stop_time = self.nodes[node].timings.stop_time();
         let kept = self.control == Some(Control::StopTimeKept);
         let kill_at = if kept { kill_at.after(stop_time) } else { kill_at };
         self.record_result(stops_within_the_stop_time(node, at.reading.boot, kill_at, stop_time));
@@ -62,7 +62,7 @@ impl World {
 
     /// The command ends by itself, and its guardian reports it. `fails`: the guardian reports that a hook has failed
     /// instead. Returns whether a command was running.
-    pub(crate) fn work_ends(&mut self, node: usize, fails: bool) -> bool {
+    pub(super) fn work_ends(&mut self, node: usize, fails: bool) -> bool {
         let life = self.nodes[node].life;
         let running = self.nodes[node].guardians.iter_mut().find(|it| it.life == life && it.is_running());
         let Some(guardian) = running else { return false };
@@ -77,7 +77,7 @@ impl World {
     }
 
     fn moment(&mut self, node: usize) -> GuardianInstant {
-        let stop_time = self.setup.working_timings.stop_time();
+        let stop_time = self.nodes[node].timings.stop_time();
         let takes = if self.feature_random.once_in(SLOW_ONE_IN) {
             self.feature_random.nanos(stop_time / 2, stop_time * 2)
         } else {
@@ -88,7 +88,7 @@ impl World {
 
     /// The guardians of a machine look at its clocks, unless the whole guest is stopped.
     pub(super) fn guards(&mut self, node: usize) {
-        if self.nodes[node].guardians.is_empty() || self.nodes[node].pause.is_some_and(|pause| pause.guest) {
+        if self.nodes[node].guardians.is_empty() || self.nodes[node].is_in_stopped_guest() {
             return;
         }
         let at = self.moment(node);
@@ -112,24 +112,15 @@ impl World {
         self.nodes[node].guardians = left;
     }
 
-    /// Checks the work after a turn whose effects have been carried out.
-    pub(super) fn looks_at_stopped_work(&mut self, node: usize) {
-        let it = &self.nodes[node];
-        let running = it.guardians.iter().find(|guardian| guardian.life == it.life && guardian.is_running());
-        let told = self.judge.reported_end(node);
-        let verdict = the_news_stops_the_work(node, running.map(|guardian| guardian.term), told);
-        self.record_result(verdict);
-    }
-
     /// The guest continues after it stood still for so long. Its guardians look at the clocks when their timers fire,
     /// or a moment later at the latest.
     pub(super) fn guest_went_on(&mut self, node: usize, stood_still: u64) {
         if self.nodes[node].guardians.is_empty() {
             return;
         }
-        let margin = self.setup.working_timings.safety_margin();
+        let margin = self.nodes[node].timings.safety_margin();
         if stood_still > nanos(margin / 4) {
-            let most = GUARDIAN_CHECK_INTERVAL + self.setup.working_timings.stop_time() + TIMER_DELAY_MAX;
+            let most = GUARDIAN_CHECK_INTERVAL + self.nodes[node].timings.stop_time() + TIMER_DELAY_MAX;
             let it = &mut self.nodes[node];
             it.guest_excused_until = self.now + it.clock.true_span(most);
         }

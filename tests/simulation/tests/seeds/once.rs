@@ -27,13 +27,13 @@ fn in_a_year_each_scheduled_time_has_one_run_or_a_message() {
 #[cfg(feature = "sabotage")]
 #[test]
 fn every_missing_rule_of_jobs_is_detected() {
-    use bellwether::protections::Protection;
     use simulation::once::ONCE_TRIALS;
+    use simulation::turn_off;
 
     for (protection, seeds) in ONCE_TRIALS {
-        Protection::turn_off(Some(protection));
+        turn_off(Some(protection));
         let found = (0..seeds).find_map(|seed| play(JobPlan::short(seed)).err().map(|broken| (seed, broken.invariant)));
-        Protection::turn_off(None);
+        turn_off(None);
         let (seed, invariant) =
             found.unwrap_or_else(|| panic!("{}: {seeds} seeds, and no violation was detected", protection.name()));
         println!("{}: {} seeds: {invariant}", protection.name(), seed + 1);

@@ -1,12 +1,10 @@
 //! Each weather, with enough seeds to find rare errors.
 
 use std::ops::Range;
-use std::sync::atomic::AtomicBool;
 
 use anyhow::{Result, bail, ensure};
-use bellwether::election::Layout;
-use simulation::runner::{Batch, Coverage, SEEDS_FOR_ALL, play_guarded, weather_name};
-use simulation::{Scenario, Weather, run};
+use simulation::runner::{Batch, Coverage, SEEDS_FOR_ALL};
+use simulation::{Lock, Scenario, Weather, run};
 use support::amount::{number, soak_round};
 
 /// How many seeds `make test` has time for in each weather. A run takes about 90 ms of a core in the dev profile.
@@ -21,99 +19,59 @@ fn seeds() -> Result<Range<u64>> {
     })
 }
 
-fn holds(weather: Weather) -> Result<()> {
-    holds_with(weather, Layout::Key)
-}
-
-fn holds_with(weather: Weather, layout: Layout) -> Result<()> {
-    let seeds = seeds()?;
-    let number = seeds.end - seeds.start;
-    let summary = Batch { layout, ..Batch::of(weather, seeds) }.play(&run, &AtomicBool::new(false), &mut |_| {});
-    if let Some(failure) = summary.failures.first() {
-        let (seed, name) = (failure.scenario.seed, weather_name(weather));
-        let lock = if layout == Layout::Queue { " LOCK=queue" } else { "" };
-        let again = format!("make simulate SEED={seed} WEATHER={name}{lock}");
-        bail!(
-            "seed {seed} broke {}\n{}\nTo repeat and shrink it: {again}",
-            failure.violation,
-            failure.story.join("\n")
-        );
+fn holds(lock: Lock, weather: Weather) -> Result<()> {
+    let batch = Batch::of(Scenario::of_seed(lock, 0, weather), seeds()?);
+    let summary = batch.play(&run);
+    if let Some(failure) = &summary.failure {
+        let (story, again) = (failure.story.join("\n"), failure.scenario.command());
+        bail!("{}\n{story}\nTo repeat and shrink it: {again}", failure.violation);
     }
-    let total = summary.total();
-    ensure!(summary.runs() == number, "{} runs of {number} seeds", summary.runs());
-    ensure!(total.terms >= number, "too few runs had a leader: {} terms", total.terms);
-    let coverage = Coverage::of(&summary, layout);
-    ensure!(coverage.unlisted.is_empty(), "edges that are not in the list: {:?}", coverage.unlisted);
-    let all_are_due = number >= SEEDS_FOR_ALL;
-    ensure!(!all_are_due || coverage.unseen.is_empty(), "edges that were never taken: {:?}", coverage.unseen);
-    println!("{} transitions, {} terms, {:?}", summary.transitions(), total.terms, summary.took);
+    let terms = summary.total().terms;
+    ensure!(summary.runs() == batch.seeds, "{weather:?}: {} runs of {} seeds", summary.runs(), batch.seeds);
+    ensure!(terms > batch.seeds, "{weather:?}: too few runs had a leader: {terms} terms");
+    if let Some(Coverage { unseen, unlisted }) = Coverage::of(&summary, lock) {
+        ensure!(unlisted.is_empty(), "edges that are not in the list: {unlisted:?}");
+        ensure!(batch.seeds < SEEDS_FOR_ALL || unseen.is_empty(), "edges that were never taken: {unseen:?}");
+    }
+    println!("{weather:?}: {terms} terms, {:?}", summary.took);
     Ok(())
 }
 
 #[test]
-fn no_storm_makes_two_leaders() -> Result<()> {
-    holds(Weather::Storm)
+fn no_weather_breaks_an_invariant_of_the_key_in_etcd() -> Result<()> {
+    Lock::Etcd.weathers().into_iter().try_for_each(|weather| holds(Lock::Etcd, weather))
 }
 
 #[test]
-fn no_storm_makes_two_leaders_of_a_queue() -> Result<()> {
-    holds_with(Weather::Storm, Layout::Queue)
+fn no_storm_or_operator_breaks_an_invariant_of_the_queue() -> Result<()> {
+    [Weather::Storm, Weather::Operators].into_iter().try_for_each(|weather| holds(Lock::Queue, weather))
 }
 
 #[test]
-fn no_operator_makes_two_leaders_of_a_queue() -> Result<()> {
-    holds_with(Weather::Operators, Layout::Queue)
+fn no_weather_breaks_an_invariant_of_the_lease() -> Result<()> {
+    Lock::Lease.weathers().into_iter().try_for_each(|weather| holds(Lock::Lease, weather))
 }
 
 #[test]
-fn no_operator_makes_two_leaders_for_longer_than_a_watch_event_takes() -> Result<()> {
-    holds(Weather::Operators)
-}
-
-#[test]
-fn no_old_server_makes_two_leaders_for_longer_than_a_watch_event_takes() -> Result<()> {
-    holds(Weather::OldRevokes)
-}
-
-#[test]
-fn no_fading_network_makes_two_leaders() -> Result<()> {
-    holds(Weather::Fading)
-}
-
-#[test]
-fn no_late_answer_makes_two_leaders() -> Result<()> {
-    holds(Weather::Handovers)
-}
-
-#[test]
-fn no_restart_makes_two_leaders() -> Result<()> {
-    holds(Weather::Restarts)
-}
-
-#[test]
-fn no_second_process_on_a_copy_leads_beside_the_first_for_longer_than_until() -> Result<()> {
-    holds(Weather::Copies)
-}
-
-#[test]
-fn no_long_line_makes_two_leaders() -> Result<()> {
-    holds(Weather::LongLines)
-}
-
-#[test]
-fn no_rolling_update_changes_the_leader_more_than_twice() -> Result<()> {
-    holds(Weather::Updates)
-}
-
-#[test]
-fn the_same_seed_tells_the_same_story() {
-    for weather in simulation::runner::WEATHERS {
-        for seed in 0..2 {
-            let scenario = Scenario::of_seed(seed, weather);
-            let (first, again) = (play_guarded(&run, &scenario, None), play_guarded(&run, &scenario, None));
-            assert!(!first.story.is_empty(), "a run without a story cannot be compared");
-            assert_eq!(first.story, again.story, "{scenario:?}");
-            assert_eq!(first.tally, again.tally, "{scenario:?}");
+fn the_same_seed_tells_the_same_story_and_has_the_same_plan_without_its_faults() {
+    for lock in [Lock::Etcd, Lock::Lease] {
+        for weather in lock.weathers() {
+            let scenario = Scenario::of_seed(lock, 5, weather);
+            let (first, again) = (run(&scenario), run(&scenario));
+            assert!(!first.story.is_empty() && !first.tally.faults.is_empty(), "nothing happens in {scenario:?}");
+            assert_eq!((&first.story, &first.tally), (&again.story, &again.tally), "{scenario:?}");
+            let calm = run(&Scenario { left_out: (0..first.tally.faults_planned).collect(), ..scenario });
+            assert_eq!((calm.verdict, calm.tally.faults_planned), (Ok(()), first.tally.faults_planned));
+            assert!(calm.tally.faults.is_empty());
         }
+    }
+}
+
+#[test]
+fn without_faults_the_first_leader_of_a_lease_stays() {
+    for seed in 0..20 {
+        let storm = Scenario::of_seed(Lock::Lease, seed, Weather::Storm);
+        let calm = run(&Scenario { left_out: (0..100).collect(), bare: true, ..storm });
+        assert_eq!((calm.verdict, calm.tally.terms), (Ok(()), 1), "seed {seed}");
     }
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether::election::Until;
-use bellwether::once::CommandOutcome;
+use bellwether_core::election::Until;
+use bellwether_core::once::CommandOutcome;
 
 use super::{JobWorld, JobWorldEvent, RunningCommand};
 

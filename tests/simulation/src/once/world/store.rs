@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether::election::Reading;
-use bellwether::once::{Grant, JobRecord, Reply, RunState, StartVerdict, rules};
-use bellwether::protections::Protection;
+use bellwether_core::election::Reading;
+use bellwether_core::once::{Grant, JobRecord, Reply, RunState, StartVerdict, rules};
+use bellwether_core::protections::Protection;
 
 use super::{ANSWER_TIMEOUT, JobWorld, JobWorldEvent, LATE_MESSAGE_DELAY_MAX, MESSAGE_DELAY_MAX, StoreRequest};
 use crate::clock::nanos;

@@ -1,0 +1,81 @@
+//! What operators do to the keys by hand.
+
+use std::time::Duration;
+
+use bellwether_core::election::{Call, Identity, LeaseId};
+
+use super::MemberTurn;
+use super::OperatorFault;
+use crate::clock::nanos;
+use crate::etcd::{ClientRequest, OperatorAction, Ticket};
+use crate::etcd_lock::{EtcdWorld, EtcdWorldEvent};
+
+/// The lease that an operator attaches a lock key to.
+const OPERATOR_LEASE: LeaseId = LeaseId(1);
+/// The shortest TTL that etcd grants.
+const OPERATOR_LEASE_TTL: Duration = Duration::from_secs(2);
+/// The ticket of an operator's requests. Nothing waits for their answers.
+const OPERATOR_TICKET: Ticket = Ticket(0);
+
+impl EtcdWorld {
+    /// Returns whether there was something to do, and an etcd leader to do it.
+    pub(super) fn operator_fault(&mut self, fault: OperatorFault) -> bool {
+        let lock = self.store.cluster.lock().cloned();
+        let holder = Identity::new("operator");
+        match (fault, lock) {
+            (OperatorFault::DeleteLock, Some(_)) => self.operates_on_lock(OperatorAction::DeleteLock),
+            (OperatorFault::RevokeLease, Some(lock)) => {
+                lock.lease.is_some_and(|lease| self.operates_on_lock(OperatorAction::Revoke(lease)))
+            }
+            (OperatorFault::PutOverLock { keep_lease: true }, Some(lock)) => {
+                self.operates_on_lock(OperatorAction::PutLock { holder, lease: lock.lease })
+            }
+            (OperatorFault::PutOverLock { keep_lease: false }, Some(_)) => {
+                let Some(leader) = self.store.cluster.leader() else { return false };
+                let call = Call::Grant { lease: OPERATOR_LEASE, ttl: OPERATOR_LEASE_TTL };
+                self.store.cluster.ask(
+                    self.now,
+                    leader,
+                    OPERATOR_TICKET,
+                    ClientRequest::Call { identity: holder.clone(), queued: None, call },
+                );
+                self.operates_on_lock(OperatorAction::PutLock { holder, lease: Some(OPERATOR_LEASE) })
+            }
+            (OperatorFault::PutWithoutLease { clear_after }, _) => {
+                self.after(nanos(clear_after), EtcdWorldEvent::MemberTurns(MemberTurn::LockIsCleared));
+                self.operates_on_lock(OperatorAction::PutLock { holder, lease: None })
+            }
+            (OperatorFault::OtherLayout { lasts }, _) => {
+                self.after(nanos(lasts), EtcdWorldEvent::MemberTurns(MemberTurn::OtherLayoutGoes));
+                self.store.cluster.operate(self.now, OperatorAction::OtherLayout { is_there: true })
+            }
+            (OperatorFault::DeleteCandidate { who }, _) => {
+                let identity = self.nodes[self.one_node(who)].identity.clone();
+                self.store.cluster.operate(self.now, OperatorAction::DeleteCandidate(identity))
+            }
+            (OperatorFault::DeleteLock | OperatorFault::RevokeLease | OperatorFault::PutOverLock { .. }, None) => false,
+        }
+    }
+
+    fn operates_on_lock(&mut self, operation: OperatorAction) -> bool {
+        self.store.judge.record_operator_action(self.now);
+        self.store.cluster.operate(self.now, operation)
+    }
+
+    /// The operator repeats this until the key is gone.
+    pub(super) fn stops_other_layout(&mut self) {
+        if self.store.cluster.vetoes().other_layout {
+            self.store.cluster.operate(self.now, OperatorAction::OtherLayout { is_there: false });
+            self.after(nanos(Duration::from_millis(200)), EtcdWorldEvent::MemberTurns(MemberTurn::OtherLayoutGoes));
+        }
+    }
+
+    /// A lock without a lease blocks all candidates until it is deleted. The operator repeats this until it is gone.
+    pub(super) fn clears_lock_without_lease(&mut self) {
+        if self.store.cluster.lock().is_none_or(|lock| lock.lease.is_some()) {
+            return;
+        }
+        self.operates_on_lock(OperatorAction::DeleteLock);
+        self.after(nanos(Duration::from_millis(200)), EtcdWorldEvent::MemberTurns(MemberTurn::LockIsCleared));
+    }
+}

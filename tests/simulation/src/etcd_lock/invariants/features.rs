@@ -1,0 +1,206 @@
+//! The invariants of what candidates have besides their election: work, applications, and observers.
+
+use std::time::Duration;
+
+use bellwether_core::election::{AppHealth, Call, LockKey, Revision, Term};
+
+use super::{Answering, InvariantResult, Judge, broken};
+use crate::world::Node;
+
+/// A command that exists at this instant, or a part of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Alive {
+    node: usize,
+    life: u64,
+    term: Term,
+}
+
+const CHILD_INVARIANT: &str = "child_runs_only_inside_a_term";
+
+impl Judge {
+    /// Checks the commands and applications of all candidates at one instant, after [`Judge::look`].
+    pub(crate) fn check_work_and_applications(
+        &self,
+        now: u64,
+        nodes: &[Node],
+        lock: Option<&LockKey>,
+    ) -> InvariantResult {
+        for one in self.answering() {
+            only_the_healthy_lead(*one, &nodes[one.node])?;
+        }
+        if nodes.iter().all(|node| node.guardians.is_empty()) {
+            return Ok(());
+        }
+        let mut rightful = Vec::new();
+        for one in alive(nodes) {
+            let until = self.superseded[one.node].or_else(|| self.is_off(one.term.token));
+            if let Some(taken) = until {
+                work_ends_with_the_news_and_the_stop_time(now, one, taken, &nodes[one.node])?;
+            } else if now > nodes[one.node].guest_excused_until {
+                rightful.push(one);
+            }
+        }
+        self.child_runs_only_inside_a_term(&rightful, lock)
+    }
+
+    /// A command acts in the name of a term. Two commands at once write the same data, and a command next to a later
+    /// leader writes without that leader's knowledge. So nothing of it may be left when another candidate may lead. It
+    /// is asked to end, and killed, so early that `until` and the stop time are over before the lease is.
+    fn child_runs_only_inside_a_term(&self, alive: &[Alive], lock: Option<&LockKey>) -> InvariantResult {
+        if let [one, other, ..] = alive {
+            return broken(CHILD_INVARIANT, format!("{one:?} and {other:?} at once"));
+        }
+        let Some(one) = alive.first() else { return Ok(()) };
+        let later = self.answering().iter().find(|other| {
+            other.term != one.term && !self.is_excused(other.term) && self.superseded[other.node].is_none()
+        });
+        if let Some(later) = later {
+            return broken(CHILD_INVARIANT, format!("{one:?} beside {later:?}"));
+        }
+        if lock.is_none_or(|lock| lock.create_revision != one.term.token) {
+            return broken(CHILD_INVARIANT, format!("{one:?}, the key is {lock:?}"));
+        }
+        Ok(())
+    }
+
+    /// A candidate's call leaves.
+    pub(crate) fn check_call(&self, nodes: &[Node], node: usize, call: &Call, now: u64) -> InvariantResult {
+        let it = &nodes[node];
+        if it.features.observes {
+            observers_only_look_on(node, call)?;
+        }
+        let lock = self.lock.as_ref();
+        let token = match call {
+            Call::DeleteLock { create_revision, .. } => Some(*create_revision),
+            Call::Revoke { lease } => lock.filter(|lock| lock.lease == Some(*lease)).map(|lock| lock.create_revision),
+            Call::Probe
+            | Call::Grant { .. }
+            | Call::Observe { .. }
+            | Call::Register { .. }
+            | Call::Unregister { .. }
+            | Call::Claim { .. }
+            | Call::Resume { .. }
+            | Call::Announce { .. }
+            | Call::MarkReset { .. }
+            | Call::Confirm => None,
+        };
+        let Some(token) = token.filter(|token| lock.is_some_and(|lock| lock.create_revision == *token)) else {
+            return Ok(());
+        };
+        work_is_gone_before_the_lock(nodes, node, token)?;
+        lock_is_held_until_the_application_has_gone(it, node, now)
+    }
+}
+
+fn alive(nodes: &[Node]) -> impl Iterator<Item = Alive> + '_ {
+    // A command in a stopped guest does nothing.
+    let moving = nodes.iter().enumerate().filter(|(_, it)| !it.is_in_stopped_guest());
+    moving.flat_map(|(node, it)| {
+        let there = it.guardians.iter().filter(|guardian| guardian.is_alive());
+        there.map(move |guardian| Alive { node, life: guardian.life, term: guardian.term })
+    })
+}
+
+/// The other half of the same invariant: a candidate that releases the lock on purpose does so only when nothing of its
+/// work is left.
+fn work_is_gone_before_the_lock(nodes: &[Node], node: usize, token: Revision) -> InvariantResult {
+    match alive(nodes).find(|one| one.node == node && one.term.token == token) {
+        Some(one) => broken(CHILD_INVARIANT, format!("{node} lets go of {token}, and there is {one:?}")),
+        None => Ok(()),
+    }
+}
+
+/// If another writer has removed the lock, the work stops when the watch reports it. If the report never comes, the
+/// work stops by itself before the confirmed lease would have ended. The limit is the same as for answers, because the
+/// answers of a candidate with work end earlier by the stop time.
+fn work_ends_with_the_news_and_the_stop_time(now: u64, one: Alive, taken_at: u64, node: &Node) -> InvariantResult {
+    let timings = node.timings;
+    let most = node.clock.true_span(timings.lease_ttl() - timings.safety_margin() * 3 / 4);
+    if now <= (taken_at + most).max(node.guest_excused_until) {
+        return Ok(());
+    }
+    let since = Duration::from_nanos(now - taken_at);
+    broken("work_ends_with_the_news_and_the_stop_time", format!("{one:?}, taken away {since:?} ago"))
+}
+
+/// The work is asked to stop in the same turn in which the watch reports the end of the term.
+pub(crate) fn the_news_stops_the_work(node: usize, running: Option<Term>, told: Option<Revision>) -> InvariantResult {
+    match running {
+        Some(term) if told == Some(term.token) => {
+            broken("the_news_stops_the_work", format!("{node} has been told that {term} is over, and its command runs"))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// The leader gets all the traffic, so its application must be able to serve it. An application that has not been
+/// checked yet may only lead if its candidate resumes a term.
+fn only_the_healthy_lead(one: Answering, node: &Node) -> InvariantResult {
+    let Some(process) = node.process.as_ref().filter(|_| node.features.is_checked()) else { return Ok(()) };
+    match process.shown {
+        Some(AppHealth::Healthy) => Ok(()),
+        None if process.resumes => Ok(()),
+        shown @ (Some(AppHealth::Unhealthy | AppHealth::NotStarted) | None) => {
+            broken("only_the_healthy_lead", format!("{} leads {}, its application: {shown:?}", one.node, one.term))
+        }
+    }
+}
+
+/// The application acts on a 200. So a candidate that is asked to stop keeps the lock until its application has ended,
+/// or has had its time to do so.
+fn lock_is_held_until_the_application_has_gone(it: &Node, node: usize, now: u64) -> InvariantResult {
+    let Some(process) = it.process.as_ref().filter(|_| it.features.is_checked()) else { return Ok(()) };
+    let Some(told) = process.stop_told.filter(|_| !process.app_gone) else { return Ok(()) };
+    let reading = it.clock.reading(now).boot;
+    if reading >= told.after(it.timings.drain_timeout()) {
+        return Ok(());
+    }
+    let what = format!("{node} lets go at {reading:?}, told to stop at {told:?}, and its application is there");
+    broken("lock_is_held_until_the_application_has_gone", what)
+}
+
+/// An observer sends only reads to etcd, and no candidate waits for it.
+fn observers_only_look_on(node: usize, call: &Call) -> InvariantResult {
+    match call {
+        Call::Probe | Call::Observe { .. } => Ok(()),
+        Call::Grant { .. }
+        | Call::Register { .. }
+        | Call::Unregister { .. }
+        | Call::Claim { .. }
+        | Call::Resume { .. }
+        | Call::Announce { .. }
+        | Call::MarkReset { .. }
+        | Call::Confirm
+        | Call::DeleteLock { .. }
+        | Call::Revoke { .. } => broken("observers_only_look_on", format!("{node} sends {call:?}")),
+    }
+}
+
+/// An observer exists to know the leader.
+pub(crate) fn observers_name_the_leader(nodes: &[Node], leader: usize) -> InvariantResult {
+    for (place, node) in nodes.iter().enumerate().filter(|(_, node)| node.features.observes) {
+        let named = node.process.as_ref().and_then(|process| process.published.leader.as_ref());
+        if named.is_none_or(|named| named.identity != nodes[leader].identity) {
+            let named = named.map(|named| &named.identity);
+            return broken("observers_name_the_leader", format!("{leader} leads, {place} names {named:?}"));
+        }
+    }
+    Ok(())
+}
+
+/// A leader whose command does not run is of no use.
+pub(crate) fn leader_works_at_rest(node: &Node, leader: usize) -> InvariantResult {
+    if node.running_work().is_some() || !node.features.works {
+        return Ok(());
+    }
+    broken("leader_works_at_rest", format!("{leader} leads, and its command does not run: {:?}", node.guardians))
+}
+
+/// A candidate whose application cannot serve does not lead, even if no other candidate can lead either.
+pub(crate) fn nobody_leads_when_all_are_ill(leads: bool, nodes: &[Node]) -> InvariantResult {
+    if !leads {
+        return Ok(());
+    }
+    let states: Vec<String> = nodes.iter().map(Node::describe).collect();
+    broken("nobody_leads_when_all_are_ill", states.join(", "))
+}

@@ -1,0 +1,63 @@
+//! What a store adds to a world of machines.
+
+use bellwether_core::election::{Effect, Event, Settings, Timings};
+
+use super::World;
+use crate::Scenario;
+
+/// A store with everything that depends on it: its servers, the network to them, the adapter in each process, its
+/// faults and its invariants.
+pub(crate) trait Store: Sized {
+    /// What happens in the store and on the way to it.
+    type Event;
+    /// A fault of the plan. It may be a [`super::MachineFault`] with its target.
+    type Fault: Copy + std::fmt::Debug;
+
+    /// More effects than this from one input mean a loop inside the candidate.
+    const EFFECTS_MAX: usize;
+    /// More events than this in one run mean that the simulated time hardly advances.
+    const EVENTS_MAX: u64;
+
+    /// The world of a scenario, with its first events.
+    fn world(scenario: &Scenario) -> World<Self>;
+
+    /// Plays the whole run: the faults, and a time without faults.
+    fn play(world: &mut World<Self>);
+
+    fn handle_event(world: &mut World<Self>, event: Self::Event);
+
+    /// Carries out a fault, and returns the name of its kind. `None`: it had no target, and does not count.
+    fn inject_fault(world: &mut World<Self>, fault: Self::Fault) -> Option<&'static str>;
+
+    /// Checks the invariants. This happens right before and right after each event.
+    fn look(world: &mut World<Self>);
+
+    /// When the servers next do something by themselves, if they have an agenda of their own.
+    fn next_at(&self) -> Option<u64> {
+        None
+    }
+
+    /// The time of [`Self::next_at`] has come.
+    fn advance(&mut self, _now: u64) {}
+
+    // ---- the adapter, in the order of a process's life
+
+    /// Returns the settings of the new process. The machine adds what its features need.
+    fn process_starts(world: &mut World<Self>, node: usize, timings: Timings, seed: u64) -> Settings;
+
+    /// Whether the adapter passes this event to the candidate, at the moment when it takes the event from its queue.
+    fn takes(world: &mut World<Self>, node: usize, event: &Event) -> bool;
+
+    /// The candidate is about to handle this event, or only its deadline.
+    fn turn_begins(world: &mut World<Self>, node: usize, event: Option<&Event>);
+
+    fn view_is_published(_world: &mut World<Self>, _node: usize) {}
+
+    /// Carries out an effect that leaves the machine.
+    fn carry_out(world: &mut World<Self>, node: usize, effect: Effect);
+
+    fn effects_are_done(_world: &mut World<Self>, _node: usize) {}
+
+    /// The connections of the process are closed. What it has sent is still under way.
+    fn process_ends(world: &mut World<Self>, node: usize);
+}
