@@ -35,6 +35,9 @@ WEATHER ?=
 LEAVE_OUT ?=
 CONTROL ?=
 
+# The part of the mutants that `make mutants` tries: 0/40 is the first of 40. Empty: all, which takes hours.
+SHARD ?=
+
 # The command that builds the image, the image's name, and the architecture for `make image-archive`.
 IMAGE_BUILDER ?= docker build
 IMAGE ?= bellwether:$(VERSION)
@@ -54,7 +57,7 @@ help: ## Show this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@printf '\nVariables: SCENARIO=kill|pause|resign|term|etcd-restart (demo)  ETCD=etcd|etcd-3.6 (demo, test, faults)  KUBERNETES=kubernetes|kubernetes-newest (test)  DURATION=… SEED=… ONLY=… (faults, soak)\n'
 	@printf '           SEEDS=… SEED=… WEATHER=storm|operators|old-revokes|fading|handovers|restarts|copies|long-lines|updates|overload LEAVE_OUT=… CONTROL=… LOCK=lease|queue (simulate)\n'
-	@printf '           ARGS=… (demo, check, test, bench, bench-push, bench-once, simulate)  IMAGE=name:tag ARCH=amd64|arm64 (image, image-archive)\n'
+	@printf '           ARGS=… (demo, check, test, bench, bench-push, bench-once, simulate, mutants)  SHARD=0/40 (mutants)  IMAGE=name:tag ARCH=amd64|arm64 (image, image-archive)\n'
 	@printf '\nMissing tools are fetched, and kept in ~/.cache/bellwether.\n'
 
 .PHONY: demo
@@ -89,6 +92,10 @@ simulate-once: ## Simulate crontabs, for example SEEDS=10000 (ARGS=--help; CONTR
 	@$(WITH) protoc -- cargo run --quiet --locked --profile simulate --package simulation --bin simulate-once \
 	  $(if $(CONTROL),--features sabotage) -- --seeds '$(SEEDS)' $(if $(CONTROL),--control '$(CONTROL)') $(ARGS)
 
+.PHONY: mutants
+mutants: ## Change the core in small ways, and list the changes that its tests miss (SHARD=0/40: one part; ARGS='--file rules.rs')
+	@$(WITH) mutants -- cargo mutants --package bellwether-core $(if $(SHARD),--shard $(SHARD)) $(ARGS)
+
 .PHONY: faults
 faults: ## Break sidecars and etcd at random for DURATION (10m); SEED repeats the order; report and picture in target/faults
 	@$(WITH) protoc $(ETCD) faults -- env BELLWETHER_FAULTS_DURATION=$(DURATION) BELLWETHER_FAULTS_SEED=$(SEED) \
@@ -97,15 +104,15 @@ faults: ## Break sidecars and etcd at random for DURATION (10m); SEED repeats th
 	  --exact mixed::whatever_breaks_alone_or_together_at_most_one_leads_and_somebody_leads_again --nocapture
 
 .PHONY: lint
-lint: ## Check formatting, clippy, dependencies, the core's purity, scripts, YAML, charts and manifests, spelling
+lint: ## Check formatting, clippy, dependencies, scripts, YAML, charts and manifests, spelling
 	@$(WITH) protoc helm kubectl lint -- scripts/lint.sh
 
 .PHONY: generate
-generate: ## Update the generated files that `make lint` compares: the charts' READMEs and the manifests
+generate: ## Update the generated files that `make lint` compares: the charts' values, schemas and READMEs, and the manifests
 	@$(WITH) helm kubectl lint -- scripts/lint-charts.sh --write
 
 .PHONY: bench
-bench: build image-binary ## Compare with peers in 45 minutes: writes docs/benchmarks.md (ARGS=--quick: short test; ARGS=--help)
+bench: build image-binary ## Compare with peers in 45 minutes: writes the figures of docs/benchmarks.md (ARGS=--quick: short test; ARGS=--help)
 	@$(WITH) protoc etcd-3.6 kubernetes contestants faults -- env BELLWETHER_BIN=target/release/bellwether \
 	  cargo run --quiet --locked --profile measure --package compare -- $(ARGS)
 
