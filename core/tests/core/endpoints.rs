@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Answer, Body, CallErrorKind, ClusterId, EndpointHealth, EndpointId, EtcdEvent, EtcdKeys, Event, Identity, Layout,
-    LeaseId, LockKind, NotLeading, Notice, OpId, Operation, PublicState, Reason, Settings, Timings, TimingsRequest,
-    WatchTarget, WatchedChange,
+    Answer, Body, Call, CallErrorKind, ClusterId, Effect, EndpointHealth, EndpointId, EtcdEffect, EtcdEvent, EtcdKeys,
+    Event, Identity, Layout, LeaseId, LockKind, NotLeading, Notice, OpId, Operation, PublicState, Reason, Settings,
+    Timings, TimingsRequest, WatchTarget, WatchedChange,
 };
 
 use crate::etcd::EtcdModel;
@@ -414,4 +414,58 @@ fn the_check_of_a_refused_endpoint_counts_although_it_makes_a_new_connection() {
     scene.event(EtcdEvent::Connected(EndpointId(1)));
     scene.answer(Operation::Confirm);
     assert_eq!(scene.view().endpoints[1].health, EndpointHealth::Answering);
+}
+
+#[test]
+fn an_endpoint_is_probed_often_until_it_has_answered_and_less_often_when_it_fails_later() {
+    let mut scene = CandidateTest::with_endpoints(2);
+    let probes_in_ten_seconds = |scene: &mut CandidateTest| {
+        scene.turns.clear();
+        scene.live(K * 2);
+        let is_probe = |effect: &&Effect| matches!(effect, Effect::Etcd(EtcdEffect::Request(request)) if request.call == Call::Probe && request.endpoint == EndpointId(1));
+        scene.turns.iter().flatten().filter(is_probe).count()
+    };
+    scene.is_down = Some(EndpointId(1));
+    assert_eq!(probes_in_ten_seconds(&mut scene), 20);
+    scene.is_down = None;
+    scene.live(T);
+    scene.is_down = Some(EndpointId(1));
+    scene.live(PROBED_WITHIN);
+    assert_eq!(probes_in_ten_seconds(&mut scene), 2);
+}
+
+#[test]
+fn a_new_connection_gets_one_check_and_an_earlier_check_shows_nothing_about_it() {
+    let mut scene = CandidateTest::with_endpoints(2).heir();
+    scene.event(EtcdEvent::Connected(EndpointId(1)));
+    scene.wake();
+    assert_eq!(scene.count_pending(Operation::Confirm), 1);
+    let check = scene.take(Operation::Confirm);
+    let of_the_old_connection = scene.apply(&check);
+    scene.event(EtcdEvent::Connected(EndpointId(1)));
+    scene.event(of_the_old_connection);
+    scene.rival_dies();
+    assert!(!scene.is_pending(Operation::Claim));
+    scene.answer(Operation::Confirm);
+    assert!(scene.is_pending(Operation::Claim));
+}
+
+#[test]
+fn a_key_that_no_endpoint_shows_any_more_is_registered_again_at_once() {
+    let mut scene = CandidateTest::with_endpoints(2).heir();
+    scene.etcd.operator_deletes_candidate(&Identity::new(ME));
+    scene.event(EtcdEvent::Connected(EndpointId(1)));
+    scene.answer_all();
+    assert!(scene.etcd.candidate(&Identity::new(ME)).is_some());
+    assert_eq!(scene.told(|notice| matches!(notice, Notice::EndpointRefused { .. })), 0);
+}
+
+#[test]
+fn a_candidate_that_has_registered_in_the_smaller_store_starts_over_in_the_larger_one() {
+    for (seed, other) in (0..4).flat_map(|seed| (0..3).map(move |other| (seed, other))) {
+        let mut scene = CandidateTest::with(TimingsRequest::default(), 3, seed);
+        scene.other_cluster = Some((EndpointId(other), same_id()));
+        scene.live(K);
+        assert!(scene.leads() && scene.my_lock().is_some(), "seed {seed}, endpoint {other}: {:?}", scene.view());
+    }
 }

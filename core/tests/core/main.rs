@@ -20,6 +20,7 @@ mod publication;
 mod queue;
 mod random_walks;
 mod renewal;
+mod reporting;
 mod scene;
 mod standing_down;
 mod turn;

@@ -1,8 +1,8 @@
 //! In a queue, a candidate that may not lead has no key, and no candidate leads with a key that it is deleting.
 
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, ClusterId, EndpointId, EtcdEvent, EtcdKeys, Event, Identity, Layout, LockKind,
-    NotLeading, Notice, Operation, Settings, Timings, TimingsRequest,
+    AppHealth, AppHealthCheck, ClusterId, EndpointId, EtcdEvent, EtcdKeys, Event, Identity, Layout, LeaseId, LockKind,
+    NotLeading, Notice, Operation, PublicState, Reason, Settings, Timings, TimingsRequest,
 };
 
 use crate::etcd::EtcdModel;
@@ -123,4 +123,32 @@ fn answers_from_before_the_delete_of_a_key_make_no_leader() {
     assert!(!scene.leads());
     scene.live(T);
     assert!(scene.leads());
+}
+
+#[test]
+fn the_next_in_the_queue_leads_with_one_read_and_the_one_behind_it_moves_up() {
+    let mut scene = queued(1, AppHealthCheck::NotChecked).third();
+    scene.rival_dies();
+    scene.live(K);
+    assert!(!scene.leads());
+    scene.etcd.revoke(LeaseId(4712));
+    scene.catch_up();
+    scene.answer(Operation::Observe);
+    assert_eq!(scene.transitions(), [(PublicState::Leading, Reason::Claimed)]);
+}
+
+#[test]
+fn a_candidate_that_resigned_stays_out_for_the_cool_down_unless_the_queue_is_empty() {
+    for (has_rival, absence) in [(true, K), (false, MILLI * 1000)] {
+        let mut scene = queued(1, AppHealthCheck::NotChecked).leader();
+        if has_rival {
+            scene.rival_registers(RIVAL, RIVAL_LEASE);
+        }
+        scene.event(Event::Resign { cooldown: K });
+        scene.settle_answers();
+        scene.live(absence - MILLI);
+        assert_eq!(scene.etcd.candidates_total(), usize::from(has_rival));
+        scene.live(MILLI);
+        assert_eq!(scene.etcd.candidates_total(), usize::from(has_rival) + 1);
+    }
 }

@@ -255,6 +255,7 @@ impl CandidateTest {
             }
             match self.candidate.poll_timeout() {
                 Some(at) if at.nanos() <= end => {
+                    self.assert_nothing_is_due_before(at);
                     self.move_clock_to(at.nanos());
                     self.wake();
                 }
@@ -268,6 +269,16 @@ impl CandidateTest {
             }
         }
         panic!("more than {TIMEOUTS_MAX} timeouts in {duration:?}");
+    }
+
+    /// The driver sleeps until the deadline. So whatever the candidate reports a moment earlier, it would report late.
+    fn assert_nothing_is_due_before(&mut self, deadline: Instant) {
+        let before = self.notices.len();
+        self.move_clock_to(deadline.nanos() - 1);
+        if self.view().lead.is_none() || self.leads() {
+            self.wake();
+            assert_eq!(self.notices[before..], [], "the candidate had no deadline for this");
+        }
     }
 
     fn move_clock_to(&mut self, boot: u64) {

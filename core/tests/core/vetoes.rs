@@ -1,8 +1,8 @@
 //! No candidate leads beside keys of the other layout, or in a store that is marked as reset for its epoch.
 
 use bellwether_core::election::{
-    AppHealthCheck, CallErrorKind, EndpointId, Epoch, Identity, LockKind, NotLeading, Operation, PublicState, Reason,
-    Settings, Timings, TimingsRequest, Vetoes, WatchTarget,
+    AppHealthCheck, CallErrorKind, EndpointId, Epoch, Identity, LockKind, NotLeading, Notice, Operation, PublicState,
+    Reason, Settings, Timings, TimingsRequest, Vetoes, WatchTarget,
 };
 
 use crate::etcd::EtcdModel;
@@ -109,4 +109,26 @@ fn one_answer_of_another_store_leaves_no_mark_in_the_right_one() {
     scene.etcd = read_a_wiped_store(&mut scene);
     scene.live(T * 2);
     assert_eq!(scene.etcd.vetoes.reset_in, None);
+}
+
+#[test]
+fn a_veto_is_reported() {
+    let notices = [Notice::OtherLayout, Notice::ResetMarkFound { epoch: Epoch(0) }];
+    for ((vetoes, ..), expected) in VETOES.into_iter().zip(notices) {
+        let mut scene = CandidateTest::new().heir();
+        scene.etcd.vetoes = vetoes;
+        scene.live(T);
+        assert!(scene.told(|notice| *notice == expected) > 0 && scene.view().leader.is_some());
+    }
+}
+
+#[test]
+fn a_barred_candidate_replaces_only_the_mark_of_a_lower_epoch() {
+    for (marked, expected) in [(0, 1), (2, 2)] {
+        let mut scene = CandidateTest::of(with_epoch(1)).heir();
+        scene.etcd.wipe();
+        scene.etcd.vetoes.reset_in = Some(Epoch(marked));
+        scene.live(T * 3);
+        assert_eq!(scene.etcd.vetoes.reset_in, Some(Epoch(expected)));
+    }
 }

@@ -2,13 +2,17 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Identity, NotedStandby, PodRevision, Settings};
+use bellwether_core::election::{Event, Identity, NotedStandby, PodRevision, Settings};
 
 use super::api_server::ApiServerModel;
 use super::stage::{CLAIM_DELAY_MAX, LeaseCandidateTest, ME, MILLI, QUEUED_CLAIM_DELAY_MAX, RIVAL, T, settings};
 
 fn standby(name: &str) -> NotedStandby {
     NotedStandby { identity: Identity::new(name), pod_revision: None }
+}
+
+fn of(name: &str, revision: &str) -> NotedStandby {
+    NotedStandby { pod_revision: Some(PodRevision::new(revision)), ..standby(name) }
 }
 
 #[test]
@@ -64,8 +68,6 @@ fn one_of_many_standbys_takes_its_time_to_ask_for_a_free_place() {
 
 #[test]
 fn who_never_had_a_place_is_no_newer_than_the_pods_of_a_later_update() {
-    let of =
-        |name: &str, revision: &str| NotedStandby { pod_revision: Some(PodRevision::new(revision)), ..standby(name) };
     let mut api = ApiServerModel::new();
     api.rival_writes(RIVAL, T, 1);
     api.edit(|object| object.note.standbys = ["a", "b", "c"].map(|name| of(name, "old")).to_vec());
@@ -78,4 +80,38 @@ fn who_never_had_a_place_is_no_newer_than_the_pods_of_a_later_update() {
         stage.live(T - MILLI);
     }
     assert_eq!(stage.api.object().note.standbys, [of("d", "new"), of(ME, "old")]);
+}
+
+#[test]
+fn a_standby_that_stops_takes_only_its_own_name_from_the_list() {
+    let mut stage = LeaseCandidateTest::standby();
+    stage.api.edit(|object| object.note.standbys = ["a", ME, "b"].map(standby).to_vec());
+    stage.news();
+    stage.event(Event::Stop);
+    stage.catch_up();
+    assert!(stage.exited);
+    assert_eq!(stage.api.object().note.standbys, ["a", "b"].map(standby));
+}
+
+#[test]
+fn a_new_leader_keeps_only_the_standbys_after_it() {
+    let mut stage = LeaseCandidateTest::standby();
+    stage
+        .api
+        .edit(|object| (object.spec.holder, object.note.standbys) = (None, ["dead", ME, "b"].map(standby).to_vec()));
+    stage.live(CLAIM_DELAY_MAX);
+    assert_eq!(stage.api.object().note.standbys, [standby("b")]);
+}
+
+#[test]
+fn a_new_pod_enters_the_list_after_the_pods_of_its_revision_and_before_older_ones() {
+    for (before, place) in [(["old", "old"], 0), (["new", "old"], 1), (["new", "new"], 2)] {
+        let mut api = ApiServerModel::new();
+        api.rival_writes(RIVAL, T, 1);
+        api.edit(|object| object.note.standbys = vec![of("a", before[0]), of("b", before[1])]);
+        let settings = Settings { pod_revision: Some(PodRevision::new("new")), ..settings() };
+        let mut stage = LeaseCandidateTest::of(api, settings);
+        stage.live(Duration::from_secs(1));
+        assert_eq!(stage.api.object().note.standbys[place], of(ME, "new"));
+    }
 }

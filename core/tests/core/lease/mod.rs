@@ -5,6 +5,7 @@ mod line;
 mod losing;
 mod overload;
 mod releasing;
+mod reporting;
 mod restored;
 mod resuming;
 mod stage;

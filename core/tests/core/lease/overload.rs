@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, LeaseCall, LeaseError, LeaseErrorKind, Participation, Settings};
+use bellwether_core::election::{
+    Event, LeaseCall, LeaseError, LeaseErrorKind, LeaseEvent, LeaseObject, LeaseSpec, NotLeading, Notice,
+    Participation, Revision, Settings, WatchId,
+};
 
 use super::api_server::{ApiServerModel, error};
-use super::stage::{LeaseCandidateTest, M, MILLI, RIVAL, T, settings};
+use super::stage::{LeaseCandidateTest, M, MILLI, RIVAL, T, releases, settings};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -140,4 +143,45 @@ fn a_release_does_not_wait_for_the_answer_to_a_renewal_that_the_watch_has_shown(
     stage.settle_answers();
     stage.catch_up();
     assert!(stage.exited && !stage.holds());
+}
+
+#[test]
+fn a_holder_that_learns_of_each_renewal_too_late_releases_the_lock_after_one_ttl() {
+    let mut stage = LeaseCandidateTest::leader();
+    stage.pass(T / 3);
+    // The right to lead lasts for 7 s of the first wait. So 5 and then 17 s have passed without a leader.
+    for gives_up in [false, true] {
+        let renewal = stage.take();
+        stage.carry_out(&renewal);
+        stage.pass(T - M);
+        stage.lose_all();
+        stage.news();
+        assert!(!stage.leads());
+        assert_eq!(stage.notices.contains(&Notice::RenewalsTooLate), gives_up);
+    }
+    assert_eq!(stage.view().not_leading, Some(NotLeading::Unconfirmed));
+    stage.pass(SECOND);
+    assert!(stage.requests().iter().any(releases), "{:?}", stage.requests());
+}
+
+#[test]
+fn a_holder_that_gets_no_answers_stops_renewing_after_one_ttl() {
+    let mut stage = LeaseCandidateTest::leader();
+    stage.pass(T);
+    stage.lose_all();
+    stage.pass(T);
+    assert!(stage.requests().iter().all(|request| request.call == LeaseCall::Read), "{:?}", stage.requests());
+}
+
+#[test]
+fn a_watch_that_was_replaced_reports_nothing() {
+    let mut stage = LeaseCandidateTest::leader();
+    let (watch, at) = (WatchId(u64::MAX), Revision(stage.api.version().0 + 1));
+    let object = LeaseObject { version: at, spec: LeaseSpec::default(), ..stage.api.object().clone() };
+    let sent = stage.sent;
+    stage.event(Event::Lease(LeaseEvent::Changed { watch, object }));
+    stage.event(Event::Lease(LeaseEvent::Deleted { watch, at }));
+    stage.event(Event::Lease(LeaseEvent::WatchEnded { watch, error: None }));
+    stage.pass(SECOND);
+    assert!(stage.leads() && stage.sent == sent);
 }

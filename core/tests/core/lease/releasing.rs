@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, LeaseErrorKind, LeaseEvent, LeaseSpec, PublicState};
+use bellwether_core::election::{
+    AppHealth, AppHealthCheck, Event, LeaseErrorKind, LeaseEvent, LeaseSpec, PublicState, Settings,
+};
 
 use super::api_server::{ApiServerModel, error};
-use super::stage::{CLAIM_DELAY_MAX, LeaseCandidateTest, MILLI, RIVAL, T, releases};
+use super::stage::{CLAIM_DELAY_MAX, LeaseCandidateTest, MILLI, RIVAL, T, releases, settings};
 
 #[test]
 fn a_leader_releases_with_an_empty_holder_when_its_answers_have_expired() {
@@ -95,4 +97,37 @@ fn a_candidate_that_resigned_lets_others_go_first() {
     assert!(!stage.leads());
     stage.live(Duration::from_millis(500));
     assert!(stage.leads(), "no other candidate claims the lock");
+}
+
+#[test]
+fn without_answers_a_process_ends_after_one_attempt_and_a_standby_sooner() {
+    let mut listed = LeaseCandidateTest::standby();
+    listed.live(Duration::from_secs(1));
+    let mut claiming = LeaseCandidateTest::standby();
+    claiming.api.edit(|object| object.spec.holder = None);
+    claiming.news();
+    claiming.pass(CLAIM_DELAY_MAX);
+    for (mut stage, millis) in [(LeaseCandidateTest::leader(), 2500), (claiming, 2500), (listed, 500)] {
+        stage.event(Event::Stop);
+        stage.settle_answers();
+        stage.pass(MILLI * (millis - 1));
+        assert!(!stage.exited, "{millis}");
+        stage.pass(MILLI);
+        assert!(stage.exited, "{millis}");
+    }
+}
+
+#[test]
+fn a_claim_that_wins_after_the_application_has_failed_is_released() {
+    let mut stage =
+        LeaseCandidateTest::of(ApiServerModel::new(), Settings { application: AppHealthCheck::Checked, ..settings() });
+    stage.api.create(LeaseSpec::default());
+    stage.event(Event::AppHealth(AppHealth::Healthy));
+    stage.answer();
+    stage.pass(CLAIM_DELAY_MAX);
+    stage.event(Event::AppHealth(AppHealth::Unhealthy));
+    stage.answer();
+    assert!(stage.holds() && !stage.leads());
+    stage.live(MILLI);
+    assert!(!stage.holds());
 }

@@ -111,3 +111,18 @@ fn a_process_that_is_stopped_at_once_releases_the_inherited_lock() {
         assert!(stage.exited && !stage.holds(), "{resumes}, {answers}");
     }
 }
+
+#[test]
+fn the_state_is_saved_with_each_renewal_and_deleted_before_the_release() {
+    let leader = LeaseCandidateTest::leader();
+    let inherited = memory_of(&leader);
+    let inheritance = Inheritance::Resume(inherited.clone());
+    let mut stage =
+        LeaseCandidateTest::of(leader.api, Settings { inheritance, remembers: true, ..settings_with_seed(8) });
+    assert_eq!(stage.memory, Some(inherited), "it is still right while this process starts");
+    stage.live(T);
+    assert_eq!(stage.memory, Some(memory_of(&stage)));
+    stage.event(Event::Stop);
+    stage.settle_answers();
+    assert!(stage.holds() && stage.memory.is_none());
+}

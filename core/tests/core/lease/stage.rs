@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bellwether_core::election::{
     Candidate, Effect, Event, Identity, Instant, LeaseAnswer, LeaseCall, LeaseEffect, LeaseError, LeaseErrorKind,
-    LeaseEvent, LeaseRequest, LockKind, OpId, PublicState, Reading, Revision, Settings, Timings, TimingsRequest, View,
-    WallTime, WatchId,
+    LeaseEvent, LeaseRequest, LockKind, Memory, Notice, OpId, PublicState, Reading, Reason, Revision, Settings,
+    Timings, TimingsRequest, View, WallTime, WatchId,
 };
 
 use super::api_server::{ApiServerModel, error};
@@ -34,6 +34,9 @@ pub struct LeaseCandidateTest {
     watch: Option<(WatchId, Revision)>,
     settling: Vec<OpId>,
     pub exited: bool,
+    pub notices: Vec<Notice>,
+    /// The saved state for the next process.
+    pub memory: Option<Memory>,
     /// How many requests it has sent, watches included.
     pub sent: usize,
 }
@@ -55,9 +58,20 @@ impl LeaseCandidateTest {
 
     pub fn of(api: ApiServerModel, settings: Settings) -> Self {
         let now = Duration::from_secs(3600);
+        let memory = settings.inheritance.memory().cloned();
         let candidate = Candidate::new(settings, reading(now));
-        let (requests, settling) = (Vec::new(), Vec::new());
-        let mut stage = Self { api, candidate, now, requests, watch: None, settling, exited: false, sent: 0 };
+        let mut stage = Self {
+            api,
+            candidate,
+            now,
+            requests: Vec::new(),
+            watch: None,
+            settling: Vec::new(),
+            exited: false,
+            notices: Vec::new(),
+            memory,
+            sent: 0,
+        };
         stage.take_effects();
         stage
     }
@@ -97,6 +111,13 @@ impl LeaseCandidateTest {
         self.view().lead.expect("it leads").until.boot()
     }
 
+    /// Why its state has changed last.
+    pub fn last_reason(&self) -> Option<Reason> {
+        let reason =
+            |notice: &Notice| if let Notice::Transition { reason, .. } = notice { Some(*reason) } else { None };
+        self.notices.iter().rev().find_map(reason)
+    }
+
     pub fn requests(&self) -> &[LeaseRequest] {
         &self.requests
     }
@@ -109,6 +130,11 @@ impl LeaseCandidateTest {
     pub fn take(&mut self) -> LeaseRequest {
         assert!(!self.requests.is_empty(), "there is no pending request");
         self.requests.remove(0)
+    }
+
+    /// All pending requests are lost.
+    pub fn lose_all(&mut self) {
+        self.requests.clear();
     }
 
     /// The API server carries out the request now. The returned event is its answer, which a test can deliver at any
@@ -197,6 +223,9 @@ impl LeaseCandidateTest {
         for _ in 0..ROUNDS_MAX {
             each_time(self);
             let due = self.candidate.poll_timeout().map(|at| Duration::from_nanos(at.nanos()));
+            if let Some(due) = due.filter(|due| *due <= end) {
+                self.assert_nothing_is_due_before(due);
+            }
             self.now = due.map_or(end, |due| due.min(end));
             if due.is_none_or(|due| due > end) {
                 return each_time(self);
@@ -205,6 +234,12 @@ impl LeaseCandidateTest {
             self.take_effects();
         }
         panic!("more than {ROUNDS_MAX} timeouts in {lasts:?}");
+    }
+
+    /// The driver sleeps until the deadline. So whatever the candidate does a moment earlier, it would do too late.
+    fn assert_nothing_is_due_before(&mut self, deadline: Duration) {
+        self.candidate.handle_timeout(reading(deadline - Duration::from_nanos(1)));
+        assert_eq!(self.candidate.poll_effect(), None, "the candidate had no deadline for this");
     }
 
     fn take_effects(&mut self) {
@@ -217,7 +252,9 @@ impl LeaseCandidateTest {
                 Effect::Lease(LeaseEffect::Unwatch(_)) => self.watch = None,
                 Effect::SettleAnswers(id) => self.settling.push(id),
                 Effect::Exit => self.exited = true,
-                Effect::Tell(_) => {}
+                Effect::Tell(notice) => self.notices.push(notice),
+                Effect::Remember(memory) => self.memory = Some(memory),
+                Effect::Forget => self.memory = None,
                 other => panic!("unexpected effect of a bare candidate: {other:?}"),
             }
         }

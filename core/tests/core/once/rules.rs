@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Identity, WallTime};
+use bellwether_core::election::{Identity, Instant, WallTime};
 use bellwether_core::once::rules::{ask, end};
 use bellwether_core::once::{
-    Ending, JobInterval, JobRecord, KeepAlive, ObservedRecord, RefusalReason, RunId, RunState, StartRequest,
-    StartVerdict, Trouble, UnknownReason,
+    Ending, History, JobInterval, JobName, JobRecord, KeepAlive, Neighbours, ObservedRecord, RefusalReason, RunId,
+    RunState, StartRequest, StartVerdict, Trouble, UnknownReason,
 };
 
 const HOUR: i64 = 3600;
@@ -272,4 +272,53 @@ fn a_machine_that_was_only_cut_off_keeps_the_run_that_was_reported_as_lost() {
     let lost = reported(ask(&host(2), &plain(2), silent_for_a_ttl(&taken(&kept(1, false))), at(60)), Trouble::Lost);
     let verdict = ask(&host(1), &kept(1, false), first_look(&lost), at(90));
     assert!(matches!(&verdict, StartVerdict::Continue(record) if record.trouble().is_none()), "{verdict:?}");
+}
+
+#[test]
+fn a_start_looks_again_only_while_the_run_may_be_lost_or_taken_over() {
+    for (take_over, renewed, looks_again) in [(false, true, false), (false, false, true), (true, true, true)] {
+        let record = taken(&kept(1, take_over));
+        let seen = ObservedRecord { renewed, ..first_look(&record) };
+        let StartVerdict::NotYours(why) = ask(&host(2), &kept(2, true), seen, at(HOUR)) else { panic!("it is taken") };
+        assert_eq!(why.look_again_in().is_some_and(|after| !after.is_zero()), looks_again, "{take_over}, {renewed}");
+    }
+}
+
+#[test]
+fn the_id_of_a_run_that_has_ended_can_take_the_next_one() {
+    let record = failed(&plain(1));
+    assert_eq!(begun(ask(&host(1), &plain(1), first_look(&record), at(24 * HOUR))).slot, at(24 * HOUR));
+}
+
+#[test]
+fn a_start_whose_command_still_runs_gets_no_second_run() {
+    let record =
+        end(&host(1), kept(1, true).run, Ending::Stopped, Some(&taken(&kept(1, true))), at(5)).expect("its own");
+    let renewal = StartRequest { taken_by: Some(host(2)), ..kept(2, true) };
+    assert_eq!(ask(&host(2), &renewal, first_look(&record), at(6)), StartVerdict::NotYours(RefusalReason::Taken));
+}
+
+#[test]
+fn a_reader_that_looks_once_takes_an_overdue_run_for_lost() {
+    let record = taken(&kept(1, false));
+    assert_eq!([15, 16].map(|seconds| record.trouble_at(at(seconds))), [None, Some(Trouble::Lost)]);
+}
+
+#[test]
+fn a_report_whose_write_got_no_answer_is_told_once_also_if_the_next_run_has_replaced_it() {
+    let (job, last) = (JobName::parse("nightly").expect("the name is valid"), failed(&plain(1)));
+    let written = reported(ask(&host(2), &plain(2), first_look(&last), at(10)), Trouble::Failed(3));
+    assert_eq!((written.new_report(Some(&last)), written.new_report(Some(&written))), (written.report.clone(), None));
+    for now_stored in [&written, &taken(&plain(3))] {
+        let mut history = History::default();
+        history.observe(&job, &last, Instant::from_nanos(0));
+        history.store_failed(&job, written.report.clone());
+        assert_eq!(history.reports(&job, now_stored, plain(2).run), Vec::from_iter(written.report.clone()));
+    }
+}
+
+#[test]
+fn scheduled_times_are_in_order_and_a_minute_apart() {
+    let around = |previous, next| Neighbours { previous: at(previous), next: at(next) }.are_around(at(0));
+    assert!(around(-60, 60) && !around(-59, 60) && !around(-60, 59) && !around(60, -60));
 }

@@ -254,3 +254,17 @@ fn max_run_does_not_wait_for_a_request_and_leaves_nothing_to_take_over() {
         [RunnerAction::SendRequest, RunnerAction::TimeOut, RunnerAction::End(Ending::Exited(124))]
     );
 }
+
+#[test]
+fn a_run_that_was_cut_short_does_not_start_again_after_a_signal_or_without_its_end() {
+    for (is_signalled, is_written) in [(true, true), (false, false)] {
+        let mut runner = runner(true);
+        started(&mut runner);
+        runner.command_ended(at(1_000), CommandOutcome::CutShort { can_repeat: true });
+        if is_signalled {
+            runner.handle_stop_signal(at(1_001), SIGTERM);
+        }
+        runner.end_written(at(10 * 3_600_000), is_written);
+        assert_eq!(acts(&mut runner).last(), Some(&RunnerAction::Exit(OnceResult::CutShort)), "{is_signalled}");
+    }
+}
