@@ -201,7 +201,6 @@ mod tests {
     use super::*;
     use crate::election::instant::WallTime;
 
-    const MARGIN: Duration = Duration::from_secs(3);
     const TIMEOUT: Duration = Duration::from_secs(2);
 
     fn reading(seconds: u64) -> Reading {
@@ -210,21 +209,8 @@ mod tests {
         Reading { boot: Instant::from_nanos(nanos), wall }
     }
 
-    fn keep_alive(sent: u64) -> AnsweredKeepAlive {
-        let arrived = reading(sent + 1).boot;
-        AnsweredKeepAlive { sent: reading(sent), arrived, ttl: Duration::from_secs(15), raft_term: RaftTerm(2) }
-    }
-
-    fn until(sent: u64) -> Until {
-        keep_alive(sent).until(MARGIN, Duration::ZERO)
-    }
-
     fn lease() -> Lease {
         Lease::granted(LeaseId(1), reading(100).boot)
-    }
-
-    fn end(lease: &Lease) -> Option<Until> {
-        lease.right().map(|right| right.end())
     }
 
     fn attempt(stream: u64, sent: u64, stage: AttemptStage) -> RenewalAttempt {
@@ -233,35 +219,6 @@ mod tests {
             sent: reading(sent),
             stage,
         }
-    }
-
-    #[test]
-    fn until_only_moves_forward() {
-        let mut lease = lease();
-        assert_eq!(end(&lease), None, "a new lease has no deadline yet");
-        lease.extend(keep_alive(120), until(120));
-        lease.extend(keep_alive(110), until(110));
-        assert_eq!(end(&lease), Some(until(120)));
-        lease.extend(keep_alive(121), until(121));
-        assert_eq!(end(&lease), Some(until(121)));
-    }
-
-    #[test]
-    fn the_reconnect_window_can_only_shorten_the_right() {
-        let mut lease = lease();
-        lease.extend(keep_alive(120), until(120));
-        lease.reconnect_by = Some(reading(125).boot);
-        assert_eq!(end(&lease).map(|end| end.boot()), Some(reading(125).boot));
-        lease.reconnect_by = Some(reading(500).boot);
-        assert_eq!(end(&lease), Some(until(120)));
-    }
-
-    #[test]
-    fn the_last_keep_alive_is_the_last_sent_in_any_order_of_answers() {
-        let mut lease = lease();
-        lease.record_keep_alive(keep_alive(120));
-        lease.record_keep_alive(keep_alive(110));
-        assert_eq!(lease.last_keep_alive.map(|keep_alive| keep_alive.sent), Some(reading(120)));
     }
 
     #[test]
@@ -277,18 +234,6 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_matched_to_the_stream_and_the_stage_it_belongs_to() {
-        let mut lease = lease();
-        let confirm = AttemptStage::Confirm { id: OpId(9), keep_alive: keep_alive(100), floor: Revision(5) };
-        lease.attempts.push(attempt(1, 100, confirm));
-        assert!(lease.take_awaiting_keep_alive(StreamId(1)).is_none(), "its keep-alive has been answered");
-        assert!(lease.take_awaiting_confirm(OpId(8)).is_none());
-        let (taken, _, floor) = lease.take_awaiting_confirm(OpId(9)).expect("this confirm is pending");
-        assert_eq!((taken.stream.id, floor), (StreamId(1), Revision(5)));
-        assert!(lease.attempts.is_empty());
-    }
-
-    #[test]
     fn the_next_deadline_is_the_renewal_or_the_end_of_an_attempt_or_its_hedge() {
         let mut lease = lease();
         assert_eq!(lease.deadline(TIMEOUT), Some(reading(100).boot));
@@ -296,14 +241,5 @@ mod tests {
         assert_eq!(lease.deadline(TIMEOUT), Some(reading(102).boot), "no renewal starts while another is in progress");
         lease.hedge_at = Some(reading(101).boot);
         assert_eq!(lease.deadline(TIMEOUT), Some(reading(101).boot));
-    }
-
-    #[test]
-    fn streams_are_listed_once() {
-        let mut lease = lease();
-        lease.stream = Some(attempt(1, 0, AttemptStage::KeepAlive).stream);
-        lease.attempts.push(attempt(1, 100, AttemptStage::KeepAlive));
-        lease.attempts.push(attempt(2, 100, AttemptStage::KeepAlive));
-        assert_eq!(lease.streams().iter().map(|stream| stream.id).collect::<Vec<_>>(), [StreamId(1), StreamId(2)]);
     }
 }

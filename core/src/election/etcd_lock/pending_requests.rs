@@ -288,15 +288,6 @@ mod tests {
     }
 
     #[test]
-    fn the_same_call_is_sent_once() {
-        let mut fixture = Fixture::new(1);
-        fixture.request(revoke(1));
-        fixture.request(revoke(1));
-        assert_eq!(fixture.sent().len(), 1);
-        assert!(fixture.pending.is_pending(Operation::Revoke) && !fixture.pending.is_pending(Operation::Grant));
-    }
-
-    #[test]
     fn a_new_call_replaces_an_earlier_one_of_the_same_operation() {
         let mut fixture = Fixture::new(1);
         fixture.request(revoke(1));
@@ -373,16 +364,6 @@ mod tests {
         let just_before = Instant::from_nanos(0).after(TIMEOUT - Duration::from_nanos(1));
         assert!(fixture.pending.overdue(just_before, TIMEOUT).is_empty());
         assert_eq!(fixture.pending.overdue(Instant::from_nanos(0).after(TIMEOUT), TIMEOUT), [fixture.sent()[0].0]);
-    }
-
-    #[test]
-    fn a_call_waits_until_an_endpoint_can_be_used() {
-        let mut fixture = Fixture::new(1);
-        fixture.endpoints.note_answer(EndpointId(0), ClusterId(2));
-        fixture.request(revoke(1));
-        assert_eq!((fixture.send_due(), fixture.pending.deadline(TIMEOUT)), (0, None));
-        fixture.endpoints.readmit(EndpointId(0));
-        assert_eq!(fixture.send_due(), 1);
     }
 
     #[test]

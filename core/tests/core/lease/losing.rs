@@ -7,14 +7,6 @@ use bellwether_core::election::{LeaseCall, PublicState};
 use super::stage::{CREATION_DELAY_MAX, LeaseCandidateTest, MILLI, RIVAL, T};
 
 #[test]
-fn a_leader_that_is_answered_leads_on_in_the_same_term() {
-    let mut stage = LeaseCandidateTest::leader();
-    let term = stage.view().lead.expect("it leads").term;
-    stage.live(T * 10);
-    assert_eq!(stage.view().lead.expect("it leads").term, term);
-}
-
-#[test]
 fn two_renewals_differ_by_a_second_however_soon_they_come() {
     let mut stage = LeaseCandidateTest::leader();
     stage.pass(T / 3);

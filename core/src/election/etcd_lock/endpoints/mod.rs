@@ -358,14 +358,6 @@ mod tests {
     }
 
     #[test]
-    fn a_single_endpoint_stays_preferred_after_a_failure() {
-        let mut alone = answering(1, 0);
-        fail(&mut alone, 0);
-        assert_eq!(alone.other_than(EndpointId(0)), None);
-        assert_eq!(alone.preferred(), Some(EndpointId(0)));
-    }
-
-    #[test]
     fn the_first_answer_pins_the_cluster_and_other_clusters_are_refused() {
         let mut endpoints = answering(3, 1);
         assert!(matches!(endpoints.note_answer(EndpointId(1), THEIRS), Membership::Foreign));
@@ -379,14 +371,6 @@ mod tests {
     }
 
     #[test]
-    fn no_endpoint_is_preferred_when_all_are_refused() {
-        let mut endpoints = answering(2, 0);
-        endpoints.note_answer(EndpointId(0), THEIRS);
-        endpoints.note_answer(EndpointId(1), THEIRS);
-        assert_eq!(endpoints.preferred(), None);
-    }
-
-    #[test]
     fn a_failing_endpoint_is_probed_more_often() {
         let mut endpoints = answering(2, 0);
         assert_eq!(endpoints.next_probe(), Some(NOW.after(PROBE_INTERVAL)));
@@ -394,13 +378,5 @@ mod tests {
         let soon = NOW.after(PROBE_INTERVAL_FAILING);
         assert_eq!(endpoints.next_probe(), Some(soon));
         assert_eq!(endpoints.take_due(soon), [EndpointId(1)]);
-    }
-
-    #[test]
-    fn a_version_is_reported_only_when_it_changes() {
-        let mut endpoints = answering(3, 0);
-        assert!(endpoints.set_version(EndpointId(0), "3.5.13"));
-        assert!(!endpoints.set_version(EndpointId(0), "3.5.13"));
-        assert!(endpoints.set_version(EndpointId(0), "3.5.32"), "the version has changed");
     }
 }

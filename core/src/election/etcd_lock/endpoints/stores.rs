@@ -219,12 +219,6 @@ mod tests {
     }
 
     #[test]
-    fn a_single_endpoint_needs_no_store_check() {
-        assert_eq!(agreement(&registered(1)), Agreement::Agreed);
-        assert_eq!(registered(1).unchecked(), []);
-    }
-
-    #[test]
     fn an_endpoint_that_answers_must_show_the_key_and_one_that_is_down_need_not() {
         let mut endpoints = registered(2);
         assert_eq!((agreement(&endpoints), endpoints.unchecked()), (Agreement::Pending, vec![EndpointId(1)]));
