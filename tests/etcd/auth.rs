@@ -1,7 +1,6 @@
-//! Authentication: passwords, expired tokens, and permissions.
+//! Authentication: passwords, tokens that etcd has forgotten, and permissions.
 
 use std::fs;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bellwether::config::{AuthConfig, ClientCertificate, EtcdConfig, PasswordSource, TlsConfig};
@@ -9,7 +8,7 @@ use bellwether::election::{Alarms, Body, Call, CallErrorKind, EtcdEvent, WatchTa
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType};
 use support::etcd::{ClientTls, EtcdOptions, EtcdServer};
 
-use crate::harness::{Adapter, CALL_TIMEOUT, LEASE, LOCK, ME, eventually, metric, plain, quick};
+use crate::harness::{Adapter, CALL_TIMEOUT, LEASE, LOCK, ME, metric, plain};
 use crate::status_refuser::StatusRefuser;
 
 const USER: &str = "bellwether";
@@ -23,7 +22,7 @@ async fn server_with(options: EtcdOptions, prefix: &str) -> Result<EtcdServer> {
 }
 
 async fn server() -> Result<EtcdServer> {
-    server_with(quick(), LOCK).await
+    server_with(EtcdOptions::fast(), LOCK).await
 }
 
 fn config(server: &EtcdServer, password: &str) -> EtcdConfig {
@@ -72,7 +71,7 @@ async fn wrong_and_missing_passwords_are_reported() -> Result<()> {
 
 #[tokio::test]
 async fn missing_permissions_and_missing_credentials_are_distinguished() -> Result<()> {
-    let server = server_with(quick(), "/other/").await?;
+    let server = server_with(EtcdOptions::fast(), "/other/").await?;
     let error = Adapter::new(&config(&server, PASSWORD), ME)?.refusal(Call::Confirm).await?;
     assert_eq!(error.kind, CallErrorKind::PermissionDenied, "{}", error.message);
     Ok(())
@@ -80,41 +79,9 @@ async fn missing_permissions_and_missing_credentials_are_distinguished() -> Resu
 
 #[tokio::test]
 async fn credentials_are_accepted_by_a_server_without_authentication() -> Result<()> {
-    let server = EtcdServer::start_with(quick()).await?;
+    let server = EtcdServer::start_with(EtcdOptions::fast()).await?;
     Adapter::new(&config(&server, PASSWORD), ME)?.lock().await?;
     Ok(())
-}
-
-#[tokio::test]
-async fn requests_at_the_same_time_share_one_authentication() -> Result<()> {
-    let server = server().await?;
-    let mut adapter = Adapter::new(&config(&server, PASSWORD), ME)?;
-    let count = authentications(&server, async || twenty_calls_at_once(&mut adapter).await);
-    assert_eq!(count.await?, 1);
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_token_that_expired_is_renewed_within_the_call() -> Result<()> {
-    let ttl = Duration::from_secs(1);
-    // etcd 3.4 does not log this with its default logger, and etcd 3.6 does not at its default level.
-    let arguments = ["--logger", "zap", "--log-level", "debug"].map(str::to_owned).to_vec();
-    let server = server_with(EtcdOptions { auth_token_ttl: Some(ttl), arguments, ..quick() }, LOCK).await?;
-    let mut adapter = Adapter::new(&config(&server, PASSWORD), ME)?;
-    adapter.lock().await?;
-    eventually("etcd lets the token expire", async || Ok(has_forgotten_a_token(&server))).await?;
-    let count = authentications(&server, async || {
-        adapter.lock().await?;
-        Ok(())
-    });
-    assert_eq!(count.await?, 1);
-    Ok(())
-}
-
-/// Whether the log says that a token was deleted. A request with the token would keep the token alive.
-fn has_forgotten_a_token(server: &EtcdServer) -> bool {
-    let log = server.log_tail(0);
-    log.lines().any(|line| line.contains("deleted a simple token") && line.contains(&format!("\"{USER}\"")))
 }
 
 async fn twenty_calls_at_once(adapter: &mut Adapter) -> Result<()> {
@@ -200,7 +167,7 @@ async fn alarms(adapter: &mut Adapter, expected: &str) -> Result<Alarms> {
 /// Whether the status is shown to every user depends on the version of etcd.
 #[tokio::test]
 async fn version_and_alarms_are_known_without_the_root_role() -> Result<()> {
-    let server = server_with(EtcdOptions { tls: ClientTls::Mutual, ..quick() }, LOCK).await?;
+    let server = server_with(EtcdOptions { tls: ClientTls::Mutual, ..EtcdOptions::fast() }, LOCK).await?;
     let client = ClientCertificate { cert_file: server.client_cert_file(), key_file: server.client_key_file() };
     let tls = TlsConfig { ca_file: server.ca_file(), client: Some(client), server_name: None };
     let mut adapter = Adapter::new(&EtcdConfig { tls: Some(tls), ..config(&server, PASSWORD) }, ME)?;

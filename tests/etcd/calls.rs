@@ -1,14 +1,12 @@
-//! Each call: what it does, that it is safe to repeat, and how it is refused.
-
-use std::time::Duration;
+//! What calls write and read. `tests/honesty` checks their conditions and that they are safe to repeat.
 
 use anyhow::{Result, bail, ensure};
 use bellwether::election::{
-    Alarms, Body, CANDIDATES_LISTED_MAX, Call, CallErrorKind, CandidateKey, Identity, LeaseId, Place, Revision, Vetoes,
+    Alarms, Body, CANDIDATES_LISTED_MAX, Call, CallErrorKind, CandidateKey, Identity, LeaseId, Place, Revision,
 };
 use support::etcd::{EtcdOptions, EtcdServer};
 
-use crate::harness::{Adapter, LEASE, LOCK, ME, TTL, quick, record, server};
+use crate::harness::{Adapter, LEASE, LOCK, ME, TTL, record, server};
 
 fn my_candidate() -> String {
     format!("{LOCK}/candidates/{ME}")
@@ -26,28 +24,6 @@ async fn a_probe_reports_the_version_and_the_member() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_repeated_grant_returns_the_ttl_of_the_first() -> Result<()> {
-    let server = server().await?;
-    let mut adapter = Adapter::of(&server)?;
-    let revision = server.put("/elsewhere", "x", 0).await?;
-    for asked in [TTL, TTL * 2] {
-        let answer = adapter.grant(LEASE, asked).await?;
-        assert_eq!(answer.body, Body::Granted { ttl: TTL });
-        assert_eq!(answer.header.revision, Revision(revision), "a grant writes no key, and its header is current");
-    }
-    Ok(())
-}
-
-#[tokio::test]
-async fn the_ttl_of_a_lease_is_the_one_that_etcd_grants() -> Result<()> {
-    let slow = EtcdOptions { election_timeout: Duration::from_secs(4), ..EtcdOptions::default() };
-    let server = EtcdServer::start_with(slow).await?;
-    let answer = Adapter::of(&server)?.grant(LEASE, Duration::from_secs(2)).await?;
-    assert_eq!(answer.body, Body::Granted { ttl: Duration::from_secs(6) });
-    Ok(())
-}
-
-#[tokio::test]
 async fn a_claim_of_a_free_lock_succeeds_and_returns_the_term() -> Result<()> {
     let server = server().await?;
     let mut adapter = Adapter::of(&server)?;
@@ -60,48 +36,6 @@ async fn a_claim_of_a_free_lock_succeeds_and_returns_the_term() -> Result<()> {
     assert_eq!(server.get(LOCK).await?.as_deref(), Some(ME), "the value is only the identity");
     let candidate = server.get_kv(&my_candidate()).await?;
     ensure!(candidate.is_some_and(|kv| kv.lease() == LEASE.0), "the record has the same lease");
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_repeated_claim_returns_the_lock_and_changes_nothing() -> Result<()> {
-    let server = server().await?;
-    let mut adapter = Adapter::of(&server)?;
-    let (_, first, _) = adapter.claim(LEASE).await?;
-    let (won, again, _) = adapter.claim(LEASE).await?;
-    ensure!(!won);
-    assert_eq!(again, first);
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_claim_of_a_held_lock_returns_the_holder() -> Result<()> {
-    let server = server().await?;
-    let (_, held, _) = Adapter::of(&server)?.claim(LEASE).await?;
-    let (won, seen, _) = Adapter::named(&server, "web-1")?.claim(LeaseId(4712)).await?;
-    ensure!(!won);
-    assert_eq!(seen, held);
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_lock_key_without_a_lease_has_none() -> Result<()> {
-    let server = server().await?;
-    server.put(LOCK, "by-hand", 0).await?;
-    let (won, lock, _) = Adapter::of(&server)?.claim(LEASE).await?;
-    ensure!(!won);
-    assert_eq!((lock.holder, lock.lease), (Identity::new("by-hand"), None));
-    Ok(())
-}
-
-#[tokio::test]
-async fn claim_and_register_report_an_expired_lease() -> Result<()> {
-    let server = server().await?;
-    let mut adapter = Adapter::of(&server)?;
-    for call in [Call::Claim { lease: LEASE, record: record() }, Call::Register { lease: LEASE, record: record() }] {
-        assert_eq!(adapter.refusal(call).await?.kind, CallErrorKind::LeaseNotFound);
-    }
-    assert_eq!(adapter.lock().await?, None);
     Ok(())
 }
 
@@ -134,36 +68,6 @@ async fn an_unreadable_record_is_none_and_not_an_error() -> Result<()> {
     let answer = adapter.call(Call::Register { lease: LEASE, record: record() }).await?;
     let Body::Registered(candidate) = answer.body else { bail!("{answer:?}") };
     assert_eq!((candidate.record, candidate.lease), (None, None));
-    Ok(())
-}
-
-#[tokio::test]
-async fn guarded_deletes_keep_a_key_of_another_revision_or_lease() -> Result<()> {
-    let server = server().await?;
-    let mut adapter = Adapter::of(&server)?;
-    let (_, lock, _) = adapter.claim(LEASE).await?;
-    let candidate = server.get_kv(&my_candidate()).await?.map_or(0, |kv| kv.create_revision());
-    let other = Revision(lock.create_revision.0 - 1);
-    let mine = lock.create_revision;
-    for call in [
-        Call::DeleteLock { create_revision: other, lease: LEASE },
-        Call::DeleteLock { create_revision: mine, lease: LeaseId(LEASE.0 + 1) },
-        Call::Unregister { create_revision: other },
-    ] {
-        assert_eq!(adapter.call(call).await?.body, Body::Gone);
-    }
-    assert_eq!(adapter.lock().await?, Some(lock.clone()));
-    ensure!(server.get(&my_candidate()).await?.is_some());
-    for call in [
-        Call::DeleteLock { create_revision: mine, lease: LEASE },
-        Call::Unregister { create_revision: Revision(candidate) },
-    ] {
-        for _ in 0..2 {
-            assert_eq!(adapter.call(call.clone()).await?.body, Body::Gone);
-        }
-    }
-    assert_eq!(adapter.lock().await?, None);
-    assert_eq!(server.get(&my_candidate()).await?, None);
     Ok(())
 }
 
@@ -210,23 +114,8 @@ async fn an_observation_returns_the_oldest_candidates_the_count_and_the_two_ahea
 }
 
 #[tokio::test]
-async fn an_observation_of_nothing_is_empty() -> Result<()> {
-    let server = server().await?;
-    let answer = Adapter::of(&server)?.call(Call::Observe { place: None }).await?;
-    let nothing = Body::Observed {
-        lock: None,
-        candidates: Vec::new(),
-        candidates_total: 0,
-        around: Vec::new(),
-        vetoes: Vetoes::default(),
-    };
-    assert_eq!(answer.body, nothing);
-    Ok(())
-}
-
-#[tokio::test]
 async fn a_full_store_is_a_distinct_error_and_shown_by_a_probe() -> Result<()> {
-    let server = EtcdServer::start_with(EtcdOptions { quota_bytes: Some(200_000), ..quick() }).await?;
+    let server = EtcdServer::start_with(EtcdOptions { quota_bytes: Some(200_000), ..EtcdOptions::fast() }).await?;
     let mut adapter = Adapter::of(&server)?;
     adapter.grant(LEASE, TTL).await?;
     let filler = "x".repeat(100_000);

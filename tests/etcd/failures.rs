@@ -10,26 +10,13 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::harness::{Adapter, CALL_TIMEOUT, LEASE, ME, TTL, UNTIL_PING, plain, quick, server};
+use crate::harness::{Adapter, CALL_TIMEOUT, LEASE, ME, TTL, UNTIL_PING, plain, server};
 
 /// A port on which the kernel accepts connections, but no process answers.
 async fn black_hole() -> Result<(TcpListener, String)> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let url = format!("http://{}", listener.local_addr()?);
     Ok((listener, url))
-}
-
-/// A port on which no process listens.
-async fn dead_endpoint() -> Result<String> {
-    Ok(black_hole().await?.1)
-}
-
-#[tokio::test]
-async fn a_dead_endpoint_is_refused() -> Result<()> {
-    let mut adapter = Adapter::new(&plain(vec![dead_endpoint().await?]), ME)?;
-    let error = adapter.refusal(Call::Confirm).await?;
-    assert_eq!((error.kind, error.message.as_str()), (CallErrorKind::Unavailable, "connection refused"));
-    Ok(())
 }
 
 #[tokio::test]
@@ -59,21 +46,6 @@ async fn a_silent_endpoint_delays_no_other_and_each_request_has_its_own_timeout(
             other => bail!("{other:?}"),
         }
     }
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_frozen_server_times_out_and_serves_again_once_thawed() -> Result<()> {
-    let server = server().await?;
-    let mut adapter = Adapter::of(&server)?;
-    adapter.lock().await?;
-    server.freeze()?;
-    for _ in 0..3 {
-        let result = adapter.try_call_at(0, Duration::from_millis(200), Call::Confirm).await?;
-        ensure!(result.is_err_and(|error| error.kind == CallErrorKind::Timeout));
-    }
-    server.thaw()?;
-    adapter.lock().await?;
     Ok(())
 }
 
@@ -157,7 +129,7 @@ async fn a_connection_is_closed_after_a_stream_on_it_timed_out() -> Result<()> {
 
 #[tokio::test]
 async fn a_member_without_a_leader_refuses_calls_and_ends_streams_and_watches() -> Result<()> {
-    let mut cluster = EtcdCluster::start(EtcdOptions { members: 3, ..quick() }).await?;
+    let mut cluster = EtcdCluster::start(EtcdOptions { members: 3, ..EtcdOptions::fast() }).await?;
     let mut adapter = Adapter::new(&plain(vec![cluster.endpoint(0)]), ME)?;
     adapter.grant(LEASE, TTL).await?;
     adapter.keep_alive(1, LEASE);

@@ -28,19 +28,8 @@ pub const ME: &str = "web-0";
 pub const LEASE: LeaseId = LeaseId(4711);
 pub const TTL: Duration = Duration::from_secs(30);
 
-/// Members with a short election timeout, so that they elect a leader soon.
-pub fn quick() -> EtcdOptions {
-    EtcdOptions {
-        heartbeat_interval: Duration::from_millis(20),
-        election_timeout: Duration::from_millis(200),
-        // The tests kill processes, not the machine. What etcd has written survives that without a sync to disk.
-        arguments: vec!["--unsafe-no-fsync".to_owned()],
-        ..EtcdOptions::default()
-    }
-}
-
 pub async fn server() -> Result<EtcdServer> {
-    EtcdServer::start_with(quick()).await
+    EtcdServer::start_with(EtcdOptions::fast()).await
 }
 
 pub fn plain(endpoints: Vec<String>) -> EtcdConfig {
@@ -123,13 +112,7 @@ impl Adapter {
     }
 
     /// The answer to one request; other events are kept for [`event`](Self::event).
-    pub async fn answer(&mut self, wanted: OpId) -> Result<Result<Answer, CallError>> {
-        let answered = |event: &EtcdEvent| matches!(event, EtcdEvent::Answered { id, .. } if *id == wanted);
-        if let Some(EtcdEvent::Answered { result, .. }) =
-            self.earlier.iter().position(answered).and_then(|place| self.earlier.remove(place))
-        {
-            return Ok(result);
-        }
+    async fn answer(&mut self, wanted: OpId) -> Result<Result<Answer, CallError>> {
         loop {
             match self.arrival().await? {
                 EtcdEvent::Answered { id, result } if id == wanted => return Ok(result),

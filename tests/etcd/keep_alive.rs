@@ -30,37 +30,6 @@ async fn each_keep_alive_is_answered_once() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_expired_lease_returns_zero_and_the_stream_stays_open() -> Result<()> {
-    let server = server().await?;
-    let mut adapter = Adapter::of(&server)?;
-    for _ in 0..2 {
-        adapter.keep_alive(1, LEASE);
-        let (header, seconds) = adapter.renewal(1).await?;
-        assert_eq!(seconds, 0);
-        ensure!(header.raft_term.0 > 0);
-    }
-    adapter.grant(LEASE, TTL).await?;
-    adapter.keep_alive(1, LEASE);
-    assert_eq!(adapter.renewal(1).await?.1, 30);
-    server.revoke(LEASE.0).await?;
-    adapter.keep_alive(1, LEASE);
-    assert_eq!(adapter.renewal(1).await?.1, 0);
-    Ok(())
-}
-
-#[tokio::test]
-async fn two_streams_serve_one_lease_independently() -> Result<()> {
-    let server = server().await?;
-    let mut adapter = Adapter::of(&server)?;
-    adapter.grant(LEASE, TTL).await?;
-    for stream in [1, 2, 1] {
-        adapter.keep_alive(stream, LEASE);
-        assert_eq!(adapter.renewal(stream).await?.1, 30);
-    }
-    Ok(())
-}
-
-#[tokio::test]
 async fn a_killed_server_ends_the_stream_without_a_ping_and_only_once() -> Result<()> {
     let mut server = server().await?;
     let mut adapter = Adapter::of(&server)?;

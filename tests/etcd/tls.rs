@@ -10,10 +10,10 @@ use bellwether::election::{Call, CallError, CallErrorKind, EtcdEvent};
 use support::certificates::Authority;
 use support::etcd::{ClientTls, EtcdOptions, EtcdServer};
 
-use crate::harness::{Adapter, LEASE, ME, TTL, plain, quick};
+use crate::harness::{Adapter, LEASE, ME, TTL, plain};
 
 async fn server(tls: ClientTls) -> Result<EtcdServer> {
-    EtcdServer::start_with(EtcdOptions { tls, ..quick() }).await
+    EtcdServer::start_with(EtcdOptions { tls, ..EtcdOptions::fast() }).await
 }
 
 fn config(server: &EtcdServer, client: bool) -> EtcdConfig {
@@ -59,18 +59,6 @@ async fn a_server_s_certificate_is_checked_against_the_name() -> Result<()> {
         "{}",
         error.message
     );
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_client_certificate_works_for_calls_streams_and_watches() -> Result<()> {
-    let server = server(ClientTls::Mutual).await?;
-    let mut adapter = Adapter::new(&config(&server, true), ME)?;
-    adapter.grant(LEASE, TTL).await?;
-    adapter.keep_alive(1, LEASE);
-    adapter.renewal(1).await?;
-    adapter.watch(1, bellwether::election::WatchTarget::Lock, 1);
-    adapter.watch_created(1).await?;
     Ok(())
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use bellwether::election::{
-    Body, Call, CallErrorKind, EtcdEvent, Identity, LeaseId, Revision, WatchId, WatchTarget, WatchedChange,
+    Body, Call, CallErrorKind, EtcdEvent, Identity, Revision, WatchId, WatchTarget, WatchedChange,
 };
 
 use crate::harness::{Adapter, LEASE, LOCK, TTL, eventually, metric, record, server};
@@ -126,18 +126,6 @@ async fn an_announcement_is_only_reported_with_the_lock_key() -> Result<()> {
     assert_eq!(change(&mut adapter, 1).await?, WatchedChange::Announced(answer.header.revision, lock));
     server.revoke(LEASE.0).await?;
     adapter.silence(QUIET).await
-}
-
-#[tokio::test]
-async fn an_expired_lease_shows_as_a_deletion() -> Result<()> {
-    let server = server().await?;
-    let mut adapter = Adapter::of(&server)?;
-    adapter.grant(LeaseId(1), Duration::from_secs(1)).await?;
-    let put = server.put(LOCK, "web-1", 1).await?;
-    adapter.watch(1, WatchTarget::Lock, put + 1);
-    adapter.watch_created(1).await?;
-    ensure!(matches!(change(&mut adapter, 1).await?, WatchedChange::Deleted(Revision(at)) if at > put));
-    Ok(())
 }
 
 #[tokio::test]

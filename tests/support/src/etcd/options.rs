@@ -65,6 +65,20 @@ impl Default for EtcdOptions {
     }
 }
 
+impl EtcdOptions {
+    /// One member that elects itself within half a second, and does not wait for its disk.
+    #[must_use]
+    pub fn fast() -> Self {
+        Self {
+            heartbeat_interval: Duration::from_millis(20),
+            election_timeout: Duration::from_millis(200),
+            // The tests kill processes, not the machine. What etcd has written survives that without a sync to disk.
+            arguments: vec!["--unsafe-no-fsync".to_owned()],
+            ..Self::default()
+        }
+    }
+}
+
 /// Which etcd to start: `BELLWETHER_ETCD`, else `etcd` on the PATH.
 ///
 /// # Errors
