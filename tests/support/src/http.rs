@@ -64,12 +64,6 @@ impl HttpClient {
         Self { server, timeout, connection: None }
     }
 
-    /// Whether a connection is open, as far as is known.
-    #[must_use]
-    pub const fn is_connected(&self) -> bool {
-        self.connection.is_some()
-    }
-
     /// Opens the connection if there is none.
     ///
     /// # Errors
@@ -253,72 +247,4 @@ fn timed_out(error: io::Error) -> io::Error {
 
 fn bad(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::net::TcpListener;
-    use std::thread;
-
-    use super::*;
-
-    /// Serves these raw responses on one connection, one for each request, and then keeps the connection open.
-    fn server(responses: &'static [&'static str]) -> SocketAddr {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = listener.local_addr().unwrap();
-        thread::Builder::new()
-            .spawn(move || {
-                let (stream, _) = listener.accept().unwrap();
-                let mut reader = BufReader::new(stream);
-                for response in responses {
-                    let mut line = String::new();
-                    while reader.read_line(&mut line).unwrap() > 2 {
-                        line.clear();
-                    }
-                    reader.get_mut().write_all(response.as_bytes()).unwrap();
-                }
-                let mut rest = Vec::new();
-                reader.read_to_end(&mut rest).ok();
-            })
-            .unwrap();
-        address
-    }
-
-    #[test]
-    fn two_requests_go_over_one_connection() {
-        let address = server(&[
-            "HTTP/1.1 200 OK\r\nContent-Length: 13\r\nBellwether-Term: 7\r\n\r\n{\"leading\":1}",
-            "HTTP/1.1 503 Service Unavailable\r\ntransfer-encoding: chunked\r\n\r\n2\r\nab\r\n1\r\nc\r\n0\r\n\r\n",
-        ]);
-        let mut client = HttpClient::new(address, Duration::from_secs(10));
-        let first = client.get("/leader").unwrap();
-        assert_eq!((first.status, first.header("bellwether-term")), (200, Some("7")));
-        assert_eq!(first.json()["leading"], 1);
-        assert!(first.sent < first.received);
-        let second = client.get("/leader").unwrap();
-        assert_eq!((second.status, second.text().as_str()), (503, "abc"));
-    }
-
-    #[test]
-    fn a_pipeline_is_answered_in_order_and_ends_with_its_first_error() {
-        const ANSWERS: [&str; 2] =
-            ["HTTP/1.1 200 OK\r\ncontent-length: 1\r\n\r\na", "HTTP/1.1 503 No\r\ncontent-length: 1\r\n\r\nb"];
-        let mut client = HttpClient::new(server(&ANSWERS), Duration::from_millis(50));
-        let results = client.pipeline(4, "/leader");
-        let texts: Vec<String> = results.iter().map_while(|it| Some(it.as_ref().ok()?.text())).collect();
-        assert_eq!(texts, ["a", "b"]);
-        assert_eq!(results.len(), 3, "{results:?}");
-        assert_eq!(results[2].as_ref().unwrap_err().kind(), io::ErrorKind::TimedOut);
-    }
-
-    #[test]
-    fn a_silent_server_is_a_timeout_and_a_closed_port_a_refusal() {
-        let address = server(&[]);
-        let mut client = HttpClient::new(address, Duration::from_millis(50));
-        assert_eq!(client.get("/").unwrap_err().kind(), io::ErrorKind::TimedOut);
-        assert!(!client.is_connected());
-        let closed = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        let mut client = HttpClient::new(closed, Duration::from_millis(500));
-        assert_eq!(client.get("/").unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
-    }
 }

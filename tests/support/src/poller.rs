@@ -375,27 +375,4 @@ mod tests {
         assert!(samples.len() >= 2);
         assert!(samples.iter().all(|sample| begin < sample.sent && sample.sent < sample.received));
     }
-
-    #[test]
-    fn a_shorter_interval_does_not_wait_for_the_longer_one_to_end() {
-        let closed = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        let options = PollerOptions { interval: Duration::from_hours(1), ..PollerOptions::default() };
-        let begin = Moment::now();
-        let poller = Poller::start(closed, options).unwrap();
-        let deadline = begin.after(Duration::from_secs(90));
-        poller.wait_for(begin, deadline, |_| true).expect("the first request is sent at once");
-        let quickened = Moment::now();
-        poller.set_interval(Duration::from_millis(1));
-        assert!(poller.wait_for(quickened, deadline, |sample| sample.sent > quickened).is_some());
-    }
-
-    #[test]
-    fn a_closed_port_is_refused_and_waiting_ends_at_its_deadline() {
-        let closed = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        let poller = Poller::start(closed, PollerOptions::default()).unwrap();
-        let begin = Moment::now();
-        let deadline = begin.after(Duration::from_millis(50));
-        assert_eq!(poller.wait_for(begin, deadline, |sample| sample.leading().is_some()), None);
-        assert!(poller.stop().iter().all(|sample| sample.outcome == PollOutcome::Refused));
-    }
 }

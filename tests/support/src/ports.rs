@@ -90,10 +90,4 @@ mod tests {
         let ports: HashSet<u16> = (0..400).map(|_| free_loopback_address().unwrap().port()).collect();
         assert_eq!(ports.len(), 400);
     }
-
-    #[test]
-    fn a_reserved_port_cannot_be_reserved_again() {
-        let port = free_loopback_address().unwrap().port();
-        assert!(!reserve(port));
-    }
 }

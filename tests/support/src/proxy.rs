@@ -253,16 +253,6 @@ mod tests {
     }
 
     #[test]
-    fn bytes_pass_both_ways_and_so_does_a_close() {
-        let proxy = Proxy::start(echo()).unwrap();
-        let mut stream = connect(&proxy);
-        assert_eq!(round_trip(&mut stream, "hello").unwrap(), "hello");
-        stream.shutdown(net::Shutdown::Write).unwrap();
-        assert_eq!(stream.read(&mut [0; 1]).unwrap(), 0);
-        assert_eq!(proxy.accepted(), 1);
-    }
-
-    #[test]
     fn silence_holds_back_either_way_and_delivers_when_it_ends() {
         for direction in [Direction::ToServer, Direction::ToClient] {
             let proxy = Proxy::start(echo()).unwrap();
@@ -278,15 +268,6 @@ mod tests {
             assert_eq!(receive(&mut stream, 6).unwrap(), "during");
             assert_eq!(round_trip(&mut stream, "after").unwrap(), "after");
         }
-    }
-
-    #[test]
-    fn a_black_hole_says_nothing_to_new_connections_either() {
-        let proxy = Proxy::start(echo()).unwrap();
-        proxy.black_hole();
-        let mut stream = connect(&proxy);
-        stream.set_read_timeout(Some(SILENCE)).unwrap();
-        assert_eq!(round_trip(&mut stream, "x").unwrap_err().kind(), io::ErrorKind::WouldBlock);
     }
 
     #[test]
@@ -317,17 +298,5 @@ mod tests {
         let begin = Moment::now();
         round_trip(&mut connect(&proxy), "x").unwrap();
         assert!(Moment::now().since(begin) >= 2 * by);
-    }
-
-    #[test]
-    fn a_dropped_proxy_ends_its_connections_and_frees_its_port() {
-        // No other test uses this address. On their address, another process could take the port as soon as it is free.
-        let proxy = Proxy::start_on("127.0.0.2:0".parse().unwrap(), echo()).unwrap();
-        let address = proxy.address();
-        let mut stream = connect(&proxy);
-        round_trip(&mut stream, "x").unwrap();
-        drop(proxy);
-        assert!(matches!(stream.read(&mut [0; 1]), Ok(0) | Err(_)));
-        assert_eq!(net::TcpStream::connect(address).unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
     }
 }

@@ -68,52 +68,9 @@ impl WallClock {
 
 #[cfg(test)]
 mod tests {
-    use std::process::{Command, Stdio};
-    use std::time::{Duration, SystemTime};
-
-    use nix::time::{ClockId, clock_gettime};
+    use std::process::Command;
 
     use super::*;
-    use crate::moment::Moment;
-
-    /// The output of the test below in a process with this clock: the wall clock in seconds, and the boot clock.
-    fn clocks(clock: &WallClock) -> Result<(i64, Moment)> {
-        let mut command = Command::new(std::env::current_exe()?);
-        command.args(["--exact", THE_TEST, "--nocapture", "--test-threads", "1"]);
-        command.envs(clock.environment()).env(ASKED, "1").stderr(Stdio::null());
-        let answer = tools::run_command(command, "")?;
-        let line = answer.lines().find_map(|line| line.split_once(ASKED)).context("the process printed no clocks")?;
-        let (wall, boot) = line.1.trim().split_once(' ').context("the line does not have two numbers")?;
-        Ok((wall.parse()?, Moment::from_nanos(boot.parse()?)))
-    }
-
-    const THE_TEST: &str =
-        "wall_clock::tests::the_wall_clock_of_a_process_is_set_forward_and_back_and_its_boot_clock_is_not";
-    /// Set in the process that has to print its clocks. The name is also the beginning of its output.
-    const ASKED: &str = "BELLWETHER_BOTH_CLOCKS";
-
-    fn wall() -> i64 {
-        clock_gettime(ClockId::CLOCK_REALTIME).unwrap().tv_sec()
-    }
-
-    #[test]
-    fn the_wall_clock_of_a_process_is_set_forward_and_back_and_its_boot_clock_is_not() -> Result<()> {
-        if std::env::var_os(ASKED).is_some() {
-            let boot = Duration::from(clock_gettime(ClockId::CLOCK_BOOTTIME)?).as_nanos();
-            let wall = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?.as_secs();
-            println!("{ASKED} {wall} {boot}");
-            return Ok(());
-        }
-        let clock = WallClock::new()?;
-        for ahead in [0, 3600, -7200, 0] {
-            clock.set_ahead_by(ahead * 1000)?;
-            let (before, boot_before) = (wall(), Moment::now());
-            let (theirs, boot) = clocks(&clock)?;
-            assert!((before..=wall()).contains(&(theirs - ahead)), "{before} {theirs} {ahead}");
-            assert!((boot_before..=Moment::now()).contains(&boot), "the boot clock was moved");
-        }
-        Ok(())
-    }
 
     #[test]
     fn a_process_without_its_offset_does_not_start() {

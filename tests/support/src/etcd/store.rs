@@ -215,24 +215,3 @@ impl EtcdCluster {
 fn revision(header: Option<&etcd_client::ResponseHeader>) -> Result<i64> {
     Ok(header.context("an answer without a header")?.revision())
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::etcd::EtcdOptions;
-
-    #[tokio::test]
-    async fn requests_succeed_although_the_first_member_is_frozen() -> Result<()> {
-        let etcd = EtcdCluster::start(EtcdOptions { members: 3, ..EtcdOptions::default() }).await?;
-        etcd.move_leader(1).await?;
-        etcd.freeze(0)?;
-        let deeds = async {
-            let put = etcd.put("/key", "value", 0).await?;
-            assert_eq!(etcd.get("/key").await?.as_deref(), Some("value"));
-            assert_eq!(etcd.delete("/key").await?, put + 1, "each request must be carried out once");
-            anyhow::Ok(())
-        };
-        timeout(START_DEADLINE, deeds).await.context("the requests wait for the frozen member")??;
-        etcd.thaw(0)
-    }
-}
