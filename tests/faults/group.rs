@@ -3,9 +3,9 @@
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use serde_json::Value;
-use support::etcd::EtcdOptions;
+use support::etcd::{EtcdOptions, EtcdServer};
 use support::{Audit, Moment, Poller, PollerOptions, Sample, Sidecar, SidecarOptions, audit};
 pub use support::{figure, wait_until};
 
@@ -15,6 +15,10 @@ pub const PATIENCE: Duration = Duration::from_secs(90);
 const RESIGN_AFTER: Duration = Duration::from_millis(500);
 /// The pause between two checks of a condition.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
+/// The metric of confirmed renewals.
+const RENEWALS: &str = "bellwether_renewals_total{result=\"ok\"}";
+/// The metric of how often a candidate held the lock and could not renew in time.
+const JEOPARDY: &str = "bellwether_jeopardy_episodes_total";
 /// The lock key of the election `test`.
 pub const LOCK_KEY: &str = "/bellwether/default/test";
 /// With these flags every 200 is valid up to `until` itself. So a poller sees how far away `until` is, and the final
@@ -28,30 +32,34 @@ pub const NEVER_EXPIRES: [&str; 2] = ["--lease-ttl", "10m"];
 /// Renewals are frequent, because these tests wait for them.
 pub const STEADY: [&str; 6] = ["--lease-ttl", "10m", "--reconnect-window", "5m", "--keepalive-interval", "300ms"];
 
-/// etcd members that elect a leader within half a second.
-pub fn fast_etcd() -> EtcdOptions {
-    EtcdOptions {
-        heartbeat_interval: Duration::from_millis(20),
-        election_timeout: Duration::from_millis(200),
-        // The tests kill processes, not the machine. What etcd has written survives that without a sync to disk.
-        arguments: vec!["--unsafe-no-fsync".to_owned()],
-        ..EtcdOptions::default()
-    }
+/// One etcd member, as most of these tests have it.
+pub async fn one_member() -> Result<EtcdServer> {
+    EtcdServer::start_with(EtcdOptions::fast()).await
 }
 
-/// Three members. On a busy machine they would lose their leader again and again with the times of [`fast_etcd`].
+/// Three members. On a busy machine they would lose their leader again and again with the times of [`EtcdOptions::fast`].
 pub fn three_members() -> EtcdOptions {
     EtcdOptions {
         members: 3,
         heartbeat_interval: Duration::from_millis(50),
         election_timeout: Duration::from_millis(500),
-        ..fast_etcd()
+        ..EtcdOptions::fast()
     }
 }
 
 /// Waits until the condition holds.
 pub fn wait_for(what: &str, is_so: impl Fn() -> bool) -> Result<()> {
     support::wait_for(what, PATIENCE, || Ok(is_so()))
+}
+
+/// Runs this many elections at once, each on its own thread. `election` gets the number of one.
+pub fn in_parallel<T: Send>(count: usize, election: impl Fn(usize) -> Result<T> + Sync) -> Result<Vec<T>> {
+    let election = &election;
+    thread::scope(|scope| {
+        let running: Vec<_> = (0..count).map(|number| scope.spawn(move || election(number))).collect();
+        let ended = running.into_iter().map(thread::ScopedJoinHandle::join);
+        ended.map(|ended| ended.map_err(|_panic| anyhow!("an election's thread panicked"))?).collect()
+    })
 }
 
 /// An answer with status 200.
@@ -65,14 +73,6 @@ pub struct LeadingAnswer {
     pub sample: Sample,
 }
 
-impl LeadingAnswer {
-    /// The last moment at which the client could still rely on the answer.
-    pub fn promised_until(&self) -> Moment {
-        let valid_for = self.sample.leading().map_or(Duration::ZERO, |answer| answer.valid_for);
-        self.sample.sent.after(valid_for)
-    }
-}
-
 struct GroupMember {
     name: String,
     sidecar: Sidecar,
@@ -84,6 +84,8 @@ pub struct SidecarGroup {
     endpoints: Vec<String>,
     arguments: Vec<String>,
     election: String,
+    /// The protection that all sidecars run without.
+    sabotage: Option<&'static str>,
     polling: PollerOptions,
     members: Vec<GroupMember>,
     /// The samples of additional pollers.
@@ -96,12 +98,18 @@ impl SidecarGroup {
         let arguments = arguments.concat().iter().map(ToString::to_string).collect();
         let polling = PollerOptions { timeout: PATIENCE, ..PollerOptions::default() };
         let election = "test".to_owned();
-        Self { endpoints, arguments, election, polling, members: Vec::new(), more: Vec::new() }
+        Self { endpoints, arguments, election, sabotage: None, polling, members: Vec::new(), more: Vec::new() }
     }
 
     /// Sets the name of the election.
     pub fn in_election(mut self, election: &str) -> Self {
         election.clone_into(&mut self.election);
+        self
+    }
+
+    /// Turns this protection off in all sidecars, for a control.
+    pub const fn without(mut self, protection: Option<&'static str>) -> Self {
+        self.sabotage = protection;
         self
     }
 
@@ -116,15 +124,15 @@ impl SidecarGroup {
         let mut options = SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), identity, &self.endpoints);
         options.election.clone_from(&self.election);
         options.arguments.clone_from(&self.arguments);
-        options
+        match self.sabotage {
+            Some(protection) => options.with_env("BELLWETHER_SABOTAGE", protection),
+            None => options,
+        }
     }
 
     /// Starts a sidecar and waits until it is a standby or leads. So the order of joining is the order in the line.
     pub fn join(&mut self, identity: &str) -> Result<()> {
-        let options = self.options(identity);
-        self.join_as(identity, &options)?;
-        self.wait_for(identity, |_, body| body["state"] != "starting")?;
-        Ok(())
+        self.join_through(identity, &self.endpoints.clone())
     }
 
     /// Starts a sidecar that reaches etcd through these endpoints, and waits as [`join`](Self::join) does.
@@ -267,20 +275,60 @@ impl SidecarGroup {
 
     /// Waits until this sidecar has renewed its lease `more` times.
     pub fn wait_for_renewals(&mut self, name: &str, more: u32) -> Result<()> {
-        const SERIES: &str = "bellwether_renewals_total{result=\"ok\"}";
         let sidecar = &self.member(name)?.sidecar;
-        let renewals = || sidecar.metric(SERIES).ok().flatten().unwrap_or(0.0);
+        let renewals = || sidecar.metric(RENEWALS).ok().flatten().unwrap_or(0.0);
         let enough = renewals() + f64::from(more);
         wait_for(&format!("{name} renews {more} more times"), || renewals() >= enough)
             .with_context(|| self.describe_answers())
     }
 
-    /// Kills a sidecar and starts it again on the same ports, with more arguments.
+    /// How often each sidecar has renewed so far.
+    pub fn renewals(&mut self) -> Result<Vec<f64>> {
+        let mut renewals = Vec::new();
+        for name in self.names() {
+            renewals.push(self.sidecar(&name)?.metric(RENEWALS)?.unwrap_or(0.0));
+        }
+        Ok(renewals)
+    }
+
+    /// Waits until each sidecar has renewed more often than these counts say.
+    pub fn wait_until_all_renew(&mut self, than: &[f64]) -> Result<()> {
+        let names = self.names();
+        for (name, before) in names.iter().zip(than) {
+            let sidecar = &*self.sidecar(name)?;
+            let more = || sidecar.metric(RENEWALS).ok().flatten().is_some_and(|now| now > *before);
+            wait_for(&format!("{name} renews again"), more)?;
+        }
+        Ok(())
+    }
+
+    /// The number of Jeopardy episodes of all sidecars together.
+    pub fn jeopardy_episodes(&mut self) -> Result<f64> {
+        let mut episodes = 0.0;
+        for name in self.names() {
+            episodes += self.sidecar(&name)?.metric(JEOPARDY)?.with_context(|| format!("{name} lacks {JEOPARDY}"))?;
+        }
+        Ok(episodes)
+    }
+
+    /// Checks that the leader has answered 200 in the same term since this answer. Waits for one more answer first.
+    pub fn has_led_since(&self, lead: &LeadingAnswer) -> Result<()> {
+        let GroupMember { sidecar, poller, .. } = self.member(&lead.name)?;
+        poller.catch_up(Moment::now())?;
+        let in_term = |sample: &Sample| sample.leading().is_some_and(|it| (it.epoch, it.term) == lead.term);
+        let interrupted = poller.samples_since(lead.sample.sent).into_iter().find(|sample| !in_term(sample));
+        ensure!(interrupted.is_none(), "{lead:?}, then {interrupted:?}\n{}", sidecar.log_tail());
+        Ok(())
+    }
+
+    /// Kills a sidecar, if it runs, and starts it again on the same ports, with more arguments.
     pub fn restart_with(&mut self, name: &str, arguments: &[&str]) -> Result<()> {
         let options = self.options(name).with(arguments);
         let sidecar = self.sidecar(name)?;
         let (http, telemetry) = (sidecar.http(), sidecar.telemetry());
-        sidecar.kill9()?;
+        if sidecar.exited()?.is_none() {
+            sidecar.kill9()?;
+        }
         *sidecar = Sidecar::start_at(options, http, telemetry)?;
         Ok(())
     }

@@ -5,12 +5,11 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, ensure};
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType};
 use support::Moment;
-use support::etcd::{EtcdOptions, EtcdServer, etcd_binary};
+use support::etcd::{EtcdCluster, EtcdOptions, EtcdServer, etcd_binary};
 use support::ports::free_loopback_address;
 use support::process::Process;
 
-use crate::bounds::newcomer::{AddedMember, MemberRole};
-use crate::group::{SidecarGroup, VALID_UNTIL_LEASE_END, fast_etcd, wait_for};
+use crate::group::{PATIENCE, STEADY, SidecarGroup, VALID_UNTIL_LEASE_END, one_member, wait_for};
 
 /// Starts a real grpc-proxy in front of an etcd. Also returns its client URL.
 fn grpc_proxy(etcd: &EtcdServer) -> Result<(Process, String)> {
@@ -28,67 +27,46 @@ fn grpc_proxy(etcd: &EtcdServer) -> Result<(Process, String)> {
 
 #[tokio::test]
 async fn behind_grpc_proxy_nobody_leads_and_the_reason_names_it() -> Result<()> {
-    let etcd = EtcdServer::start_with(fast_etcd()).await?;
+    let etcd = one_member().await?;
     let (_proxy, url) = grpc_proxy(&etcd)?;
     let begin = Moment::now();
-    let mut group = SidecarGroup::new(vec![url], &[&["--lease-ttl", "2s"]]);
-    let names = ["one", "two", "three", "four"];
-    for name in names {
-        let options = group.options(name);
-        group.join_as(name, &options)?;
-    }
-    for name in names {
-        group.wait_for_log(name, "this is etcd grpc-proxy")?;
-        let status = group.sidecar(name)?.status()?;
-        ensure!(status["not_leading_reason"] == "unsupported_server", "{status}");
-        ensure!(status["not_leading"].as_str().is_some_and(|why| why.contains("etcd grpc-proxy")), "{status}");
-    }
-    group.nobody_led_since(begin)?;
-    ensure!(etcd.get(crate::group::LOCK_KEY).await?.is_none());
-    group.end()?;
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_list_with_a_proxy_and_a_member_is_served_by_the_member() -> Result<()> {
-    let etcd = EtcdServer::start_with(fast_etcd()).await?;
-    let (_proxy, url) = grpc_proxy(&etcd)?;
-    let mut group =
-        SidecarGroup::new([vec![url], etcd.endpoints()].concat(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
-    group.join("one")?;
-    group.join("two")?;
-    let lead = group.wait_for_lead_since(Moment::now())?;
-    group.sidecar(&lead.name)?.signal(nix::sys::signal::Signal::SIGTERM)?;
-    group.wait_for_next_term(&lead)?;
+    let mut group = SidecarGroup::new(vec![url.clone()], &[&["--lease-ttl", "2s"]]);
+    group.join_as("behind", &group.options("behind"))?;
+    group.wait_for_log("behind", "this is etcd grpc-proxy")?;
+    let status = group.sidecar("behind")?.status()?;
+    ensure!(status["not_leading_reason"] == "unsupported_server", "{status}");
+    ensure!(status["not_leading"].as_str().is_some_and(|why| why.contains("etcd grpc-proxy")), "{status}");
+    // A sidecar that also has a member in its list uses that one.
+    group.join_through("both", &[url, etcd.endpoint()])?;
+    ensure!(group.wait_for_lead_since(begin)?.name == "both");
     group.end()?;
     Ok(())
 }
 
 #[tokio::test]
 async fn a_learner_in_the_list_is_asked_nothing_but_what_it_is() -> Result<()> {
-    let options = EtcdOptions { own_id: true, ..fast_etcd() };
-    let etcd = EtcdServer::start_with(options.clone()).await?;
-    let learner = AddedMember::join(&etcd, &options, free_loopback_address()?, MemberRole::Learner).await?;
-    let mut group = SidecarGroup::new([vec![learner.url()], etcd.endpoints()].concat(), &[&["--lease-ttl", "2s"]]);
+    let mut etcd = EtcdCluster::start(EtcdOptions { own_id: true, ..EtcdOptions::fast() }).await?;
+    let (learner, id) = etcd.add_learner(None).await?;
+    // After an attempt that times out on a busy machine, the log would name the learner again.
+    let patient = ["--attempt-timeout", "10s"];
+    let mut group = SidecarGroup::new(vec![etcd.endpoint(learner), etcd.endpoint(0)], &[&STEADY, &patient]);
     group.join("one")?;
     group.wait_for_lead_since(Moment::now())?;
-    let status = group.sidecar("one")?.status()?;
-    ensure!(status["endpoints"][0]["health"] == "unsupported", "{status}");
-    ensure!(status["endpoints"][0]["failure"] == "learner", "{status}");
-    let log = group.sidecar("one")?.log().join("\n");
+    let one = &*group.sidecar("one")?;
+    let is = |field: &str, value: &str| one.status().is_ok_and(|status| status["endpoints"][0][field] == value);
+    wait_for("the learner is recognised", || is("health", "unsupported") && is("failure", "learner"))?;
+    one.wait_for_log("learner", PATIENCE)?;
+    let log = one.log().join("\n");
     ensure!(log.matches("learner").count() == 1, "{log}");
-    learner.promote(&etcd).await?;
-    let one = group.sidecar("one")?;
-    wait_for("the member is used after its promotion", || {
-        one.status().is_ok_and(|status| status["endpoints"][0]["health"] == "answering")
-    })?;
+    etcd.promote(id).await?;
+    wait_for("the member is used after its promotion", || is("health", "answering"))?;
     group.end()?;
     Ok(())
 }
 
 #[tokio::test]
 async fn with_the_corrupt_alarm_a_standby_says_why_a_dead_leaders_lock_stays() -> Result<()> {
-    let etcd = EtcdServer::start_with(fast_etcd()).await?;
+    let etcd = one_member().await?;
     let mut group = SidecarGroup::new(etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
     group.join("leader")?;
     group.join("standby")?;

@@ -3,10 +3,9 @@
 
 use anyhow::Result;
 use nix::sys::signal::Signal;
-use support::etcd::EtcdServer;
 use support::{Audit, Moment, SidecarOptions};
 
-use crate::group::{NEVER_EXPIRES, PATIENCE, SidecarGroup, fast_etcd};
+use crate::group::{NEVER_EXPIRES, PATIENCE, SidecarGroup, one_member};
 
 /// The order in which the pods are replaced, and in which they have registered. So the next leader is the next pod to
 /// be replaced.
@@ -15,7 +14,7 @@ const PODS: [&str; 3] = ["web-2", "web-1", "web-0"];
 /// Starts a sidecar for each pod with the options from `before`, and replaces each by one with the arguments in
 /// `after`.
 async fn update(before: impl Fn(SidecarOptions) -> SidecarOptions, after: &[&str]) -> Result<Audit> {
-    let etcd = EtcdServer::start_with(fast_etcd()).await?;
+    let etcd = one_member().await?;
     let mut group = SidecarGroup::new(etcd.endpoints(), &[&NEVER_EXPIRES, &["--answer-validity", "100ms"]]);
     let in_line = |group: &SidecarGroup, name: &str| {
         group.wait_for(name, |_, body| body["state"] == "standby" || body["state"] == "leading").map(drop)

@@ -97,15 +97,10 @@ impl StalledElection {
         places: [usize; 2],
     ) -> Result<Self> {
         let mut group = SidecarGroup::new(Vec::new(), &[&TTL_FLAG, &VALID_UNTIL_LEASE_END]).polled_every(POLLED_EVERY);
-        group = group.in_election(&format!("{through:?}-{}", protection_taken.unwrap_or("protected")).to_lowercase());
+        let election = format!("{through:?}-{}", protection_taken.unwrap_or("protected")).to_lowercase();
+        group = group.in_election(&election).without(protection_taken);
         for (name, member) in ["old", "heir"].into_iter().zip(places) {
-            let mut options = group.options(name);
-            options.etcd_endpoints = vec![etcd.endpoint(member)];
-            if let Some(protection) = protection_taken {
-                options = options.with_env("BELLWETHER_SABOTAGE", protection);
-            }
-            group.join_as(name, &options)?;
-            group.wait_for(name, |_, body| body["state"] != "starting")?;
+            group.join_through(name, &[etcd.endpoint(member)])?;
         }
         Ok(Self { through, protection_taken, group })
     }
@@ -284,9 +279,7 @@ fn check_nothing_revoked(revoke: Revoke) -> Result<()> {
     }
     let changed: Vec<_> = watches.iter().flat_map(KeyTimeline::changes).filter(|change| change.seen >= back).collect();
     ensure!(changed.is_empty(), "the lock key changed: {changed:?}");
-    let answers = group.poller(&old.name)?.samples_since(back);
-    let interrupted = answers.iter().find(|sample| sample.leading().is_none());
-    ensure!(interrupted.is_none(), "{interrupted:?}");
+    group.has_led_since(&old)?;
     group.end()?;
     Ok(())
 }

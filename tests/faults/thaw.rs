@@ -4,15 +4,16 @@
 //! `make soak ONLY=a_thawed_leader` is the long run.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, ensure};
 use support::amount::trials;
 use support::etcd::EtcdServer;
 use support::{Moment, Poller, PollerOptions, Sample};
 
-use crate::group::{LeadingAnswer, PATIENCE, SidecarGroup, VALID_UNTIL_LEASE_END, fast_etcd, figure, wait_until};
+use crate::group::{
+    LeadingAnswer, PATIENCE, SidecarGroup, VALID_UNTIL_LEASE_END, figure, in_parallel, one_member, wait_until,
+};
 
 /// The shortest lease that is allowed.
 const TTL: Duration = Duration::from_secs(2);
@@ -93,17 +94,6 @@ fn freeze_and_thaw(group: &mut SidecarGroup, lead: &LeadingAnswer, tally: &mut F
     for poller in pollers.iter().chain([group.poller(&lead.name)?]) {
         poller.catch_up(thawed)?;
     }
-    judge(group, lead, pollers, [begin, frozen, thawed], tally)
-}
-
-fn judge(
-    group: &mut SidecarGroup,
-    lead: &LeadingAnswer,
-    pollers: Vec<Poller>,
-    times: [Moment; 3],
-    tally: &mut FreezeResults,
-) -> Result<()> {
-    let [begin, frozen, thawed] = times;
     let polled = group.poller(&lead.name)?.samples_since(begin);
     // On a busy machine the leader may have lost its term before the freeze. Then this was not a trial.
     let last_before = polled.iter().rev().find(|sample| sample.received <= frozen);
@@ -123,17 +113,13 @@ fn one_election(
     etcd: &EtcdServer,
     number: usize,
     trials: usize,
-    sabotage: Option<&str>,
+    sabotage: Option<&'static str>,
     enough: &AtomicBool,
 ) -> Result<FreezeResults> {
     let mut group = SidecarGroup::new(etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
-    group = group.in_election(&format!("thaw-{number}"));
+    group = group.in_election(&format!("thaw-{number}")).without(sabotage);
     for name in ["one", "two"] {
-        let mut options = group.options(name);
-        if let Some(protection) = sabotage {
-            options = options.with_env("BELLWETHER_SABOTAGE", protection);
-        }
-        group.join_as(name, &options)?;
+        group.join_as(name, &group.options(name))?;
     }
     let mut tally = FreezeResults::default();
     let mut freezes = 0;
@@ -161,23 +147,12 @@ fn one_election(
 }
 
 /// Runs all elections in parallel.
-fn freezes(etcd: &EtcdServer, trials: usize, sabotage: Option<&str>) -> Result<FreezeResults> {
+fn freezes(etcd: &EtcdServer, trials: usize, sabotage: Option<&'static str>) -> Result<FreezeResults> {
     let enough = AtomicBool::new(false);
     let each = trials.div_ceil(ELECTIONS);
-    let results: Vec<Result<FreezeResults>> = thread::scope(|scope| {
-        let run = |number| {
-            let enough = &enough;
-            scope.spawn(move || one_election(etcd, number, each, sabotage, enough))
-        };
-        let running: Vec<_> = (0..ELECTIONS).map(run).collect();
-        let join = |thread: thread::ScopedJoinHandle<'_, _>| {
-            thread.join().unwrap_or_else(|_panic| Err(anyhow!("an election's thread panicked")))
-        };
-        running.into_iter().map(join).collect()
-    });
     let mut total = FreezeResults::default();
-    for result in results {
-        total.add(result?);
+    for tally in in_parallel(ELECTIONS, |number| one_election(etcd, number, each, sabotage, &enough))? {
+        total.add(tally);
     }
     Ok(total)
 }
@@ -185,7 +160,7 @@ fn freezes(etcd: &EtcdServer, trials: usize, sabotage: Option<&str>) -> Result<F
 #[tokio::test]
 async fn a_thawed_leader_never_answers_200() -> Result<()> {
     let trials = trials(TRIALS, SOAK_TRIALS)?;
-    let etcd = EtcdServer::start_with(fast_etcd()).await?;
+    let etcd = one_member().await?;
     let tally = freezes(&etcd, trials, None)?;
     figure(
         "thawed leaders",
@@ -205,7 +180,7 @@ async fn a_thawed_leader_never_answers_200() -> Result<()> {
 #[cfg(feature = "sabotage")]
 #[tokio::test]
 async fn control_without_the_check_at_every_request_a_thawed_leader_answers_200() -> Result<()> {
-    let etcd = EtcdServer::start_with(fast_etcd()).await?;
+    let etcd = one_member().await?;
     let tally = freezes(&etcd, CONTROL_TRIALS, Some("no-request-check"))?;
     figure("thawed leaders without the check", format_args!("{} × 200 in {} trials", tally.wrong.len(), tally.trials));
     ensure!(!tally.wrong.is_empty(), "no wrong answer in {CONTROL_TRIALS} trials without the check: {tally:?}");

@@ -8,7 +8,7 @@ use support::Moment;
 use support::amount::time;
 use support::etcd::EtcdServer;
 
-use crate::group::{SidecarGroup, VALID_UNTIL_LEASE_END, fast_etcd, wait_until};
+use crate::group::{SidecarGroup, VALID_UNTIL_LEASE_END, one_member, wait_until};
 
 const NAMES: [&str; 6] = ["one", "two", "three", "four", "five", "six"];
 /// An attempt has more time than by default. Otherwise the sidecars would give up on an etcd that is busy, and use the other
@@ -17,17 +17,13 @@ const TTL: [&str; 6] = ["--lease-ttl", "4s", "--keepalive-interval", "1s", "--at
 const LIST_IS_WRONG: &str = "--etcd-endpoints names more than one etcd cluster";
 
 /// Two etcd clusters, and six sidecars that have both in their list.
-async fn scene(sabotage: Option<&str>) -> Result<(EtcdServer, EtcdServer, SidecarGroup)> {
-    let (one, other) = (EtcdServer::start_with(fast_etcd()).await?, EtcdServer::start_with(fast_etcd()).await?);
+async fn scene(sabotage: Option<&'static str>) -> Result<(EtcdServer, EtcdServer, SidecarGroup)> {
+    let (one, other) = (one_member().await?, one_member().await?);
     ensure!(cluster_id(&one).await? == cluster_id(&other).await?, "the two clusters must have the same id");
     let endpoints = [one.endpoints(), other.endpoints()].concat();
-    let mut group = SidecarGroup::new(endpoints, &[&TTL, &VALID_UNTIL_LEASE_END]);
+    let mut group = SidecarGroup::new(endpoints, &[&TTL, &VALID_UNTIL_LEASE_END]).without(sabotage);
     for name in NAMES {
-        let mut options = group.options(name);
-        if let Some(protection) = sabotage {
-            options = options.with_env("BELLWETHER_SABOTAGE", protection);
-        }
-        group.join_as(name, &options)?;
+        group.join_as(name, &group.options(name))?;
     }
     Ok((one, other, group))
 }
@@ -39,10 +35,12 @@ async fn cluster_id(etcd: &EtcdServer) -> Result<Option<u64>> {
 
 #[tokio::test]
 async fn while_both_answer_nobody_leads_and_when_one_is_stopped_somebody_does() -> Result<()> {
-    let (mut one, _other, group) = scene(None).await?;
+    let (mut one, _other, mut group) = scene(None).await?;
     let begin = Moment::now();
     for name in NAMES {
         group.wait_for_log(name, LIST_IS_WRONG)?;
+        let why = group.sidecar(name)?.status()?["not_leading"].to_string();
+        ensure!(why.contains("more than one etcd cluster"), "{why}");
     }
     // A sidecar that does not compare the stores claims the lock as soon as it has registered.
     wait_until(Moment::now().after(time(Duration::from_secs(2), Duration::from_secs(60))?));

@@ -1,10 +1,9 @@
 //! The wall clock of the leader is set forward and back, while its boot clock runs normally.
 
 use anyhow::{Result, ensure};
-use support::etcd::EtcdServer;
 use support::{Moment, WallClock};
 
-use crate::group::{STEADY, SidecarGroup, VALID_UNTIL_LEASE_END, fast_etcd, figure};
+use crate::group::{STEADY, SidecarGroup, VALID_UNTIL_LEASE_END, one_member};
 
 /// An hour, in milliseconds: far beyond any margin.
 const HOUR: i64 = 3_600_000;
@@ -13,7 +12,7 @@ const WITHIN_MARGIN: i64 = 60_000;
 
 #[tokio::test]
 async fn a_leader_whose_wall_clock_is_set_forward_stops_until_it_has_renewed_and_back_changes_nothing() -> Result<()> {
-    let etcd = EtcdServer::start_with(fast_etcd()).await?;
+    let etcd = one_member().await?;
     let clock = WallClock::new()?;
     let mut group = SidecarGroup::new(etcd.endpoints(), &[&STEADY, &VALID_UNTIL_LEASE_END]);
     let options = clock.give_to(group.options("only"));
@@ -25,7 +24,6 @@ async fn a_leader_whose_wall_clock_is_set_forward_stops_until_it_has_renewed_and
     let forward = Moment::now();
     clock.set_ahead_by(HOUR)?;
     let no = group.wait_for_not_leading("only", forward)?;
-    figure("wall clock an hour forward: to the 503", format_args!("{:?}", no.received.since(forward)));
     etcd.thaw()?;
     let again = group.wait_for_lead_of("only", no.received)?;
     ensure!(again.term == lead.term, "the term changed, although no other sidecar took the lock: {again:?}");
@@ -35,10 +33,7 @@ async fn a_leader_whose_wall_clock_is_set_forward_stops_until_it_has_renewed_and
         clock.set_ahead_by(ahead)?;
     }
     group.wait_for_renewals("only", 2)?;
-    let interrupted = group.poller("only")?.samples_since(again.sample.sent);
-    let interrupted = interrupted.iter().find(|sample| sample.leading().is_none());
-    ensure!(interrupted.is_none(), "{interrupted:?}");
-    let audit = group.end()?;
-    ensure!(audit.reigns.len() == 1, "{audit}");
+    group.has_led_since(&again)?;
+    group.end()?;
     Ok(())
 }

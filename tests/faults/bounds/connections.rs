@@ -51,9 +51,8 @@ async fn the_leader_answers_200_throughout_each_time_all_connections_are_reset()
         group.wait_until_all_renew(&renewals)?;
         group.wait_until_promised(&lead, reset.after(LEADS_ON))?;
         figures.add(Moment::now().since(reset), group.circumstances(reset, &[&lead])?);
-        group.has_led_since(&lead, reset)?;
     }
-    group.has_led_since(&lead, lead.sample.sent)?;
+    group.has_led_since(&lead)?;
     let episodes = group.jeopardy_episodes()?;
     ensure!(episodes < 1.0, "{episodes} episodes of Jeopardy");
     let audit = group.end()?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use support::amount::trials;
 use support::etcd::EtcdCluster;
 use support::{Moment, Proxy};
@@ -31,17 +31,6 @@ impl ProxiedElection {
         let (proxies, through_proxies) = proxies(&etcd)?;
         let (group, lead) = five_with_the_leader_behind(&through_proxies, etcd.endpoints(), arguments)?;
         Ok(Self { etcd, proxies, group, lead })
-    }
-
-    /// Makes this member the etcd leader.
-    async fn make_leader(&self, member: usize) -> Result<()> {
-        let now = self.etcd.wait_for_leader().await?;
-        if now != member {
-            let status = self.etcd.client(member).await?.status().await?;
-            let id = status.header().context("an answer without a header")?.member_id();
-            self.etcd.client(now).await?.move_leader(id).await?;
-        }
-        Ok(())
     }
 
     /// Closes the proxies to the other members until the leader has renewed with this one. The leader then stays with
@@ -84,7 +73,7 @@ async fn the_leader_goes_on_without_jeopardy_each_time_the_etcd_leader_is_killed
     for trial in 0..trials {
         // In every other trial, the leader renews with the member that is killed.
         let member = trial % 3;
-        stage.make_leader(member).await?;
+        stage.etcd.move_leader(member).await?;
         stage.make_leader_renew_with((member + trial % 2) % 3)?;
         // The delay grows with each trial, so that some renewals are due while etcd has no leader.
         wait_until(Moment::now().after(between_renewals(trial, trials)?));
@@ -95,7 +84,7 @@ async fn the_leader_goes_on_without_jeopardy_each_time_the_etcd_leader_is_killed
         figures.add(Moment::now().since(killed), stage.group.circumstances(killed, &[&lead])?);
         struck += usize::from(stage.streams_ended()? > streams);
         stage.bring_back(member).await?;
-        stage.group.has_led_since(&lead, lead.sample.sent)?;
+        stage.group.has_led_since(&lead)?;
         let episodes = stage.group.jeopardy_episodes()?;
         ensure!(episodes < 1.0, "{episodes} episodes of Jeopardy");
     }

@@ -4,18 +4,13 @@
 //! runs them; `make test` runs only the controls, which compare no times.
 
 mod figures;
-pub mod newcomer;
 mod scene;
-mod watch_event_filter;
 
 mod connections;
 mod etcd_leader;
 mod handover;
-mod membership;
 mod partition;
 mod quorum;
-mod upkeep;
-mod watch;
 
 /// The number of trials for each fault in one round of `make soak`.
 const SOAK_TRIALS: usize = 20;

@@ -41,7 +41,7 @@ async fn the_leader_is_cut_off(how: &str, bound: Duration, cut: impl Fn(&Proxy))
         proxies.iter().for_each(Proxy::heal);
         group.wait_for(&old.name, |_, body| body["state"] == "standby" && body["name"] == new.name.as_str())?;
         // What the proxies held back has arrived now. It must not end the term of the new leader.
-        group.has_led_since(&new, new.sample.sent)?;
+        group.has_led_since(&new)?;
         let audit = group.end()?;
         ensure!(audit.reigns.len() == 2, "{audit}");
     }

@@ -1,20 +1,15 @@
 //! Five sidecars of one election, and the three etcd members that they use.
 
 use std::fmt::Write as _;
-use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use support::etcd::{EtcdCluster, EtcdOptions};
 use support::{Moment, Proxy, Sample};
 
-use crate::group::{LeadingAnswer, PATIENCE, SidecarGroup, wait_for};
+use crate::group::{LeadingAnswer, SidecarGroup};
 
 /// In the order of joining, which is also their order in the line.
-pub const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
-/// How often a candidate held the lock and could not renew in time.
-const JEOPARDY: &str = "bellwether_jeopardy_episodes_total";
-/// Confirmed renewals.
-const RENEWALS: &str = "bellwether_renewals_total{result=\"ok\"}";
+const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 
 /// How many log lines of a candidate describe one change of leader.
 const LAST_LINES: usize = 8;
@@ -23,12 +18,7 @@ const LAST_LINES: usize = 8;
 /// wait for the disk, which the members of all other tests keep busy. Killed processes lose no data by this, and the
 /// tests do not measure the queue of the disk.
 pub fn three_members() -> EtcdOptions {
-    EtcdOptions { arguments: vec!["--unsafe-no-fsync".to_owned()], ..three_members_on_disk() }
-}
-
-/// The same members, but each write waits for the disk, as in production.
-pub fn three_members_on_disk() -> EtcdOptions {
-    EtcdOptions { members: 3, ..EtcdOptions::default() }
+    EtcdOptions { members: 3, arguments: vec!["--unsafe-no-fsync".to_owned()], ..EtcdOptions::default() }
 }
 
 /// A proxy in front of each member, and their URLs.
@@ -65,52 +55,6 @@ impl SidecarGroup {
         let leads = self.leading_answers(&lead.name)?;
         let last = leads.iter().filter(|later| later.term == lead.term).max_by_key(|later| later.sample.received);
         Ok(last.context("the leader of this reign has never answered 200")?.sample)
-    }
-
-    /// From the last 200 of the old leader to the first 200 of the new one, as a client received them.
-    pub fn time_without_leader(&self, old: &LeadingAnswer, new: &LeadingAnswer) -> Result<Duration> {
-        Ok(new.sample.received.since(self.last_of_reign(old)?.received))
-    }
-
-    /// Checks that the leader has led in every answer since then, in the same term. Waits for one more answer first.
-    pub fn has_led_since(&mut self, lead: &LeadingAnswer, since: Moment) -> Result<()> {
-        let now = Moment::now();
-        let asked = self.poller(&lead.name)?.wait_for(now, now.after(PATIENCE), |sample| sample.sent >= now);
-        ensure!(asked.is_some(), "{} does not answer", lead.name);
-        let answers = self.poller(&lead.name)?.samples_since(since);
-        let in_term = |sample: &Sample| sample.leading().is_some_and(|it| (it.epoch, it.term) == lead.term);
-        let interrupted = answers.iter().find(|sample| !in_term(sample));
-        ensure!(interrupted.is_none(), "{lead:?}, then {interrupted:?}\n{}", self.sidecar(&lead.name)?.log_tail());
-        Ok(())
-    }
-
-    /// The number of Jeopardy episodes of all sidecars together.
-    pub fn jeopardy_episodes(&mut self) -> Result<f64> {
-        let mut episodes = 0.0;
-        for name in self.names() {
-            episodes += self.sidecar(&name)?.metric(JEOPARDY)?.with_context(|| format!("{name} lacks {JEOPARDY}"))?;
-        }
-        Ok(episodes)
-    }
-
-    /// How often each sidecar has renewed so far.
-    pub fn renewals(&mut self) -> Result<Vec<f64>> {
-        let mut renewals = Vec::new();
-        for name in self.names() {
-            renewals.push(self.sidecar(&name)?.metric(RENEWALS)?.unwrap_or(0.0));
-        }
-        Ok(renewals)
-    }
-
-    /// Waits until each sidecar has renewed more often than these counts say.
-    pub fn wait_until_all_renew(&mut self, than: &[f64]) -> Result<()> {
-        let names = self.names();
-        for (name, before) in names.iter().zip(than) {
-            let sidecar = &*self.sidecar(name)?;
-            let more = || sidecar.metric(RENEWALS).ok().flatten().is_some_and(|now| now > *before);
-            wait_for(&format!("{name} renews again"), more)?;
-        }
-        Ok(())
     }
 
     /// Starts a sidecar again that has exited or was killed, and waits until it is a standby.

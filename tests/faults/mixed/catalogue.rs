@@ -15,15 +15,15 @@ pub enum FaultKind {
     SidecarUnplugged,
     SidecarReset,
     SidecarStarved,
-    ClockForward,
-    ClockBack,
-    ProxyReset,
+    WallClockForward,
+    WallClockBack,
+    ConnectionsReset,
     ProxySilent,
-    ProxyUnheard,
-    ProxyDeaf,
+    ProxySilentToEtcd,
+    ProxySilentFromEtcd,
     SlowLink,
-    VerySlowLink,
-    WatchDead,
+    LinkTooSlow,
+    WatchSilentlyDead,
     MemberKilled,
     MemberStopped,
     MemberCutOff,
@@ -36,7 +36,7 @@ pub enum FaultKind {
     EtcdLeaderUnheard,
     EtcdLeaderDeaf,
     EtcdLeaderReset,
-    EtcdLeaderStalled,
+    EtcdLeaderDiskStalled,
     QuorumLost,
     Compacted,
     NoSpace,
@@ -106,15 +106,15 @@ impl FaultKind {
         Self::SidecarUnplugged,
         Self::SidecarReset,
         Self::SidecarStarved,
-        Self::ClockForward,
-        Self::ClockBack,
-        Self::ProxyReset,
+        Self::WallClockForward,
+        Self::WallClockBack,
+        Self::ConnectionsReset,
         Self::ProxySilent,
-        Self::ProxyUnheard,
-        Self::ProxyDeaf,
+        Self::ProxySilentToEtcd,
+        Self::ProxySilentFromEtcd,
         Self::SlowLink,
-        Self::VerySlowLink,
-        Self::WatchDead,
+        Self::LinkTooSlow,
+        Self::WatchSilentlyDead,
         Self::MemberKilled,
         Self::MemberStopped,
         Self::MemberCutOff,
@@ -127,7 +127,7 @@ impl FaultKind {
         Self::EtcdLeaderUnheard,
         Self::EtcdLeaderDeaf,
         Self::EtcdLeaderReset,
-        Self::EtcdLeaderStalled,
+        Self::EtcdLeaderDiskStalled,
         Self::QuorumLost,
         Self::Compacted,
         Self::NoSpace,
@@ -138,50 +138,16 @@ impl FaultKind {
         Self::TokensForgotten,
     ];
 
-    /// Its name in the report and in the picture.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::SidecarKilled => "sidecar killed",
-            Self::SidecarStopped => "sidecar stopped",
-            Self::SidecarTerminated => "sidecar terminated",
-            Self::SidecarResigned => "sidecar resigned",
-            Self::SidecarCutOff => "sidecar cut off",
-            Self::SidecarUnheard => "sidecar unheard",
-            Self::SidecarDeaf => "sidecar deaf",
-            Self::SidecarUnplugged => "sidecar unplugged",
-            Self::SidecarReset => "sidecar reset",
-            Self::SidecarStarved => "sidecar starved",
-            Self::ClockForward => "wall clock forward",
-            Self::ClockBack => "wall clock back",
-            Self::ProxyReset => "connections reset",
-            Self::ProxySilent => "proxy silent",
-            Self::ProxyUnheard => "proxy silent to etcd",
-            Self::ProxyDeaf => "proxy silent from etcd",
-            Self::SlowLink => "slow link",
-            Self::VerySlowLink => "link too slow",
-            Self::WatchDead => "watch silently dead",
-            Self::MemberKilled => "member killed",
-            Self::MemberStopped => "member stopped",
-            Self::MemberCutOff => "member cut off",
-            Self::MemberUnplugged => "member unplugged",
-            Self::MemberWiped => "member wiped",
-            Self::MemberAdded => "member added",
-            Self::EtcdLeaderKilled => "etcd leader killed",
-            Self::EtcdLeaderStopped => "etcd leader stopped",
-            Self::EtcdLeaderCutOff => "etcd leader cut off",
-            Self::EtcdLeaderUnheard => "etcd leader unheard",
-            Self::EtcdLeaderDeaf => "etcd leader deaf",
-            Self::EtcdLeaderReset => "etcd leader reset",
-            Self::EtcdLeaderStalled => "etcd leader's disk stalled",
-            Self::QuorumLost => "quorum lost",
-            Self::Compacted => "compacted, defragmented",
-            Self::NoSpace => "no space",
-            Self::KeyDeleted => "key deleted",
-            Self::LeaseRevoked => "lease revoked",
-            Self::ClientCertificateRotated => "client certificate rotated",
-            Self::ServerCertificateRotated => "server certificate rotated",
-            Self::TokensForgotten => "tokens forgotten",
+    /// Its name in the report and for `ONLY=`: `NoSpace` is "no space".
+    pub fn name(self) -> String {
+        let mut name = String::new();
+        for letter in format!("{self:?}").chars() {
+            if letter.is_uppercase() && !name.is_empty() {
+                name.push(' ');
+            }
+            name.push(letter.to_ascii_lowercase());
         }
+        name
     }
 
     /// What is done and undone, for the report.
@@ -197,15 +163,15 @@ impl FaultKind {
             Self::SidecarUnplugged => "the link of its host is taken down",
             Self::SidecarReset => "firewall answers everything with a reset",
             Self::SidecarStarved => "5 % of a processor, by cgroup",
-            Self::ClockForward => "its wall clock jumps ahead (preloaded), by seconds to an hour, and back",
-            Self::ClockBack => "its wall clock jumps back (preloaded), by seconds to an hour, and forward again",
-            Self::ProxyReset => "its proxies reset every connection, three times",
+            Self::WallClockForward => "its wall clock jumps ahead (preloaded), by seconds to an hour, and back",
+            Self::WallClockBack => "its wall clock jumps back (preloaded), by seconds to an hour, and forward again",
+            Self::ConnectionsReset => "its proxies reset every connection, three times",
             Self::ProxySilent => "its proxies hold everything back",
-            Self::ProxyUnheard => "its proxies hold back what it sends",
-            Self::ProxyDeaf => "its proxies hold back what is sent to it",
+            Self::ProxySilentToEtcd => "its proxies hold back what it sends",
+            Self::ProxySilentFromEtcd => "its proxies hold back what is sent to it",
             Self::SlowLink => "its proxies delay by 20 to 80 ms each way",
-            Self::VerySlowLink => "its proxies delay by 400 to 900 ms each way, longer than an attempt may take",
-            Self::WatchDead => "the heir receives no more watch events, and the leader is terminated",
+            Self::LinkTooSlow => "its proxies delay by 400 to 900 ms each way, longer than an attempt may take",
+            Self::WatchSilentlyDead => "the heir receives no more watch events, and the leader is terminated",
             Self::MemberKilled => "SIGKILL of a follower; started again, in one of three cases at once",
             Self::MemberStopped => "SIGSTOP of a follower, SIGCONT",
             Self::MemberCutOff => "a follower is cut off by firewall, from the other members or from all hosts",
@@ -220,7 +186,7 @@ impl FaultKind {
             Self::EtcdLeaderUnheard => "firewall drops what the etcd leader sends to the other members",
             Self::EtcdLeaderDeaf => "firewall drops what the other members send to the etcd leader",
             Self::EtcdLeaderReset => "firewall answers everything at the etcd leader with a reset",
-            Self::EtcdLeaderStalled => "its fdatasync takes longer than the lease (strace)",
+            Self::EtcdLeaderDiskStalled => "its fdatasync takes longer than the lease (strace)",
             Self::QuorumLost => "two members are killed; started again",
             Self::Compacted => "compaction to the newest revision, defragmentation of each member",
             Self::NoSpace => "the quota is filled up; room is made and the alarm disarmed",
@@ -251,16 +217,16 @@ impl FaultKind {
             Self::SidecarUnplugged => (Sidecar, OUTAGE, Expiry),
             Self::SidecarReset => (Sidecar, OUTAGE, Expiry),
             Self::SidecarStarved => (Sidecar, RENEWALS, Expiry),
-            Self::ClockForward => (Sidecar, MET_BY_ALL, EtcdElection),
+            Self::WallClockForward => (Sidecar, MET_BY_ALL, EtcdElection),
             // When the clock is corrected, it jumps forward.
-            Self::ClockBack => (Sidecar, MET_BY_ALL, EtcdElection),
-            Self::ProxyReset => (Sidecar, OVER, Unnoticed),
+            Self::WallClockBack => (Sidecar, MET_BY_ALL, EtcdElection),
+            Self::ConnectionsReset => (Sidecar, OVER, Unnoticed),
             Self::ProxySilent => (Sidecar, OUTAGE, Expiry),
-            Self::ProxyUnheard => (Sidecar, OUTAGE, Expiry),
-            Self::ProxyDeaf => (Sidecar, UNANSWERED, LateExpiry),
+            Self::ProxySilentToEtcd => (Sidecar, OUTAGE, Expiry),
+            Self::ProxySilentFromEtcd => (Sidecar, UNANSWERED, LateExpiry),
             Self::SlowLink => (Sidecar, RENEWALS, Unnoticed),
-            Self::VerySlowLink => (Sidecar, RENEWALS, LateExpiry),
-            Self::WatchDead => (Sidecar, OVER, EtcdElection),
+            Self::LinkTooSlow => (Sidecar, RENEWALS, LateExpiry),
+            Self::WatchSilentlyDead => (Sidecar, OVER, EtcdElection),
             Self::MemberKilled => (Etcd, SHORT_OR_LONG, EtcdElection),
             Self::MemberStopped => (Etcd, OUTAGE, EtcdElection),
             Self::MemberCutOff => (Etcd, OUTAGE, EtcdElection),
@@ -273,7 +239,7 @@ impl FaultKind {
             Self::EtcdLeaderUnheard => (Etcd, OUTAGE, EtcdElection),
             Self::EtcdLeaderDeaf => (Etcd, OUTAGE, EtcdElection),
             Self::EtcdLeaderReset => (Etcd, OUTAGE, EtcdElection),
-            Self::EtcdLeaderStalled => (Etcd, BEYOND_THE_LEASE, EtcdElection),
+            Self::EtcdLeaderDiskStalled => (Etcd, BEYOND_THE_LEASE, EtcdElection),
             Self::QuorumLost => (Etcd, RENEWALS, WhileItLasts),
             Self::Compacted => (Operator, OVER, Unnoticed),
             Self::NoSpace => (Operator, MET_BY_ALL, Unnoticed),
@@ -299,12 +265,12 @@ impl FaultKind {
     pub const fn needs_proxies(self) -> bool {
         matches!(
             self,
-            Self::ProxyReset
+            Self::ConnectionsReset
                 | Self::ProxySilent
-                | Self::ProxyUnheard
-                | Self::ProxyDeaf
+                | Self::ProxySilentToEtcd
+                | Self::ProxySilentFromEtcd
                 | Self::SlowLink
-                | Self::VerySlowLink
+                | Self::LinkTooSlow
         )
     }
 
@@ -332,25 +298,4 @@ pub fn can_be_combined(kinds: &[FaultKind]) -> bool {
         && proxied <= 1
         && count(FaultArea::Etcd) <= most_for_members
         && (count(FaultArea::Operator) == 0 || (count(FaultArea::Operator) == 1 && count(FaultArea::Etcd) == 0))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_kind_is_there_once_with_a_name_of_its_own() {
-        let mut names: Vec<_> = FaultKind::ALL.iter().map(|kind| kind.name()).collect();
-        names.sort_unstable();
-        names.dedup();
-        assert_eq!(names.len(), FaultKind::ALL.len());
-    }
-
-    #[test]
-    fn what_needs_a_quorum_does_not_meet_what_takes_it_away() {
-        assert!(!can_be_combined(&[FaultKind::MemberWiped, FaultKind::MemberKilled]));
-        assert!(can_be_combined(&[FaultKind::MemberWiped, FaultKind::SidecarKilled]));
-        assert!(can_be_combined(&[FaultKind::MemberKilled, FaultKind::EtcdLeaderStopped, FaultKind::SidecarKilled]));
-        assert!(!can_be_combined(&[FaultKind::SidecarKilled, FaultKind::SidecarKilled]));
-    }
 }

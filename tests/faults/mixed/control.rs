@@ -13,11 +13,11 @@ use support::lab::inside;
 use support::{DiskStall, Moment};
 use tokio::time::{sleep, timeout};
 
-use super::access::Security;
 use super::judge::{LeadershipJudgement, Overlap};
 use super::observers::Observers;
 use super::scene::{FIRST_WITH_PROXIES, TestBed, TestHosts};
 use super::trial::elect_leader_with_proxies;
+use crate::access::Security;
 use crate::group::{PATIENCE, figure};
 
 /// The member whose disk stalls. Sidecars with proxies reach only this member, and the others reach all members except
@@ -63,7 +63,7 @@ async fn stalled_below_the_leader(sabotage: &str) -> Result<Option<LeadershipJud
     // being replaced.
     let mut client = scene.etcd.client(HEALTHY).await?;
     timeout(PATIENCE, client.put("/unrelated", "x", None)).await.ok();
-    let two_lead = |seen: &Observers| certain(&seen.judge()).filter(|overlap| overlap.certain > BOTH_LEAD_FOR).cloned();
+    let two_lead = |seen: &Observers| certain(&seen.judge()).is_some_and(|overlap| overlap.certain > BOTH_LEAD_FOR);
     scene.observers.wait_for(Moment::now().after(PATIENCE), two_lead);
     let judgement = scene.observers.judge();
     stall.end()?;

@@ -24,7 +24,8 @@ use etcd_client::{Compare, CompareOp, KvClient, Txn, TxnOp};
 use support::{HttpClient, Moment};
 use tokio::time::{sleep, timeout};
 
-use super::access::EtcdAccess;
+use crate::access::EtcdAccess;
+use crate::group::LOCK_KEY;
 
 /// The pause between two increments. Two hundred in a short reign are enough, and etcd syncs its disk for each one.
 const PACE: Duration = Duration::from_millis(50);
@@ -60,9 +61,7 @@ impl IncrementGuard {
 #[derive(Debug, Default)]
 pub struct OutcomeCounts {
     acknowledged: AtomicU64,
-    refused: AtomicU64,
     unknown: AtomicU64,
-    pauses: AtomicU64,
 }
 
 /// The outcomes that all applications of one kind have seen, and the state of the store.
@@ -70,12 +69,8 @@ pub struct OutcomeCounts {
 pub struct CounterTotals {
     /// Increments that etcd has acknowledged.
     pub acknowledged: u64,
-    /// Increments that the guard has refused.
-    pub refused: u64,
     /// Increments of unknown outcome.
     pub unknown: u64,
-    /// How often an application was paused between reading and writing.
-    pub pauses: u64,
     /// Puts that were applied, according to the store.
     pub applied: u64,
     /// The value of the counter.
@@ -92,9 +87,7 @@ impl CounterTotals {
     pub const fn and(self, other: Self) -> Self {
         Self {
             acknowledged: self.acknowledged + other.acknowledged,
-            refused: self.refused + other.refused,
             unknown: self.unknown + other.unknown,
-            pauses: self.pauses + other.pauses,
             applied: self.applied + other.applied,
             value: self.value + other.value,
         }
@@ -115,8 +108,6 @@ pub struct ApplicationTarget {
     pub endpoints: Vec<String>,
     /// How the application connects to them.
     pub access: EtcdAccess,
-    /// The lock key, for the guard.
-    pub lock_key: String,
     /// The key for the life of the application.
     pub life_key: String,
 }
@@ -146,9 +137,7 @@ impl CountingApplication {
             .context("cannot start an application's thread")?;
         Ok(Self { guard, tally, stop, thread: Some(thread) })
     }
-}
 
-impl CountingApplication {
     /// Ends the application. It counts no more, and every outcome that it knows is recorded.
     pub fn finish(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
@@ -177,9 +166,7 @@ pub async fn count(
     let mut count = CounterTotals::default();
     for tally in applications.iter().filter(|it| it.guard == guard).map(|it| &it.tally) {
         count.acknowledged += tally.acknowledged.load(Ordering::Relaxed);
-        count.refused += tally.refused.load(Ordering::Relaxed);
         count.unknown += tally.unknown.load(Ordering::Relaxed);
-        count.pauses += tally.pauses.load(Ordering::Relaxed);
     }
     let mut answer = kv.get(guard.key(), None).await?;
     if let Some(kv) = answer.take_kvs().into_iter().next() {
@@ -218,7 +205,6 @@ impl CountingLoop {
             match self.increment(kv, term, turns % PAUSE_INTERVAL == 0).await {
                 Ok(IncrementOutcome::Acknowledged) => add_one(&self.book.acknowledged),
                 Ok(IncrementOutcome::Refused) => {
-                    add_one(&self.book.refused);
                     // The cause may be the life key: an earlier put to it that timed out may have been applied late.
                     self.life = None;
                 }
@@ -261,8 +247,7 @@ impl CountingLoop {
         let put = TxnOp::put(key, (value + 1).to_string(), None);
         let mut compared = vec![Compare::mod_revision(self.place.life_key.as_str(), CompareOp::Equal, life)];
         if self.guard == IncrementGuard::Term {
-            let lock = self.place.lock_key.as_str();
-            compared.push(Compare::create_revision(lock, CompareOp::Equal, i64::try_from(term)?));
+            compared.push(Compare::create_revision(LOCK_KEY, CompareOp::Equal, i64::try_from(term)?));
         }
         let transaction = Txn::new().when(compared).and_then([put]);
         Ok(match timeout(PATIENCE, kv.txn(transaction)).await {
@@ -283,7 +268,6 @@ impl CountingLoop {
 
     /// Does nothing until the term is over, and a while longer.
     async fn pause(&mut self, term: u64) {
-        add_one(&self.book.pauses);
         let most = Moment::now().after(PAUSE_MAX);
         while self.led_term() == Some(term) && !most.passed() && !self.stopped.load(Ordering::Relaxed) {
             sleep(PACE).await;
@@ -302,7 +286,7 @@ mod tests {
 
     #[test]
     fn a_put_that_adds_nothing_is_a_lost_increment() {
-        let count = CounterTotals { acknowledged: 9, unknown: 1, applied: 10, value: 8, ..CounterTotals::default() };
+        let count = CounterTotals { acknowledged: 9, unknown: 1, applied: 10, value: 8 };
         assert!(count.adds_up());
         assert_eq!(count.lost(), 2);
     }
@@ -310,9 +294,6 @@ mod tests {
     #[test]
     fn an_acknowledged_increment_that_never_came_to_be_does_not_add_up() {
         assert!(!CounterTotals { acknowledged: 10, applied: 9, value: 9, ..CounterTotals::default() }.adds_up());
-        assert!(
-            !CounterTotals { acknowledged: 9, unknown: 1, applied: 11, value: 11, ..CounterTotals::default() }
-                .adds_up()
-        );
+        assert!(!CounterTotals { acknowledged: 9, unknown: 1, applied: 11, value: 11 }.adds_up());
     }
 }

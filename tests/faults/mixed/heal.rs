@@ -112,12 +112,11 @@ pub async fn make_room_after_joining(member: usize, scene: &TestBed) -> Result<(
     if size > SMALL_STORE_BYTES { make_room(scene).await } else { Ok(()) }
 }
 
-/// Carries out all steps. Those that need a quorum come last. Stops at the first failure.
+/// Carries out all steps. Stops at the first failure.
 ///
 /// # Errors
 /// When a step fails, with the name of the step.
-pub async fn heal(mut undo: Vec<Undo>, scene: &mut TestBed) -> Result<()> {
-    undo.sort_by_key(Undo::needs_a_quorum);
+pub async fn heal(undo: Vec<Undo>, scene: &mut TestBed) -> Result<()> {
     for step in undo {
         let what = format!("{step:?}");
         step.carry_out(scene).await.with_context(|| format!("cannot end the fault: {what}"))?;

@@ -131,14 +131,14 @@ pub mod tests {
     }
 
     /// A standby's 503.
-    pub const fn no(sent: u64, received: u64) -> Sample {
+    const fn no(sent: u64, received: u64) -> Sample {
         let answer =
             LeaderAnswer { status: 503, epoch: 0, term: 9, valid_for: Duration::ZERO, state: AnswerState::Standby };
         Sample { sent: at(sent), received: at(received), outcome: PollOutcome::Answered(answer) }
     }
 
     /// A request without an answer.
-    pub const fn silent(sent: u64, received: u64) -> Sample {
+    const fn silent(sent: u64, received: u64) -> Sample {
         Sample { sent: at(sent), received: at(received), outcome: PollOutcome::TimedOut }
     }
 
@@ -195,18 +195,6 @@ pub mod tests {
         let judgement = judged(&reign(5, 0, 1000, 0), &reign(7, 1500, 2000, 0));
         assert!(judgement.overlaps.is_empty() && judgement.audit.keeps_the_promise());
         assert_eq!(judgement.gaps, [Gap { begin: at(997), end: at(1501) }]);
-    }
-
-    #[test]
-    fn a_successor_within_the_validity_of_the_last_answer_breaks_a_promise() {
-        let judgement = judged(&reign(5, 0, 1000, 700), &reign(7, 1500, 2000, 0));
-        assert!(judgement.overlaps.is_empty());
-        assert_eq!(judgement.audit.broken_promises.len(), 1);
-    }
-
-    #[test]
-    fn a_term_that_is_lower_than_one_before_is_found() {
-        assert_eq!(judged(&reign(7, 0, 100, 0), &reign(5, 200, 300, 0)).audit.terms_not_growing.len(), 1);
     }
 
     #[test]

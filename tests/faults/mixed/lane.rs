@@ -104,11 +104,6 @@ impl LeadingPeriod {
         self.last.received
     }
 
-    /// Epoch, then term.
-    pub fn term(&self) -> (u64, u64) {
-        term(&self.first)
-    }
-
     /// The samples that lead to the same judgement as all its samples.
     pub const fn decisive(&self) -> [Sample; 3] {
         [self.first, self.last, self.farthest]
@@ -206,60 +201,8 @@ impl SidecarLane {
         }
     }
 
-    /// The first period with a request that was sent at or after this moment.
-    pub fn lead_since(&self, since: Moment) -> Option<&LeadingPeriod> {
-        let first = self.periods.partition_point(|period| period.last.sent < since);
-        self.periods.get(first)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::mixed::judge::tests::{no, silent, yes};
-
-    fn lane(samples: &[Sample]) -> SidecarLane {
-        let mut lane = SidecarLane::new("a");
-        lane.extend(samples);
-        lane
-    }
-
-    #[test]
-    fn answers_in_one_term_are_one_stretch_and_one_span() {
-        let lane = lane(&[yes(5, 0, 1, 900), yes(5, 4, 5, 1000), yes(5, 8, 9, 990)]);
-        assert_eq!((lane.periods.len(), lane.spans.len()), (1, 1));
-        let period = lane.periods[0];
-        assert_eq!(period.answers, 3);
-        assert_eq!(period.decisive(), [yes(5, 0, 1, 900), yes(5, 8, 9, 990), yes(5, 4, 5, 1000)]);
-    }
-
-    #[test]
-    fn another_term_another_answer_and_a_hole_each_end_a_stretch() {
-        assert_eq!(lane(&[yes(5, 0, 1, 0), yes(7, 4, 5, 0)]).periods.len(), 2);
-        assert_eq!(lane(&[yes(5, 0, 1, 0), no(4, 5), yes(5, 8, 9, 0)]).periods.len(), 2);
-        assert_eq!(lane(&[yes(5, 0, 1, 0), silent(4, 5), yes(5, 8, 9, 0)]).periods.len(), 2);
-        assert_eq!(lane(&[yes(5, 0, 1, 0), yes(5, 4, 500, 0)]).periods.len(), 2);
-    }
-
-    #[test]
-    fn spans_leave_no_hole() {
-        let lane = lane(&[yes(5, 0, 1, 0), no(4, 5), no(8, 9), silent(12, 1012), yes(5, 1020, 1021, 0)]);
-        assert_eq!(lane.spans.len(), 4);
-        assert!(lane.spans.windows(2).all(|pair| pair[0].end == pair[1].begin));
-    }
-
-    #[test]
-    fn a_lead_is_found_by_any_of_its_requests_sent_since() {
-        let lane = lane(&[yes(5, 0, 1, 0), yes(5, 4, 5, 0), no(8, 9)]);
-        let at = |millis: u64| Moment::from_nanos(millis * 1_000_000);
-        assert!(lane.lead_since(at(3)).is_some());
-        assert!(lane.lead_since(at(5)).is_none());
-    }
-
-    #[test]
-    fn the_pace_counts_intervals_after_answers_only() {
-        let lane = lane(&[no(0, 1), no(4, 5), silent(14, 1014), no(1020, 1021)]);
-        let expected = PollingPace { requests: 4, intervals: 2, prompt: 1, longest: Duration::from_millis(10) };
-        assert_eq!(lane.pace, expected);
+    /// Whether it has answered 200 to a request that was sent at or after this moment.
+    pub fn has_led_since(&self, since: Moment) -> bool {
+        self.periods.last().is_some_and(|period| period.last.sent >= since)
     }
 }

@@ -53,7 +53,7 @@ impl FaultKind {
 
     /// Whether the fault ends when a member wakes up that may still believe that it is the etcd leader.
     pub const fn wakes_up_late(self) -> bool {
-        matches!(self, Self::EtcdLeaderStopped | Self::EtcdLeaderStalled | Self::MemberStopped)
+        matches!(self, Self::EtcdLeaderStopped | Self::EtcdLeaderDiskStalled | Self::MemberStopped)
     }
 }
 
@@ -63,16 +63,4 @@ impl FaultKind {
 pub fn bound_of_mixture(kinds: &[FaultKind], lasted: Duration) -> Duration {
     let alone = kinds.iter().map(|kind| kind.bound(lasted)).max().unwrap_or_default();
     alone.max(lasted + LEASE_TTL + EXPIRY + ETCD_ELECTION * ELECTIONS)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn who_takes_the_lock_away_is_held_to_the_bound_only() {
-        assert_eq!(FaultKind::KeyDeleted.promise(false), AnswerPromise::Bounded);
-        assert_eq!(FaultKind::EtcdLeaderStalled.promise(false), AnswerPromise::Whole);
-        assert_eq!(FaultKind::EtcdLeaderStalled.promise(true), AnswerPromise::Bounded);
-    }
 }

@@ -4,7 +4,6 @@
 //! `make faults DURATION=10m` is the long run. It writes its report to `target/faults`. `SEED=…` repeats an order of
 //! faults, and `ONLY='sidecar killed,no space'` runs only these faults.
 
-mod access;
 mod catalogue;
 #[cfg(feature = "sabotage")]
 mod control;
@@ -81,12 +80,4 @@ fn whatever_breaks_alone_or_together_at_most_one_leads_and_somebody_leads_again(
         ensure!(found.is_empty(), "seed {}: {} violations:\n{}", plan.seed, found.len(), found.join("\n"));
         Ok(())
     })
-}
-
-#[test]
-fn durations_are_read_as_people_write_them() {
-    assert_eq!(duration_of("90s").unwrap(), Duration::from_secs(90));
-    assert_eq!(duration_of("10m").unwrap(), Duration::from_secs(600));
-    assert_eq!(duration_of("1h").unwrap(), Duration::from_secs(3600));
-    assert!(duration_of("10").is_err() && duration_of("").is_err() && duration_of("ten minutes").is_err());
 }

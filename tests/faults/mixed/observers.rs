@@ -2,7 +2,7 @@
 //! run.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result};
 use support::{Moment, Poller, PollerOptions};
 
 use super::judge::{LeadershipJudgement, judge};
-use super::lane::{ObservedState, PollingPace, SidecarLane};
+use super::lane::{ObservedState, SidecarLane};
 
 /// The time from one request to the next. With the delay of waking up it stays below 4 ms.
 const INTERVAL: Duration = Duration::from_micros(3500);
@@ -47,29 +47,13 @@ impl ObserverData {
     }
 }
 
-struct SharedObserverData {
-    book: Mutex<ObserverData>,
-    condensed: Condvar,
-}
-
-impl SharedObserverData {
-    fn book(&self) -> MutexGuard<'_, ObserverData> {
-        self.book.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// A sidecar that answered 200.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ObservedLeader {
-    /// Its identity.
-    pub name: String,
-    /// Epoch, then term.
-    pub term: (u64, u64),
+fn locked(book: &Mutex<ObserverData>) -> MutexGuard<'_, ObserverData> {
+    book.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The pollers and what they saw. Dropping it ends them.
 pub struct Observers {
-    shared: Arc<SharedObserverData>,
+    book: Arc<Mutex<ObserverData>>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -81,79 +65,62 @@ impl Observers {
     pub fn start(pollers: Vec<(String, Poller)>) -> Result<Self> {
         let (names, pollers): (Vec<_>, Vec<_>) = pollers.into_iter().unzip();
         let lanes = names.iter().map(|name| SidecarLane::new(name)).collect();
-        let book = Mutex::new(ObserverData { lanes, pollers, overslept: VecDeque::new(), stop: false });
-        let shared = Arc::new(SharedObserverData { book, condensed: Condvar::new() });
-        let theirs = Arc::clone(&shared);
+        let book = Arc::new(Mutex::new(ObserverData { lanes, pollers, overslept: VecDeque::new(), stop: false }));
+        let theirs = Arc::clone(&book);
         let thread = thread::Builder::new()
             .name("condense what was seen".to_owned())
             .spawn(move || condense(&theirs))
             .context("cannot start the condensing thread")?;
-        Ok(Self { shared, thread: Some(thread) })
+        Ok(Self { book, thread: Some(thread) })
     }
 
-    /// The leader, according to requests sent since this moment. If there are several, the one with the highest term.
-    pub fn lead_since(&self, since: Moment) -> Option<ObservedLeader> {
-        let book = self.shared.book();
-        let found = book.lanes.iter().filter_map(|lane| Some((lane.lead_since(since)?.term(), &lane.name)));
-        found.max().map(|(term, name)| ObservedLeader { name: name.clone(), term })
+    /// Whether a sidecar has answered 200 to a request that was sent at or after this moment.
+    pub fn has_led_since(&self, since: Moment) -> bool {
+        locked(&self.book).lanes.iter().any(|lane| lane.has_led_since(since))
     }
 
     /// The latest state of each sidecar, in the order of the lanes.
     pub fn states(&self) -> Vec<(String, Option<ObservedState>)> {
-        let book = self.shared.book();
+        let book = locked(&self.book);
         book.lanes.iter().map(|lane| (lane.name.clone(), lane.spans.last().map(|span| span.state))).collect()
     }
 
-    /// Waits until `is_it` finds something. Returns `None` at the deadline.
-    pub fn wait_for<T>(&self, deadline: Moment, is_it: impl Fn(&Self) -> Option<T>) -> Option<T> {
-        loop {
-            if let Some(found) = is_it(self) {
-                return Some(found);
+    /// Waits until `is_so`. Returns false at the deadline.
+    pub fn wait_for(&self, deadline: Moment, is_so: impl Fn(&Self) -> bool) -> bool {
+        while !is_so(self) {
+            if deadline.passed() {
+                return false;
             }
-            let left = deadline.remaining();
-            if left.is_zero() {
-                return None;
-            }
-            let book = self.shared.book();
-            drop(self.shared.condensed.wait_timeout(book, left.min(CONDENSE_EVERY)));
+            thread::sleep(deadline.remaining().min(CONDENSE_EVERY));
         }
+        true
     }
 
     /// Judges all samples so far.
     pub fn judge(&self) -> LeadershipJudgement {
-        let mut book = self.shared.book();
+        let mut book = locked(&self.book);
         book.condense();
         judge(&book.lanes.iter().collect::<Vec<_>>())
     }
 
-    /// For how long in total the machine has let this process wait since this moment. Sidecars and etcd wait likewise.
-    pub fn held_up_since(&self, since: Moment) -> Duration {
-        let book = self.shared.book();
-        book.overslept.iter().filter(|(woken, _)| *woken > since).map(|(_, by)| *by).sum()
-    }
-
-    /// The same for the time between these moments.
-    pub fn held_up_within(&self, since: Moment, until: Moment) -> Duration {
-        self.held_up_since(since).saturating_sub(self.held_up_since(until))
+    /// For how long in total the machine has let this process wait between these moments. Sidecars and etcd wait
+    /// likewise.
+    pub fn held_up(&self, since: Moment, until: Moment) -> Duration {
+        let book = locked(&self.book);
+        book.overslept.iter().filter(|(woken, _)| since < *woken && *woken <= until).map(|(_, by)| *by).sum()
     }
 
     /// Everything seen so far.
     pub fn lanes(&self) -> Vec<SidecarLane> {
-        let mut book = self.shared.book();
+        let mut book = locked(&self.book);
         book.condense();
         book.lanes.clone()
-    }
-
-    /// How closely all sidecars were polled, taken together.
-    pub fn pace(&self) -> PollingPace {
-        let book = self.shared.book();
-        book.lanes.iter().map(|lane| lane.pace).fold(PollingPace::default(), PollingPace::and)
     }
 }
 
 impl Drop for Observers {
     fn drop(&mut self) {
-        self.shared.book().stop = true;
+        locked(&self.book).stop = true;
         if let Some(thread) = self.thread.take() {
             // The thread's own panic has been printed already.
             thread.join().ok();
@@ -161,22 +128,21 @@ impl Drop for Observers {
     }
 }
 
-fn condense(shared: &SharedObserverData) {
+fn condense(shared: &Mutex<ObserverData>) {
     loop {
         {
-            let mut book = shared.book();
+            let mut book = locked(shared);
             if book.stop {
                 return;
             }
             book.condense();
         }
-        shared.condensed.notify_all();
         let due = Moment::now().after(CONDENSE_EVERY);
         thread::sleep(CONDENSE_EVERY);
         let woken = Moment::now();
         let late = woken.since(due);
         if late > OVERSLEPT {
-            let mut book = shared.book();
+            let mut book = locked(shared);
             book.overslept.push_back((woken, late));
             if book.overslept.len() > OVERSLEPT_MAX {
                 book.overslept.pop_front();

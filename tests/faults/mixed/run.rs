@@ -8,15 +8,15 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use support::Moment;
 
-use super::access::Security;
 use super::catalogue::{FaultKind, can_be_combined};
 use super::counter::{CounterTotals, IncrementGuard};
 use super::judge::LeadershipJudgement;
-use super::lane::{PollingPace, SidecarLane};
+use super::lane::SidecarLane;
 use super::scene::{TestBed, TestHosts};
 use super::trial::{FaultTrial, TrialContext, trial};
-use super::verdict::{FindingsBetweenTrials, look_between};
+use super::verdict::{OverlapTime, look_between};
 use super::{report, timeline};
+use crate::access::Security;
 use crate::group::figure;
 use support::{Deck, Random};
 
@@ -47,15 +47,12 @@ pub struct RunResults {
     pub begin: Moment,
     /// After the last.
     pub end: Moment,
-    /// When the run began, by the wall clock.
-    pub began_at: String,
     pub etcd_version: String,
     pub trials: Vec<FaultTrial>,
-    /// What belongs to no trial, for all acts.
-    pub between: FindingsBetweenTrials,
+    /// How long two sidecars led at once outside all trials.
+    pub between: OverlapTime,
     /// What every sidecar answered.
     pub lanes: Vec<SidecarLane>,
-    pub pace: PollingPace,
     /// How many requests were answered with 200.
     pub leading: u64,
     pub guarded: CounterTotals,
@@ -136,12 +133,10 @@ impl RunResults {
             plan: plan.clone(),
             begin: Moment::now(),
             end: Moment::now(),
-            began_at: jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
             etcd_version: String::new(),
             trials: Vec::new(),
-            between: FindingsBetweenTrials::default(),
+            between: OverlapTime::default(),
             lanes: Vec::new(),
-            pace: PollingPace::default(),
             leading: 0,
             guarded: CounterTotals::default(),
             unguarded: CounterTotals::default(),
@@ -194,18 +189,17 @@ impl FaultRun<'_> {
                 None => vec![decks.alone.deal(&mut self.random)],
             };
             let terms = TrialContext { number, security, revokes_live_leases, lost_before };
-            let names = || kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(" + ");
-            let trial = trial(&kinds, &terms, scene, &mut self.random).await;
-            let trial = match trial {
+            let trial = match trial(&kinds, &terms, scene, &mut self.random).await {
                 Ok(trial) => trial,
                 Err(error) => {
-                    let what = format!("trial {number}, {}: {} ended the run: {error:#}", security.name(), names());
+                    let what = format!("trial {number} ({security:?}): {kinds:?} ended the run: {error:#}");
                     self.found(&what, &scene.logs())?;
                     bail!("trial {number} failed");
                 }
             };
             lost_before += trial.seen.lost;
-            self.tell(&trial);
+            let at = trial.begin.since(self.story.begin);
+            figure(&format!("{} s of {}", at.as_secs(), self.plan.duration.as_secs()), trial.summary());
             for violation in &trial.seen.violations {
                 self.found(&format!("trial {number} ({}): {violation}", trial.story()), &scene.logs())?;
             }
@@ -215,26 +209,6 @@ impl FaultRun<'_> {
             }
         }
         Ok(())
-    }
-
-    fn tell(&self, trial: &FaultTrial) {
-        let seen = &trial.seen;
-        let at = trial.begin.since(self.story.begin).as_secs();
-        figure(
-            &format!(
-                "{at:>4} s of {}, trial {}, {}",
-                self.plan.duration.as_secs(),
-                trial.number,
-                trial.security.name()
-            ),
-            format_args!(
-                "{}; {} failovers, {:.2} s without a leader (bound {:.1} s)",
-                trial.story(),
-                seen.failovers,
-                seen.leaderless.as_secs_f64(),
-                trial.bound.as_secs_f64()
-            ),
-        );
     }
 
     /// Records a violation, with all logs of that time.
@@ -270,19 +244,18 @@ impl FaultRun<'_> {
         story.unguarded = story.unguarded.and(unguarded);
         story.lanes.extend(scene.observers.lanes());
         story.leading += judgement.leading;
-        story.pace = story.pace.and(scene.observers.pace());
         Ok(())
     }
 
     /// Judges what no trial has judged: the time between trials, and pairs of reigns that changed after their trial.
     fn look_between(&mut self, scene: &TestBed, judgement: &LeadershipJudgement) -> Result<()> {
-        let held_up = |begin: Moment, end: Moment| scene.observers.held_up_within(begin, end);
-        let mut between = look_between(&self.story.trials, judgement, |reign| scene.key_end(reign), held_up);
-        for (known, violation) in between.violations.drain(..).take(VIOLATIONS_MAX) {
+        let held_up = |begin: Moment, end: Moment| scene.observers.held_up(begin, end);
+        let between = look_between(&self.story.trials, judgement, |reign| scene.key_end(reign), held_up);
+        for (known, violation) in between.violations.into_iter().take(VIOLATIONS_MAX) {
             let at = known.since(self.story.begin);
             self.found(&format!("outside all trials, {at:.3?} after the start: {violation}"), &scene.logs())?;
         }
-        self.story.between.add(&between);
+        self.story.between = self.story.between + between.together;
         Ok(())
     }
 }

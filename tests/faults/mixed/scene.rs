@@ -17,12 +17,11 @@ use support::audit::Reign;
 use support::etcd::{EtcdCluster, EtcdOptions};
 use support::{Host, Lab, Moment, Proxy, Sidecar, SidecarOptions, WallClock};
 
-use super::access::Security;
 use super::counter::{ApplicationTarget, CounterTotals, CountingApplication, IncrementGuard, count};
 use super::lane::ObservedState;
-use super::observers::{ObservedLeader, Observers, polling};
+use super::observers::{Observers, polling};
 use super::witness::{KeyEnd, KeyWatcher, end_of};
-use crate::group::LOCK_KEY;
+use crate::access::Security;
 
 /// The TTL of the leases, T.
 pub const LEASE_TTL: Duration = Duration::from_secs(5);
@@ -168,7 +167,6 @@ impl TestBed {
                     sidecar: station.sidecar.http(),
                     endpoints: endpoints(&etcd, &station.proxies, security),
                     access: access.clone(),
-                    lock_key: LOCK_KEY.to_owned(),
                     life_key: format!("{}/life-of-{}", guard.key(), station.name),
                 };
                 applications.push(station.host.within(|| CountingApplication::start(place, guard))??);
@@ -182,11 +180,10 @@ impl TestBed {
     }
 
     /// Waits until every member answers, one sidecar leads and all others stand by, without interruption for a while.
-    /// Returns the leader.
     ///
     /// # Errors
     /// When this does not happen in time, with the logs.
-    pub async fn wait_until_well(&self) -> Result<ObservedLeader> {
+    pub async fn wait_until_well(&self) -> Result<()> {
         let deadline = Moment::now().after(PATIENCE);
         loop {
             self.wait_for_members(deadline).await?;
@@ -194,11 +191,9 @@ impl TestBed {
             let stays = begin.after(WELL_FOR);
             // This takes longer than the timeout of a request, so a frozen sidecar is noticed. The leader must have
             // answered a request that was sent after `begin`.
-            let disturbed = self.observers.wait_for(stays, |seen| (!are_well(&seen.states())).then_some(()));
-            if disturbed.is_none()
-                && let Some(lead) = self.observers.lead_since(begin)
-            {
-                return Ok(lead);
+            let is_disturbed = self.observers.wait_for(stays, |seen| !are_well(&seen.states()));
+            if !is_disturbed && self.observers.has_led_since(begin) {
+                return Ok(());
             }
             if deadline.passed() {
                 bail!("not everything works within {PATIENCE:?}: {:?}\n{}", self.observers.states(), self.logs());

@@ -40,27 +40,23 @@ pub struct UsedTargets {
 }
 
 /// A fault that has struck.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct InjectedFault {
     /// Its kind.
     pub kind: FaultKind,
     /// Its target and its parameters.
     pub whom: String,
     /// The sidecars whose process, host or connection to etcd it hit.
-    pub sidecars: Vec<usize>,
+    pub sidecars: Vec<&'static str>,
     /// Whether there was a target.
     pub has_hit: bool,
     /// The terms whose lock it removed from the holder.
     pub locks: Vec<u64>,
-    /// Before it struck.
-    pub begin: Moment,
-    /// After it had struck.
-    pub end: Moment,
-    /// What ends it.
-    pub undo: Vec<Undo>,
+    /// The last moment at which it is known to have been in force: after it struck, and later before it was healed.
+    pub in_force: Moment,
 }
 
-/// Causes a fault of this kind.
+/// Causes a fault of this kind. Also returns the steps that end it.
 ///
 /// # Errors
 /// When the fault cannot be caused. This says nothing about the product.
@@ -69,14 +65,14 @@ pub async fn strike(
     scene: &mut TestBed,
     random: &mut Random,
     taken: &mut UsedTargets,
-) -> Result<InjectedFault> {
-    let begin = Moment::now();
+) -> Result<(InjectedFault, Vec<Undo>)> {
     let (sidecars_before, locks_before) = (taken.sidecars.len(), taken.locks.len());
     let mut strike = FaultInjector { scene, random, taken, has_hit: true };
     let (whom, undo) = strike.hit(kind).await?;
     let has_hit = strike.has_hit;
-    let (sidecars, locks) = (taken.sidecars[sidecars_before..].to_vec(), taken.locks[locks_before..].to_vec());
-    Ok(InjectedFault { kind, whom, sidecars, has_hit, locks, begin, end: Moment::now(), undo })
+    let sidecars = taken.sidecars[sidecars_before..].iter().map(|place| SIDECARS[*place]).collect();
+    let locks = taken.locks[locks_before..].to_vec();
+    Ok((InjectedFault { kind, whom, sidecars, has_hit, locks, in_force: Moment::now() }, undo))
 }
 
 /// The target of the fault, and what ends the fault.
@@ -107,48 +103,30 @@ impl FaultInjector<'_> {
             }
             FaultKind::SidecarUnplugged => self.sidecar_unplugged(),
             FaultKind::SidecarStarved => self.sidecar_starved(),
-            FaultKind::ClockForward => self.clock_jumps(1),
-            FaultKind::ClockBack => self.clock_jumps(-1),
-            FaultKind::ProxyReset => Ok(self.connections_reset()),
+            FaultKind::WallClockForward => self.clock_jumps(1),
+            FaultKind::WallClockBack => self.clock_jumps(-1),
+            FaultKind::ConnectionsReset => Ok(self.connections_reset()),
             FaultKind::ProxySilent => {
                 Ok(self.proxies("", |_| Flow::Silent, &[Direction::ToServer, Direction::ToClient]))
             }
-            FaultKind::ProxyUnheard => Ok(self.proxies("", |_| Flow::Silent, &[Direction::ToServer])),
-            FaultKind::ProxyDeaf => Ok(self.proxies("", |_| Flow::Silent, &[Direction::ToClient])),
+            FaultKind::ProxySilentToEtcd => Ok(self.proxies("", |_| Flow::Silent, &[Direction::ToServer])),
+            FaultKind::ProxySilentFromEtcd => Ok(self.proxies("", |_| Flow::Silent, &[Direction::ToClient])),
             FaultKind::SlowLink => Ok(self.slow_link(SLOW)),
-            FaultKind::VerySlowLink => Ok(self.slow_link(TOO_SLOW)),
-            FaultKind::WatchDead => self.watch_dead().await,
-            FaultKind::MemberKilled => {
-                let member = self.follower().await?;
-                self.member_killed(member)
-            }
-            FaultKind::MemberStopped => {
-                let member = self.follower().await?;
-                self.member_stopped(member)
-            }
-            FaultKind::MemberCutOff => {
-                let member = self.follower().await?;
-                self.member_cut_off(member)
-            }
+            FaultKind::LinkTooSlow => Ok(self.slow_link(TOO_SLOW)),
+            FaultKind::WatchSilentlyDead => self.watch_dead().await,
+            FaultKind::MemberKilled => self.follower().await.and_then(|it| self.member_killed(it)),
+            FaultKind::MemberStopped => self.follower().await.and_then(|it| self.member_stopped(it)),
+            FaultKind::MemberCutOff => self.follower().await.and_then(|it| self.member_cut_off(it)),
             FaultKind::MemberUnplugged => self.member_unplugged(),
             FaultKind::MemberWiped => self.member_wiped().await,
             FaultKind::MemberAdded => self.member_added().await,
-            FaultKind::EtcdLeaderKilled => {
-                let member = self.etcd_leader().await?;
-                self.member_killed(member)
-            }
-            FaultKind::EtcdLeaderStopped => {
-                let member = self.etcd_leader().await?;
-                self.member_stopped(member)
-            }
-            FaultKind::EtcdLeaderCutOff => {
-                let member = self.etcd_leader().await?;
-                self.member_cut_off(member)
-            }
+            FaultKind::EtcdLeaderKilled => self.etcd_leader().await.and_then(|it| self.member_killed(it)),
+            FaultKind::EtcdLeaderStopped => self.etcd_leader().await.and_then(|it| self.member_stopped(it)),
+            FaultKind::EtcdLeaderCutOff => self.etcd_leader().await.and_then(|it| self.member_cut_off(it)),
             FaultKind::EtcdLeaderUnheard => self.etcd_leader_one_way(PacketDirection::Out).await,
             FaultKind::EtcdLeaderDeaf => self.etcd_leader_one_way(PacketDirection::In).await,
             FaultKind::EtcdLeaderReset => self.etcd_leader_reset().await,
-            FaultKind::EtcdLeaderStalled => self.etcd_leader_stalled().await,
+            FaultKind::EtcdLeaderDiskStalled => self.etcd_leader_stalled().await,
             FaultKind::QuorumLost => Ok(self.quorum_lost()),
             FaultKind::Compacted => self.compacted().await,
             FaultKind::NoSpace => self.no_space().await,

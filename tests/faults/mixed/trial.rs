@@ -7,16 +7,16 @@ use anyhow::{Context as _, Result, ensure};
 use support::Moment;
 use support::audit::Reign;
 
-use super::access::Security;
 use super::catalogue::FaultKind;
 use super::counter::IncrementGuard;
-use super::heal::heal;
+use super::heal::{Undo, heal};
 use super::limits::{AnswerPromise, bound_of_mixture};
-use super::scene::{FIRST_WITH_PROXIES, SIDECARS, TestBed};
+use super::scene::{FIRST_WITH_PROXIES, TestBed};
 use super::strike::{InjectedFault, UsedTargets, strike};
 use super::theft::had_not_released;
 use super::verdict::{TrialFindings, look_back};
 use super::witness::KeyEnd;
+use crate::access::Security;
 use support::Random;
 
 /// In a mixture, each fault strikes at most this long after the one before.
@@ -27,26 +27,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// line.
 const RESIGNATIONS: usize = 20;
 
-/// A fault of a trial.
-#[derive(Clone, Debug)]
-pub struct TrialFault {
-    /// Its kind.
-    pub kind: FaultKind,
-    /// Its target and its parameters.
-    pub whom: String,
-    /// The sidecars whose process, host or connection to etcd it hit.
-    pub sidecars: Vec<&'static str>,
-    /// Whether there was a target.
-    pub has_hit: bool,
-    /// The terms whose lock it removed from the holder.
-    pub locks: Vec<u64>,
-    /// Before it struck.
-    pub begin: Moment,
-    /// Before it was healed.
-    pub healing: Moment,
-    /// After it was healed.
-    pub end: Moment,
-}
+/// The faults that are in force, each with the steps that end it.
+type OpenFaults = Vec<(InjectedFault, Vec<Undo>)>;
 
 /// A trial that is over.
 #[derive(Clone, Debug)]
@@ -56,7 +38,7 @@ pub struct FaultTrial {
     /// Whether the members authenticated their clients.
     pub security: Security,
     /// The faults.
-    pub parts: Vec<TrialFault>,
+    pub parts: Vec<InjectedFault>,
     /// Before the first fault.
     pub begin: Moment,
     /// After the last fault was repaired.
@@ -82,9 +64,9 @@ impl FaultTrial {
     /// lock after it has been woken up.
     pub fn took(&self, reign: &Reign, end: Option<KeyEnd>) -> bool {
         let Some(end) = end.filter(|_| self.promise == AnswerPromise::Bounded) else { return false };
-        let woken = |part: &TrialFault| {
+        let woken = |part: &InjectedFault| {
             part.kind.wakes_up_late()
-                && part.healing < end.gone
+                && part.in_force < end.gone
                 && self.covers(end.gone)
                 && had_not_released(reign, end)
         };
@@ -102,9 +84,12 @@ impl FaultTrial {
         self.parts.iter().any(|part| part.kind == kind && part.has_hit)
     }
 
-    /// The names of the faults.
-    pub fn title(&self) -> String {
-        self.parts.iter().map(|part| part.kind.name()).collect::<Vec<_>>().join(" + ")
+    /// The trial in one line: its faults, and their effect.
+    pub fn summary(&self) -> String {
+        let Self { number, security, bound, seen: TrialFindings { failovers, leaderless, .. }, .. } = self;
+        let (leaderless, bound) = (leaderless.as_secs_f64(), bound.as_secs_f64());
+        let effect = format!("{failovers} failovers, {leaderless:.2} s without a leader (bound {bound:.1} s)");
+        format!("trial {number} ({security:?}): {}; {effect}", self.story())
     }
 
     /// The names of the faults, with their targets.
@@ -144,8 +129,8 @@ pub async fn trial(
     let struck = strike_all(kinds, scene, random).await?;
     let parts = heal_in_time(struck, scene, random).await?;
     let healed = Moment::now();
-    let next = scene.observers.wait_for(healed.after(PATIENCE), |seen| seen.lead_since(healed));
-    next.with_context(|| format!("no sidecar leads within {PATIENCE:?} after the repair"))?;
+    let has_led = scene.observers.wait_for(healed.after(PATIENCE), |seen| seen.has_led_since(healed));
+    ensure!(has_led, "no sidecar leads within {PATIENCE:?} after the repair");
     scene.wait_until_well().await?;
     let lasted = healed.since(begin);
     let bound = match kinds {
@@ -162,7 +147,7 @@ pub async fn trial(
     let (number, security, end) = (terms.number, terms.security, Moment::now());
     let mut trial = FaultTrial { number, security, parts, begin, healed, end, bound, promise, seen };
     let key_end = |reign: &Reign| scene.key_end(reign);
-    trial.seen = look_back(&trial, &scene.observers.judge(), key_end, scene.observers.held_up_since(begin));
+    trial.seen = look_back(&trial, &scene.observers.judge(), key_end, scene.observers.held_up(begin, Moment::now()));
     count_losses(&mut trial, terms, scene).await?;
     Ok(trial)
 }
@@ -185,7 +170,7 @@ pub async fn elect_leader_with_proxies(scene: &TestBed) -> Result<bool> {
     Ok(false)
 }
 
-async fn strike_all(kinds: &[FaultKind], scene: &mut TestBed, random: &mut Random) -> Result<Vec<InjectedFault>> {
+async fn strike_all(kinds: &[FaultKind], scene: &mut TestBed, random: &mut Random) -> Result<OpenFaults> {
     let mut taken = UsedTargets::default();
     let mut struck = Vec::new();
     for kind in kinds {
@@ -199,24 +184,21 @@ async fn strike_all(kinds: &[FaultKind], scene: &mut TestBed, random: &mut Rando
 }
 
 /// Repairs each fault when its time is over, in the order in which they end.
-async fn heal_in_time(struck: Vec<InjectedFault>, scene: &mut TestBed, random: &mut Random) -> Result<Vec<TrialFault>> {
+async fn heal_in_time(struck: OpenFaults, scene: &mut TestBed, random: &mut Random) -> Result<Vec<InjectedFault>> {
     let mut due = Vec::new();
-    for one in struck {
-        let (least, most) = one.kind.lasts();
-        due.push((one.end.after(random.between(least, most)), one));
+    for (fault, undo) in struck {
+        let (least, most) = fault.kind.lasts();
+        due.push((fault.in_force.after(random.between(least, most)), fault, undo));
     }
-    due.sort_by_key(|(end, _)| *end);
+    due.sort_by_key(|(end, ..)| *end);
     let mut parts = Vec::new();
     let mut later = Vec::new();
-    for (end, one) in due {
+    for (end, fault, undo) in due {
         tokio::time::sleep(end.remaining()).await;
-        let (now, for_the_end): (Vec<_>, Vec<_>) = one.undo.into_iter().partition(|undo| !undo.needs_a_quorum());
+        let (for_the_end, now): (Vec<_>, Vec<_>) = undo.into_iter().partition(Undo::needs_a_quorum);
         later.extend(for_the_end);
-        let healing = Moment::now();
+        parts.push(InjectedFault { in_force: Moment::now(), ..fault });
         heal(now, scene).await?;
-        let sidecars = one.sidecars.iter().map(|place| SIDECARS[*place]).collect();
-        let InjectedFault { kind, whom, has_hit, locks, begin, .. } = one;
-        parts.push(TrialFault { kind, whom, sidecars, has_hit, locks, begin, healing, end: Moment::now() });
     }
     heal(later, scene).await?;
     Ok(parts)

@@ -11,7 +11,7 @@ use support::audit::Reign;
 
 use super::judge::{Gap, LeadershipJudgement, Overlap};
 use super::limits::BETWEEN_TRIALS;
-use super::theft::{LastAnswer, LockRemoval};
+use super::theft::LastAnswer;
 use super::trial::FaultTrial;
 use super::witness::KeyEnd;
 
@@ -54,37 +54,21 @@ pub struct TrialFindings {
     pub taken: Vec<ReignConflict>,
     /// The longest time in which no sidecar was seen to lead.
     pub leaderless: Duration,
-    /// For how long the machine had no processor for this process. The bounds are extended by this time.
-    pub held_up: Duration,
     /// Guarded increments lost.
     pub lost: u64,
-    /// The locks that were removed from leaders that had not released them.
-    pub thefts: Vec<LockRemoval>,
+    /// How many locks were removed from leaders that had not released them.
+    pub thefts: usize,
     /// The violations.
     pub violations: Vec<String>,
 }
 
 /// What belongs to no trial.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub struct FindingsBetweenTrials {
-    /// The number of reigns that began.
-    pub reigns: usize,
     /// How long two sidecars led at once.
     pub together: OverlapTime,
-    /// The longest time in which no sidecar was seen to lead.
-    pub leaderless: Duration,
     /// The violations, and when each was known.
     pub violations: Vec<(Moment, String)>,
-}
-
-impl FindingsBetweenTrials {
-    /// Adds the results of another act.
-    pub fn add(&mut self, other: &Self) {
-        self.reigns += other.reigns;
-        self.together = self.together + other.together;
-        self.leaderless = self.leaderless.max(other.leaderless);
-        self.violations.extend_from_slice(&other.violations);
-    }
 }
 
 /// What is wrong with two reigns.
@@ -178,6 +162,7 @@ impl ReignConflict {
 }
 
 /// What the judgement says about the time of this trial. `key_end` tells how the lock key of a reign ended.
+/// `held_up`: for how long the machine had no processor for this process. The bounds are extended by this time.
 pub fn look_back(
     trial: &FaultTrial,
     judgement: &LeadershipJudgement,
@@ -185,7 +170,7 @@ pub fn look_back(
     held_up: Duration,
 ) -> TrialFindings {
     let failovers = judgement.audit.reigns.iter().filter(|reign| trial.covers(reign.begin_latest)).count();
-    let mut seen = TrialFindings { failovers, held_up, ..TrialFindings::default() };
+    let mut seen = TrialFindings { failovers, ..TrialFindings::default() };
     for pair in ReignConflict::all(judgement).filter(|pair| trial.covers(pair.known)) {
         if pair.can_follow_lock_removal() && trial.took(&pair.first, key_end(&pair.first)) {
             seen.stolen = seen.stolen + pair.together;
@@ -199,7 +184,7 @@ pub fn look_back(
         if let Some(end) = key_end(reign).filter(|end| trial.covers(last_known(reign, *end))) {
             let last = LastAnswer::of(reign, end, trial.hits(&reign.leader), held_up);
             seen.violations.extend(last.excess());
-            seen.thefts.extend(last.theft());
+            seen.thefts += usize::from(last.is_theft());
         }
     }
     let gaps = judgement.gaps.iter().filter(|gap| trial.covers(gap.end));
@@ -222,8 +207,7 @@ pub fn look_between(
     held_up: impl Fn(Moment, Moment) -> Duration,
 ) -> FindingsBetweenTrials {
     let is_between = |moment: Moment| !trials.iter().any(|trial| trial.covers(moment));
-    let reigns = judgement.audit.reigns.iter().filter(|reign| is_between(reign.begin_latest)).count();
-    let mut between = FindingsBetweenTrials { reigns, ..FindingsBetweenTrials::default() };
+    let mut between = FindingsBetweenTrials::default();
     // This compares with what the trials have judged, not with their times: an answer may have arrived after a trial
     // was judged.
     let is_taken =
@@ -240,7 +224,6 @@ pub fn look_between(
         }
     }
     for gap in judgement.gaps.iter().filter(|gap| is_between(gap.end)) {
-        between.leaderless = between.leaderless.max(gap.lasted());
         if gap.lasted() > BETWEEN_TRIALS + held_up(gap.begin, gap.end) {
             let violation = format!("nobody led for {:?}, and the bound is {BETWEEN_TRIALS:?}", gap.lasted());
             between.violations.push((gap.end, violation));

@@ -12,7 +12,7 @@ use support::Moment;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use super::access::EtcdAccess;
+use crate::access::EtcdAccess;
 use crate::group::LOCK_KEY;
 
 /// How long the creation of a watch may take.

@@ -3,7 +3,6 @@
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
-use support::Sidecar;
 
 use super::{StateFolder, leader_and_standby};
 use crate::group::SidecarGroup;
@@ -23,13 +22,14 @@ struct Unusable {
 /// A minute and a second: longer than the lease.
 const LONG_AGO_NS: u64 = 61_000_000_000;
 
-const UNUSABLE: [Unusable; 6] = [
+const UNUSABLE: [Unusable; 7] = [
     Unusable {
         change: |state| state["sent_ns"] = state["sent_ns"].as_u64().unwrap_or(0).saturating_sub(LONG_AGO_NS).into(),
         flags: &[],
         why: "it is stale",
     },
     Unusable { change: |state| state["boot"] = "another".into(), flags: &[], why: "the machine was restarted" },
+    Unusable { change: |state| state["lock_inode"] = 0.into(), flags: &[], why: "the folder is a copy" },
     Unusable { change: |_| {}, flags: &["--epoch", "1"], why: "it belongs to another epoch" },
     Unusable {
         change: |state| state["lease_ttl_ns"] = 59_500_000_000_u64.into(),
@@ -60,11 +60,7 @@ async fn each_unusable_state_is_reported_once_and_the_next_election_is_as_withou
 }
 
 fn is_ignored(group: &mut SidecarGroup, folder: &StateFolder, unusable: &Unusable) -> Result<()> {
-    let options = group.options("leader").with(&folder.flags()?).with(unusable.flags);
-    let sidecar = group.sidecar("leader")?;
-    let (http, telemetry) = (sidecar.http(), sidecar.telemetry());
-    sidecar.kill9().ok();
-    *sidecar = Sidecar::start_at(options, http, telemetry)?;
+    group.restart_with("leader", &[&folder.flags()?, unusable.flags].concat())?;
     let line = group.wait_for_log("leader", LINE)?;
     ensure!(line.contains(unusable.why), "{line}");
     // It stays out of the election until the lease of its former process has expired.

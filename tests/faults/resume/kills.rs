@@ -4,7 +4,7 @@
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
 use support::amount::{soak_round, trials};
 use support::etcd::EtcdServer;
@@ -12,7 +12,7 @@ use support::state_dir::is_resumable;
 use support::{Audit, Moment, Sidecar, SidecarOptions};
 
 use super::StateFolder;
-use crate::group::{LeadingAnswer, SidecarGroup, fast_etcd, figure, wait_until};
+use crate::group::{LeadingAnswer, SidecarGroup, figure, in_parallel, one_member, wait_until};
 use support::{Deck, Random};
 
 /// The lease of these sidecars. Before each trial, a leader must have run for at least this long.
@@ -201,21 +201,9 @@ fn one_election(etcd: &EtcdServer, number: usize, trials: usize) -> Result<KillR
 #[tokio::test]
 async fn whenever_a_leader_is_killed_and_started_again_never_two_lead_and_terms_only_grow() -> Result<()> {
     let trials = trials(TRIALS, SOAK_TRIALS)?;
-    let etcd = EtcdServer::start_with(fast_etcd()).await?;
-    let results: Vec<Result<KillResults>> = thread::scope(|scope| {
-        let run = |number| {
-            let etcd = &etcd;
-            scope.spawn(move || one_election(etcd, number, trials.div_ceil(ELECTIONS)))
-        };
-        let running: Vec<_> = (0..ELECTIONS).map(run).collect();
-        let join = |thread: thread::ScopedJoinHandle<'_, _>| {
-            thread.join().unwrap_or_else(|_panic| Err(anyhow!("an election's thread panicked")))
-        };
-        running.into_iter().map(join).collect()
-    });
+    let etcd = one_member().await?;
     let mut total = KillResults::default();
-    for result in results {
-        let tally = result?;
+    for tally in in_parallel(ELECTIONS, |number| one_election(&etcd, number, trials.div_ceil(ELECTIONS)))? {
         total.trials += tally.trials;
         total.resumed += tally.resumed;
         total.longest = total.longest.max(tally.longest);

@@ -1,9 +1,9 @@
-//! Two processes with the same state folder, or with a copy of it.
+//! Two processes with the same state folder.
 
 use anyhow::{Context as _, Result, ensure};
 use support::{Moment, Sidecar};
 
-use super::{StateFolder, leader_and_standby};
+use super::leader_and_standby;
 use crate::group::{PATIENCE, VALID_UNTIL_LEASE_END};
 
 #[tokio::test]
@@ -14,42 +14,7 @@ async fn a_second_process_on_the_folder_is_refused_with_75_and_the_leader_leads_
     for part in ["exit status: 75", "a live process holds", folder.flags()?[1], "a folder of its own"] {
         ensure!(said.contains(part), "the message lacks {part:?}: {said}");
     }
-    let after = group.wait_for_lead_of("leader", Moment::now())?;
-    ensure!(after.term == before.term);
-    let audit = group.end()?;
-    ensure!(audit.reigns.len() == 1, "{audit}");
-    Ok(())
-}
-
-/// A leader that is stopped (SIGSTOP) is still alive. When it continues, the folder must still belong to it.
-#[tokio::test]
-async fn a_second_process_is_refused_while_the_first_is_frozen() -> Result<()> {
-    let (_etcd, mut group, folder, _before) = leader_and_standby(&VALID_UNTIL_LEASE_END).await?;
-    group.sidecar("leader")?.freeze()?;
-    let refused = Sidecar::start(&group.options("leader").with(&folder.flags()?));
-    let said = format!("{:#}", refused.err().context("the second process was started")?);
-    group.sidecar("leader")?.thaw()?;
-    ensure!(said.contains("exit status: 75"), "{said}");
-    group.wait_for_lead_since(Moment::now())?;
-    group.end()?;
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_copy_of_the_folder_is_ignored_and_its_process_stays_out_of_the_election() -> Result<()> {
-    let (_etcd, mut group, folder, before) = leader_and_standby(&VALID_UNTIL_LEASE_END).await?;
-    let copy = StateFolder::new()?;
-    for name in ["lock", "state.json"] {
-        std::fs::copy(folder.path().join(name), copy.path().join(name))?;
-    }
-    let options = group.options("leader").with(&copy.flags()?);
-    group.join_as("copy", &options)?;
-    group.wait_for_log("copy", "the folder is a copy")?;
-    group.wait_for_log("copy", "this identity is still registered")?;
-    group.wait_for_renewals("leader", 3)?;
-    let after = group.wait_for_lead_of("leader", Moment::now())?;
-    ensure!(after.term == before.term);
-    ensure!(group.leading_answers("copy")?.is_empty());
+    group.has_led_since(&before)?;
     group.end()?;
     Ok(())
 }

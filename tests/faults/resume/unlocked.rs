@@ -2,16 +2,15 @@
 
 use anyhow::{Result, ensure};
 use support::Moment;
-use support::etcd::EtcdServer;
 
 use super::StateFolder;
-use crate::group::{SidecarGroup, VALID_UNTIL_LEASE_END, fast_etcd, figure};
+use crate::group::{SidecarGroup, VALID_UNTIL_LEASE_END, figure, one_member};
 
 /// Two processes with one identity use one folder without its lock. The old one is stopped while the next one resumes its
 /// term. When it continues, it answers 200 until its next confirm.
 #[tokio::test]
 async fn control_without_the_lock_two_processes_on_one_folder_answer_200_at_one_instant() -> Result<()> {
-    let etcd = EtcdServer::start_with(fast_etcd()).await?;
+    let etcd = one_member().await?;
     // With this lease, the next confirm is 20 s away.
     let mut group = SidecarGroup::new(etcd.endpoints(), &[&["--lease-ttl", "60s"], &VALID_UNTIL_LEASE_END]);
     let folder = StateFolder::new()?;

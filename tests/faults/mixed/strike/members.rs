@@ -7,10 +7,10 @@ use etcd_client::{Client, DeleteOptions};
 use support::lab::{BlockAction, PacketDirection, PacketPeer};
 use support::{DiskStall, Host};
 
-use super::super::access::SIDECAR;
 use super::super::heal::{Undo, make_room_after_joining};
 use super::super::scene::MEMBERS;
 use super::{FaultInjector, InjectionResult};
+use crate::access::SIDECAR;
 use crate::certificates::{authority, renew_the_servers};
 use crate::group::LOCK_KEY;
 
@@ -126,7 +126,8 @@ impl FaultInjector<'_> {
 
     pub(super) async fn member_added(&mut self) -> InjectionResult {
         let spare = self.scene.spare.clone();
-        let member = self.scene.etcd.add_member(Some(&spare)).await?;
+        let (member, id) = self.scene.etcd.add_learner(Some(&spare)).await?;
+        self.scene.etcd.promote(id).await?;
         make_room_after_joining(member, self.scene).await?;
         Ok((format!("etcd-{member}"), vec![Undo::RemoveMember(member)]))
     }

@@ -3,13 +3,13 @@
 use support::Sample;
 
 use super::*;
-use crate::mixed::access::Security;
+use crate::access::Security;
 use crate::mixed::catalogue::FaultKind;
 use crate::mixed::judge::judge;
 use crate::mixed::judge::tests::yes;
 use crate::mixed::lane::SidecarLane;
 use crate::mixed::limits::AnswerPromise;
-use crate::mixed::trial::TrialFault;
+use crate::mixed::strike::InjectedFault;
 
 /// The term whose lock a fault removes in these trials.
 const STOLEN: u64 = 5;
@@ -23,15 +23,13 @@ fn trial_of(kinds: &[FaultKind], promise: AnswerPromise) -> FaultTrial {
 fn trial_between(begin: u64, end: u64, kinds: &[FaultKind], promise: AnswerPromise) -> FaultTrial {
     let at = |seconds: u64| Moment::from_nanos(seconds * 1_000_000_000);
     let healed = at(end - 10);
-    let part = |kind: &FaultKind| TrialFault {
+    let part = |kind: &FaultKind| InjectedFault {
         kind: *kind,
         whom: String::new(),
         sidecars: if *kind == FaultKind::SidecarDeaf { vec!["a"] } else { Vec::new() },
         has_hit: true,
         locks: if *kind == FaultKind::KeyDeleted { vec![STOLEN] } else { Vec::new() },
-        begin: at(begin),
-        healing: healed,
-        end: healed,
+        in_force: healed,
     };
     let parts = kinds.iter().map(part).collect();
     let (bound, security, seen) = (Duration::from_secs(7), Security::Open, TrialFindings::default());
@@ -117,8 +115,7 @@ fn after_a_lock_removal_the_delay_of_the_watch_event_is_allowed() {
     let alone = trial_of(&[FaultKind::KeyDeleted], AnswerPromise::Bounded);
     let seen = look_with(&alone, &short, &second, Some((2995, Some(10))));
     assert!(seen.violations.is_empty(), "{seen:?}");
-    let [theft] = seen.thefts.as_slice() else { panic!("{seen:?}") };
-    assert_eq!((theft.news, theft.bound), (Some(Duration::from_millis(10)), Duration::from_millis(60)));
+    assert_eq!(seen.thefts, 1);
     let seen = look_with(&alone, &long, &second, Some((2995, Some(10))));
     assert!(seen.violations[0].contains("after its key was gone"), "{seen:?}");
     assert!(

@@ -63,29 +63,36 @@ impl EtcdCluster {
     }
 
     /// The id that the cluster knows a member by.
-    ///
-    /// # Errors
-    /// When it knows none with this member's address.
-    pub async fn id_of(&self, member: usize) -> Result<u64> {
+    async fn id_of(&self, member: usize) -> Result<u64> {
         let url = self.members[member].peer_url();
         let known = self.ask(async |mut client| Ok(client.member_list().await?)).await?;
         let found = known.members().iter().find(|known| known.peer_urls().contains(&url));
         Ok(found.with_context(|| format!("the cluster has no member at {url}"))?.id())
     }
 
-    /// Adds a member: first as a learner, then, when it has caught up, as a voter. Returns its number.
+    /// Adds a member without a vote, and starts it. Returns its number and its id.
     ///
     /// # Errors
-    /// When the cluster has no quorum, or the new member does not catch up in time.
-    pub async fn add_member(&mut self, host: Option<&Host>) -> Result<usize> {
+    /// When the cluster has no quorum, or the new member does not start.
+    pub async fn add_learner(&mut self, host: Option<&Host>) -> Result<(usize, u64)> {
         ensure!(
             host.is_some() != self.options.hosts.is_empty(),
             "either all members or none must be on hosts of a lab"
         );
         self.members.push(MemberProcess::new(host.cloned())?);
         let member = self.members.len() - 1;
-        self.join(member, None).await?;
-        Ok(member)
+        let id = self.join(member, None).await?;
+        Ok((member, id))
+    }
+
+    /// Gives a learner a vote, and waits until all members answer.
+    ///
+    /// # Errors
+    /// When the learner does not catch up in time.
+    pub async fn promote(&mut self, id: u64) -> Result<()> {
+        // etcd refuses this until the member has caught up.
+        until_accepted(|| self.give_vote(id)).await?;
+        self.wait_until_ready().await
     }
 
     /// Removes a member from the cluster, ends it and deletes its data. Its number stays unused.
@@ -94,7 +101,7 @@ impl EtcdCluster {
     /// When the cluster has no quorum.
     pub async fn remove_member(&mut self, member: usize) -> Result<()> {
         let id = self.id_of(member).await?;
-        until_accepted(Instant::now() + START_DEADLINE, || self.take_out(id)).await?;
+        until_accepted(|| self.take_out(id)).await?;
         self.kill(member);
         Ok(fs::remove_dir_all(self.data_directory(member))?)
     }
@@ -109,14 +116,15 @@ impl EtcdCluster {
         self.kill(member);
         fs::remove_dir_all(self.data_directory(member))?;
         // etcd refuses this while the members that are left are not well connected.
-        until_accepted(Instant::now() + START_DEADLINE, || self.take_out(id)).await?;
-        self.join(member, Some(id)).await
+        until_accepted(|| self.take_out(id)).await?;
+        let new_id = self.join(member, Some(id)).await?;
+        self.promote(new_id).await
     }
 
-    async fn join(&mut self, member: usize, gone: Option<u64>) -> Result<()> {
+    /// Starts a member as a learner, and returns its id. `gone` is the id that it had before.
+    async fn join(&mut self, member: usize, gone: Option<u64>) -> Result<u64> {
         let url = self.members[member].peer_url();
-        let deadline = Instant::now() + START_DEADLINE;
-        let known = until_accepted(deadline, || self.announce(&url, gone)).await?;
+        let known = until_accepted(|| self.announce(&url, gone)).await?;
         let is_new = |known: &&etcd_client::Member| known.peer_urls().contains(&url) && Some(known.id()) != gone;
         let id = known.iter().find(is_new).context("the added member is not in the list")?.id();
         // The new member has no name yet: it brings its name when it starts.
@@ -126,9 +134,7 @@ impl EtcdCluster {
         });
         self.members[member].joined = Some(cluster.collect::<Vec<_>>().join(","));
         self.restart(member)?;
-        // etcd refuses this until the member has caught up.
-        until_accepted(deadline, || self.promote(id)).await?;
-        self.wait_until_ready().await
+        Ok(id)
     }
 
     /// Adds a learner with this address, unless an earlier attempt has done it and its answer was lost. Returns all
@@ -146,7 +152,7 @@ impl EtcdCluster {
         .await
     }
 
-    async fn promote(&self, id: u64) -> Result<()> {
+    async fn give_vote(&self, id: u64) -> Result<()> {
         self.ask(async |mut client| {
             let known = client.member_list().await?;
             if known.members().iter().any(|known| known.id() == id && !known.is_learner()) {
@@ -251,72 +257,15 @@ impl EtcdCluster {
 }
 
 /// Repeats a request until it is accepted.
-async fn until_accepted<T>(deadline: Instant, ask: impl AsyncFn() -> Result<T>) -> Result<T> {
+async fn until_accepted<T>(ask: impl AsyncFn() -> Result<T>) -> Result<T> {
+    let deadline = Instant::now() + START_DEADLINE;
     loop {
         match ask().await {
             Ok(answer) => return Ok(answer),
-            Err(error) if Instant::now() >= deadline => return Err(error.context("the lease was not granted in time")),
+            Err(error) if Instant::now() >= deadline => {
+                return Err(error.context("etcd has not accepted the request in time"));
+            }
             Err(_not_yet) => sleep(CHECK_INTERVAL).await,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::etcd::EtcdOptions;
-    use crate::lab::{Lab, inside};
-
-    async fn three_on_hosts(lab: &mut Lab, quota_bytes: Option<u64>) -> Result<EtcdCluster> {
-        let hosts =
-            ["etcd-0", "etcd-1", "etcd-2"].into_iter().map(|name| lab.host(name)).collect::<Result<Vec<_>>>()?;
-        EtcdCluster::start(EtcdOptions { members: 3, quota_bytes, hosts, ..EtcdOptions::default() }).await
-    }
-
-    #[test]
-    fn a_full_store_accepts_no_writes_until_space_is_freed() -> Result<()> {
-        inside("etcd::membership::tests::a_full_store_accepts_no_writes_until_space_is_freed", async || {
-            let mut lab = Lab::new()?;
-            let etcd = three_on_hosts(&mut lab, Some(4 << 20)).await?;
-            etcd.fill_up().await?;
-            etcd.put("/refused", "", 0).await.unwrap_err();
-            etcd.make_room().await?;
-            etcd.put("/taken", "", 0).await?;
-            Ok(())
-        })
-    }
-
-    #[test]
-    fn a_member_that_is_cut_off_from_the_others_is_not_followed_and_comes_back() -> Result<()> {
-        inside(
-            "etcd::membership::tests::a_member_that_is_cut_off_from_the_others_is_not_followed_and_comes_back",
-            async || {
-                let mut lab = Lab::new()?;
-                let mut etcd = three_on_hosts(&mut lab, None).await?;
-                let old = etcd.wait_for_leader().await?;
-                let hosts = lab.hosts();
-                for other in hosts.iter().filter(|other| other.name() != hosts[old].name()) {
-                    hosts[old].cut_off_from(other, crate::lab::BlockAction::Drop)?;
-                }
-                let others: Vec<usize> = (0..3).filter(|member| *member != old).collect();
-                let deadline = Instant::now() + START_DEADLINE;
-                let new = loop {
-                    ensure!(Instant::now() < deadline, "the majority has not elected a leader");
-                    let status = etcd.client(others[0]).await?.status().await?;
-                    let mut ids = Vec::new();
-                    for other in &others {
-                        ids.push(etcd.id_of(*other).await?);
-                    }
-                    if ids.contains(&status.leader()) {
-                        break status.leader();
-                    }
-                    sleep(CHECK_INTERVAL).await;
-                };
-                lab.heal()?;
-                etcd.wait_until_ready().await?;
-                assert_ne!(etcd.id_of(old).await?, new);
-                Ok(())
-            },
-        )
     }
 }

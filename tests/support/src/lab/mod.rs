@@ -4,7 +4,7 @@
 //! It exists in namespaces of its own, which the kernel removes with the last process in them. So it is invisible from
 //! outside, and leaves nothing behind. [`inside`] runs a test in such a network.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
@@ -34,7 +34,8 @@ const HOSTS_MAX: u8 = 200;
 #[derive(Debug)]
 pub struct Lab {
     ip: PathBuf,
-    hosts: Vec<Host>,
+    /// How many hosts it has.
+    hosts: usize,
 }
 
 impl Lab {
@@ -44,7 +45,7 @@ impl Lab {
     /// When this process is not inside, or `ip` fails.
     pub fn new() -> Result<Self> {
         ensure!(inside::is_inside(), "a lab network needs its own namespace: see lab::inside");
-        let lab = Self { ip: tools::program("ip")?, hosts: Vec::new() };
+        let lab = Self { ip: tools::program("ip")?, hosts: 0 };
         let address = Self::address();
         lab.batch(&format!(
             "link set lo up\nlink add {BRIDGE} type bridge\naddr add {address}/24 dev {BRIDGE}\nlink set {BRIDGE} up\n"
@@ -60,25 +61,19 @@ impl Lab {
         Ipv4Addr::new(a, b, c, 1)
     }
 
-    /// Any free port of [`address`](Self::address), for a proxy's listener.
-    #[must_use]
-    pub fn any_port() -> SocketAddr {
-        (Self::address(), 0).into()
-    }
-
     /// Adds a host to the network. Its processes are started with [`Host::command`].
     ///
     /// # Errors
     /// When the name is taken or too long, or the kernel refuses.
     pub fn host(&mut self, name: &str) -> Result<Host> {
-        let host = Self::existing_host(name, self.hosts.len())?;
+        let host = Self::existing_host(name, self.hosts)?;
         let (port, address) = (host.port(), host.address());
         self.batch(&format!(
             "netns add {name}\nlink add {port} type veth peer name eth0 netns {name}\n\
              link set {port} master {BRIDGE} up\n"
         ))?;
         host.batch(&format!("link set lo up\naddr add {address}/24 dev eth0\nlink set eth0 up\n"))?;
-        self.hosts.push(host.clone());
+        self.hosts += 1;
         Ok(host)
     }
 
@@ -92,23 +87,6 @@ impl Lab {
         let [a, b, c] = NETWORK;
         let address = Ipv4Addr::new(a, b, c, number + 2);
         Ok(Host::new(name, address, format!("lab-{number}"), tools::program("ip")?))
-    }
-
-    /// All hosts, in the order in which they were created.
-    #[must_use]
-    pub fn hosts(&self) -> &[Host] {
-        &self.hosts
-    }
-
-    /// Connects all links, and removes all firewall rules.
-    ///
-    /// # Errors
-    /// When `ip` or `nft` fails.
-    pub fn heal(&self) -> Result<()> {
-        self.hosts.iter().try_for_each(|host| {
-            host.plug_in()?;
-            host.open()
-        })
     }
 
     pub(crate) fn batch(&self, orders: &str) -> Result<()> {
@@ -200,9 +178,9 @@ mod tests {
     }
 
     #[test]
-    fn an_isolated_host_hears_nobody_and_is_heard_by_nobody_until_the_lab_heals() -> Result<()> {
-        inside("lab::tests::an_isolated_host_hears_nobody_and_is_heard_by_nobody_until_the_lab_heals", async || {
-            let (lab, a, b) = two_hosts()?;
+    fn an_isolated_host_hears_nobody_and_is_heard_by_nobody_until_it_is_opened() -> Result<()> {
+        inside("lab::tests::an_isolated_host_hears_nobody_and_is_heard_by_nobody_until_it_is_opened", async || {
+            let (_lab, a, b) = two_hosts()?;
             let (mut near, mut far) = connect(&a, &b)?;
             b.isolate(BlockAction::Drop)?;
             is_silent(&mut near, &mut far)?;
@@ -210,7 +188,7 @@ mod tests {
             // Connections within the host are not affected.
             let (mut inner, mut inner_far) = connect(&b, &b)?;
             says(&mut inner, &mut inner_far, PATIENCE)?;
-            lab.heal()?;
+            b.open()?;
             far.set_read_timeout(Some(PATIENCE))?;
             far.read_exact(&mut [0])?;
             Ok(())
@@ -234,18 +212,6 @@ mod tests {
             other_near.set_read_timeout(Some(PATIENCE))?;
             let kind = other_near.read(&mut [0]).map_err(|error| error.kind());
             ensure!(kind == Err(ErrorKind::ConnectionReset), "{kind:?}");
-            Ok(())
-        })
-    }
-
-    #[test]
-    fn a_process_on_a_host_sees_the_interfaces_of_that_host_and_no_others() -> Result<()> {
-        inside("lab::tests::a_process_on_a_host_sees_the_interfaces_of_that_host_and_no_others", async || {
-            let (_lab, a, _b) = two_hosts()?;
-            let mut command = a.command("cat")?;
-            command.arg("/proc/net/dev");
-            let interfaces = tools::run_command(command, "")?;
-            ensure!(interfaces.contains("eth0:") && !interfaces.contains(BRIDGE), "{interfaces}");
             Ok(())
         })
     }

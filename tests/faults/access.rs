@@ -1,8 +1,7 @@
 //! How all clients connect to etcd: without TLS, or with a certificate and a password.
 
-use std::time::Duration;
-
 use std::fs;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use etcd_client::{Certificate, Client, ConnectOptions, Identity, TlsOptions};
@@ -40,12 +39,7 @@ impl Security {
     pub fn apply(self, options: EtcdOptions) -> EtcdOptions {
         match self {
             Self::Open => options,
-            Self::Secured => {
-                let mut arguments = options.arguments;
-                // Passwords are checked very often here. A low cost saves processor time.
-                arguments.push("--bcrypt-cost=4".to_owned());
-                EtcdOptions { tls: ClientTls::Mutual, auth_token_ttl: Some(TOKEN_TTL), arguments, ..options }
-            }
+            Self::Secured => EtcdOptions { tls: ClientTls::Mutual, auth_token_ttl: Some(TOKEN_TTL), ..options },
         }
     }
 
@@ -112,14 +106,6 @@ impl Security {
         match self {
             Self::Open => "http",
             Self::Secured => "https",
-        }
-    }
-
-    /// Its name in the report.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Open => "in the clear",
-            Self::Secured => "secured",
         }
     }
 }
