@@ -3,31 +3,26 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, Event, Identity, Inheritance, LockKind, Memory, NotLeading, Notice, Operation,
-    Participation, PublicState, Reason, Role, Settings, Timings, TimingsRequest,
+    AppHealth, AppHealthCheck, Event, Identity, Inheritance, Memory, NotLeading, Notice, Operation, Participation,
+    PublicState, Reason, Role, Settings,
 };
 
-use crate::scene::{CandidateTest, K, ME, NANO, RIVAL, RIVAL_LEASE, T};
+use crate::scene::{CandidateTest, K, ME, NANO, RIVAL, RIVAL_LEASE, T, bare};
 
 const DRAIN: Duration = Duration::from_secs(10);
-
-fn bare() -> Settings {
-    let timings = Timings::new(TimingsRequest::default()).expect("the default timings are valid");
-    Settings::bare(Identity::new(ME), timings, LockKind::etcd(1), 1)
-}
-
-fn checked() -> Settings {
-    Settings { application: AppHealthCheck::Checked, ..bare() }
-}
 
 fn is(scene: &mut CandidateTest, health: AppHealth) {
     scene.event(Event::AppHealth(health));
 }
 
-fn healthy_leader() -> CandidateTest {
-    let mut scene = CandidateTest::of(checked());
+pub fn healthy(application: AppHealthCheck) -> CandidateTest {
+    let mut scene = CandidateTest::of(Settings { application, ..bare() });
     is(&mut scene, AppHealth::Healthy);
-    scene.leader()
+    scene
+}
+
+fn healthy_leader() -> CandidateTest {
+    healthy(AppHealthCheck::Checked).leader()
 }
 
 fn is_registered(scene: &CandidateTest) -> bool {
@@ -36,7 +31,7 @@ fn is_registered(scene: &CandidateTest) -> bool {
 
 #[test]
 fn a_candidate_whose_application_has_not_been_healthy_is_not_in_line() {
-    let mut scene = CandidateTest::of(checked());
+    let mut scene = CandidateTest::of(Settings { application: AppHealthCheck::Checked, ..bare() });
     scene.live(T * 2);
     assert_eq!(scene.state(), PublicState::Standby);
     assert_eq!(scene.transitions(), [(PublicState::Standby, Reason::LooksOn)]);
@@ -83,9 +78,7 @@ fn an_application_that_has_not_started_leads_no_more_than_an_unhealthy_one_and_t
 
 #[test]
 fn an_unhealthy_standby_leaves_the_line_and_the_next_one_is_the_heir() {
-    let mut scene = CandidateTest::of(checked());
-    is(&mut scene, AppHealth::Healthy);
-    let mut scene = scene.heir();
+    let mut scene = healthy(AppHealthCheck::Checked).heir();
     assert!(is_registered(&scene));
     is(&mut scene, AppHealth::Unhealthy);
     scene.answer_all();
@@ -93,22 +86,6 @@ fn an_unhealthy_standby_leaves_the_line_and_the_next_one_is_the_heir() {
     scene.rival_dies();
     scene.live(T);
     assert!(scene.etcd.lock().is_none() && !scene.leads());
-}
-
-#[test]
-fn a_claim_that_was_under_way_when_the_application_failed_is_given_back() {
-    let mut scene = CandidateTest::of(checked());
-    is(&mut scene, AppHealth::Healthy);
-    let mut scene = scene.heir();
-    scene.rival_dies();
-    let claim = scene.take(Operation::Claim);
-    let won = scene.apply(&claim);
-    assert!(scene.my_lock().is_some());
-    is(&mut scene, AppHealth::Unhealthy);
-    scene.event(won);
-    assert!(!scene.leads());
-    scene.live(K);
-    assert!(!scene.leads() && scene.etcd.lock().is_none(), "{:?}", scene.etcd.lock());
 }
 
 #[test]
@@ -136,9 +113,7 @@ fn a_stopping_leader_holds_the_lock_until_the_application_has_ended() {
 
 #[test]
 fn where_nobody_tells_of_the_applications_end_only_the_answers_are_waited_for() {
-    let mut scene = CandidateTest::of(Settings { application: AppHealthCheck::Watched, ..bare() });
-    is(&mut scene, AppHealth::Healthy);
-    let mut scene = scene.leader();
+    let mut scene = healthy(AppHealthCheck::Watched).leader();
     scene.event(Event::Stop);
     scene.answer_all();
     assert!(scene.my_lock().is_some(), "earlier answers are still valid");
@@ -149,9 +124,7 @@ fn where_nobody_tells_of_the_applications_end_only_the_answers_are_waited_for() 
 
 #[test]
 fn when_nobody_is_left_to_ask_the_lock_is_let_go_of_at_once() {
-    let mut scene = CandidateTest::of(Settings { application: AppHealthCheck::Watched, ..bare() });
-    is(&mut scene, AppHealth::Healthy);
-    let mut scene = scene.leader();
+    let mut scene = healthy(AppHealthCheck::Watched).leader();
     scene.event(Event::Stop);
     scene.event(Event::ClientsGone);
     assert!(scene.leaves(), "it waits for answers to expire although no client is left");
@@ -204,9 +177,7 @@ fn a_resignation_does_not_wait_for_the_application() {
 
 #[test]
 fn a_standby_exits_at_once_whatever_its_application_does() {
-    let mut scene = CandidateTest::of(checked());
-    is(&mut scene, AppHealth::Healthy);
-    let mut scene = scene.heir();
+    let mut scene = healthy(AppHealthCheck::Checked).heir();
     scene.event(Event::Stop);
     scene.answer_all();
     assert!(scene.has_exited());

@@ -141,18 +141,6 @@ fn two_keep_alives_since_the_claim_left_hide_the_one_that_it_confirms() {
 }
 
 #[test]
-fn a_watch_that_tells_of_the_claim_before_its_answer_causes_no_renewal() {
-    let mut scene = CandidateTest::new().heir();
-    scene.rival_dies();
-    let claim = scene.take(Operation::Claim);
-    let answer = scene.apply(&claim);
-    scene.catch_up();
-    assert!(!scene.is_pending(Operation::KeepAlive));
-    scene.event(answer);
-    assert_eq!(scene.transitions(), [(PublicState::Leading, Reason::Claimed)]);
-}
-
-#[test]
 fn a_claim_under_another_raft_term_than_the_keep_alive_waits_for_a_confirmed_renewal() {
     let mut scene = CandidateTest::new().heir();
     scene.etcd.raft_term += 1;
@@ -263,6 +251,7 @@ fn a_claim_seen_by_the_watch_before_its_answer_is_the_same_claim() {
     scene.pass(MILLI);
     scene.catch_up();
     assert!(!scene.leads(), "the watch shows who holds the lock, not that the lease is still valid");
+    assert!(!scene.is_pending(Operation::KeepAlive), "a renewal would only delay the answer");
     scene.event(answer);
     assert!(scene.leads(), "it needs no further request");
     assert_eq!(scene.transitions(), [(PublicState::Leading, Reason::Claimed)]);

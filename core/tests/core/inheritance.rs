@@ -5,25 +5,20 @@ use std::time::Duration;
 
 use bellwether_core::election::{
     AppHealth, AppHealthCheck, Call, CallErrorKind, CandidateRecord, ClusterId, EndpointId, Epoch, Event, Held,
-    Identity, Inheritance, LockKind, Memory, Nonce, Notice, Operation, PublicState, Reason, Settings, Timings,
-    TimingsRequest,
+    Identity, Inheritance, Memory, Nonce, Notice, Operation, PublicState, Reason, Settings, Timings, TimingsRequest,
 };
 #[cfg(feature = "sabotage")]
 use bellwether_core::protections::Protection;
 
-use crate::scene::{CandidateTest, K, M, ME, NANO, Pending, R, RIVAL, RIVAL_LEASE, T, lease_of};
+use crate::scene::{CandidateTest, K, M, ME, NANO, Pending, R, RIVAL, RIVAL_LEASE, T, bare, lease_of};
 
-const SOON: Duration = Duration::from_secs(2);
+/// How long a process takes to restart.
+pub const SOON: Duration = Duration::from_secs(2);
 /// The default answer validity: the longest time that an answer promises.
 const V: Duration = Duration::from_secs(1);
 
-fn life(nonce: u64) -> Settings {
-    let timings = Timings::new(TimingsRequest::default()).expect("the default timings are valid");
-    Settings {
-        remembers: true,
-        nonce: Nonce(nonce),
-        ..Settings::bare(Identity::new(ME), timings, LockKind::etcd(1), nonce)
-    }
+pub fn life(nonce: u64) -> Settings {
+    Settings { remembers: true, nonce: Nonce(nonce), seed: nonce, ..bare() }
 }
 
 fn second_life(memory: Memory) -> Settings {
@@ -31,7 +26,7 @@ fn second_life(memory: Memory) -> Settings {
 }
 
 /// A leader, and its saved state.
-fn leader() -> (CandidateTest, Memory) {
+pub fn leader() -> (CandidateTest, Memory) {
     let scene = CandidateTest::of(life(1)).leader();
     let memory = scene.memory.clone().expect("a leader remembers its term");
     (scene, memory)
@@ -119,15 +114,6 @@ fn a_restarted_process_does_not_take_the_lock_from_a_new_holder() {
 }
 
 #[test]
-fn a_lock_that_was_claimed_anew_with_the_same_lease_is_another_term() {
-    let (mut scene, memory) = leader();
-    scene.etcd.delete_lock();
-    let mut again = scene.restarted(SOON, second_life(Memory { sent: memory.sent, ..memory.clone() }));
-    again.answer_all();
-    assert!(again.leads() && again.lead().term > memory.term);
-}
-
-#[test]
 fn a_memory_of_another_cluster_is_left_alone() {
     let (scene, memory) = leader();
     let held = Held::EtcdLease { cluster: ClusterId(0), lease: lease_of(&memory) };
@@ -142,7 +128,7 @@ fn a_memory_of_another_cluster_is_left_alone() {
 }
 
 /// A second process with its own nonce resumes the lease while the first process still runs.
-fn another_process_resumes(scene: &mut CandidateTest, memory: &Memory) {
+pub fn another_process_resumes(scene: &mut CandidateTest, memory: &Memory) {
     let registered_at = scene.now().wall;
     let record = CandidateRecord {
         epoch: Epoch(0),
@@ -240,15 +226,6 @@ fn an_answer_that_is_lost_while_resuming_is_asked_for_again() {
     scene.live(K);
     assert!(scene.leads());
     assert_eq!(scene.lead().term, memory.term);
-}
-
-#[test]
-fn a_dead_lease_found_by_the_resume_itself_means_starting_anew() {
-    let (mut scene, memory) = leader();
-    scene.etcd.revoke(lease_of(&memory));
-    let mut scene = scene.restarted(SOON, second_life(memory.clone()));
-    scene.answer_all();
-    assert!(scene.leads() && scene.lead().term > memory.term);
 }
 
 #[test]

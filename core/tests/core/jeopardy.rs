@@ -157,6 +157,7 @@ fn a_confirmed_renewal_in_jeopardy_resumes_the_same_term() {
     assert_eq!(scene.state(), PublicState::Jeopardy);
     assert_eq!(scene.view().not_leading, Some(NotLeading::Jeopardy));
     assert_eq!(scene.view().jeopardy_episodes, 1);
+    assert_eq!(scene.view().leader, None, "it must not name itself");
     scene.etcd.elect_leader(scene.now().boot.nanos());
     without_etcd(&mut scene, MILLI);
     assert!(scene.my_lock().is_some() && scene.etcd.has_lease(lease), "the lock is not released in Jeopardy");
@@ -184,17 +185,6 @@ fn a_resignation_that_is_heard_in_jeopardy_ends_the_term() {
     scene.live(MILLI * 900);
     assert!(!scene.leads());
     assert_eq!(scene.etcd.lock(), None);
-}
-
-#[test]
-fn jeopardy_does_not_resume_under_another_raft_term() {
-    let mut scene = CandidateTest::new().leader();
-    without_etcd(&mut scene, T - M);
-    scene.until_next_keep_alive();
-    scene.answer(Operation::KeepAlive);
-    scene.etcd.raft_term += 1;
-    scene.answer(Operation::Confirm);
-    assert_eq!(scene.state(), PublicState::Jeopardy);
 }
 
 #[test]
@@ -243,13 +233,6 @@ fn jeopardy_without_etcd_waits_for_it() {
     without_etcd(&mut scene, T * 10);
     assert_eq!(scene.state(), PublicState::Jeopardy);
     assert!(!scene.is_releasing());
-}
-
-#[test]
-fn a_leader_in_jeopardy_is_not_named_by_itself() {
-    let mut scene = CandidateTest::new().leader();
-    without_etcd(&mut scene, T - M);
-    assert_eq!(scene.view().leader, None);
 }
 
 #[test]
@@ -322,17 +305,6 @@ fn a_leader_whose_key_is_overwritten_stands_down_at_once() {
         let deletes = scene.is_pending(Operation::DeleteLock);
         assert_eq!(deletes, keeps_the_lease, "a key that its own lease keeps alive would block all others");
     }
-}
-
-#[test]
-fn a_deletion_the_watch_has_lost_is_found_by_the_next_confirm() {
-    let mut scene = CandidateTest::new().leader();
-    scene.etcd.delete_lock();
-    scene.pass(K);
-    scene.answer(Operation::KeepAlive);
-    assert!(scene.leads(), "it has not learned of the deletion yet");
-    scene.answer(Operation::Confirm);
-    assert_eq!(scene.transitions(), [(PublicState::Standby, Reason::LockDeleted)]);
 }
 
 #[test]

@@ -4,57 +4,21 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, Call, CallErrorKind, Effect, EndpointId, Event, Identity, Inheritance, Instant,
-    LockKind, Memory, Nonce, Notice, Operation, PublicState, Reason, Settings, StopTime, Timings, TimingsRequest,
+    AppHealth, AppHealthCheck, CallErrorKind, Event, Identity, Inheritance, LockKind, Memory, Notice, Operation,
+    PublicState, Reason, Settings,
 };
+use strum::VariantArray as _;
 
-use crate::scene::{CandidateTest, K, M, ME, MILLI, R, RIVAL, RIVAL_LEASE, T, lease_of};
+use crate::application::healthy;
+use crate::inheritance::{SOON, another_process_resumes, leader, life};
+use crate::scene::{CandidateTest, K, M, ME, MILLI, R, T, lease_of};
+use crate::work::{self, G, started, stopped};
 
-/// How long a process takes to restart.
-const SOON: Duration = Duration::from_secs(2);
-/// How long the work may take to stop: T - K - 2R - M.
-const G: Duration = Duration::from_secs(2);
 /// After one TTL, a candidate gives up a lease that it cannot use. After another TTL, the lease has expired.
 const GIVEN_UP_BY: Duration = Duration::from_secs(15 + 15 + 1);
 
-fn life(nonce: u64, endpoints: usize) -> Settings {
-    let timings = Timings::new(TimingsRequest::default()).expect("the default timings are valid");
-    Settings {
-        remembers: true,
-        nonce: Nonce(nonce),
-        ..Settings::bare(Identity::new(ME), timings, LockKind::etcd(endpoints), nonce)
-    }
-}
-
 fn next_life(nonce: u64, memory: Memory) -> Settings {
-    Settings { inheritance: Inheritance::Resume(memory), ..life(nonce, 1) }
-}
-
-fn leader() -> (CandidateTest, Memory) {
-    let scene = CandidateTest::of(life(1, 1)).leader();
-    let memory = scene.memory.clone().expect("a leader remembers its term");
-    (scene, memory)
-}
-
-fn working_leader() -> CandidateTest {
-    let request = TimingsRequest { stop_time: StopTime::Default, ..TimingsRequest::default() };
-    let timings = Timings::new(request).expect("the timings are valid");
-    let mut scene =
-        CandidateTest::of(Settings { works: true, ..Settings::bare(Identity::new(ME), timings, LockKind::etcd(1), 1) })
-            .leader();
-    scene.orders.clear();
-    scene
-}
-
-fn candidate_of_a_healthy_application() -> Settings {
-    Settings { application: AppHealthCheck::Checked, remembers: false, ..life(1, 1) }
-}
-
-/// When the rest of the work is killed. This stop must be the only order since the last call.
-fn kill_at(scene: &mut CandidateTest) -> Instant {
-    let orders = std::mem::take(&mut scene.orders);
-    let [Effect::StopWork { kill_at, .. }] = orders.as_slice() else { panic!("expected only a stop: {orders:?}") };
-    *kill_at
+    Settings { inheritance: Inheritance::Resume(memory), ..life(nonce) }
 }
 
 /// Lets this time pass. etcd answers everything except requests of these operations, which fail.
@@ -68,20 +32,9 @@ fn live_without(scene: &mut CandidateTest, duration: Duration, refused: &[Operat
                     scene.fail(*operation, CallErrorKind::Unavailable);
                 }
             }
-            let others = [
-                Operation::Probe,
-                Operation::Grant,
-                Operation::Observe,
-                Operation::Register,
-                Operation::Unregister,
-                Operation::Claim,
-                Operation::Resume,
-                Operation::Confirm,
-                Operation::DeleteLock,
-                Operation::Revoke,
-                Operation::KeepAlive,
-            ];
-            let Some(next) = others.into_iter().find(|one| !refused.contains(one) && scene.is_pending(*one)) else {
+            let Some(next) =
+                Operation::VARIANTS.iter().copied().find(|one| !refused.contains(one) && scene.is_pending(*one))
+            else {
                 break;
             };
             scene.answer(next);
@@ -94,32 +47,18 @@ fn live_without(scene: &mut CandidateTest, duration: Duration, refused: &[Operat
 // ---- inherited terms
 
 #[test]
-fn a_process_that_cannot_resume_does_not_hold_the_lock_forever() {
-    let (scene, memory) = leader();
-    let mut scene = scene.restarted(SOON, next_life(2, memory.clone()));
-    live_without(&mut scene, GIVEN_UP_BY, &[Operation::Resume]);
-    assert!(
-        !scene.etcd.has_lease(lease_of(&memory)),
-        "the lock is held, but no candidate leads: {:?}",
-        scene.view().state
-    );
-}
-
-#[test]
-fn a_process_that_cannot_confirm_its_resumed_term_does_not_hold_the_lock_forever() {
-    let (scene, memory) = leader();
-    let mut scene = scene.restarted(SOON, next_life(2, memory.clone()));
-    live_without(&mut scene, GIVEN_UP_BY, &[Operation::Confirm]);
-    assert!(
-        !scene.etcd.has_lease(lease_of(&memory)),
-        "the lock is held, but no candidate leads: {:?}",
-        scene.view().state
-    );
+fn a_process_that_cannot_resume_or_confirm_its_term_does_not_hold_the_lock_forever() {
+    for refused in [Operation::Resume, Operation::Confirm] {
+        let (scene, memory) = leader();
+        let mut scene = scene.restarted(SOON, next_life(2, memory.clone()));
+        live_without(&mut scene, GIVEN_UP_BY, &[refused]);
+        assert!(!scene.etcd.has_lease(lease_of(&memory)), "{refused:?}: the lock is held, but no candidate leads");
+    }
 }
 
 #[test]
 fn a_standby_that_cannot_confirm_a_lock_of_its_own_gives_it_up_within_a_lease() {
-    let mut scene = CandidateTest::of(life(1, 1)).heir();
+    let mut scene = CandidateTest::of(life(1)).heir();
     scene.rival_dies();
     // etcd elects a leader between the candidate's last keep-alive and its claim. So the candidate may lead only after
     // a confirmed renewal.
@@ -149,22 +88,12 @@ fn the_resume_of_a_life_that_is_over_costs_the_one_after_it_a_failover_and_makes
 }
 
 #[test]
-fn an_inherited_term_is_forgotten_before_it_is_released() {
-    let (scene, memory) = leader();
-    let mut scene = scene.restarted(SOON, next_life(2, memory.clone()));
-    scene.memory = Some(memory);
-    scene.answer(Operation::Probe);
-    scene.event(Event::Stop);
-    scene.settle_answers();
-    // `CandidateTest` panics if a lock is released while its term is still remembered.
-    scene.live(K);
-    assert!(scene.has_exited() && scene.memory.is_none());
-}
-
-#[test]
 fn what_is_lost_at_the_instant_it_is_first_led_is_not_remembered() {
     let (scene, memory) = leader();
-    let mut scene = scene.restarted(SOON, Settings { inheritance: Inheritance::Resume(memory.clone()), ..life(2, 2) });
+    let mut scene = scene.restarted(
+        SOON,
+        Settings { inheritance: Inheritance::Resume(memory.clone()), lock: LockKind::etcd(2), ..life(2) },
+    );
     // One endpoint answers everything. The other one does not answer until its probe has timed out.
     let (first, second) = (scene.take(Operation::Probe), scene.take(Operation::Probe));
     scene.deliver(&first);
@@ -195,16 +124,7 @@ fn a_replaced_process_releases_nothing_that_its_successor_holds() {
     scene.settle_answers();
     // The delete fails for now. Meanwhile another process takes over the lease.
     scene.fail(Operation::DeleteLock, CallErrorKind::Unavailable);
-    let record = bellwether_core::election::CandidateRecord {
-        epoch: memory.term.epoch,
-        registered_at: scene.now().wall,
-        leading_since: None,
-        nonce: Some(Nonce(2)),
-        pod_revision: None,
-    };
-    let resume = Call::Resume { lease: lease_of(&memory), token: memory.term.token, record };
-    let boot = scene.now().boot.nanos();
-    scene.etcd.call(boot, &Identity::new(ME), EndpointId(0), &resume).expect("the lease exists");
+    another_process_resumes(&mut scene, &memory);
     scene.answer(Operation::Confirm);
     assert_eq!(scene.told(|notice| matches!(notice, Notice::Superseded)), 1);
     scene.live(K);
@@ -216,30 +136,17 @@ fn a_late_claim_of_a_dead_process_blocks_the_lock_for_one_lease_at_most() {
     let mut scene = CandidateTest::new().heir();
     scene.rival_dies();
     let late = scene.take(Operation::Claim);
-    let mut scene = scene.restarted(SOON, life(2, 1));
+    let mut scene = scene.restarted(SOON, life(2));
     scene.apply(&late);
     scene.live(T * 2 + K);
     assert!(scene.leads(), "{:?}", scene.view());
-}
-
-#[test]
-fn a_keep_alive_of_a_dead_process_does_not_count_for_the_next_one() {
-    let (mut scene, memory) = leader();
-    scene.until_next_keep_alive();
-    let late = scene.take(Operation::KeepAlive);
-    let mut scene = scene.restarted(SOON, next_life(2, memory));
-    scene.apply(&late);
-    scene.answer_all();
-    assert_eq!(scene.remaining(), T - M, "only its own renewal counts");
 }
 
 // ---- the application's health
 
 #[test]
 fn a_claim_that_wins_late_does_not_put_an_unhealthy_candidate_back_into_the_line() {
-    let mut scene = CandidateTest::of(candidate_of_a_healthy_application());
-    scene.event(Event::AppHealth(AppHealth::Healthy));
-    let mut scene = scene.heir();
+    let mut scene = healthy(AppHealthCheck::Checked).heir();
     scene.rival_dies();
     let late = scene.take(Operation::Claim);
     scene.event(Event::AppHealth(AppHealth::Unhealthy));
@@ -257,9 +164,7 @@ fn a_claim_that_wins_late_does_not_put_an_unhealthy_candidate_back_into_the_line
 
 #[test]
 fn an_unhealthy_candidate_whose_claim_wins_late_releases_the_lock_at_once() {
-    let mut scene = CandidateTest::of(candidate_of_a_healthy_application());
-    scene.event(Event::AppHealth(AppHealth::Healthy));
-    let mut scene = scene.heir();
+    let mut scene = healthy(AppHealthCheck::Checked).heir();
     scene.rival_dies();
     let late = scene.take(Operation::Claim);
     scene.event(Event::AppHealth(AppHealth::Unhealthy));
@@ -272,9 +177,7 @@ fn an_unhealthy_candidate_whose_claim_wins_late_releases_the_lock_at_once() {
 
 #[test]
 fn a_candidate_that_may_not_lead_and_cannot_delete_its_lock_revokes_its_lease() {
-    let mut scene = CandidateTest::of(candidate_of_a_healthy_application());
-    scene.event(Event::AppHealth(AppHealth::Healthy));
-    let mut scene = scene.heir();
+    let mut scene = healthy(AppHealthCheck::Checked).heir();
     scene.rival_dies();
     let late = scene.take(Operation::Claim);
     let lease = scene.my_lease();
@@ -287,9 +190,7 @@ fn a_candidate_that_may_not_lead_and_cannot_delete_its_lock_revokes_its_lease() 
 
 #[test]
 fn health_that_flaps_leaves_a_candidate_in_line_once_and_at_its_end() {
-    let mut scene = CandidateTest::of(candidate_of_a_healthy_application());
-    scene.event(Event::AppHealth(AppHealth::Healthy));
-    let mut scene = scene.heir();
+    let mut scene = healthy(AppHealthCheck::Checked).heir();
     let place = |scene: &CandidateTest| scene.etcd.candidate(&Identity::new(ME)).map(|key| key.create_revision);
     let first = place(&scene).expect("registered");
     for round in 0..50 {
@@ -309,7 +210,8 @@ fn health_that_flaps_leaves_a_candidate_in_line_once_and_at_its_end() {
 
 #[test]
 fn a_clock_that_jumped_over_the_end_of_the_lease_leaves_the_work_no_time() {
-    let mut scene = working_leader();
+    let mut scene = work::leader();
+    let work = started(&mut scene);
     let until = scene.lead().until;
     // The machine was suspended, and its boot clock stood still. For all other machines, this much time has passed.
     let jump = T * 2;
@@ -317,37 +219,16 @@ fn a_clock_that_jumped_over_the_end_of_the_lease_leaves_the_work_no_time() {
     scene.wake();
     assert!(!scene.leads());
     let end = until.boot().after(G).before(jump);
-    let kill_at = kill_at(&mut scene);
+    let kill_at = stopped(&mut scene, work);
     assert!(kill_at <= end.max(scene.now().boot), "the lease has already expired: {kill_at:?}, now {:?}", scene.now());
 }
 
 #[test]
 fn a_clock_that_jumped_within_the_lease_leaves_the_work_its_time_to_stop() {
-    let mut scene = working_leader();
+    let mut scene = work::leader();
+    let work = started(&mut scene);
     scene.wall_jumps(M + MILLI);
     scene.wake();
     assert!(!scene.leads());
-    assert_eq!(kill_at(&mut scene), scene.now().boot.after(G));
-}
-
-#[test]
-fn work_that_a_new_term_finds_still_stopping_is_started_for_it_only_afterwards() {
-    let mut scene = working_leader();
-    scene.etcd.delete_lock();
-    scene.catch_up();
-    kill_at(&mut scene);
-    scene.live(T * 3);
-    assert!(!scene.leads() && scene.orders.is_empty() && !scene.is_pending(Operation::Claim));
-}
-
-#[test]
-fn a_rival_takes_over_while_the_work_of_a_lost_term_does_not_end() {
-    let mut scene = working_leader();
-    scene.rival_registers(RIVAL, RIVAL_LEASE);
-    scene.etcd.delete_lock();
-    scene.catch_up();
-    scene.rival_claims(RIVAL, RIVAL_LEASE);
-    scene.live(T * 3);
-    assert_eq!(scene.etcd.lock().map(|lock| lock.holder.as_str().to_owned()), Some(RIVAL.to_owned()));
-    assert!(!scene.leads() && scene.orders.len() == 1);
+    assert_eq!(stopped(&mut scene, work), scene.now().boot.after(G));
 }

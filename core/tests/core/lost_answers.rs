@@ -6,19 +6,11 @@ use bellwether_core::election::{
 
 use crate::scene::{CandidateTest, K, MILLI, R, T};
 
-#[test]
-fn a_candidate_that_receives_no_answers_does_not_keep_the_lock_forever() {
-    let mut scene = CandidateTest::new().leader();
-    scene.unheard(2 * T + R);
-    assert_eq!(scene.state(), PublicState::Jeopardy);
-    assert!(scene.my_lock().is_none(), "its keep-alives still arrive and keep its lease");
-}
-
 /// Each attempt is followed by a hedge, and that by another one. All of them must stop when no answer arrives.
 #[test]
-fn a_candidate_that_receives_no_answers_from_several_endpoints_does_not_keep_the_lock_forever() {
-    for seed in 0..20 {
-        let mut scene = CandidateTest::with(TimingsRequest::default(), 3, seed).leader();
+fn a_candidate_that_receives_no_answers_does_not_keep_the_lock_forever() {
+    for (endpoints, seed) in (0..20).map(|seed| (3, seed)).chain([(1, 1)]) {
+        let mut scene = CandidateTest::with(TimingsRequest::default(), endpoints, seed).leader();
         scene.unheard(2 * T + R);
         assert_eq!(scene.state(), PublicState::Jeopardy, "seed {seed}");
         assert!(scene.my_lock().is_none(), "seed {seed}: its keep-alives still arrive and keep its lease");

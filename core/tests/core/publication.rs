@@ -26,17 +26,12 @@ fn on_show_and_leading() -> CandidateTest {
 }
 
 #[test]
-fn a_candidate_that_starts_takes_back_what_an_earlier_life_has_shown() {
-    assert_eq!(roles(&CandidateTest::publishing()), [Role::Unknown]);
-}
-
-#[test]
 fn a_candidate_that_does_not_publish_its_role_publishes_nothing() {
     assert_eq!(roles(&CandidateTest::new().leader()), []);
 }
 
 #[test]
-fn a_standby_is_a_follower() {
+fn a_candidate_takes_back_what_an_earlier_life_has_shown_and_is_then_a_follower() {
     assert_eq!(roles(&CandidateTest::publishing().heir()), [Role::Unknown, Role::Follower]);
 }
 

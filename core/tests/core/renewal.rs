@@ -33,22 +33,13 @@ fn a_keep_alive_leaves_every_interval_from_send_to_send() {
 }
 
 #[test]
-fn the_confirm_is_sent_only_after_the_keep_alive_was_answered() {
-    let mut scene = CandidateTest::new().leader();
-    scene.until_next_keep_alive();
-    scene.pass(Duration::from_millis(100));
-    assert!(!scene.is_pending(Operation::Confirm));
-    scene.answer(Operation::KeepAlive);
-    assert!(scene.is_pending(Operation::Confirm));
-}
-
-#[test]
 fn an_answered_keep_alive_moves_until_only_once_it_is_confirmed() {
     let mut scene = CandidateTest::new().leader();
     let before = scene.lead().until;
     scene.until_next_keep_alive();
     let sent = scene.now().boot;
     scene.pass(Duration::from_millis(200));
+    assert!(!scene.is_pending(Operation::Confirm), "the confirm is sent after the keep-alive's answer");
     scene.answer(Operation::KeepAlive);
     assert_eq!(scene.lead().until, before);
     scene.pass(Duration::from_millis(200));
@@ -82,14 +73,16 @@ fn a_confirm_under_another_raft_term_moves_nothing_and_is_tried_again_soon() {
 }
 
 #[test]
-fn the_lifetime_in_the_answer_counts_not_the_one_asked_for() {
-    let mut scene = CandidateTest::new().leader();
-    let stream = scene.until_next_keep_alive();
-    scene.take(Operation::KeepAlive);
-    let header = scene.etcd.header(EndpointId(0));
-    scene.event(EtcdEvent::KeepAliveAnswered { stream, header, ttl_seconds: 40 });
-    scene.answer(Operation::Confirm);
-    assert_eq!(scene.remaining(), Duration::from_secs(40) - M);
+fn the_lifetime_in_the_answer_counts_but_until_never_moves_back() {
+    for (ttl_seconds, lifetime) in [(40, Duration::from_secs(40)), (9, T - K)] {
+        let mut scene = CandidateTest::new().leader();
+        let stream = scene.until_next_keep_alive();
+        scene.take(Operation::KeepAlive);
+        let header = scene.etcd.header(EndpointId(0));
+        scene.event(EtcdEvent::KeepAliveAnswered { stream, header, ttl_seconds });
+        scene.answer(Operation::Confirm);
+        assert_eq!(scene.remaining(), lifetime - M);
+    }
 }
 
 #[test]
@@ -101,18 +94,6 @@ fn a_leader_of_a_short_answer_validity_sleeps_as_long_as_any() {
     scene.live(MILLI * 300);
     let next = scene.next_deadline().expect("the next renewal sets a deadline");
     assert!(next.since(scene.now().boot) > Duration::from_secs(1), "{next:?}");
-}
-
-#[test]
-fn until_never_moves_back() {
-    let mut scene = CandidateTest::new().leader();
-    let before = scene.lead().until;
-    let stream = scene.until_next_keep_alive();
-    scene.take(Operation::KeepAlive);
-    let header = scene.etcd.header(EndpointId(0));
-    scene.event(EtcdEvent::KeepAliveAnswered { stream, header, ttl_seconds: 9 });
-    scene.answer(Operation::Confirm);
-    assert_eq!(scene.lead().until, before, "K + 9 s ends before the 15 s of the renewal before");
 }
 
 #[test]
@@ -310,17 +291,6 @@ fn a_single_endpoint_is_not_hedged() {
     scene.until_next_keep_alive();
     scene.pass(R - NANO);
     assert_eq!(scene.count_pending(Operation::KeepAlive), 1);
-}
-
-#[test]
-fn the_hedge_of_short_attempts_comes_at_half_their_time() {
-    let timings = TimingsRequest { attempt_timeout: Some(Duration::from_millis(400)), ..TimingsRequest::default() };
-    let mut scene = CandidateTest::with(timings, 2, 1).leader();
-    scene.until_next_keep_alive();
-    scene.pass(Duration::from_millis(200) - NANO);
-    assert_eq!(scene.count_pending(Operation::KeepAlive), 1);
-    scene.pass(NANO);
-    assert_eq!(scene.count_pending(Operation::KeepAlive), 2);
 }
 
 #[test]

@@ -48,6 +48,12 @@ pub struct OpenedWatch {
     created: bool,
 }
 
+/// A candidate with the default timings and one endpoint.
+pub fn bare() -> Settings {
+    let timings = Timings::new(TimingsRequest::default()).expect("the default timings are valid");
+    Settings::bare(Identity::new(ME), timings, LockKind::etcd(1), 1)
+}
+
 /// The lease in a leader's saved state.
 pub fn lease_of(memory: &Memory) -> LeaseId {
     let Held::EtcdLease { lease, .. } = memory.held else { panic!("the lock is in etcd: {memory:?}") };

@@ -1,15 +1,9 @@
 //! The order of steps in one turn, as the effects show it.
 
-use std::time::Duration;
+use bellwether_core::election::{Call, Effect, EtcdEffect, Event, Settings};
 
-use bellwether_core::election::{
-    Call, Effect, EtcdEffect, Event, Identity, LockKind, Settings, StopTime, Timings, TimingsRequest,
-};
-
-use crate::scene::{CandidateTest, K, ME, MILLI};
-
-/// How long the work may take to stop.
-const G: Duration = Duration::from_secs(2);
+use crate::scene::{CandidateTest, K, MILLI};
+use crate::work::{G, settings};
 
 /// Which part of a turn an effect comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,10 +28,7 @@ fn part(effect: &Effect) -> Option<TurnPart> {
 
 /// A leader that runs a command and has a state folder.
 fn leader() -> CandidateTest {
-    let timings = TimingsRequest { stop_time: StopTime::Default, ..TimingsRequest::default() };
-    let timings = Timings::new(timings).expect("the default timings are valid");
-    let settings = Settings::bare(Identity::new(ME), timings, LockKind::etcd(1), 1);
-    CandidateTest::of(Settings { works: true, remembers: true, publishes: true, ..settings }).leader()
+    CandidateTest::of(Settings { remembers: true, publishes: true, ..settings() }).leader()
 }
 
 /// The effects of the last turn that has a wanted effect.

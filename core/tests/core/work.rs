@@ -13,11 +13,11 @@ use bellwether_core::protections::Protection;
 use crate::scene::{CandidateTest, K, M, ME, MILLI, NANO, RIVAL, RIVAL_LEASE, T};
 
 /// How long the work may take to stop: T - K - 2R - M.
-const G: Duration = Duration::from_secs(2);
+pub const G: Duration = Duration::from_secs(2);
 const DRAIN: Duration = Duration::from_secs(10);
 const COOLDOWN: Duration = Duration::from_secs(30);
 
-fn settings() -> Settings {
+pub fn settings() -> Settings {
     settings_with(TimingsRequest::default())
 }
 
@@ -28,12 +28,12 @@ fn settings_with(timings: TimingsRequest) -> Settings {
     Settings { works: true, ..Settings::bare(Identity::new(ME), timings, LockKind::etcd(1), 1) }
 }
 
-fn leader() -> CandidateTest {
+pub fn leader() -> CandidateTest {
     CandidateTest::of(settings()).leader()
 }
 
 /// The id of the started work. The start must be the only order so far.
-fn started(scene: &mut CandidateTest) -> OpId {
+pub fn started(scene: &mut CandidateTest) -> OpId {
     let orders = std::mem::take(&mut scene.orders);
     let [Effect::StartWork { id, term, until }] = orders.as_slice() else {
         panic!("expected only a start: {orders:?}")
@@ -43,18 +43,11 @@ fn started(scene: &mut CandidateTest) -> OpId {
 }
 
 /// When the rest of this work is killed. The stop must be the only order since the last call.
-fn stopped(scene: &mut CandidateTest, work: OpId) -> Instant {
+pub fn stopped(scene: &mut CandidateTest, work: OpId) -> Instant {
     let orders = std::mem::take(&mut scene.orders);
     let [Effect::StopWork { id, kill_at }] = orders.as_slice() else { panic!("expected only a stop: {orders:?}") };
     assert_eq!(*id, work);
     *kill_at
-}
-
-#[test]
-fn work_starts_with_the_term_and_the_right_to_act_ends_early_enough_to_stop_it() {
-    let mut scene = leader();
-    started(&mut scene);
-    assert_eq!(scene.remaining(), T - M - G);
 }
 
 #[test]
