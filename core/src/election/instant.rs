@@ -228,6 +228,12 @@ mod tests {
     }
 
     #[test]
+    fn the_guardian_gets_the_same_bound_for_the_wall_clock() {
+        let at_the_margin = later(NANO, 3_000_000_000);
+        assert_eq!((until().wall_bound(), until().wall_tolerance()), (at_the_margin.wall_lead(), MARGIN));
+    }
+
+    #[test]
     fn a_wall_clock_set_back_changes_nothing() {
         assert!(!until().passed(later(Duration::ZERO, i64::MIN / 2)));
         assert!(until().passed(later(TTL, i64::MIN / 2)));

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use bellwether_core::election::{
     AppHealth, AppHealthCheck, Call, CallErrorKind, CandidateRecord, ClusterId, EndpointId, Epoch, Event, Held,
-    Identity, Inheritance, Memory, Nonce, Notice, Operation, PublicState, Reason, Settings, Timings, TimingsRequest,
+    Identity, Inheritance, Memory, Nonce, NotLeading, Notice, Operation, PublicState, Reason, Settings, Timings,
+    TimingsRequest,
 };
 #[cfg(feature = "sabotage")]
 use bellwether_core::protections::Protection;
 
-use crate::scene::{CandidateTest, K, M, ME, NANO, Pending, R, RIVAL, RIVAL_LEASE, T, bare, lease_of};
+use crate::scene::{CandidateTest, K, M, ME, MILLI, NANO, Pending, R, RIVAL, RIVAL_LEASE, T, bare, lease_of};
 
 /// How long a process takes to restart.
 pub const SOON: Duration = Duration::from_secs(2);
@@ -361,4 +362,17 @@ fn a_process_with_shorter_timings_keeps_the_lock_until_the_earlier_answers_have_
         scene.live(T);
         assert!(scene.etcd.lock().is_none());
     }
+}
+
+#[test]
+fn a_store_that_is_reset_while_the_term_is_resumed_keeps_the_lease_for_the_earlier_answers() {
+    let (scene, memory) = leader();
+    let mut scene = scene.restarted(SOON, second_life(memory));
+    scene.answer(Operation::Probe);
+    scene.etcd.wipe();
+    scene.lose_all();
+    scene.pass(R + MILLI * 100);
+    scene.answer(Operation::Observe);
+    assert_eq!(scene.view().not_leading, Some(NotLeading::StoreReset));
+    assert!(!scene.is_releasing());
 }

@@ -245,6 +245,7 @@ fn a_wall_clock_that_runs_ahead_by_more_than_the_margin_ends_the_lead() {
     assert_eq!(scene.remaining(), Duration::ZERO);
     scene.wake();
     assert_eq!(scene.transitions(), [(PublicState::Jeopardy, Reason::ClockJumped)]);
+    assert!(scene.is_pending(Operation::KeepAlive), "it renews at once");
     scene.answer_all();
     assert!(scene.leads(), "the next confirmed renewal measures from the new wall time");
     assert_eq!(scene.transitions().last(), Some(&(PublicState::Leading, Reason::Resumed)));

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    CANDIDATES_LISTED_MAX, Call, CallErrorKind, Event, Identity, LeaseId, LockKind, Operation, PodRevision,
-    PublicState, Settings, Timings, TimingsRequest, WatchTarget,
+    CANDIDATES_LISTED_MAX, Call, CallErrorKind, Event, Identity, LeaseId, Operation, PodRevision, PublicState,
+    Settings, WatchTarget,
 };
 #[cfg(feature = "sabotage")]
 use bellwether_core::protections::Protection;
 
-use crate::scene::{CandidateTest, ME, Pending, RIVAL, RIVAL_LEASE, T, candidate_lease, candidate_name};
+use crate::scene::{CandidateTest, ME, Pending, RIVAL, RIVAL_LEASE, T, bare, candidate_lease, candidate_name};
 
 const OLD: Option<&str> = Some("web-6c5b9d4f8d");
 const NEW: Option<&str> = Some("web-7d8f4c6b9c");
@@ -19,11 +19,7 @@ const OTHER_LEASE: LeaseId = LeaseId(4712);
 const CLAIM_DELAY_MAX: Duration = Duration::from_millis(200);
 
 fn of(pod_revision: Option<&str>) -> Settings {
-    let timings = Timings::new(TimingsRequest::default()).expect("the default timings are valid");
-    Settings {
-        pod_revision: pod_revision.map(PodRevision::new),
-        ..Settings::bare(Identity::new(ME), timings, LockKind::etcd(1), 1)
-    }
+    Settings { pod_revision: pod_revision.map(PodRevision::new), ..bare() }
 }
 
 /// A standby of this revision. Before it are a leader and this many standbys, all of the old revision.
@@ -166,4 +162,14 @@ fn without_the_order_of_revisions_the_first_to_register_claims_first() {
     scene.rival_dies();
     assert!(!scene.is_pending(Operation::Claim));
     Protection::turn_off(None);
+}
+
+#[test]
+fn the_heir_reads_the_line_again_only_for_a_pod_of_another_revision() {
+    for (pod_revision, reads) in [(None, false), (OLD, false), (NEW, true)] {
+        let mut scene = behind(0, OLD);
+        scene.rival_registers_with_revision(pod_revision, OTHER, OTHER_LEASE);
+        scene.catch_up();
+        assert_eq!(scene.is_pending(Operation::Observe), reads, "{pod_revision:?}");
+    }
 }

@@ -268,3 +268,12 @@ fn a_read_that_agrees_with_the_watch_keeps_it() {
     scene.live(T * 2);
     assert_eq!(ids(&scene), before);
 }
+
+#[test]
+fn a_timeout_closes_the_watches_on_its_endpoint() {
+    let mut scene = CandidateTest::new().heir();
+    let watch = scene.watches()[0].id;
+    scene.until_next_keep_alive();
+    scene.pass(R);
+    assert!(scene.watches().iter().all(|open| open.id != watch));
+}

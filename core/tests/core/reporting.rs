@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    AppHealthCheck, Identity, NotLeading, Operation, Reason, StoreContact, Unsupported, View,
+    AppHealthCheck, EtcdEvent, Identity, NotLeading, Operation, Reason, StoreContact, Unsupported, View,
 };
 
 use crate::queue::queued;
@@ -65,4 +65,17 @@ fn a_reason_names_its_cause_and_says_whether_jobs_may_start() {
     ] {
         assert!(why.sentence().contains(cause) && why.forbids_jobs() == forbids_jobs, "{}", why.sentence());
     }
+}
+
+#[test]
+fn a_leader_is_named_for_one_ttl_after_the_last_answer() {
+    let mut scene = CandidateTest::new().heir();
+    scene.live(K + M);
+    scene.event(EtcdEvent::CredentialsRenewed);
+    scene.answer_all();
+    scene.pass(T - NANO);
+    assert!(scene.view().leader.is_some() && scene.view().contact == StoreContact::Unreachable);
+    assert_eq!(scene.next_deadline(), Some(scene.now().boot.after(NANO)));
+    scene.pass(NANO);
+    assert_eq!(scene.view().leader, None);
 }

@@ -131,3 +131,36 @@ fn no_duration_blocks_for_more_than_an_hour() {
     stage.live(CREATION_DELAY_MAX);
     assert!(stage.leads());
 }
+
+#[test]
+fn a_change_by_another_program_confirms_no_renewal() {
+    let mut stage = LeaseCandidateTest::leader();
+    let until = stage.until();
+    stage.pass(T / 3);
+    stage.api.edit(|_| {});
+    stage.news();
+    assert_eq!(stage.until(), until);
+}
+
+#[test]
+fn an_older_answer_does_not_undo_what_the_watch_has_shown() {
+    let mut stage = LeaseCandidateTest::leader();
+    stage.pass(T / 3);
+    let renewal = stage.take();
+    let older = stage.carry_out(&renewal);
+    stage.api.rival_writes(RIVAL, T, 1);
+    stage.api.changes.remove(stage.api.changes.len() - 2);
+    stage.news();
+    stage.event(older);
+    assert!(!stage.leads() && stage.view().leader.is_some());
+}
+
+#[test]
+fn a_lock_whose_claim_was_edited_is_kept_until_the_answers_have_expired() {
+    let mut stage = LeaseCandidateTest::leader();
+    stage.api.edit(|object| object.spec.acquired = None);
+    stage.live(Duration::from_secs(1) - MILLI);
+    assert!(!stage.leads() && stage.holds());
+    stage.live(MILLI);
+    assert!(!stage.holds());
+}

@@ -1,7 +1,8 @@
 //! What a candidate says about the election: who leads, and why it does not.
 
 use bellwether_core::election::{
-    ClaimResult, Identity, LeaseErrorKind, NotLeading, Notice, Participation, Reason, Settings, StoreContact,
+    AppHealth, AppHealthCheck, ClaimResult, Event, Identity, LeaseErrorKind, NotLeading, Notice, Participation, Reason,
+    Settings, StoreContact,
 };
 
 use super::api_server::{ApiServerModel, error};
@@ -72,5 +73,19 @@ fn a_lock_that_has_expired_was_not_overwritten() {
         stage.api.rival_writes(RIVAL, T, 1);
         stage.news();
         assert_eq!(stage.last_reason(), Some(reason));
+    }
+}
+
+#[test]
+fn a_takeover_is_not_measured_from_before_the_application_was_healthy() {
+    for is_late in [false, true] {
+        let mut api = ApiServerModel::new();
+        api.rival_writes(RIVAL, T, 1);
+        let mut stage = LeaseCandidateTest::of(api, Settings { application: AppHealthCheck::Checked, ..settings() });
+        stage.live(if is_late { T * 2 } else { T / 2 });
+        stage.event(Event::AppHealth(AppHealth::Healthy));
+        stage.live(T);
+        assert!(stage.leads());
+        assert_eq!(stage.notices.iter().any(|notice| matches!(notice, Notice::TookOver(_))), !is_late);
     }
 }

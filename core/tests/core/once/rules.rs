@@ -322,3 +322,14 @@ fn scheduled_times_are_in_order_and_a_minute_apart() {
     let around = |previous, next| Neighbours { previous: at(previous), next: at(next) }.are_around(at(0));
     assert!(around(-60, 60) && !around(-59, 60) && !around(-60, 59) && !around(60, -60));
 }
+
+#[test]
+fn the_history_of_a_job_outlasts_the_reads_of_others() {
+    let (mut history, record) = (History::default(), taken(&kept(1, false)));
+    let mut observe = |job, nanos| {
+        history
+            .observe(&JobName::parse(job).expect("the name is valid"), &record, Instant::from_nanos(nanos))
+            .unchanged_for
+    };
+    assert_eq!([observe("a", 0), observe("b", 5), observe("a", 7)], [0, 0, 7].map(Duration::from_nanos));
+}

@@ -268,3 +268,14 @@ fn a_run_that_was_cut_short_does_not_start_again_after_a_signal_or_without_its_e
         assert_eq!(acts(&mut runner).last(), Some(&RunnerAction::Exit(OnceResult::CutShort)), "{is_signalled}");
     }
 }
+
+#[test]
+fn the_end_of_a_run_is_retried_beyond_the_wait_only_if_others_may_take_it_over() {
+    for take_over in [false, true] {
+        let mut runner = runner(take_over);
+        started(&mut runner);
+        runner.command_ended(at(1_000), CommandOutcome::Exited(0));
+        runner.end_written(at(62_000), false);
+        assert_eq!(acts(&mut runner).contains(&RunnerAction::Exit(OnceResult::Ended(0))), !take_over);
+    }
+}
