@@ -18,8 +18,8 @@ use anyhow::{Context, Result, ensure};
 use bellwether::clock;
 use bellwether::config::{ElectionName, EtcdConfig, HttpConfig, HttpListen, LockConfig};
 use bellwether::election::{
-    Alarms, Epoch, Identity, Instant, KnownLeader, Lead, Participation, PublicState, Revision, StoreContact, Term,
-    Timings, TimingsRequest, Until, View,
+    Epoch, Identity, Instant, KnownLeader, Lead, Participation, PublicState, Revision, StoreContact, Term, Timings,
+    TimingsRequest, Until, View,
 };
 use bellwether::http::{Limits, LocalApi, Shared, SidecarInfo, raise_open_file_limit};
 use bellwether::jobs::Jobs;
@@ -144,16 +144,9 @@ fn view_after(news: u64) -> View {
         state: if leads { PublicState::Leading } else { PublicState::Standby },
         lead: leads.then_some(Lead { term, until }),
         leader: leads.then(|| KnownLeader { identity: Identity::new("web-1"), term }),
-        epoch: Epoch(0),
-        since: now.wall,
         contact: StoreContact::Connected,
         not_leading: None,
-        candidates: Vec::new(),
-        candidates_total: Some(0),
-        recent_terms: Vec::new(),
-        endpoints: Vec::new(),
-        jeopardy_episodes: 0,
-        alarms: Alarms::default(),
+        ..View::starting(term.epoch, now.wall)
     }
 }
 
@@ -221,11 +214,11 @@ impl Connection {
         Ok(self.socket.write_all(format!("GET {target} HTTP/1.1\r\nHost: localhost\r\n\r\n").as_bytes())?)
     }
 
-    /// Reads up to the end that `ends` finds.
-    fn read_to(&mut self, ends: impl Fn(&[u8]) -> Option<usize>) -> Result<String> {
+    /// Reads up to and including `end`.
+    fn read_to(&mut self, end: &[u8]) -> Result<String> {
         loop {
-            if let Some(end) = ends(&self.received) {
-                return Ok(String::from_utf8(self.received.drain(..end).collect())?);
+            if let Some(at) = self.received.windows(end.len()).position(|bytes| bytes == end) {
+                return Ok(String::from_utf8(self.received.drain(..at + end.len()).collect())?);
             }
             let mut bytes = [0; 4096];
             let length = self.socket.read(&mut bytes)?;
@@ -236,11 +229,11 @@ impl Connection {
 
     /// One answer, with its headers. The body is one line of JSON.
     fn answer(&mut self) -> Result<String> {
-        self.read_to(|bytes| bytes.windows(2).position(|two| two == b"}\n").map(|at| at + 2))
+        self.read_to(b"}\n")
     }
 
     fn event(&mut self) -> Result<String> {
-        self.read_to(|bytes| bytes.windows(2).position(|two| two == b"\n\n").map(|at| at + 2))
+        self.read_to(b"\n\n")
     }
 }
 
@@ -258,9 +251,9 @@ fn by_long_poll(server: &mut Server, changes: usize) -> Result<Vec<Duration>> {
         client.send(&format!("/leader?wait=1m&seen={seen}"))?;
         // The request must be waiting when the view changes.
         std::thread::sleep(Duration::from_millis(1));
-        let view_after = server.change()?;
+        let changed_at = server.change()?;
         seen = version(&client.answer()?)?;
-        took.push(clock::now().boot.since(view_after));
+        took.push(clock::now().boot.since(changed_at));
     }
     Ok(took)
 }
@@ -268,28 +261,27 @@ fn by_long_poll(server: &mut Server, changes: usize) -> Result<Vec<Duration>> {
 fn by_events(server: &mut Server, changes: usize) -> Result<Vec<Duration>> {
     let mut client = Connection::open(server.address)?;
     client.send("/events")?;
-    client.read_to(|bytes| bytes.windows(4).position(|four| four == b"\r\n\r\n").map(|at| at + 4))?;
+    client.read_to(b"\r\n\r\n")?;
     client.event()?;
     let mut took = Vec::with_capacity(changes);
     for _ in 0..changes {
         std::thread::sleep(Duration::from_millis(1));
-        let view_after = server.change()?;
+        let changed_at = server.change()?;
         client.event()?;
-        took.push(clock::now().boot.since(view_after));
+        took.push(clock::now().boot.since(changed_at));
     }
     Ok(took)
 }
 
 /// Open streams. Most of them are read as fast as events arrive.
-struct OpenStreams<'a> {
-    runtime: &'a tokio::runtime::Runtime,
+struct OpenStreams {
     readers: Vec<tokio::task::JoinHandle<()>>,
     never_read: Vec<TcpStream>,
 }
 
-impl<'a> OpenStreams<'a> {
-    fn open(server: &mut Server, runtime: &'a tokio::runtime::Runtime) -> Result<Self> {
-        let mut crowd = Self { runtime, readers: Vec::new(), never_read: Vec::new() };
+impl OpenStreams {
+    fn open(server: &mut Server, runtime: &tokio::runtime::Runtime) -> Result<Self> {
+        let mut crowd = Self { readers: Vec::new(), never_read: Vec::new() };
         for stream in 0..STREAMS {
             let mut connection = Connection::open(server.address)?;
             connection.send("/events")?;
@@ -299,9 +291,9 @@ impl<'a> OpenStreams<'a> {
                 continue;
             }
             connection.socket.set_nonblocking(true)?;
-            let _inside = crowd.runtime.enter();
+            let _inside = runtime.enter();
             let mut socket = tokio::net::TcpStream::from_std(connection.socket)?;
-            crowd.readers.push(crowd.runtime.spawn(async move {
+            crowd.readers.push(runtime.spawn(async move {
                 let mut bytes = [0; 4096];
                 while socket.read(&mut bytes).await.is_ok_and(|length| length > 0) {}
             }));
@@ -315,7 +307,7 @@ impl<'a> OpenStreams<'a> {
     }
 }
 
-impl Drop for OpenStreams<'_> {
+impl Drop for OpenStreams {
     fn drop(&mut self) {
         self.never_read.clear();
         for reader in &self.readers {

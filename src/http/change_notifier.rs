@@ -25,7 +25,7 @@ pub(super) async fn notify_of_changes(shared: Arc<Shared>) -> Infallible {
             told = version;
             shared.notify_changed();
         }
-        let now = (shared.clock())();
+        let now = shared.now();
         let left = view.lead.map(|lead| match lead.until.remaining(now) {
             Duration::ZERO => CLOCK_CHECK_INTERVAL,
             left => left.clamp(CLOCK_CHECK_INTERVAL_MIN, CLOCK_CHECK_INTERVAL),

@@ -31,7 +31,7 @@ pub(super) async fn check(
     Extension(answer): AnswerExtension,
     uri: Uri,
 ) -> Result<Response<Body>, Refusal> {
-    let query = CheckQuery::read(&uri, shared.info().identity.as_str())?;
+    let query = CheckQuery::read(&uri, shared.info.identity.as_str())?;
     let view = shared.view();
     let snapshot = shared.snapshot(&view);
     let leading = snapshot.leading().filter(|leading| query.is_about(leading.term));
@@ -43,7 +43,7 @@ pub(super) async fn check(
 impl CheckQuery {
     fn read(uri: &Uri, identity: &str) -> Result<Self, Refusal> {
         let mut query = Self { is_addressed: true, terms: Vec::new(), epochs: Vec::new() };
-        for (name, value) in query_pairs(uri, EXAMPLE)? {
+        for (name, value) in query_pairs(uri) {
             match name.as_str() {
                 "identity" => query.is_addressed &= value == identity,
                 "term" => query.terms.push(number(&name, &value)?),

@@ -237,7 +237,7 @@ impl Connection {
     pub(super) fn is_too_late_to_write(&self) -> bool {
         let Some(term) = self.progress().leading_term else { return false };
         let view = self.shared.view();
-        let leads_it = view.lead.is_some_and(|lead| lead.term == term) && view.leads((self.shared.clock())());
+        let leads_it = view.lead.is_some_and(|lead| lead.term == term) && view.leads(self.shared.now());
         !leads_it
     }
 

@@ -39,7 +39,6 @@ use axum::extract::State;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
-use jiff::Timestamp;
 use nix::sys::socket::{setsockopt, sockopt};
 use serde::Serialize;
 use thiserror::Error;
@@ -58,6 +57,7 @@ use super::watched::WatchedStream;
 use crate::election::Term;
 use crate::metrics::{PushKind, RequestPath};
 use crate::protections::Protection;
+use crate::timestamps::timestamp;
 
 /// The size in bytes of the socket's send buffer. The kernel doubles it. It holds about ten events for a client that
 /// does not read. With a larger buffer the client would get more outdated events, and the sidecar would notice later
@@ -99,7 +99,7 @@ pub(super) async fn events(
     request: Request<Body>,
 ) -> Response<Body> {
     let (request, _no_body) = request.into_parts();
-    let is_addressed = is_addressed_to(&request.uri, shared.info().identity.as_str());
+    let is_addressed = is_addressed_to(&request.uri, shared.info.identity.as_str());
     let write_event = move |snapshot: &ViewSnapshot<'_>| {
         let leading = snapshot.leading().filter(|_| is_addressed);
         EventContent::json(Some("leader"), &LeaderBody::of(snapshot, is_addressed).into_event_body(), leading)
@@ -120,14 +120,14 @@ pub(super) async fn stream(
     if request.method == Method::HEAD {
         return ([(header::CONTENT_TYPE, MEDIA_TYPE)], Body::empty()).into_response();
     }
-    let Some(place) = shared.push_places().take(PushKind::Events) else {
+    let Some(place) = shared.push_places.take(PushKind::Events) else {
         let refusal = Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many event streams are open; try again later");
         return refusal.with_header(header::RETRY_AFTER, RETRY_AFTER).into_response();
     };
     let present = shared.version();
     let seen = request.headers.get("last-event-id").and_then(|id| id.to_str().ok());
     let sent_version = seen.filter(|seen| present.matches(seen)).map(|_| present);
-    shared.metrics().count_request(path, StatusCode::OK);
+    shared.metrics.count_request(path, StatusCode::OK);
     let events = Events {
         shared: Arc::clone(shared),
         write_event,
@@ -291,8 +291,7 @@ impl fmt::Debug for Events {
 
 /// Status line and headers. The body has no length: it ends with the connection.
 fn head(snapshot: &ViewSnapshot<'_>) -> Vec<u8> {
-    let date = Timestamp::from_nanosecond(snapshot.wall().unix_nanos().into()).unwrap_or(Timestamp::UNIX_EPOCH);
-    let date = date.strftime("%a, %d %b %Y %H:%M:%S GMT");
+    let date = timestamp(snapshot.wall()).strftime("%a, %d %b %Y %H:%M:%S GMT");
     format!(
         "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\ncache-control: no-store\r\nconnection: close\r\n\
          date: {date}\r\n\r\n"

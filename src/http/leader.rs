@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::Extension;
 use axum::body::Body;
-use axum::extract::{Query, State};
+use axum::extract::State;
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode, Uri, header};
 
 use super::Shared;
@@ -13,7 +13,7 @@ use super::cached_answer::CachedAnswer;
 use super::connection::AnswerInProgress;
 use super::handover::{Handover, ResumedPoll, WaitingPoll};
 use super::local_api::{AnswerExtension, record_promise};
-use super::query::{bad_request, truncated};
+use super::query::{bad_request, query_pairs, truncated};
 use super::refusal::Refusal;
 use crate::config::{HumanDuration, parse_duration};
 use crate::metrics::PushKind;
@@ -26,7 +26,7 @@ const WAIT_MAX: Duration = Duration::from_mins(5);
 const RETRY_AFTER: HeaderValue = HeaderValue::from_static("1");
 
 /// The parameters of the query.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug)]
 struct LeaderQuery {
     /// Whether every `identity` in the query names this sidecar. True if there is none.
     is_addressed: bool,
@@ -43,14 +43,14 @@ pub(super) async fn leader(
     if let Some(waited) = request.extensions().get::<ResumedPoll>() {
         return Ok(current_answer(&shared, &answer, waited.is_addressed));
     }
-    let query = LeaderQuery::read(request.uri(), shared.info().identity.as_str())?;
+    let query = LeaderQuery::read(request.uri(), shared.info.identity.as_str())?;
     // A client that has not seen the current version gets it at once.
     let waits_with = query.seen.filter(|_| !query.wait.is_zero());
     let seen = waits_with.and_then(|seen| Some(shared.version()).filter(|present| present.matches(&seen)));
     let Some(seen) = seen else {
         return Ok(current_answer(&shared, &answer, query.is_addressed));
     };
-    let Some(place) = shared.push_places().take(PushKind::Polls) else {
+    let Some(place) = shared.push_places.take(PushKind::Polls) else {
         // The current answer, at once: a refusal would tell a leader that it does not lead.
         let mut response = current_answer(&shared, &answer, query.is_addressed);
         response.headers_mut().insert(header::RETRY_AFTER, RETRY_AFTER);
@@ -86,15 +86,8 @@ pub(super) fn current_answer(shared: &Shared, answer: &AnswerInProgress, is_addr
 
 impl LeaderQuery {
     fn read(uri: &Uri, identity: &str) -> Result<Self, Refusal> {
-        let mut query = Self { is_addressed: true, ..Self::default() };
-        if uri.query().is_none() {
-            return Ok(query);
-        }
-        let Ok(Query(pairs)) = Query::<Vec<(String, String)>>::try_from_uri(uri) else {
-            // A query that cannot be read may have named another sidecar.
-            return Ok(Self::default());
-        };
-        for (name, value) in pairs {
+        let mut query = Self { is_addressed: true, wait: Duration::ZERO, seen: None };
+        for (name, value) in query_pairs(uri) {
             match name.as_str() {
                 "identity" => query.is_addressed &= value == identity,
                 "wait" => query.wait = read_wait(&value)?,

@@ -4,17 +4,15 @@ use std::fmt;
 use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
+use std::os::fd::AsFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::pin::Pin;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use nix::sys::socket::setsockopt;
 use nix::sys::socket::sockopt::{self, SetUsize};
 use nix::{libc, setsockopt_impl};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
 
 use super::HttpError;
@@ -77,12 +75,7 @@ impl Listener {
 
     fn unix(path: &Path) -> Result<Self, HttpError> {
         remove_stale(path)?;
-        let failed = |source: io::Error| HttpError::Bind {
-            flag: "--http",
-            address: format!("unix:{}", path.display()),
-            remedy: remedy(&source),
-            source,
-        };
+        let failed = |source| unix_bind_error(path, source);
         let listener = UnixListener::bind(path).map_err(failed)?;
         let file = SocketFile::created(path).map_err(failed)?;
         fs::set_permissions(path, fs::Permissions::from_mode(SOCKET_MODE)).map_err(failed)?;
@@ -101,11 +94,11 @@ impl Listener {
         match self {
             Self::Tcp(listener) => {
                 let (stream, address) = listener.accept().await?;
-                Ok((Stream::Tcp(stream), Peer::Tcp(address)))
+                Ok((Box::new(stream), Peer::Tcp(address)))
             }
             Self::Unix(listener, _) => {
                 let (stream, _) = listener.accept().await?;
-                Ok((Stream::Unix(stream), Peer::Unix))
+                Ok((Box::new(stream), Peer::Unix))
             }
         }
     }
@@ -198,12 +191,7 @@ impl Drop for SocketFile {
 
 /// Removes a socket file if no process listens on it. Never removes anything else.
 fn remove_stale(path: &Path) -> Result<(), HttpError> {
-    let failed = |source: io::Error| HttpError::Bind {
-        flag: "--http",
-        address: format!("unix:{}", path.display()),
-        remedy: remedy(&source),
-        source,
-    };
+    let failed = |source| unix_bind_error(path, source);
     match fs::symlink_metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(failed(error)),
@@ -218,6 +206,10 @@ fn remove_stale(path: &Path) -> Result<(), HttpError> {
         }
         Err(error) => Err(failed(error)),
     }
+}
+
+fn unix_bind_error(path: &Path, source: io::Error) -> HttpError {
+    HttpError::Bind { flag: "--http", address: format!("unix:{}", path.display()), remedy: remedy(&source), source }
 }
 
 fn is_missing_address(error: &io::Error) -> bool {
@@ -247,83 +239,19 @@ fn remedy(error: &io::Error) -> &'static str {
 }
 
 /// An accepted connection, over TCP or a unix socket.
-#[derive(Debug)]
-pub(super) enum Stream {
-    Tcp(TcpStream),
-    Unix(UnixStream),
-}
+pub(super) type Stream = Box<dyn Socket>;
 
-impl AsRawFd for Stream {
-    fn as_raw_fd(&self) -> RawFd {
-        match self {
-            Self::Tcp(stream) => stream.as_raw_fd(),
-            Self::Unix(stream) => stream.as_raw_fd(),
-        }
-    }
-}
+/// What the server needs of a connection.
+pub(super) trait Socket: AsyncRead + AsyncWrite + AsFd + fmt::Debug + Send + Sync + Unpin {}
 
-impl AsFd for Stream {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        match self {
-            Self::Tcp(stream) => stream.as_fd(),
-            Self::Unix(stream) => stream.as_fd(),
-        }
-    }
-}
-
-impl AsyncRead for Stream {
-    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Self::Tcp(stream) => Pin::new(stream).poll_read(cx, buf),
-            Self::Unix(stream) => Pin::new(stream).poll_read(cx, buf),
-        }
-    }
-}
-
-impl AsyncWrite for Stream {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        match self.get_mut() {
-            Self::Tcp(stream) => Pin::new(stream).poll_write(cx, buf),
-            Self::Unix(stream) => Pin::new(stream).poll_write(cx, buf),
-        }
-    }
-
-    fn poll_write_vectored(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        match self.get_mut() {
-            Self::Tcp(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
-            Self::Unix(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
-        }
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        match self {
-            Self::Tcp(stream) => stream.is_write_vectored(),
-            Self::Unix(stream) => stream.is_write_vectored(),
-        }
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Self::Tcp(stream) => Pin::new(stream).poll_flush(cx),
-            Self::Unix(stream) => Pin::new(stream).poll_flush(cx),
-        }
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self.get_mut() {
-            Self::Tcp(stream) => Pin::new(stream).poll_shutdown(cx),
-            Self::Unix(stream) => Pin::new(stream).poll_shutdown(cx),
-        }
-    }
-}
+impl Socket for TcpStream {}
+impl Socket for UnixStream {}
 
 #[cfg(test)]
 mod tests {
     use std::io::Write as _;
+
+    use nix::sys::socket::getsockopt;
 
     use super::*;
 
@@ -384,9 +312,7 @@ mod tests {
                 listener.accept().await
             }
         };
-        let (Stream::Tcp(stream), _) = accepted.expect("the connection was accepted") else {
-            panic!("expected a TCP stream")
-        };
-        assert!(stream.nodelay().expect("the socket option can be read"), "without TCP_NODELAY, answers are delayed");
+        let (stream, _) = accepted.expect("the connection was accepted");
+        assert_eq!(getsockopt(&stream, sockopt::TcpNoDelay), Ok(true), "without TCP_NODELAY, answers are delayed");
     }
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderName, HeaderValue, Method, Response, StatusCode, Uri};
-use axum::response::IntoResponse;
 use axum::routing::{get, post};
 use axum::{Extension, Router};
 
@@ -39,7 +38,7 @@ pub(super) fn routes(shared: Arc<Shared>) -> Router {
         .route("/once/{job}", post(once::ask).delete(once::forget))
         .route("/once/{job}/end", post(once::end))
         .method_not_allowed_fallback(wrong_method);
-    let all = match shared.info().compat {
+    let all = match shared.info.compat {
         Some(compat) => compat::add_routes(ours, compat),
         None => ours.fallback(unknown_path),
     };
@@ -93,5 +92,5 @@ pub(super) fn with_term_headers(mut response: Response<Body>, snapshot: &ViewSna
         headers.insert(TERM, HeaderValue::from(leader.term.token.0));
         headers.insert(EPOCH, HeaderValue::from(leader.term.epoch.0));
     }
-    response.into_response()
+    response
 }

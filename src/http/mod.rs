@@ -69,7 +69,7 @@ impl LocalApi {
         if listeners.is_empty() {
             return Err(HttpError::NoAddress);
         }
-        Ok(BoundServer::with_promises(listeners, local_api::routes, Self::LIMITS))
+        Ok(BoundServer { listeners, routes: local_api::routes, makes_promises: true, limits: Self::LIMITS })
     }
 }
 
@@ -86,8 +86,8 @@ impl Telemetry {
     /// # Errors
     /// When the address cannot be bound.
     pub async fn bind(address: SocketAddr) -> Result<BoundServer, HttpError> {
-        let listener = Listener::tcp(address, "--telemetry").await?;
-        Ok(BoundServer::without_promises(vec![listener], probes::routes, Self::LIMITS))
+        let listeners = vec![Listener::tcp(address, "--telemetry").await?];
+        Ok(BoundServer { listeners, routes: probes::routes, makes_promises: false, limits: Self::LIMITS })
     }
 }
 

@@ -47,7 +47,7 @@ impl FromRequestParts<Arc<Shared>> for Job {
 
     async fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> Result<Self, Refusal> {
         let peer = *parts.extensions.get::<Peer>().expect("every connection has one");
-        check_sender(peer, &parts.uri, &parts.headers, shared.info().allow_remote_resign)?;
+        check_sender(peer, &parts.uri, &parts.headers, shared.info.allow_remote_resign)?;
         let name =
             Path::<String>::from_request_parts(parts, shared).await.map_err(|fault| bad_request(fault.body_text()))?;
         JobName::parse(&name).map(Self).map_err(|why| bad_request(format!("{:?} {why}", truncated(&name))))
@@ -55,16 +55,16 @@ impl FromRequestParts<Arc<Shared>> for Job {
 }
 
 pub(super) async fn ask(State(shared): State<Arc<Shared>>, Job(job): Job, uri: Uri) -> Result<Response<Body>, Refusal> {
-    let ask = read_ask(&uri, (shared.clock())().wall)?;
-    if shared.info().part == Participation::Observer {
+    let ask = read_ask(&uri, shared.now().wall)?;
+    if shared.info.part == Participation::Observer {
         return Err(Refusal::new(
             StatusCode::FORBIDDEN,
             "this sidecar was started with --never-lead, and takes no runs",
         ));
     }
-    let job_answer = shared.jobs().ask(&job, &ask, obstacle(&shared).as_deref()).await;
+    let job_answer = shared.jobs.ask(&job, &ask, obstacle(&shared).as_deref()).await;
     let job_answer = job_answer.map_err(|fault| not_known(&job, &fault))?;
-    shared.metrics().observe_job(&job, &job_answer.record, job_answer.record.trouble());
+    shared.metrics.observe_job(&job, &job_answer.record, job_answer.record.trouble());
     let status = match job_answer.answer {
         StartDecision::Yours => StatusCode::OK,
         StartDecision::NotYours(_) => StatusCode::CONFLICT,
@@ -79,21 +79,20 @@ pub(super) async fn ask(State(shared): State<Arc<Shared>>, Job(job): Job, uri: U
 
 pub(super) async fn end(State(shared): State<Arc<Shared>>, Job(job): Job, uri: Uri) -> Result<Response<Body>, Refusal> {
     let (run, taken_by, ending) = read_end(&uri)?;
-    let ended =
-        shared.jobs().end(&job, run, taken_by.as_ref(), ending).await.map_err(|fault| not_known(&job, &fault))?;
+    let ended = shared.jobs.end(&job, run, taken_by.as_ref(), ending).await.map_err(|fault| not_known(&job, &fault))?;
     let Some(record) = ended else {
         let why = "this run does not belong to this sidecar, or its end was already reported";
         return Err(Refusal::new(StatusCode::CONFLICT, why));
     };
-    shared.metrics().observe_job(&job, &record, record.trouble());
+    shared.metrics.observe_job(&job, &record, record.trouble());
     Ok(json(StatusCode::OK, &RunJson::of(&job, &record, record.trouble())))
 }
 
 pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Result<Response<Body>, Refusal> {
     let fault = |fault: JobsFault| unavailable(format!("the jobs cannot be read: {fault}"));
-    let jobs = shared.jobs().list().await.map_err(fault)?;
-    let now = (shared.clock())().wall;
-    shared.metrics().update_jobs(&jobs, now);
+    let jobs = shared.jobs.list().await.map_err(fault)?;
+    let now = shared.now().wall;
+    shared.metrics.update_jobs(&jobs, now);
     let jobs = jobs.iter().map(|(job, record)| RunJson::of(job, record, record.trouble_at(now))).collect();
     Ok(json(StatusCode::OK, &JobsBody { jobs }))
 }
@@ -103,17 +102,17 @@ pub async fn follow_jobs(shared: Arc<Shared>) -> HttpError {
     loop {
         tokio::time::sleep(METRICS_INTERVAL).await;
         // The election reports a store that fails.
-        if shared.metrics().has_jobs()
-            && let Ok(jobs) = shared.jobs().list().await
+        if shared.metrics.has_jobs()
+            && let Ok(jobs) = shared.jobs.list().await
         {
-            shared.metrics().update_jobs(&jobs, (shared.clock())().wall);
+            shared.metrics.update_jobs(&jobs, shared.now().wall);
         }
     }
 }
 
 pub(super) async fn forget(State(shared): State<Arc<Shared>>, Job(job): Job) -> Result<Response<Body>, Refusal> {
-    let forgotten = shared.jobs().forget(&job).await.map_err(|fault| not_known(&job, &fault))?;
-    shared.metrics().forget_job(&job);
+    let forgotten = shared.jobs.forget(&job).await.map_err(|fault| not_known(&job, &fault))?;
+    shared.metrics.forget_job(&job);
     let status = if forgotten { StatusCode::OK } else { StatusCode::NOT_FOUND };
     Ok(json(status, &ForgottenBody { forgotten, job: job.as_str() }))
 }

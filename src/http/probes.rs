@@ -22,7 +22,7 @@ struct ProbeBody {
 
 pub(super) fn routes(shared: Arc<Shared>) -> Router {
     let ours = Router::new().route("/livez", get(livez)).route("/readyz", get(readyz)).route("/metrics", get(metrics));
-    let all = match shared.info().compat {
+    let all = match shared.info.compat {
         // The startup probe of nais' elector requests this path.
         Some(Compat::Nais) => ours.route("/healthz", get(livez)),
         Some(Compat::LeaderElector | Compat::Instana) | None => ours,
@@ -53,7 +53,7 @@ async fn readyz(State(shared): State<Arc<Shared>>) -> Result<Response<Body>, Ref
 
 async fn metrics(State(shared): State<Arc<Shared>>) -> Response<Body> {
     let view = shared.view();
-    match shared.metrics().render(&view, (shared.clock())()) {
+    match shared.metrics.render(&view, shared.now()) {
         Ok(text) => {
             let content_type = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
             ([(header::CONTENT_TYPE, content_type)], text).into_response()

@@ -1,28 +1,17 @@
 //! The query of requests.
 
-use axum::extract::Query;
 use axum::http::{StatusCode, Uri};
 
 use super::refusal::Refusal;
 
 /// Whether every `identity` in the query names this sidecar. True if there is none.
 pub(super) fn is_addressed_to(uri: &Uri, identity: &str) -> bool {
-    if uri.query().is_none() {
-        return true;
-    }
-    match Query::<Vec<(String, String)>>::try_from_uri(uri) {
-        Ok(Query(pairs)) => pairs.iter().filter(|(name, _)| name == "identity").all(|(_, value)| value == identity),
-        // A query that cannot be read may have named another sidecar.
-        Err(_) => false,
-    }
+    query_pairs(uri).filter(|(name, _)| name == "identity").all(|(_, value)| value == identity)
 }
 
-/// Every name and value, in order. `example` is part of the error: it shows how to write the query.
-pub(super) fn query_pairs(uri: &Uri, example: &str) -> Result<Vec<(String, String)>, Refusal> {
-    match Query::<Vec<(String, String)>>::try_from_uri(uri) {
-        Ok(Query(pairs)) => Ok(pairs),
-        Err(fault) => Err(bad_request(format!("the query cannot be read: {fault}; write it like {example}"))),
-    }
+/// Every name and value, in order. Every query can be read: bytes that are not UTF-8 are replaced.
+pub(super) fn query_pairs(uri: &Uri) -> impl Iterator<Item = (String, String)> {
+    form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()).into_owned()
 }
 
 /// A 400 with one sentence.

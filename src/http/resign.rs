@@ -33,12 +33,12 @@ pub(super) async fn resign(
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response<Body>, Refusal> {
-    check_sender(peer, &uri, &headers, shared.info().allow_remote_resign)?;
+    check_sender(peer, &uri, &headers, shared.info.allow_remote_resign)?;
     let cooldown = cooldown(&uri)?;
     let view = shared.view();
-    let info = shared.info();
+    let info = &shared.info;
     let snapshot = shared.snapshot(&view);
-    let Some(lead) = view.lead.filter(|_| snapshot.leading().is_some()) else {
+    let Some(leading) = snapshot.leading() else {
         let why = snapshot.not_leading().map(NotLeading::sentence).unwrap_or_default();
         return Err(Refusal::new(StatusCode::CONFLICT, format!("{} does not lead: {why}", info.identity)));
     };
@@ -46,13 +46,13 @@ pub(super) async fn resign(
         Refusal::new(StatusCode::SERVICE_UNAVAILABLE, error)
             .with_header(header::RETRY_AFTER, HeaderValue::from_static("1"))
     };
-    match shared.commands().try_send(Event::Resign { cooldown }) {
+    match shared.commands.try_send(Event::Resign { cooldown }) {
         Ok(()) => {
             tracing::info!(%peer, cooldown = %HumanDuration(cooldown), "asked to resign");
             let body = ResigningBody {
                 resigning: true,
                 identity: info.identity.as_str(),
-                term: lead.term.token.0,
+                term: leading.term.token.0,
                 cooldown_ms: millis(cooldown),
             };
             Ok(json(StatusCode::ACCEPTED, &body))
@@ -64,17 +64,17 @@ pub(super) async fn resign(
 
 fn cooldown(uri: &Uri) -> Result<Duration, Refusal> {
     let mut cooldown = COOLDOWN_DEFAULT;
-    for (name, value) in &query_pairs(uri, "?cooldown=30s")? {
+    for (name, value) in query_pairs(uri) {
         if name != "cooldown" {
-            let name = truncated(name);
+            let name = truncated(&name);
             return Err(bad_request(format!(
                 "{name:?} is not a parameter of this call; the only parameter is cooldown, e.g. ?cooldown=30s"
             )));
         }
-        cooldown = parse_cooldown(value).map_err(|fault| {
+        cooldown = parse_cooldown(&value).map_err(|fault| {
             bad_request(format!(
                 "cooldown: {:?} {fault}; the default is {}",
-                truncated(value),
+                truncated(&value),
                 HumanDuration(COOLDOWN_DEFAULT)
             ))
         })?;

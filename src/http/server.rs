@@ -62,27 +62,14 @@ pub struct Limits {
 /// Listeners that are bound but not served yet. Clients can connect, and wait.
 #[derive(Debug)]
 pub struct BoundServer {
-    listeners: Vec<Listener>,
-    routes: fn(Arc<Shared>) -> Router,
-    makes_promises: bool,
-    limits: Limits,
+    pub(super) listeners: Vec<Listener>,
+    pub(super) routes: fn(Arc<Shared>) -> Router,
+    /// Whether its answers may say that this candidate leads. If not, a release of the lock does not wait for them.
+    pub(super) makes_promises: bool,
+    pub(super) limits: Limits,
 }
 
 impl BoundServer {
-    /// A server whose answers may say that this candidate leads.
-    pub(super) fn with_promises(listeners: Vec<Listener>, routes: fn(Arc<Shared>) -> Router, limits: Limits) -> Self {
-        Self { listeners, routes, makes_promises: true, limits }
-    }
-
-    /// A server whose answers no client may act on. So a release of the lock does not wait for them.
-    pub(super) fn without_promises(
-        listeners: Vec<Listener>,
-        routes: fn(Arc<Shared>) -> Router,
-        limits: Limits,
-    ) -> Self {
-        Self { listeners, routes, makes_promises: false, limits }
-    }
-
     /// The TCP addresses. If a port was given as 0, this has the port that the kernel chose.
     #[must_use]
     pub fn local_addrs(&self) -> Vec<SocketAddr> {
@@ -131,6 +118,7 @@ impl BoundServer {
 }
 
 /// One listener's server.
+#[derive(Clone)]
 struct Server {
     router: Router,
     shared: Arc<Shared>,
@@ -157,16 +145,16 @@ impl Server {
                         close_least_recently_used(&mut connections, self.limits.connections);
                         let shared = Arc::clone(&self.shared);
                         let connection = Connection::new(peer, shared, self.limits, ordinary_connections.take());
-                        let handler = self.handler(Arc::clone(&connection));
-                        let task = tasks.spawn(serve_connection(stream, handler, ordinary_connections.clone()));
-                        connections.push(ServedConnection { connection, task });
+                        let handler = RequestHandler { server: self.clone(), connection: Arc::clone(&connection) };
+                        let served = serve_connection(stream, Arc::new(handler), ordinary_connections.clone());
+                        connections.push(ServedConnection { connection, task: tasks.spawn(served) });
                         // Every connection that has a request answers it before the next connection is accepted. So a
                         // flood of new connections does not close connections whose request has already arrived.
                         tokio::task::yield_now().await;
                     }
                     Err(error) if is_aborted_connection(&error) => {}
                     Err(error) => {
-                        let now = (self.shared.clock())().boot;
+                        let now = self.shared.now().boot;
                         if warned_at.is_none_or(|at| now.since(at) >= ACCEPT_WARNING_INTERVAL) {
                             warned_at = Some(now);
                             tracing::warn!(
@@ -182,11 +170,6 @@ impl Server {
                 Some(_) = tasks.join_next() => connections.retain(|place| !place.task.is_finished()),
             }
         }
-    }
-
-    fn handler(&self, connection: Arc<Connection>) -> Arc<RequestHandler> {
-        let (router, shared) = (self.router.clone(), Arc::clone(&self.shared));
-        Arc::new(RequestHandler { router, shared, makes_promises: self.makes_promises, connection })
     }
 }
 
@@ -282,9 +265,7 @@ fn is_aborted_connection(error: &io::Error) -> bool {
 
 /// Handles every request of a connection, before the routes do.
 struct RequestHandler {
-    router: Router,
-    shared: Arc<Shared>,
-    makes_promises: bool,
+    server: Server,
     connection: Arc<Connection>,
 }
 
@@ -293,25 +274,26 @@ impl RequestHandler {
         &self,
         mut request: Request<Incoming>,
     ) -> impl Future<Output = Result<Response<CountedBody>, Infallible>> + use<> {
+        let Server { router, shared, makes_promises, .. } = &self.server;
         // `begin` takes the guard of the answer. It must run before any code reads the view.
         let path = RequestPath::of(request.uri().path());
         // A request about a job waits for the store, and its answer does not say who leads. So no release waits for it.
-        let promises = (self.makes_promises && !path.is_about_jobs()).then(|| self.shared.promises());
+        let promises = (*makes_promises && !path.is_about_jobs()).then(|| shared.promises());
         let answer = Arc::new(self.connection.begin(promises));
         let waited = self.connection.take_resumed_poll();
         let answered = if !request.body().is_end_stream() {
             Answered::Now(Refusal::body_not_wanted())
-        } else if self.makes_promises && waited.is_none() && is_plain_poll(&request) {
-            Answered::Now(current_answer(&self.shared, &answer, true))
+        } else if *makes_promises && waited.is_none() && is_plain_poll(&request) {
+            Answered::Now(current_answer(shared, &answer, true))
         } else {
             request.extensions_mut().insert(Arc::clone(&answer));
             request.extensions_mut().insert(self.connection.peer());
             if let Some(waited) = waited {
                 request.extensions_mut().insert(waited);
             }
-            Answered::ByRoute(self.router.clone().call(request))
+            Answered::ByRoute(router.clone().call(request))
         };
-        let shared = Arc::clone(&self.shared);
+        let shared = Arc::clone(shared);
         async move {
             let response = match answered {
                 Answered::Now(response) => response,
@@ -334,7 +316,7 @@ fn finish(
     shared: &Shared,
     answer: Arc<AnswerInProgress>,
 ) -> Response<CountedBody> {
-    shared.metrics().count_request(path, response.status());
+    shared.metrics.count_request(path, response.status());
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response.map(|body| CountedBody::new(body, answer))
 }

@@ -13,7 +13,7 @@ use super::handover::PushPlaces;
 use super::promises::Promises;
 use super::version::{AnswerVersion, ProcessNonce};
 use crate::config::{Compat, Config};
-use crate::election::{Event, Identity, Instant, Participation, Timings, View};
+use crate::election::{Event, Identity, Instant, Participation, Reading, Timings, View};
 use crate::jobs::Jobs;
 use crate::metrics::Metrics;
 
@@ -25,11 +25,11 @@ const DRIVER_STUCK_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Shared {
     clock: Clock,
     view: watch::Receiver<Arc<View>>,
-    commands: mpsc::Sender<Event>,
+    pub(super) commands: mpsc::Sender<Event>,
     promises: Arc<Promises>,
-    metrics: Arc<Metrics>,
-    jobs: Jobs,
-    info: SidecarInfo,
+    pub(super) metrics: Arc<Metrics>,
+    pub(super) jobs: Jobs,
+    pub(super) info: SidecarInfo,
     /// The time of the driver's last turn, in nanoseconds on the boot clock.
     heartbeat: AtomicU64,
     ready: AtomicBool,
@@ -37,7 +37,7 @@ pub struct Shared {
     /// Notifies when the version changes. It carries no value, so that no receiver uses an outdated one.
     changes: watch::Sender<()>,
     /// The places for event streams and waiting polls.
-    places: PushPlaces,
+    pub(super) push_places: PushPlaces,
     /// The last answer of `/leader`, for reuse.
     cached_answer: Mutex<Option<Arc<CachedAnswer>>>,
 }
@@ -99,7 +99,7 @@ impl Shared {
             ready: AtomicBool::new(false),
             nonce: ProcessNonce::random(),
             changes: watch::Sender::new(()),
-            places: PushPlaces::new(Arc::clone(&metrics)),
+            push_places: PushPlaces::new(Arc::clone(&metrics)),
             cached_answer: Mutex::new(None),
             metrics,
             jobs,
@@ -114,7 +114,7 @@ impl Shared {
 
     /// Call this at every turn of the driver's loop, which turns at least once a second.
     pub fn heartbeat(&self) {
-        self.heartbeat.store((self.clock)().boot.nanos(), Ordering::Relaxed);
+        self.heartbeat.store(self.now().boot.nanos(), Ordering::Relaxed);
     }
 
     /// The listeners are up and the driver runs: `/readyz` answers 200 from now on.
@@ -129,7 +129,7 @@ impl Shared {
     /// How long ago the driver's last turn was. `None` if the driver is not stuck.
     pub(super) fn driver_stuck_for(&self) -> Option<Duration> {
         let last = Instant::from_nanos(self.heartbeat.load(Ordering::Relaxed));
-        let silent = (self.clock)().boot.since(last);
+        let silent = self.now().boot.since(last);
         (silent > DRIVER_STUCK_TIMEOUT).then_some(silent)
     }
 
@@ -145,7 +145,7 @@ impl Shared {
 
     /// Combines a view with the current time. The clock must be read after the view was borrowed.
     pub(super) fn snapshot<'a>(&'a self, view: &'a View) -> ViewSnapshot<'a> {
-        ViewSnapshot::new(view, &self.info, self.nonce, (self.clock)())
+        ViewSnapshot::new(view, &self.info, self.nonce, self.now())
     }
 
     /// The answer of `/leader` for this view at this moment. Reuses the last one if it still holds.
@@ -161,7 +161,7 @@ impl Shared {
     /// The version of the answer that `/leader` would give now. Use it only for comparisons: without a guard no answer
     /// may be built from it.
     pub(super) fn version(&self) -> AnswerVersion {
-        AnswerVersion::of(self.nonce, &self.view.borrow(), (self.clock)())
+        AnswerVersion::of(self.nonce, &self.view.borrow(), self.now())
     }
 
     /// Notifies whenever [`Self::version`] may have changed.
@@ -173,28 +173,8 @@ impl Shared {
         self.changes.send_replace(());
     }
 
-    pub(super) fn push_places(&self) -> &PushPlaces {
-        &self.places
-    }
-
-    pub(super) fn clock(&self) -> Clock {
-        self.clock
-    }
-
-    pub(super) fn commands(&self) -> &mpsc::Sender<Event> {
-        &self.commands
-    }
-
-    pub(super) fn metrics(&self) -> &Metrics {
-        &self.metrics
-    }
-
-    pub(super) const fn jobs(&self) -> &Jobs {
-        &self.jobs
-    }
-
-    pub(super) fn info(&self) -> &SidecarInfo {
-        &self.info
+    pub(super) fn now(&self) -> Reading {
+        (self.clock)()
     }
 }
 

@@ -14,22 +14,10 @@ fn elapsed(since: Instant) -> Duration {
     clock::now().boot.since(since)
 }
 
-async fn with(limits: Limits) -> Result<Sidecar> {
-    let sidecar = Sidecar::start_with(Options { limits, ..Options::default() }).await?;
-    sidecar.publish(leading());
-    Ok(sidecar)
-}
-
-/// The client gives up after a while, as after any request.
-async fn assert_answered(client: &mut Client) -> Result<()> {
-    assert_eq!(client.ask("GET", "/leader").await?.status, 200);
-    Ok(())
-}
-
 #[tokio::test]
 async fn a_client_that_sends_its_request_byte_by_byte_is_disconnected() -> Result<()> {
     let limits = Limits { head: Duration::from_millis(300), ..LocalApi::LIMITS };
-    let sidecar = with(limits).await?;
+    let sidecar = Sidecar::limited(leading(), limits).await?;
     let mut polling = sidecar.client().await?;
     let mut slow = sidecar.client().await?;
     let began = clock::now().boot;
@@ -37,17 +25,17 @@ async fn a_client_that_sends_its_request_byte_by_byte_is_disconnected() -> Resul
         if slow.send(&[*byte]).await.is_err() {
             break;
         }
-        assert_answered(&mut polling).await?;
+        polling.assert_answered(200).await?;
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert!(slow.until_closed().await?.is_empty(), "it gets no answer");
     assert!(elapsed(began) >= limits.head);
-    assert_answered(&mut polling).await
+    polling.assert_answered(200).await
 }
 
 #[tokio::test]
 async fn a_client_that_sends_nothing_is_disconnected() -> Result<()> {
-    let sidecar = with(Limits { head: Duration::from_millis(100), ..LocalApi::LIMITS }).await?;
+    let sidecar = Sidecar::limited(leading(), Limits { head: Duration::from_millis(100), ..LocalApi::LIMITS }).await?;
     assert!(sidecar.client().await?.until_closed().await?.is_empty());
     Ok(())
 }
@@ -55,11 +43,11 @@ async fn a_client_that_sends_nothing_is_disconnected() -> Result<()> {
 #[tokio::test]
 async fn an_idle_connection_is_closed_after_a_while_and_not_sooner() -> Result<()> {
     let limits = Limits { head: Duration::from_millis(50), idle: Duration::from_millis(400), ..LocalApi::LIMITS };
-    let sidecar = with(limits).await?;
+    let sidecar = Sidecar::limited(leading(), limits).await?;
     let mut client = sidecar.client().await?;
     // Read before the request: the server may be idle long before this task receives the answer.
     let idle = clock::now().boot;
-    client.ask("GET", "/leader").await?;
+    client.get("/leader").await?;
     client.until_closed().await?;
     assert!(elapsed(idle) >= limits.idle, "closed after {:?}, before the idle timeout", elapsed(idle));
     Ok(())
@@ -67,7 +55,7 @@ async fn an_idle_connection_is_closed_after_a_while_and_not_sooner() -> Result<(
 
 #[tokio::test]
 async fn a_head_that_is_too_large_is_refused() -> Result<()> {
-    let sidecar = with(LocalApi::LIMITS).await?;
+    let sidecar = Sidecar::showing(leading()).await?;
     let fits = format!("X: {}", "x".repeat(REQUEST_HEAD_BYTES_MAX / 2));
     assert_eq!(sidecar.client().await?.ask_with("GET", "/leader", &["Host: localhost", &fits]).await?.status, 200);
     let large = format!("X: {}", "x".repeat(REQUEST_HEAD_BYTES_MAX));
@@ -83,7 +71,7 @@ async fn a_head_that_is_too_large_is_refused() -> Result<()> {
 
 #[tokio::test]
 async fn a_thousand_idle_connections_do_not_block_other_clients() -> Result<()> {
-    let sidecar = with(Limits { head: Duration::from_millis(100), ..LocalApi::LIMITS }).await?;
+    let sidecar = Sidecar::limited(leading(), Limits { head: Duration::from_millis(100), ..LocalApi::LIMITS }).await?;
     let mut hoard = Vec::new();
     for _ in 0..1000 {
         hoard.push(sidecar.client().await?);
@@ -97,7 +85,7 @@ async fn a_thousand_idle_connections_do_not_block_other_clients() -> Result<()> 
     };
     let asking = async {
         loop {
-            if let Err(error) = assert_answered(&mut sidecar.client().await?).await {
+            if let Err(error) = sidecar.client().await?.assert_answered(200).await {
                 break Err(error);
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -111,7 +99,9 @@ async fn a_thousand_idle_connections_do_not_block_other_clients() -> Result<()> 
 
 #[tokio::test]
 async fn only_complete_requests_keep_a_connection_open() -> Result<()> {
-    let sidecar = with(Limits { connections: 4, head: Duration::from_hours(1), ..LocalApi::LIMITS }).await?;
+    let sidecar =
+        Sidecar::limited(leading(), Limits { connections: 4, head: Duration::from_hours(1), ..LocalApi::LIMITS })
+            .await?;
     let mut hoard = Vec::new();
     for _ in 0..3 {
         let mut client = sidecar.client().await?;
@@ -120,21 +110,21 @@ async fn only_complete_requests_keep_a_connection_open() -> Result<()> {
         hoard.push(client);
     }
     let mut polling = sidecar.client().await?;
-    assert_answered(&mut polling).await?;
+    polling.assert_answered(200).await?;
     for client in &mut hoard {
         client.send(b"ET /leader HTTP/1.1\r\n").await?;
     }
     for _ in 0..3 {
-        assert_answered(&mut sidecar.client().await?).await?;
+        sidecar.client().await?.assert_answered(200).await?;
     }
     // Dropped clients free their places. So this round keeps its connections open.
     let mut staying = Vec::new();
     for _ in 0..3 {
         let mut client = sidecar.client().await?;
-        assert_answered(&mut client).await?;
+        client.assert_answered(200).await?;
         staying.push(client);
     }
-    assert_answered(&mut polling).await?;
+    polling.assert_answered(200).await?;
     for client in &mut hoard {
         client.until_closed().await?;
     }
@@ -146,18 +136,17 @@ async fn a_client_that_does_not_read_is_disconnected_and_stops_delaying_a_releas
     // Long enough for the checks before this time is over, also on a busy machine.
     let limits = Limits { request: Duration::from_secs(4), ..LocalApi::LIMITS };
     let options = Options { limits, answer_validity: Duration::ZERO, ..Options::default() };
-    let sidecar = Sidecar::start_with(options).await?;
-    sidecar.publish(leading());
+    let sidecar = Sidecar::start_with(leading(), options).await?;
     let mut greedy = Client::unix(&sidecar.socket).await?;
     let asked = clock::now().boot;
     greedy.send(get("/status").repeat(1000).as_bytes()).await?;
     let mut polling = sidecar.client().await?;
-    assert_answered(&mut polling).await?;
+    polling.assert_answered(200).await?;
     let promises = sidecar.shared.promises();
     let at_once = tokio::time::timeout(Duration::from_millis(100), promises.settled()).await;
     assert!(at_once.is_err(), "some answers have not been sent yet");
-    assert_answered(&mut polling).await?;
+    polling.assert_answered(200).await?;
     tokio::time::timeout(WAIT_TIMEOUT, promises.settled()).await?;
     assert!(elapsed(asked) >= limits.request, "released after {:?}, before the request timeout", elapsed(asked));
-    assert_answered(&mut polling).await
+    polling.assert_answered(200).await
 }

@@ -25,7 +25,7 @@ async fn only_the_current_term_of_the_leader_is_200() -> Result<()> {
     ] {
         sidecar.publish(leading());
         let target = format!("/check?{query}");
-        let answer = client.ask("GET", &target).await?;
+        let answer = client.get(&target).await?;
         assert_eq!(answer.status, while_leading, "{query}");
         let body = answer.json();
         assert_eq!((&body["leading"], &body["name"]), (&(while_leading == 200).into(), &"web-1".into()), "{query}");
@@ -33,7 +33,7 @@ async fn only_the_current_term_of_the_leader_is_200() -> Result<()> {
         assert_eq!(client.ask("HEAD", &target).await?.status, while_leading, "{query}");
         for view in [standby(), jeopardy()] {
             sidecar.publish(view);
-            assert_eq!(client.ask("GET", &target).await?.status, 412, "{query}");
+            assert_eq!(client.get(&target).await?.status, 412, "{query}");
         }
     }
     Ok(())
@@ -54,7 +54,7 @@ async fn an_invalid_term_is_refused_with_an_example() -> Result<()> {
         ("?term=9223372036854775808", "term: \"9223372036854775808\" is not a valid number"),
         ("?term=48300&epoch=x", "epoch: \"x\" is not a valid number"),
     ] {
-        let answer = client.ask("GET", &format!("/check{query}")).await?;
+        let answer = client.get(&format!("/check{query}")).await?;
         assert_eq!(answer.status, 400, "{query}");
         let expected = format!("{why}; write it like ?term=48213, with the term from /leader");
         assert_eq!(answer.json()["error"], expected, "{query}");

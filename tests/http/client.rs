@@ -1,5 +1,6 @@
 //! An HTTP/1.1 client that shows exactly what was sent over the connection.
 
+use std::io::{ErrorKind, Read as _};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -61,6 +62,16 @@ impl Client {
         Ok(Self { socket: Box::new(UnixStream::from_std(socket)?), received: Vec::new() })
     }
 
+    pub async fn get(&mut self, target: &str) -> Result<Answer> {
+        self.ask("GET", target).await
+    }
+
+    /// Fails unless `/leader` is answered with this status.
+    pub async fn assert_answered(&mut self, status: u16) -> Result<()> {
+        assert_eq!(self.get("/leader").await?.status, status);
+        Ok(())
+    }
+
     /// Sends a request with `Host: localhost` and no other header.
     pub async fn ask(&mut self, method: &str, target: &str) -> Result<Answer> {
         self.ask_with(method, target, &["Host: localhost"]).await
@@ -82,13 +93,7 @@ impl Client {
     }
 
     async fn read_answer(&mut self, to_head: bool) -> Result<Answer> {
-        let end = loop {
-            if let Some(at) = self.received.windows(4).position(|four| four == b"\r\n\r\n") {
-                break at + 4;
-            }
-            ensure!(self.read_more().await? > 0, "closed after {:?}", String::from_utf8_lossy(&self.received));
-        };
-        let head = String::from_utf8(self.received.drain(..end).collect())?;
+        let head = self.read_to(b"\r\n\r\n").await?;
         let mut lines = head.trim_end().split("\r\n");
         let status = lines.next().and_then(|line| line.split(' ').nth(1)).context("no status line")?.parse()?;
         let mut headers = Vec::new();
@@ -103,6 +108,16 @@ impl Client {
         }
         answer.body = String::from_utf8(self.received.drain(..length).collect())?;
         Ok(answer)
+    }
+
+    /// Reads up to and including `end`.
+    async fn read_to(&mut self, end: &[u8]) -> Result<String> {
+        loop {
+            if let Some(at) = self.received.windows(end.len()).position(|bytes| bytes == end) {
+                return Ok(String::from_utf8(self.received.drain(..at + end.len()).collect())?);
+            }
+            ensure!(self.read_more().await? > 0, "closed after {:?}", String::from_utf8_lossy(&self.received));
+        }
     }
 
     async fn read_more(&mut self) -> Result<usize> {
@@ -192,17 +207,7 @@ impl Events {
 
     /// The next event or comment.
     pub async fn next(&mut self) -> Result<Event> {
-        timeout(WAIT_TIMEOUT, self.read_next()).await.context("no event in time")?
-    }
-
-    async fn read_next(&mut self) -> Result<Event> {
-        let end = loop {
-            if let Some(at) = self.client.received.windows(2).position(|two| two == b"\n\n") {
-                break at + 2;
-            }
-            ensure!(self.client.read_more().await? > 0, "the stream ended");
-        };
-        let block = String::from_utf8(self.client.received.drain(..end).collect())?;
+        let block = timeout(WAIT_TIMEOUT, self.client.read_to(b"\n\n")).await.context("no event in time")??;
         self.told.push_str(&block);
         let mut event = Event::default();
         for line in block.lines() {
@@ -228,11 +233,15 @@ pub fn get(target: &str) -> String {
 }
 
 pub fn request(method: &str, target: &str, headers: &[&str]) -> String {
-    let mut text = format!("{method} {target} HTTP/1.1\r\n");
-    for header in headers {
-        text.push_str(header);
-        text.push_str("\r\n");
+    let first_line = format!("{method} {target} HTTP/1.1");
+    [&[first_line.as_str()], headers].concat().join("\r\n") + "\r\n\r\n"
+}
+
+/// What has left the sidecar so far. The sidecar cannot write more meanwhile, because it runs on this thread.
+pub fn sent_so_far(mut socket: &std::os::unix::net::UnixStream) -> Result<String> {
+    let mut sent = Vec::new();
+    match socket.read_to_end(&mut sent) {
+        Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(String::from_utf8(sent)?),
+        ended => bail!("the connection is closed already: {ended:?}"),
     }
-    text.push_str("\r\n");
-    text
 }

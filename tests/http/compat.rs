@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bellwether::config::Compat;
+use bellwether::election::View;
 
 use crate::client::Events;
 use crate::sidecar::{ME, OTHER, Options, Sidecar, jeopardy, leading, standby};
 
-async fn start(compat: Compat) -> Result<Sidecar> {
-    Sidecar::start_with(Options { compat: Some(compat), ..Options::default() }).await
+async fn start(view: View, compat: Compat) -> Result<Sidecar> {
+    Sidecar::start_with(view, Options { compat: Some(compat), ..Options::default() }).await
 }
 
 #[tokio::test]
@@ -19,28 +20,27 @@ async fn every_unknown_path_names_the_leader_and_our_own_paths_keep_their_meanin
         (Compat::Instana, r#"{"name":"web-0"}"#),
         (Compat::Nais, r#"{"name":"web-0","last_update":"2026-11-22T07:00:00Z"}"#),
     ] {
-        let sidecar = start(compat).await?;
-        sidecar.publish(standby());
+        let sidecar = start(standby(), compat).await?;
         let mut client = sidecar.client().await?;
         for path in ["/", "/anything", "/deep/er?x=y", "/leader/"] {
-            let answer = client.ask("GET", path).await?;
+            let answer = client.get(path).await?;
             assert_eq!((answer.status, answer.body.trim()), (200, body), "{compat:?} {path}");
             assert_eq!(answer.header("content-type"), Some("application/json"), "{compat:?} {path}");
             let refused = client.ask("DELETE", path).await?;
             assert_eq!((refused.status, refused.header("allow")), (405, Some("GET,HEAD")), "{compat:?} {path}");
         }
-        assert_eq!(client.ask("GET", "/leader").await?.status, 503, "{compat:?}");
+        assert_eq!(client.get("/leader").await?.status, 503, "{compat:?}");
     }
     Ok(())
 }
 
 #[tokio::test]
 async fn instanas_health_is_200_while_a_leader_is_known() -> Result<()> {
-    let sidecar = start(Compat::Instana).await?;
+    let sidecar = start(standby(), Compat::Instana).await?;
     let mut client = sidecar.client().await?;
     for (view, expected) in [(standby(), (200, "Valid leader set: &{web-0}")), (jeopardy(), (500, "Invalid leader"))] {
         sidecar.publish(view);
-        let answer = client.ask("GET", "/health").await?;
+        let answer = client.get("/health").await?;
         assert_eq!((answer.status, answer.body.as_str()), expected);
         assert_eq!(answer.header("content-type"), Some("text/plain; charset=utf-8"));
     }
@@ -50,8 +50,7 @@ async fn instanas_health_is_200_while_a_leader_is_known() -> Result<()> {
 
 #[tokio::test]
 async fn the_nais_stream_names_each_leader_and_delays_the_release() -> Result<()> {
-    let sidecar = start(Compat::Nais).await?;
-    sidecar.publish(leading());
+    let sidecar = start(leading(), Compat::Nais).await?;
     let mut stream = Events::on(sidecar.client().await?, "/sse", &[]).await?;
     let own = stream.next().await?;
     assert_eq!(
@@ -72,8 +71,7 @@ async fn a_heartbeat_of_nais_stream_ends_no_event() -> Result<()> {
     let mut limits = bellwether::http::LocalApi::LIMITS;
     limits.heartbeat = Duration::from_millis(20);
     let options = Options { compat: Some(Compat::Nais), limits, ..Options::default() };
-    let sidecar = Sidecar::start_with(options).await?;
-    sidecar.publish(standby());
+    let sidecar = Sidecar::start_with(standby(), options).await?;
     let mut stream = Events::on(sidecar.client().await?, "/sse", &[]).await?;
     assert_eq!(stream.next().await?.json()["name"], OTHER);
     // Enough time for several heartbeats. The test does not depend on their number.

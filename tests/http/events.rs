@@ -12,8 +12,8 @@ use bellwether::metrics::PushKind;
 #[cfg(feature = "sabotage")]
 use bellwether::protections::Protection;
 
-use crate::client::{Client, Event, Events, get};
-use crate::sidecar::{LEAD, Options, Sidecar, advance, eventually, jeopardy, leading, pause_after_readings, standby};
+use crate::client::{Client, Event, Events, get, sent_so_far};
+use crate::sidecar::{LEAD, Sidecar, advance, eventually, jeopardy, leading, pause_after_readings, standby};
 
 #[tokio::test]
 async fn a_stream_begins_with_the_current_state_and_reports_each_change() -> Result<()> {
@@ -27,7 +27,7 @@ async fn a_stream_begins_with_the_current_state_and_reports_each_change() -> Res
     for view in [leading(), standby(), jeopardy(), leading()] {
         sidecar.publish(view);
         let told = events.next().await?;
-        let asked = client.ask("GET", "/leader").await?;
+        let asked = client.get("/leader").await?;
         let mut expected = asked.json();
         expected["valid_for_ms"] = 0.into();
         assert_eq!(told.json(), expected, "the event equals the answer of /leader, except for valid_for_ms");
@@ -54,8 +54,7 @@ async fn a_client_that_returns_with_the_current_version_gets_no_event() -> Resul
 #[tokio::test]
 async fn an_idle_stream_sends_heartbeats() -> Result<()> {
     let limits = Limits { heartbeat: Duration::from_millis(50), ..LocalApi::LIMITS };
-    let sidecar = Sidecar::start_with(Options { limits, ..Options::default() }).await?;
-    sidecar.publish(standby());
+    let sidecar = Sidecar::limited(standby(), limits).await?;
     let mut events = Events::open(sidecar.api, &[]).await?;
     assert_eq!(events.next().await?.json()["state"], "standby");
     for _ in 0..3 {
@@ -137,8 +136,7 @@ fn nth(n: u32) -> View {
 impl UnreadStream {
     /// Returns when the socket is full. The newest event says "I lead" and has not left the sidecar.
     async fn start(limits: Limits) -> Result<Self> {
-        let sidecar = Sidecar::start_with(Options { limits, ..Options::default() }).await?;
-        sidecar.publish(nth(0));
+        let sidecar = Sidecar::limited(nth(0), limits).await?;
         let socket = UnixStream::connect(&sidecar.socket)?;
         socket.set_nonblocking(true)?;
         let mut client = Client::unix_of(socket.try_clone()?)?;
@@ -154,16 +152,7 @@ impl UnreadStream {
     /// Publishes a view, and gives the stream time to react.
     async fn publish(&self, view: View) -> Result<()> {
         self.sidecar.publish(view);
-        self.sidecar.client().await?.ask("GET", "/").await.map(drop)
-    }
-
-    /// What has left the sidecar so far. The sidecar cannot write more meanwhile, because it runs on this thread.
-    fn sent_so_far(&self) -> Result<String> {
-        let mut left = Vec::new();
-        match (&self.socket).read_to_end(&mut left) {
-            Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(String::from_utf8(left)?),
-            ended => anyhow::bail!("the stream has ended: {ended:?}"),
-        }
+        self.sidecar.get("/").await.map(drop)
     }
 
     /// What leaves the sidecar from now on, until the stream ends or has sent `newest`.
@@ -189,7 +178,7 @@ impl UnreadStream {
 #[tokio::test]
 async fn a_slow_reader_gets_the_newest_event_when_it_reads_again() -> Result<()> {
     let unread = UnreadStream::start(LocalApi::LIMITS).await?;
-    let before = unread.sent_so_far()?;
+    let before = sent_so_far(&unread.socket)?;
     let old = before.matches("event: leader").count();
     assert!((1..50).contains(&old), "{old} of 200 events were sent before the socket was full");
     unread.publish(standby()).await?;
@@ -205,7 +194,10 @@ async fn sent_after_the_release() -> Result<String> {
     advance(Duration::from_secs(1));
     unread.sidecar.publish(standby());
     ensure!(unread.sidecar.is_settled(), "the lock can be released");
-    ensure!(unread.sent_so_far()?.contains(r#""leading":true"#), "the leader's event was sent before the release");
+    ensure!(
+        sent_so_far(&unread.socket)?.contains(r#""leading":true"#),
+        "the leader's event was sent before the release"
+    );
     unread.leaves(r#""state":"standby""#).await
 }
 
@@ -233,7 +225,7 @@ async fn control_an_event_composed_too_early_is_sent_after_the_release() -> Resu
 async fn first_event_after_a_pause(readings: u32) -> Result<Event> {
     let sidecar = Sidecar::showing(leading()).await?;
     // After this answer, the task that watches for changes has read the clock.
-    assert_eq!(sidecar.client().await?.ask("GET", "/leader").await?.status, 200);
+    assert_eq!(sidecar.get("/leader").await?.status, 200);
     let mut client = sidecar.client().await?;
     pause_after_readings(readings, LEAD);
     client.send(get("/events").as_bytes()).await?;

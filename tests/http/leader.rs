@@ -10,9 +10,9 @@ use crate::sidecar::{LEAD, ME, OTHER, Sidecar, advance, jeopardy, leading, stand
 #[tokio::test]
 async fn a_leader_answers_200_with_its_term_and_for_how_long() -> Result<()> {
     let sidecar = Sidecar::showing(leading()).await?;
-    let answer = sidecar.client().await?.ask("GET", "/leader").await?;
+    let answer = sidecar.get("/leader").await?;
     assert_eq!(answer.status, 200);
-    let version = answer.header("etag").map(|tag| tag.trim_matches('"')).expect("the answer has an ETag");
+    let version = answer.version();
     let expected = format!(
         "{}{}\"{version}\"}}\n",
         r#"{"name":"web-1","identity":"web-1","election":"default/web","leading":true,"state":"leading","#,
@@ -29,7 +29,7 @@ async fn a_leader_answers_200_with_its_term_and_for_how_long() -> Result<()> {
 #[tokio::test]
 async fn a_standby_answers_503_with_the_leaders_name_and_term() -> Result<()> {
     let sidecar = Sidecar::showing(standby()).await?;
-    let answer = sidecar.client().await?.ask("GET", "/leader").await?;
+    let answer = sidecar.get("/leader").await?;
     assert_eq!(answer.status, 503);
     let body = answer.json();
     assert_eq!((&body["name"], &body["leading"], &body["state"]), (&OTHER.into(), &false.into(), &"standby".into()));
@@ -44,7 +44,7 @@ async fn an_answer_is_valid_until_the_lead_ends_or_the_validity_whichever_is_les
     let mut client = sidecar.client().await?;
     advance(LEAD.saturating_sub(Duration::from_micros(400_900)));
     for path in ["/leader", "/check?term=48300"] {
-        let answer = client.ask("GET", path).await?;
+        let answer = client.get(path).await?;
         assert_eq!((answer.status, &answer.json()["valid_for_ms"]), (200, &400.into()), "{path} rounds down");
     }
     Ok(())
@@ -54,10 +54,10 @@ async fn an_answer_is_valid_until_the_lead_ends_or_the_validity_whichever_is_les
 async fn a_lead_ends_on_time_although_the_view_is_outdated() -> Result<()> {
     let sidecar = Sidecar::showing(leading()).await?;
     let mut client = sidecar.client().await?;
-    assert_eq!(client.ask("GET", "/leader").await?.status, 200);
+    assert_eq!(client.get("/leader").await?.status, 200);
     advance(LEAD);
-    let answer = client.ask("GET", "/leader").await?;
-    assert_eq!((answer.status, client.ask("GET", "/check?term=48300").await?.status), (503, 412));
+    let answer = client.get("/leader").await?;
+    assert_eq!((answer.status, client.get("/check?term=48300").await?.status), (503, 412));
     let body = answer.json();
     assert_eq!(
         (&body["leading"], &body["state"], &body["valid_for_ms"]),
@@ -65,7 +65,7 @@ async fn a_lead_ends_on_time_although_the_view_is_outdated() -> Result<()> {
     );
     assert_eq!((&body["name"], &body["term"]), (&"".into(), &0.into()), "it does not name itself");
     assert_eq!(body["since"], "2026-11-22T07:00:12Z", "no leader since the lead ended");
-    let status = client.ask("GET", "/status").await?.json();
+    let status = client.get("/status").await?.json();
     assert_eq!((&status["leading"], &status["state"]), (&false.into(), &"jeopardy".into()));
     assert_eq!(status["not_leading"], "it held the lock, but could not renew in time");
     assert_eq!(status["not_leading_reason"], "jeopardy");
@@ -78,14 +78,14 @@ async fn a_lead_ends_when_the_boot_clock_stood_still() -> Result<()> {
     let mut view = leading();
     let mut client = sidecar.client().await?;
     sidecar.publish(view.clone());
-    assert_eq!(client.ask("GET", "/leader").await?.status, 200);
+    assert_eq!(client.get("/leader").await?.status, 200);
     // This renewal was sent at the same boot time, but when the wall clock was 4 s behind its present time.
     let lead = view.lead.as_mut().expect("the view of a leader has a lead");
     let mut sent = crate::sidecar::clock();
     sent.wall = bellwether::election::WallTime::from_unix_nanos(sent.wall.unix_nanos() - 4_000_000_000);
     lead.until = bellwether::election::Until::from_renewal(sent, LEAD, Duration::from_secs(3));
     sidecar.publish(view);
-    assert_eq!(client.ask("GET", "/leader").await?.status, 503);
+    assert_eq!(client.get("/leader").await?.status, 503);
     Ok(())
 }
 
@@ -99,7 +99,7 @@ async fn no_leader_and_no_etcd_are_distinguished() -> Result<()> {
         (StoreContact::Unreachable, "unreachable"),
     ] {
         sidecar.publish(View { contact: etcd, leader: None, ..standby() });
-        let answer = client.ask("GET", "/leader").await?;
+        let answer = client.get("/leader").await?;
         let body = answer.json();
         assert_eq!((answer.status, &body["name"], &body["etcd"]), (503, &"".into(), &word.into()));
         assert_eq!(answer.header("bellwether-term"), None);
@@ -115,10 +115,10 @@ async fn a_candidate_that_answers_503_is_not_named_as_the_leader() -> Result<()>
     let itself = KnownLeader { identity: Identity::new(ME), term: term(7) };
     for state in [PublicState::Starting, PublicState::Standby, PublicState::Jeopardy, PublicState::StandingDown] {
         sidecar.publish(View { state, leader: Some(itself.clone()), ..standby() });
-        let answer = client.ask("GET", "/leader").await?;
+        let answer = client.get("/leader").await?;
         assert_eq!((answer.status, &answer.json()["name"]), (503, &"".into()));
-        assert_eq!(client.ask("GET", "/").await?.json()["name"], "");
-        assert_eq!(client.ask("GET", "/status").await?.json()["name"], "");
+        assert_eq!(client.get("/").await?.json()["name"], "");
+        assert_eq!(client.get("/status").await?.json()["name"], "");
     }
     Ok(())
 }
@@ -137,7 +137,7 @@ async fn a_request_for_another_sidecar_gets_503() -> Result<()> {
         ("identity=web-1&identity=web-2", 503),
         ("identity=WEB-1", 503),
     ] {
-        let answer = client.ask("GET", &format!("/leader?{query}")).await?;
+        let answer = client.get(&format!("/leader?{query}")).await?;
         assert_eq!(answer.status, status, "{query}");
         let body = answer.json();
         assert_eq!(body["leading"], status == 200, "{query}");
@@ -152,7 +152,7 @@ async fn the_root_names_the_leader_and_is_never_503() -> Result<()> {
     let mut client = sidecar.client().await?;
     for (view, name) in [(starting(), ""), (standby(), OTHER), (leading(), ME), (jeopardy(), "")] {
         sidecar.publish(view);
-        let answer = client.ask("GET", "/").await?;
+        let answer = client.get("/").await?;
         assert_eq!((answer.status, answer.body), (200, format!("{{\"name\":\"{name}\"}}\n")));
     }
     Ok(())
@@ -166,7 +166,7 @@ async fn head_is_get_without_the_body() -> Result<()> {
     for view in [leading(), standby()] {
         sidecar.publish(view);
         for path in ["/leader", "/", "/status"] {
-            let get = client.ask("GET", path).await?;
+            let get = client.get(path).await?;
             let head = client.ask("HEAD", path).await?;
             assert_eq!(head.status, get.status);
             let without_date = |headers: &[(String, String)]| {
@@ -186,7 +186,7 @@ async fn head_is_get_without_the_body() -> Result<()> {
 async fn unknown_paths_and_wrong_methods_are_refused_in_json() -> Result<()> {
     let sidecar = Sidecar::start().await?;
     let mut client = sidecar.client().await?;
-    let answer = client.ask("GET", "/not-leader").await?;
+    let answer = client.get("/not-leader").await?;
     assert_eq!((answer.status, &answer.json()["error"]), (404, &"there is nothing at /not-leader".into()));
     let answer = client.ask("POST", "/leader").await?;
     assert_eq!((answer.status, answer.header("allow")), (405, Some("GET,HEAD")));

@@ -7,29 +7,28 @@ use bellwether::clock;
 use bellwether::http::{Limits, LocalApi};
 use bellwether::metrics::PushKind;
 
-use crate::client::{Answer, Client, get};
-use crate::sidecar::{LEAD, Options, Sidecar, advance, eventually, jeopardy, leading, standby};
-
-async fn now(sidecar: &Sidecar) -> Result<Answer> {
-    sidecar.client().await?.ask("GET", "/leader").await
-}
+use crate::client::{Client, get};
+use crate::sidecar::{LEAD, Sidecar, advance, eventually, jeopardy, leading, standby};
 
 /// The query of a long poll that waits for the next change.
 async fn next_change_query(sidecar: &Sidecar) -> Result<String> {
-    Ok(format!("wait=1m&seen={}", now(sidecar).await?.version()))
+    Ok(format!("wait=1m&seen={}", sidecar.get("/leader").await?.version()))
 }
 
 #[tokio::test]
 async fn a_change_answers_a_waiting_poll() -> Result<()> {
-    let sidecar = Sidecar::start().await?;
+    let sidecar = Sidecar::showing(standby()).await?;
     let mut client = sidecar.client().await?;
-    sidecar.publish(standby());
     for (view, status) in [(leading(), 200), (standby(), 503), (jeopardy(), 503)] {
         client.wait(&sidecar, "GET", &next_change_query(&sidecar).await?).await?;
         sidecar.publish(view);
         let answer = client.answer(false).await?;
         assert_eq!(answer.status, status);
-        assert_eq!(answer.body, now(&sidecar).await?.body, "a long poll and a normal request get the same answer");
+        assert_eq!(
+            answer.body,
+            sidecar.get("/leader").await?.body,
+            "a long poll and a normal request get the same answer"
+        );
         assert_eq!(answer.header("connection"), None, "the connection stays open");
     }
     assert_eq!(sidecar.open(PushKind::Polls), 0);
@@ -43,7 +42,7 @@ async fn a_head_request_waits_as_well() -> Result<()> {
     client.wait(&sidecar, "HEAD", &next_change_query(&sidecar).await?).await?;
     sidecar.publish(leading());
     assert_eq!(client.answer(true).await?.status, 200);
-    assert_eq!(client.ask("GET", "/leader").await?.status, 200);
+    assert_eq!(client.get("/leader").await?.status, 200);
     assert!(!client.has_more());
     Ok(())
 }
@@ -51,10 +50,10 @@ async fn a_head_request_waits_as_well() -> Result<()> {
 #[tokio::test]
 async fn a_poll_with_another_version_or_none_is_answered_at_once() -> Result<()> {
     let sidecar = Sidecar::showing(standby()).await?;
-    let before = now(&sidecar).await?.version();
+    let before = sidecar.get("/leader").await?.version();
     sidecar.publish(leading());
     let mut client = sidecar.client().await?;
-    let present = now(&sidecar).await?.version();
+    let present = sidecar.get("/leader").await?.version();
     // Much longer than the client waits for an answer.
     for query in [
         "wait=5m".to_owned(),
@@ -64,7 +63,7 @@ async fn a_poll_with_another_version_or_none_is_answered_at_once() -> Result<()>
         format!("seen={present}"),
         format!("wait=0s&seen={present}"),
     ] {
-        assert_eq!(client.ask("GET", &format!("/leader?{query}")).await?.status, 200, "{query}");
+        assert_eq!(client.get(&format!("/leader?{query}")).await?.status, 200, "{query}");
     }
     Ok(())
 }
@@ -72,7 +71,7 @@ async fn a_poll_with_another_version_or_none_is_answered_at_once() -> Result<()>
 #[tokio::test]
 async fn an_etag_in_quotes_is_accepted_as_a_version() -> Result<()> {
     let sidecar = Sidecar::showing(standby()).await?;
-    let answer = now(&sidecar).await?;
+    let answer = sidecar.get("/leader").await?;
     assert_eq!(answer.header("etag"), Some(answer.json()["version"].to_string().as_str()));
     let mut client = sidecar.client().await?;
     client.wait(&sidecar, "GET", &format!("wait=1m&seen=%22{}%22", answer.version())).await?;
@@ -84,7 +83,7 @@ async fn an_etag_in_quotes_is_accepted_as_a_version() -> Result<()> {
 #[tokio::test]
 async fn a_leader_never_answers_304() -> Result<()> {
     let sidecar = Sidecar::showing(leading()).await?;
-    let seen = format!("If-None-Match: \"{}\"", now(&sidecar).await?.version());
+    let seen = format!("If-None-Match: \"{}\"", sidecar.get("/leader").await?.version());
     let answer = sidecar.client().await?.ask_with("GET", "/leader", &["Host: localhost", &seen]).await?;
     assert_eq!(answer.status, 200);
     Ok(())
@@ -93,12 +92,11 @@ async fn a_leader_never_answers_304() -> Result<()> {
 #[tokio::test]
 async fn after_its_wait_a_poll_gets_the_current_answer() -> Result<()> {
     let limits = Limits { request: Duration::from_millis(100), ..LocalApi::LIMITS };
-    let sidecar = Sidecar::start_with(Options { limits, ..Options::default() }).await?;
-    sidecar.publish(leading());
-    let version = now(&sidecar).await?.version();
+    let sidecar = Sidecar::limited(leading(), limits).await?;
+    let version = sidecar.get("/leader").await?.version();
     let mut client = sidecar.client().await?;
     let asked = clock::now().boot;
-    let answer = client.ask("GET", &format!("/leader?wait=400ms&seen={version}")).await?;
+    let answer = client.get(&format!("/leader?wait=400ms&seen={version}")).await?;
     let waited = clock::now().boot.since(asked);
     assert!(waited >= Duration::from_millis(400), "answered after {waited:?}, before the wait was over");
     assert_eq!((answer.status, answer.version()), (200, version));
@@ -109,12 +107,12 @@ async fn after_its_wait_a_poll_gets_the_current_answer() -> Result<()> {
 async fn a_renewal_answers_no_waiting_poll() -> Result<()> {
     let sidecar = Sidecar::showing(leading()).await?;
     let mut client = sidecar.client().await?;
-    let before = now(&sidecar).await?.version();
+    let before = sidecar.get("/leader").await?.version();
     client.wait(&sidecar, "GET", &format!("wait=1m&seen={before}")).await?;
     for _ in 0..5 {
         advance(Duration::from_secs(5));
         sidecar.publish(leading());
-        assert_eq!(now(&sidecar).await?.version(), before);
+        assert_eq!(sidecar.get("/leader").await?.version(), before);
         assert_eq!(sidecar.open(PushKind::Polls), 1);
     }
     sidecar.publish(standby());
@@ -126,7 +124,7 @@ async fn a_renewal_answers_no_waiting_poll() -> Result<()> {
 async fn the_end_of_a_lead_answers_a_poll_although_the_driver_is_blocked() -> Result<()> {
     let sidecar = Sidecar::showing(leading()).await?;
     let mut client = sidecar.client().await?;
-    let before = now(&sidecar).await?.version();
+    let before = sidecar.get("/leader").await?.version();
     client.wait(&sidecar, "GET", &format!("wait=1m&seen={before}")).await?;
     advance(LEAD);
     let answer = client.answer(false).await?;
@@ -156,7 +154,7 @@ async fn a_poll_for_another_sidecar_gets_503_after_its_wait() -> Result<()> {
     client.wait(&sidecar, "GET", &format!("identity=web-2&{query}")).await?;
     sidecar.publish(leading());
     assert_eq!(client.answer(false).await?.status, 503);
-    assert_eq!(client.ask("GET", "/leader").await?.status, 200, "the identity applies to one request only");
+    assert_eq!(client.get("/leader").await?.status, 200, "the identity applies to one request only");
     Ok(())
 }
 
@@ -221,9 +219,9 @@ async fn a_connection_with_close_is_closed_after_its_wait() -> Result<()> {
 
 #[tokio::test]
 async fn a_version_of_an_earlier_process_is_not_current_even_with_the_same_view_and_clock() -> Result<()> {
-    let seen = now(&Sidecar::showing(leading()).await?).await?.version();
+    let seen = Sidecar::showing(leading()).await?.get("/leader").await?.version();
     let restarted = Sidecar::showing(leading()).await?;
-    let answer = restarted.client().await?.ask("GET", &format!("/leader?wait=5m&seen={seen}")).await?;
+    let answer = restarted.get(&format!("/leader?wait=5m&seen={seen}")).await?;
     assert_ne!(answer.version(), seen);
     Ok(())
 }
@@ -238,7 +236,7 @@ async fn an_invalid_wait_is_refused_with_a_valid_example() -> Result<()> {
         ("", "wait: \"\" is empty; write for example 15s"),
         ("5m1ms", "wait: \"5m1ms\" is longer than 5m"),
     ] {
-        let answer = client.ask("GET", &format!("/leader?seen=x&wait={wait}")).await?;
+        let answer = client.get(&format!("/leader?seen=x&wait={wait}")).await?;
         assert_eq!(answer.status, 400);
         assert_eq!(answer.json()["error"], format!("{why}; write it like ?wait=30s&seen=<version>"));
     }

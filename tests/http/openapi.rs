@@ -172,7 +172,7 @@ impl DocumentedAnswers {
         }
         self.document.check("GET", "/events", &open[0].answer());
         self.ask("GET", "/events", 503).await?;
-        let version = Client::tcp(self.sidecar.api).await?.ask("GET", "/leader").await?.version();
+        let version = self.sidecar.get("/leader").await?.version();
         self.ask_both(&format!("/leader?wait=1m&seen={version}"), 200).await
     }
 
@@ -208,8 +208,7 @@ impl DocumentedAnswers {
         }
         self.ask("POST", "/once/nightly", 400).await?;
         self.ask("POST", "/once/nightly/end", 400).await?;
-        let answer =
-            Client::tcp(self.sidecar.api).await?.ask_with("DELETE", "/once/Nightly", &["Host: localhost"]).await?;
+        let answer = self.sidecar.client().await?.ask("DELETE", "/once/Nightly").await?;
         assert_eq!(answer.status, 400);
         self.document.check("DELETE", "/once/nightly", &answer);
         Ok(())
@@ -239,7 +238,7 @@ impl DocumentedAnswers {
 async fn the_servers_give_every_documented_answer_and_no_other() -> Result<()> {
     let etcd = support::etcd::EtcdServer::start().await?;
     let options = Options { commands: 1, etcd: etcd.endpoints()[0].clone(), ..Options::default() };
-    let sidecar = Sidecar::start_with(options).await?;
+    let sidecar = Sidecar::start_with(starting(), options).await?;
     let mut provoked = DocumentedAnswers { sidecar, document: Document::read()? };
     provoked.ask_who_leads().await?;
     provoked.ask_for_changes().await?;

@@ -1,6 +1,6 @@
 //! Answers are promises. A voluntary release waits until they have expired.
 
-use std::io::{ErrorKind, Read, Write};
+use std::io::{ErrorKind, Write};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use bellwether::http::{Limits, LocalApi};
 #[cfg(feature = "sabotage")]
 use bellwether::protections::Protection;
 
-use crate::client::{Client, get, request};
+use crate::client::{Client, get, request, sent_so_far};
 use crate::sidecar::{LEAD, OTHER, Options, Sidecar, advance, leading, pause_after_readings, standby};
 
 /// Every kind of request whose answer can say that this replica leads.
@@ -33,10 +33,9 @@ fn names_this_replica(answer: &str) -> bool {
 
 /// A leader, and a client that has got one answer of it.
 async fn answered(compat: Option<Compat>, path: &str) -> Result<(Sidecar, Client)> {
-    let sidecar = Sidecar::start_with(Options { compat, ..Options::default() }).await?;
-    sidecar.publish(leading());
+    let sidecar = Sidecar::start_with(leading(), Options { compat, ..Options::default() }).await?;
     let mut client = sidecar.client().await?;
-    let answer = client.ask("GET", path).await?;
+    let answer = client.get(path).await?;
     assert!(answer.status == 200 && names_this_replica(&answer.body), "{compat:?} {path}: {answer:?}");
     Ok((sidecar, client))
 }
@@ -46,7 +45,7 @@ async fn the_release_waits_for_every_answer_of_a_leader_and_for_none_of_a_standb
     for (compat, path) in REQUESTS {
         let (sidecar, mut client) = answered(compat, path).await?;
         sidecar.assert_release_waits_a_second(&format!("{compat:?} {path}"));
-        assert!(client.ask("GET", path).await?.body.contains(OTHER), "{compat:?} {path}");
+        assert!(client.get(path).await?.body.contains(OTHER), "{compat:?} {path}");
         assert!(sidecar.is_settled(), "{compat:?} {path}");
     }
     Ok(())
@@ -57,18 +56,18 @@ async fn the_release_does_not_wait_for_answers_that_promise_nothing() -> Result<
     let sidecar = Sidecar::showing(leading()).await?;
     let mut client = sidecar.client().await?;
     for (path, status) in [("/leader?identity=web-2", 503), ("/check?term=48299", 412), ("/nothing", 404)] {
-        assert_eq!(client.ask("GET", path).await?.status, status);
+        assert_eq!(client.get(path).await?.status, status);
     }
-    assert_eq!(Client::tcp(sidecar.telemetry).await?.ask("GET", "/metrics").await?.status, 200);
+    assert_eq!(Client::tcp(sidecar.telemetry).await?.get("/metrics").await?.status, 200);
     assert!(sidecar.is_settled());
     Ok(())
 }
 
 #[tokio::test]
 async fn without_validity_there_is_nothing_to_wait_for_once_an_answer_has_left() -> Result<()> {
-    let sidecar = Sidecar::start_with(Options { answer_validity: Duration::ZERO, ..Options::default() }).await?;
-    sidecar.publish(leading());
-    let answer = sidecar.client().await?.ask("GET", "/leader").await?;
+    let sidecar =
+        Sidecar::start_with(leading(), Options { answer_validity: Duration::ZERO, ..Options::default() }).await?;
+    let answer = sidecar.get("/leader").await?;
     assert_eq!((answer.status, &answer.json()["valid_for_ms"]), (200, &0.into()));
     assert!(sidecar.is_settled());
     Ok(())
@@ -89,15 +88,6 @@ async fn fill(socket: &UnixStream) -> Result<()> {
     Ok(())
 }
 
-/// What has been written so far. The server cannot write more meanwhile, because it runs on this thread.
-fn read_written(mut socket: &UnixStream) -> Result<String> {
-    let mut written = Vec::new();
-    match socket.read_to_end(&mut written) {
-        Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(String::from_utf8_lossy(&written).into_owned()),
-        ended => anyhow::bail!("the connection is closed already: {ended:?}"),
-    }
-}
-
 /// The release waits for a client that does not read, but only until the drain timeout. What the client reads later
 /// does not say that this sidecar leads.
 #[tokio::test]
@@ -105,15 +95,14 @@ async fn an_answer_that_waits_for_a_slow_client_is_not_sent_after_the_lead() -> 
     // With these limits the server soon closes a connection on which it has nothing more to send.
     let soon = Duration::from_millis(500);
     let limits = Limits { head: soon, idle: soon, ..LocalApi::LIMITS };
-    let sidecar = Sidecar::start_with(Options { limits, ..Options::default() }).await?;
-    sidecar.publish(leading());
+    let sidecar = Sidecar::limited(leading(), limits).await?;
     let socket = UnixStream::connect(&sidecar.socket)?;
     socket.set_nonblocking(true)?;
     fill(&socket).await?;
     advance(Duration::from_secs(1));
     assert!(!sidecar.is_settled(), "an answer waits to be written");
     sidecar.publish(standby());
-    let before = read_written(&socket)?;
+    let before = sent_so_far(&socket)?;
     assert!(before.contains(r#""leading":true"#));
     let after = Client::unix_of(socket)?.until_closed().await?;
     assert!(!String::from_utf8_lossy(&after).contains(r#""leading":true"#));
@@ -124,7 +113,7 @@ async fn an_answer_that_waits_for_a_slow_client_is_not_sent_after_the_lead() -> 
 async fn answer_after_the_lead(compat: Option<Compat>, path: &str) -> Result<String> {
     let (_sidecar, mut client) = answered(compat, path).await?;
     advance(LEAD);
-    Ok(client.ask("GET", path).await?.body)
+    Ok(client.get(path).await?.body)
 }
 
 #[tokio::test]

@@ -22,9 +22,8 @@ async fn a_leader_resigns_on_request() -> Result<()> {
 
 #[tokio::test]
 async fn a_standby_cannot_resign() -> Result<()> {
-    let mut sidecar = Sidecar::start().await?;
+    let mut sidecar = Sidecar::showing(standby()).await?;
     let mut client = sidecar.client().await?;
-    sidecar.publish(standby());
     let answer = client.ask("POST", "/resign").await?;
     assert_eq!((answer.status, &answer.json()["error"]), (409, &"web-1 does not lead: web-0 holds the lock".into()));
     sidecar.publish(leading());
@@ -84,8 +83,7 @@ async fn the_unix_socket_needs_no_host() -> Result<()> {
 
 #[tokio::test]
 async fn a_busy_or_stopped_driver_is_503_with_retry_after() -> Result<()> {
-    let mut sidecar = Sidecar::start_with(Options { commands: 1, ..Options::default() }).await?;
-    sidecar.publish(leading());
+    let mut sidecar = Sidecar::start_with(leading(), Options { commands: 1, ..Options::default() }).await?;
     let mut client = sidecar.client().await?;
     assert_eq!(client.ask("POST", "/resign").await?.status, 202);
     let busy = client.ask("POST", "/resign").await?;

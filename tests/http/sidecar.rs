@@ -9,9 +9,9 @@ use std::time::Duration;
 use anyhow::{Context, Error, Result};
 use bellwether::config::{Compat, ElectionName, EtcdConfig, HttpConfig, HttpListen, LockConfig};
 use bellwether::election::{
-    Alarms, CallErrorKind, CandidateRecord, CandidateView, EndpointHealth, EndpointView, Epoch, Event, Identity,
-    Instant, KnownLeader, Lead, NotLeading, Operation, Participation, PodRevision, PublicState, Reading, RecentTerm,
-    Revision, StoreContact, Term, Timings, TimingsRequest, Until, View, WallTime,
+    CallErrorKind, CandidateRecord, CandidateView, EndpointHealth, EndpointView, Epoch, Event, Identity, Instant,
+    KnownLeader, Lead, NotLeading, Operation, Participation, PodRevision, PublicState, Reading, RecentTerm, Revision,
+    StoreContact, Term, Timings, TimingsRequest, Until, View, WallTime,
 };
 use bellwether::http::{Limits, LocalApi, Shared, SidecarInfo, Telemetry};
 use bellwether::jobs::Jobs;
@@ -21,7 +21,7 @@ use tempfile::TempDir;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use crate::client::Client;
+use crate::client::{Answer, Client};
 
 pub const ME: &str = "web-1";
 pub const OTHER: &str = "web-0";
@@ -113,17 +113,20 @@ pub struct Sidecar {
 
 impl Sidecar {
     pub async fn start() -> Result<Self> {
-        Self::start_with(Options::default()).await
+        Self::showing(starting()).await
     }
 
     /// Starts one with this view.
     pub async fn showing(view: View) -> Result<Self> {
-        let sidecar = Self::start().await?;
-        sidecar.publish(view);
-        Ok(sidecar)
+        Self::start_with(view, Options::default()).await
     }
 
-    pub async fn start_with(options: Options) -> Result<Self> {
+    /// Starts one with this view and these limits.
+    pub async fn limited(view: View, limits: Limits) -> Result<Self> {
+        Self::start_with(view, Options { limits, ..Options::default() }).await
+    }
+
+    pub async fn start_with(view: View, options: Options) -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let socket = folder.path().join("api.sock");
         let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
@@ -147,7 +150,7 @@ impl Sidecar {
             allow_remote_resign: false,
             compat: options.compat,
         };
-        let (view, seen) = watch::channel(Arc::new(starting()));
+        let (view, seen) = watch::channel(Arc::new(view));
         let (sender, commands) = mpsc::channel(options.commands);
         let metrics = Arc::new(Metrics::new("web", &about.timings, ApiServerUse::Label)?);
         let election = ElectionName { name: "web".into(), namespace: "default".into() };
@@ -197,6 +200,11 @@ impl Sidecar {
     pub async fn client(&self) -> Result<Client> {
         Client::tcp(self.api).await
     }
+
+    /// Sends one request on a new connection.
+    pub async fn get(&self, target: &str) -> Result<Answer> {
+        self.client().await?.get(target).await
+    }
 }
 
 pub fn term(token: i64) -> Term {
@@ -204,23 +212,7 @@ pub fn term(token: i64) -> Term {
 }
 
 pub fn starting() -> View {
-    View {
-        version: 0,
-        answer_version: 0,
-        state: PublicState::Starting,
-        lead: None,
-        leader: None,
-        epoch: Epoch(0),
-        since: WallTime::from_unix_nanos(WALL * 1_000_000_000),
-        contact: StoreContact::Connecting,
-        not_leading: Some(NotLeading::Starting),
-        candidates: Vec::new(),
-        candidates_total: Some(0),
-        recent_terms: Vec::new(),
-        endpoints: Vec::new(),
-        jeopardy_episodes: 0,
-        alarms: Alarms::default(),
-    }
+    View::starting(Epoch(0), WallTime::from_unix_nanos(WALL * 1_000_000_000))
 }
 
 /// The other sidecar leads, and everything that `/status` can report has a value.
@@ -251,7 +243,6 @@ pub fn standby() -> View {
             EndpointView { health: failing, version: None },
         ],
         jeopardy_episodes: 3,
-        alarms: Alarms::default(),
         ..starting()
     }
 }

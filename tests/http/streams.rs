@@ -7,17 +7,12 @@ use bellwether::http::{Limits, LocalApi, PUSH_PLACES_MAX};
 use bellwether::metrics::PushKind;
 
 use crate::client::{Client, Events, get};
-use crate::sidecar::{Options, Sidecar, advance, eventually, leading, standby};
+use crate::sidecar::{Sidecar, advance, eventually, leading, standby};
 
 /// Few connections, and none is closed because it is slow. So a poll that has to wait for other clients gets no answer.
 const FEW_CONNECTIONS: Limits =
     Limits { connections: 4, head: HOUR, request: HOUR, idle: HOUR, stall: HOUR, ..LocalApi::LIMITS };
 const HOUR: Duration = Duration::from_hours(1);
-
-async fn assert_answered(client: &mut Client, status: u16) -> Result<()> {
-    assert_eq!(client.ask("GET", "/leader").await?.status, status);
-    Ok(())
-}
 
 async fn wait_for_streams(sidecar: &Sidecar, count: usize) -> Result<()> {
     eventually("the number of streams", || usize::try_from(sidecar.open(PushKind::Events)) == Ok(count)).await
@@ -44,16 +39,16 @@ async fn open_all_streams(sidecar: &Sidecar) -> Result<(Vec<Client>, Vec<Events>
 /// One test for both claims, because it takes seconds to open the streams.
 #[tokio::test]
 async fn a_thousand_streams_delay_no_poll_and_one_more_is_refused_until_another_ends() -> Result<()> {
-    let sidecar = Sidecar::start_with(Options { limits: FEW_CONNECTIONS, ..Options::default() }).await?;
+    let sidecar = Sidecar::limited(standby(), FEW_CONNECTIONS).await?;
     let mut polling = sidecar.client().await?;
-    assert_answered(&mut polling, 503).await?;
+    polling.assert_answered(503).await?;
     let (_never_reading, mut reading) = open_all_streams(&sidecar).await?;
     for round in 0..10 {
         sidecar.publish(leading());
-        assert_answered(&mut polling, 200).await?;
+        polling.assert_answered(200).await?;
         sidecar.publish(standby());
-        assert_answered(&mut polling, 503).await?;
-        assert_answered(&mut sidecar.client().await?, 503).await?;
+        polling.assert_answered(503).await?;
+        sidecar.client().await?.assert_answered(503).await?;
         // A release waits for the promise of one second, and for nothing else.
         advance(Duration::from_secs(1));
         assert!(sidecar.is_settled(), "round {round}");
@@ -63,12 +58,12 @@ async fn a_thousand_streams_delay_no_poll_and_one_more_is_refused_until_another_
     }
 
     sidecar.publish(leading());
-    let refused = polling.ask("GET", "/events").await?;
+    let refused = polling.get("/events").await?;
     assert_eq!((refused.status, refused.header("retry-after")), (503, Some("5")));
     // A long poll for which there is no place gets the current answer at once. A 503 would tell a leader that it does
     // not lead.
-    let version = polling.ask("GET", "/leader").await?.version();
-    let at_once = polling.ask("GET", &format!("/leader?wait=1m&seen={version}")).await?;
+    let version = polling.get("/leader").await?.version();
+    let at_once = polling.get(&format!("/leader?wait=1m&seen={version}")).await?;
     assert_eq!((at_once.status, at_once.header("retry-after")), (200, Some("1")));
     reading.pop();
     wait_for_streams(&sidecar, PUSH_PLACES_MAX - 1).await?;
@@ -77,16 +72,15 @@ async fn a_thousand_streams_delay_no_poll_and_one_more_is_refused_until_another_
 
 #[tokio::test]
 async fn polls_that_are_answered_at_the_same_time_do_not_delay_others() -> Result<()> {
-    let sidecar = Sidecar::start_with(Options { limits: FEW_CONNECTIONS, ..Options::default() }).await?;
-    sidecar.publish(standby());
+    let sidecar = Sidecar::limited(standby(), FEW_CONNECTIONS).await?;
     let mut ordinary = Vec::new();
     for _ in 0..3 {
         let mut client = sidecar.client().await?;
-        assert_answered(&mut client, 503).await?;
+        client.assert_answered(503).await?;
         ordinary.push(client);
     }
     let mut waiting = Vec::new();
-    let query = format!("wait=1m&seen={}", ordinary[0].ask("GET", "/leader").await?.version());
+    let query = format!("wait=1m&seen={}", ordinary[0].get("/leader").await?.version());
     for _ in 0..200 {
         let mut client = sidecar.client().await?;
         client.wait(&sidecar, "GET", &query).await?;
@@ -101,7 +95,7 @@ async fn polls_that_are_answered_at_the_same_time_do_not_delay_others() -> Resul
     }
     assert_eq!(stay, 1, "one connection stays open, and the others are closed after their answer");
     for client in &mut ordinary {
-        assert_answered(client, 200).await?;
+        client.assert_answered(200).await?;
     }
     eventually("their places are free", || sidecar.open(PushKind::Polls) == 0).await
 }

@@ -11,7 +11,7 @@ use crate::client::Client;
 use crate::sidecar::{LEAD, Sidecar, advance, jeopardy, leading, standby};
 
 async fn scrape(sidecar: &Sidecar) -> Result<String> {
-    let answer = Client::tcp(sidecar.telemetry).await?.ask("GET", "/metrics").await?;
+    let answer = Client::tcp(sidecar.telemetry).await?.get("/metrics").await?;
     assert_eq!(answer.status, 200);
     Ok(answer.body)
 }
@@ -25,14 +25,14 @@ fn value(text: &str, series: &str) -> Option<f64> {
 async fn it_is_alive_as_long_as_the_driver_runs() -> Result<()> {
     let sidecar = Sidecar::start().await?;
     let mut client = Client::tcp(sidecar.telemetry).await?;
-    assert_eq!(client.ask("GET", "/livez").await?.status, 200);
+    assert_eq!(client.get("/livez").await?.status, 200);
     advance(Duration::from_secs(10));
-    assert_eq!(client.ask("GET", "/livez").await?.status, 200);
+    assert_eq!(client.get("/livez").await?.status, 200);
     advance(Duration::from_millis(1500));
-    let stuck = client.ask("GET", "/livez").await?;
+    let stuck = client.get("/livez").await?;
     assert_eq!((stuck.status, &stuck.json()["error"]), (503, &"the main loop has been stuck for 11 s".into()));
     sidecar.shared.heartbeat();
-    assert_eq!(client.ask("GET", "/livez").await?.status, 200);
+    assert_eq!(client.get("/livez").await?.status, 200);
     Ok(())
 }
 
@@ -40,11 +40,11 @@ async fn it_is_alive_as_long_as_the_driver_runs() -> Result<()> {
 async fn once_ready_it_stays_ready_whatever_the_election_does() -> Result<()> {
     let sidecar = Sidecar::start().await?;
     let mut client = Client::tcp(sidecar.telemetry).await?;
-    assert_eq!(client.ask("GET", "/readyz").await?.status, 503);
+    assert_eq!(client.get("/readyz").await?.status, 503);
     sidecar.shared.ready();
     for view in [standby(), leading(), jeopardy()] {
         sidecar.publish(view);
-        assert_eq!(client.ask("GET", "/readyz").await?.status, 200);
+        assert_eq!(client.get("/readyz").await?.status, 200);
     }
     Ok(())
 }
@@ -53,11 +53,11 @@ async fn once_ready_it_stays_ready_whatever_the_election_does() -> Result<()> {
 async fn the_telemetry_listener_does_not_serve_the_local_api() -> Result<()> {
     let sidecar = Sidecar::showing(leading()).await?;
     let mut client = Client::tcp(sidecar.telemetry).await?;
-    assert_eq!(client.ask("GET", "/leader").await?.status, 404);
+    assert_eq!(client.get("/leader").await?.status, 404);
     assert_eq!(client.ask("POST", "/resign").await?.status, 404);
     let wrong = client.ask("POST", "/metrics").await?;
     assert_eq!((wrong.status, wrong.header("allow")), (405, Some("GET,HEAD")));
-    assert_eq!(sidecar.client().await?.ask("GET", "/metrics").await?.status, 404);
+    assert_eq!(sidecar.get("/metrics").await?.status, 404);
     Ok(())
 }
 
@@ -159,7 +159,7 @@ async fn clients_cannot_make_new_series() -> Result<()> {
     let before = scrape(&sidecar).await?.lines().count();
     let mut client = sidecar.client().await?;
     for n in 0..50 {
-        client.ask("GET", &format!("/{n}")).await?;
+        client.get(&format!("/{n}")).await?;
     }
     let text = scrape(&sidecar).await?;
     // The first scrape could not show its own 200, but the series for it existed already.

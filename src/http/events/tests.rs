@@ -13,11 +13,9 @@ use super::*;
 use crate::clock;
 use crate::config::{ElectionName, EtcdConfig, LockConfig};
 use crate::election::{
-    Alarms, Epoch, Identity, Lead, Participation, PublicState, Revision, StoreContact, Timings, TimingsRequest, Until,
-    View,
+    Epoch, Identity, Lead, Participation, PublicState, Revision, Timings, TimingsRequest, Until, View,
 };
 use crate::http::connection::{Connection, OrdinaryConnections, Peer};
-use crate::http::listener::Stream;
 use crate::http::{LocalApi, SidecarInfo};
 use crate::jobs::Jobs;
 use crate::metrics::{ApiServerUse, Metrics};
@@ -35,21 +33,10 @@ fn test_view(leads: bool) -> Arc<View> {
     let term = Term { epoch: Epoch(0), token: Revision(7) };
     let until = Until::from_renewal(now, Duration::from_mins(1), Duration::from_secs(3));
     Arc::new(View {
-        version: 0,
         answer_version: u64::from(!leads),
         state: if leads { PublicState::Leading } else { PublicState::Standby },
         lead: leads.then_some(Lead { term, until }),
-        leader: None,
-        epoch: Epoch(0),
-        since: now.wall,
-        contact: StoreContact::Connected,
-        not_leading: None,
-        candidates: Vec::new(),
-        candidates_total: Some(0),
-        recent_terms: Vec::new(),
-        endpoints: Vec::new(),
-        jeopardy_episodes: 0,
-        alarms: Alarms::default(),
+        ..View::starting(term.epoch, now.wall)
     })
 }
 
@@ -84,7 +71,6 @@ impl PartlySentEvent {
         }
         let socket = UnixStream::from_std(socket).expect("the test runs in a runtime");
         socket.writable().await.expect("an empty socket has room");
-        let stream = Stream::Unix(socket);
         let place = OrdinaryConnections::default().take();
         let connection = Connection::new(Peer::Unix, Arc::clone(&shared), LocalApi::LIMITS, place);
         let events = Events {
@@ -97,7 +83,7 @@ impl PartlySentEvent {
             head_sent: false,
             outgoing: None,
         };
-        let mut half = Self { events, io: WatchedStream::new(stream, connection), client, view };
+        let mut half = Self { events, io: WatchedStream::new(Box::new(socket), connection), client, view };
         assert!(half.write().is_pending());
         assert!(half.events.outgoing.as_ref().is_some_and(|outgoing| outgoing.sent > 0), "part of the event was sent");
         half

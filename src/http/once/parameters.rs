@@ -40,7 +40,7 @@ struct Parameters {
 
 impl Parameters {
     fn of(uri: &Uri, names: &[&str], example: &'static str) -> Result<Self, Refusal> {
-        let pairs = query_pairs(uri, example)?;
+        let pairs: Vec<_> = query_pairs(uri).collect();
         if let Some((name, _)) = pairs.iter().find(|(name, _)| !names.contains(&name.as_str())) {
             let (name, names) = (truncated(name), names.join(", "));
             return Err(bad_request(format!("{name:?} is not a parameter of this call; the parameters are {names}")));
