@@ -7,7 +7,7 @@ use std::path::Path;
 use tokio::net::{TcpStream, UnixStream};
 use tokio::task::JoinSet;
 
-use super::probe_failure::ProbeFailure;
+use super::probe_failure::{ProbeFailure, ensure_none_hangs};
 use crate::config::HostPort;
 
 /// Looks up host names, one at a time. A name server that does not answer blocks a thread for longer than a probe
@@ -19,10 +19,7 @@ pub(super) struct NameResolver {
 
 impl NameResolver {
     async fn look_up(&mut self, host: &HostPort) -> Result<Vec<SocketAddr>, ProbeFailure> {
-        while self.lookups.try_join_next().is_some() {}
-        if !self.lookups.is_empty() {
-            return Err(ProbeFailure::Hanging);
-        }
+        ensure_none_hangs(&mut self.lookups)?;
         let HostPort { host, port } = host.clone();
         self.lookups.spawn(async move { Ok(tokio::net::lookup_host((host, port)).await?.collect()) });
         let looked_up = self.lookups.join_next().await.expect("it was begun just now");
@@ -65,13 +62,6 @@ fn is_missing(error: &io::Error) -> bool {
 /// # Errors
 /// [`ProbeFailure::NotRunning`] only if there is no socket, or no process listens on it.
 pub(super) async fn connect_unix(socket: &Path) -> Result<UnixStream, ProbeFailure> {
-    UnixStream::connect(socket).await.map_err(|error| {
-        let text = format!("cannot connect to {}: {error}", socket.display());
-        if means_not_running(&error) { ProbeFailure::NotRunning(text) } else { ProbeFailure::Unhealthy(text) }
-    })
-}
-
-/// Whether the error says that the path does not exist, or that no process listens on the socket.
-pub(super) fn means_not_running(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory | io::ErrorKind::ConnectionRefused)
+    let failure = |error| ProbeFailure::of_path(&error, format!("cannot connect to {}: {error}", socket.display()));
+    UnixStream::connect(socket).await.map_err(failure)
 }

@@ -13,7 +13,7 @@ use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::Pid;
 use tokio::task::JoinSet;
 
-use super::probe_failure::ProbeFailure;
+use super::probe_failure::{ProbeFailure, ensure_none_hangs};
 use crate::config::{PASSWORD_VARIABLE, SHELL};
 
 /// Runs one command at a time. If a command hangs in the kernel, so that it cannot even be killed, no other one is
@@ -30,10 +30,7 @@ impl CommandRunner {
     /// [`ProbeFailure::NotRunning`] if it ended in any other way. The command is all that is known of the application, so
     /// nothing more can be said.
     pub(super) async fn run(&mut self, command: &str) -> Result<(), ProbeFailure> {
-        while self.runs.try_join_next().is_some() {}
-        if !self.runs.is_empty() {
-            return Err(ProbeFailure::Hanging);
-        }
+        ensure_none_hangs(&mut self.runs)?;
         let group = Arc::new(
             ProcessGroup::start(command)
                 .map_err(|error| ProbeFailure::Unhealthy(format!("{SHELL} cannot be started: {error}")))?,
@@ -164,17 +161,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_command_leaves_behind_is_killed() {
-        let folder = TempDir::new().expect("a temporary folder");
-        let file = folder.path().join("pid");
-        let mut commands = CommandRunner::default();
-        let command = format!("sleep 60 & echo $! > {}", file.display());
-        assert_eq!(commands.run(&command).await, Ok(()));
-        is_dead(written(&file).await).await;
-    }
-
-    #[tokio::test]
-    async fn orphans_of_a_command_are_reaped() {
+    async fn what_a_command_leaves_behind_is_killed_and_reaped() {
         // Makes this process inherit orphans, as the first process of a container does. Orphans of other tests that are
         // still alive are reaped at the end of this process.
         nix::sys::prctl::set_child_subreaper(true).expect("the kernel supports subreapers");
@@ -182,7 +169,7 @@ mod tests {
         let file = folder.path().join("pid");
         let mut commands = CommandRunner::default();
         let command = format!("sleep 60 & echo $! > {}", file.display());
-        assert_eq!(commands.run(&command).await, Ok(()));
+        assert_eq!(timeout(PATIENCE, commands.run(&command)).await, Ok(Ok(())), "it does not wait for the orphan");
         let orphan = written(&file).await;
         assert!(!Path::new(&format!("/proc/{orphan}")).exists(), "the process was reaped, so it is not a zombie");
     }

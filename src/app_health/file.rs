@@ -7,8 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::task::JoinSet;
 
-use super::connect::means_not_running;
-use super::probe_failure::ProbeFailure;
+use super::probe_failure::{ProbeFailure, ensure_none_hangs};
 use crate::clock;
 use crate::config::HumanDuration;
 use crate::election::WallTime;
@@ -25,18 +24,13 @@ impl FileChecks {
     /// # Errors
     /// [`ProbeFailure::NotRunning`] only if the file does not exist.
     pub(super) async fn check(&mut self, path: &Path, max_age: Option<Duration>) -> Result<(), ProbeFailure> {
-        while self.checks.try_join_next().is_some() {}
-        if !self.checks.is_empty() {
-            return Err(ProbeFailure::Hanging);
-        }
+        ensure_none_hangs(&mut self.checks)?;
         let file = path.to_owned();
         self.checks.spawn_blocking(move || std::fs::metadata(file));
         let looked = self.checks.join_next().await.expect("it was begun just now");
         let metadata = looked.map_err(|error| ProbeFailure::Unhealthy(format!("the file check failed: {error}")))?;
-        let metadata = metadata.map_err(|error| {
-            let text = format!("{}: {error}", path.display());
-            if means_not_running(&error) { ProbeFailure::NotRunning(text) } else { ProbeFailure::Unhealthy(text) }
-        })?;
+        let metadata =
+            metadata.map_err(|error| ProbeFailure::of_path(&error, format!("{}: {error}", path.display())))?;
         if !metadata.is_file() {
             return Err(ProbeFailure::Unhealthy(format!("{} is not a regular file", path.display())));
         }

@@ -77,16 +77,11 @@ pub enum AppHealthError {
 
 /// The task that checks the application's health, if there is one.
 #[derive(Debug)]
-pub enum AppProbes {
-    /// The application's health is not checked.
-    Off,
-    /// It is checked.
-    On(HealthTask),
-}
+pub struct AppProbes(Option<HealthTask>);
 
 /// The task, and the channels to and from it.
 #[derive(Debug)]
-pub struct HealthTask {
+struct HealthTask {
     stopping: watch::Sender<Option<StopReason>>,
     reports: mpsc::Receiver<AppHealthReport>,
     tasks: JoinSet<()>,
@@ -96,7 +91,7 @@ impl AppProbes {
     /// Starts the first check at once. Needs a Tokio runtime.
     #[must_use]
     pub fn start(config: Option<&AppHealthConfig>) -> Self {
-        config.map_or(Self::Off, |config| Self::On(HealthTask::start(config)))
+        Self(config.map(HealthTask::start))
     }
 
     /// The next report. Cancel-safe.
@@ -104,22 +99,21 @@ impl AppProbes {
     /// # Errors
     /// When the task has died.
     pub async fn next_report(&mut self) -> Result<AppHealthReport, AppHealthError> {
-        match self {
-            Self::Off => std::future::pending().await,
-            Self::On(running) => running.next_report().await,
+        let Some(HealthTask { reports, tasks, .. }) = &mut self.0 else { return std::future::pending().await };
+        tokio::select! {
+            Some(report) = reports.recv() => Ok(report),
+            Some(ended) = tasks.join_next() => ended.map_err(AppHealthError::from).and(Err(AppHealthError::TaskEnded)),
+            else => Err(AppHealthError::TaskEnded),
         }
     }
 
     /// Says that this process stops. From now on the task only checks whether the application has ended, but more
     /// often. Never waits. Only the first reason counts.
     pub fn stopping(&self, why: StopReason) {
-        match self {
-            Self::Off => {}
-            Self::On(running) => drop(running.stopping.send_if_modified(|stopping| {
-                let is_first = stopping.is_none();
-                stopping.get_or_insert(why);
-                is_first
-            })),
+        if let Some(running) = &self.0
+            && running.stopping.borrow().is_none()
+        {
+            running.stopping.send_replace(Some(why));
         }
     }
 }
@@ -134,14 +128,6 @@ impl HealthTask {
             AppHealthConfig::Pod(config) => tasks.spawn(pod::check_health(config, told_to_stop, to_driver)),
         };
         Self { stopping, reports, tasks }
-    }
-
-    async fn next_report(&mut self) -> Result<AppHealthReport, AppHealthError> {
-        tokio::select! {
-            Some(report) = self.reports.recv() => Ok(report),
-            Some(ended) = self.tasks.join_next() => ended.map_err(AppHealthError::from).and(Err(AppHealthError::TaskEnded)),
-            else => Err(AppHealthError::TaskEnded),
-        }
     }
 }
 
@@ -176,13 +162,10 @@ async fn judge(config: &ProbeConfig, prober: &mut Prober, reports: &mpsc::Sender
         if let Some(judgement) =
             health_tracker.record_answer(ended, answer.is_ok() || Protection::NO_HEALTH_GATE.is_off())
         {
-            match (judgement, &answer) {
-                (AppHealth::Unhealthy, Err(failure)) => {
-                    warn!(probe = %config.target, "the application is unhealthy: {failure}");
-                }
-                (AppHealth::Unhealthy | AppHealth::NotStarted | AppHealth::Healthy, Ok(()) | Err(_)) => {
-                    info!(probe = %config.target, "the application is healthy");
-                }
+            if let (AppHealth::Unhealthy, Err(failure)) = (judgement, &answer) {
+                warn!(probe = %config.target, "the application is unhealthy: {failure}");
+            } else {
+                info!(probe = %config.target, "the application is healthy");
             }
             if reports.send(AppHealthReport::Health(judgement)).await.is_err() {
                 return;

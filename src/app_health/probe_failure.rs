@@ -1,8 +1,10 @@
 //! The result of one probe.
 
+use std::io;
 use std::time::Duration;
 
 use thiserror::Error;
+use tokio::task::JoinSet;
 
 use crate::config::HumanDuration;
 
@@ -25,6 +27,14 @@ pub(super) enum ProbeFailure {
 }
 
 impl ProbeFailure {
+    /// The failure of a file or a unix socket. The application does not run if the path does not exist, or if no
+    /// process listens on the socket.
+    pub(super) fn of_path(error: &io::Error, text: String) -> Self {
+        use io::ErrorKind::{ConnectionRefused, NotADirectory, NotFound};
+        let is_absent = matches!(error.kind(), NotFound | NotADirectory | ConnectionRefused);
+        if is_absent { Self::NotRunning(text) } else { Self::Unhealthy(text) }
+    }
+
     /// Whether it shows that the application does not run any more.
     pub(super) const fn is_not_running(&self) -> bool {
         match self {
@@ -32,4 +42,10 @@ impl ProbeFailure {
             Self::Unhealthy(_) | Self::TimedOut(_) | Self::Hanging => false,
         }
     }
+}
+
+/// Fails if a task of an earlier probe has not ended. A cancelled probe cannot end a call that blocks.
+pub(super) fn ensure_none_hangs<T: 'static>(tasks: &mut JoinSet<T>) -> Result<(), ProbeFailure> {
+    while tasks.try_join_next().is_some() {}
+    if tasks.is_empty() { Ok(()) } else { Err(ProbeFailure::Hanging) }
 }

@@ -221,8 +221,7 @@ async fn the_end_is_reported_at_once_even_during_a_slow_probe() {
 #[tokio::test]
 async fn the_end_of_its_task_is_an_error() {
     let mut app = App::new();
-    let AppProbes::On(running) = &mut app.probes else { unreachable!("it has a target") };
-    running.tasks.abort_all();
+    app.probes.0.as_mut().expect("it has a target").tasks.abort_all();
     let ended = timeout(PATIENCE, app.probes.next_report()).await.expect("the report arrives in time");
     assert!(matches!(ended, Err(AppHealthError::TaskDied(_))), "{ended:?}");
 }

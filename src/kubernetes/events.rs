@@ -6,7 +6,6 @@ use std::collections::VecDeque;
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::api::events::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
-use k8s_openapi::jiff::Timestamp;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
@@ -15,6 +14,7 @@ use super::pod::PodMetadata;
 use super::pods::Pods;
 use crate::clock;
 use crate::election::{Identity, Role, Term, WallTime};
+use crate::timestamps::timestamp;
 
 /// How many events wait for the API server: enough for a few changes of leader during an outage. Later ones are
 /// dropped, because the log says more about such an outage.
@@ -31,7 +31,6 @@ const NAME_BYTES_MAX: usize = 253 - 17;
 /// An event that is not sent yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct PendingEvent {
-    action: &'static str,
     note: String,
     at: WallTime,
 }
@@ -62,17 +61,17 @@ impl EventRecorder {
             return;
         }
         if before.is_some() {
-            self.add_event("Lead", "stopped leading");
+            self.add_event("stopped leading");
         }
         if leads.is_some() {
-            self.add_event("Lead", "became leader");
+            self.add_event("became leader");
         }
     }
 
-    fn add_event(&mut self, action: &'static str, what: &str) {
+    fn add_event(&mut self, what: &str) {
         if self.waiting.len() < WAITING_MAX {
             let note = format!("{} {what}", self.identity);
-            self.waiting.push_back(PendingEvent { action, note, at: clock::now().wall });
+            self.waiting.push_back(PendingEvent { note, at: clock::now().wall });
         }
     }
 
@@ -127,8 +126,8 @@ fn event(pending_event: &PendingEvent, identity: &Identity, pod: &PodMetadata, n
             namespace: Some(namespace.to_owned()),
             ..ObjectMeta::default()
         },
-        action: Some(pending_event.action.into()),
-        event_time: Some(MicroTime(Timestamp::from_nanosecond(at.into()).unwrap_or(Timestamp::UNIX_EPOCH))),
+        action: Some("Lead".into()),
+        event_time: Some(MicroTime(timestamp(pending_event.at))),
         note: Some(pending_event.note.clone()),
         reason: Some("LeaderElection".into()),
         regarding: Some(ObjectReference {

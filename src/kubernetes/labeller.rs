@@ -49,7 +49,7 @@ pub(super) async fn run(mut labeller: Labeller, mut wanted: PublicationReceiver)
             () = labeller.keep(&publication) => {}
         }
     }
-    labeller.finish();
+    labeller.send_pending_events();
 }
 
 /// The publication to carry out now. `None` when there will be no more.
@@ -310,7 +310,7 @@ impl Labeller {
                 LabelPlan::Newer(seen) => {
                     if let Role::Leader { term: mine, .. } = publication.role {
                         let pod = pod.name.clone();
-                        self.reports.send(KubernetesReport::Newer { pod, seen: seen.term(), mine }).await;
+                        self.reports.send(KubernetesReport::Newer { pod, seen, mine }).await;
                     }
                     return Ok(LabelResult { is_correct: false, repaired: false });
                 }
@@ -387,11 +387,6 @@ impl Labeller {
         if let Some(own) = self.own.as_ref().filter(|own| self.uid.as_ref() == Some(&own.pod.uid)) {
             self.event_recorder.send_pending(&own.pod, self.pods.namespace());
         }
-    }
-
-    /// Hands over the remaining events.
-    fn finish(mut self) {
-        self.send_pending_events();
     }
 }
 

@@ -67,16 +67,11 @@ pub enum KubernetesError {
 
 /// The tasks that label this candidate's pod, if it is labelled.
 #[derive(Debug)]
-pub enum PodLabel {
-    /// The pod is not labelled.
-    Off,
-    /// The pod is labelled.
-    On(LabelTasks),
-}
+pub struct PodLabel(Option<LabelTasks>);
 
 /// The tasks, with the channels to and from them.
 #[derive(Debug)]
-pub struct LabelTasks {
+struct LabelTasks {
     wanted: watch::Sender<Option<Publication>>,
     reports: mpsc::Receiver<KubernetesReport>,
     tasks: JoinSet<()>,
@@ -87,22 +82,21 @@ impl PodLabel {
     #[must_use]
     pub fn start(config: &PodLabelConfig, identity: &Identity) -> Self {
         match config {
-            PodLabelConfig::Off(_) => Self::Off,
-            PodLabelConfig::On(config) => Self::On(LabelTasks::start(config, identity)),
+            PodLabelConfig::Off(_) => Self(None),
+            PodLabelConfig::On(config) => Self(Some(LabelTasks::start(config, identity))),
         }
     }
 
     /// Whether the pod is labelled.
     #[must_use]
     pub const fn is_on(&self) -> bool {
-        matches!(self, Self::On(_))
+        self.0.is_some()
     }
 
     /// Makes the pod show this publication instead of the one before. Never waits.
     pub fn publish(&self, publication: Publication) {
-        match self {
-            Self::Off => {}
-            Self::On(running) => drop(running.wanted.send_replace(Some(publication))),
+        if let Some(running) = &self.0 {
+            running.wanted.send_replace(Some(publication));
         }
     }
 
@@ -111,15 +105,17 @@ impl PodLabel {
     /// # Errors
     /// When a task has died.
     pub async fn next_report(&mut self) -> Result<KubernetesReport, KubernetesError> {
-        match self {
-            Self::Off => std::future::pending().await,
-            Self::On(running) => running.next_report().await,
+        let Some(LabelTasks { reports, tasks, .. }) = &mut self.0 else { return std::future::pending().await };
+        tokio::select! {
+            Some(report) = reports.recv() => Ok(report),
+            Some(ended) = tasks.join_next() => ended.map_err(KubernetesError::from).and(Err(KubernetesError::TaskEnded)),
+            else => Err(KubernetesError::TaskEnded),
         }
     }
 
     /// Ends the tasks. Waits a moment for the last event.
     pub async fn finish(self) {
-        let Self::On(LabelTasks { wanted, mut reports, mut tasks }) = self else { return };
+        let Some(LabelTasks { wanted, mut reports, mut tasks }) = self.0 else { return };
         drop(wanted);
         reports.close();
         timeout(FINISH_TIMEOUT, async { while tasks.join_next().await.is_some() {} }).await.ok();
@@ -136,13 +132,5 @@ impl LabelTasks {
         tasks.spawn(labeller::run(Labeller::new(pods(), to_driver.clone(), event_recorder), publications));
         tasks.spawn(events::post(pods(), events));
         Self { wanted, reports, tasks }
-    }
-
-    async fn next_report(&mut self) -> Result<KubernetesReport, KubernetesError> {
-        tokio::select! {
-            Some(report) = self.reports.recv() => Ok(report),
-            Some(ended) = self.tasks.join_next() => ended.map_err(KubernetesError::from).and(Err(KubernetesError::TaskEnded)),
-            else => Err(KubernetesError::TaskEnded),
-        }
     }
 }

@@ -142,14 +142,12 @@ impl OtherPods {
             }
         }
         // A list without a watch is from an earlier round, so this lists again.
-        if !matches!(self.watch_state, Some(WatchState::Open(_))) {
-            let listed = pods.list(Selection::Others).await?;
-            self.contested.clear();
-            for pod in listed.pods {
-                self.take(Some(ObjectChange::Updated(pod)), &me);
-            }
-            self.watch_state = Some(WatchState::NotOpen(listed.version));
+        let listed = pods.list(Selection::Others).await?;
+        self.contested.clear();
+        for pod in listed.pods {
+            self.take(Some(ObjectChange::Updated(pod)), &me);
         }
+        self.watch_state = Some(WatchState::NotOpen(listed.version));
         Ok(())
     }
 
@@ -177,9 +175,7 @@ impl OtherPods {
             let patch = match pod.strip(term, pods.labels()) {
                 LabelPlan::Leave | LabelPlan::Foreign(_) => return Ok(Stripped::Done { led: false }),
                 LabelPlan::Newer(seen) => {
-                    self.reports
-                        .send(KubernetesReport::Newer { pod: pod.name.clone(), seen: seen.term(), mine: term })
-                        .await;
+                    self.reports.send(KubernetesReport::Newer { pod: pod.name.clone(), seen, mine: term }).await;
                     let leads = pod.leads(pods.labels());
                     return Ok(if leads { Stripped::Contested } else { Stripped::Done { led: false } });
                 }
@@ -275,11 +271,10 @@ impl OtherPods {
     pub(super) async fn wait_for_change(&mut self, me: &str) -> bool {
         loop {
             let Some(WatchState::Open(watch)) = &mut self.watch_state else {
-                return if self.term.is_some() && !Protection::NO_STRIPPING.is_off() {
-                    false
-                } else {
-                    std::future::pending().await
-                };
+                if self.term.is_some() && !Protection::NO_STRIPPING.is_off() {
+                    return false;
+                }
+                return std::future::pending().await;
             };
             let change = watch.next().await;
             let short = change.is_none() && watch.was_short();

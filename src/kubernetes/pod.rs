@@ -16,36 +16,20 @@ pub(super) struct PodMetadata {
     pub(super) resource_version: String,
     role: Option<String>,
     election: Option<String>,
-    stamp: Option<Stamp>,
+    /// The highest term that this pod has seen: its own, or that of the leader that removed its label.
+    stamp: Option<Term>,
     /// The text of the annotation. The same term can be written in other ways than this program does.
     stamp_text: Option<String>,
 }
 
-/// The highest term that this pod has seen: its own, or that of the leader that removed its label.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Stamp {
-    epoch: u64,
-    token: i64,
+/// `None` when the text is not a stamp, for example because a person wrote it.
+fn read_stamp(text: &str) -> Option<Term> {
+    let (epoch, token) = text.split_once('/')?;
+    Some(Term { epoch: Epoch(epoch.parse().ok()?), token: Revision(token.parse().ok()?) })
 }
 
-impl Stamp {
-    pub(super) const fn of(term: Term) -> Self {
-        Self { epoch: term.epoch.0, token: term.token.0 }
-    }
-
-    /// `None` when the text is not a stamp, for example because a person wrote it.
-    fn parse(text: &str) -> Option<Self> {
-        let (epoch, token) = text.split_once('/')?;
-        Some(Self { epoch: epoch.parse().ok()?, token: token.parse().ok()? })
-    }
-
-    fn text(self) -> String {
-        format!("{}/{}", self.epoch, self.token)
-    }
-
-    pub(super) const fn term(self) -> Term {
-        Term { epoch: Epoch(self.epoch), token: Revision(self.token) }
-    }
+fn write_stamp(term: Term) -> String {
+    format!("{}/{}", term.epoch.0, term.token.0)
 }
 
 /// What the labeller remembers of its own pod.
@@ -74,7 +58,7 @@ pub(super) enum LabelPlan {
     /// Send this merge patch.
     Patch(Value),
     /// Change nothing: the pod has seen this higher term, so the caller's term is old.
-    Newer(Stamp),
+    Newer(Term),
     /// Change nothing: the pod takes part in this other election.
     Foreign(String),
 }
@@ -90,7 +74,7 @@ impl PodMetadata {
             resource_version: metadata.resource_version.clone()?,
             role: label(&labels.role_key),
             election: label(&labels.election_key),
-            stamp: annotation.and_then(|text| Stamp::parse(text)),
+            stamp: annotation.and_then(|text| read_stamp(text)),
             stamp_text: annotation.cloned(),
         })
     }
@@ -111,11 +95,10 @@ impl PodMetadata {
             Role::Unknown => (None, superseding_stamp),
             Role::Follower => (labels.follower.as_ref(), superseding_stamp),
             Role::Leader { term, .. } => {
-                let stamp = Stamp::of(*term);
-                if let Some(newer) = self.newer_than(stamp) {
+                if let Some(newer) = self.newer_than(*term) {
                     return LabelPlan::Newer(newer);
                 }
-                (Some(&labels.leader), Some(stamp.text()).filter(|text| self.stamp_text.as_ref() != Some(text)))
+                (Some(&labels.leader), Some(write_stamp(*term)).filter(|text| self.stamp_text.as_ref() != Some(text)))
             }
         };
         let mut changes = Map::new();
@@ -134,15 +117,14 @@ impl PodMetadata {
         if !self.is_of(labels) {
             return LabelPlan::Leave;
         }
-        let stamp = Stamp::of(term);
-        if let Some(newer) = self.newer_than(stamp) {
+        if let Some(newer) = self.newer_than(term) {
             return LabelPlan::Newer(newer);
         }
         let mut changes = Map::new();
         if self.leads(labels) {
             changes.insert(labels.role_key.clone(), Value::Null);
         }
-        self.plan(changes, Some(stamp).filter(|stamp| self.stamp != Some(*stamp)).map(Stamp::text), labels)
+        self.plan(changes, (self.stamp != Some(term)).then(|| write_stamp(term)), labels)
     }
 
     /// Whether it carries this election's label.
@@ -161,13 +143,13 @@ impl PodMetadata {
     /// text gives the pod a new version, so that a patch for the old version fails. The pod may already have the
     /// leader's term: then the old patch was repairing the label.
     fn superseding_stamp(&self, term: Term) -> String {
-        let stamp = self.stamp.unwrap_or(Stamp::of(term)).max(Stamp::of(term));
-        let text = stamp.text();
-        if self.stamp_text.as_ref() == Some(&text) { format!("{}/0{}", stamp.epoch, stamp.token) } else { text }
+        let stamp = self.stamp.unwrap_or(term).max(term);
+        let text = write_stamp(stamp);
+        if self.stamp_text.as_ref() == Some(&text) { format!("{}/0{}", stamp.epoch.0, stamp.token.0) } else { text }
     }
 
-    fn newer_than(&self, stamp: Stamp) -> Option<Stamp> {
-        self.stamp.filter(|seen| *seen > stamp && !Protection::NO_TERM_CHECK.is_off())
+    fn newer_than(&self, term: Term) -> Option<Term> {
+        self.stamp.filter(|seen| *seen > term && !Protection::NO_TERM_CHECK.is_off())
     }
 
     /// Whether it carries the leader's label.
@@ -238,56 +220,50 @@ mod tests {
         LabelPlan::Patch(json!({ "metadata": metadata }))
     }
 
+    /// The plan for the sidecar's own pod, which has this label and this stamp.
+    fn plan(label: Option<&str>, stamp: Option<&str>, role: &Role) -> LabelPlan {
+        pod(label, stamp).plan_for_role(role, &labels(), &NOTHING)
+    }
+
+    /// The plan of the leader of the term 0/9 for another pod.
+    fn strip(label: Option<&str>, stamp: &str) -> LabelPlan {
+        pod(label, Some(stamp)).strip(term(0, 9), &labels())
+    }
+
+    fn labelled(role: Option<&str>) -> LabelPlan {
+        patch(&json!({ "role": role }), &Value::Null)
+    }
+
+    fn stamped(text: &str) -> LabelPlan {
+        patch(&Value::Null, &json!({ "term": text }))
+    }
+
     #[test]
     fn a_leader_carries_label_and_term_and_the_patch_is_for_the_version_seen() {
         let expected = patch(&json!({ "role": "leader" }), &json!({ "term": "0/9" }));
-        assert_eq!(pod(Some("follower"), Some("0/8")).plan_for_role(&leader(0, 9), &labels(), &NOTHING), expected);
-        assert_eq!(
-            pod(Some("leader"), Some("0/9")).plan_for_role(&leader(0, 9), &labels(), &NOTHING),
-            LabelPlan::Leave
-        );
+        assert_eq!(plan(Some("follower"), Some("0/8"), &leader(0, 9)), expected);
+        assert_eq!(plan(None, Some("high"), &leader(0, 9)), expected, "an unreadable term is overwritten");
+        assert_eq!(plan(Some("leader"), Some("0/09"), &leader(0, 9)), stamped("0/9"), "it has no leading zeros");
+        assert_eq!(plan(Some("leader"), Some("0/9"), &leader(0, 9)), LabelPlan::Leave);
     }
 
     #[test]
     fn a_patch_of_an_old_leader_never_overwrites_a_higher_term() {
         for (stamp, newer) in [("0/10", term(0, 10)), ("1/1", term(1, 1))] {
-            assert_eq!(
-                pod(None, Some(stamp)).plan_for_role(&leader(0, 9), &labels(), &NOTHING),
-                LabelPlan::Newer(Stamp::of(newer))
-            );
-            assert_eq!(
-                pod(Some("leader"), Some(stamp)).strip(term(0, 9), &labels()),
-                LabelPlan::Newer(Stamp::of(newer))
-            );
+            assert_eq!(plan(None, Some(stamp), &leader(0, 9)), LabelPlan::Newer(newer));
+            assert_eq!(strip(Some("leader"), stamp), LabelPlan::Newer(newer));
         }
         let expected = patch(&json!({ "role": "leader" }), &json!({ "term": "1/2" }));
-        assert_eq!(
-            pod(None, Some("0/99")).plan_for_role(&leader(1, 2), &labels(), &NOTHING),
-            expected,
-            "the epoch is compared first"
-        );
+        assert_eq!(plan(None, Some("0/99"), &leader(1, 2)), expected, "the epoch is compared first");
     }
 
     #[test]
     fn a_follower_and_an_unknown_role_keep_the_term() {
-        let to = |role: Value| patch(&json!({ "role": role }), &Value::Null);
-        assert_eq!(
-            pod(Some("leader"), Some("0/9")).plan_for_role(&Role::Follower, &labels(), &NOTHING),
-            to(json!("follower"))
-        );
-        assert_eq!(
-            pod(Some("leader"), Some("0/9")).plan_for_role(&Role::Unknown, &labels(), &NOTHING),
-            to(Value::Null)
-        );
-        assert_eq!(pod(None, Some("0/9")).plan_for_role(&Role::Unknown, &labels(), &NOTHING), LabelPlan::Leave);
+        assert_eq!(plan(Some("leader"), Some("0/9"), &Role::Follower), labelled(Some("follower")));
+        assert_eq!(plan(Some("leader"), Some("0/9"), &Role::Unknown), labelled(None));
+        assert_eq!(plan(None, Some("0/9"), &Role::Unknown), LabelPlan::Leave);
         let bare = Labels { follower: None, ..labels() };
-        assert_eq!(pod(Some("leader"), None).plan_for_role(&Role::Follower, &bare, &NOTHING), to(Value::Null));
-    }
-
-    #[test]
-    fn an_unreadable_term_is_overwritten() {
-        let expected = patch(&json!({ "role": "leader" }), &json!({ "term": "0/9" }));
-        assert_eq!(pod(None, Some("high")).plan_for_role(&leader(0, 9), &labels(), &NOTHING), expected);
+        assert_eq!(pod(Some("leader"), None).plan_for_role(&Role::Follower, &bare, &NOTHING), labelled(None));
     }
 
     #[test]
@@ -309,12 +285,9 @@ mod tests {
 
     #[test]
     fn the_predecessor_gets_the_new_term_even_without_the_leader_label() {
-        assert_eq!(
-            pod(Some("leader"), Some("0/8")).strip(term(0, 9), &labels()),
-            patch(&json!({ "role": null }), &json!({ "term": "0/9" }))
-        );
-        assert_eq!(pod(None, Some("0/8")).strip(term(0, 9), &labels()), patch(&Value::Null, &json!({ "term": "0/9" })));
-        assert_eq!(pod(None, Some("0/9")).strip(term(0, 9), &labels()), LabelPlan::Leave);
+        assert_eq!(strip(Some("leader"), "0/8"), patch(&json!({ "role": null }), &json!({ "term": "0/9" })));
+        assert_eq!(strip(None, "0/8"), stamped("0/9"));
+        assert_eq!(strip(None, "0/9"), LabelPlan::Leave);
     }
 
     #[test]
@@ -323,7 +296,6 @@ mod tests {
             let unconfirmed = UnconfirmedPatch { resource_version: version.into(), term: term(0, 9) };
             OwnPodHistory { unconfirmed: Some(unconfirmed), ..NOTHING }
         };
-        let stamped = |text: &str| patch(&Value::Null, &json!({ "term": text }));
         let show = |pod: PodMetadata| pod.plan_for_role(&Role::Unknown, &labels(), &doubtful("7"));
         assert_eq!(show(pod(None, Some("0/8"))), stamped("0/9"));
         // The label was removed by hand, and the patch was repairing it.
@@ -334,12 +306,6 @@ mod tests {
         assert_eq!(follower, stamped("0/09"));
         let moved_on = pod(None, Some("0/9")).plan_for_role(&Role::Unknown, &labels(), &doubtful("6"));
         assert_eq!(moved_on, LabelPlan::Leave, "the patch has been applied, or it never will be");
-    }
-
-    #[test]
-    fn a_leader_writes_its_term_without_leading_zeros() {
-        let expected = patch(&Value::Null, &json!({ "term": "0/9" }));
-        assert_eq!(pod(Some("leader"), Some("0/09")).plan_for_role(&leader(0, 9), &labels(), &NOTHING), expected);
     }
 
     #[test]
@@ -354,7 +320,6 @@ mod tests {
 
     #[test]
     fn another_pod_with_the_leaders_own_term_loses_the_label() {
-        let expected = patch(&json!({ "role": null }), &Value::Null);
-        assert_eq!(pod(Some("leader"), Some("0/9")).strip(term(0, 9), &labels()), expected);
+        assert_eq!(strip(Some("leader"), "0/9"), labelled(None));
     }
 }

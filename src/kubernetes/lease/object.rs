@@ -14,6 +14,7 @@ use crate::election::{
     Revision, STANDBYS_MAX, Uid, WallTime,
 };
 use crate::kubernetes::fault::{ApiCode, ApiFault};
+use crate::timestamps::timestamp;
 
 /// The version of the annotation's format. Raise it when older programs would misread the new format.
 const VERSION: u32 = 1;
@@ -160,8 +161,7 @@ fn wall_time(at: Timestamp) -> WallTime {
 
 /// With six decimals, the format of Kubernetes' `MicroTime`.
 fn time(at: Option<WallTime>) -> Value {
-    let at = at.and_then(|at| Timestamp::from_nanosecond(at.unix_nanos().into()).ok());
-    at.map_or(Value::Null, |at| json!(format!("{at:.6}")))
+    at.map_or(Value::Null, |at| json!(format!("{:.6}", timestamp(at))))
 }
 
 #[cfg(test)]
