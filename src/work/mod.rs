@@ -85,6 +85,19 @@ struct ActiveWork {
     hook_deadline: Option<Deadline>,
 }
 
+impl ActiveWork {
+    /// The deadline of the part that runs or is about to start. The right to act does not limit on-stand-down, which
+    /// undoes the work.
+    fn deadline(&self, stop_time: Duration) -> Option<Deadline> {
+        let until = Deadline::of(&self.until, stop_time);
+        match (self.sequence.running()?, self.hook_deadline) {
+            (WorkPart::OnStandDown, Some(hook_deadline)) => Some(hook_deadline),
+            (WorkPart::OnLead, Some(hook_deadline)) => Some(until.at_most(&hook_deadline)),
+            (WorkPart::OnLead | WorkPart::OnStandDown, None) | (WorkPart::Command, _) => Some(until),
+        }
+    }
+}
+
 impl Work {
     /// Starts nothing yet. Guardians hold `lock` open as long as they live. Needs a Tokio runtime that can run
     /// processes.
@@ -133,13 +146,12 @@ impl Work {
 
     /// Carries out `Effect::ExtendWork`: the right to act has a new end.
     pub fn extend(&mut self, id: OpId, until: Until) {
+        let stop_time = self.stop_time;
         let Some(active) = self.active_work(id) else { return };
         active.until = until;
-        let deadline = self.deadline();
-        if let Some(active) = self.active_work(id)
-            && matches!(active.sequence.running(), Some(WorkPart::OnLead | WorkPart::Command))
+        if matches!(active.sequence.running(), Some(WorkPart::OnLead | WorkPart::Command))
+            && let Some(deadline) = active.deadline(stop_time)
             && let Some(run) = &mut active.run
-            && let Some(deadline) = deadline
         {
             run.extend(deadline);
         }
@@ -251,22 +263,20 @@ impl Work {
     }
 
     fn begin(&mut self, part: WorkPart) {
-        let Some(config) = &self.config else { return };
+        let (Some(config), Some(active)) = (&self.config, &mut self.active) else { return };
         let command = match part {
             WorkPart::OnLead => shell(config.on_lead.as_deref()),
             WorkPart::Command => config.command.clone().unwrap_or_default(),
             WorkPart::OnStandDown => shell(config.on_stand_down.as_deref()),
         };
         let hook_deadline = Deadline::within(clock::now().boot, config.hook_timeout, self.stop_time);
-        let Some(active) = &mut self.active else { return };
         active.hook_deadline = match part {
             WorkPart::OnLead | WorkPart::OnStandDown => Some(hook_deadline),
             WorkPart::Command => None,
         };
         let mut environment = self.environment.clone();
         environment.push(("BELLWETHER_TERM", active.term.token.0.to_string()));
-        let Some(deadline) = self.deadline() else { return };
-        let Some(active) = &mut self.active else { return };
+        let Some(deadline) = active.deadline(self.stop_time) else { return };
         let kind = RunKind::Leader { lock: self.lock.as_ref().map(AsFd::as_fd) };
         match Run::start(&command, &environment, kind, deadline) {
             Ok(run) => active.run = Some(run),
@@ -274,18 +284,6 @@ impl Work {
                 error!(%error, "no guardian can be started for {}", part.as_str());
                 active.sequence.ended(clock::now().boot, RunEnd::Refused(NOT_EXECUTABLE));
             }
-        }
-    }
-
-    /// The deadline of the part that runs or is about to start. The right to act does not limit on-stand-down, which
-    /// undoes the work.
-    fn deadline(&self) -> Option<Deadline> {
-        let active = self.active.as_ref()?;
-        let until = Deadline::of(&active.until, self.stop_time);
-        match (active.sequence.running()?, active.hook_deadline) {
-            (WorkPart::OnStandDown, Some(hook_deadline)) => Some(hook_deadline),
-            (WorkPart::OnLead, Some(hook_deadline)) => Some(until.at_most(&hook_deadline)),
-            (WorkPart::OnLead | WorkPart::OnStandDown, None) | (WorkPart::Command, _) => Some(until),
         }
     }
 

@@ -151,6 +151,7 @@ mod tests {
     use signal_hook::consts::SIGINT;
 
     use super::super::protocol::reading;
+    use super::StopAction::{Expire, Kill, Signal};
     use super::*;
     use crate::election::Until;
 
@@ -172,11 +173,16 @@ mod tests {
         reading(BEGIN.after(seconds * SECOND), 0)
     }
 
+    /// The same moment, after the wall clock has jumped by `step` seconds.
+    fn stepped(seconds: u32, step: i64) -> Reading {
+        reading(at(seconds).boot, step * 1_000_000_000)
+    }
+
     fn acts(plan: &mut StopPlan, now: Reading) -> Vec<StopAction> {
         let mut acts = Vec::new();
         while let Some(act) = plan.next_action(now) {
             acts.push(act);
-            if act == StopAction::Kill {
+            if act == Kill {
                 break;
             }
         }
@@ -188,11 +194,11 @@ mod tests {
         let mut plan = plan();
         assert_eq!(acts(&mut plan, at(9)), []);
         assert_eq!(plan.wake_at(at(9)), at(10).boot);
-        assert_eq!(acts(&mut plan, at(10)), [StopAction::Expire, StopAction::Signal(SIGTERM)]);
+        assert_eq!(acts(&mut plan, at(10)), [Expire, Signal(SIGTERM)]);
         assert_eq!(acts(&mut plan, at(11)), []);
         assert_eq!(plan.wake_at(at(11)), at(12).boot);
-        assert_eq!(acts(&mut plan, at(12)), [StopAction::Kill]);
-        assert_eq!(acts(&mut plan, at(13)), [StopAction::Kill], "it kills again until no process is left");
+        assert_eq!(acts(&mut plan, at(12)), [Kill]);
+        assert_eq!(acts(&mut plan, at(13)), [Kill], "it kills again until no process is left");
     }
 
     #[test]
@@ -200,33 +206,33 @@ mod tests {
         let mut plan = plan();
         plan.extend(deadline(20));
         assert_eq!(acts(&mut plan, at(19)), []);
-        assert_eq!(acts(&mut plan, at(20)), [StopAction::Expire, StopAction::Signal(SIGTERM)]);
+        assert_eq!(acts(&mut plan, at(20)), [Expire, Signal(SIGTERM)]);
         plan.extend(deadline(60));
-        assert_eq!(acts(&mut plan, at(22)), [StopAction::Kill]);
+        assert_eq!(acts(&mut plan, at(22)), [Kill]);
     }
 
     #[test]
     fn a_guardian_that_was_frozen_past_the_whole_stop_time_kills_at_once() {
-        assert_eq!(acts(&mut plan(), at(12)), [StopAction::Expire, StopAction::Kill]);
+        assert_eq!(acts(&mut plan(), at(12)), [Expire, Kill]);
     }
 
     #[test]
     fn a_stop_never_lasts_beyond_the_deadlines_own() {
         let mut plan = plan();
         plan.stop(at(9), SIGTERM, at(60).boot);
-        assert_eq!(acts(&mut plan, at(9)), [StopAction::Signal(SIGTERM)]);
-        assert_eq!(acts(&mut plan, at(12)), [StopAction::Kill]);
+        assert_eq!(acts(&mut plan, at(9)), [Signal(SIGTERM)]);
+        assert_eq!(acts(&mut plan, at(12)), [Kill]);
     }
 
     #[test]
     fn sigterm_follows_another_first_signal_halfway_to_the_kill() {
         let mut plan = plan();
         plan.stop(at(2), SIGINT, at(4).boot);
-        assert_eq!(acts(&mut plan, at(2)), [StopAction::Signal(SIGINT)]);
+        assert_eq!(acts(&mut plan, at(2)), [Signal(SIGINT)]);
         assert_eq!(plan.wake_at(at(2)), at(3).boot);
-        assert_eq!(acts(&mut plan, at(3)), [StopAction::Signal(SIGTERM)]);
+        assert_eq!(acts(&mut plan, at(3)), [Signal(SIGTERM)]);
         assert_eq!(plan.wake_at(at(3)), at(4).boot);
-        assert_eq!(acts(&mut plan, at(4)), [StopAction::Kill]);
+        assert_eq!(acts(&mut plan, at(4)), [Kill]);
     }
 
     #[test]
@@ -235,38 +241,33 @@ mod tests {
         plan.stop(at(2), SIGTERM, at(6).boot);
         plan.stop(at(3), SIGTERM, at(5).boot);
         plan.stop(at(3), SIGTERM, at(9).boot);
-        assert_eq!(acts(&mut plan, at(4)), [StopAction::Signal(SIGTERM)]);
-        assert_eq!(acts(&mut plan, at(5)), [StopAction::Kill]);
+        assert_eq!(acts(&mut plan, at(4)), [Signal(SIGTERM)]);
+        assert_eq!(acts(&mut plan, at(5)), [Kill]);
     }
 
     #[test]
     fn an_abandoned_run_has_the_stop_time_from_then_and_never_more_than_the_deadline_leaves() {
         let mut early = plan();
         early.abandon(at(1));
-        assert_eq!(acts(&mut early, at(1)), [StopAction::Signal(SIGTERM)]);
+        assert_eq!(acts(&mut early, at(1)), [Signal(SIGTERM)]);
         assert_eq!(early.wake_at(at(2)), at(3).boot);
-        assert_eq!(acts(&mut early, at(3)), [StopAction::Kill]);
+        assert_eq!(acts(&mut early, at(3)), [Kill]);
         let mut late = plan();
-        assert_eq!(acts(&mut late, at(10)), [StopAction::Expire, StopAction::Signal(SIGTERM)]);
+        assert_eq!(acts(&mut late, at(10)), [Expire, Signal(SIGTERM)]);
         late.abandon(at(11));
-        assert_eq!(acts(&mut late, at(12)), [StopAction::Kill]);
+        assert_eq!(acts(&mut late, at(12)), [Kill]);
     }
 
     #[test]
     fn a_wall_clock_that_jumps_ahead_by_more_than_the_margin_ends_it_and_by_more_than_is_left_kills_it() {
-        let ahead = |seconds: i64| reading(at(5).boot, seconds * 1_000_000_000);
-        assert_eq!(acts(&mut plan(), ahead(3)), []);
-        assert_eq!(acts(&mut plan(), ahead(4)), [StopAction::Expire, StopAction::Signal(SIGTERM)]);
+        assert_eq!(acts(&mut plan(), stepped(5, 3)), []);
+        assert_eq!(acts(&mut plan(), stepped(5, 4)), [Expire, Signal(SIGTERM)]);
         assert_eq!(
-            acts(&mut plan(), ahead(9)),
-            [StopAction::Expire, StopAction::Signal(SIGTERM)],
+            acts(&mut plan(), stepped(5, 9)),
+            [Expire, Signal(SIGTERM)],
             "the jump uses up 6 s of the remaining 7 s"
         );
-        assert_eq!(acts(&mut plan(), ahead(10)), [StopAction::Expire, StopAction::Kill]);
-    }
-
-    fn stepped(seconds: u32, step: i64) -> Reading {
-        reading(at(seconds).boot, step * 1_000_000_000)
+        assert_eq!(acts(&mut plan(), stepped(5, 10)), [Expire, Kill]);
     }
 
     /// The times of `plan`, from a renewal at `sent`.
@@ -281,9 +282,9 @@ mod tests {
             let just_before = |seconds| reading(at(seconds).boot.before(Duration::from_nanos(1)), step * 1_000_000_000);
             assert_eq!(acts(&mut plan, just_before(stop)), [], "{step}");
             assert_eq!(plan.wake_at(just_before(stop)), at(stop).boot);
-            assert_eq!(acts(&mut plan, stepped(stop, step)), [StopAction::Expire, StopAction::Signal(SIGTERM)]);
+            assert_eq!(acts(&mut plan, stepped(stop, step)), [Expire, Signal(SIGTERM)]);
             assert_eq!(acts(&mut plan, just_before(stop + 2)), []);
-            assert_eq!(acts(&mut plan, stepped(stop + 2, step)), [StopAction::Kill]);
+            assert_eq!(acts(&mut plan, stepped(stop + 2, step)), [Kill]);
         }
     }
 
@@ -291,7 +292,7 @@ mod tests {
     fn a_counted_jump_past_the_stop_time_kills_at_once() {
         for step in [7, 86_400] {
             let mut plan = StopPlan::new(counting(at(0)));
-            assert_eq!(acts(&mut plan, stepped(5, step)), [StopAction::Expire, StopAction::Kill]);
+            assert_eq!(acts(&mut plan, stepped(5, step)), [Expire, Kill]);
         }
     }
 
@@ -307,7 +308,7 @@ mod tests {
     fn in_grace() -> StopPlan {
         let mut plan = plan();
         plan.stop_with_grace(at(15).boot);
-        assert_eq!(acts(&mut plan, at(5)), [StopAction::Signal(SIGTERM)]);
+        assert_eq!(acts(&mut plan, at(5)), [Signal(SIGTERM)]);
         plan
     }
 
@@ -316,11 +317,11 @@ mod tests {
         let (mut moved, mut late) = (in_grace(), in_grace());
         moved.extend(deadline(60));
         assert_eq!(acts(&mut moved, at(14)), []);
-        assert_eq!(acts(&mut moved, at(15)), [StopAction::Kill]);
+        assert_eq!(acts(&mut moved, at(15)), [Kill]);
         assert_eq!(late.wake_at(reading(at(11).boot.after(SECOND / 2), 0)), at(12).boot);
-        assert_eq!(acts(&mut late, at(12)), [StopAction::Kill]);
+        assert_eq!(acts(&mut late, at(12)), [Kill]);
         late.extend(deadline(60));
-        assert_eq!(acts(&mut late, at(13)), [StopAction::Kill]);
+        assert_eq!(acts(&mut late, at(13)), [Kill]);
     }
 
     #[test]
@@ -329,7 +330,7 @@ mod tests {
         plan.stop(at(6), SIGTERM, at(8).boot);
         plan.stop_with_grace(at(17).boot);
         assert_eq!(acts(&mut plan, at(7)), []);
-        assert_eq!(acts(&mut plan, at(8)), [StopAction::Kill]);
+        assert_eq!(acts(&mut plan, at(8)), [Kill]);
     }
 
     #[test]

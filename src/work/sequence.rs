@@ -263,6 +263,8 @@ impl WorkSequence {
 
 #[cfg(test)]
 mod tests {
+    use super::WorkAction::{Begin, Failed, Finished, GuardianDied, Stop, Stopped};
+    use super::WorkPart::{Command, OnLead, OnStandDown};
     use super::*;
 
     const NOW: Instant = Instant::from_nanos(1_000_000_000);
@@ -280,8 +282,11 @@ mod tests {
         }
     }
 
-    fn all(restart: Restart) -> WorkSequence {
-        WorkSequence::begin(&config(true, true, true, restart), NOW)
+    /// A sequence with all parts, of which the first has been asked for.
+    fn in_on_lead(restart: Restart) -> WorkSequence {
+        let mut sequence = WorkSequence::begin(&config(true, true, true, restart), NOW);
+        assert_eq!(acts(&mut sequence), [Begin(OnLead)]);
+        sequence
     }
 
     fn acts(sequence: &mut WorkSequence) -> Vec<WorkAction> {
@@ -302,60 +307,50 @@ mod tests {
 
     #[test]
     fn the_parts_run_one_after_another() {
-        let mut sequence = all(Restart::Never);
-        assert_eq!(acts(&mut sequence), [WorkAction::Begin(WorkPart::OnLead)]);
-        assert_eq!(after(&mut sequence, DONE), [WorkAction::Begin(WorkPart::Command)]);
-        assert_eq!(stop(&mut sequence), [WorkAction::Stop]);
-        assert_eq!(
-            after(&mut sequence, RunEnd::Exited(ProcessExit::Signal(15))),
-            [WorkAction::Begin(WorkPart::OnStandDown)]
-        );
-        assert_eq!(after(&mut sequence, DONE), [WorkAction::Stopped]);
+        let mut sequence = in_on_lead(Restart::Never);
+        assert_eq!(after(&mut sequence, DONE), [Begin(Command)]);
+        assert_eq!(stop(&mut sequence), [Stop]);
+        assert_eq!(after(&mut sequence, RunEnd::Exited(ProcessExit::Signal(15))), [Begin(OnStandDown)]);
+        assert_eq!(after(&mut sequence, DONE), [Stopped]);
     }
 
     #[test]
     fn an_on_lead_that_still_runs_is_stopped_before_on_stand_down_and_the_command_never_runs() {
-        let mut sequence = all(Restart::Always);
-        assert_eq!(acts(&mut sequence), [WorkAction::Begin(WorkPart::OnLead)]);
-        assert_eq!(stop(&mut sequence), [WorkAction::Stop]);
-        assert_eq!(after(&mut sequence, DONE), [WorkAction::Begin(WorkPart::OnStandDown)]);
-        assert_eq!(
-            after(&mut sequence, FAILED),
-            [WorkAction::Stopped],
-            "a failed on-stand-down command does not block the stop"
-        );
+        let mut sequence = in_on_lead(Restart::Always);
+        assert_eq!(stop(&mut sequence), [Stop]);
+        assert_eq!(stop(&mut sequence), [], "a second stop has no effect");
+        assert_eq!(after(&mut sequence, DONE), [Begin(OnStandDown)]);
+        assert_eq!(after(&mut sequence, FAILED), [Stopped], "a failed on-stand-down command does not block the stop");
     }
 
     #[test]
     fn a_failing_on_lead_ends_the_leadership_and_runs_on_stand_down() {
         for outcome in [FAILED, RunEnd::Refused(127), RunEnd::CutShort, RunEnd::Exited(ProcessExit::Signal(9))] {
-            let mut sequence = all(Restart::Always);
-            assert_eq!(acts(&mut sequence), [WorkAction::Begin(WorkPart::OnLead)]);
-            assert_eq!(after(&mut sequence, outcome), [WorkAction::Failed]);
-            assert_eq!(stop(&mut sequence), [WorkAction::Begin(WorkPart::OnStandDown)]);
-            assert_eq!(after(&mut sequence, DONE), [WorkAction::Stopped]);
+            let mut sequence = in_on_lead(Restart::Always);
+            assert_eq!(after(&mut sequence, outcome), [Failed]);
+            assert_eq!(stop(&mut sequence), [Begin(OnStandDown)]);
+            assert_eq!(after(&mut sequence, DONE), [Stopped]);
         }
     }
 
     #[test]
     fn on_stand_down_does_not_run_if_nothing_was_started() {
-        let mut sequence = all(Restart::Never);
-        assert_eq!(acts(&mut sequence), [WorkAction::Begin(WorkPart::OnLead)]);
+        let mut sequence = in_on_lead(Restart::Never);
         sequence.ended(NOW, RunEnd::CutShort);
-        assert_eq!(acts(&mut sequence), [WorkAction::Failed]);
-        assert_eq!(stop(&mut sequence), [WorkAction::Stopped]);
+        assert_eq!(acts(&mut sequence), [Failed]);
+        assert_eq!(stop(&mut sequence), [Stopped]);
     }
 
     #[test]
     fn a_hook_alone_is_enough() {
         let mut sequence = WorkSequence::begin(&config(true, false, false, Restart::Never), NOW);
-        assert_eq!(acts(&mut sequence), [WorkAction::Begin(WorkPart::OnLead)]);
+        assert_eq!(acts(&mut sequence), [Begin(OnLead)]);
         assert_eq!(after(&mut sequence, DONE), []);
-        assert_eq!(stop(&mut sequence), [WorkAction::Stopped]);
+        assert_eq!(stop(&mut sequence), [Stopped]);
         let mut sequence = WorkSequence::begin(&config(false, false, true, Restart::Never), NOW);
         assert_eq!(acts(&mut sequence), []);
-        assert_eq!(stop(&mut sequence), [WorkAction::Begin(WorkPart::OnStandDown)]);
-        assert_eq!(after(&mut sequence, DONE), [WorkAction::Stopped]);
+        assert_eq!(stop(&mut sequence), [Begin(OnStandDown)]);
+        assert_eq!(after(&mut sequence, DONE), [Stopped]);
     }
 
     #[test]
@@ -372,30 +367,29 @@ mod tests {
             (Restart::Never, RunEnd::CutShort, None),
         ] {
             let mut sequence = WorkSequence::begin(&config(false, true, false, restart), NOW);
-            assert_eq!(acts(&mut sequence), [WorkAction::Begin(WorkPart::Command)]);
-            let expected: Vec<WorkAction> = finished.map(WorkAction::Finished).into_iter().collect();
+            assert_eq!(acts(&mut sequence), [Begin(Command)]);
+            let expected: Vec<WorkAction> = finished.map(Finished).into_iter().collect();
             assert_eq!(after(&mut sequence, outcome), expected, "{restart:?} {outcome:?}");
             assert_eq!(sequence.wake_at().is_some(), finished.is_none());
             if let Some(at) = sequence.wake_at() {
                 sequence.due(at);
-                assert_eq!(acts(&mut sequence), [WorkAction::Begin(WorkPart::Command)], "on-lead does not run again");
+                assert_eq!(acts(&mut sequence), [Begin(Command)], "on-lead does not run again");
             } else {
-                assert_eq!(stop(&mut sequence), [WorkAction::Stopped]);
+                assert_eq!(stop(&mut sequence), [Stopped]);
             }
         }
     }
 
     #[test]
     fn a_stop_during_a_pause_starts_nothing_but_on_stand_down() {
-        let mut sequence = all(Restart::Always);
-        assert_eq!(acts(&mut sequence), [WorkAction::Begin(WorkPart::OnLead)]);
-        assert_eq!(after(&mut sequence, DONE), [WorkAction::Begin(WorkPart::Command)]);
+        let mut sequence = in_on_lead(Restart::Always);
+        assert_eq!(after(&mut sequence, DONE), [Begin(Command)]);
         assert_eq!(after(&mut sequence, FAILED), []);
         let pause = sequence.wake_at().expect("it waits before the next start");
-        assert_eq!(stop(&mut sequence), [WorkAction::Begin(WorkPart::OnStandDown)]);
+        assert_eq!(stop(&mut sequence), [Begin(OnStandDown)]);
         sequence.due(pause);
         assert_eq!(acts(&mut sequence), []);
-        assert_eq!(after(&mut sequence, DONE), [WorkAction::Stopped]);
+        assert_eq!(after(&mut sequence, DONE), [Stopped]);
     }
 
     #[test]
@@ -403,7 +397,7 @@ mod tests {
         let mut sequence = WorkSequence::begin(&config(false, true, false, Restart::Always), NOW);
         let (mut now, mut pauses) = (NOW, Vec::new());
         for run in [Duration::ZERO, Duration::ZERO, Duration::ZERO, STABLE_RUN_MIN] {
-            assert_eq!(acts(&mut sequence), [WorkAction::Begin(WorkPart::Command)]);
+            assert_eq!(acts(&mut sequence), [Begin(Command)]);
             sequence.started();
             now = now.after(run);
             sequence.ended(now, FAILED);
@@ -417,18 +411,9 @@ mod tests {
 
     #[test]
     fn on_stand_down_runs_after_the_guardian_died() {
-        let mut sequence = all(Restart::Always);
-        assert_eq!(acts(&mut sequence), [WorkAction::Begin(WorkPart::OnLead)]);
-        assert_eq!(after(&mut sequence, DONE), [WorkAction::Begin(WorkPart::Command)]);
-        assert_eq!(after(&mut sequence, RunEnd::GuardianDied), [WorkAction::GuardianDied]);
-        assert_eq!(stop(&mut sequence), [WorkAction::Begin(WorkPart::OnStandDown)]);
-    }
-
-    #[test]
-    fn a_second_stop_has_no_effect() {
-        let mut sequence = all(Restart::Never);
-        assert_eq!(acts(&mut sequence), [WorkAction::Begin(WorkPart::OnLead)]);
-        assert_eq!(stop(&mut sequence), [WorkAction::Stop]);
-        assert_eq!(stop(&mut sequence), []);
+        let mut sequence = in_on_lead(Restart::Always);
+        assert_eq!(after(&mut sequence, DONE), [Begin(Command)]);
+        assert_eq!(after(&mut sequence, RunEnd::GuardianDied), [GuardianDied]);
+        assert_eq!(stop(&mut sequence), [Begin(OnStandDown)]);
     }
 }
