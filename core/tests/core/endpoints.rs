@@ -9,7 +9,7 @@ use bellwether_core::election::{
 };
 
 use crate::etcd::EtcdModel;
-use crate::scene::{CandidateTest, K, ME, MILLI, NANO, R, RIVAL, RIVAL_LEASE, T};
+use crate::scene::{CandidateTest, HEDGE, K, ME, MILLI, NANO, R, RIVAL, RIVAL_LEASE, T};
 
 /// Every 30 s, a probe asks a refused endpoint for its cluster ID.
 const PROBED_WITHIN: Duration = Duration::from_secs(31);
@@ -468,4 +468,20 @@ fn a_candidate_that_has_registered_in_the_smaller_store_starts_over_in_the_large
         scene.live(K);
         assert!(scene.leads() && scene.my_lock().is_some(), "seed {seed}, endpoint {other}: {:?}", scene.view());
     }
+}
+
+/// Both stores are slow, so each call is hedged to the other one. Both are new, so their revisions are the same.
+#[test]
+fn a_key_that_was_hedged_into_both_stores_does_not_make_them_one() {
+    let mut scene = CandidateTest::with_endpoints(2);
+    scene.other_cluster = Some((EndpointId(1), same_id()));
+    let mut scene = scene.after_probes();
+    for operation in [Operation::Grant, Operation::Register] {
+        scene.pass(HEDGE);
+        let (first, hedge) = (scene.take(operation), scene.take(operation));
+        scene.apply(&hedge);
+        scene.deliver(&first);
+    }
+    scene.live(T * 3);
+    assert_eq!(scene.view().not_leading, Some(NotLeading::SeveralClusters));
 }

@@ -14,7 +14,7 @@ use crate::protections::Protection;
 pub(super) enum LeaseState {
     /// There is none. The next `advance` requests one, if it is needed.
     None,
-    /// Requested with this id.
+    /// Requested, first with this id. The request that is answered first decides which id it has.
     Granting(LeaseId),
     /// Granted, and valid as far as is known.
     Held(Lease),

@@ -2,6 +2,9 @@
 //!
 //! Every call here is safe to apply twice, because it has a condition or names its own lease. So a call with an unknown
 //! result is sent again.
+//!
+//! But each endpoint is asked for another lease. The endpoints may lead to two stores, and the
+//! comparison in `stores.rs` relies on a lease that exists in only one of them.
 
 use std::time::Duration;
 
@@ -28,6 +31,7 @@ pub(super) struct SentRequest {
     /// The highest revision received before the request was sent. A linearizable answer below it means that the store
     /// was wiped or restored.
     pub(super) floor: Revision,
+    pub(super) call: Call,
 }
 
 #[derive(Clone, Debug)]
@@ -35,6 +39,7 @@ struct PendingRequest {
     call: Call,
     /// The requests in flight, at most two: the first, and the hedge on another endpoint.
     sent: Vec<SentRequest>,
+    last_endpoint: Option<EndpointId>,
     /// When to send again: a hedge if one request is in flight, a retry if none is.
     resend_at: Option<Instant>,
     backoff: Backoff,
@@ -57,8 +62,8 @@ impl RequestSender<'_> {
     pub(super) fn send(&mut self, endpoint: EndpointId, call: Call) -> SentRequest {
         let id = self.out.next_op();
         let (timeout, queued) = (self.attempt_timeout, self.queued);
-        self.out.push(Effect::Etcd(EtcdEffect::Request(Request { id, endpoint, timeout, queued, call })));
-        SentRequest { id, endpoint, at: self.now, floor: self.floor.max(self.endpoints.revision(endpoint)) }
+        self.out.push(Effect::Etcd(EtcdEffect::Request(Request { id, endpoint, timeout, queued, call: call.clone() })));
+        SentRequest { id, endpoint, at: self.now, floor: self.floor.max(self.endpoints.revision(endpoint)), call }
     }
 
     /// How long to wait for the first request of this operation before the call is also sent to another endpoint.
@@ -93,8 +98,13 @@ impl PendingRequests {
             return;
         }
         self.give_up(call.operation());
-        let mut request =
-            PendingRequest { call, sent: Vec::with_capacity(2), resend_at: None, backoff: Backoff::STORE };
+        let mut request = PendingRequest {
+            call,
+            sent: Vec::with_capacity(2),
+            last_endpoint: None,
+            resend_at: None,
+            backoff: Backoff::STORE,
+        };
         request.send(sender);
         self.0.push(request);
     }
@@ -118,7 +128,7 @@ impl PendingRequests {
         let place = self.0.iter().position(|request| request.sent.iter().any(|sent| sent.id == id))?;
         let request = self.0.swap_remove(place);
         let sent = request.sent.into_iter().find(|sent| sent.id == id).expect("its place was found by this id");
-        Some((request.call, sent))
+        Some((sent.call.clone(), sent))
     }
 
     /// The endpoint of the request `id`, if its answer is still expected.
@@ -185,6 +195,12 @@ impl PendingRequest {
             // `send_due` sends the call as soon as one can.
             return;
         };
+        if let Call::Grant { lease, .. } = &mut self.call
+            && self.last_endpoint.is_some_and(|last| last != endpoint)
+        {
+            *lease = sender.out.random.lease_id();
+        }
+        self.last_endpoint = Some(endpoint);
         self.sent.push(sender.send(endpoint, self.call.clone()));
         if self.sent.len() == 1 {
             let hedge_delay = sender.hedge_delay_of(self.call.operation());

@@ -35,8 +35,8 @@ impl EtcdLock {
         let id = self.out.next_op();
         let timeout = self.probe_timeout();
         let queued = self.queue_lease();
-        self.out.push(Effect::Etcd(EtcdEffect::Request(Request { id, endpoint, timeout, queued, call })));
-        SentRequest { id, endpoint, at: now, floor: self.endpoints.revision(endpoint) }
+        self.out.push(Effect::Etcd(EtcdEffect::Request(Request { id, endpoint, timeout, queued, call: call.clone() })));
+        SentRequest { id, endpoint, at: now, floor: self.endpoints.revision(endpoint), call }
     }
 
     pub(super) fn on_probed(&mut self, now: Reading, sent: &SentRequest, result: Result<Answer, CallError>) {

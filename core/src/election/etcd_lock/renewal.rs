@@ -101,7 +101,7 @@ impl EtcdLock {
     }
 
     pub(super) fn on_granted(&mut self, now: Reading, granted: LeaseId) {
-        if matches!(self.lease, LeaseState::Granting(id) if id == granted) {
+        if matches!(self.lease, LeaseState::Granting(_)) {
             self.lease = LeaseState::Held(Lease::granted(granted, now.boot));
         }
     }
