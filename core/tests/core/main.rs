@@ -21,6 +21,7 @@ mod queue;
 mod random_walks;
 mod renewal;
 mod reporting;
+mod resets;
 mod scene;
 mod standing_down;
 mod turn;

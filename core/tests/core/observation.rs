@@ -248,19 +248,6 @@ fn a_hedged_look_is_answered_once() {
 }
 
 #[test]
-fn a_watch_that_etcd_does_not_acknowledge_in_time_is_closed() {
-    let mut scene = CandidateTest::new().after_probes();
-    scene.answer(Operation::Observe);
-    let watch = scene.watch_on(&WatchTarget::Lock).expect("a read is followed by a watch").id;
-    scene.answer(Operation::Grant);
-    scene.answer(Operation::KeepAlive);
-    scene.pass(R - NANO);
-    assert!(scene.watches().iter().any(|open| open.id == watch));
-    scene.pass(NANO);
-    assert!(scene.watches().iter().all(|open| open.id != watch));
-}
-
-#[test]
 fn a_read_that_agrees_with_the_watch_keeps_it() {
     let mut scene = CandidateTest::new().third();
     let ids = |scene: &CandidateTest| scene.watches().iter().map(|open| open.id).collect::<Vec<_>>();

@@ -1,13 +1,13 @@
 //! No candidate leads beside keys of the other layout, or in a store that is marked as reset for its epoch.
 
 use bellwether_core::election::{
-    AppHealthCheck, CallErrorKind, EndpointId, Epoch, Identity, LockKind, NotLeading, Notice, Operation, PublicState,
-    Reason, Settings, Timings, TimingsRequest, Vetoes, WatchTarget,
+    AppHealthCheck, CallErrorKind, EndpointId, Epoch, NotLeading, Notice, Operation, PublicState, Reason, Settings,
+    Vetoes, WatchTarget,
 };
 
 use crate::etcd::EtcdModel;
 use crate::queue::queued;
-use crate::scene::{CandidateTest, HEDGE, K, ME, NANO, RIVAL, RIVAL_LEASE, T};
+use crate::scene::{CandidateTest, HEDGE, K, NANO, RIVAL, RIVAL_LEASE, T, bare};
 
 const VETOES: [(Vetoes, Reason, NotLeading); 2] = [
     (Vetoes { other_layout: true, reset_in: None }, Reason::OtherLayout, NotLeading::OtherLayout),
@@ -15,8 +15,7 @@ const VETOES: [(Vetoes, Reason, NotLeading); 2] = [
 ];
 
 fn with_epoch(epoch: u64) -> Settings {
-    let timings = Timings::new(TimingsRequest::default()).expect("the default timings are valid");
-    Settings { epoch: Epoch(epoch), ..Settings::bare(Identity::new(ME), timings, LockKind::etcd(1), 10 + epoch) }
+    Settings { epoch: Epoch(epoch), seed: 10 + epoch, ..bare() }
 }
 
 #[test]

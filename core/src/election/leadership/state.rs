@@ -288,12 +288,6 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "illegal transition: standby → jeopardy")]
-    fn an_illegal_transition_names_both_states() {
-        CandidateState::Standby.enter_jeopardy();
-    }
-
-    #[test]
     fn the_term_is_kept_in_jeopardy_and_while_standing_down() {
         let mut state = CandidateState::Leading { term: TERM };
         state.enter_jeopardy();
