@@ -4,11 +4,11 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
-use support::etcd::{EtcdServer, KeyTimeline};
+use support::etcd::{EtcdOptions, EtcdServer, KeyTimeline};
 use support::wait_for;
 use tempfile::TempDir;
 
-use crate::group::{LOCK_KEY, NEVER_EXPIRES, PATIENCE, SidecarGroup, fast_etcd};
+use crate::group::{LOCK_KEY, NEVER_EXPIRES, PATIENCE, SidecarGroup};
 
 /// An application is unhealthy after two seconds of failures, which a pause of a busy machine does not cause.
 const PROBES: [&str; 6] =
@@ -27,7 +27,7 @@ pub struct HealthFixture {
 
 impl HealthFixture {
     pub async fn new() -> Result<Self> {
-        let etcd = EtcdServer::start_with(fast_etcd()).await?;
+        let etcd = EtcdServer::start_with(EtcdOptions::fast()).await?;
         let group = SidecarGroup::new(etcd.endpoints(), &[&NEVER_EXPIRES, &SHORT_VALIDITY]);
         Ok(Self { etcd, group, folder: TempDir::new()? })
     }

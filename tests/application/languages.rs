@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
-use support::etcd::EtcdServer;
+use support::etcd::{EtcdOptions, EtcdServer};
 use support::{Process, Sidecar, SidecarOptions, wait_for};
 
-use crate::group::{NEVER_EXPIRES, fast_etcd};
+use crate::group::NEVER_EXPIRES;
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
 const RUNTIMES: [&str; 5] = ["python3", "node", "go", "java", "dotnet"];
@@ -154,7 +154,7 @@ async fn every_program_works_only_while_its_replica_leads_and_every_job_runs_on_
 }
 
 async fn every_program_works_only_while_its_replica_leads(runtimes: &[&'static str], folder: &Path) -> Result<()> {
-    let etcd = EtcdServer::start_with(fast_etcd()).await?;
+    let etcd = EtcdServer::start_with(EtcdOptions::fast()).await?;
     let mut sidecar = start_sidecar("web-0", &etcd)?;
     sidecar.wait_until_leading(PATIENCE)?;
     let start = |runtime: &&'static str| Program::start(runtime, folder, &sidecar);
@@ -193,7 +193,7 @@ async fn every_program_works_only_while_its_replica_leads(runtimes: &[&'static s
 }
 
 async fn every_job_runs_on_one_replica(runtimes: &[&'static str], folder: &Path) -> Result<()> {
-    let etcd = EtcdServer::start_with(fast_etcd()).await?;
+    let etcd = EtcdServer::start_with(EtcdOptions::fast()).await?;
     let sidecars = [start_sidecar("web-0", &etcd)?, start_sidecar("web-1", &etcd)?];
     let mut programs = Vec::new();
     for runtime in runtimes {

@@ -33,14 +33,7 @@ pub struct OnceFixture {
 
 impl OnceFixture {
     pub async fn new() -> Result<Self> {
-        let quick = EtcdOptions {
-            heartbeat_interval: Duration::from_millis(20),
-            election_timeout: Duration::from_millis(200),
-            // The tests kill processes, not the machine. What etcd has written survives that without a sync to disk.
-            arguments: vec!["--unsafe-no-fsync".to_owned()],
-            ..EtcdOptions::default()
-        };
-        Ok(Self { etcd: EtcdServer::start_with(quick).await?, folder: TempDir::new()? })
+        Ok(Self { etcd: EtcdServer::start_with(EtcdOptions::fast()).await?, folder: TempDir::new()? })
     }
 
     pub fn path(&self, name: &str) -> PathBuf {

@@ -16,12 +16,9 @@ const USER: &str = "cron";
 const PASSWORD: &str = "correct horse";
 
 fn quick() -> EtcdOptions {
-    EtcdOptions {
-        heartbeat_interval: Duration::from_millis(20),
-        election_timeout: Duration::from_millis(200),
-        arguments: vec!["--unsafe-no-fsync".to_owned(), "--bcrypt-cost=4".to_owned()],
-        ..EtcdOptions::default()
-    }
+    let mut options = EtcdOptions::fast();
+    options.arguments.push("--bcrypt-cost=4".to_owned());
+    options
 }
 
 /// An empty etcd with the default ids. Its user may use only the keys with this prefix.

@@ -43,17 +43,6 @@ pub const EXPIRING: [&str; 10] = [
 /// The stop timeout, G.
 pub const STOP_TIME: Duration = Duration::from_millis(900);
 
-/// An etcd member that elects itself at once.
-pub fn quick() -> EtcdOptions {
-    EtcdOptions {
-        heartbeat_interval: Duration::from_millis(20),
-        election_timeout: Duration::from_millis(200),
-        // The tests kill processes, not the machine. What etcd has written survives that without a sync to disk.
-        arguments: vec!["--unsafe-no-fsync".to_owned()],
-        ..EtcdOptions::default()
-    }
-}
-
 /// Waits until `look` finds something.
 pub fn wait_for<T>(what: &str, mut look: impl FnMut() -> Result<Option<T>>) -> Result<T> {
     let deadline = Moment::now().after(WAIT_TIMEOUT);
@@ -74,7 +63,7 @@ pub struct WorkFixture {
 
 impl WorkFixture {
     pub async fn new() -> Result<Self> {
-        Ok(Self { etcd: EtcdServer::start_with(quick()).await?, folder: TempDir::new()? })
+        Ok(Self { etcd: EtcdServer::start_with(EtcdOptions::fast()).await?, folder: TempDir::new()? })
     }
 
     /// A file of this fixture.

@@ -11,12 +11,12 @@ use anyhow::bail;
 use anyhow::{Context as _, Result, anyhow, ensure};
 use nix::sys::signal::Signal;
 use support::amount::trials;
-use support::etcd::EtcdServer;
+use support::etcd::{EtcdOptions, EtcdServer};
 use support::random::Random;
 use support::{Moment, Sidecar, SidecarOptions};
 use tempfile::TempDir;
 
-use crate::fixture::{figure, kill_guardian_of, quick, wait_for, wait_until};
+use crate::fixture::{figure, kill_guardian_of, wait_for, wait_until};
 use crate::witness::{SigtermBehaviour, WitnessLife, hook, lives, overlaps, witness};
 
 /// How many strikes `make test` has time for.
@@ -343,7 +343,7 @@ fn strikes(trials: usize, etcd: &EtcdServer, seed: u64, control: Option<&Control
 #[tokio::test]
 async fn nothing_is_ever_alive_outside_its_term_whatever_is_struck_and_when() -> Result<()> {
     let trials = trials(TRIALS, SOAK_TRIALS)?;
-    let etcd = EtcdServer::start_with(quick()).await?;
+    let etcd = EtcdServer::start_with(EtcdOptions::fast()).await?;
     let seed = Moment::now().nanos();
     let TrialResults { trials: all, witnesses, worst_lateness, outside } = strikes(trials, &etcd, seed, None)?;
     for kind in [StrikeKind::Kill, StrikeKind::Freeze, StrikeKind::KillGuardian] {
@@ -364,7 +364,7 @@ async fn nothing_is_ever_alive_outside_its_term_whatever_is_struck_and_when() ->
 #[cfg(feature = "sabotage")]
 #[tokio::test]
 async fn control_without_the_guardians_own_deadline_a_command_is_alive_outside_its_term() -> Result<()> {
-    let etcd = EtcdServer::start_with(quick()).await?;
+    let etcd = EtcdServer::start_with(EtcdOptions::fast()).await?;
     let control = Control { protection_taken: "no-guardian-deadline", strike: CONTROL_STRIKE };
     for _ in 0..CONTROL_ROUNDS {
         let tally = strikes(1, &etcd, Moment::now().nanos(), Some(&control))?;

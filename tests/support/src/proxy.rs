@@ -58,29 +58,12 @@ impl ProxyState {
     }
 }
 
-/// How many bytes have arrived and have not been passed on yet, in each direction.
-#[derive(Clone, Debug, Default)]
-struct HeldBytes {
-    to_server: Arc<AtomicUsize>,
-    to_client: Arc<AtomicUsize>,
-}
-
-impl HeldBytes {
-    const fn of(&self, direction: Direction) -> &Arc<AtomicUsize> {
-        match direction {
-            Direction::ToServer => &self.to_server,
-            Direction::ToClient => &self.to_client,
-        }
-    }
-}
-
 /// A running proxy. Dropping it ends its connections and frees its port.
 #[derive(Debug)]
 pub struct Proxy {
     address: SocketAddr,
     state: watch::Sender<ProxyState>,
     accepted: Arc<AtomicUsize>,
-    held: HeldBytes,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -114,13 +97,12 @@ impl Proxy {
         let (state, watched) = watch::channel(initial);
         let (stop, stopped) = oneshot::channel();
         let accepted = Arc::new(AtomicUsize::new(0));
-        let held = HeldBytes::default();
-        let (counter, holding) = (Arc::clone(&accepted), held.clone());
+        let counter = Arc::clone(&accepted);
         let thread = thread::Builder::new()
             .name(format!("proxy {address}"))
-            .spawn(move || runtime.block_on(serve(listener, &watched, &counter, &holding, stopped)))
+            .spawn(move || runtime.block_on(serve(listener, &watched, &counter, stopped)))
             .context("cannot start the proxy's thread")?;
-        Ok(Self { address, state, accepted, held, stop: Some(stop), thread: Some(thread) })
+        Ok(Self { address, state, accepted, stop: Some(stop), thread: Some(thread) })
     }
 
     /// The address on which it listens.
@@ -133,12 +115,6 @@ impl Proxy {
     #[must_use]
     pub fn accepted(&self) -> usize {
         self.accepted.load(Ordering::Relaxed)
-    }
-
-    /// How many bytes in this direction have arrived here and have not been passed on.
-    #[must_use]
-    pub fn held(&self, direction: Direction) -> usize {
-        self.held.of(direction).load(Ordering::Relaxed)
     }
 
     /// Switches one direction, for open connections and for later ones.
@@ -262,7 +238,6 @@ mod tests {
             stream.set_read_timeout(Some(SILENCE)).unwrap();
             let error = round_trip(&mut stream, "during").unwrap_err();
             assert_eq!(error.kind(), io::ErrorKind::WouldBlock, "{direction:?}");
-            wait_for("the proxy holds what was sent", PATIENCE, || Ok(proxy.held(direction) == 6)).unwrap();
             stream.set_read_timeout(Some(PATIENCE)).unwrap();
             proxy.heal();
             assert_eq!(receive(&mut stream, 6).unwrap(), "during");

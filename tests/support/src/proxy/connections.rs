@@ -1,7 +1,6 @@
 //! Moves the bytes of each connection, according to the proxy's current state.
 
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 
-use super::{Direction, Flow, HeldBytes, ProxyState};
+use super::{Direction, Flow, ProxyState};
 use crate::moment::Moment;
 
 /// The largest chunk that is read at once.
@@ -19,24 +18,10 @@ const CHUNK_BYTES: usize = 16 * 1024;
 /// How many chunks wait in a delayed or silent direction. Then the sender's kernel holds data back, as on a real path.
 const CHUNKS_WAITING: usize = 64;
 
-/// Bytes that are held. They are counted until they are passed on, or their connection ends.
+/// Bytes that have arrived and wait to be passed on.
 struct Chunk {
     arrived: Moment,
     bytes: Vec<u8>,
-    held: Arc<AtomicUsize>,
-}
-
-impl Chunk {
-    fn arrives(bytes: &[u8], held: &Arc<AtomicUsize>) -> Self {
-        held.fetch_add(bytes.len(), Ordering::Relaxed);
-        Self { arrived: Moment::now(), bytes: bytes.to_vec(), held: Arc::clone(held) }
-    }
-}
-
-impl Drop for Chunk {
-    fn drop(&mut self) {
-        self.held.fetch_sub(self.bytes.len(), Ordering::Relaxed);
-    }
 }
 
 /// Accepts connections until it is stopped.
@@ -44,7 +29,6 @@ pub(super) async fn serve(
     listener: TcpListener,
     state: &watch::Receiver<ProxyState>,
     accepted: &AtomicUsize,
-    held: &HeldBytes,
     mut stopped: oneshot::Receiver<()>,
 ) {
     let mut connections = JoinSet::new();
@@ -56,14 +40,14 @@ pub(super) async fn serve(
                 // If an accept fails (no free descriptors), the client sees a connection that does not work.
                 let Ok((client, _)) = incoming else { continue };
                 accepted.fetch_add(1, Ordering::Relaxed);
-                connections.spawn(connection(client, state.clone(), held.clone()));
+                connections.spawn(connection(client, state.clone()));
             }
         }
     }
 }
 
 /// Serves one connection until both sides have closed it, or it is cut. Errors end it, and are not reported.
-async fn connection(mut client: TcpStream, mut state: watch::Receiver<ProxyState>, held: HeldBytes) -> io::Result<()> {
+async fn connection(mut client: TcpStream, mut state: watch::Receiver<ProxyState>) -> io::Result<()> {
     let now = *state.borrow_and_update();
     if now.refusing {
         return client.set_zero_linger();
@@ -79,8 +63,8 @@ async fn connection(mut client: TcpStream, mut state: watch::Receiver<ProxyState
             () = until_cut(cut, now.generation) => {}
             // An error of one side, like a reset, is passed on as a reset of the other.
             result = async { tokio::try_join!(
-                pump(from_client, to_server, Direction::ToServer, &held, state.clone()),
-                pump(from_server, to_client, Direction::ToClient, &held, state.clone()),
+                pump(from_client, to_server, Direction::ToServer, state.clone()),
+                pump(from_server, to_client, Direction::ToClient, state.clone()),
             ) } => if result.is_ok() {
                 return Ok(());
             }
@@ -101,20 +85,21 @@ async fn pump(
     from: ReadHalf<'_>,
     to: WriteHalf<'_>,
     direction: Direction,
-    held: &HeldBytes,
     state: watch::Receiver<ProxyState>,
 ) -> io::Result<()> {
     let (arrived, waiting) = mpsc::channel(CHUNKS_WAITING);
-    tokio::try_join!(read_all(from, held.of(direction), arrived), deliver(waiting, to, direction, state))?;
+    tokio::try_join!(read_all(from, arrived), deliver(waiting, to, direction, state))?;
     Ok(())
 }
 
-async fn read_all(mut from: ReadHalf<'_>, held: &Arc<AtomicUsize>, arrived: mpsc::Sender<Chunk>) -> io::Result<()> {
+async fn read_all(mut from: ReadHalf<'_>, arrived: mpsc::Sender<Chunk>) -> io::Result<()> {
     let mut buffer = vec![0; CHUNK_BYTES];
     loop {
         let length = from.read(&mut buffer).await?;
         // If this fails, the other side is gone, and its own error follows.
-        if length == 0 || arrived.send(Chunk::arrives(&buffer[..length], held)).await.is_err() {
+        if length == 0
+            || arrived.send(Chunk { arrived: Moment::now(), bytes: buffer[..length].to_vec() }).await.is_err()
+        {
             return Ok(());
         }
     }
