@@ -3,8 +3,8 @@
 //! Every call here is safe to apply twice, because it has a condition or names its own lease. So a call with an unknown
 //! result is sent again.
 //!
-//! But each endpoint is asked for another lease. The endpoints may lead to two stores, and the
-//! comparison in `stores.rs` relies on a lease that exists in only one of them.
+//! But no two endpoints are asked for the same lease. They may lead to two stores, and the comparison in `stores.rs`
+//! relies on a lease that exists in only one of them.
 
 use std::time::Duration;
 

@@ -26,8 +26,10 @@ impl Floor {
 }
 
 impl LeaseLock {
-    /// Compares the answer to a read with what was known when the read was sent.
+    /// Compares the answer to a read with `floor`, which is what was known when the read was sent.
     pub(super) fn check_read(&mut self, now: Reading, floor: Floor, at: Revision, object: Option<&LeaseObject>) {
+        // An answer that is as new as everything known must also agree with what was learned while it was under way.
+        let floor = if at >= self.floor.store { self.floor } else { floor };
         let of_object = object.filter(|_| !Protection::NO_OBJECT_FLOOR.is_off()).map(|it| (floor.object, it.version));
         let lower = [(floor.store, at)].into_iter().chain(of_object).find(|(seen, shown)| shown < seen);
         if let Some((seen, shown)) = lower {

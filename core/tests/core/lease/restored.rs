@@ -1,9 +1,9 @@
 //! After a restore from a backup, the store's versions start again from an earlier one.
 
-use bellwether_core::election::{Epoch, LeaseErrorKind, NotLeading, Revision, Settings};
+use bellwether_core::election::{Epoch, LeaseCall, LeaseErrorKind, NotLeading, Revision, Settings};
 
 use super::api_server::error;
-use super::stage::{LeaseCandidateTest, T, settings_with_seed};
+use super::stage::{LeaseCandidateTest, RIVAL, T, settings_with_seed};
 
 #[test]
 fn a_leader_stops_when_the_store_shows_lower_versions_than_before() {
@@ -54,4 +54,21 @@ fn an_object_from_another_cluster_needs_a_higher_epoch() {
         let term = stage.view().lead.expect("it leads").term;
         assert!(stage.view().recent_terms.iter().all(|named| named.leader.term <= term), "{:?}", stage.view());
     }
+}
+
+/// The candidate was paused. When it continues, it sends a read, and then handles what the watch had reported before.
+#[test]
+fn a_read_is_compared_with_what_the_watch_has_shown_while_it_was_under_way() {
+    let mut stage = LeaseCandidateTest::standby();
+    stage.live(T / 3);
+    let backup = stage.api.object().clone();
+    stage.pass(T / 5);
+    let read = stage.take();
+    assert_eq!(read.call, LeaseCall::Read);
+    stage.api.rival_writes(RIVAL, T, 2);
+    stage.news();
+    stage.api.restore_with_bump(backup);
+    let answer = stage.carry_out(&read);
+    stage.event(answer);
+    assert_eq!(stage.view().not_leading, Some(NotLeading::StoreReset));
 }
