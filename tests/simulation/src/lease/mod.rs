@@ -104,7 +104,9 @@ impl Store for Kubernetes {
             data: LeaseStore::new(scenario.seed, scenario.control),
             backups: Vec::new(),
             servers: (0..servers).map(|_| SimulatedApiServer::default()).collect(),
-            networks: vec![MachineNetwork::default(); nodes.len()],
+            networks: (0..nodes.len())
+                .map(|node| MachineNetwork { server: node % servers, ..MachineNetwork::default() })
+                .collect(),
             adapters: vec![LeaseAdapter::default(); nodes.len()],
             clients: (0..clients).map(|it| GoClient::new(it, SeededRandom::of(scenario.seed, "client"))).collect(),
             down_until: 0,

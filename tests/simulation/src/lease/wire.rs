@@ -27,8 +27,8 @@ const STORE_TIMEOUT: u64 = 1_000_000_000;
 /// The network between a machine and the API servers.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct MachineNetwork {
-    /// The server that it is connected to. No fault changes it, so this is always the first one.
-    server: usize,
+    /// The server that it is connected to.
+    pub(super) server: usize,
     /// No request arrives before this time.
     pub(super) cut_to_until: u64,
     /// No answer arrives before this time.
