@@ -16,9 +16,20 @@ fn the_help_of_the_program() {
 
 #[test]
 fn the_help_of_each_subcommand() {
-    for subcommand in ["run", "exec", "once", "status", "resign", "probe"] {
+    for subcommand in ["run", "once", "status", "resign", "probe"] {
         insta::assert_snapshot!(format!("the_help_of_{subcommand}"), help(&[subcommand, "--help"]));
     }
+}
+
+/// The snapshot leaves out the options of `run`, so that a new one changes only one snapshot.
+#[test]
+fn the_help_of_exec() {
+    let (run, exec) = (help(&["run", "--help"]), help(&["exec", "--help"]));
+    let mut shared =
+        run.lines().skip_while(|line| *line != "Options:").take_while(|line| *line != "Signals:").peekable();
+    let own_lines: Vec<&str> = exec.lines().filter(|line| shared.next_if_eq(line).is_none()).collect();
+    assert_eq!(shared.next(), None, "the help of exec lacks this line of the help of run");
+    insta::assert_snapshot!(own_lines.join("\n"));
 }
 
 #[test]
