@@ -3,7 +3,6 @@
 //! In the first process of a container, Linux ignores signals without a handler. So every reaction to a signal is
 //! defined here.
 
-use std::fmt;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -110,12 +109,6 @@ impl Signals {
             // Only `drop` closes the handle.
             None => std::future::pending().await,
         }
-    }
-}
-
-impl fmt::Debug for Signals {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Signals").field("handle", &self.handle).finish_non_exhaustive()
     }
 }
 

@@ -101,63 +101,35 @@ impl LabelReporter {
             debug!(operation, code, error = fault.message, "the API server failed again");
             return;
         }
-        let what = match fault.operation {
-            ApiOperation::Event => "events are not created",
-            ApiOperation::Status => "the pod's state cannot be read, and its last known state stays valid",
-            ApiOperation::Lease => "the lock cannot be read, renewed or claimed",
-            ApiOperation::LeaseWatch => "the lock cannot be watched, and its changes are noticed late",
+        let (what, decides_who_leads) = match fault.operation {
+            ApiOperation::Event => ("events are not created", false),
+            ApiOperation::Status => ("the pod's state cannot be read, and its last known state stays valid", true),
+            ApiOperation::Lease => ("the lock cannot be read, renewed or claimed", true),
+            ApiOperation::LeaseWatch => ("the lock cannot be watched, and its changes are noticed late", true),
             ApiOperation::Get | ApiOperation::List | ApiOperation::Watch | ApiOperation::Patch => {
-                "the pod's label may be wrong"
+                ("the pod's label may be wrong", false)
             }
         };
-        match fault.code {
-            ApiCode::Forbidden => {
-                let grant = self.grant(fault.operation);
-                error!(operation, code, error = fault.message, "{what}, because a right is missing; {grant}");
+        let why = match fault.code {
+            ApiCode::Forbidden => &format!(", because a right is missing; {}", self.grant(fault.operation)),
+            ApiCode::Unusable => {
+                ", because no client for the API server can be created; its files are read again at every attempt"
             }
-            ApiCode::Unusable => error!(
-                operation,
-                code,
-                error = fault.message,
-                "{what}, because no client for the API server can be created; its files are read again at every attempt"
-            ),
-            ApiCode::Rejected if fault.operation != ApiOperation::Patch => {
-                error!(operation, code, error = fault.message, "{what}, because the API server refuses the call");
+            ApiCode::Rejected if fault.operation != ApiOperation::Patch => ", because the API server refuses the call",
+            ApiCode::Rejected => {
+                ", because the API server refuses the change; if an admission policy is the cause, allow this sidecar \
+                 to change its label and annotation"
             }
-            ApiCode::Rejected => error!(
-                operation,
-                code,
-                error = fault.message,
-                "{what}, because the API server refuses the change; if an admission policy is the cause, allow this \
-                 sidecar to change its label and annotation"
-            ),
-            ApiCode::Unauthorized => error!(
-                operation,
-                code,
-                error = fault.message,
-                "{what}, because the token is not accepted; it is read again at every attempt"
-            ),
-            ApiCode::NotFound => error!(
-                operation,
-                code,
-                error = fault.message,
-                "{what}; check --pod-name and --pod-namespace, or the pod is being deleted"
-            ),
-            ApiCode::Conflict | ApiCode::Throttled | ApiCode::Timeout | ApiCode::Unavailable | ApiCode::Other => warn!(
-                operation,
-                code,
-                error = fault.message,
-                "{what}, because a request to the API server failed; trying again{}",
-                match fault.operation {
-                    ApiOperation::Status | ApiOperation::Lease | ApiOperation::LeaseWatch => "",
-                    ApiOperation::Event
-                    | ApiOperation::Get
-                    | ApiOperation::List
-                    | ApiOperation::Watch
-                    | ApiOperation::Patch => "; leadership and /leader do not depend on that",
-                }
-            ),
-        }
+            ApiCode::Unauthorized => ", because the token is not accepted; it is read again at every attempt",
+            ApiCode::NotFound => "; check --pod-name and --pod-namespace, or the pod is being deleted",
+            ApiCode::Conflict | ApiCode::Throttled | ApiCode::Timeout | ApiCode::Unavailable | ApiCode::Other => {
+                let why = "because a request to the API server failed; trying again";
+                let note = if decides_who_leads { "" } else { "; leadership and /leader do not depend on that" };
+                warn!(operation, code, error = fault.message, "{what}, {why}{note}");
+                return;
+            }
+        };
+        error!(operation, code, error = fault.message, "{what}{why}");
     }
 
     fn has_new_cause(&mut self, fault: &ApiFault) -> bool {
