@@ -26,6 +26,8 @@ mod part;
 mod pod_health;
 mod sources;
 mod state_dir;
+#[cfg(test)]
+pub(crate) mod testing;
 mod text;
 mod work;
 
@@ -42,12 +44,11 @@ pub use labels::{LabelConfig, LabelOffReason, Labels, PodLabelConfig};
 pub(crate) use listen::parse_http_item;
 pub use listen::{HTTP_PORT, TELEMETRY_PORT, default_http, default_telemetry};
 pub(crate) use lock::parse_lock_and_etcd;
-pub(crate) use names::check_lock_key;
-pub(crate) use names::check_pod_name;
+pub(crate) use names::{check_lock_key, check_pod_name};
 pub use once::{JobTimes, OnceConfig, OnceRun, OnceTarget, OnceTask};
 pub use own_pod::{ApiServerAccess, OwnPod};
 pub use pod_health::PodHealthConfig;
-pub use sources::{PASSWORD_VARIABLE, ProcessEnvironment, Sources, variable};
+pub use sources::{PASSWORD_VARIABLE, ProcessEnvironment, Sources, VARIABLE_PREFIX, variable};
 pub use work::{Restart, WorkConfig};
 
 pub use crate::etcd::LockKeyName;

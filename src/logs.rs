@@ -2,41 +2,23 @@
 
 use std::io::{self, IsTerminal};
 
-use thiserror::Error;
-use tracing_subscriber::filter::{LevelFilter, ParseError, Targets};
+use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt as _;
-use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
+use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::config::{LogConfig, LogFormat, LogLevel};
 
-/// Why logs could not be set up.
-#[derive(Debug, Error)]
-pub enum LogsError {
-    /// The filter for the log level is not valid: a bug.
-    #[error("the log filter is not valid: {0}")]
-    Filter(#[from] ParseError),
-    /// Logs were set up before.
-    #[error("logs are set up already: {0}")]
-    Twice(#[from] TryInitError),
-}
-
 /// Sends logs to stderr from now on; stdout is for the lines `<name> is the leader`.
-///
-/// # Errors
-/// When logs were set up before.
-pub fn init(config: LogConfig) -> Result<(), LogsError> {
-    subscriber(config, io::stderr().is_terminal(), io::stderr)?.try_init()?;
-    Ok(())
+pub fn init(config: LogConfig) {
+    subscriber(config, io::stderr().is_terminal(), io::stderr).try_init().expect("a process sets up its logs once");
 }
 
-type Subscriber = Box<dyn tracing::Subscriber + Send + Sync>;
-
-fn subscriber<W>(config: LogConfig, terminal: bool, writer: W) -> Result<Subscriber, LogsError>
+fn subscriber<W>(config: LogConfig, terminal: bool, writer: W) -> Box<dyn tracing::Subscriber + Send + Sync>
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
-    let filter: Targets = directives(config.level).parse()?;
+    let filter = filter(config.level);
     // Writing a log line can fail, when the disk is full or the reader has ended. The library would report that on
     // stderr, which is the log itself, and panic. So its report is off.
     let builder =
@@ -46,35 +28,49 @@ where
         LogFormat::Text => true,
         LogFormat::Json => false,
     };
-    Ok(if text {
+    if text {
         Box::new(builder.with_ansi(terminal).with_target(false).finish().with(filter))
     } else {
         Box::new(
             builder.json().flatten_event(true).with_current_span(false).with_span_list(false).finish().with(filter),
         )
-    })
+    }
 }
 
 /// Libraries may log warnings and errors only. Below that they log details of connections, and bellwether's own lines
 /// report what matters for the election. A warning may be the only trace of a fault. `kube_client` is off: it logs
 /// bodies that it cannot read, and every failed call, which bellwether reports once.
-fn directives(level: LogLevel) -> &'static str {
-    match level {
-        LogLevel::Error => "error,kube_client=off",
-        LogLevel::Warn => "warn,kube_client=off",
-        LogLevel::Info => "warn,kube_client=off,bellwether=info",
-        LogLevel::Debug => "warn,kube_client=off,bellwether=debug",
-    }
+fn filter(level: LogLevel) -> Targets {
+    let (libraries, own) = match level {
+        LogLevel::Error => (LevelFilter::ERROR, LevelFilter::ERROR),
+        LogLevel::Warn => (LevelFilter::WARN, LevelFilter::WARN),
+        LogLevel::Info => (LevelFilter::WARN, LevelFilter::INFO),
+        LogLevel::Debug => (LevelFilter::WARN, LevelFilter::DEBUG),
+    };
+    Targets::new().with_default(libraries).with_target("kube_client", LevelFilter::OFF).with_target("bellwether", own)
+}
+
+/// Escapes the control characters in text from elsewhere, such as the value of the lock key. Otherwise it could forge
+/// log lines, move the terminal's cursor or change its colours.
+pub(crate) fn printable(text: &str) -> String {
+    text.chars().flat_map(|c| if c.is_control() { c.escape_default().collect() } else { vec![c] }).collect()
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use std::sync::{Arc, Mutex};
 
     use super::*;
 
+    /// Collects what is written to it and to its clones.
     #[derive(Clone, Default)]
-    struct Written(Arc<Mutex<Vec<u8>>>);
+    pub(crate) struct Written(Arc<Mutex<Vec<u8>>>);
+
+    impl Written {
+        pub(crate) fn text(&self) -> String {
+            String::from_utf8(self.0.lock().expect("no writer panics").clone()).expect("it is text")
+        }
+    }
 
     impl io::Write for Written {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -91,15 +87,19 @@ mod tests {
         let written = Written::default();
         let writer = written.clone();
         let config = LogConfig { format, level };
-        let subscriber = subscriber(config, terminal, move || writer.clone()).expect("the filter is valid");
+        let subscriber = subscriber(config, terminal, move || writer.clone());
         tracing::subscriber::with_default(subscriber, || {
             tracing::info!(term = 7, "won");
             tracing::debug!("detail");
             tracing::info!(target: "hyper", "chatter");
             tracing::warn!(target: "hyper", "warning");
         });
-        let bytes = written.0.lock().expect("no writer panics").clone();
-        String::from_utf8(bytes).expect("logs are text")
+        written.text()
+    }
+
+    #[test]
+    fn control_characters_are_spelled_out_and_everything_else_stays() {
+        assert_eq!(printable("wéb-0\x1b[2J\n"), "wéb-0\\u{1b}[2J\\n");
     }
 
     #[test]

@@ -7,7 +7,6 @@ mod transition;
 mod version;
 
 use std::collections::HashMap;
-use std::fmt;
 use std::io::{self, Write};
 use std::time::Duration;
 
@@ -20,6 +19,7 @@ use crate::election::{
 };
 use crate::etcd::LockKeyName;
 use crate::kubernetes::KubernetesReport;
+use crate::logs::printable;
 use label::LabelReporter;
 use lasting_fault::LastingFault;
 use transition::{term_and_epoch, transition};
@@ -77,12 +77,6 @@ impl Write for LogWriter {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
-    }
-}
-
-impl fmt::Debug for Reporter {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Reporter").field("identity", &self.identity).finish_non_exhaustive()
     }
 }
 
@@ -221,7 +215,7 @@ impl Reporter {
             }
             return;
         };
-        let name = printable(leader);
+        let name = printable(leader.as_str());
         let (term, epoch) = term_and_epoch(term);
         if self.led {
             debug!(leader = %name, term, epoch, "this candidate leads");
@@ -329,15 +323,6 @@ fn renewal_failed(failure: RenewalFailure) {
 
 fn claim_answered(result: ClaimResult) {
     debug!(result = result.as_str(), "a claim was answered");
-}
-
-/// A name as one line. The lock key can have any value, which must not forge log lines or control the terminal.
-fn printable(name: &Identity) -> String {
-    let mut line = String::with_capacity(name.as_str().len());
-    for c in name.as_str().chars() {
-        if c.is_control() { line.extend(c.escape_default()) } else { line.push(c) }
-    }
-    line
 }
 
 #[cfg(test)]

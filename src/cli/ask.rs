@@ -10,8 +10,9 @@ use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 
-use crate::config::{ApiAddress, HumanDuration};
+use crate::config::{ApiAddress, HostPort, HumanDuration};
 use crate::http_client;
+use crate::logs::printable;
 
 /// The maximum size of an answer. `/status`, whose lists are bounded, needs a hundredth of this.
 const BODY_BYTES_MAX: usize = 1024 * 1024;
@@ -23,6 +24,14 @@ pub struct HttpAnswer {
     pub status: StatusCode,
     /// The body, as text.
     pub body: String,
+}
+
+impl HttpAnswer {
+    /// The text of a field, for printing, if the body is JSON and has it.
+    pub fn field(&self, name: &str) -> Option<String> {
+        let body: serde_json::Value = serde_json::from_str(&self.body).ok()?;
+        body[name].as_str().map(printable)
+    }
 }
 
 /// Why there is no answer.
@@ -80,7 +89,7 @@ pub async fn ask(address: &ApiAddress, method: Method, path: &str, timeout: Dura
 async fn connect_and_send(address: &ApiAddress, request: Request<Empty<Bytes>>) -> Result<HttpAnswer, AskError> {
     let refused = |error| AskError::Connect { address: address.clone(), error };
     match address {
-        ApiAddress::Tcp { host, port } => {
+        ApiAddress::Tcp(HostPort { host, port }) => {
             send(address, TcpStream::connect((host.as_str(), *port)).await.map_err(refused)?, request).await
         }
         ApiAddress::Unix(path) => send(address, UnixStream::connect(path).await.map_err(refused)?, request).await,

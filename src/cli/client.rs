@@ -2,11 +2,12 @@
 
 #![expect(clippy::doc_markdown, reason = "these comments are shown on a terminal, where backticks are noise")]
 
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use clap::Args;
 
-use crate::config::{ApiAddress, Faults, HTTP_PORT, default_telemetry, parse_http_item, variable};
+use crate::config::{ApiAddress, Faults, HTTP_PORT, parse_http_item, variable};
 
 /// The address of the local API.
 #[derive(Args, Clone, Debug, Default)]
@@ -25,14 +26,21 @@ pub struct TimeoutFlags {
     pub timeout: Option<String>,
 }
 
+/// `--from`: the API of a sidecar, or the store of the lock.
+#[derive(Clone, Copy)]
+pub(crate) enum Source {
+    Api,
+    Store,
+}
+
 /// On loopback an answer takes a millisecond. 1 s is also the default of Kubernetes for a probe.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(1);
 
 impl ApiFlags {
     /// The address of the local API.
-    pub(crate) fn parse(&self, faults: &mut Faults<'_>) -> Option<ApiAddress> {
+    pub(crate) fn parse(&self, faults: &mut Faults) -> Option<ApiAddress> {
         if let Some(text) = faults.value("--api", self.api.as_ref()) {
-            return faults.api("--api", text);
+            return faults.parsed("--api", text, ApiAddress::parse);
         }
         // In the sidecar's own container, this is where `run` listens. A faulty value is ignored here, because `run`
         // reports it.
@@ -40,22 +48,28 @@ impl ApiFlags {
         let first = listeners.split(',').next().and_then(|item| parse_http_item(item.trim()).ok());
         Some(match first.as_deref() {
             Some([first, ..]) => ApiAddress::of_http(first),
-            Some([]) | None => ApiAddress::Tcp { host: "127.0.0.1".into(), port: HTTP_PORT },
+            Some([]) | None => ApiAddress::of((Ipv4Addr::LOCALHOST, HTTP_PORT).into()),
         })
+    }
+
+    /// The default of `--from`. `of_store` has the flags that select the store, and whether each is set. They count only
+    /// on the command line, because a sidecar's container has them in its environment. `None`: a fault was added.
+    pub(crate) fn default_source(&self, of_store: &[(&str, bool)], faults: &mut Faults) -> Option<Source> {
+        let is_typed = |flag: &str, is_set: bool| is_set && faults.variable_of(flag).is_none();
+        match of_store.iter().find(|(flag, is_set)| is_typed(flag, *is_set)) {
+            None => Some(Source::Api),
+            Some((flag, _)) if is_typed("--api", self.api.is_some()) => {
+                faults.push_conflict("--api", flag);
+                None
+            }
+            Some(_) => Some(Source::Store),
+        }
     }
 }
 
 impl TimeoutFlags {
     /// The time to wait.
-    pub fn parse(&self, faults: &mut Faults<'_>) -> Option<Duration> {
+    pub(crate) fn parse(&self, faults: &mut Faults) -> Option<Duration> {
         faults.duration("--timeout", self.timeout.as_ref(), TIMEOUT_DEFAULT)
-    }
-}
-
-/// The address of the telemetry: from the flag, or the default of `run`.
-pub fn telemetry_address(given: Option<&String>, faults: &mut Faults<'_>) -> Option<ApiAddress> {
-    match faults.value("--telemetry", given) {
-        Some(text) => faults.api("--telemetry", text),
-        None => Some(ApiAddress::of(default_telemetry())),
     }
 }

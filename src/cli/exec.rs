@@ -1,7 +1,7 @@
 //! `bellwether exec`: runs a command, only while this candidate leads.
 
 use std::env;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io::Read as _;
 use std::os::unix::fs::PermissionsExt as _;
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use super::exit::Exit;
 use super::flags::ExecFlags;
-use super::output::print_error;
+use super::output::fail;
 use super::run;
 use crate::config::{ConfigFault, Sources};
 
@@ -66,19 +66,24 @@ const FIRST_LINE_BYTES_MAX: u64 = 256;
 /// Every fault of the configuration.
 pub fn exec(flags: &ExecFlags, sources: &Sources) -> Result<Exit, Vec<ConfigFault>> {
     let config = run::parse(&flags.run, Some(&flags.command), sources)?;
-    let program = flags.command.command.first().map_or(OsStr::new(""), |program| program.as_os_str());
+    match program_of(&flags.command.command) {
+        Ok(_) => run::run_until_stopped(config),
+        Err(exit) => Ok(exit),
+    }
+}
+
+/// The program of a command. If it cannot be executed, this prints why, and returns the exit code.
+pub(super) fn program_of(command: &[OsString]) -> Result<&OsStr, Exit> {
+    let program = command.first().map_or(OsStr::new(""), OsString::as_os_str);
     match check_command(program, env::var_os("PATH").as_deref()) {
-        Ok(()) => run::run_until_stopped(config),
-        Err((exit, why)) => {
-            print_error(&format!("error: {}: {why}\n", program.to_string_lossy()));
-            Ok(exit)
-        }
+        Ok(()) => Ok(program),
+        Err((exit, why)) => Err(fail(exit, format!("{}: {why}", program.to_string_lossy()))),
     }
 }
 
 /// Whether the program can be executed, as far as this can be checked without running it. A standby should find a fault
 /// before it becomes the leader.
-pub(super) fn check_command(program: &OsStr, path: Option<&OsStr>) -> Result<(), (Exit, String)> {
+fn check_command(program: &OsStr, path: Option<&OsStr>) -> Result<(), (Exit, String)> {
     let places: Vec<PathBuf> = if program.as_encoded_bytes().contains(&b'/') {
         vec![program.into()]
     } else if program.is_empty() {

@@ -6,7 +6,7 @@
 
 use std::ffi::OsString;
 
-use clap::Args;
+use clap::{Arg, Args};
 
 mod application;
 mod compat;
@@ -15,6 +15,18 @@ mod once;
 pub use application::{AppHealthFlags, PartFlags};
 pub use compat::CompatFlags;
 pub use once::OnceFlags;
+
+/// Adds `#[arg(switch())]` to the attributes of clap.
+pub(super) trait Switch {
+    /// The flag is written `--flag`, `--flag=true` or `--flag=false`.
+    fn switch(self) -> Self;
+}
+
+impl Switch for Arg {
+    fn switch(self) -> Self {
+        self.value_name("true|false").num_args(0..=1).require_equals(true).default_missing_value("true")
+    }
+}
 
 /// All flags of `bellwether run`.
 #[derive(Args, Clone, Debug, Default)]
@@ -199,14 +211,7 @@ pub struct HttpFlags {
 
     /// Accept POST /resign, POST /once/<job> and DELETE /once/<job> from other machines too [default: only from
     /// loopback and unix sockets]
-    #[arg(
-        long,
-        value_name = "true|false",
-        env = "BELLWETHER_ALLOW_REMOTE_RESIGN",
-        num_args = 0..=1,
-        require_equals = true,
-        default_missing_value = "true"
-    )]
+    #[arg(long, env = "BELLWETHER_ALLOW_REMOTE_RESIGN", switch())]
     pub allow_remote_resign: Option<String>,
 
     /// The address of /livez, /readyz and /metrics [default: 0.0.0.0:4041]

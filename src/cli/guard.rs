@@ -6,7 +6,7 @@ use std::os::fd::RawFd;
 use clap::Args;
 
 use super::exit::Exit;
-use super::output::print_error;
+use super::output::fail;
 use super::run::sabotage;
 use crate::work;
 
@@ -29,18 +29,11 @@ pub struct GuardFlags {
 /// Runs the command until its run is over.
 pub fn guard(flags: &GuardFlags) -> Exit {
     if let Err(fault) = sabotage() {
-        print_error(&format!("error: {fault}\n"));
-        return Exit::Configuration;
+        return fail(Exit::Configuration, fault);
     }
     match work::guard(&flags.command, flags.lock_descriptor, flags.standalone) {
         Ok(()) => Exit::Done,
-        Err(error @ work::GuardianError::NoSocket) => {
-            print_error(&format!("error: {error}\n"));
-            Exit::Configuration
-        }
-        Err(error @ (work::GuardianError::System(_) | work::GuardianError::Order(_))) => {
-            print_error(&format!("error: {error}\n"));
-            Exit::Internal
-        }
+        Err(error @ work::GuardianError::NoSocket) => fail(Exit::Configuration, error),
+        Err(error @ (work::GuardianError::System(_) | work::GuardianError::Order(_))) => fail(Exit::Internal, error),
     }
 }

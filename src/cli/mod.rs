@@ -14,7 +14,7 @@ password, one newline at its end is removed."
 }
 
 mod ask;
-mod client;
+pub(crate) mod client;
 mod exec;
 mod exit;
 pub mod flags;
@@ -40,7 +40,7 @@ use crate::config::{ConfigFault, PASSWORD_VARIABLE, Sources, variable};
 use crate::http::block_sigcont;
 use flags::{ExecFlags, OnceFlags, RunFlags};
 use guard::GuardFlags;
-use output::print_error;
+use output::{fail, print_error};
 use probe::ProbeFlags;
 use resign::ResignFlags;
 use status::StatusFlags;
@@ -186,10 +186,7 @@ fn in_runtime(outcome: impl Future<Output = Result<Exit, Vec<ConfigFault>>>) -> 
             runtime.shutdown_background();
             outcome
         }
-        Err(error) => {
-            print_error(&format!("error: cannot start: {error}\n"));
-            Ok(Exit::CannotStart)
-        }
+        Err(error) => Ok(fail(Exit::CannotStart, format!("cannot start: {error}"))),
     }
 }
 
@@ -226,8 +223,7 @@ mod tests {
     fn help_shows_the_default_timings() {
         let request = TimingsRequest { stop_time: StopTime::Default, ..TimingsRequest::default() };
         let timings = Timings::new(request).expect("the default timings are valid");
-        let run = command().get_subcommands().find(|command| command.get_name() == "run").cloned();
-        let run = run.expect("the subcommand run exists");
+        let run = command().find_subcommand("run").cloned().expect("the subcommand run exists");
         for (flag, default) in [
             ("lease_ttl", timings.lease_ttl()),
             ("keepalive_interval", timings.keepalive_interval()),
@@ -242,12 +238,5 @@ mod tests {
             let help = help.expect("every timing has a help text").to_string();
             assert!(help.ends_with(&format!(" {}]", HumanDuration(default))), "{flag}: {help}");
         }
-    }
-
-    #[test]
-    fn no_flag_takes_the_password() {
-        let run = command().get_subcommands().find(|command| command.get_name() == "run").cloned();
-        let run = run.expect("the subcommand run exists");
-        assert!(!run.get_arguments().any(|flag| flag.get_long() == Some("etcd-password")));
     }
 }

@@ -3,7 +3,6 @@
 mod job_client;
 mod messages;
 
-use std::env;
 use std::ffi::OsStr;
 use std::future::{Future, pending};
 use std::io;
@@ -17,10 +16,10 @@ use signal_hook::consts::SIGHUP;
 
 use self::job_client::{JobClient, JobReply};
 use self::messages::Messages;
-use super::exec::check_command;
+use super::exec::program_of;
 use super::exit::Exit;
 use super::flags::OnceFlags;
-use super::output::{print, print_error};
+use super::output::{fail, no_answer, print, print_error};
 use crate::clock;
 use crate::config::{
     ConfigFault, JobTimes, LogConfig, LogFormat, LogLevel, OnceConfig, OnceRun, OnceTask, ProcessEnvironment, Sources,
@@ -72,18 +71,14 @@ pub async fn run(flags: &OnceFlags, sources: &Sources) -> Result<Exit, Vec<Confi
     let config = OnceConfig::parse(flags, sources, &ProcessEnvironment::read())?;
     let client = JobClient::new(&config);
     let OnceTask::Run(run) = &config.task else { return Ok(forget(&client).await) };
-    let program = run.command.first().map_or(OsStr::new(""), |program| program.as_os_str());
-    if let Err((exit, why)) = check_command(program, env::var_os("PATH").as_deref()) {
-        print_error(&format!("error: {}: {why}\n", program.to_string_lossy()));
-        return Ok(exit);
-    }
+    let program = match program_of(&run.command) {
+        Ok(program) => program,
+        Err(exit) => return Ok(exit),
+    };
     let now = clock::now();
     match start_request(run, program, now.wall).and_then(|ask| Ok((ask, prepare()?))) {
         Ok((ask, signals)) => Ok(drive(&client, Runner::new(ask, run.limits, now), signals, run).await),
-        Err(why) => {
-            print_error(&format!("error: cannot start: {why}\n"));
-            Ok(Exit::CannotStart)
-        }
+        Err(why) => Ok(fail(Exit::CannotStart, format!("cannot start: {why}"))),
     }
 }
 
@@ -110,10 +105,7 @@ async fn forget(client: &JobClient) -> Exit {
             print_error(&format!("{}: there is no record of this job\n", client.job()));
             Exit::No
         }
-        Err(why) => {
-            print_error(&format!("no answer: {why}\n"));
-            Exit::NoAnswer
-        }
+        Err(why) => no_answer(why),
     }
 }
 
@@ -126,8 +118,7 @@ fn random() -> Result<u128, String> {
 
 fn prepare() -> Result<Signals, String> {
     // cron sends a mail for every line of output. So the log has only errors, which need a person.
-    let log = LogConfig { format: LogFormat::Text, level: LogLevel::Error };
-    logs::init(log).map_err(|error| error.to_string())?;
+    logs::init(LogConfig { format: LogFormat::Text, level: LogLevel::Error });
     restore_default_sigchld().map_err(|error| error.to_string())?;
     work::prepare().map_err(|error| error.to_string())?;
     Signals::listen(true).map_err(|error| error.to_string())

@@ -1,6 +1,9 @@
 //! Text to a terminal or a pipe.
 
+use std::fmt::Display;
 use std::io::{self, Write};
+
+use super::exit::Exit;
 
 /// Writes to stdout. A closed pipe (`bellwether status | head -1`) is not an error of this program.
 pub fn print(text: &str) {
@@ -12,19 +15,14 @@ pub fn print_error(text: &str) {
     let _reader_gone = io::stderr().lock().write_all(text.as_bytes());
 }
 
-/// Escapes the control characters in text from elsewhere. Otherwise it could move the terminal's cursor or change its
-/// colours.
-#[must_use]
-pub fn printable(text: &str) -> String {
-    text.chars().flat_map(|c| if c.is_control() { c.escape_default().collect() } else { vec![c] }).collect()
+/// Prints an error, and returns the exit code that it causes.
+pub fn fail(exit: Exit, why: impl Display) -> Exit {
+    print_error(&format!("error: {why}\n"));
+    exit
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn control_characters_are_spelled_out_and_everything_else_stays() {
-        assert_eq!(printable("wéb-0\x1b[2J\n"), "wéb-0\\u{1b}[2J\\n");
-    }
+/// Prints why a sidecar or a store did not answer, and returns the exit code for that.
+pub fn no_answer(why: impl Display) -> Exit {
+    print_error(&format!("no answer: {why}\n"));
+    Exit::NoAnswer
 }

@@ -8,11 +8,12 @@ use hyper::{Method, StatusCode};
 use serde::Deserialize;
 
 use super::ask::{HttpAnswer, ask};
-use super::client::{ApiFlags, TimeoutFlags, telemetry_address};
+use super::client::{ApiFlags, TimeoutFlags};
 use super::exit::Exit;
-use super::output::{print, print_error, printable};
+use super::output::{no_answer, print, print_error};
 use crate::clock;
-use crate::config::{ApiAddress, ConfigFault, Faults, Sources};
+use crate::config::{ApiAddress, ConfigFault, Faults, Sources, default_telemetry};
+use crate::logs::printable;
 
 /// Examples and exit codes, below the flags.
 pub const AFTER_HELP: &str = "\
@@ -69,29 +70,21 @@ pub enum Question {
     Leader,
 }
 
-/// What the flags ask for.
-struct Probe {
-    question: Question,
-    address: ApiAddress,
-    path: String,
-    timeout: Duration,
-}
-
 /// Sends the request and prints the answer.
 ///
 /// # Errors
 /// The faults of the flags.
 pub async fn run(flags: &ProbeFlags, sources: &Sources) -> Result<Exit, Vec<ConfigFault>> {
-    let probe = parse(flags, sources)?;
+    let mut faults = Faults::new(sources);
+    let timeout = flags.timeout.parse(&mut faults);
+    let target = parse_target(flags, &mut faults);
+    let ((address, path), timeout) = faults.finish(target.zip(timeout))?;
     let asked_at = clock::now().boot;
-    let answer = match ask(&probe.address, Method::GET, &probe.path, probe.timeout).await {
+    let answer = match ask(&address, Method::GET, &path, timeout).await {
         Ok(answer) => answer,
-        Err(error) => {
-            print_error(&format!("no answer: {error}\n"));
-            return Ok(Exit::NoAnswer);
-        }
+        Err(error) => return Ok(no_answer(error)),
     };
-    let verdict = match probe.question {
+    let verdict = match flags.question {
         Question::Livez | Question::Readyz => judge_code(&answer),
         Question::Leader => judge_leader(&answer, clock::now().boot.since(asked_at)),
     };
@@ -99,7 +92,7 @@ pub async fn run(flags: &ProbeFlags, sources: &Sources) -> Result<Exit, Vec<Conf
         ProbeVerdict::Yes(why) => print_answer(flags, Exit::Done, "yes", &why),
         ProbeVerdict::No(why) => print_answer(flags, Exit::No, "no", &why),
         ProbeVerdict::NotASidecar(why) => {
-            print_error(&format!("no answer from a sidecar: {} answered {}\n", probe.address, printable(&why)));
+            print_error(&format!("no answer from a sidecar: {address} answered {}\n", printable(&why)));
             Exit::NoAnswer
         }
     })
@@ -112,18 +105,16 @@ fn print_answer(flags: &ProbeFlags, exit: Exit, word: &str, why: &str) -> Exit {
     exit
 }
 
-fn parse(flags: &ProbeFlags, sources: &Sources) -> Result<Probe, Vec<ConfigFault>> {
-    let mut faults = Faults::new(sources);
-    let timeout = flags.timeout.parse(&mut faults);
-    let api = flags.api.parse(&mut faults);
-    let telemetry = telemetry_address(flags.telemetry.as_ref(), &mut faults);
-    let (address, path) = match flags.question {
-        Question::Livez => (telemetry, "/livez".into()),
-        Question::Readyz => (telemetry, "/readyz".into()),
-        Question::Leader => (api, leader_path(faults.value("--identity", flags.identity.as_ref()))),
-    };
-    let question = flags.question;
-    faults.finish(address.zip(timeout).map(|(address, timeout)| Probe { question, address, path, timeout }))
+/// The address and the path to ask.
+fn parse_target(flags: &ProbeFlags, faults: &mut Faults) -> Option<(ApiAddress, String)> {
+    let api = flags.api.parse(faults);
+    let default = ApiAddress::of(default_telemetry());
+    let telemetry = faults.parsed_or("--telemetry", flags.telemetry.as_ref(), default, ApiAddress::parse);
+    Some(match flags.question {
+        Question::Livez => (telemetry?, "/livez".into()),
+        Question::Readyz => (telemetry?, "/readyz".into()),
+        Question::Leader => (api?, leader_path(faults.value("--identity", flags.identity.as_ref()))),
+    })
 }
 
 fn leader_path(identity: Option<&str>) -> String {
@@ -236,16 +227,6 @@ mod tests {
         assert!(matches!(leader(StatusCode::OK, short), ProbeVerdict::No(_)));
         let without_promise = r#"{"identity":"web-0","leading":true,"valid_for_ms":0}"#;
         assert!(matches!(leader(StatusCode::OK, without_promise), ProbeVerdict::Yes(_)));
-    }
-
-    #[test]
-    fn a_no_names_the_leader_if_it_is_known() {
-        let body = r#"{"name":"web-0","identity":"web-1","election":"default/web","leading":false}"#;
-        let no = ProbeVerdict::No("web-1 does not lead default/web, web-0 does".into());
-        assert_eq!(leader(StatusCode::SERVICE_UNAVAILABLE, body), no);
-        let body = r#"{"name":"","identity":"web-1","election":"default/web","leading":false}"#;
-        let no = ProbeVerdict::No("web-1 does not lead default/web, and knows no leader".into());
-        assert_eq!(leader(StatusCode::SERVICE_UNAVAILABLE, body), no);
     }
 
     #[test]

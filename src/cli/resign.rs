@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use clap::Args;
 use hyper::{Method, StatusCode};
-use serde::Deserialize;
 
 use super::ask::{HttpAnswer, ask};
 use super::client::{ApiFlags, TimeoutFlags};
 use super::exit::Exit;
-use super::output::{print, print_error, printable};
-use crate::config::{ApiAddress, ConfigFault, Faults, HumanDuration, Sources};
+use super::output::{no_answer, print, print_error};
+use crate::config::{ApiAddress, COOLDOWN_DEFAULT, ConfigFault, Faults, HumanDuration, Sources, parse_cooldown};
 
 /// Examples and exit codes, below the flags.
 pub const AFTER_HELP: &str = "\
@@ -46,41 +45,21 @@ pub struct ResignFlags {
 /// # Errors
 /// The faults of the flags.
 pub async fn run(flags: &ResignFlags, sources: &Sources) -> Result<Exit, Vec<ConfigFault>> {
-    let (address, cooldown, timeout) = parse(flags, sources)?;
+    let mut faults = Faults::new(sources);
+    let cooldown = faults.parsed_or("--cooldown", flags.cooldown.as_ref(), COOLDOWN_DEFAULT, parse_cooldown);
+    let address = flags.api.parse(&mut faults);
+    let timeout = flags.timeout.parse(&mut faults);
+    let ((address, cooldown), timeout) = faults.finish(address.zip(cooldown).zip(timeout))?;
     let path = format!("/resign?cooldown={}ms", cooldown.as_millis());
     Ok(match ask(&address, Method::POST, &path, timeout).await {
         Ok(answer) => print_result(&address, &answer, cooldown),
-        Err(error) => {
-            print_error(&format!("no answer: {error}\n"));
-            Exit::NoAnswer
-        }
+        Err(error) => no_answer(error),
     })
 }
 
-fn parse(flags: &ResignFlags, sources: &Sources) -> Result<(ApiAddress, Duration, Duration), Vec<ConfigFault>> {
-    let mut faults = Faults::new(sources);
-    let cooldown = faults.cooldown("--cooldown", flags.cooldown.as_ref());
-    let address = flags.api.parse(&mut faults);
-    let timeout = flags.timeout.parse(&mut faults);
-    let all = match (address, cooldown, timeout) {
-        (Some(address), Some(cooldown), Some(timeout)) => Some((address, cooldown, timeout)),
-        (Some(_) | None, _, _) => None,
-    };
-    faults.finish(all)
-}
-
-/// The fields of the sidecar's answer that are used here.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct ResignBody {
-    identity: Option<String>,
-    error: Option<String>,
-}
-
 fn print_result(address: &ApiAddress, answer: &HttpAnswer, cooldown: Duration) -> Exit {
-    let body: ResignBody = serde_json::from_str(&answer.body).unwrap_or_default();
-    let identity = body.identity.map_or_else(|| address.to_string(), |identity| printable(&identity));
-    let why = body.error.map(|why| printable(&why));
+    let identity = answer.field("identity").unwrap_or_else(|| address.to_string());
+    let why = answer.field("error");
     match answer.status {
         StatusCode::ACCEPTED => {
             print(&format!(

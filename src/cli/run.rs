@@ -3,7 +3,6 @@
 use super::exit::Exit;
 use super::flags::{CommandFlags, RunFlags};
 use super::in_runtime;
-use super::output::print_error;
 use super::variables::misspelt;
 use crate::config::{Config, ConfigFault, Faults, ProcessEnvironment, Sources};
 use crate::driver::{self, DriverError};
@@ -57,20 +56,16 @@ pub fn run(flags: &RunFlags, sources: &Sources) -> Result<Exit, Vec<ConfigFault>
 /// # Errors
 /// Every fault of the configuration.
 pub fn parse(flags: &RunFlags, command: Option<&CommandFlags>, sources: &Sources) -> Result<Config, Vec<ConfigFault>> {
+    let sabotaged = sabotage();
     let mut faults = Faults::new(sources);
-    let sabotaged = sabotage().map_err(|sentence| faults.push(&[], sentence)).ok();
-    match (Config::parse_with(flags, command, sources, &ProcessEnvironment::read()), faults.finish(sabotaged)) {
-        (Ok(mut config), Ok(())) => {
-            let set = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-            config.warnings.extend(misspelt(&super::command(), set));
-            Ok(config)
-        }
-        (Ok(_), Err(faults)) | (Err(faults), Ok(())) => Err(faults),
-        (Err(mut faults), Err(more)) => {
-            faults.extend(more);
-            Err(faults)
-        }
+    let config = Config::parse(flags, command, &ProcessEnvironment::read(), &mut faults);
+    if let Err(sentence) = sabotaged {
+        faults.push(&[], sentence);
     }
+    let mut config = faults.finish(config)?;
+    let set = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    config.warnings.extend(misspelt(&super::command(), set));
+    Ok(config)
 }
 
 /// Takes part in the election until it has stood down.
@@ -83,10 +78,7 @@ pub fn run_until_stopped(config: Config) -> Result<Exit, Vec<ConfigFault>> {
 }
 
 async fn drive(config: Config) -> Exit {
-    if let Err(error) = logs::init(config.log) {
-        print_error(&format!("error: {error}\n"));
-        return Exit::Internal;
-    }
+    logs::init(config.log);
     for warning in &config.warnings {
         tracing::warn!("{warning}");
     }
@@ -143,7 +135,7 @@ pub(super) fn sabotage() -> Result<(), String> {
         let known: Vec<&str> = Protection::ALL.iter().map(|protection| protection.name()).collect();
         return Err(cannot_be_taken_away(&value, &format!("choose one of {}", known.join(", "))));
     };
-    print_error(&format!("BELLWETHER_SABOTAGE={value}: this process is unsafe on purpose\n"));
+    super::output::print_error(&format!("BELLWETHER_SABOTAGE={value}: this process is unsafe on purpose\n"));
     Protection::turn_off(Some(protection));
     Ok(())
 }

@@ -9,11 +9,10 @@ use std::time::Duration;
 
 use clap::Args;
 
-use self::report::StatusReport;
-use super::client::ApiFlags;
+use super::client::{ApiFlags, Source};
 use super::exit::Exit;
-use super::flags::{EtcdFlags, LockFlags};
-use super::output::{print, print_error};
+use super::flags::{EtcdFlags, LockFlags, Switch as _};
+use super::output::{no_answer, print};
 use crate::clock;
 use crate::config::{
     ApiAddress, ConfigFault, ElectionName, EtcdConfig, Faults, LockKeyName, ProcessEnvironment, Sources,
@@ -58,14 +57,7 @@ pub struct StatusFlags {
     pub output: Option<String>,
 
     /// Exit with 1 if there is no leader, or if it is not known [default: false]
-    #[arg(
-        long,
-        value_name = "true|false",
-        env = "BELLWETHER_REQUIRE_LEADER",
-        num_args = 0..=1,
-        require_equals = true,
-        default_missing_value = "true"
-    )]
+    #[arg(long, env = "BELLWETHER_REQUIRE_LEADER", switch())]
     pub require_leader: Option<String>,
 
     /// The address of the local API.
@@ -89,13 +81,6 @@ pub struct StatusFlags {
     pub etcd: EtcdFlags,
 }
 
-/// Where to read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum SourceKind {
-    Api,
-    Etcd,
-}
-
 /// How to print.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Format {
@@ -105,6 +90,7 @@ enum Format {
 
 /// How to read and print the status.
 struct StatusOptions {
+    source: StatusSource,
     timeout: Duration,
     format: Format,
     leader_required: bool,
@@ -121,73 +107,42 @@ enum StatusSource {
 /// # Errors
 /// The faults of the flags.
 pub async fn run(flags: &StatusFlags, sources: &Sources) -> Result<Exit, Vec<ConfigFault>> {
-    let (source, StatusOptions { timeout, format, leader_required }) = parse(flags, sources)?;
-    let report = match &source {
-        StatusSource::Sidecar(address) => match sidecar::read_status(address, timeout).await {
-            Ok(report) => Ok(StatusReport { jobs: jobs::of_sidecar(address, timeout).await, ..report }),
-            fault @ Err(_) => fault,
-        },
-        StatusSource::Etcd(source) => match store::read_status(&source.0, &source.1, &source.2, timeout).await {
-            Ok(report) => Ok(StatusReport { jobs: jobs::of_etcd(&source.0, &source.1, &source.2).await, ..report }),
-            fault @ Err(_) => fault,
-        },
+    let mut faults = Faults::new(sources);
+    let options = parse(flags, &mut faults);
+    let StatusOptions { source, timeout, format, leader_required } = faults.finish(options)?;
+    let report = match source {
+        StatusSource::Sidecar(address) => sidecar::read_status(&address, timeout).await,
+        StatusSource::Etcd(source) => store::read_status(&source.0, &source.1, &source.2, timeout).await,
     };
-    Ok(match report {
-        Ok(report) => {
-            print_report(&report, format);
-            if leader_required && report.leader.is_none() { Exit::No } else { Exit::Done }
-        }
-        Err(error) => {
-            print_error(&format!("no answer: {error:#}\n"));
-            Exit::NoAnswer
-        }
-    })
-}
-
-fn print_report(report: &StatusReport, format: Format) {
+    let report = match report {
+        Ok(report) => report,
+        Err(error) => return Ok(no_answer(format!("{error:#}"))),
+    };
     match format {
         Format::Table => print(&report.table(clock::now().wall)),
         Format::Json => print(&report.json()),
     }
+    Ok(if leader_required && report.leader.is_none() { Exit::No } else { Exit::Done })
 }
 
-fn parse(flags: &StatusFlags, sources: &Sources) -> Result<(StatusSource, StatusOptions), Vec<ConfigFault>> {
-    let mut faults = Faults::new(sources);
+fn parse(flags: &StatusFlags, faults: &mut Faults) -> Option<StatusOptions> {
     let formats = [("table", Format::Table), ("json", Format::Json)];
     let format = faults.choice("--output", flags.output.as_ref(), &formats, Format::Table);
     let leader_required = faults.switch("--require-leader", flags.require_leader.as_ref());
-    let source = match parse_from(flags, sources, &mut faults) {
-        Some(SourceKind::Api) => flags.api.parse(&mut faults).map(StatusSource::Sidecar).zip(Some(SIDECAR_TIMEOUT)),
-        Some(SourceKind::Etcd) => {
-            let configured = parse_lock_and_etcd(
-                &flags.lock,
-                flags.kind.as_ref(),
-                &flags.etcd,
-                &ProcessEnvironment::read(),
-                &mut faults,
-            );
-            configured.map(|configured| StatusSource::Etcd(Box::new(configured))).zip(Some(ETCD_TIMEOUT))
-        }
-        None => None,
-    };
-    let default_timeout = source.as_ref().map_or(SIDECAR_TIMEOUT, |(_, timeout)| *timeout);
+    let source = parse_source(flags, faults);
+    let default_timeout = if matches!(source, Some(StatusSource::Etcd(_))) { ETCD_TIMEOUT } else { SIDECAR_TIMEOUT };
     let timeout = faults.duration("--timeout", flags.timeout.as_ref(), default_timeout);
-    let options = timeout.zip(format).zip(leader_required);
-    let options =
-        options.map(|((timeout, format), leader_required)| StatusOptions { timeout, format, leader_required });
-    let all = source.map(|(source, _)| source).zip(options);
-    faults.finish(all)
+    Some(StatusOptions { source: source?, timeout: timeout?, format: format?, leader_required: leader_required? })
 }
 
-/// Only endpoints on the command line select etcd. Those in the environment do not, because a sidecar's container has
-/// them too.
-fn parse_from(flags: &StatusFlags, sources: &Sources, faults: &mut Faults<'_>) -> Option<SourceKind> {
-    let typed = |flag: &str, given: bool| given && sources.variable_of(flag).is_none();
-    let endpoints_typed = typed("--etcd-endpoints", !flags.etcd.etcd_endpoints.is_empty());
-    if endpoints_typed && typed("--api", flags.api.api.is_some()) {
-        faults.push_conflict("--api", "--etcd-endpoints");
-        return None;
+fn parse_source(flags: &StatusFlags, faults: &mut Faults) -> Option<StatusSource> {
+    let default = flags.api.default_source(&[("--etcd-endpoints", !flags.etcd.etcd_endpoints.is_empty())], faults)?;
+    match faults.choice("--from", flags.from.as_ref(), &[("api", Source::Api), ("etcd", Source::Store)], default)? {
+        Source::Api => flags.api.parse(faults).map(StatusSource::Sidecar),
+        Source::Store => {
+            let environment = ProcessEnvironment::read();
+            let etcd = parse_lock_and_etcd(&flags.lock, flags.kind.as_ref(), &flags.etcd, &environment, faults)?;
+            Some(StatusSource::Etcd(Box::new(etcd)))
+        }
     }
-    let default = if endpoints_typed { SourceKind::Etcd } else { SourceKind::Api };
-    faults.choice("--from", flags.from.as_ref(), &[("api", SourceKind::Api), ("etcd", SourceKind::Etcd)], default)
 }

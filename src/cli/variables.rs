@@ -3,9 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::config::PASSWORD_VARIABLE;
-
-const PREFIX: &str = "BELLWETHER_";
+use crate::config::{PASSWORD_VARIABLE, VARIABLE_PREFIX as PREFIX};
 
 /// The known variables without a flag. Commands and hooks get those about terms and jobs, and may start another
 /// bellwether.

@@ -4,19 +4,14 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
-use super::HttpListen;
 use super::fault::FaultPhrase;
+use super::{HostPort, HttpListen};
 
 /// The address at which a client connects to a sidecar.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ApiAddress {
     /// Over TCP.
-    Tcp {
-        /// A name or an IP address, without brackets.
-        host: String,
-        /// Its port.
-        port: u16,
-    },
+    Tcp(HostPort),
     /// Over a unix socket.
     Unix(PathBuf),
 }
@@ -41,13 +36,10 @@ impl ApiAddress {
         let authority = authority.strip_suffix('/').unwrap_or(authority);
         let (host, port) = authority.rsplit_once(':').ok_or(NO_PORT)?;
         let port: u16 = port.parse().ok().filter(|port| *port != 0).ok_or(NO_PORT)?;
-        let host = match host.strip_prefix('[') {
-            Some(inside) => {
-                let inside = inside.strip_suffix(']').ok_or(MALFORMED)?;
-                return Ok(Self::of((inside.parse::<Ipv6Addr>().map_err(|_not_one| MALFORMED)?, port).into()));
-            }
-            None => host,
-        };
+        if let Some(inside) = host.strip_prefix('[') {
+            let inside = inside.strip_suffix(']').ok_or(MALFORMED)?;
+            return Ok(Self::of((inside.parse::<Ipv6Addr>().map_err(|_not_one| MALFORMED)?, port).into()));
+        }
         if host.is_empty() {
             return Ok(Self::of((Ipv4Addr::UNSPECIFIED, port).into()));
         }
@@ -55,7 +47,7 @@ impl ApiAddress {
             return Ok(Self::of((ip, port).into()));
         }
         let in_a_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_');
-        if host.chars().all(in_a_name) { Ok(Self::Tcp { host: host.into(), port }) } else { Err(MALFORMED) }
+        if host.chars().all(in_a_name) { Ok(Self::Tcp(HostPort { host: host.into(), port })) } else { Err(MALFORMED) }
     }
 
     /// The address at which a client on the same machine reaches this listener. `0.0.0.0` and `[::]` become
@@ -63,7 +55,7 @@ impl ApiAddress {
     #[must_use]
     pub fn of(listener: SocketAddr) -> Self {
         let host = if listener.ip().is_unspecified() { IpAddr::from(Ipv4Addr::LOCALHOST) } else { listener.ip() };
-        Self::Tcp { host: host.to_string(), port: listener.port() }
+        Self::Tcp(HostPort { host: host.to_string(), port: listener.port() })
     }
 
     /// As [`ApiAddress::of`], for a listener of the local API.
@@ -79,8 +71,7 @@ impl ApiAddress {
     #[must_use]
     pub fn host_header(&self) -> String {
         match self {
-            Self::Tcp { host, port } if host.contains(':') => format!("[{host}]:{port}"),
-            Self::Tcp { host, port } => format!("{host}:{port}"),
+            Self::Tcp(host) => host.to_string(),
             Self::Unix(_) => "localhost".into(),
         }
     }
@@ -89,7 +80,7 @@ impl ApiAddress {
 impl fmt::Display for ApiAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Tcp { .. } => write!(f, "http://{}", self.host_header()),
+            Self::Tcp(host) => write!(f, "http://{host}"),
             Self::Unix(path) => write!(f, "unix:{}", path.display()),
         }
     }

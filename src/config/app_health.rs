@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use super::duration::{HumanDuration, parse_duration};
 use super::fault::{AlreadyReported, FaultPhrase, Faults};
+use super::listen::check_socket_path;
 use super::pod_health::{PodHealthConfig, is_pod, parse_pod};
-use super::text::clean;
+use super::text::{clean, whole_number};
 use crate::cli::flags::AppHealthFlags;
 use hyper::Uri;
 
@@ -24,8 +25,6 @@ const TIMEOUT_MIN: Duration = Duration::from_millis(10);
 const START_GRACE_MAX: Duration = Duration::from_hours(1);
 /// No useful threshold is higher.
 const COUNT_MAX: u32 = 100;
-/// The path in a `sockaddr_un` has 108 bytes, of which the last is the terminating zero.
-const UNIX_PATH_BYTES_MAX: usize = 107;
 /// The default port of HTTP.
 const HTTP_PORT: u16 = 80;
 
@@ -138,34 +137,31 @@ const NO_PORT: FaultPhrase = FaultPhrase::Borrowed("has no valid port; write for
 const NOT_A_URL: FaultPhrase =
     FaultPhrase::Borrowed("is not a URL; write for example http://localhost:8080/healthz or tcp://localhost:5432");
 
-/// `Ok(None)`: the application's health is not checked. `of_pod` returns the configuration for this sidecar's pod; its
-/// `bool` says whether the containers must be ready. It returns `None` after it has added a fault.
+/// `None`: the application's health is not checked, or a fault was added. `of_pod` returns the configuration for this
+/// sidecar's pod; its `bool` says whether the containers must be ready.
 pub(super) fn parse_app_health(
     flags: &AppHealthFlags,
-    of_pod: impl FnOnce(bool, &mut Faults<'_>) -> Option<PodHealthConfig>,
-    faults: &mut Faults<'_>,
-) -> Result<Option<AppHealthConfig>, AlreadyReported> {
+    of_pod: impl FnOnce(bool, &mut Faults) -> Option<PodHealthConfig>,
+    faults: &mut Faults,
+) -> Option<AppHealthConfig> {
     // The text of a command is used unchanged.
-    let given = faults.command(FLAG, flags.app_health.as_ref());
+    let given = faults.raw_value(FLAG, flags.app_health.as_ref());
     match given.map(|text| if text.starts_with("exec:") { text } else { clean(text) }) {
         Some(text) if is_pod(text) => {
             let ready = faults.parsed(FLAG, text, parse_pod);
             let why = "is for probes, but --app-health pod reads the pod's status instead; leave it out";
-            let nobody = refuse_probe_settings(flags, why, faults);
-            let pod = of_pod(ready.unwrap_or_default(), faults);
-            nobody.and(ready.and(pod).ok_or(AlreadyReported)).map(|pod| Some(AppHealthConfig::Pod(pod)))
+            refuse_probe_settings(flags, why, faults);
+            of_pod(ready.unwrap_or_default(), faults).map(AppHealthConfig::Pod)
         }
-        Some(text) => {
-            parse_probe(text, flags, faults).map(|probe| Some(AppHealthConfig::Probed(probe))).ok_or(AlreadyReported)
-        }
+        Some(text) => parse_probe(text, flags, faults).map(AppHealthConfig::Probed),
         None => {
-            let why = "is set without --app-health; set --app-health too, or leave it out";
-            refuse_probe_settings(flags, why, faults).map(|()| None)
+            refuse_probe_settings(flags, "is set without --app-health; set --app-health too, or leave it out", faults);
+            None
         }
     }
 }
 
-fn parse_probe(text: &str, flags: &AppHealthFlags, faults: &mut Faults<'_>) -> Option<ProbeConfig> {
+fn parse_probe(text: &str, flags: &AppHealthFlags, faults: &mut Faults) -> Option<ProbeConfig> {
     let target = faults.parsed(FLAG, text, |text| parse_target(text, Path::new(SHELL).exists()));
     let mut duration = |flag: &'static str, given: &Option<String>, default, least, most| -> Option<Duration> {
         match faults.duration_if_set(flag, given.as_ref()) {
@@ -186,8 +182,8 @@ fn parse_probe(text: &str, flags: &AppHealthFlags, faults: &mut Faults<'_>) -> O
     let timeout = duration("--app-health-timeout", timeout, second, TIMEOUT_MIN, INTERVAL_MAX);
     let grace = &flags.app_health_start_grace;
     let start_grace = duration("--app-health-start-grace", grace, 30 * second, Duration::ZERO, START_GRACE_MAX);
-    let failures = parse_count("--app-health-failures", flags.app_health_failures.as_ref(), 3, faults);
-    let successes = parse_count("--app-health-successes", flags.app_health_successes.as_ref(), 1, faults);
+    let failures = faults.parsed_or("--app-health-failures", flags.app_health_failures.as_ref(), 3, parse_count);
+    let successes = faults.parsed_or("--app-health-successes", flags.app_health_successes.as_ref(), 1, parse_count);
     let (interval, timeout) = (interval?, timeout?);
     if timeout > interval {
         let (timeout, interval) = (HumanDuration(timeout), HumanDuration(interval));
@@ -204,8 +200,7 @@ fn parse_probe(text: &str, flags: &AppHealthFlags, faults: &mut Faults<'_>) -> O
 }
 
 /// Refuses the settings of probes, because nothing is probed.
-fn refuse_probe_settings(flags: &AppHealthFlags, why: &str, faults: &mut Faults<'_>) -> Result<(), AlreadyReported> {
-    let mut nothing = Ok(());
+fn refuse_probe_settings(flags: &AppHealthFlags, why: &str, faults: &mut Faults) {
     for (flag, given) in [
         ("--app-health-interval", &flags.app_health_interval),
         ("--app-health-timeout", &flags.app_health_timeout),
@@ -213,22 +208,13 @@ fn refuse_probe_settings(flags: &AppHealthFlags, why: &str, faults: &mut Faults<
         ("--app-health-successes", &flags.app_health_successes),
         ("--app-health-start-grace", &flags.app_health_start_grace),
     ] {
-        if faults.value(flag, given.as_ref()).is_some() {
-            faults.push(&[flag], format!("{flag}: {why}"));
-            nothing = Err(AlreadyReported);
-        }
+        faults.refuse_if_set(&[flag], given.as_ref(), why);
     }
-    nothing
 }
 
-fn parse_count(flag: &'static str, given: Option<&String>, default: u32, faults: &mut Faults<'_>) -> Option<u32> {
-    let Some(text) = faults.value(flag, given) else { return Some(default) };
-    let digits = text.bytes().all(|byte| byte.is_ascii_digit());
-    let count = text.parse().ok().filter(|count| digits && (1..=COUNT_MAX).contains(count));
-    if count.is_none() {
-        faults.refuse(flag, text, &format!("is not a whole number from 1 to {COUNT_MAX}; write for example 3"));
-    }
-    count
+fn parse_count(text: &str) -> Result<u32, FaultPhrase> {
+    let count = whole_number(text).filter(|count| (1..=COUNT_MAX).contains(count));
+    count.ok_or_else(|| format!("is not a whole number from 1 to {COUNT_MAX}; write for example 3").into())
 }
 
 fn parse_target(text: &str, shell: bool) -> Result<Target, FaultPhrase> {
@@ -251,17 +237,16 @@ fn parse_target(text: &str, shell: bool) -> Result<Target, FaultPhrase> {
     }
     match text.split_once("://") {
         Some(("http", rest)) => {
-            let (host, uri) = parse_url(text, rest)?;
-            let port = host.1.unwrap_or(HTTP_PORT);
+            let (host, port, uri) = parse_url(text, rest)?;
             let path = uri.path_and_query().map_or("/", hyper::http::uri::PathAndQuery::as_str).to_owned();
-            Ok(Target::Http { host: HostPort { host: host.0, port }, path })
+            Ok(Target::Http { host: HostPort { host, port: port.unwrap_or(HTTP_PORT) }, path })
         }
         Some(("tcp", rest)) => {
-            let (host, uri) = parse_url(text, rest)?;
+            let (host, port, uri) = parse_url(text, rest)?;
             if !matches!(uri.path(), "" | "/") || uri.query().is_some() {
                 return Err("has a path, but tcp:// only connects; end it with the port".into());
             }
-            Ok(Target::Tcp(HostPort { host: host.0, port: host.1.ok_or(NO_PORT)? }))
+            Ok(Target::Tcp(HostPort { host, port: port.ok_or(NO_PORT)? }))
         }
         Some(("https", _)) => {
             Err("is https, which is not supported; serve the application's health without TLS on a loopback \
@@ -275,7 +260,7 @@ fn parse_target(text: &str, shell: bool) -> Result<Target, FaultPhrase> {
 }
 
 /// The host, the port if there is one, and the whole URL.
-fn parse_url(text: &str, rest: &str) -> Result<((String, Option<u16>), Uri), FaultPhrase> {
+fn parse_url(text: &str, rest: &str) -> Result<(String, Option<u16>, Uri), FaultPhrase> {
     if rest.split('/').next().is_some_and(|authority| authority.contains('@')) {
         return Err("contains credentials, which would appear in logs; serve the application's health without \
                     credentials"
@@ -294,7 +279,7 @@ fn parse_url(text: &str, rest: &str) -> Result<((String, Option<u16>), Uri), Fau
         _ if host.is_empty() => Err(NOT_A_URL),
         Some(0) => Err(NO_PORT),
         None if named => Err(NO_PORT),
-        port @ (Some(_) | None) => Ok(((host, port), uri)),
+        port @ (Some(_) | None) => Ok((host, port, uri)),
     }
 }
 
@@ -325,13 +310,7 @@ fn parse_unix(rest: &str) -> Result<Target, FaultPhrase> {
     if !socket.starts_with('/') {
         return Err("has no absolute path; write for example unix:/run/app.sock?path=/healthz".into());
     }
-    if socket.len() > UNIX_PATH_BYTES_MAX {
-        return Err(format!(
-            "has a path of {} bytes; a unix socket's path has at most {UNIX_PATH_BYTES_MAX}",
-            socket.len()
-        )
-        .into());
-    }
+    check_socket_path(socket)?;
     let path = path.unwrap_or("/");
     if !path.starts_with('/') || path.contains('#') || path.parse::<Uri>().is_err() {
         return Err("has a path that does not start with '/', or that is not valid in HTTP; write for example \
@@ -344,7 +323,7 @@ fn parse_unix(rest: &str) -> Result<Target, FaultPhrase> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Sources;
+    use crate::config::testing::{config, fault};
 
     #[test]
     fn every_kind_of_target_is_understood_and_shown_as_it_is_meant() {
@@ -401,22 +380,10 @@ mod tests {
         assert!(parse_target(&long, true).is_err_and(|why| why.contains("108 bytes")));
     }
 
-    fn parsed(flags: &AppHealthFlags) -> Result<Option<AppHealthConfig>, Vec<String>> {
-        let sources = Sources::default();
-        let mut faults = Faults::new(&sources);
-        let parsed = parse_app_health(flags, |_, _| None, &mut faults);
-        faults.finish(parsed.ok()).map_err(|faults| faults.iter().map(ToString::to_string).collect())
-    }
-
-    fn asked() -> AppHealthFlags {
-        AppHealthFlags { app_health: Some("tcp://localhost:1".into()), ..AppHealthFlags::default() }
-    }
-
     #[test]
     fn the_defaults_are_those_of_the_help() {
-        assert_eq!(parsed(&AppHealthFlags::default()), Ok(None));
-        let Ok(Some(AppHealthConfig::Probed(config))) = parsed(&asked()) else {
-            panic!("expected a valid configuration with probes")
+        let Some(AppHealthConfig::Probed(config)) = config("--app-health tcp://localhost:1").app_health else {
+            panic!("expected a configuration with probes")
         };
         assert_eq!((config.interval, config.timeout), (Duration::from_secs(2), Duration::from_secs(1)));
         let thresholds = Thresholds { failures: 3, successes: 1, start_grace: Duration::from_secs(30) };
@@ -425,21 +392,13 @@ mod tests {
 
     #[test]
     fn a_probe_may_take_as_long_as_the_interval_and_no_longer() {
-        let with = |timeout: &str| {
-            parsed(&AppHealthFlags {
-                app_health_interval: Some("500ms".into()),
-                app_health_timeout: Some(timeout.into()),
-                ..asked()
-            })
-        };
-        assert!(with("500ms").is_ok());
+        let with =
+            |timeout| format!("--app-health tcp://a:1 --app-health-interval 500ms --app-health-timeout {timeout}");
+        assert!(config(&with("500ms")).app_health.is_some());
         assert_eq!(
-            with("501ms"),
-            Err(vec![
-                "--app-health-timeout: 501ms > --app-health-interval 500ms: a probe must end before the next begins; \
-                 lower --app-health-timeout or raise --app-health-interval"
-                    .to_owned()
-            ])
+            fault(&with("501ms")),
+            "--app-health-timeout: 501ms > --app-health-interval 500ms: a probe must end before the next begins; lower \
+             --app-health-timeout or raise --app-health-interval"
         );
     }
 }

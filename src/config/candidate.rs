@@ -3,6 +3,7 @@
 use super::fault::{FaultPhrase, Faults};
 use super::names::{check_identity, check_pod_revision};
 use super::sources::ProcessEnvironment;
+use super::text::whole_number;
 use crate::cli::flags::CandidateFlags;
 use crate::election::{Epoch, Identity, PodRevision};
 
@@ -16,41 +17,35 @@ pub(super) struct CandidateConfig {
 pub(super) fn parse_candidate(
     flags: &CandidateFlags,
     environment: &ProcessEnvironment,
-    faults: &mut Faults<'_>,
+    faults: &mut Faults,
 ) -> Option<CandidateConfig> {
-    let identity = match faults.value("--identity", flags.identity.as_ref()) {
-        Some(identity) => faults.name("--identity", identity, check_identity),
-        None => default_identity(&environment.host_name, faults),
-    };
-    let epoch = match faults.value("--epoch", flags.epoch.as_ref()) {
-        Some(text) => faults.parsed("--epoch", text, parse_epoch),
-        None => Some(0),
-    };
+    let identity = parse_identity(flags.identity.as_ref(), environment, faults);
+    let epoch = faults.parsed_or("--epoch", flags.epoch.as_ref(), 0, parse_epoch);
     // The value is empty if the pod has no such label.
     let pod_revision = match faults.value("--pod-revision", flags.pod_revision.as_ref()) {
         Some("") | None => Some(None),
         Some(text) => faults.name("--pod-revision", text, check_pod_revision).map(Some),
     };
     Some(CandidateConfig {
-        identity: Identity::new(&identity?),
+        identity: identity?,
         epoch: Epoch(epoch?),
         pod_revision: pod_revision?.as_deref().map(PodRevision::new),
     })
 }
 
 fn parse_epoch(text: &str) -> Result<u64, FaultPhrase> {
-    let number = text.parse().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()));
-    number.ok_or_else(|| format!("is not a whole number from 0 to {}; write for example 1", u64::MAX).into())
+    whole_number(text)
+        .ok_or_else(|| format!("is not a whole number from 0 to {}; write for example 1", u64::MAX).into())
 }
 
-fn default_identity(name: &str, faults: &mut Faults<'_>) -> Option<String> {
-    match check_identity(name) {
-        Ok(()) => Some(name.to_owned()),
-        Err(why) => {
-            let sentence =
-                format!("--identity: is missing, and the host name {name:?}, its default, {why}; set --identity");
-            faults.push(&[], sentence);
-            None
-        }
-    }
+pub(super) fn parse_identity(
+    given: Option<&String>,
+    environment: &ProcessEnvironment,
+    faults: &mut Faults,
+) -> Option<Identity> {
+    let name = match faults.value("--identity", given) {
+        Some(name) => faults.name("--identity", name, check_identity),
+        None => faults.host_name("--identity", &environment.host_name, check_identity),
+    };
+    name.as_deref().map(Identity::new)
 }

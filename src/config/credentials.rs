@@ -20,21 +20,20 @@ const KEY: &str = "--etcd-key-file";
 const SERVER_NAME: &str = "--etcd-server-name";
 
 /// Parses the TLS flags. `tls`: whether the endpoints are `https`; `None`: the endpoints are invalid.
-pub(super) fn parse_tls(flags: &EtcdFlags, tls: Option<bool>, faults: &mut Faults<'_>) -> Option<TlsConfig> {
+pub(super) fn parse_tls(flags: &EtcdFlags, tls: Option<bool>, faults: &mut Faults) -> Option<TlsConfig> {
     let ca_file = faults.path(CA, flags.etcd_ca_file.as_ref());
     let cert_file = faults.path(CERT, flags.etcd_cert_file.as_ref());
     let key_file = faults.path(KEY, flags.etcd_key_file.as_ref());
     let server_name = faults.value(SERVER_NAME, flags.etcd_server_name.as_ref());
     if tls == Some(false) {
-        let given = [
-            (CA, ca_file.is_some()),
-            (CERT, cert_file.is_some()),
-            (KEY, key_file.is_some()),
-            (SERVER_NAME, server_name.is_some()),
-        ];
-        for (flag, _) in given.into_iter().filter(|(_, given)| *given) {
+        for (flag, given) in [
+            (CA, &flags.etcd_ca_file),
+            (CERT, &flags.etcd_cert_file),
+            (KEY, &flags.etcd_key_file),
+            (SERVER_NAME, &flags.etcd_server_name),
+        ] {
             let why = format!("is set, but --etcd-endpoints is not https; write https:// there or leave {flag} out");
-            faults.push(&[flag, "--etcd-endpoints"], format!("{flag}: {why}"));
+            faults.refuse_if_set(&[flag, "--etcd-endpoints"], given.as_ref(), &why);
         }
     }
     if tls == Some(true) && ca_file.is_none() {
@@ -58,7 +57,7 @@ pub(super) fn parse_tls(flags: &EtcdFlags, tls: Option<bool>, faults: &mut Fault
 fn parse_client_certificate(
     cert_file: Option<PathBuf>,
     key_file: Option<PathBuf>,
-    faults: &mut Faults<'_>,
+    faults: &mut Faults,
 ) -> Option<ClientCertificate> {
     let chain = cert_file.as_ref().and_then(|path| faults.file(CERT, path, read_certificates(path)));
     let key = key_file.as_ref().and_then(|path| faults.file(KEY, path, read_key(path)));
@@ -91,7 +90,7 @@ fn parse_client_certificate(
 pub(super) fn parse_auth(
     flags: &EtcdFlags,
     environment: &ProcessEnvironment,
-    faults: &mut Faults<'_>,
+    faults: &mut Faults,
 ) -> Option<AuthConfig> {
     const USER: &str = "--etcd-user";
     const FILE: &str = "--etcd-password-file";

@@ -128,14 +128,10 @@ mod tests {
         assert_eq!(fault("0"), "has no unit; write 0s for seconds or 0ms for milliseconds");
         assert_eq!(fault("1.5s"), "has a fraction; write whole numbers, for example 1s500ms");
         assert_eq!(fault("5min"), "has the unknown unit \"min\"; the units are d, h, m, s and ms");
-        assert_eq!(
-            fault("30s1m"),
-            "names its units out of order; write the largest first and each once, for example 1m30s"
-        );
-        assert_eq!(
-            fault("1s1s"),
-            "names its units out of order; write the largest first and each once, for example 1m30s"
-        );
+        for text in ["30s1m", "1s1s"] {
+            let order = "names its units out of order; write the largest first and each once, for example 1m30s";
+            assert_eq!(fault(text), order);
+        }
         for malformed in ["-1s", "s", "1m30", " 1s", "+1s"] {
             assert_eq!(fault(malformed), "is not a duration; write for example 15s, 500ms or 1m30s", "{malformed:?}");
         }

@@ -5,10 +5,9 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::api::ApiAddress;
-use super::duration::{COOLDOWN_DEFAULT, parse_cooldown, parse_duration};
+use super::duration::parse_duration;
 use super::sources::Sources;
-use super::text::{has_comment, redacted, surrounding_characters};
+use super::text::{clean, has_comment, redacted, surrounding_characters};
 use crate::files::FileFault;
 
 /// One fault, as a sentence.
@@ -37,21 +36,25 @@ impl std::error::Error for ConfigFault {}
 /// Why a text is not a valid value, as a phrase that follows the quoted text: `has no port; write for example …`.
 pub type FaultPhrase = Cow<'static, str>;
 
+/// One of the functions of [`super::names`].
+pub(super) type NameCheck = fn(&str) -> Result<(), FaultPhrase>;
+
 /// Stands for a fault that was already added to [`Faults`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AlreadyReported;
 
-/// Reads settings, and collects the faults in them.
-pub(crate) struct Faults<'a> {
-    sources: &'a Sources,
+/// Reads settings, and collects the faults in them. [`Faults::finish`] fails after any fault, so the parser of an
+/// optional setting may return `None` both when it is not set and when it is wrong.
+pub(crate) struct Faults {
+    sources: Sources,
     list: Vec<ConfigFault>,
     warnings: Vec<String>,
 }
 
-impl<'a> Faults<'a> {
+impl Faults {
     /// No faults yet.
-    pub(crate) fn new(sources: &'a Sources) -> Self {
-        Self { sources, list: Vec::new(), warnings: Vec::new() }
+    pub(crate) fn new(sources: &Sources) -> Self {
+        Self { sources: sources.clone(), list: Vec::new(), warnings: Vec::new() }
     }
 
     /// Adds a fault that the values of `flags` caused. The variables that set these flags are named at the end.
@@ -82,8 +85,20 @@ impl<'a> Faults<'a> {
     }
 
     /// The variable that set this flag, if one did.
-    pub(super) fn variable_of(&self, flag: &str) -> Option<String> {
+    pub(crate) fn variable_of(&self, flag: &str) -> Option<String> {
         self.sources.variable_of(flag)
+    }
+
+    /// Notes that a variable or flag with another name set this flag.
+    pub(super) fn set_by(&mut self, flag: &str, variable: &str) {
+        self.sources.add(flag, variable);
+    }
+
+    /// Adds a fault if the first of `flags` is set. The others are the flags that it contradicts.
+    pub(super) fn refuse_if_set(&mut self, flags: &[&str], given: Option<&String>, why: &str) {
+        if self.value(flags[0], given).is_some() {
+            self.push(flags, format!("{}: {why}", flags[0]));
+        }
     }
 
     /// Adds a fault about the value of a flag.
@@ -104,17 +119,22 @@ impl<'a> Faults<'a> {
 
     /// The value of a flag, cleaned as [`super::text`] describes; `None`: not set.
     pub(crate) fn value<'b>(&self, flag: &str, given: Option<&'b String>) -> Option<&'b str> {
-        self.sources.value(flag, given)
+        self.unless_unset(flag, clean(given?))
     }
 
     /// The values of a flag that can be repeated.
     pub(super) fn values<'b>(&self, flag: &str, given: &'b [String]) -> Vec<&'b str> {
-        self.sources.values(flag, given)
+        given.iter().filter_map(|text| self.value(flag, Some(text))).collect()
     }
 
     /// The value of a flag, unchanged. In a command every character may matter.
-    pub(super) fn command<'b>(&self, flag: &str, given: Option<&'b String>) -> Option<&'b str> {
-        self.sources.raw_value(flag, given)
+    pub(super) fn raw_value<'b>(&self, flag: &str, given: Option<&'b String>) -> Option<&'b str> {
+        self.unless_unset(flag, given?)
+    }
+
+    /// An empty environment variable counts as not set, but an empty flag does not.
+    fn unless_unset<'b>(&self, flag: &str, text: &'b str) -> Option<&'b str> {
+        (!text.is_empty() || self.variable_of(flag).is_none()).then_some(text)
     }
 
     /// The path that a flag names; `None`: not set.
@@ -148,14 +168,30 @@ impl<'a> Faults<'a> {
         parse(value).map_err(|why| self.refuse(flag, value, &why)).ok()
     }
 
-    /// The value if it passes `check`; `None`: a fault was added.
-    pub(super) fn name(
+    /// The parsed value, or the default if the flag is not set; `None`: a fault was added.
+    pub(crate) fn parsed_or<T>(
         &mut self,
         flag: &str,
-        value: &str,
-        check: fn(&str) -> Result<(), FaultPhrase>,
-    ) -> Option<String> {
+        given: Option<&String>,
+        default: T,
+        parse: impl FnOnce(&str) -> Result<T, FaultPhrase>,
+    ) -> Option<T> {
+        let Some(value) = self.value(flag, given) else { return Some(default) };
+        self.parsed(flag, value, parse)
+    }
+
+    /// The value if it passes `check`; `None`: a fault was added.
+    pub(super) fn name(&mut self, flag: &str, value: &str, check: NameCheck) -> Option<String> {
         self.parsed(flag, value, check).map(|()| value.to_owned())
+    }
+
+    /// The host name as the default of a flag, if it passes `check`; `None`: a fault was added.
+    pub(super) fn host_name(&mut self, flag: &str, name: &str, check: NameCheck) -> Option<String> {
+        if let Err(why) = check(name) {
+            self.push(&[], format!("{flag}: is missing, and the host name {name:?}, its default, {why}; set {flag}"));
+            return None;
+        }
+        Some(name.to_owned())
     }
 
     /// A setting that identifies the lock. Extra characters around it are refused and not removed: another program, or
@@ -164,9 +200,9 @@ impl<'a> Faults<'a> {
         &mut self,
         flag: &str,
         given: Option<&String>,
-        check: fn(&str) -> Result<(), FaultPhrase>,
+        check: NameCheck,
     ) -> Result<Option<String>, AlreadyReported> {
-        let Some(value) = self.sources.raw_value(flag, given) else { return Ok(None) };
+        let Some(value) = self.raw_value(flag, given) else { return Ok(None) };
         if has_comment(value) {
             let why = "has a comment, which some sources keep (systemd, docker --env-file) and a shell removes: two \
                        replicas would contend for two locks; put the comment on its own line";
@@ -187,13 +223,7 @@ impl<'a> Faults<'a> {
 
     /// The duration, or the default; `None`: a fault was added.
     pub(crate) fn duration(&mut self, flag: &str, given: Option<&String>, default: Duration) -> Option<Duration> {
-        self.duration_if_set(flag, given).map_or(Some(default), Result::ok)
-    }
-
-    /// How long the candidate does not claim the lock after it resigned.
-    pub(crate) fn cooldown(&mut self, flag: &str, given: Option<&String>) -> Option<Duration> {
-        let Some(text) = self.value(flag, given) else { return Some(COOLDOWN_DEFAULT) };
-        self.parsed(flag, text, parse_cooldown)
+        self.parsed_or(flag, given, default, parse_duration)
     }
 
     /// The duration if it is set; `Err`: a fault was added.
@@ -206,11 +236,6 @@ impl<'a> Faults<'a> {
         Some(self.parsed(flag, text, parse_duration).ok_or(AlreadyReported))
     }
 
-    /// The address of a sidecar's API.
-    pub(crate) fn api(&mut self, flag: &str, text: &str) -> Option<ApiAddress> {
-        self.parsed(flag, text, ApiAddress::parse)
-    }
-
     /// The meaning of one of the `known` words, or the default.
     pub(crate) fn choice<T: Copy>(
         &mut self,
@@ -219,13 +244,11 @@ impl<'a> Faults<'a> {
         known: &[(&str, T)],
         default: T,
     ) -> Option<T> {
-        let Some(value) = self.value(flag, given) else { return Some(default) };
-        let found = known.iter().find(|(word, _)| *word == value).map(|(_, meaning)| *meaning);
-        if found.is_none() {
+        self.parsed_or(flag, given, default, |value| {
+            let found = known.iter().find(|(word, _)| *word == value).map(|(_, meaning)| *meaning);
             let words: Vec<&str> = known.iter().map(|(word, _)| *word).collect();
-            self.refuse(flag, value, &format!("is unknown; choose one of {}", words.join(", ")));
-        }
-        found
+            found.ok_or_else(|| format!("is unknown; choose one of {}", words.join(", ")).into())
+        })
     }
 
     /// `--flag`, `--flag=true` or `--flag=false`.

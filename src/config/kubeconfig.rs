@@ -29,7 +29,7 @@ impl<'a> LeaseByKubeconfig<'a> {
     }
 
     /// Warns if the Lease may be elsewhere than the user expects, now or after a restart.
-    pub(super) fn warn(self, flags: &LockFlags, faults: &mut Faults<'_>) {
+    pub(super) fn warn(self, flags: &LockFlags, faults: &mut Faults) {
         if self.file.has_several_clusters() {
             faults.warn(format!(
                 "--kubeconfig: {} has several clusters; this process stays with the context {}, but the next one takes \
@@ -46,12 +46,12 @@ impl<'a> LeaseByKubeconfig<'a> {
     }
 
     /// The default of `--pod-namespace`.
-    pub(super) fn default_pod_namespace(self, faults: &mut Faults<'_>) -> String {
+    pub(super) fn default_pod_namespace(self, faults: &mut Faults) -> String {
         self.warn_of_context("--pod-namespace", "pod must be", "set --pod-namespace", faults);
         self.namespace.to_owned()
     }
 
-    fn warn_of_context(self, flag: &str, what: &str, remedy: &str, faults: &mut Faults<'_>) {
+    fn warn_of_context(self, flag: &str, what: &str, remedy: &str, faults: &mut Faults) {
         if let Some(unused) = self.file.namespace().filter(|namespace| *namespace != self.namespace) {
             faults.warn(format!(
                 "{flag}: is missing, so the {what} in the namespace {:?}; the namespace of the kubeconfig's \

@@ -1,10 +1,8 @@
 //! The label of the pod: its key, its values, and the API server that stores it.
 
-use super::fault::Faults;
-use super::kubeconfig::LeaseByKubeconfig;
+use super::fault::{Faults, NameCheck};
 use super::names::{check_election, check_label_key};
-use super::own_pod::{ApiServerAccess, OwnPod, PodNames, find_api_server, pod_at};
-use super::sources::ProcessEnvironment;
+use super::own_pod::{ApiServerAccess, OwnPod, PodNames, PodSettings, find_api_server};
 use super::text::redacted_path;
 use crate::cli::flags::KubernetesFlags;
 
@@ -86,33 +84,45 @@ enum Mode {
 }
 
 pub(super) fn parse_pod_label(
-    flags: &KubernetesFlags,
+    pod: PodSettings<'_>,
     election: Option<&str>,
-    identity: Option<&str>,
-    lease: Option<LeaseByKubeconfig<'_>>,
-    environment: &ProcessEnvironment,
-    faults: &mut Faults<'_>,
+    faults: &mut Faults,
 ) -> Option<PodLabelConfig> {
+    let PodSettings { flags, lease, environment, .. } = pod;
     let modes = [("auto", Mode::Auto), ("on", Mode::On), ("off", Mode::Off)];
     let mode = faults.choice("--pod-label", flags.pod_label.as_ref(), &modes, Mode::Auto);
     let labels = parse_labels(flags, election, faults);
     let names = PodNames::parse(flags, faults);
-    let mode = mode?;
-    // A kubeconfig that the lock needs is no sign that there is a pod.
-    if mode == Mode::Auto && lease.is_some() && !environment.in_cluster && !mentions_a_pod(flags, faults) {
-        return labels.zip(names).map(|_| PodLabelConfig::Off(LabelOffReason::OutsideCluster));
-    }
-    let api_server = match find_where_to_label(flags, mode, environment, faults)? {
+    let found = match mode? {
+        Mode::Off => Err(LabelOffReason::ByUser),
+        // A kubeconfig that the lock needs is no sign that there is a pod.
+        Mode::Auto if lease.is_some() && !environment.in_cluster && !mentions_a_pod(flags, faults) => {
+            Err(LabelOffReason::OutsideCluster)
+        }
+        Mode::Auto | Mode::On => find_api_server(flags.kubeconfig.as_ref(), environment, faults)?,
+    };
+    let api_server = match found {
         Ok(api_server) => api_server,
+        Err(_) if mode == Some(Mode::On) => {
+            faults.push(
+                &["--pod-label"],
+                format!(
+                    "--pod-label: on, but {}, the token for the API server, does not exist; mount the service account \
+                     token into this container, or give --kubeconfig",
+                    redacted_path(&environment.token_file)
+                ),
+            );
+            return None;
+        }
         Err(off) => return labels.zip(names).map(|_| PodLabelConfig::Off(off)),
     };
-    let asked = mode == Mode::On || matches!(api_server, ApiServerAccess::Kubeconfig(_));
-    let pod = pod_at(api_server, names, flags, identity, lease, environment, faults)?;
+    let asked = mode == Some(Mode::On) || matches!(api_server, ApiServerAccess::Kubeconfig(_));
+    let pod = pod.pod_at(api_server, names, faults)?;
     Some(PodLabelConfig::On(Box::new(LabelConfig { pod, asked, labels: labels? })))
 }
 
 /// Whether a setting names the pod or its label.
-fn mentions_a_pod(flags: &KubernetesFlags, faults: &Faults<'_>) -> bool {
+fn mentions_a_pod(flags: &KubernetesFlags, faults: &Faults) -> bool {
     let settings = [
         ("--pod-name", &flags.pod_name),
         ("--pod-namespace", &flags.pod_namespace),
@@ -124,46 +134,17 @@ fn mentions_a_pod(flags: &KubernetesFlags, faults: &Faults<'_>) -> bool {
     settings.iter().any(|(flag, given)| faults.value(flag, given.as_ref()).is_some())
 }
 
-/// The API server to use for the label, or why the pod is not labelled. `None`: a fault was added.
-fn find_where_to_label(
-    flags: &KubernetesFlags,
-    mode: Mode,
-    environment: &ProcessEnvironment,
-    faults: &mut Faults<'_>,
-) -> Option<Result<ApiServerAccess, LabelOffReason>> {
-    if mode == Mode::Off {
-        return Some(Err(LabelOffReason::ByUser));
-    }
-    let found = find_api_server(flags, environment, faults)?;
-    if mode == Mode::On && found.is_err() {
-        let token_file = &environment.token_file;
-        faults.push(
-            &["--pod-label"],
-            format!(
-                "--pod-label: on, but {}, the token for the API server, does not exist; mount the service \
-                 account token into this container, or give --kubeconfig",
-                redacted_path(token_file)
-            ),
-        );
-        return None;
-    }
-    Some(found)
-}
-
-fn parse_labels(flags: &KubernetesFlags, election: Option<&str>, faults: &mut Faults<'_>) -> Option<Labels> {
+fn parse_labels(flags: &KubernetesFlags, election: Option<&str>, faults: &mut Faults) -> Option<Labels> {
     let preset = faults.choice("--label-preset", flags.label_preset.as_ref(), &PRESETS, BELLWETHER);
-    let mut key = |flag: &'static str, given: &Option<String>, default: &str| match faults.value(flag, given.as_ref()) {
-        Some(key) => faults.name(flag, key, check_label_key),
-        None => Some(default.to_owned()),
+    let mut name = |flag, given: &Option<String>, default: &str, check: NameCheck| {
+        let value = faults.value(flag, given.as_ref()).unwrap_or(default);
+        faults.name(flag, value, check)
     };
     let own = preset.unwrap_or(BELLWETHER);
-    let role_key = key("--label-key", &flags.label_key, own.key);
-    let election_key = key("--election-label-key", &flags.election_label_key, ELECTION_KEY);
-    let term_key = key("--term-annotation-key", &flags.term_annotation_key, TERM_KEY);
-    let leader = match faults.value("--label-leader", flags.label_leader.as_ref()) {
-        Some(value) => faults.name("--label-leader", value, check_election),
-        None => Some(own.leader.to_owned()),
-    };
+    let role_key = name("--label-key", &flags.label_key, own.key, check_label_key);
+    let election_key = name("--election-label-key", &flags.election_label_key, ELECTION_KEY, check_label_key);
+    let term_key = name("--term-annotation-key", &flags.term_annotation_key, TERM_KEY, check_label_key);
+    let leader = name("--label-leader", &flags.label_leader, own.leader, check_election);
     let follower = match faults.value("--label-follower", flags.label_follower.as_ref()) {
         Some("") => Some(None),
         Some(value) => faults.name("--label-follower", value, check_election).map(Some),
@@ -194,59 +175,22 @@ fn parse_labels(flags: &KubernetesFlags, election: Option<&str>, faults: &mut Fa
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::sources::Sources;
+    use crate::config::ProcessEnvironment;
+    use crate::config::testing::{fault, faults, in_a_pod, outside_a_cluster, parse_in};
 
-    struct Pod {
-        folder: tempfile::TempDir,
-    }
-
-    impl Pod {
-        fn new() -> Self {
-            let folder = tempfile::tempdir().expect("a temporary folder");
-            std::fs::write(folder.path().join("token"), "t").expect("a token can be written");
-            Self { folder }
-        }
-
-        fn environment(&self) -> ProcessEnvironment {
-            ProcessEnvironment { token_file: self.folder.path().join("token"), in_cluster: true, ..outside() }
-        }
-    }
-
-    fn outside() -> ProcessEnvironment {
-        ProcessEnvironment::outside_a_cluster()
-    }
-
-    fn parse(flags: &KubernetesFlags, environment: &ProcessEnvironment) -> Result<PodLabelConfig, Vec<String>> {
-        let sources = Sources::default();
-        let mut faults = Faults::new(&sources);
-        let parsed = parse_pod_label(flags, Some("web"), Some("web-0"), None, environment, &mut faults);
-        faults.finish(parsed).map_err(|faults| faults.iter().map(ToString::to_string).collect())
-    }
-
-    fn labels_of(flags: &KubernetesFlags) -> Labels {
-        match parse(flags, &Pod::new().environment()) {
-            Ok(PodLabelConfig::On(config)) => config.labels,
+    fn labelled(environment: &ProcessEnvironment, flags: &str) -> LabelConfig {
+        match parse_in(environment, flags).map(|config| config.pod_label) {
+            Ok(PodLabelConfig::On(config)) => *config,
             other => panic!("{other:?}"),
         }
     }
 
-    #[expect(clippy::unnecessary_wraps, reason = "it is what a flag that is given holds")]
-    fn set(text: &str) -> Option<String> {
-        Some(text.to_owned())
-    }
-
     #[test]
     fn in_a_pod_with_a_token_the_pod_is_labelled() {
-        let pod = Pod::new();
-        let PodLabelConfig::On(config) =
-            parse(&KubernetesFlags::default(), &pod.environment()).expect("the flags are valid")
-        else {
-            panic!("the pod label is off")
-        };
+        let LabelConfig { pod, labels, .. } = labelled(&in_a_pod(), "");
         let own =
             OwnPod { api_server: ApiServerAccess::InCluster, name: "web-0".into(), namespace: None, container: None };
-        assert_eq!(config.pod, own);
-        let labels = config.labels;
+        assert_eq!(pod, own);
         assert_eq!((labels.role_key.as_str(), labels.leader.as_str()), ("bellwether.dev/role", "leader"));
         assert_eq!(labels.follower.as_deref(), Some("follower"));
         assert_eq!((labels.election_key.as_str(), labels.election.as_str()), ("bellwether.dev/election", "web"));
@@ -254,133 +198,50 @@ mod tests {
     }
 
     #[test]
-    fn outside_a_cluster_the_label_is_off_by_default() {
-        let default = KubernetesFlags::default();
-        assert_eq!(parse(&default, &outside()), Ok(PodLabelConfig::Off(LabelOffReason::OutsideCluster)));
-        let no_token = ProcessEnvironment { in_cluster: true, ..outside() };
-        assert_eq!(parse(&default, &no_token), Ok(PodLabelConfig::Off(LabelOffReason::NoToken)));
-        let on = KubernetesFlags { pod_label: set("on"), ..default };
-        let faults = parse(&on, &outside()).expect_err("there is no API server");
+    fn the_label_is_off_without_an_api_server_or_on_request() {
+        for (environment, flags, reason) in [
+            (outside_a_cluster(), "", LabelOffReason::OutsideCluster),
+            (ProcessEnvironment { in_cluster: true, ..outside_a_cluster() }, "", LabelOffReason::NoToken),
+            (in_a_pod(), "--pod-label off", LabelOffReason::ByUser),
+        ] {
+            assert_eq!(parse_in(&environment, flags).map(|config| config.pod_label), Ok(PodLabelConfig::Off(reason)));
+        }
         assert_eq!(
-            faults,
+            parse_in(&outside_a_cluster(), "--pod-label on").expect_err("there is no API server"),
             ["--pod-label: on, but \"/nonexistent/token\", the token for the API server, does not exist; mount the \
               service account token into this container, or give --kubeconfig"]
         );
     }
 
     #[test]
-    fn off_is_off_in_a_pod_too() {
-        let off = KubernetesFlags { pod_label: set("off"), ..KubernetesFlags::default() };
-        assert_eq!(parse(&off, &Pod::new().environment()), Ok(PodLabelConfig::Off(LabelOffReason::ByUser)));
-    }
-
-    #[test]
-    fn a_kubeconfig_that_cannot_be_used_is_a_fault() {
-        let flags = KubernetesFlags { kubeconfig: set("/nonexistent/config"), ..KubernetesFlags::default() };
-        let faults = parse(&flags, &outside()).expect_err("there is no such file");
-        assert!(
-            faults[0].starts_with("--kubeconfig: \"/nonexistent/config\" cannot be read: No such file"),
-            "{faults:?}"
-        );
-    }
-
-    /// The faults of a kubeconfig with this server, these other fields of the cluster, and this user.
-    fn faults_of_kubeconfig(server: &str, cluster: &str, user: &str) -> Vec<String> {
-        let file = tempfile::NamedTempFile::new().expect("a temporary file");
-        let text = format!(
-            "{{apiVersion: v1, kind: Config, current-context: c, contexts: [{{name: c, context: {{cluster: k, user: u}}}}], \
-             clusters: [{{name: k, cluster: {{server: '{server}'{cluster}}}}}], users: [{{name: u, user: {user}}}]}}"
-        );
-        std::fs::write(file.path(), text).expect("a file can be written");
-        let flags =
-            KubernetesFlags { kubeconfig: set(&file.path().display().to_string()), ..KubernetesFlags::default() };
-        parse(&flags, &outside()).err().unwrap_or_default()
-    }
-
-    #[test]
-    fn a_kubeconfig_that_could_block_the_sidecar_is_refused() {
-        let url = "https://10.0.0.1:6443";
-        let exec = "{exec: {apiVersion: client.authentication.k8s.io/v1, command: cloud, args: [token]}}";
-        let provider = "{auth-provider: {name: gcp, config: {cmd-path: cloud}}}";
-        let cases = [
-            (url, "", exec, "use a token, a tokenFile or a client certificate"),
-            (url, "", provider, "use a token, a tokenFile or a client certificate"),
-            ("10.0.0.1:6443", "", "{token: t}", "is no URL; write for example https://10.0.0.1:6443"),
-            ("/api", "", "{token: t}", "is no URL; write for example https://10.0.0.1:6443"),
-            ("grpc://10.0.0.1:6443", "", "{token: t}", "is no URL; write for example https://10.0.0.1:6443"),
-            (url, ", proxy-url: 'http://proxy:3128'", "{token: t}", "behind a proxy"),
-        ];
-        for (server, cluster, user, said) in cases {
-            let faults = faults_of_kubeconfig(server, cluster, user);
-            assert!(faults.len() == 1 && faults[0].contains(said), "{server} {user}: {faults:?}");
-            assert!(faults[0].starts_with("--kubeconfig: "), "{faults:?}");
-        }
-        assert_eq!(faults_of_kubeconfig(url, "", "{token: t}"), [""; 0]);
-    }
-
-    fn pod_of(flags: &KubernetesFlags, identity: Option<&str>, host_name: &str) -> Result<String, String> {
-        let pod = Pod::new();
-        let environment = ProcessEnvironment { host_name: host_name.into(), ..pod.environment() };
-        let sources = Sources::default();
-        let mut faults = Faults::new(&sources);
-        let parsed = parse_pod_label(flags, Some("web"), identity, None, &environment, &mut faults);
-        match faults.finish(parsed).map_err(|faults| faults[0].to_string())? {
-            PodLabelConfig::On(config) => Ok(config.pod.name),
-            PodLabelConfig::Off(off) => panic!("{off:?}"),
-        }
-    }
-
-    #[test]
     fn the_pod_is_the_one_named_by_the_identity_if_that_can_be_a_pods_name() {
-        let default = KubernetesFlags::default();
-        assert_eq!(
-            pod_of(&default, Some("web-0"), "node-7").as_deref(),
-            Ok("web-0"),
-            "on the host network, the host name is the name of the node"
-        );
-        assert_eq!(pod_of(&default, Some("Web of Berlin"), "web-0").as_deref(), Ok("web-0"));
-        assert_eq!(pod_of(&default, None, "web-0").as_deref(), Ok("web-0"));
-        let named = KubernetesFlags { pod_name: set("web-1"), ..KubernetesFlags::default() };
-        assert_eq!(pod_of(&named, Some("web-0"), "web-0").as_deref(), Ok("web-1"));
-        assert!(pod_of(&default, Some("Web of Berlin"), "Host_7").is_err(), "neither of them is a valid pod name");
+        let on = |host_name: &str| ProcessEnvironment { host_name: host_name.into(), ..in_a_pod() };
+        // On the host network, the host name is the name of the node.
+        assert_eq!(labelled(&on("node-7"), "--identity web-0").pod.name, "web-0");
+        assert_eq!(labelled(&on("web-0"), "--identity Berlin").pod.name, "web-0");
+        assert_eq!(labelled(&on("web-0"), "--pod-name web-1").pod.name, "web-1");
+        assert!(parse_in(&on("Host_7"), "--identity Berlin").is_err(), "neither of them is a valid pod name");
     }
 
     #[test]
     fn a_preset_is_the_label_of_another_tool_and_each_part_can_be_replaced() {
-        let patroni = KubernetesFlags { label_preset: set("patroni"), ..KubernetesFlags::default() };
-        let labels = labels_of(&patroni);
+        let labels = labelled(&in_a_pod(), "--label-preset patroni").labels;
         assert_eq!((labels.role_key.as_str(), labels.leader.as_str()), ("role", "primary"));
         assert_eq!(labels.follower.as_deref(), Some("replica"));
-        let replaced = KubernetesFlags { label_key: set("shop.example/role"), label_follower: set(""), ..patroni };
-        let labels = labels_of(&replaced);
+        let labels =
+            labelled(&in_a_pod(), "--label-preset patroni --label-key shop.example/role --label-follower=").labels;
         assert_eq!((labels.role_key.as_str(), labels.leader.as_str()), ("shop.example/role", "primary"));
         assert_eq!(labels.follower, None);
     }
 
     #[test]
-    fn an_invalid_key_does_not_hide_equal_values() {
-        let flags =
-            KubernetesFlags { label_key: set("ro le"), label_follower: set("leader"), ..KubernetesFlags::default() };
-        assert_eq!(parse(&flags, &outside()).expect_err("two faults").len(), 2);
-    }
-
-    #[test]
     fn every_fault_is_reported_with_its_remedy() {
-        let flags = KubernetesFlags {
-            label_preset: set("raft"),
-            label_key: set("ro le"),
-            label_leader: set("yes/no"),
-            pod_name: set("Web"),
-            ..KubernetesFlags::default()
-        };
-        let faults = parse(&flags, &Pod::new().environment()).expect_err("four faults");
-        assert_eq!(faults.len(), 4, "{faults:?}");
-        let same = KubernetesFlags { label_follower: set("leader"), ..KubernetesFlags::default() };
-        let faults = parse(&same, &outside()).expect_err("leader and follower have the same label value");
+        assert_eq!(faults("--label-preset raft --label-key role! --label-leader yes/no --pod-name Web").len(), 4);
+        assert_eq!(faults("--label-key role! --label-follower leader").len(), 2, "a wrong key hides no equal values");
         assert_eq!(
-            faults,
-            ["--label-follower: \"leader\" is also the value of --label-leader, so the label does not show who \
-              leads; choose another for one of them"]
+            fault("--label-follower leader"),
+            "--label-follower: \"leader\" is also the value of --label-leader, so the label does not show who leads; \
+             choose another for one of them"
         );
     }
 }

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use super::HttpListen;
 use super::fault::FaultPhrase;
+use super::text::whole_number;
 
 /// The port of the local API.
 pub const HTTP_PORT: u16 = 4040;
@@ -29,19 +30,24 @@ pub fn default_telemetry() -> SocketAddr {
 /// One item of `--http`; `localhost` becomes both loopback addresses.
 pub fn parse_http_item(text: &str) -> Result<Vec<HttpListen>, FaultPhrase> {
     if let Some(path) = text.strip_prefix("unix:") {
-        return match path.len() {
-            0 => Err("has no path; write for example unix:/run/bellwether.sock".into()),
-            length if length > UNIX_PATH_BYTES_MAX => {
-                Err(format!("has a path of {length} bytes; a unix socket's path has at most {UNIX_PATH_BYTES_MAX}")
-                    .into())
-            }
-            _ => Ok(vec![HttpListen::Unix(PathBuf::from(path))]),
-        };
+        check_socket_path(path)?;
+        return Ok(vec![HttpListen::Unix(PathBuf::from(path))]);
     }
     Ok(match parse_tcp(text)? {
         Tcp::Localhost(port) => loopbacks(port).to_vec(),
         Tcp::Address(address) => vec![HttpListen::Tcp(address)],
     })
+}
+
+/// The path of a unix socket.
+pub(super) fn check_socket_path(path: &str) -> Result<(), FaultPhrase> {
+    match path.len() {
+        0 => Err("has no path; write for example unix:/run/bellwether.sock".into()),
+        1..=UNIX_PATH_BYTES_MAX => Ok(()),
+        length => {
+            Err(format!("has a path of {length} bytes; a unix socket's path has at most {UNIX_PATH_BYTES_MAX}").into())
+        }
+    }
 }
 
 /// `--telemetry`: one TCP address.
@@ -78,9 +84,7 @@ fn parse_tcp(text: &str) -> Result<Tcp, FaultPhrase> {
     if text.starts_with('[') && text.ends_with(']') {
         return Err(no_port());
     }
-    let digits = !port.is_empty() && port.bytes().all(|b| b.is_ascii_digit());
-    let port: u16 =
-        port.parse().ok().filter(|_| digits).ok_or("has no valid port; a port is a number from 0 to 65535")?;
+    let port: u16 = whole_number(port).ok_or("has no valid port; a port is a number from 0 to 65535")?;
     if host.is_empty() {
         return Ok(Tcp::Address((Ipv4Addr::UNSPECIFIED, port).into()));
     }
@@ -134,13 +138,9 @@ impl HttpListen {
     /// Whether the kernel refuses to let both listen at the same time.
     #[must_use]
     pub fn collides_with(&self, other: &Self) -> bool {
-        match (self, other) {
-            (Self::Unix(one), Self::Unix(two)) => one == two,
-            (Self::Unix(_), Self::Tcp(_) | Self::TcpIfAvailable(_))
-            | (Self::Tcp(_) | Self::TcpIfAvailable(_), Self::Unix(_)) => false,
-            (Self::Tcp(one) | Self::TcpIfAvailable(one), Self::Tcp(two) | Self::TcpIfAvailable(two)) => {
-                tcp_collide(*one, *two)
-            }
+        match self.tcp().zip(other.tcp()) {
+            Some((one, two)) => tcp_collide(one, two),
+            None => self == other,
         }
     }
 }

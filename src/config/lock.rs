@@ -13,7 +13,7 @@ use super::own_pod::find_api_server;
 use super::sources::ProcessEnvironment;
 use super::text::redacted_path;
 use super::{ElectionName, EtcdConfig, HumanDuration, LeaseConfig, LockConfig, LockKeyName};
-use crate::cli::flags::{EtcdFlags, KindFlags, KubernetesFlags, LockFlags, RunFlags};
+use crate::cli::flags::{EtcdFlags, KindFlags, LockFlags};
 use crate::election::{Layout, Timings};
 
 /// `--lock`
@@ -25,47 +25,44 @@ enum Kind {
 
 /// Parses the election, its lock, and how to reach the lock.
 pub(super) fn parse_lock(
-    all: &RunFlags,
+    flags: &LockFlags,
+    given: &KindFlags,
+    etcd: &EtcdFlags,
+    kubeconfig: Option<&String>,
     environment: &ProcessEnvironment,
-    faults: &mut Faults<'_>,
+    faults: &mut Faults,
 ) -> Option<(ElectionName, LockConfig)> {
-    let RunFlags { lock: flags, kind: given, etcd, kubernetes, .. } = all;
     // The kind is never guessed from other settings: a replica with a misspelt variable would elect its own leader
     // elsewhere.
     let kind = parse_kind(given.lock.as_ref(), faults);
     let name = parse_name(flags, environment, faults);
     match kind? {
         Kind::Etcd(layout) => {
-            if faults.value("--lease-name", given.lease_name.as_ref()).is_some() {
-                let why = "is for a lock on a Lease, and --lock is not lease; leave it out, or set --lock lease";
-                faults.push(&["--lease-name", "--lock"], format!("--lease-name: {why}"));
-            }
+            let why = "is for a lock on a Lease, and --lock is not lease; leave it out, or set --lock lease";
+            faults.refuse_if_set(&["--lease-name", "--lock"], given.lease_name.as_ref(), why);
             let key = parse_lock_key(flags, layout, name.as_ref(), faults);
             let etcd = parse_etcd(etcd, environment, faults);
-            let (name, (key, etcd)) = name.zip(key.zip(etcd))?;
-            Some((name, LockConfig::Etcd { key, etcd }))
+            Some((name?, LockConfig::Etcd { key: key?, etcd: etcd? }))
         }
         Kind::Lease => {
             refuse_settings_of_etcd(flags, etcd, faults);
-            let lease = parse_lease(given, name.as_ref(), kubernetes, environment, faults);
-            let (name, lease) = name.zip(lease)?;
-            let lock = LockConfig::Lease(lease);
+            let lock = LockConfig::Lease(parse_lease(given, name.as_ref(), kubeconfig, environment, faults)?);
             if let Some(lease) = LeaseByKubeconfig::of(&lock) {
                 lease.warn(flags, faults);
             }
-            Some((name, lock))
+            Some((name?, lock))
         }
     }
 }
 
-fn parse_kind(given: Option<&String>, faults: &mut Faults<'_>) -> Option<Kind> {
+fn parse_kind(given: Option<&String>, faults: &mut Faults) -> Option<Kind> {
     let key = Kind::Etcd(Layout::Key);
     let known = [("etcd", key), ("queue", Kind::Etcd(Layout::Queue)), ("lease", Kind::Lease)];
     faults.choice("--lock", given, &known, key)
 }
 
 /// Whether `--lock` is `queue`, also if other settings of the lock are wrong.
-pub(super) fn is_queue(flags: &KindFlags, faults: &mut Faults<'_>) -> bool {
+pub(super) fn is_queue(flags: &KindFlags, faults: &mut Faults) -> bool {
     parse_kind(flags.lock.as_ref(), faults) == Some(Kind::Etcd(Layout::Queue))
 }
 
@@ -75,7 +72,7 @@ pub(crate) fn parse_lock_and_etcd(
     kind: Option<&String>,
     etcd: &EtcdFlags,
     environment: &ProcessEnvironment,
-    faults: &mut Faults<'_>,
+    faults: &mut Faults,
 ) -> Option<(ElectionName, LockKeyName, EtcdConfig)> {
     let layout = match parse_kind(kind, faults) {
         Some(Kind::Etcd(layout)) => Some(layout),
@@ -92,7 +89,7 @@ pub(crate) fn parse_lock_and_etcd(
     layout.and(Some((name?, key?, etcd?)))
 }
 
-fn parse_name(flags: &LockFlags, environment: &ProcessEnvironment, faults: &mut Faults<'_>) -> Option<ElectionName> {
+fn parse_name(flags: &LockFlags, environment: &ProcessEnvironment, faults: &mut Faults) -> Option<ElectionName> {
     let name = faults.name_of_lock("--election", flags.election.as_ref(), check_election);
     if name == Ok(None) {
         faults.missing("--election", "name the election, for example --election web");
@@ -108,7 +105,7 @@ fn parse_lock_key(
     flags: &LockFlags,
     layout: Layout,
     name: Option<&ElectionName>,
-    faults: &mut Faults<'_>,
+    faults: &mut Faults,
 ) -> Option<LockKeyName> {
     let key = match faults.name_of_lock("--lock-key", flags.lock_key.as_ref(), check_lock_key) {
         Ok(None) => name.map(|ElectionName { name, namespace }| format!("/bellwether/{namespace}/{name}")),
@@ -118,7 +115,7 @@ fn parse_lock_key(
 }
 
 /// If the file exists but cannot be read, that is a fault: a guess could put two replicas into two elections.
-fn default_namespace(file: &Path, faults: &mut Faults<'_>) -> Option<String> {
+fn default_namespace(file: &Path, faults: &mut Faults) -> Option<String> {
     let why = match std::fs::read_to_string(file) {
         Ok(text) => match check_namespace(text.trim()) {
             Ok(()) => return Some(text.trim().to_owned()),
@@ -133,14 +130,14 @@ fn default_namespace(file: &Path, faults: &mut Faults<'_>) -> Option<String> {
     None
 }
 
-fn parse_etcd(flags: &EtcdFlags, environment: &ProcessEnvironment, faults: &mut Faults<'_>) -> Option<EtcdConfig> {
+fn parse_etcd(flags: &EtcdFlags, environment: &ProcessEnvironment, faults: &mut Faults) -> Option<EtcdConfig> {
     let endpoints = parse_endpoint_flag(&flags.etcd_endpoints, faults);
     let tls = parse_tls(flags, endpoints.as_ref().map(|endpoints| endpoints.tls), faults);
     let auth = parse_auth(flags, environment, faults);
     Some(EtcdConfig { endpoints: endpoints?.urls, tls, auth })
 }
 
-fn parse_endpoint_flag(given: &[String], faults: &mut Faults<'_>) -> Option<Endpoints> {
+fn parse_endpoint_flag(given: &[String], faults: &mut Faults) -> Option<Endpoints> {
     const FLAG: &str = "--etcd-endpoints";
     let lists = faults.values(FLAG, given);
     if lists.iter().all(|list| list.is_empty()) {
@@ -161,7 +158,7 @@ fn parse_endpoint_flag(given: &[String], faults: &mut Faults<'_>) -> Option<Endp
 }
 
 /// Refuses the settings of etcd with `--lock lease`: most likely the user has not decided which lock to use.
-fn refuse_settings_of_etcd(lock: &LockFlags, etcd: &EtcdFlags, faults: &mut Faults<'_>) {
+fn refuse_settings_of_etcd(lock: &LockFlags, etcd: &EtcdFlags, faults: &mut Faults) {
     let endpoints = etcd.etcd_endpoints.first();
     let settings = [
         ("--lock-key", lock.lock_key.as_ref()),
@@ -174,10 +171,8 @@ fn refuse_settings_of_etcd(lock: &LockFlags, etcd: &EtcdFlags, faults: &mut Faul
         ("--etcd-password-file", etcd.etcd_password_file.as_ref()),
     ];
     for (flag, given) in settings {
-        if faults.value(flag, given).is_some() {
-            let why = "is for a lock in etcd, and --lock is lease; leave one of them out";
-            faults.push(&[flag, "--lock"], format!("{flag}: {why}"));
-        }
+        let why = "is for a lock in etcd, and --lock is lease; leave one of them out";
+        faults.refuse_if_set(&[flag, "--lock"], given, why);
     }
 }
 
@@ -185,7 +180,7 @@ fn refuse_settings_of_etcd(lock: &LockFlags, etcd: &EtcdFlags, faults: &mut Faul
 const LEASE_RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// Refuses timings that this kind of lock does not support.
-pub(super) fn check_timings(lock: &LockConfig, timings: &Timings, faults: &mut Faults<'_>) {
+pub(super) fn check_timings(lock: &LockConfig, timings: &Timings, faults: &mut Faults) {
     let interval = timings.keepalive_interval();
     if matches!(lock, LockConfig::Lease(_)) && interval < LEASE_RENEWAL_INTERVAL_MIN {
         let sentence = format!(
@@ -201,9 +196,9 @@ pub(super) fn check_timings(lock: &LockConfig, timings: &Timings, faults: &mut F
 fn parse_lease(
     flags: &KindFlags,
     name: Option<&ElectionName>,
-    kubernetes: &KubernetesFlags,
+    kubeconfig: Option<&String>,
     environment: &ProcessEnvironment,
-    faults: &mut Faults<'_>,
+    faults: &mut Faults,
 ) -> Option<LeaseConfig> {
     let lease = match faults.name_of_lock("--lease-name", flags.lease_name.as_ref(), check_lease_name) {
         Ok(None) => name.and_then(|election| {
@@ -215,7 +210,7 @@ fn parse_lease(
         }),
         given => given.ok().flatten(),
     };
-    let Ok(api_server) = find_api_server(kubernetes, environment, faults)? else {
+    let Ok(api_server) = find_api_server(kubeconfig, environment, faults)? else {
         faults.push(
             &["--lock"],
             format!(
@@ -232,90 +227,34 @@ fn parse_lease(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Config, Sources};
-
-    fn of(arguments: &[(&str, &str)]) -> Result<Config, Vec<String>> {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let token = folder.path().join("token");
-        std::fs::write(&token, "a token").expect("the file can be written");
-        let in_a_pod =
-            ProcessEnvironment { token_file: token, in_cluster: true, ..ProcessEnvironment::outside_a_cluster() };
-        let mut flags = RunFlags::default();
-        flags.lock.election = Some("web".into());
-        flags.kind.lock = Some("lease".into());
-        for (flag, value) in arguments {
-            let value = Some((*value).to_owned());
-            match *flag {
-                "--election" => flags.lock.election = value,
-                "--lock" => flags.kind.lock = value,
-                "--lease-name" => flags.kind.lease_name = value,
-                "--lock-key" => flags.lock.lock_key = value,
-                "--etcd-endpoints" => flags.etcd.etcd_endpoints = value.into_iter().collect(),
-                "--lease-ttl" => flags.timings.lease_ttl = value,
-                "--state-dir" => flags.state.state_dir = value,
-                "--kubeconfig" => flags.kubernetes.kubeconfig = value,
-                other => unreachable!("no test here sets {other}"),
-            }
-        }
-        let faults = |faults: Vec<crate::config::ConfigFault>| faults.iter().map(ToString::to_string).collect();
-        Config::parse(&flags, &Sources::default(), &in_a_pod).map_err(faults)
-    }
-
-    fn lease_of(arguments: &[(&str, &str)]) -> LeaseConfig {
-        match of(arguments).expect("the configuration is valid").lock {
-            LockConfig::Lease(lease) => lease,
-            LockConfig::Etcd { .. } => panic!("expected a lock on a Lease"),
-        }
-    }
-
-    fn fault_of(arguments: &[(&str, &str)]) -> String {
-        let mut faults = of(arguments).expect_err("the configuration is invalid");
-        assert_eq!(faults.len(), 1, "{faults:#?}");
-        faults.remove(0)
-    }
+    use crate::config::testing::{config, fault};
 
     #[test]
     fn the_lease_name_defaults_to_the_name_of_the_election() {
-        let lease = lease_of(&[]);
+        let LockConfig::Lease(lease) = config("--lock lease").lock else { panic!("expected a lock on a Lease") };
         assert_eq!((lease.name.as_str(), lease.namespace.as_str()), ("web", "default"));
-        assert_eq!(lease_of(&[("--election", "Web_1"), ("--lease-name", "web-1")]).name, "web-1");
-        let fault = fault_of(&[("--election", "Web_1")]);
-        assert!(
-            fault.starts_with("--lease-name: is missing, and \"Web_1\", the election's name, cannot be"),
-            "{fault}"
-        );
+        assert_eq!(config("--lock lease --election Web_1 --lease-name web-1").lock.name(), "web-1");
     }
 
     #[test]
-    fn settings_of_the_other_kind_of_lock_are_refused() {
-        let fault = fault_of(&[("--etcd-endpoints", "http://localhost:2379")]);
-        assert_eq!(fault, "--etcd-endpoints: is for a lock in etcd, and --lock is lease; leave one of them out");
-        assert!(of(&[("--lock-key", "/web")]).is_err());
-        let fault =
-            fault_of(&[("--lock", "etcd"), ("--etcd-endpoints", "http://localhost:2379"), ("--lease-name", "web")]);
-        assert!(fault.ends_with("leave it out, or set --lock lease"), "{fault}");
+    fn a_queue_is_another_layout_of_keys_in_etcd() {
+        let lock = config("--lock queue --lock-key /jobs").lock;
+        assert_eq!(lock.key().map(|key| (key.layout(), key.as_str())), Some((Layout::Queue, "/jobs")));
     }
 
     #[test]
-    fn a_queue_is_another_layout_of_keys_in_etcd_and_keeps_no_state() {
-        let queue = [("--lock", "queue"), ("--etcd-endpoints", "http://localhost:2379"), ("--lock-key", "/jobs")];
-        let LockConfig::Etcd { key, .. } = of(&queue).expect("the configuration is valid").lock else {
-            panic!("expected a lock in etcd")
-        };
-        assert_eq!((key.layout(), key.as_str()), (Layout::Queue, "/jobs"));
-        let fault = fault_of(&[&queue[..], &[("--state-dir", "/run/state")]].concat());
-        assert!(fault.starts_with("--state-dir: cannot be used with --lock queue"), "{fault}");
-    }
-
-    #[test]
-    fn a_kubeconfig_that_cannot_be_read_is_one_fault() {
-        let fault = fault_of(&[("--kubeconfig", "/nonexistent/config")]);
-        assert!(fault.starts_with("--kubeconfig: \"/nonexistent/config\" cannot be read"), "{fault}");
-    }
-
-    #[test]
-    fn renewals_of_a_lease_are_a_second_apart() {
-        assert!(fault_of(&[("--lease-ttl", "2s")]).contains("at least 1s apart"));
-        assert_eq!(of(&[("--lease-ttl", "3s")]).map(|config| config.lock.name().to_owned()), Ok("web".into()));
+    fn a_setting_that_does_not_suit_the_kind_of_lock_is_one_fault() {
+        for (flags, why) in [
+            ("--lock lease --election Web_1", "--lease-name: is missing, and \"Web_1\", the election's name, cannot"),
+            ("--lock lease --etcd-endpoints http://a:2379", "--etcd-endpoints: is for a lock in etcd, and --lock is"),
+            ("--lock lease --lock-key /web", "is for a lock in etcd, and --lock is lease; leave one of them out"),
+            ("--lock lease --kubeconfig /nonexistent", "--kubeconfig: \"/nonexistent\" cannot be read"),
+            ("--lock lease --lease-ttl 2s", "at least 1s apart"),
+            ("--lock etcd --lease-name web", "leave it out, or set --lock lease"),
+            ("--lock queue --state-dir /run/state", "--state-dir: cannot be used with --lock queue"),
+        ] {
+            assert!(fault(flags).contains(why), "{flags}: {}", fault(flags));
+        }
+        assert_eq!(config("--lock lease --lease-ttl 3s").timings.keepalive_interval(), LEASE_RENEWAL_INTERVAL_MIN);
     }
 }

@@ -3,12 +3,13 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use super::candidate::parse_candidate;
+use super::candidate::parse_identity;
 use super::fault::{FaultPhrase, Faults};
 use super::lock::parse_lock;
 use super::parse::parse_timings;
 use super::{ApiAddress, ConfigFault, ElectionName, LockConfig, ProcessEnvironment, Sources, parse_duration};
-use crate::cli::flags::{CandidateFlags, KubernetesFlags, OnceFlags, RunFlags, TimingFlags};
+use crate::cli::client::Source;
+use crate::cli::flags::{OnceFlags, TimingFlags};
 use crate::election::{Identity, StopTime};
 use crate::once::{JobInterval, JobName, KeepAlive, RunLimits};
 use crate::schedule::{Schedule, Zone};
@@ -76,13 +77,6 @@ pub enum JobTimes {
     Every(JobInterval),
 }
 
-/// `--from`: the API of a sidecar, or the store.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum TargetKind {
-    Api,
-    Store,
-}
-
 impl OnceConfig {
     /// Parses everything `bellwether once` was given.
     ///
@@ -96,54 +90,31 @@ impl OnceConfig {
         let mut faults = Faults::new(sources);
         let name = |text: &str| JobName::parse(text).map_err(FaultPhrase::Borrowed);
         let job = faults.parsed("JOB", &flags.job, name);
-        let target = parse_target(flags, sources, environment, &mut faults);
+        let target = parse_target(flags, environment, &mut faults);
         let task = if flags.forget { parse_forget(flags, &mut faults) } else { parse_run(flags, &mut faults) };
         let all = job.zip(target).zip(task).map(|((job, target), task)| Self { job, target, task });
         faults.finish(all)
     }
 }
 
-/// The environment of a sidecar's container has the settings of the store. So they select the store only if they are
-/// given on the command line.
-fn parse_target(
-    flags: &OnceFlags,
-    sources: &Sources,
-    environment: &ProcessEnvironment,
-    faults: &mut Faults<'_>,
-) -> Option<OnceTarget> {
-    let typed = |flag: &str, given: bool| given && sources.variable_of(flag).is_none();
-    let store = [("--etcd-endpoints", !flags.etcd.etcd_endpoints.is_empty()), ("--lock", flags.kind.lock.is_some())];
-    let store = store.into_iter().find(|(flag, given)| typed(flag, *given)).map(|(flag, _)| flag);
-    if let Some(flag) = store
-        && typed("--api", flags.api.api.is_some())
-    {
-        faults.push_conflict("--api", flag);
-        return None;
-    }
-    let default = if store.is_some() { TargetKind::Store } else { TargetKind::Api };
+fn parse_target(flags: &OnceFlags, environment: &ProcessEnvironment, faults: &mut Faults) -> Option<OnceTarget> {
+    let of_store = [("--etcd-endpoints", !flags.etcd.etcd_endpoints.is_empty()), ("--lock", flags.kind.lock.is_some())];
+    let default = flags.api.default_source(&of_store, faults)?;
     // `bellwether status` calls the store `etcd`, and both commands read the same variable.
-    let known = [("api", TargetKind::Api), ("store", TargetKind::Store), ("etcd", TargetKind::Store)];
+    let known = [("api", Source::Api), ("store", Source::Store), ("etcd", Source::Store)];
     match faults.choice("--from", flags.from.as_ref(), &known, default)? {
-        TargetKind::Api => flags.api.parse(faults).map(OnceTarget::Sidecar),
-        TargetKind::Store => {
-            let kubernetes = KubernetesFlags { kubeconfig: flags.kubeconfig.clone(), ..KubernetesFlags::default() };
-            let candidate = CandidateFlags { identity: flags.identity.clone(), ..CandidateFlags::default() };
-            let run = RunFlags {
-                lock: flags.lock.clone(),
-                kind: flags.kind.clone(),
-                etcd: flags.etcd.clone(),
-                kubernetes,
-                ..RunFlags::default()
-            };
-            let lock = parse_lock(&run, environment, faults);
-            let candidate = parse_candidate(&candidate, environment, faults);
+        Source::Api => flags.api.parse(faults).map(OnceTarget::Sidecar),
+        Source::Store => {
+            let lock =
+                parse_lock(&flags.lock, &flags.kind, &flags.etcd, flags.kubeconfig.as_ref(), environment, faults);
+            let identity = parse_identity(flags.identity.as_ref(), environment, faults);
             let (election, lock) = lock?;
-            Some(OnceTarget::Store { election, lock: Box::new(lock), identity: candidate?.identity })
+            Some(OnceTarget::Store { election, lock: Box::new(lock), identity: identity? })
         }
     }
 }
 
-fn parse_forget(flags: &OnceFlags, faults: &mut Faults<'_>) -> Option<OnceTask> {
+fn parse_forget(flags: &OnceFlags, faults: &mut Faults) -> Option<OnceTask> {
     if flags.again {
         faults.push_conflict("--forget", "--again");
         return None;
@@ -155,11 +126,10 @@ fn parse_forget(flags: &OnceFlags, faults: &mut Faults<'_>) -> Option<OnceTask> 
     Some(OnceTask::Forget)
 }
 
-fn parse_run(flags: &OnceFlags, faults: &mut Faults<'_>) -> Option<OnceTask> {
+fn parse_run(flags: &OnceFlags, faults: &mut Faults) -> Option<OnceTask> {
     let times = parse_times(flags, faults);
     let limits = parse_limits(flags, faults);
-    let skipped = faults.value("--skipped-exit-code", flags.skipped_exit_code.as_ref()).unwrap_or("0");
-    let skipped = faults.parsed("--skipped-exit-code", skipped, |text| {
+    let skipped = faults.parsed_or("--skipped-exit-code", flags.skipped_exit_code.as_ref(), 0, |text| {
         text.parse().map_err(|_why| "is not an exit code; choose 0 to 255".into())
     });
     let command = flags.command.clone();
@@ -172,7 +142,7 @@ fn parse_run(flags: &OnceFlags, faults: &mut Faults<'_>) -> Option<OnceTask> {
 }
 
 /// A variable in a crontab is for all its lines. So a flag wins over the variable of the other flag.
-fn parse_times(flags: &OnceFlags, faults: &mut Faults<'_>) -> Option<JobTimes> {
+fn parse_times(flags: &OnceFlags, faults: &mut Faults) -> Option<JobTimes> {
     let schedule = faults.value("--schedule", flags.schedule.as_ref());
     let every = faults.value("--every", flags.every.as_ref());
     let zone = faults.value("--timezone", flags.timezone.as_ref());
@@ -194,7 +164,7 @@ fn parse_times(flags: &OnceFlags, faults: &mut Faults<'_>) -> Option<JobTimes> {
     None
 }
 
-fn parse_schedule(text: &str, zone: Option<&str>, faults: &mut Faults<'_>) -> Option<JobTimes> {
+fn parse_schedule(text: &str, zone: Option<&str>, faults: &mut Faults) -> Option<JobTimes> {
     let zone = match zone {
         Some(name) => faults.parsed("--timezone", name, |name| Ok(Zone::parse(name)?))?,
         None => Zone::of_machine().map_err(|why| faults.push(&[], why)).ok()?,
@@ -202,7 +172,7 @@ fn parse_schedule(text: &str, zone: Option<&str>, faults: &mut Faults<'_>) -> Op
     faults.parsed("--schedule", text, |text| Ok(Schedule::parse(text, zone)?)).map(JobTimes::Schedule)
 }
 
-fn parse_limits(flags: &OnceFlags, faults: &mut Faults<'_>) -> Option<RunLimits> {
+fn parse_limits(flags: &OnceFlags, faults: &mut Faults) -> Option<RunLimits> {
     let take_over = faults.switch("--take-over", flags.take_over.as_ref());
     let wait = faults.duration("--wait", flags.wait.as_ref(), WAIT_DEFAULT);
     let max_run = faults.duration_if_set("--max-run", flags.max_run.as_ref()).transpose();

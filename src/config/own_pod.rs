@@ -40,7 +40,7 @@ pub(super) struct PodNames {
 
 impl PodNames {
     /// `None`: a fault was added.
-    pub(super) fn parse(flags: &KubernetesFlags, faults: &mut Faults<'_>) -> Option<Self> {
+    pub(super) fn parse(flags: &KubernetesFlags, faults: &mut Faults) -> Option<Self> {
         let mut name = |flag, given: &Option<String>, check| match faults.value(flag, given.as_ref()) {
             Some(name) => faults.name(flag, name, check).map(Some),
             None => Some(None),
@@ -51,29 +51,70 @@ impl PodNames {
     }
 }
 
-/// The pod of this sidecar, read from this API server. `None`: a fault was added.
-pub(super) fn pod_at(
-    api_server: ApiServerAccess,
-    names: Option<PodNames>,
-    flags: &KubernetesFlags,
-    identity: Option<&str>,
-    lease: Option<LeaseByKubeconfig<'_>>,
-    environment: &ProcessEnvironment,
-    faults: &mut Faults<'_>,
-) -> Option<OwnPod> {
-    let name = parse_pod_name(flags, identity, environment, faults);
-    let PodNames { namespace, container } = names?;
-    let namespace = namespace.or_else(|| lease.map(|lease| lease.default_pod_namespace(faults)));
-    Some(OwnPod { api_server, name: name?, namespace, container })
+/// What is needed to find the pod of this sidecar.
+#[derive(Clone, Copy)]
+pub(super) struct PodSettings<'a> {
+    pub(super) flags: &'a KubernetesFlags,
+    /// `None`: a setting of the candidate is wrong.
+    pub(super) identity: Option<&'a str>,
+    pub(super) lease: Option<LeaseByKubeconfig<'a>>,
+    pub(super) environment: &'a ProcessEnvironment,
+}
+
+impl PodSettings<'_> {
+    /// The pod, read from this API server. `None`: a fault was added.
+    pub(super) fn pod_at(
+        self,
+        api_server: ApiServerAccess,
+        names: Option<PodNames>,
+        faults: &mut Faults,
+    ) -> Option<OwnPod> {
+        let name = self.pod_name(faults);
+        let PodNames { namespace, container } = names?;
+        let namespace = namespace.or_else(|| self.lease.map(|lease| lease.default_pod_namespace(faults)));
+        Some(OwnPod { api_server, name: name?, namespace, container })
+    }
+
+    /// The pod whose status `--app-health pod` reads, whether the pod is labelled or not. `None`: a fault was added.
+    pub(super) fn pod_for_health(self, pod_label: &PodLabelConfig, faults: &mut Faults) -> Option<OwnPod> {
+        if let PodLabelConfig::On(label) = pod_label {
+            return Some(label.pod.clone());
+        }
+        let Ok(api_server) = find_api_server(self.flags.kubeconfig.as_ref(), self.environment, faults)? else {
+            faults.push(
+                &["--app-health"],
+                format!(
+                    "--app-health: pod reads the pod's status from the API server, but {}, the token for it, does not \
+                     exist; mount the service account token into this container, give --kubeconfig, or probe the \
+                     application itself, for example with http://localhost:8080/healthz",
+                    redacted_path(&self.environment.token_file)
+                ),
+            );
+            return None;
+        };
+        self.pod_at(api_server, PodNames::parse(self.flags, faults), faults)
+    }
+
+    fn pod_name(self, faults: &mut Faults) -> Option<String> {
+        if let Some(name) = faults.value("--pod-name", self.flags.pod_name.as_ref()) {
+            return faults.name("--pod-name", name, check_pod_name);
+        }
+        // On the node's network the host name is the node's name. Then the user has set the identity, mostly to the
+        // pod's name.
+        match self.identity.filter(|identity| check_pod_name(identity).is_ok()) {
+            Some(identity) => Some(identity.to_owned()),
+            None => faults.host_name("--pod-name", &self.environment.host_name, check_pod_name),
+        }
+    }
 }
 
 /// How to reach the API server, or why that is impossible. `None`: a fault was added.
 pub(super) fn find_api_server(
-    flags: &KubernetesFlags,
+    kubeconfig: Option<&String>,
     environment: &ProcessEnvironment,
-    faults: &mut Faults<'_>,
+    faults: &mut Faults,
 ) -> Option<Result<ApiServerAccess, LabelOffReason>> {
-    if let Some(path) = faults.path("--kubeconfig", flags.kubeconfig.as_ref()) {
+    if let Some(path) = faults.path("--kubeconfig", kubeconfig) {
         return faults
             .file("--kubeconfig", &path, KubeconfigFile::open(&path))
             .map(|file| Ok(ApiServerAccess::Kubeconfig(file)));
@@ -83,57 +124,4 @@ pub(super) fn find_api_server(
         (true, false) => Err(LabelOffReason::NoToken),
         (false, _) => Err(LabelOffReason::OutsideCluster),
     })
-}
-
-/// The pod whose status `--app-health pod` reads, whether the pod is labelled or not. `None`: a fault was added.
-pub(super) fn parse_own_pod(
-    flags: &KubernetesFlags,
-    pod_label: Option<&PodLabelConfig>,
-    identity: Option<&str>,
-    lease: Option<LeaseByKubeconfig<'_>>,
-    environment: &ProcessEnvironment,
-    faults: &mut Faults<'_>,
-) -> Option<OwnPod> {
-    match pod_label? {
-        PodLabelConfig::On(label) => return Some(label.pod.clone()),
-        PodLabelConfig::Off(_) => {}
-    }
-    let Ok(api_server) = find_api_server(flags, environment, faults)? else {
-        faults.push(
-            &["--app-health"],
-            format!(
-                "--app-health: pod reads the pod's status from the API server, but {}, the token for it, does not \
-                 exist; mount the service account token into this container, give --kubeconfig, or probe the \
-                 application itself, for example with http://localhost:8080/healthz",
-                redacted_path(&environment.token_file)
-            ),
-        );
-        return None;
-    };
-    let names = PodNames::parse(flags, faults);
-    pod_at(api_server, names, flags, identity, lease, environment, faults)
-}
-
-fn parse_pod_name(
-    flags: &KubernetesFlags,
-    identity: Option<&str>,
-    environment: &ProcessEnvironment,
-    faults: &mut Faults<'_>,
-) -> Option<String> {
-    if let Some(name) = faults.value("--pod-name", flags.pod_name.as_ref()) {
-        return faults.name("--pod-name", name, check_pod_name);
-    }
-    // On the node's network the host name is the node's name. Then the user has set the identity, mostly to the pod's
-    // name.
-    if let Some(identity) = identity.filter(|identity| check_pod_name(identity).is_ok()) {
-        return Some(identity.to_owned());
-    }
-    let value = &environment.host_name;
-    if let Err(why) = check_pod_name(value) {
-        let sentence =
-            format!("--pod-name: is missing, and the host name {value:?}, its default, {why}; set --pod-name");
-        faults.push(&[], sentence);
-        return None;
-    }
-    Some(value.clone())
 }

@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use super::app_health::parse_app_health;
 use super::candidate::parse_candidate;
-use super::compat::TranslatedFlags;
+use super::compat::translate;
 use super::duration::HumanDuration;
-use super::fault::{AlreadyReported, ConfigFault, Faults};
+use super::fault::{AlreadyReported, Faults};
 use super::kubeconfig::LeaseByKubeconfig;
 use super::labels::parse_pod_label;
 use super::listen::{default_http, default_telemetry, parse_http_item, parse_telemetry};
 use super::lock::{check_timings, parse_lock};
-use super::own_pod::parse_own_pod;
+use super::own_pod::PodSettings;
 use super::part::parse_part;
-use super::sources::{ProcessEnvironment, Sources};
+use super::sources::ProcessEnvironment;
 use super::state_dir::parse_state_dir;
 use super::text::clean;
 use super::work::parse_work;
@@ -26,72 +26,51 @@ use crate::cli::flags::{CommandFlags, HttpFlags, LogFlags, RunFlags, TimingFlags
 use crate::election::{ETCD_ELECTION_SAFE_TTL, Participation, StopTime, TimingFault, Timings, TimingsRequest};
 
 impl Config {
-    /// Parses everything `bellwether run` was given.
-    ///
-    /// # Errors
-    /// All faults, not only the first.
-    pub fn parse(
-        flags: &RunFlags,
-        sources: &Sources,
-        environment: &ProcessEnvironment,
-    ) -> Result<Self, Vec<ConfigFault>> {
-        Self::parse_with(flags, None, sources, environment)
-    }
-
-    /// Parses everything `bellwether exec` was given, or `bellwether run` without a command.
-    ///
-    /// # Errors
-    /// All faults, not only the first.
-    pub fn parse_with(
+    /// Parses everything `bellwether run` was given, or with a command `bellwether exec`. It adds all faults, not only
+    /// the first. So no `?` may come before the last setting is read.
+    pub(crate) fn parse(
         flags: &RunFlags,
         command: Option<&CommandFlags>,
-        sources: &Sources,
         environment: &ProcessEnvironment,
-    ) -> Result<Self, Vec<ConfigFault>> {
-        let TranslatedFlags { flags, sources, compat, faults: found, warnings: told } =
-            TranslatedFlags::of(flags, sources, environment);
-        let mut faults = Faults::new(&sources);
-        for (flags, sentence) in found {
-            faults.push(&flags, sentence);
-        }
-        let lock = parse_lock(&flags, environment, &mut faults);
-        let candidate = parse_candidate(&flags.candidate, environment, &mut faults);
-        let work = parse_work(&flags.work, command, &mut faults);
+        faults: &mut Faults,
+    ) -> Option<Self> {
+        let mut flags = flags.clone();
+        let compat = translate(&mut flags, environment, faults);
+        let kubeconfig = flags.kubernetes.kubeconfig.as_ref();
+        let lock = parse_lock(&flags.lock, &flags.kind, &flags.etcd, kubeconfig, environment, faults);
+        let candidate = parse_candidate(&flags.candidate, environment, faults);
+        let work = parse_work(&flags.work, command, faults);
         let stop_time = work.as_ref().map_or(StopTime::NoWork, |(_, stop_time)| *stop_time);
-        let timings = parse_timings(&flags.timings, stop_time, &mut faults);
+        let timings = parse_timings(&flags.timings, stop_time, faults);
         if let (Some((_, lock)), Some(timings)) = (&lock, &timings) {
-            check_timings(lock, timings, &mut faults);
+            check_timings(lock, timings, faults);
         }
-        let part = parse_part(&flags.part, &flags.app_health, &flags.work, &mut faults);
+        let part = parse_part(&flags.part, &flags.app_health, &flags.work, faults);
         if command.is_some() && part == Some(Participation::Observer) {
             let why = "is set, and the command of bellwether exec would never run; leave it out, or use bellwether run";
             faults.push(&["--never-lead"], format!("--never-lead: {why}"));
         }
-        let listeners = parse_listeners(&flags.http, &mut faults);
+        let listeners = parse_listeners(&flags.http, faults);
         let election = lock.as_ref().map(|(election, _)| election.name.as_str());
-        let identity = candidate.as_ref().map(|candidate| candidate.identity.as_str());
-        let lease = lock.as_ref().and_then(|(_, lock)| LeaseByKubeconfig::of(lock));
-        let pod_label = parse_pod_label(&flags.kubernetes, election, identity, lease, environment, &mut faults);
-        let of_pod = |ready, faults: &mut Faults<'_>| {
-            let pod = parse_own_pod(&flags.kubernetes, pod_label.as_ref(), identity, lease, environment, faults)?;
+        let pod_settings = PodSettings {
+            flags: &flags.kubernetes,
+            identity: candidate.as_ref().map(|candidate| candidate.identity.as_str()),
+            lease: lock.as_ref().and_then(|(_, lock)| LeaseByKubeconfig::of(lock)),
+            environment,
+        };
+        let pod_label = parse_pod_label(pod_settings, election, faults);
+        let of_pod = |ready, faults: &mut Faults| {
+            let pod = pod_settings.pod_for_health(pod_label.as_ref()?, faults)?;
             let local_api_is_loopback_only = listeners.as_ref()?.0.listen.iter().all(HttpListen::is_loopback);
             Some(PodHealthConfig { pod, ready, local_api_is_loopback_only })
         };
-        let app_health = parse_app_health(&flags.app_health, of_pod, &mut faults).ok();
-        let log = parse_log(&flags.log, &mut faults);
-        let timings = timings.zip(work);
-        let state_dir = parse_state_dir(&flags, &mut faults);
-        let told = [told, faults.take_warnings()].concat();
-        let all = match (lock, candidate, timings, listeners, pod_label, log) {
-            (Some(lock), Some(candidate), Some(timings), Some(listeners), Some(pod_label), Some(log)) => {
-                Some((lock, candidate, timings, listeners, pod_label, log))
-            }
-            (Some(_) | None, _, _, _, _, _) => None,
-        };
-        let all = all.zip(part.zip(app_health)).zip(state_dir.ok());
-        let ((((name, lock), candidate, timings, (http, telemetry), pod_label, log), (part, app_health)), state_dir) =
-            faults.finish(all)?;
-        let (timings, (work, _)) = timings;
+        let app_health = parse_app_health(&flags.app_health, of_pod, faults);
+        let log = parse_log(&flags.log, faults);
+        let state_dir = parse_state_dir(&flags, faults);
+
+        let (name, lock) = lock?;
+        let candidate = candidate?;
+        let (http, telemetry) = listeners?;
         let mut config = Self {
             election: ElectionConfig {
                 name: name.name,
@@ -101,24 +80,24 @@ impl Config {
                 pod_revision: candidate.pod_revision,
             },
             lock,
-            timings,
-            part,
+            timings: timings?,
+            part: part?,
             app_health,
             http,
             telemetry,
-            work,
+            work: work?.0,
             compat,
-            pod_label,
+            pod_label: pod_label?,
             state_dir,
-            log,
-            warnings: told,
+            log: log?,
+            warnings: faults.take_warnings(),
         };
         config.warnings.extend(warnings(&config));
-        Ok(config)
+        Some(config)
     }
 }
 
-pub(super) fn parse_timings(flags: &TimingFlags, stop_time: StopTime, faults: &mut Faults<'_>) -> Option<Timings> {
+pub(super) fn parse_timings(flags: &TimingFlags, stop_time: StopTime, faults: &mut Faults) -> Option<Timings> {
     let mut unread: Vec<&'static str> = Vec::new();
     let mut duration = |flag: &'static str, given: &Option<String>| -> Option<Duration> {
         let read = faults.duration_if_set(flag, given.as_ref())?;
@@ -164,22 +143,19 @@ fn flags_of(fault: &TimingFault) -> Vec<&'static str> {
     }
 }
 
-fn parse_listeners(flags: &HttpFlags, faults: &mut Faults<'_>) -> Option<(HttpConfig, SocketAddr)> {
+fn parse_listeners(flags: &HttpFlags, faults: &mut Faults) -> Option<(HttpConfig, SocketAddr)> {
     let lists = faults.values("--http", &flags.http);
     let mut listen = if lists.is_empty() { default_http() } else { Vec::new() };
     for item in lists.iter().flat_map(|list| list.split(',')).map(clean) {
         listen.extend(faults.parsed("--http", item, parse_http_item).unwrap_or_default());
     }
-    let telemetry = match faults.value("--telemetry", flags.telemetry.as_ref()) {
-        Some(text) => faults.parsed("--telemetry", text, parse_telemetry),
-        None => Some(default_telemetry()),
-    };
+    let telemetry = faults.parsed_or("--telemetry", flags.telemetry.as_ref(), default_telemetry(), parse_telemetry);
     find_collisions(&listen, telemetry, faults);
     let allow_remote_resign = faults.switch("--allow-remote-resign", flags.allow_remote_resign.as_ref());
     Some((HttpConfig { listen, allow_remote_resign: allow_remote_resign? }, telemetry?))
 }
 
-fn find_collisions(listen: &[HttpListen], telemetry: Option<SocketAddr>, faults: &mut Faults<'_>) {
+fn find_collisions(listen: &[HttpListen], telemetry: Option<SocketAddr>, faults: &mut Faults) {
     let mut seen: Vec<(&'static str, HttpListen)> = Vec::new();
     let http = listen.iter().cloned().map(|address| ("--http", address));
     let telemetry = telemetry.map(|address| ("--telemetry", HttpListen::Tcp(address)));
@@ -198,7 +174,7 @@ fn find_collisions(listen: &[HttpListen], telemetry: Option<SocketAddr>, faults:
     }
 }
 
-fn parse_log(flags: &LogFlags, faults: &mut Faults<'_>) -> Option<LogConfig> {
+fn parse_log(flags: &LogFlags, faults: &mut Faults) -> Option<LogConfig> {
     let formats = [("auto", LogFormat::Auto), ("text", LogFormat::Text), ("json", LogFormat::Json)];
     let format = faults.choice("--log-format", flags.log_format.as_ref(), &formats, LogFormat::Auto);
     let levels =
@@ -245,44 +221,22 @@ fn warnings(config: &Config) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::testing::{config, fault, outside_a_cluster, parse_in};
     use crate::election::{Epoch, Identity, PodRevision};
-
-    fn strings(given: &[&str]) -> Vec<String> {
-        given.iter().map(|text| (*text).to_owned()).collect()
-    }
-
-    fn minimal() -> RunFlags {
-        let mut flags = RunFlags::default();
-        flags.lock.election = Some("web".into());
-        flags.etcd.etcd_endpoints = strings(&["http://localhost:2379"]);
-        flags
-    }
-
-    fn environment() -> ProcessEnvironment {
-        ProcessEnvironment::outside_a_cluster()
-    }
-
-    fn parsed(flags: &RunFlags) -> Config {
-        Config::parse(flags, &Sources::default(), &environment()).expect("the configuration is valid")
-    }
-
-    fn refused(flags: &RunFlags, environment: &ProcessEnvironment) -> Vec<String> {
-        let faults = Config::parse(flags, &Sources::default(), environment).expect_err("the configuration is invalid");
-        faults.iter().map(ToString::to_string).collect()
-    }
 
     #[test]
     fn two_flags_are_enough_and_everything_else_has_its_documented_default() {
-        let config = parsed(&minimal());
+        let config = config("");
         assert_eq!(config.election.name, "web");
         assert_eq!(config.election.namespace, "default");
         assert_eq!(config.election.identity, Identity::new("web-0"));
         assert_eq!(config.lock.name(), "/bellwether/default/web");
         assert_eq!(config.election.epoch, Epoch(0));
         assert_eq!(config.election.pod_revision, None);
-        assert_eq!(config.lock.endpoints(), ["http://localhost:2379"]);
+        assert_eq!(config.lock.endpoints(), ["http://a:2379"]);
         assert!(config.lock.etcd().is_some_and(|etcd| etcd.tls.is_none() && etcd.auth.is_none()));
         assert_eq!(Ok(config.timings), Timings::new(TimingsRequest::default()));
+        assert_eq!((config.app_health, config.work), (None, None));
         assert_eq!(config.http.listen, default_http());
         assert!(!config.http.allow_remote_resign);
         assert_eq!(config.telemetry, default_telemetry());
@@ -292,25 +246,13 @@ mod tests {
 
     #[test]
     fn each_flag_sets_its_field() {
-        let mut flags = minimal();
-        flags.lock.namespace = Some("shop".into());
-        flags.lock.lock_key = Some("/locks/web".into());
-        flags.candidate.identity = Some("blue".into());
-        flags.candidate.epoch = Some("3".into());
-        flags.candidate.pod_revision = Some("web-6c5b9d4f8d".into());
-        flags.timings.lease_ttl = Some("20s".into());
-        flags.timings.keepalive_interval = Some("4s".into());
-        flags.timings.attempt_timeout = Some("2s".into());
-        flags.timings.safety_margin = Some("1s".into());
-        flags.timings.reconnect_window = Some("0s".into());
-        flags.timings.answer_validity = Some("200ms".into());
-        flags.timings.drain_timeout = Some("1m".into());
-        flags.http.http = strings(&["127.0.0.1:1, unix:/run/b.sock", "[::1]:2"]);
-        flags.http.allow_remote_resign = Some("true".into());
-        flags.http.telemetry = Some("127.0.0.1:3".into());
-        flags.log.log_format = Some("json".into());
-        flags.log.log_level = Some("debug".into());
-        let config = parsed(&flags);
+        let config = config(
+            "--namespace shop --lock-key /locks/web --identity blue --epoch 3 --pod-revision web-6c5b9d4f8d
+             --lease-ttl 20s --keepalive-interval 4s --attempt-timeout 2s --safety-margin 1s --reconnect-window 0s
+             --answer-validity 200ms --drain-timeout 1m
+             --http 127.0.0.1:1,'unix:/run/b.sock' --http [::1]:2 --allow-remote-resign --telemetry 127.0.0.1:3
+             --log-format json --log-level debug",
+        );
         assert_eq!(config.election.namespace, "shop");
         assert_eq!(config.lock.name(), "/locks/web");
         assert_eq!(config.election.identity, Identity::new("blue"));
@@ -335,49 +277,31 @@ mod tests {
     fn in_a_pod_the_namespace_is_the_pods() {
         let file = tempfile::NamedTempFile::new().expect("a temporary file");
         std::fs::write(file.path(), "shop\n").expect("the file can be written");
-        let in_a_pod = ProcessEnvironment { namespace_file: file.path().to_owned(), ..environment() };
-        let config = Config::parse(&minimal(), &Sources::default(), &in_a_pod).expect("the configuration is valid");
-        assert_eq!(config.lock.name(), "/bellwether/shop/web");
-
-        let mut explicit = minimal();
-        explicit.lock.namespace = Some("other".into());
-        let config = Config::parse(&explicit, &Sources::default(), &in_a_pod).expect("the configuration is valid");
-        assert_eq!(config.election.namespace, "other");
+        let in_a_pod = ProcessEnvironment { namespace_file: file.path().to_owned(), ..outside_a_cluster() };
+        let key = |flags| parse_in(&in_a_pod, flags).expect("the configuration is valid").lock.name().to_owned();
+        assert_eq!(key(""), "/bellwether/shop/web");
+        assert_eq!(key("--namespace other"), "/bellwether/other/web");
     }
 
     #[test]
-    fn an_unusable_namespace_file_is_a_fault() {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let unreadable = ProcessEnvironment { namespace_file: folder.path().to_owned(), ..environment() };
-        let fault = &refused(&minimal(), &unreadable)[0];
-        assert!(fault.contains("cannot be read") && fault.ends_with("set --namespace"), "{fault}");
-
-        let file = folder.path().join("namespace");
-        std::fs::write(&file, "").expect("the file can be written");
-        let fault = &refused(&minimal(), &ProcessEnvironment { namespace_file: file, ..environment() })[0];
+    fn a_default_from_the_machine_that_cannot_be_used_is_a_fault() {
+        let faults = |environment| parse_in(&environment, "").expect_err("the default cannot be used");
+        let of_folder = &faults(ProcessEnvironment { namespace_file: "/".into(), ..outside_a_cluster() })[0];
+        assert!(of_folder.contains("cannot be read") && of_folder.ends_with("set --namespace"), "{of_folder}");
         assert_eq!(
-            fault,
-            "--namespace: is missing, and \"\", its default from the service account, is empty; set --namespace"
+            faults(ProcessEnvironment { namespace_file: "/dev/null".into(), ..outside_a_cluster() }),
+            ["--namespace: is missing, and \"\", its default from the service account, is empty; set --namespace"]
         );
-    }
-
-    #[test]
-    fn a_host_without_a_name_needs_an_identity() {
-        let nameless = ProcessEnvironment { host_name: String::new(), ..environment() };
         assert_eq!(
-            refused(&minimal(), &nameless),
+            faults(ProcessEnvironment { host_name: String::new(), ..outside_a_cluster() }),
             ["--identity: is missing, and the host name \"\", its default, is empty; set --identity"]
         );
     }
 
     #[test]
     fn dangerous_settings_cause_warnings() {
-        let mut flags = minimal();
-        flags.timings.lease_ttl = Some("5s".into());
-        flags.etcd.etcd_user = Some("web".into());
-        flags.http.http = strings(&[":4040"]);
-        let with_password = ProcessEnvironment { password: Some("secret".into()), ..environment() };
-        let config = Config::parse(&flags, &Sources::default(), &with_password).expect("the configuration is valid");
+        let with_password = ProcessEnvironment { password: Some("secret".into()), ..outside_a_cluster() };
+        let config = parse_in(&with_password, "--lease-ttl 5s --etcd-user web --http :4040").expect("they are allowed");
         assert_eq!(
             config.warnings,
             [
@@ -394,10 +318,7 @@ mod tests {
 
     #[test]
     fn a_timing_that_cannot_be_parsed_is_not_compared() {
-        let mut flags = minimal();
-        flags.timings.lease_ttl = Some("4".into());
-        flags.timings.safety_margin = Some("14s".into());
-        let faults = refused(&flags, &environment());
-        assert_eq!(faults, ["--lease-ttl: \"4\" has no unit; write 4s for seconds or 4ms for milliseconds"]);
+        let fault = fault("--lease-ttl 4 --safety-margin 14s");
+        assert_eq!(fault, "--lease-ttl: \"4\" has no unit; write 4s for seconds or 4ms for milliseconds");
     }
 }

@@ -8,7 +8,7 @@ pub(super) fn parse_part(
     flags: &PartFlags,
     app_health: &AppHealthFlags,
     work: &WorkFlags,
-    faults: &mut Faults<'_>,
+    faults: &mut Faults,
 ) -> Option<Participation> {
     if !faults.switch("--never-lead", flags.never_lead.as_ref())? {
         return Some(Participation::Candidate);
@@ -19,10 +19,7 @@ pub(super) fn parse_part(
         ("--on-stand-down", work.on_stand_down.as_ref()),
     ];
     for (flag, given) in of_leaders_only {
-        if faults.value(flag, given).is_some() {
-            let why = "has no effect with --never-lead; leave one of them out";
-            faults.push(&[flag, "--never-lead"], format!("{flag}: {why}"));
-        }
+        faults.refuse_if_set(&[flag, "--never-lead"], given, "has no effect with --never-lead; leave one of them out");
     }
     Some(Participation::Observer)
 }

@@ -5,7 +5,6 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use super::compat::NAIS_VARIABLES;
-use super::text::clean;
 
 /// What every environment variable of Bellwether starts with.
 pub const VARIABLE_PREFIX: &str = "BELLWETHER_";
@@ -44,27 +43,6 @@ impl Sources {
     pub fn variable_of(&self, flag: &str) -> Option<String> {
         self.0.get(flag).cloned()
     }
-
-    /// The value, cleaned as [`text`](super::text) describes. An empty environment variable counts as not set.
-    #[must_use]
-    pub fn value<'a>(&self, flag: &str, given: Option<&'a String>) -> Option<&'a str> {
-        self.unless_unset(flag, clean(given?))
-    }
-
-    /// The same, but the value is not cleaned.
-    pub(super) fn raw_value<'a>(&self, flag: &str, given: Option<&'a String>) -> Option<&'a str> {
-        self.unless_unset(flag, given?)
-    }
-
-    fn unless_unset<'a>(&self, flag: &str, text: &'a str) -> Option<&'a str> {
-        Some(text).filter(|text| !(text.is_empty() && self.0.contains_key(flag)))
-    }
-
-    /// The values of a flag that can be repeated; an empty environment variable counts as none.
-    #[must_use]
-    pub fn values<'a>(&self, flag: &str, given: &'a [String]) -> Vec<&'a str> {
-        given.iter().filter_map(|text| self.value(flag, Some(text))).collect()
-    }
 }
 
 /// What the configuration depends on besides the flags: host name, files and variables of this process.
@@ -93,44 +71,13 @@ impl ProcessEnvironment {
             host_name: nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned(),
             namespace_file: Path::new(NAMESPACE_FILE).to_owned(),
             token_file: Path::new(TOKEN_FILE).to_owned(),
-            elector: set_variables(NAIS_VARIABLES.map(|(variable, _)| variable)),
+            elector: NAIS_VARIABLES.into_iter().filter_map(|(name, _)| Some((name, text_of(name)?))).collect(),
             in_cluster: std::env::var_os(API_SERVER_VARIABLE).is_some_and(|host| !host.is_empty()),
         }
     }
 }
 
-/// The variables that are set and not empty. Values that are not UTF-8 are ignored, because none of them can be valid.
-fn set_variables(names: impl IntoIterator<Item = &'static str>) -> Vec<(&'static str, String)> {
-    names
-        .into_iter()
-        .filter_map(|name| Some((name, std::env::var(name).ok().filter(|value| !value.is_empty())?)))
-        .collect()
-}
-
-#[cfg(test)]
-impl ProcessEnvironment {
-    /// The host `web-0`, which is not in Kubernetes.
-    pub(super) fn outside_a_cluster() -> Self {
-        Self {
-            password: None,
-            host_name: "web-0".into(),
-            namespace_file: "/nonexistent/namespace".into(),
-            token_file: "/nonexistent/token".into(),
-            in_cluster: false,
-            elector: Vec::new(),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_empty_variable_counts_as_not_set_but_an_empty_flag_does_not() {
-        let from_environment = Sources::new(["--election".into()]);
-        assert_eq!(from_environment.value("--election", Some(&String::new())), None);
-        assert_eq!(from_environment.value("--election", Some(&"web".into())), Some("web"));
-        assert_eq!(Sources::default().value("--election", Some(&String::new())), Some(""));
-    }
+/// The value of a variable that is set and not empty. A value that is not UTF-8 is ignored, because it cannot be valid.
+fn text_of(variable: &str) -> Option<String> {
+    std::env::var(variable).ok().filter(|value| !value.is_empty())
 }

@@ -8,6 +8,7 @@
 //! * From a password, one newline at the end is removed.
 
 use std::path::Path;
+use std::str::FromStr;
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 const QUOTES: [char; 2] = ['"', '\''];
@@ -38,6 +39,11 @@ pub(super) fn surrounding_characters(text: &str) -> Option<&'static str> {
 pub(super) fn has_comment(text: &str) -> bool {
     text.match_indices('#')
         .any(|(at, _)| text[..at].ends_with(char::is_whitespace) || text[at + 1..].starts_with(char::is_whitespace))
+}
+
+/// A number of digits only. `str::parse` would also take a `+` before them.
+pub(super) fn whole_number<T: FromStr>(text: &str) -> Option<T> {
+    text.parse().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
 /// The password without the newline that an editor or `echo` puts at its end.

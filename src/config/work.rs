@@ -46,7 +46,7 @@ pub enum Restart {
 pub(super) fn parse_work(
     flags: &WorkFlags,
     command: Option<&CommandFlags>,
-    faults: &mut Faults<'_>,
+    faults: &mut Faults,
 ) -> Option<(Option<WorkConfig>, StopTime)> {
     let on_lead = parse_hook("--on-lead", flags.on_lead.as_ref(), faults);
     let on_stand_down = parse_hook("--on-stand-down", flags.on_stand_down.as_ref(), faults);
@@ -56,11 +56,13 @@ pub(super) fn parse_work(
     // A hook with a fault counts as set.
     let has_hooks = on_lead != Ok(None) || on_stand_down != Ok(None);
     let has_work = has_hooks || command.is_some();
-    if !has_hooks && faults.value("--hook-timeout", flags.hook_timeout.as_ref()).is_some() {
-        refuse_without_work("--hook-timeout", "--on-lead or --on-stand-down", faults);
+    if !has_hooks {
+        let why = "has no effect without --on-lead or --on-stand-down; leave it out";
+        faults.refuse_if_set(&["--hook-timeout"], flags.hook_timeout.as_ref(), why);
     }
-    if !has_work && stop_time.is_some() {
-        refuse_without_work("--stop-timeout", "--on-lead, --on-stand-down or a command (bellwether exec)", faults);
+    if !has_work {
+        let why = "has no effect without --on-lead, --on-stand-down or a command (bellwether exec); leave it out";
+        faults.refuse_if_set(&["--stop-timeout"], flags.stop_timeout.as_ref(), why);
     }
     let (Ok(on_lead), Ok(on_stand_down)) = (on_lead, on_stand_down) else { return None };
     let (hook_timeout, restart) = (hook_timeout?, restart?);
@@ -76,16 +78,12 @@ pub(super) fn parse_work(
     Some((Some(WorkConfig { command, on_lead, on_stand_down, hook_timeout, restart }), stop_time))
 }
 
-fn refuse_without_work(flag: &str, needs: &str, faults: &mut Faults<'_>) {
-    faults.push(&[flag], format!("{flag}: has no effect without {needs}; leave it out"));
-}
-
 fn parse_hook(
     flag: &'static str,
     given: Option<&String>,
-    faults: &mut Faults<'_>,
+    faults: &mut Faults,
 ) -> Result<Option<String>, AlreadyReported> {
-    let Some(line) = faults.command(flag, given) else { return Ok(None) };
+    let Some(line) = faults.raw_value(flag, given) else { return Ok(None) };
     let why = if line.trim().is_empty() {
         format!("is empty; give a command line for /bin/sh, or leave {flag} out")
     } else if !Path::new(SHELL).exists() {
@@ -97,7 +95,7 @@ fn parse_hook(
     Err(AlreadyReported)
 }
 
-fn parse_hook_timeout(flags: &WorkFlags, faults: &mut Faults<'_>) -> Option<Duration> {
+fn parse_hook_timeout(flags: &WorkFlags, faults: &mut Faults) -> Option<Duration> {
     const FLAG: &str = "--hook-timeout";
     let timeout = faults.duration(FLAG, flags.hook_timeout.as_ref(), HOOK_TIMEOUT_DEFAULT)?;
     if timeout < HOOK_TIMEOUT_MIN {
@@ -108,91 +106,55 @@ fn parse_hook_timeout(flags: &WorkFlags, faults: &mut Faults<'_>) -> Option<Dura
     Some(timeout)
 }
 
-fn parse_restart(flags: &CommandFlags, faults: &mut Faults<'_>) -> Option<Restart> {
+fn parse_restart(flags: &CommandFlags, faults: &mut Faults) -> Option<Restart> {
     let policies = [("never", Restart::Never), ("on-failure", Restart::OnFailure), ("always", Restart::Always)];
     faults.choice("--restart", flags.restart.as_ref(), &policies, Restart::Never)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::sources::Sources;
     use super::*;
-
-    fn parse(flags: &WorkFlags, command: Option<&CommandFlags>) -> Result<(Option<WorkConfig>, StopTime), Vec<String>> {
-        let sources = Sources::default();
-        let mut faults = Faults::new(&sources);
-        let parsed = parse_work(flags, command, &mut faults);
-        faults.finish(parsed).map_err(|faults| faults.iter().map(ToString::to_string).collect())
-    }
-
-    #[expect(clippy::unnecessary_wraps, reason = "as a flag is")]
-    fn some(text: &str) -> Option<String> {
-        Some(text.to_owned())
-    }
-
-    fn command(restart: Option<&str>) -> CommandFlags {
-        CommandFlags { restart: restart.map(str::to_owned), command: vec!["server".into(), "-v".into()] }
-    }
-
-    #[test]
-    fn without_hooks_and_command_there_is_no_work() {
-        assert_eq!(parse(&WorkFlags::default(), None), Ok((None, StopTime::NoWork)));
-    }
+    use crate::config::testing::{config, faults};
 
     #[test]
     fn a_command_has_its_defaults() {
-        let (work, stop_time) =
-            parse(&WorkFlags::default(), Some(&command(None))).expect("a command alone is a valid configuration");
-        let work = work.expect("a command counts as work");
+        let config = config("-- server -v");
+        let work = config.work.expect("a command counts as work");
         assert_eq!(work.command, Some(vec!["server".into(), "-v".into()]));
-        assert_eq!(
-            (work.restart, work.hook_timeout, stop_time),
-            (Restart::Never, HOOK_TIMEOUT_DEFAULT, StopTime::Default)
-        );
+        assert_eq!((work.restart, work.hook_timeout), (Restart::Never, HOOK_TIMEOUT_DEFAULT));
+        assert_eq!(config.timings.stop_time(), Duration::from_secs(2));
     }
 
     #[test]
     fn everything_can_be_set() {
-        let flags = WorkFlags {
-            on_lead: some("up"),
-            on_stand_down: some("down"),
-            hook_timeout: some("3s"),
-            stop_timeout: some("1s"),
-        };
+        let flags = "--on-lead up --on-stand-down down --hook-timeout 3s --stop-timeout 1s";
         for (word, restart) in
             [("never", Restart::Never), ("on-failure", Restart::OnFailure), ("always", Restart::Always)]
         {
-            let (work, stop_time) = parse(&flags, Some(&command(Some(word)))).expect("the flags are valid");
-            let work = work.expect("the flags define work");
-            assert_eq!((work.on_lead, work.on_stand_down), (some("up"), some("down")));
+            let config = config(&format!("{flags} --restart {word} -- server"));
+            let work = config.work.expect("the flags define work");
+            assert_eq!((work.on_lead.as_deref(), work.on_stand_down.as_deref()), (Some("up"), Some("down")));
             assert_eq!((work.hook_timeout, work.restart), (Duration::from_secs(3), restart));
-            assert_eq!(stop_time, StopTime::Given(Duration::from_secs(1)));
+            assert_eq!(config.timings.stop_time(), Duration::from_secs(1));
         }
     }
 
     #[test]
     fn all_faults_are_reported_at_once() {
-        let flags = WorkFlags {
-            on_lead: some(" "),
-            on_stand_down: some("down"),
-            hook_timeout: some("99ms"),
-            stop_timeout: some("soon"),
-        };
         assert_eq!(
-            parse(&flags, Some(&command(Some("sometimes")))),
-            Err(vec![
-                "--on-lead: is empty; give a command line for /bin/sh, or leave --on-lead out".to_owned(),
-                "--hook-timeout: 99ms is too short; choose at least 100ms".to_owned(),
-                "--stop-timeout: \"soon\" is not a duration; write for example 15s, 500ms or 1m30s".to_owned(),
-                "--restart: \"sometimes\" is unknown; choose one of never, on-failure, always".to_owned(),
-            ])
+            faults("--on-lead= --on-stand-down down --hook-timeout 99ms --stop-timeout soon --restart sometimes -- x"),
+            [
+                "--on-lead: is empty; give a command line for /bin/sh, or leave --on-lead out",
+                "--hook-timeout: 99ms is too short; choose at least 100ms",
+                "--stop-timeout: \"soon\" is not a duration; write for example 15s, 500ms or 1m30s",
+                "--restart: \"sometimes\" is unknown; choose one of never, on-failure, always",
+            ]
         );
     }
 
     #[test]
     fn settings_for_work_are_refused_without_work() {
-        let flags = WorkFlags { hook_timeout: some("3s"), stop_timeout: some("1s"), ..WorkFlags::default() };
-        let faults = parse(&flags, None).expect_err("nothing to run");
+        let faults = faults("--hook-timeout 3s --stop-timeout 1s");
         assert_eq!(faults.len(), 2, "{faults:?}");
         assert!(
             faults[0].starts_with("--hook-timeout: has no effect without --on-lead or --on-stand-down"),

@@ -2,9 +2,10 @@
 
 use tracing::{error, info, warn};
 
-use super::{FAULT_LOG_INTERVAL, Reporter, printable};
+use super::{FAULT_LOG_INTERVAL, Reporter};
 use crate::election::{Alarms, ClusterId, EndpointId, Epoch, Identity, Instant, LeaseId, Revision, WatchTarget};
 use crate::etcd::LockKeyName;
+use crate::logs::printable;
 
 /// Faults that last until a person acts, and that happen again at every retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -92,7 +93,7 @@ impl Reporter {
         if self.should_log_fault(LastingFault::LockWithoutLease, now) {
             error!(
                 key,
-                value = printable(holder),
+                value = printable(holder.as_str()),
                 "the lock key has no lease, so it never expires and no candidate can lead; if no other program uses \
                  the key, delete it: etcdctl del {}",
                 shell_word(&key)

@@ -1,60 +1,10 @@
-use std::sync::{Arc, Mutex};
-
 use super::lasting_fault::shell_word;
 use super::*;
-use crate::config::{
-    ElectionConfig, EtcdConfig, HttpConfig, LabelOffReason, LockConfig, LockKeyName, LogConfig, LogFormat, LogLevel,
-    PodLabelConfig,
-};
-use crate::election::{
-    Epoch, Participation, PublicState, Reason, Revision, Timings, TimingsRequest, WallTime, WatchTarget,
-};
+use crate::config::testing::config;
+use crate::election::{Epoch, Reason, Revision, WallTime, WatchTarget};
+use crate::logs::tests::Written;
 
-#[derive(Clone, Default)]
-struct Written(Arc<Mutex<Vec<u8>>>);
-
-impl Written {
-    fn text(&self) -> String {
-        String::from_utf8(self.0.lock().expect("no writer panics").clone()).expect("it is text")
-    }
-}
-
-impl Write for Written {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.lock().expect("no writer panics").extend_from_slice(bytes);
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-fn config() -> Config {
-    let key = LockKeyName::new("/bellwether/default/it's mine".to_owned());
-    let endpoints = vec!["http://a:2379".into(), "http://b:2379".into()];
-    Config {
-        election: ElectionConfig {
-            name: "web".into(),
-            namespace: "default".into(),
-            identity: Identity::new("web-1"),
-            epoch: Epoch(4),
-            pod_revision: None,
-        },
-        lock: LockConfig::Etcd { key, etcd: EtcdConfig { endpoints, tls: None, auth: None } },
-        timings: Timings::new(TimingsRequest::default()).expect("the default timings are valid"),
-        part: Participation::Candidate,
-        app_health: None,
-        http: HttpConfig { listen: Vec::new(), allow_remote_resign: false },
-        telemetry: ([127, 0, 0, 1], 0).into(),
-        work: None,
-        compat: None,
-        pod_label: PodLabelConfig::Off(LabelOffReason::ByUser),
-        state_dir: None,
-        log: LogConfig { format: LogFormat::Text, level: LogLevel::Info },
-        warnings: Vec::new(),
-    }
-}
+const FLAGS: &str = "--identity web-1 --epoch 4 --lock-key /it's/mine --etcd-endpoints http://b:2379";
 
 /// Reports notices that are one second apart. Returns the log lines from `info` on, and the text on stdout.
 fn reported(notices: &[Notice]) -> (Vec<String>, String) {
@@ -67,7 +17,7 @@ fn reported(notices: &[Notice]) -> (Vec<String>, String) {
         .with_writer(move || writer.clone())
         .finish();
     tracing::subscriber::with_default(subscriber, || {
-        let mut reporter = Reporter::new(&config(), Box::new(stdout.clone()));
+        let mut reporter = Reporter::new(&config(FLAGS), Box::new(stdout.clone()));
         for (second, notice) in (0..).zip(notices) {
             let boot = Instant::from_nanos(0).after(Duration::from_secs(second));
             reporter.report(notice, Reading { boot, wall: WallTime::from_unix_nanos(0) });
@@ -76,96 +26,61 @@ fn reported(notices: &[Notice]) -> (Vec<String>, String) {
     (log.text().lines().map(str::to_owned).collect(), stdout.text())
 }
 
+const NO_LEADER: Notice = Notice::LeaderChanged { leader: None, term: None };
+
+fn leader(name: &str) -> Notice {
+    Notice::LeaderChanged { leader: Some(Identity::new(name)), term: None }
+}
+
 fn failed(endpoint: usize, kind: CallErrorKind) -> Notice {
     let operation = Operation::KeepAlive;
     Notice::EtcdFailed { endpoint: EndpointId(endpoint), operation, kind, message: "broken pipe".into() }
 }
 
-fn server_version(version: &str) -> Notice {
-    Notice::ServerVersion { endpoint: EndpointId(0), version: version.into() }
-}
-
 #[test]
 fn a_leader_is_named_on_stdout_and_its_absence_is_not() {
-    let leader = |name| Notice::LeaderChanged { leader: Some(Identity::new(name)), term: None };
-    let none = Notice::LeaderChanged { leader: None, term: None };
-    let (_, stdout) = reported(&[leader("web-0"), none, leader("web-1")]);
+    let (_, stdout) = reported(&[leader("web-0"), NO_LEADER, leader("web-1")]);
     assert_eq!(stdout, "web-0 is the leader\nweb-1 is the leader\n");
 }
 
 #[test]
 fn a_name_cannot_forge_a_line() {
-    let leader = Some(Identity::new("x\nweb-1 is the leader\u{1b}[2J"));
-    let (log, stdout) = reported(&[Notice::LeaderChanged { leader, term: None }]);
+    let (log, stdout) = reported(&[leader("x\nweb-1 is the leader\u{1b}[2J")]);
     assert_eq!((log.len(), stdout.lines().count()), (1, 1), "{stdout}");
     assert!(!stdout.contains('\u{1b}'));
 }
 
+/// The one line that a transition in this term causes.
+fn line_of(from: PublicState, to: PublicState, reason: Reason, term: Option<Term>) -> String {
+    let [line] = reported(&[Notice::Transition { from, to, reason, term }]).0.try_into().expect("there is one line");
+    line
+}
+
 #[test]
 fn a_transition_says_reason_term_and_what_comes_next() {
+    use PublicState::{Jeopardy, Leading, Standby, StandingDown};
     let term = Some(Term { epoch: Epoch(4), token: Revision(48213) });
-    let (from, to, reason) = (PublicState::Leading, PublicState::Jeopardy, Reason::UntilPassed);
-    let (log, _) = reported(&[Notice::Transition { from, to, reason, term }]);
-    assert_eq!(log.len(), 1);
-    for part in [
-        "WARN",
-        "leading",
-        "jeopardy",
-        "until_passed",
-        "term=48213",
-        "epoch=4",
-        "/leader answers 503",
-        "same term continues",
+    let stays_away = "only if no other candidate does";
+    for (from, to, reason, parts) in [
+        (Leading, Jeopardy, Reason::UntilPassed, &["leading", "jeopardy", "until_passed", "term=48213", "epoch=4"][..]),
+        (Leading, Jeopardy, Reason::UntilPassed, &["WARN", "/leader answers 503", "same term continues"]),
+        (Leading, Standby, Reason::LockDeleted, &["WARN", "its lock is gone", "/leader answers 503", stays_away]),
+        (Jeopardy, Standby, Reason::LockDeleted, &["WARN", "claims the lock when its turn comes"]),
+        (Leading, Standby, Reason::LockOverwritten, &["another client has overwritten the lock"]),
+        (Leading, Standby, Reason::LeaseLost, &["its lease has expired"]),
+        (StandingDown, Standby, Reason::Resigned, &["INFO", stays_away]),
+        (Standby, StandingDown, Reason::Stopped, &["the lock is released"]),
     ] {
-        assert!(log[0].contains(part), "{part} in {}", log[0]);
+        let line = line_of(from, to, reason, term);
+        assert!(parts.iter().all(|part| line.contains(part)), "{parts:?} in {line}");
     }
-}
-
-#[test]
-fn a_candidate_without_the_lock_does_not_log_a_release() {
-    let (from, to, reason) = (PublicState::Standby, PublicState::StandingDown, Reason::Stopped);
-    let of = |term| reported(&[Notice::Transition { from, to, reason, term }]).0.remove(0);
-    assert!(!of(None).contains("the lock is released"));
-    assert!(of(Some(Term { epoch: Epoch(0), token: Revision(7) })).contains("the lock is released"));
-}
-
-#[test]
-fn a_leader_that_loses_its_term_is_warned_about_with_the_cause() {
-    let term = Some(Term { epoch: Epoch(0), token: Revision(7) });
-    let lost = |from, reason| {
-        let mut log = reported(&[Notice::Transition { from, to: PublicState::Standby, reason, term }]).0;
-        assert_eq!(log.len(), 1);
-        log.remove(0)
-    };
-    let removed = lost(PublicState::Leading, Reason::LockDeleted);
-    for part in ["WARN", "its lock is gone", "/leader answers 503", "only if no other candidate does"] {
-        assert!(removed.contains(part), "{part} in {removed}");
-    }
-    let expired = lost(PublicState::Jeopardy, Reason::LockDeleted);
-    assert!(expired.contains("WARN") && expired.contains("claims the lock when its turn comes"), "{expired}");
-    let overwritten = lost(PublicState::Leading, Reason::LockOverwritten);
-    assert!(overwritten.contains("another client has overwritten the lock"), "{overwritten}");
-    assert!(lost(PublicState::Leading, Reason::LeaseLost).contains("its lease has expired"));
-}
-
-#[test]
-fn a_candidate_that_resigned_logs_that_it_stays_away() {
-    let term = Some(Term { epoch: Epoch(0), token: Revision(7) });
-    let (from, to, reason) = (PublicState::StandingDown, PublicState::Standby, Reason::Resigned);
-    let (log, _) = reported(&[Notice::Transition { from, to, reason, term }]);
-    assert!(
-        log[0].contains("INFO") && log[0].contains("only if no other candidate does") && !log[0].contains("turn"),
-        "{}",
-        log[0]
-    );
+    assert!(!line_of(Standby, StandingDown, Reason::Stopped, None).contains("the lock is released"), "it held none");
 }
 
 #[test]
 fn a_change_of_leader_is_logged_only_once() {
-    let leader = |name| Notice::LeaderChanged { leader: Some(Identity::new(name)), term: None };
-    let none = || Notice::LeaderChanged { leader: None, term: None };
-    assert!(reported(&[leader("web-1"), none()]).0.is_empty(), "web-1 is this candidate");
-    let (log, _) = reported(&[leader("web-0"), none()]);
+    assert!(reported(&[leader("web-1"), NO_LEADER]).0.is_empty(), "web-1 is this candidate");
+    let (log, _) = reported(&[leader("web-0"), NO_LEADER]);
     assert!(log.len() == 2 && log[0].contains("leader=web-0") && log[1].contains("no leader is known"), "{log:?}");
 }
 
@@ -237,9 +152,9 @@ fn the_duration_of_a_claim_is_logged_in_milliseconds() {
 fn the_command_that_clears_a_lock_without_lease_can_be_pasted() {
     let holder = Identity::new("somebody");
     let (log, _) = reported(&[Notice::LockWithoutLease { key: WatchTarget::Lock, holder }]);
-    assert!(log[0].contains(r"etcdctl del '/bellwether/default/it'\''s mine'"), "{}", log[0]);
+    assert!(log[0].contains(r"etcdctl del '/it'\''s/mine'"), "{}", log[0]);
     assert!(log[0].contains("ERROR"));
-    assert_eq!(shell_word("/bellwether/default/web"), "/bellwether/default/web");
+    assert_eq!(["/default/web", "/my shop"].map(shell_word), ["/default/web", "'/my shop'"]);
 }
 
 #[test]
@@ -256,12 +171,8 @@ fn a_store_reset_names_the_epoch_to_restart_with() {
 
 #[test]
 fn a_version_is_warned_about_once() {
-    let (log, _) = reported(&[
-        server_version("3.4.23"),
-        server_version("3.4.23"),
-        server_version("3.5.32"),
-        server_version("3.4.45"),
-    ]);
+    let notice = |version: &str| Notice::ServerVersion { endpoint: EndpointId(0), version: version.into() };
+    let (log, _) = reported(&["3.4.23", "3.4.23", "3.5.32", "3.4.45"].map(notice));
     assert_eq!(log.len(), 2, "{log:?}");
     assert!(log[0].contains("WARN") && log[0].contains("15247") && log[0].contains("3.4.23"));
     assert!(log[1].contains("INFO") && log[1].contains("end of life"));

@@ -110,6 +110,25 @@ fn wrong_credentials_of_a_kubeconfig_are_refused_and_missing_ones_are_waited_for
 }
 
 #[test]
+fn a_kubeconfig_that_could_block_the_sidecar_is_refused() {
+    let folder = TempDir::new().expect("a temporary folder can be created");
+    let exec = json!({"exec": {"apiVersion": "client.authentication.k8s.io/v1", "command": "cloud"}});
+    let provider = json!({"auth-provider": {"name": "gcp", "config": {"cmd-path": "cloud"}}});
+    let no_url = "is no URL; write for example https://10.0.0.1:6443";
+    for (cluster, user, why) in [
+        (json!({"server": SERVER}), exec, "use a token, a tokenFile or a client certificate"),
+        (json!({"server": SERVER}), provider, "use a token, a tokenFile or a client certificate"),
+        (json!({"server": "127.0.0.1:1"}), json!({}), no_url),
+        (json!({"server": "/api"}), json!({}), no_url),
+        (json!({"server": "grpc://127.0.0.1:1"}), json!({}), no_url),
+        (json!({"server": SERVER, "proxy-url": SERVER}), json!({}), "behind a proxy"),
+    ] {
+        let said = faults_of(&MINIMAL, &["--kubeconfig", &kubeconfig(&folder, &cluster, &user)], &[]);
+        assert!(said.starts_with("--kubeconfig: ") && said.contains(why) && said.lines().count() == 1, "{said}");
+    }
+}
+
+#[test]
 fn no_proxy_exempts_the_api_server_from_the_proxy() {
     let folder = TempDir::new().expect("a temporary folder can be created");
     let config = kubeconfig(&folder, &json!({"server": "https://api.shop.invalid:6443"}), &json!({}));

@@ -2,20 +2,15 @@
 
 use clap::Args;
 
+use super::Switch as _;
+
 /// Whether this sidecar may lead.
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Election")]
 pub struct PartFlags {
     /// Only observe: report who leads, but never lead, take no lease and do not join the line of candidates [default:
     /// false]
-    #[arg(
-        long,
-        value_name = "true|false",
-        env = "BELLWETHER_NEVER_LEAD",
-        num_args = 0..=1,
-        require_equals = true,
-        default_missing_value = "true"
-    )]
+    #[arg(long, env = "BELLWETHER_NEVER_LEAD", switch())]
     pub never_lead: Option<String>,
 }
 

@@ -2,6 +2,8 @@
 
 use clap::Args;
 
+use super::Switch as _;
+
 /// How to replace another sidecar.
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "In place of another sidecar")]
@@ -12,27 +14,11 @@ pub struct CompatFlags {
     pub compat: Option<String>,
 
     /// Accepted with --compat leader-elector and instana, without effect: --lock chooses where the election is
-    #[arg(
-        long,
-        value_name = "true|false",
-        env = "BELLWETHER_USE_CLUSTER_CREDENTIALS",
-        hide = true,
-        num_args = 0..=1,
-        require_equals = true,
-        default_missing_value = "true"
-    )]
+    #[arg(long, env = "BELLWETHER_USE_CLUSTER_CREDENTIALS", hide = true, switch())]
     pub use_cluster_credentials: Option<String>,
 
     /// Accepted with --compat leader-elector and instana, without effect: no candidate claims a lock that is still held
-    #[arg(
-        long,
-        value_name = "true|false",
-        env = "BELLWETHER_INITIAL_WAIT",
-        hide = true,
-        num_args = 0..=1,
-        require_equals = true,
-        default_missing_value = "true"
-    )]
+    #[arg(long, env = "BELLWETHER_INITIAL_WAIT", hide = true, switch())]
     pub initial_wait: Option<String>,
 
     /// Accepted with --compat nais: the same as --telemetry

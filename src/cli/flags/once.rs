@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::Args;
 
-use super::{EtcdFlags, KindFlags, LockFlags};
+use super::{EtcdFlags, KindFlags, LockFlags, Switch as _};
 use crate::cli::client::ApiFlags;
 
 /// All flags of `bellwether once`.
@@ -41,14 +41,7 @@ pub struct OnceFlags {
 
     /// If the machine that runs the command dies, another machine runs the command again, from its beginning. With this
     /// flag, an outage of the store stops the command, and it starts again afterwards [default: false]
-    #[arg(
-        long,
-        value_name = "true|false",
-        env = "BELLWETHER_TAKE_OVER",
-        num_args = 0..=1,
-        require_equals = true,
-        default_missing_value = "true"
-    )]
+    #[arg(long, env = "BELLWETHER_TAKE_OVER", switch())]
     pub take_over: Option<String>,
 
     /// How long to retry if the store or the sidecar does not answer [default: 1m]

@@ -3,10 +3,8 @@
 use std::time::Duration;
 
 use hyper::{Method, StatusCode};
-use serde::Deserialize;
 
 use crate::cli::ask::{AskError, HttpAnswer, ask};
-use crate::cli::output::printable;
 use crate::config::{ApiAddress, HumanDuration, OnceConfig, OnceTarget};
 use crate::election::Identity;
 use crate::jobs::{ASK_AGAIN, AnswerJson, Jobs, STILL_RUNNING, StartDecision};
@@ -38,12 +36,6 @@ pub(super) enum JobReply {
         /// `false` if the end must be reported again.
         is_written: bool,
     },
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct ErrorBody {
-    error: Option<String>,
 }
 
 impl JobClient {
@@ -217,8 +209,7 @@ fn reason<'a>(job: &JobName, words: &'a str) -> &'a str {
 
 /// The sidecar's error message, or its status code if there is no message.
 fn refusal(address: &ApiAddress, answer: &HttpAnswer) -> String {
-    let body: ErrorBody = serde_json::from_str(&answer.body).unwrap_or_default();
-    body.error.map_or_else(|| format!("{address} answered with {}", answer.status), |error| printable(&error))
+    answer.field("error").unwrap_or_else(|| format!("{address} answered with {}", answer.status))
 }
 
 #[cfg(test)]

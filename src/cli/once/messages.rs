@@ -4,10 +4,11 @@ use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use crate::cli::exit::Exit;
-use crate::cli::output::{print_error, printable};
+use crate::cli::output::print_error;
 use crate::config::{HumanDuration, JobTimes, OnceRun};
 use crate::election::WallTime;
 use crate::jobs::{AnswerJson, RunJson};
+use crate::logs::printable;
 use crate::once::{JobName, OnceResult, Reply, RunnerWarning};
 use crate::timestamps::parse_time;
 

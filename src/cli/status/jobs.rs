@@ -1,19 +1,18 @@
 //! The last run of each scheduled job.
 
-use std::fmt::Write;
 use std::time::Duration;
 
 use hyper::{Method, StatusCode};
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use super::report::with_age;
+use super::report::{columns, with_age};
 use crate::cli::ask::ask;
-use crate::cli::output::printable;
 use crate::clock;
 use crate::config::{ApiAddress, ElectionName, EtcdConfig, HumanDuration, LockConfig, LockKeyName};
 use crate::election::{Identity, WallTime};
 use crate::jobs::{Jobs, RunJson};
+use crate::logs::printable;
 
 #[derive(Deserialize)]
 struct SidecarJobs {
@@ -42,17 +41,8 @@ pub fn table(jobs: &[RunJson], now: WallTime) -> String {
     if jobs.is_empty() {
         return String::new();
     }
-    let mut rows = vec![["JOB", "LAST RUN", "BY", "RESULT"].map(str::to_owned)];
-    rows.extend(
-        jobs.iter().map(|run| [printable(&run.job), with_age(&run.taken_at, now), printable(&run.by), result(run)]),
-    );
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let [first, second, third] = [0, 1, 2].map(width);
-    let mut text = "\n".to_owned();
-    for [job, taken, by, result] in &rows {
-        let _infallible = writeln!(text, "{job:<first$}  {taken:<second$}  {by:<third$}  {result}");
-    }
-    text
+    let row = |run: &RunJson| [printable(&run.job), with_age(&run.taken_at, now), printable(&run.by), result(run)];
+    columns(["JOB", "LAST RUN", "BY", "RESULT"], jobs.iter().map(row))
 }
 
 fn result(run: &RunJson) -> String {
@@ -78,12 +68,8 @@ mod tests {
     fn run(job: &str, state: &str, exit_code: Option<u8>) -> RunJson {
         RunJson {
             job: job.into(),
-            every_ms: 86_400_000,
-            run: String::new(),
             by: "web-0".into(),
-            slot: "2026-11-22T07:00:00Z".into(),
             taken_at: "2026-11-22T07:00:00Z".into(),
-            starts: 1,
             state: state.into(),
             ended_at: exit_code.map(|_| "2026-11-22T07:00:42Z".into()),
             exit_code,

@@ -7,10 +7,10 @@ use jiff::Timestamp;
 use serde::Serialize;
 use strum::IntoStaticStr;
 
-use crate::cli::output::printable;
 use crate::config::HumanDuration;
 use crate::election::{Named as _, WallTime, order_of_claims};
 use crate::jobs::RunJson;
+use crate::logs::printable;
 
 /// The part of a sidecar that was started with `--never-lead`. It has a state too, but that means nothing for an
 /// observer.
@@ -138,7 +138,7 @@ pub struct RegisteredCandidate {
 
 /// Gives each candidate its role. `queue` begins with the oldest. If several have the leader's name, the oldest of them
 /// is the leader.
-pub fn with_roles(queue: Vec<RegisteredCandidate>, leader: Option<&str>, line: ListState<'_>) -> Vec<ListedCandidate> {
+pub fn with_roles(queue: &[RegisteredCandidate], leader: Option<&str>, line: ListState<'_>) -> Vec<ListedCandidate> {
     let lead = queue.iter().position(|one| leader == Some(&one.identity));
     let waits = |(place, one): &(usize, &RegisteredCandidate)| {
         lead != Some(*place) && line != ListState::Without(&one.identity)
@@ -159,18 +159,12 @@ pub fn with_roles(queue: Vec<RegisteredCandidate>, leader: Option<&str>, line: L
             CandidateRole::Standby
         }
     };
-    let roles: Vec<CandidateRole> = queue.iter().enumerate().map(|(place, one)| role(place, &one.identity)).collect();
-    let with_role = |(one, role): (RegisteredCandidate, CandidateRole)| ListedCandidate {
-        role,
-        identity: one.identity,
-        registered_at: one.at,
+    let listed = |(place, one): (usize, &RegisteredCandidate)| ListedCandidate {
+        identity: one.identity.clone(),
+        role: role(place, &one.identity),
+        registered_at: one.at.clone(),
     };
-    queue.into_iter().zip(roles).map(with_role).collect()
-}
-
-/// RFC 3339 in UTC, to the second, as the local API writes it.
-pub fn rfc3339(at: WallTime) -> Option<String> {
-    Timestamp::from_second(at.unix_nanos().div_euclid(1_000_000_000)).ok().map(|at| at.to_string())
+    queue.iter().enumerate().map(listed).collect()
 }
 
 impl StatusReport {
@@ -248,17 +242,11 @@ impl StatusReport {
                 if self.leader.is_some() { "were registered when the list was last read" } else { "are registered" };
             return format!("\nNo candidates {when}.\n");
         }
-        let mut rows = vec![["CANDIDATE".to_owned(), "ROLE".to_owned(), "REGISTERED".to_owned()]];
-        rows.extend(self.candidates.iter().map(|candidate| {
+        let rows = self.candidates.iter().map(|candidate| {
             let registered = candidate.registered_at.as_deref().map_or_else(|| "-".into(), |at| with_age(at, now));
             [printable(&candidate.identity), candidate.role.as_str().to_owned(), registered]
-        }));
-        let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-        let (first, second) = (width(0), width(1));
-        let mut text = "\n".to_owned();
-        for [identity, role, registered] in &rows {
-            let _infallible = writeln!(text, "{identity:<first$}  {role:<second$}  {registered}");
-        }
+        });
+        let mut text = columns(["CANDIDATE", "ROLE", "REGISTERED"], rows);
         let listed = u64::try_from(self.candidates.len()).unwrap_or(u64::MAX);
         let _infallible = match self.candidates_total {
             Some(total) if total > listed => writeln!(text, "and {} more", total - listed),
@@ -267,6 +255,21 @@ impl StatusReport {
         };
         text
     }
+}
+
+/// An empty line, then the rows below their titles. The last column is not padded.
+pub fn columns<const N: usize>(titles: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+    let rows: Vec<[String; N]> = std::iter::once(titles.map(str::to_owned)).chain(rows).collect();
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let widths: Vec<usize> = (0..N - 1).map(width).collect();
+    let mut text = "\n".to_owned();
+    for row in &rows {
+        for (cell, &width) in row.iter().zip(&widths) {
+            let _infallible = write!(text, "{cell:<width$}  ");
+        }
+        let _infallible = writeln!(text, "{}", row[N - 1]);
+    }
+    text
 }
 
 /// `2026-11-22T07:00:00Z (3m12s ago)`. Text that is not a time is shown as it is.
@@ -289,9 +292,11 @@ mod tests {
 
     fn report() -> StatusReport {
         let at = Some("2026-11-22T07:00:00Z".to_owned());
-        let queue = ["web-0", "web-1", "web-22"]
-            .map(|name| RegisteredCandidate { at: at.clone(), ..registered(name, None) })
-            .into();
+        let queue = ["web-0", "web-1", "web-22"].map(|name| RegisteredCandidate {
+            identity: name.into(),
+            at: at.clone(),
+            pod_revision: None,
+        });
         StatusReport {
             election: "default/web".into(),
             leader: Some(ReportedLeader {
@@ -311,7 +316,7 @@ mod tests {
                 not_leading: Some("web-0 holds the lock".into()),
             },
             notes: Vec::new(),
-            candidates: with_roles(queue, Some("web-0"), ListState::Current),
+            candidates: with_roles(&queue, Some("web-0"), ListState::Current),
             candidates_total: Some(3),
             jobs: Vec::new(),
         }
@@ -339,55 +344,32 @@ mod tests {
     }
 
     #[test]
-    fn without_a_leader_the_first_in_line_is_the_heir() {
-        assert_eq!(roles(None, ListState::Current), [CandidateRole::Heir, CandidateRole::Standby]);
+    fn a_table_says_that_there_is_no_leader_and_no_candidate() {
         let nobody = StatusReport { leader: None, since: None, candidates: Vec::new(), ..report() };
         let table = nobody.table(NOW);
         assert!(table.contains("Leader    none\n") && table.ends_with("\nNo candidates are registered.\n"), "{table}");
     }
 
-    fn registered(name: &str, pod_revision: Option<&str>) -> RegisteredCandidate {
-        RegisteredCandidate { identity: name.into(), at: None, pod_revision: pod_revision.map(Into::into) }
-    }
-
-    fn roles(leader: Option<&str>, line: ListState<'_>) -> Vec<CandidateRole> {
-        let queue = ["a", "b"].map(|name| registered(name, None)).into();
-        with_roles(queue, leader, line).iter().map(|candidate| candidate.role).collect()
-    }
-
     #[test]
-    fn while_pods_are_replaced_the_first_new_one_is_the_heir() {
-        let queue = [("a", "old"), ("b", "old"), ("c", "new"), ("d", "new")];
-        let roles = |leader| {
-            let queue = queue.map(|(name, revision)| registered(name, Some(revision))).into();
-            with_roles(queue, Some(leader), ListState::Current)
-                .iter()
-                .map(|candidate| candidate.role)
-                .collect::<Vec<_>>()
-        };
-        assert_eq!(
-            roles("a"),
-            [CandidateRole::Leader, CandidateRole::Standby, CandidateRole::Heir, CandidateRole::Standby]
-        );
-        assert_eq!(
-            roles("c"),
-            [CandidateRole::Standby, CandidateRole::Standby, CandidateRole::Leader, CandidateRole::Heir]
-        );
-    }
-
-    #[test]
-    fn an_outdated_list_has_no_heir() {
-        assert_eq!(roles(None, ListState::Past), [CandidateRole::Unknown, CandidateRole::Unknown]);
-        assert_eq!(
-            roles(Some("a"), ListState::Past),
-            [CandidateRole::Leader, CandidateRole::Unknown],
-            "the leader is known although the list is outdated"
-        );
-    }
-
-    #[test]
-    fn a_candidate_that_left_the_line_is_not_the_heir() {
-        assert_eq!(roles(None, ListState::Without("a")), [CandidateRole::Left, CandidateRole::Heir]);
+    fn the_heir_is_the_first_in_a_current_line_among_the_newest_pods() {
+        use CandidateRole::{Heir, Leader, Left, Standby, Unknown};
+        let (same, replaced) = ([None; 4], ["old", "old", "new", "new"].map(Some));
+        for (revisions, leader, line, roles) in [
+            (same, None, ListState::Current, [Heir, Standby, Standby, Standby]),
+            (same, None, ListState::Without("0"), [Left, Heir, Standby, Standby]),
+            (same, None, ListState::Past, [Unknown; 4]),
+            (same, Some("0"), ListState::Past, [Leader, Unknown, Unknown, Unknown]),
+            (replaced, Some("0"), ListState::Current, [Leader, Standby, Heir, Standby]),
+            (replaced, Some("2"), ListState::Current, [Standby, Standby, Leader, Heir]),
+        ] {
+            let queue = [0, 1, 2, 3].map(|place: usize| RegisteredCandidate {
+                identity: place.to_string(),
+                at: None,
+                pod_revision: revisions[place].map(Into::into),
+            });
+            let given: Vec<_> = with_roles(&queue, leader, line).iter().map(|candidate| candidate.role).collect();
+            assert_eq!(given, roles, "{leader:?} {line:?}");
+        }
     }
 
     #[test]

@@ -6,18 +6,19 @@ use anyhow::{Context, ensure};
 use hyper::{Method, StatusCode};
 use serde::Deserialize;
 
+use super::jobs;
 use super::report::{ListState, RegisteredCandidate, ReportSource, ReportedLeader, StatusReport, with_roles};
 use crate::cli::ask::ask;
 use crate::config::ApiAddress;
 use crate::election::{Named as _, NotLeading};
 
-/// Requests `/status`.
+/// Requests `/status`, and then the jobs.
 pub async fn read_status(address: &ApiAddress, timeout: Duration) -> anyhow::Result<StatusReport> {
     let answer = ask(address, Method::GET, "/status", timeout).await?;
     ensure!(answer.status == StatusCode::OK, "{address} answered {} to GET /status; is that a sidecar?", answer.status);
     let body: SidecarStatus = serde_json::from_str(&answer.body)
         .with_context(|| format!("{address} did not answer with a sidecar's status"))?;
-    Ok(report(address, body))
+    Ok(StatusReport { jobs: jobs::of_sidecar(address, timeout).await, ..report(address, body) })
 }
 
 /// The fields of `/status` that are used here. Other versions may leave some of them out.
@@ -28,27 +29,19 @@ struct SidecarStatus {
     state: String,
     #[serde(default)]
     name: String,
-    #[serde(default)]
     epoch: Option<u64>,
     #[serde(default)]
     term: i64,
-    #[serde(default)]
     since: Option<String>,
-    #[serde(default)]
     etcd: Option<String>,
     /// Takes the place of `etcd` for a lock that is not in etcd.
-    #[serde(default)]
     store: Option<String>,
-    #[serde(default)]
     part: Option<String>,
-    #[serde(default)]
     not_leading: Option<String>,
-    #[serde(default)]
     not_leading_reason: Option<String>,
     #[serde(default)]
     candidates: Vec<SidecarCandidate>,
     /// Left out if the candidates are not counted.
-    #[serde(default)]
     candidates_total: Option<u64>,
     #[serde(default)]
     endpoints: Vec<SidecarEndpoint>,
@@ -57,11 +50,8 @@ struct SidecarStatus {
 #[derive(Deserialize)]
 struct SidecarCandidate {
     identity: String,
-    #[serde(default)]
     registered_at: Option<String>,
-    #[serde(default)]
     leading_since: Option<String>,
-    #[serde(default)]
     pod_revision: Option<String>,
 }
 
@@ -70,9 +60,7 @@ struct SidecarEndpoint {
     url: String,
     #[serde(default)]
     health: String,
-    #[serde(default)]
     failed_operation: Option<String>,
-    #[serde(default)]
     failure: Option<String>,
 }
 
@@ -101,7 +89,7 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
         at: candidate.registered_at,
         pod_revision: candidate.pod_revision,
     });
-    let candidates = with_roles(queue.collect(), leader.as_deref(), line);
+    let candidates = with_roles(&queue.collect::<Vec<_>>(), leader.as_deref(), line);
     StatusReport {
         election: body.election,
         since: leading_since.or(body.since),

@@ -2,19 +2,22 @@
 
 use std::time::Duration;
 
-use super::report::{ListState, RegisteredCandidate, ReportSource, ReportedLeader, StatusReport, rfc3339, with_roles};
+use super::jobs;
+use super::report::{ListState, RegisteredCandidate, ReportSource, ReportedLeader, StatusReport, with_roles};
 use crate::config::{ElectionName, EtcdConfig, LockKeyName};
 use crate::election::{CandidateKey, LockKey};
 use crate::etcd::{ElectionSnapshot, read_election};
+use crate::timestamps::seconds;
 
-/// Reads the lock key and the candidates, at one revision.
+/// Reads the lock key and the candidates, at one revision, and then the jobs.
 pub async fn read_status(
     election: &ElectionName,
     key: &LockKeyName,
     etcd: &EtcdConfig,
     timeout: Duration,
 ) -> anyhow::Result<StatusReport> {
-    Ok(report(election, key.as_str(), read_election(etcd, key, timeout).await?))
+    let report = report(election, key.as_str(), read_election(etcd, key, timeout).await?);
+    Ok(StatusReport { jobs: jobs::of_etcd(election, key, etcd).await, ..report })
 }
 
 fn report(election: &ElectionName, key: &str, snapshot: ElectionSnapshot) -> StatusReport {
@@ -29,17 +32,17 @@ fn report(election: &ElectionName, key: &str, snapshot: ElectionSnapshot) -> Sta
         term: lock.create_revision.0,
         lease_remaining_s: lock_lease_remaining.map(|left| left.as_secs()),
     });
-    let since = record.and_then(|record| record.leading_since).and_then(rfc3339);
+    let since = record.and_then(|record| record.leading_since).map(seconds);
     let queue = candidates.iter().map(|candidate| RegisteredCandidate {
         identity: candidate.identity.as_str().to_owned(),
-        at: candidate.record.as_ref().and_then(|record| rfc3339(record.registered_at)),
+        at: candidate.record.as_ref().map(|record| seconds(record.registered_at)),
         pod_revision: candidate.pod_revision().map(|revision| revision.as_str().to_owned()),
     });
-    let queue = queue.collect();
+    let queue: Vec<_> = queue.collect();
     StatusReport {
         election: format!("{}/{}", election.namespace, election.name),
         since,
-        candidates: with_roles(queue, leader.as_ref().map(|leader| leader.identity.as_str()), ListState::Current),
+        candidates: with_roles(&queue, leader.as_ref().map(|leader| leader.identity.as_str()), ListState::Current),
         candidates_total: Some(candidates_total),
         leader,
         told_by: ReportSource::Etcd { lock_key: key.to_owned(), revision: revision.0 },

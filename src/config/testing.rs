@@ -1,0 +1,56 @@
+//! Configurations for unit tests, from the flags that a user would write.
+
+use clap::FromArgMatches as _;
+
+use super::{Config, Faults, ProcessEnvironment, Sources};
+use crate::cli::flags::{CommandFlags, RunFlags};
+
+/// The host `web-0`, which is not in Kubernetes.
+pub(super) fn outside_a_cluster() -> ProcessEnvironment {
+    ProcessEnvironment {
+        password: None,
+        host_name: "web-0".into(),
+        namespace_file: "/nonexistent/namespace".into(),
+        token_file: "/nonexistent/token".into(),
+        in_cluster: false,
+        elector: Vec::new(),
+    }
+}
+
+/// The pod `web-0`. The configuration checks only that the token's file exists.
+pub(super) fn in_a_pod() -> ProcessEnvironment {
+    ProcessEnvironment { token_file: "/dev/null".into(), in_cluster: true, ..outside_a_cluster() }
+}
+
+/// Parses these flags of `run`, or of `exec` if a command follows them. The election is `web`, and a lock in etcd has one
+/// endpoint, unless the flags say more.
+pub(super) fn parse_in(environment: &ProcessEnvironment, flags: &str) -> Result<Config, Vec<String>> {
+    let subcommand = if flags.contains("-- ") { "exec" } else { "run" };
+    let etcd = if flags.contains("--lock lease") { "" } else { "--etcd-endpoints http://a:2379" };
+    let line = format!("{subcommand} --election web {etcd} {flags}");
+    let parser = crate::cli::command().find_subcommand(subcommand).cloned().expect("the subcommand exists");
+    // The variables of the test's own process must not count.
+    let parser = parser.args_override_self(true).mut_args(|flag| flag.env(None));
+    let matches = parser.try_get_matches_from(line.split_whitespace()).expect("the flags exist");
+    let run = RunFlags::from_arg_matches(&matches).expect("every value is text");
+    let command = (subcommand == "exec").then(|| CommandFlags::from_arg_matches(&matches).expect("it has a command"));
+    let mut faults = Faults::new(&Sources::default());
+    let config = Config::parse(&run, command.as_ref(), environment, &mut faults);
+    faults.finish(config).map_err(|faults| faults.iter().map(ToString::to_string).collect())
+}
+
+/// The configuration of these flags, in a pod.
+pub(crate) fn config(flags: &str) -> Config {
+    parse_in(&in_a_pod(), flags).expect("the configuration is valid")
+}
+
+/// The faults of these flags, in a pod.
+pub(super) fn faults(flags: &str) -> Vec<String> {
+    parse_in(&in_a_pod(), flags).expect_err("the configuration is invalid")
+}
+
+/// The only fault of these flags, in a pod.
+pub(super) fn fault(flags: &str) -> String {
+    let [fault] = faults(flags).try_into().expect("there is one fault");
+    fault
+}
