@@ -1,12 +1,14 @@
-//! A model of etcd's store, for tests. The core's stories and the simulation both use it, and `tests/honesty` compares
-//! it with a real etcd. The program does not use it.
+//! Models of the stores, for tests. The core's stories and the simulation both use them, and `tests/honesty` compares
+//! them with real servers. The program does not use them.
 //!
-//! It has keys with their revisions, leases, the history of changes, and alarms. It has no clock: its user decides when
-//! a lease expires, and revokes it.
+//! etcd's has keys with their revisions, leases, the history of changes, and alarms. It has no clock: its user decides
+//! when a lease expires, and revokes it.
 
+mod lease;
 mod queue;
 mod store;
 
+pub use lease::{LeaseStore, StoredChange};
 pub use store::EtcdStore;
 
 use crate::election::{Call, Identity, LeaseId, Revision};

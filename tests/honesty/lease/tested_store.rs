@@ -2,11 +2,11 @@
 
 use anyhow::{Context as _, Result, bail};
 use bellwether::election::{
-    Holder, LeaseAnswer, LeaseCall, LeaseErrorKind, LeaseNote, LeaseObject, LeaseSpec, Revision, Uid,
+    Holder, LeaseAnswer, LeaseCall, LeaseErrorKind, LeaseNote, LeaseObject, LeaseSpec, Random, Revision, Uid,
 };
+use bellwether_core::model::LeaseStore;
 use serde_json::{Value, json};
 use simulation::Control;
-use simulation::lease::LeaseStore;
 use support::kubernetes::{ApiAnswer, ApiClient, ApiServer, PodSecurity};
 
 pub const LEASE: &str = "web";
@@ -27,7 +27,7 @@ pub struct ModelLeaseStore(pub LeaseStore);
 
 impl ModelLeaseStore {
     pub fn new(seed: u64, without: Option<Control>) -> Self {
-        Self(LeaseStore::new(seed, without))
+        Self(LeaseStore::new(Random::from_seed(seed), without != Some(Control::NoVersionGuard)))
     }
 }
 

@@ -2,18 +2,17 @@
 
 use std::time::Duration;
 
-use rand_xoshiro::SplitMix64;
-use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
+use bellwether_core::election::Random;
 
 use crate::clock::nanos;
 
 /// Each purpose has a generator of its own, so that its numbers do not depend on how many another purpose draws.
 #[derive(Clone, Debug)]
-pub(crate) struct SeededRandom(SplitMix64);
+pub(crate) struct SeededRandom(pub(crate) Random);
 
 impl SeededRandom {
     pub(crate) fn new(seed: u64) -> Self {
-        Self(SplitMix64::seed_from_u64(seed))
+        Self(Random::from_seed(seed))
     }
 
     pub(crate) fn of(seed: u64, purpose: &str) -> Self {
@@ -25,7 +24,7 @@ impl SeededRandom {
     }
 
     pub(crate) fn next_u64(&mut self) -> u64 {
-        self.0.next_u64()
+        self.0.number()
     }
 
     pub(crate) fn below(&mut self, bound: usize) -> usize {

@@ -181,7 +181,6 @@ mod tests {
 
     use super::*;
     use crate::moment::Moment;
-    use crate::wait::wait_for;
 
     /// Long enough for a loaded machine; only failing tests take it.
     const PATIENCE: Duration = Duration::from_secs(90);

@@ -4,38 +4,17 @@ package main
 import (
 	"context"
 	"log"
-	"os/signal"
-	"syscall"
-	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"bellwether.dev/benches/contestants/etcd"
 	"bellwether.dev/benches/contestants/sidecar"
 )
 
-// How long letting go may take.
-const patience = 5 * time.Second
+func main() { etcd.Main(run) }
 
-func main() {
-	flags := etcd.ParseFlags()
-	stop, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
-	defer cancel()
-	state := sidecar.NewState(flags.Identity)
-	if err := state.Serve(flags.HTTP, flags.Telemetry); err != nil {
-		log.Fatal(err)
-	}
-	if err := run(stop, flags, state); err != nil {
-		log.Fatal(err)
-	}
-}
-
-func run(stop context.Context, flags *etcd.Flags, state *sidecar.State) error {
-	client, err := flags.Connect(context.Background())
-	if err != nil {
-		return err
-	}
-	defer client.Close()
+func run(stop context.Context, client *clientv3.Client, flags *etcd.Flags, state *sidecar.State) error {
 	session, err := concurrency.NewSession(client, concurrency.WithTTL(flags.TTL))
 	if err != nil {
 		return err
@@ -58,7 +37,7 @@ func run(stop context.Context, flags *etcd.Flags, state *sidecar.State) error {
 	case <-stop.Done():
 	}
 	state.StandDown()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), etcd.Patience)
 	defer cancel()
 	return election.Resign(ctx)
 }

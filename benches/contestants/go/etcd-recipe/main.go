@@ -6,9 +6,6 @@ import (
 	"context"
 	"errors"
 	"log"
-	"os/signal"
-	"syscall"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -16,28 +13,9 @@ import (
 	"bellwether.dev/benches/contestants/sidecar"
 )
 
-// How long letting go may take.
-const patience = 5 * time.Second
+func main() { etcd.Main(run) }
 
-func main() {
-	flags := etcd.ParseFlags()
-	stop, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
-	defer cancel()
-	state := sidecar.NewState(flags.Identity)
-	if err := state.Serve(flags.HTTP, flags.Telemetry); err != nil {
-		log.Fatal(err)
-	}
-	if err := run(stop, flags, state); err != nil {
-		log.Fatal(err)
-	}
-}
-
-func run(stop context.Context, flags *etcd.Flags, state *sidecar.State) error {
-	client, err := flags.Connect(context.Background())
-	if err != nil {
-		return err
-	}
-	defer client.Close()
+func run(stop context.Context, client *clientv3.Client, flags *etcd.Flags, state *sidecar.State) error {
 	lease, err := client.Grant(stop, int64(flags.TTL))
 	if err != nil {
 		return err
@@ -104,7 +82,7 @@ func hold(stop context.Context, alive <-chan *clientv3.LeaseKeepAliveResponse) {
 }
 
 func release(client *clientv3.Client, lease clientv3.LeaseID) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), etcd.Patience)
 	defer cancel()
 	_, err := client.Revoke(ctx, lease)
 	return err

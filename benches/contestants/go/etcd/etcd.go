@@ -1,16 +1,24 @@
-// Package etcd is what the contestants on etcd have in common: their flags and how they connect.
+// Package etcd is what the contestants on etcd have in common: their flags, and how they start and connect.
 package etcd
 
 import (
 	"context"
 	"flag"
+	"log"
+	"os/signal"
 	"strings"
+	"syscall"
 	"time"
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"bellwether.dev/benches/contestants/sidecar"
 )
+
+// Patience is how long a release may take.
+const Patience = 5 * time.Second
 
 // Flags are those of the contestants on etcd.
 type Flags struct {
@@ -20,8 +28,26 @@ type Flags struct {
 	endpoints, ca, cert, secret string
 }
 
-// ParseFlags reads the command line.
-func ParseFlags() *Flags {
+// Main runs a contestant until it is told to stop.
+func Main(run func(stop context.Context, client *clientv3.Client, flags *Flags, state *sidecar.State) error) {
+	flags := parseFlags()
+	stop, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+	defer cancel()
+	state := sidecar.NewState(flags.Identity)
+	if err := state.Serve(flags.HTTP, flags.Telemetry); err != nil {
+		log.Fatal(err)
+	}
+	client, err := flags.connect(context.Background())
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+	if err := run(stop, client, flags, state); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func parseFlags() *Flags {
 	flags := &Flags{}
 	flag.StringVar(&flags.Identity, "identity", "", "this process's name in the election")
 	flag.StringVar(&flags.Key, "key", "", "what is contended for")
@@ -36,8 +62,8 @@ func ParseFlags() *Flags {
 	return flags
 }
 
-// Connect dials as etcd's documentation shows it.
-func (flags *Flags) Connect(ctx context.Context) (*clientv3.Client, error) {
+// connect dials as etcd's documentation shows it.
+func (flags *Flags) connect(ctx context.Context) (*clientv3.Client, error) {
 	config := clientv3.Config{
 		Context:              ctx,
 		Endpoints:            strings.Split(flags.endpoints, ","),

@@ -1,18 +1,25 @@
-//! A small model of the API server with one Lease object. It answers when a test tells it to.
+//! What the stories do with the model of the API server's store.
 
+use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Holder, LeaseAnswer, LeaseCall, LeaseError, LeaseErrorKind, LeaseNote, LeaseObject, LeaseSpec, Revision, Uid,
-    WallTime,
-};
+use bellwether_core::election::{Holder, LeaseError, LeaseErrorKind, LeaseObject, LeaseSpec, Random, WallTime};
+use bellwether_core::model::{LeaseStore, StoredChange};
 
-pub struct ApiServerModel {
-    version: i64,
-    uids: u32,
-    object: Option<LeaseObject>,
-    /// Every change, for watches.
-    pub changes: Vec<(Revision, Option<LeaseObject>)>,
+pub struct ApiServerModel(LeaseStore);
+
+impl Deref for ApiServerModel {
+    type Target = LeaseStore;
+
+    fn deref(&self) -> &LeaseStore {
+        &self.0
+    }
+}
+
+impl DerefMut for ApiServerModel {
+    fn deref_mut(&mut self) -> &mut LeaseStore {
+        &mut self.0
+    }
 }
 
 pub fn error(kind: LeaseErrorKind) -> LeaseError {
@@ -21,54 +28,19 @@ pub fn error(kind: LeaseErrorKind) -> LeaseError {
 
 impl ApiServerModel {
     pub fn new() -> Self {
-        Self { version: 100, uids: 0, object: None, changes: Vec::new() }
+        Self(LeaseStore::new(Random::from_seed(1), true))
     }
 
     pub fn object(&self) -> &LeaseObject {
-        self.object.as_ref().expect("the object exists")
+        self.0.object().expect("the object exists")
     }
 
     pub fn exists(&self) -> bool {
-        self.object.is_some()
+        self.0.object().is_some()
     }
 
     pub fn holder(&self) -> Option<String> {
-        self.object.as_ref()?.spec.holder.as_ref().map(ToString::to_string)
-    }
-
-    pub fn version(&self) -> Revision {
-        Revision(self.version)
-    }
-
-    pub fn call(&mut self, call: &LeaseCall) -> Result<LeaseAnswer, LeaseError> {
-        // Other objects are written in between.
-        self.version += 3;
-        match call {
-            LeaseCall::Read => Ok(LeaseAnswer::Read { object: self.object.clone(), at: self.version() }),
-            LeaseCall::Create if self.object.is_some() => Err(error(LeaseErrorKind::Conflict)),
-            LeaseCall::Create => Ok(LeaseAnswer::Written(self.create(LeaseSpec::default()))),
-            LeaseCall::Write(write) => {
-                let guard = (&write.uid, write.version);
-                let object = self.object.clone().filter(|object| (&object.uid, object.version) == guard);
-                let object = object.ok_or_else(|| error(LeaseErrorKind::Conflict))?;
-                let written = LeaseObject { spec: write.spec.clone(), note: write.note.clone(), ..object };
-                Ok(LeaseAnswer::Written(self.put(written)))
-            }
-        }
-    }
-
-    pub fn create(&mut self, spec: LeaseSpec) -> LeaseObject {
-        self.uids += 1;
-        let uid = Uid(format!("uid-{}", self.uids).into());
-        self.put(LeaseObject { uid, version: Revision(0), spec, note: LeaseNote::default() })
-    }
-
-    pub fn put(&mut self, mut object: LeaseObject) -> LeaseObject {
-        self.version += 1;
-        object.version = self.version();
-        self.object = Some(object.clone());
-        self.changes.push((self.version(), Some(object.clone())));
-        object
+        self.0.object()?.spec.holder.as_ref().map(ToString::to_string)
     }
 
     /// Another program changes the object, although it may not hold the lock.
@@ -80,7 +52,7 @@ impl ApiServerModel {
 
     /// Another holder takes or renews the lock, for this duration.
     pub fn rival_writes(&mut self, rival: &str, lasts: Duration, stamp: i64) {
-        if self.object.is_none() {
+        if !self.exists() {
             self.create(LeaseSpec::default());
         }
         self.edit(|object| {
@@ -90,21 +62,8 @@ impl ApiServerModel {
         });
     }
 
-    pub fn delete(&mut self) {
-        self.version += 1;
-        self.object = None;
-        self.changes.push((self.version(), None));
-    }
-
-    /// Replaces the store by a backup whose revision was raised: the object is as given, and the versions go on.
-    pub fn restore_with_bump(&mut self, object: LeaseObject) {
-        self.version += 1_000_000;
-        self.object = Some(object);
-    }
-
-    /// Replaces the store by a backup: the object is as given, and the versions go back.
-    pub fn restore(&mut self, object: LeaseObject) {
-        self.version = object.version.0;
-        self.object = Some(object);
+    /// Replaces the store by a backup with this object. The versions go back, or on if the revision is bumped.
+    pub fn restore(&mut self, object: LeaseObject, bumps_revision: bool) {
+        self.0.restore(&StoredChange { version: object.version, object: Some(object) }, bumps_revision);
     }
 }

@@ -149,7 +149,6 @@ fn an_older_answer_does_not_undo_what_the_watch_has_shown() {
     let renewal = stage.take();
     let older = stage.carry_out(&renewal);
     stage.api.rival_writes(RIVAL, T, 1);
-    stage.api.changes.remove(stage.api.changes.len() - 2);
     stage.news();
     stage.event(older);
     assert!(!stage.leads() && stage.view().leader.is_some());

@@ -10,7 +10,7 @@ fn a_leader_stops_when_the_store_shows_lower_versions_than_before() {
     let mut stage = LeaseCandidateTest::leader();
     let backup = stage.api.object().clone();
     stage.live(T);
-    stage.api.restore(backup);
+    stage.api.restore(backup, false);
     stage.live(T * 3);
     assert!(!stage.leads());
     assert_eq!(stage.view().not_leading, Some(NotLeading::StoreReset));
@@ -21,7 +21,7 @@ fn a_standby_notices_it_as_well() {
     let mut stage = LeaseCandidateTest::standby();
     let backup = stage.api.object().clone();
     stage.live(T / 2);
-    stage.api.restore(backup);
+    stage.api.restore(backup, false);
     stage.end_watch(Some(error(LeaseErrorKind::Unknown)));
     stage.live(T * 3);
     assert!(!stage.leads() && !stage.holds());
@@ -32,7 +32,7 @@ fn an_older_object_shows_a_restore_although_the_version_of_the_store_has_grown()
     let mut stage = LeaseCandidateTest::leader();
     let backup = stage.api.object().clone();
     stage.live(T);
-    stage.api.restore_with_bump(backup.clone());
+    stage.api.restore(backup.clone(), true);
     stage.live(T * 3);
     assert_eq!((&stage.view().not_leading, stage.api.object()), (&Some(NotLeading::StoreReset), &backup));
 }
@@ -67,7 +67,7 @@ fn a_read_is_compared_with_what_the_watch_has_shown_while_it_was_under_way() {
     assert_eq!(read.call, LeaseCall::Read);
     stage.api.rival_writes(RIVAL, T, 2);
     stage.news();
-    stage.api.restore_with_bump(backup);
+    stage.api.restore(backup, true);
     let answer = stage.carry_out(&read);
     stage.event(answer);
     assert_eq!(stage.view().not_leading, Some(NotLeading::StoreReset));

@@ -140,7 +140,7 @@ impl LeaseCandidateTest {
     /// The API server carries out the request now. The returned event is its answer, which a test can deliver at any
     /// time.
     pub fn carry_out(&mut self, request: &LeaseRequest) -> Event {
-        Event::Lease(LeaseEvent::Answered { id: request.id, result: self.api.call(&request.call) })
+        Event::Lease(LeaseEvent::Answered { id: request.id, result: self.api.call(&request.call).map_err(error) })
     }
 
     /// The oldest request is carried out and answered.
@@ -179,12 +179,9 @@ impl LeaseCandidateTest {
     /// The watch reports all changes that it has not reported yet.
     pub fn news(&mut self) {
         while let Some((watch, from)) = self.watch {
-            let Some((at, object)) = self.api.changes.iter().find(|(at, _)| *at > from).cloned() else { return };
-            self.watch = Some((watch, at));
-            self.event(Event::Lease(match object {
-                Some(object) => LeaseEvent::Changed { watch, object },
-                None => LeaseEvent::Deleted { watch, at },
-            }));
+            let Some(change) = self.api.changes_after(from).into_iter().flatten().next() else { return };
+            self.watch = Some((watch, change.version));
+            self.event(Event::Lease(change.into_event(watch)));
         }
     }
 

@@ -1,9 +1,9 @@
-//! Tests of the model alone: a healthy cluster, and each way to lose a leader.
+//! Tests of the model alone: each way to lose a leader. `tests/honesty` has the healthy cluster.
 
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Answer, Body, Call, CallError, CandidateRecord, Epoch, Identity, Layout, LeaseId, Revision, WallTime, WatchTarget,
+    Answer, Body, Call, CallError, CandidateRecord, Epoch, Identity, Layout, LeaseId, Revision, WallTime,
 };
 use bellwether_core::model::CandidateCall;
 
@@ -113,28 +113,6 @@ fn with_every_cluster(story: impl Fn(&mut TestCluster, Behaviour, LeaseExtension
             }
         }
     }
-}
-
-#[test]
-fn a_lease_lasts_while_it_is_kept_alive_and_takes_its_keys_along() {
-    with_every_cluster(|scene, _, _| {
-        scene.claim_lock();
-        for beat in 0..10 {
-            scene.wait(5.0);
-            assert_eq!(scene.keep_alive(beat % 3), Ok(15));
-        }
-        scene.tickets += 1;
-        scene.cluster.watch(scene.now, 2, Ticket(scene.tickets), WatchTarget::Lock, Revision(1));
-        scene.wait(14.9);
-        assert!(scene.cluster.lock().is_some());
-        scene.wait(0.7);
-        assert!(scene.cluster.lock().is_none() && !scene.cluster.has_lease(LEASE));
-        assert_eq!(scene.keep_alive(0), Ok(0));
-        let changes =
-            scene.outputs.iter().filter(|output| matches!(output, ClusterOutput::WatchChanged { .. })).count();
-        assert_eq!(changes, 2, "one put and one delete");
-        assert!(scene.cluster.stale_revokes().is_empty());
-    });
 }
 
 #[derive(Clone, Copy, Debug)]

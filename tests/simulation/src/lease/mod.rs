@@ -13,25 +13,24 @@ mod overload;
 mod rules;
 mod servers;
 mod setup;
-mod store;
 mod wire;
 
 use std::time::Duration;
 
 use bellwether_core::election::{Effect, Event, LeaseEffect, LockKind, Revision, Settings, Timings, WatchId};
+use bellwether_core::model::LeaseStore;
 
-pub use store::LeaseStore;
-
+use crate::Control;
 use crate::random::SeededRandom;
 use crate::world::{MachineFault, Store, World, WorldEvent};
 use crate::{Scenario, Weather};
+use bellwether_core::model::StoredChange;
 use checks::Progress;
 use faults::{LeaseFault, WatchFault};
 use go_client::{ClientReply, GoClient};
 use judge::LeaseJudge;
 use servers::{LeaseChange, SimulatedApiServer};
 use setup::LeaseSetup;
-use store::StoredChange;
 use wire::{Delay, LeaseAdapter, MachineNetwork, SentRequest};
 
 type LeaseWorld = World<Kubernetes>;
@@ -101,7 +100,10 @@ impl Store for Kubernetes {
             (faults::plan(scenario, nodes.len(), servers, clients), Duration::MAX)
         };
         let store = Self {
-            data: LeaseStore::new(scenario.seed, scenario.control),
+            data: LeaseStore::new(
+                SeededRandom::of(scenario.seed, "store").0,
+                scenario.control != Some(Control::NoVersionGuard),
+            ),
             backups: Vec::new(),
             servers: (0..servers).map(|_| SimulatedApiServer::default()).collect(),
             networks: (0..nodes.len())

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bellwether_core::election::{Revision, WatchId};
 
-use super::store::StoredChange;
 use crate::clock::nanos;
 use crate::random::SeededRandom;
+use bellwether_core::model::StoredChange;
 
 /// A watch that is open.
 #[derive(Clone, Debug)]

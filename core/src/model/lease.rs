@@ -1,14 +1,12 @@
 //! The store behind all API servers: one object, and versions that count every write of any object.
 
-use bellwether_core::election::{
-    LeaseAnswer, LeaseCall, LeaseErrorKind, LeaseEvent, LeaseNote, LeaseObject, LeaseSpec, Revision, Uid, WatchId,
+use crate::election::{
+    LeaseAnswer, LeaseCall, LeaseErrorKind, LeaseEvent, LeaseNote, LeaseObject, LeaseSpec, Random, Revision, Uid,
+    WatchId,
 };
 
-use crate::Control;
-use crate::random::SeededRandom;
-
 /// Before each read or write of the object, fewer than this many writes of other objects are counted.
-const OTHER_WRITES_MAX: usize = 4;
+const OTHER_WRITES_MAX: u64 = 4;
 /// More than the number of restores in a run.
 const HISTORIES: i64 = 8;
 /// More than the number of writes in a run.
@@ -18,13 +16,16 @@ const CHANGES_KEPT: usize = 40;
 
 /// The object after a change; `None` if it was deleted.
 #[derive(Clone, Debug)]
-pub(super) struct StoredChange {
-    pub(super) version: Revision,
-    pub(super) object: Option<LeaseObject>,
+pub struct StoredChange {
+    /// The version of the store.
+    pub version: Revision,
+    /// The object.
+    pub object: Option<LeaseObject>,
 }
 
 impl StoredChange {
-    pub(super) fn into_event(self, watch: WatchId) -> LeaseEvent {
+    /// How a watch reports it.
+    pub fn into_event(self, watch: WatchId) -> LeaseEvent {
         match self.object {
             Some(object) => LeaseEvent::Changed { watch, object },
             None => LeaseEvent::Deleted { watch, at: self.version },
@@ -43,22 +44,33 @@ pub struct LeaseStore {
     uids: u64,
     /// How often it was restored.
     history: i64,
-    random: SeededRandom,
-    control: Option<Control>,
+    random: Random,
+    /// Whether a write must name the current version. Only a control turns this off.
+    is_guarded: bool,
 }
 
 impl LeaseStore {
-    /// An empty store, with all rules or without the one of a control.
-    pub fn new(seed: u64, control: Option<Control>) -> Self {
-        let random = SeededRandom::of(seed, "store");
-        Self { version: 1000, object: None, changes: Vec::new(), compacted: 1000, uids: 0, history: 0, random, control }
+    /// An empty store. `random` decides how often other objects are written.
+    pub const fn new(random: Random, is_guarded: bool) -> Self {
+        Self {
+            version: 1000,
+            object: None,
+            changes: Vec::new(),
+            compacted: 1000,
+            uids: 0,
+            history: 0,
+            random,
+            is_guarded,
+        }
     }
 
-    pub(super) const fn object(&self) -> Option<&LeaseObject> {
+    /// The object, if it exists.
+    pub const fn object(&self) -> Option<&LeaseObject> {
         self.object.as_ref()
     }
 
-    pub(super) const fn version(&self) -> Revision {
+    /// The version of the store.
+    pub const fn version(&self) -> Revision {
         Revision(self.version)
     }
 
@@ -75,9 +87,8 @@ impl LeaseStore {
             LeaseCall::Create if self.object.is_some() => Err(LeaseErrorKind::Conflict),
             LeaseCall::Create => Ok(LeaseAnswer::Written(self.create(LeaseSpec::default()))),
             LeaseCall::Write(write) => {
-                let guarded = self.control != Some(Control::NoVersionGuard);
                 let object = self.object.as_ref().filter(|object| object.uid == write.uid);
-                let object = object.filter(|object| !guarded || object.version == write.version);
+                let object = object.filter(|object| !self.is_guarded || object.version == write.version);
                 let old = object.ok_or(LeaseErrorKind::Conflict)?;
                 let new = LeaseObject { spec: write.spec.clone(), note: write.note.clone(), ..old.clone() };
                 // An API server stores nothing if nothing changes, and the version stays the same.
@@ -87,7 +98,7 @@ impl LeaseStore {
     }
 
     /// Creates the object with this spec. client-go names itself as the holder at once. The object must not exist yet.
-    pub(super) fn create(&mut self, spec: LeaseSpec) -> LeaseObject {
+    pub fn create(&mut self, spec: LeaseSpec) -> LeaseObject {
         assert!(self.object.is_none(), "a create must not replace an object");
         self.uids += 1;
         let uid = Uid(format!("uid-{}", self.uids).into());
@@ -95,7 +106,7 @@ impl LeaseStore {
     }
 
     /// Stores the object without a condition: for operators, and for writes whose condition holds.
-    pub(super) fn put(&mut self, mut object: LeaseObject) -> LeaseObject {
+    pub fn put(&mut self, mut object: LeaseObject) -> LeaseObject {
         self.next_version();
         object.version = self.version();
         self.change(Some(object.clone()));
@@ -111,7 +122,7 @@ impl LeaseStore {
     }
 
     /// The changes after a version; `None` when it is too old.
-    pub(super) fn changes_after(&self, from: Revision) -> Option<Vec<StoredChange>> {
+    pub fn changes_after(&self, from: Revision) -> Option<Vec<StoredChange>> {
         let known = from.0 >= self.compacted;
         known.then(|| self.changes.iter().filter(|change| change.version > from).cloned().collect())
     }
@@ -121,13 +132,14 @@ impl LeaseStore {
         Some(self.changes_after(from)?.into_iter().map(|change| change.into_event(watch)).collect())
     }
 
-    pub(super) fn last_change(&self) -> Option<&StoredChange> {
+    /// The newest change, unless the store was restored since.
+    pub fn last_change(&self) -> Option<&StoredChange> {
         self.changes.last()
     }
 
     /// The store goes back to its state after this change, and counts versions from there, or from a number that
     /// is higher than all before (`etcdutl snapshot restore --bump-revision`).
-    pub(super) fn restore(&mut self, backup: &StoredChange, bumps_revision: bool) {
+    pub fn restore(&mut self, backup: &StoredChange, bumps_revision: bool) {
         self.version = if bumps_revision { self.version + REVISION_BUMP } else { backup.version.0 };
         self.object.clone_from(&backup.object);
         self.history += 1;
@@ -136,7 +148,7 @@ impl LeaseStore {
     }
 
     /// The store is replaced by that of a younger cluster, in which a backup tool creates a copy of the object.
-    pub(super) fn move_to_another_cluster(&mut self, object: LeaseObject) {
+    pub fn move_to_another_cluster(&mut self, object: LeaseObject) {
         self.restore(&StoredChange { version: Revision(self.version / 4), object: None }, false);
         self.uids += 1;
         self.put(LeaseObject { uid: Uid(format!("uid-{}", self.uids).into()), ..object });
