@@ -43,11 +43,8 @@ pub fn lock_key() -> LockKeyName {
 
 pub fn record() -> CandidateRecord {
     CandidateRecord {
-        epoch: Epoch(2),
-        registered_at: WallTime::from_unix_nanos(1_000_000_000),
-        leading_since: None,
-        nonce: None,
         pod_revision: Some(PodRevision::new("web-6c5b9d4f8d")),
+        ..CandidateRecord::new(Epoch(2), WallTime::from_unix_nanos(1_000_000_000))
     }
 }
 

@@ -6,10 +6,7 @@ use bellwether_core::election::{
     CallErrorKind, ClusterId, Event, Operation, PublicState, Reason, StoreContact, WatchTarget,
 };
 
-use crate::scene::{CandidateTest, MILLI, NANO, R, T};
-
-/// The default answer validity: how long an answer may be relied on.
-const V: Duration = Duration::from_secs(1);
+use crate::scene::{CandidateTest, MILLI, NANO, R, T, V};
 
 #[test]
 fn a_lease_that_expires_while_it_is_granted_again_is_granted_once_more() {

@@ -7,19 +7,11 @@ use bellwether_core::election::{
     WatchedChange,
 };
 
-use crate::scene::{CandidateTest, HANDOVER_HEDGE, K, MILLI, NANO, RIVAL, T, candidate_lease, candidate_name};
+use crate::scene::{
+    CLAIM_DELAY_MAX, CandidateTest, HANDOVER_HEDGE, K, MILLI, NANO, RIVAL, T, candidate_lease, candidate_name,
+};
 
 const ANNOUNCEMENT_DELAY: Duration = Duration::from_millis(200);
-/// The longest claim delay of a candidate that is not the heir.
-const CLAIM_DELAY_MAX: Duration = Duration::from_millis(200);
-
-fn targets(scene: &CandidateTest) -> Vec<WatchTarget> {
-    scene.watches().iter().map(|watch| watch.target.clone()).collect()
-}
-
-fn leader(scene: &CandidateTest) -> Option<&str> {
-    scene.view().leader.as_ref().map(|leader| leader.identity.as_str())
-}
 
 fn announced(scene: &CandidateTest) -> Vec<WatchedChange> {
     scene.etcd.changes(&WatchTarget::Announcement, Revision(1))
@@ -49,7 +41,7 @@ fn winner_of(line: usize) -> CandidateTest {
 fn candidates_at_the_front_watch_the_lock_and_the_others_the_announcement() {
     for others in [1, 2, FRONT_SIZE - 1] {
         assert_eq!(
-            targets(&CandidateTest::new().behind(others))[0],
+            CandidateTest::new().behind(others).watched()[0],
             WatchTarget::Lock,
             "{others} candidates before it"
         );
@@ -57,7 +49,7 @@ fn candidates_at_the_front_watch_the_lock_and_the_others_the_announcement() {
     for others in [FRONT_SIZE, FRONT_SIZE + 1, 40] {
         let last = WatchTarget::Candidate(Identity::new(&candidate_name(others - 1)));
         assert_eq!(
-            targets(&CandidateTest::new().behind(others)),
+            CandidateTest::new().behind(others).watched(),
             [WatchTarget::Announcement, last],
             "{others} candidates before it"
         );
@@ -71,11 +63,11 @@ fn behind_the_front_a_failover_makes_no_request_and_the_announcement_tells_who_l
     scene.rival_dies();
     scene.rival_claims(&candidate_name(1), candidate_lease(1));
     scene.catch_up();
-    assert_eq!(leader(&scene), Some(RIVAL), "the announcement has not arrived yet");
+    assert_eq!(scene.named_leader(), Some(RIVAL), "the announcement has not arrived yet");
     assert!(scene.pending().is_empty(), "{:?}", scene.pending());
     scene.rival_announces(&candidate_name(1), candidate_lease(1));
     scene.catch_up();
-    assert_eq!(leader(&scene), Some(candidate_name(1).as_str()));
+    assert_eq!(scene.named_leader(), Some(candidate_name(1).as_str()));
     assert_eq!(scene.view().leader.as_ref().map(|it| it.term.token), scene.etcd.lock().map(|it| it.create_revision));
     assert!(scene.pending().is_empty(), "{:?}", scene.pending());
 }
@@ -138,7 +130,7 @@ fn a_candidate_claims_as_soon_as_it_knows_that_all_before_it_are_dead() {
     scene.pass(MILLI);
     scene.answer(Operation::Claim);
     assert!(scene.leads());
-    assert!(targets(&scene).contains(&WatchTarget::Lock), "a leader watches its key");
+    assert!(scene.watched().contains(&WatchTarget::Lock), "a leader watches its key");
 }
 
 #[test]
@@ -154,8 +146,8 @@ fn a_candidate_that_reaches_the_front_watches_the_lock_after_its_next_read() {
     let mut scene = CandidateTest::new().behind(FRONT_SIZE);
     scene.etcd.revoke(candidate_lease(1));
     scene.live(T);
-    assert!(targets(&scene).contains(&WatchTarget::Lock), "{:?}", targets(&scene));
-    assert!(!targets(&scene).contains(&WatchTarget::Announcement), "{:?}", targets(&scene));
+    assert!(scene.watched().contains(&WatchTarget::Lock), "{:?}", scene.watched());
+    assert!(!scene.watched().contains(&WatchTarget::Announcement), "{:?}", scene.watched());
     let watch = scene.watch_on(&WatchTarget::Lock).expect("the candidate watches this key");
     scene.rival_dies();
     assert!(
@@ -178,7 +170,7 @@ fn the_heir_watches_the_lock_wherever_it_stood_when_it_last_read_the_line() {
     scene.rival_claims(&candidate_name(FRONT_SIZE - 1), candidate_lease(FRONT_SIZE - 1));
     scene.rival_announces(&candidate_name(FRONT_SIZE - 1), candidate_lease(FRONT_SIZE - 1));
     scene.answer_all();
-    assert_eq!(targets(&scene), [WatchTarget::Lock]);
+    assert_eq!(scene.watched(), [WatchTarget::Lock]);
     scene.etcd.revoke(candidate_lease(FRONT_SIZE - 1));
     scene.catch_up();
     assert!(scene.is_pending(Operation::Claim));
@@ -197,9 +189,9 @@ fn a_late_announcement_changes_nothing() {
     let late = scene.etcd.changes(&WatchTarget::Announcement, watch.from).remove(0);
     scene.silence_watches();
     scene.live(T);
-    assert_eq!(leader(&scene), Some(candidate_name(2).as_str()));
+    assert_eq!(scene.named_leader(), Some(candidate_name(2).as_str()));
     let watch = scene.watch_on(&WatchTarget::Announcement).expect("the candidate watches this key");
     let header = scene.etcd.header(watch.endpoint);
     scene.event(EtcdEvent::WatchChanged { watch: watch.id, header, change: late });
-    assert_eq!(leader(&scene), Some(candidate_name(2).as_str()));
+    assert_eq!(scene.named_leader(), Some(candidate_name(2).as_str()));
 }

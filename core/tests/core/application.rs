@@ -7,9 +7,7 @@ use bellwether_core::election::{
     PublicState, Reason, Role, Settings,
 };
 
-use crate::scene::{CandidateTest, K, ME, NANO, RIVAL, RIVAL_LEASE, T, bare};
-
-const DRAIN: Duration = Duration::from_secs(10);
+use crate::scene::{CandidateTest, DRAIN, K, ME, NANO, RIVAL, RIVAL_LEASE, T, bare};
 
 fn is(scene: &mut CandidateTest, health: AppHealth) {
     scene.event(Event::AppHealth(health));
@@ -189,7 +187,7 @@ fn an_observer_names_the_leader_and_leaves_nothing_in_etcd() {
     scene.rival_registers(RIVAL, RIVAL_LEASE);
     scene.rival_claims(RIVAL, RIVAL_LEASE);
     scene.live(T);
-    assert_eq!(scene.view().leader.as_ref().map(|leader| leader.identity.as_str()), Some(RIVAL));
+    assert_eq!(scene.named_leader(), Some(RIVAL));
     assert_eq!(scene.view().not_leading, Some(NotLeading::NeverLeads));
     assert_eq!(scene.role(), Role::Unknown, "no traffic is routed to it");
     scene.rival_dies();

@@ -7,10 +7,9 @@ use bellwether_core::election::{
     TimingsRequest, WatchTarget,
 };
 
-use crate::scene::{CandidateTest, HANDOVER_HEDGE, K, M, ME, MILLI, NANO, R, RIVAL, RIVAL_LEASE, T};
+use crate::scene::{CLAIM_DELAY_MAX, CandidateTest, HANDOVER_HEDGE, K, M, ME, MILLI, NANO, R, RIVAL, RIVAL_LEASE, T};
 
 const CLAIM_DELAY_MIN: Duration = Duration::from_millis(100);
-const CLAIM_DELAY_MAX: Duration = Duration::from_millis(200);
 
 fn claimed(scene: &CandidateTest, result: ClaimResult) -> usize {
     scene.told(|notice| *notice == Notice::ClaimAnswered(result))
@@ -223,7 +222,7 @@ fn a_lost_claim_leaves_a_standby_that_knows_the_winner() {
     scene.answer(Operation::Claim);
     assert_eq!(claimed(&scene, ClaimResult::Lost), 1);
     assert_eq!(scene.state(), PublicState::Standby);
-    assert_eq!(scene.view().leader.as_ref().map(|leader| leader.identity.as_str()), Some("web-9"));
+    assert_eq!(scene.named_leader(), Some("web-9"));
     scene.live(T);
     assert_eq!(claimed(&scene, ClaimResult::Lost), 1, "it waits instead of claiming again");
 }
@@ -311,13 +310,11 @@ fn the_death_of_the_predecessor_causes_one_read() {
 #[test]
 fn a_standby_watches_the_lock_and_its_predecessor_only() {
     let mut scene = CandidateTest::new().third();
-    let targets: Vec<_> = scene.watches().iter().map(|watch| watch.target.clone()).collect();
-    assert_eq!(targets, [WatchTarget::Lock, WatchTarget::Candidate(Identity::new("web-0b"))]);
+    assert_eq!(scene.watched(), [WatchTarget::Lock, WatchTarget::Candidate(Identity::new("web-0b"))]);
     scene.etcd.operator_deletes_candidate(&Identity::new("web-0b"));
     scene.answer_all();
-    let targets: Vec<_> = scene.watches().iter().map(|watch| watch.target.clone()).collect();
     assert_eq!(
-        targets,
+        scene.watched(),
         [WatchTarget::Lock],
         "only the leader is before it, and the watch on the lock reports its changes"
     );

@@ -11,12 +11,10 @@ use bellwether_core::election::{
 #[cfg(feature = "sabotage")]
 use bellwether_core::protections::Protection;
 
-use crate::scene::{CandidateTest, K, M, ME, MILLI, NANO, Pending, R, RIVAL, RIVAL_LEASE, T, bare, lease_of};
+use crate::scene::{CandidateTest, K, M, ME, MILLI, NANO, Pending, R, RIVAL, RIVAL_LEASE, T, V, bare, lease_of};
 
 /// How long a process takes to restart.
 pub const SOON: Duration = Duration::from_secs(2);
-/// The default answer validity: the longest time that an answer promises.
-const V: Duration = Duration::from_secs(1);
 
 pub fn life(nonce: u64) -> Settings {
     Settings { remembers: true, nonce: Nonce(nonce), seed: nonce, ..bare() }
@@ -131,13 +129,7 @@ fn a_memory_of_another_cluster_is_left_alone() {
 /// A second process with its own nonce resumes the lease while the first process still runs.
 pub fn another_process_resumes(scene: &mut CandidateTest, memory: &Memory) {
     let registered_at = scene.now().wall;
-    let record = CandidateRecord {
-        epoch: Epoch(0),
-        registered_at,
-        leading_since: None,
-        nonce: Some(Nonce(2)),
-        pod_revision: None,
-    };
+    let record = CandidateRecord { nonce: Some(Nonce(2)), ..CandidateRecord::new(Epoch(0), registered_at) };
     let resume = Call::Resume { lease: lease_of(memory), token: memory.term.token, record };
     let (boot, me) = (scene.now().boot.nanos(), Identity::new(ME));
     scene.etcd.call(boot, &me, EndpointId(0), &resume).expect("the lease exists");
@@ -165,12 +157,10 @@ fn a_claim_that_finds_the_key_of_another_process_with_the_same_lease_makes_no_le
     let mut scene = CandidateTest::of(life(1)).heir();
     scene.rival_dies();
     let claim = scene.take(Operation::Claim);
-    let record = bellwether_core::election::CandidateRecord {
-        epoch: Epoch(0),
-        registered_at: scene.now().wall,
+    let record = CandidateRecord {
         leading_since: Some(scene.now().wall),
         nonce: Some(Nonce(2)),
-        pod_revision: None,
+        ..CandidateRecord::new(Epoch(0), scene.now().wall)
     };
     let others = Call::Claim { lease: scene.my_lease(), record };
     let (boot, me) = (scene.now().boot.nanos(), Identity::new(ME));

@@ -9,14 +9,14 @@ use bellwether_core::election::{
 #[cfg(feature = "sabotage")]
 use bellwether_core::protections::Protection;
 
-use crate::scene::{CandidateTest, ME, Pending, RIVAL, RIVAL_LEASE, T, bare, candidate_lease, candidate_name};
+use crate::scene::{
+    CLAIM_DELAY_MAX, CandidateTest, ME, Pending, RIVAL, RIVAL_LEASE, T, bare, candidate_lease, candidate_name,
+};
 
 const OLD: Option<&str> = Some("web-6c5b9d4f8d");
 const NEW: Option<&str> = Some("web-7d8f4c6b9c");
 const OTHER: &str = "web-2";
 const OTHER_LEASE: LeaseId = LeaseId(4712);
-/// The longest time that a candidate lets the heir go first.
-const CLAIM_DELAY_MAX: Duration = Duration::from_millis(200);
 
 fn of(pod_revision: Option<&str>) -> Settings {
     Settings { pod_revision: pod_revision.map(PodRevision::new), ..bare() }
@@ -61,23 +61,11 @@ fn the_first_of_the_old_revision_lets_the_new_one_go_first_and_claims_if_that_do
     assert!(scene.is_pending(Operation::Claim), "the other candidate has not claimed in time");
 }
 
-#[test]
-fn with_the_same_revision_or_none_the_first_to_register_claims_at_once() {
-    for (mine, other) in [(OLD, OLD), (OLD, None), (None, None)] {
-        let mut scene = behind(0, mine);
-        scene.rival_registers_with_revision(other, OTHER, OTHER_LEASE);
-        scene.answer_all();
-        scene.rival_dies();
-        assert!(scene.is_pending(Operation::Claim), "{mine:?} before {other:?}");
-    }
-}
-
 /// Older programs do not know pod revisions.
 #[test]
 fn who_knows_no_revision_asks_and_watches_as_little_as_before() {
     let mut scene = behind(0, None);
-    let targets: Vec<_> = scene.watches().iter().map(|watch| watch.target.clone()).collect();
-    assert_eq!(targets, [WatchTarget::Lock]);
+    assert_eq!(scene.watched(), [WatchTarget::Lock]);
     scene.pass(T);
     let observed = observations(&scene);
     let asks_no_more = |call: &Call| matches!(call, Call::Observe { place: Some(place) } if !place.last);
@@ -165,11 +153,14 @@ fn without_the_order_of_revisions_the_first_to_register_claims_first() {
 }
 
 #[test]
-fn the_heir_reads_the_line_again_only_for_a_pod_of_another_revision() {
-    for (pod_revision, reads) in [(None, false), (OLD, false), (NEW, true)] {
+fn only_a_pod_of_another_revision_passes_the_heir_and_makes_it_read_the_line() {
+    for (pod_revision, is_passed) in [(None, false), (OLD, false), (NEW, true)] {
         let mut scene = behind(0, OLD);
         scene.rival_registers_with_revision(pod_revision, OTHER, OTHER_LEASE);
         scene.catch_up();
-        assert_eq!(scene.is_pending(Operation::Observe), reads, "{pod_revision:?}");
+        assert_eq!(scene.is_pending(Operation::Observe), is_passed, "{pod_revision:?}");
+        scene.answer_all();
+        scene.rival_dies();
+        assert_eq!(scene.is_pending(Operation::Claim), !is_passed, "{pod_revision:?}");
     }
 }

@@ -9,10 +9,6 @@ use bellwether_core::election::{
 
 use crate::scene::{CandidateTest, ME, MILLI, NANO, Pending, R, RIVAL, RIVAL_LEASE, T};
 
-fn leader_named_by(scene: &CandidateTest) -> Option<&str> {
-    scene.view().leader.as_ref().map(|leader| leader.identity.as_str())
-}
-
 #[test]
 fn a_watch_starts_right_after_the_look_it_rests_on() {
     let mut scene = CandidateTest::new().after_probes();
@@ -143,11 +139,11 @@ fn an_older_answer_does_not_undo_newer_knowledge() {
 #[test]
 fn a_standby_names_the_leader_and_forgets_it_when_it_is_gone() {
     let mut scene = CandidateTest::new().heir();
-    assert_eq!(leader_named_by(&scene), Some(RIVAL));
+    assert_eq!(scene.named_leader(), Some(RIVAL));
     scene.rival_dies();
-    assert_eq!(leader_named_by(&scene), None);
+    assert_eq!(scene.named_leader(), None);
     scene.answer(Operation::Claim);
-    assert_eq!(leader_named_by(&scene), Some(ME));
+    assert_eq!(scene.named_leader(), Some(ME));
 }
 
 #[test]
@@ -162,10 +158,10 @@ fn nobody_is_named_once_etcd_has_been_silent_for_a_ttl() {
     }
     assert_eq!(scene.view().contact, StoreContact::Unreachable);
     scene.pass(MILLI * 200);
-    assert_eq!(leader_named_by(&scene), None, "its lease would have expired by now");
+    assert_eq!(scene.named_leader(), None, "its lease would have expired by now");
     scene.lose_all();
     scene.live(T);
-    assert_eq!(leader_named_by(&scene), Some(RIVAL));
+    assert_eq!(scene.named_leader(), Some(RIVAL));
     assert_eq!(scene.told(|notice| *notice == Notice::StoreSilent), 1);
     assert_eq!(scene.told(|notice| *notice == Notice::StoreBack), 1);
 }
@@ -177,10 +173,10 @@ fn a_candidate_never_names_itself_unless_it_leads() {
     scene.rival_dies();
     scene.answer(Operation::Claim);
     assert!(scene.my_lock().is_some() && !scene.leads());
-    assert_eq!(leader_named_by(&scene), None, "the key names it, but no renewal is confirmed");
+    assert_eq!(scene.named_leader(), None, "the key names it, but no renewal is confirmed");
     scene.answer(Operation::KeepAlive);
     scene.answer(Operation::Confirm);
-    assert_eq!(leader_named_by(&scene), Some(ME));
+    assert_eq!(scene.named_leader(), Some(ME));
 }
 
 #[test]

@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use bellwether_core::election::{Event, Identity, Operation, Role};
 
-use crate::scene::{CandidateTest, MILLI, NANO, RIVAL};
+use crate::scene::{COOLDOWN, CandidateTest, MILLI, NANO, RIVAL};
 
 /// The longest time that a release waits for the role to be taken back.
 const TAKING_BACK: Duration = Duration::from_millis(500);
-const COOLDOWN: Duration = Duration::from_secs(30);
 
 fn roles(scene: &CandidateTest) -> Vec<Role> {
     scene.publications().iter().map(|publication| publication.role.clone()).collect()

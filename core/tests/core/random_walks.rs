@@ -13,10 +13,9 @@ use bellwether_core::election::{
 #[cfg(feature = "sabotage")]
 use bellwether_core::protections::Protection;
 
-use crate::scene::{CandidateTest, ME, Pending, RIVAL, RIVAL_LEASE};
+use crate::scene::{CandidateTest, ME, Pending, RIVAL, RIVAL_LEASE, V};
+use crate::work::G;
 
-const G: Duration = Duration::from_secs(2);
-const V: Duration = Duration::from_secs(1);
 /// How many walks are run unless `WALK_COUNT` is set. They take a second or two.
 const WALKS: u64 = 60;
 /// The steps of one walk. They cover some minutes, in one to ten lives.

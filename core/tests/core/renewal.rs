@@ -408,6 +408,6 @@ fn a_confirm_that_shows_another_holder_stands_the_leader_down() {
     scene.answer(Operation::Confirm);
     assert!(!scene.leads());
     assert_eq!(scene.transitions(), [(PublicState::Standby, Reason::LockDeleted)]);
-    assert_eq!(scene.view().leader.as_ref().map(|leader| leader.identity.as_str()), Some(RIVAL));
+    assert_eq!(scene.named_leader(), Some(RIVAL));
     assert!(scene.etcd.has_lease(LeaseId(RIVAL_LEASE.0)));
 }

@@ -42,7 +42,7 @@ fn a_standby_barred_by_a_store_reset_looks_on_and_names_the_leader() {
     assert_eq!(scene.view().not_leading, Some(NotLeading::StoreReset));
     scene.rival_claims("web-7", LeaseId(70));
     scene.live(T);
-    assert_eq!(scene.view().leader.as_ref().map(|leader| leader.identity.as_str()), Some("web-7"));
+    assert_eq!(scene.named_leader(), Some("web-7"));
     scene.event(Event::Stop);
     scene.live(MILLI);
     assert!(scene.has_exited());
@@ -89,7 +89,7 @@ fn who_is_barred_looks_on_at_its_pace_whatever_it_still_hears_of_before() {
     }
     scene.rival_claims("web-7", LeaseId(70));
     scene.live(T);
-    assert_eq!(scene.view().leader.as_ref().map(|leader| leader.identity.as_str()), Some("web-7"));
+    assert_eq!(scene.named_leader(), Some("web-7"));
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn a_lock_key_older_than_the_one_before_it_bars_a_candidate_though_no_revision_w
     scene.etcd.delete_lock();
     scene.etcd.overwrite_lock("new", Some(LeaseId(8)));
     scene.live(R);
-    assert_eq!(scene.view().leader.as_ref().map(|leader| leader.identity.as_str()), Some("new"));
+    assert_eq!(scene.named_leader(), Some("new"));
     scene.etcd.write_other_key();
     scene.etcd.restore_lock(backup);
     scene.live(T + R);

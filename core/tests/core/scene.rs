@@ -8,9 +8,9 @@ mod seen;
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Call, Candidate, Effect, EndpointId, EtcdEffect, Event, Held, Identity, Inheritance, Instant, LeaseId, LockKind,
-    Memory, Notice, OpId, Operation, PublicState, Publication, Reading, Revision, Role, Settings, StreamId, Timings,
-    TimingsRequest, WallTime, WatchId, WatchTarget,
+    Call, Candidate, Effect, EndpointId, EtcdEffect, Event, Held, Identity, Instant, LeaseId, LockKind, Memory, Notice,
+    OpId, Operation, PublicState, Publication, Reading, Revision, Role, Settings, StreamId, Timings, TimingsRequest,
+    WallTime, WatchId, WatchTarget,
 };
 
 pub use answers::{Pending, failed};
@@ -28,6 +28,12 @@ pub const K: Duration = Duration::from_secs(5);
 pub const R: Duration = Duration::from_millis(2500);
 pub const M: Duration = Duration::from_secs(3);
 pub const HEDGE: Duration = Duration::from_millis(500);
+/// The longest time that an answer promises, and that a process which stops waits for answers and its application.
+pub const V: Duration = Duration::from_secs(1);
+pub const DRAIN: Duration = Duration::from_secs(10);
+pub const COOLDOWN: Duration = Duration::from_secs(30);
+/// The longest time that a candidate lets the heir go first.
+pub const CLAIM_DELAY_MAX: Duration = Duration::from_millis(200);
 /// The shorter HEDGE of releases and claims: between a release and a claim there is no leader.
 pub const HANDOVER_HEDGE: Duration = Duration::from_millis(100);
 /// The time between the release of the lock at exit and the revocation of the lease.
@@ -88,12 +94,12 @@ pub struct CandidateTest {
 impl CandidateTest {
     /// A candidate that has just started, with the default timings and one endpoint.
     pub fn new() -> Self {
-        Self::with(TimingsRequest::default(), 1, 1)
+        Self::of(bare())
     }
 
     /// The same, but the candidate publishes its role.
     pub fn publishing() -> Self {
-        Self::start(TimingsRequest::default(), 1, 1, true)
+        Self::of(Settings { publishes: true, ..bare() })
     }
 
     pub fn with_endpoints(count: usize) -> Self {
@@ -105,12 +111,8 @@ impl CandidateTest {
     }
 
     pub fn with(timings: TimingsRequest, endpoints: usize, seed: u64) -> Self {
-        Self::start(timings, endpoints, seed, false)
-    }
-
-    fn start(timings: TimingsRequest, endpoints: usize, seed: u64, publishes: bool) -> Self {
         let timings = Timings::new(timings).expect("the timings of a test are valid");
-        Self::of(Settings { publishes, ..Settings::bare(Identity::new(ME), timings, LockKind::etcd(endpoints), seed) })
+        Self::of(Settings::bare(Identity::new(ME), timings, LockKind::etcd(endpoints), seed))
     }
 
     /// A candidate with these settings, and a new etcd.
@@ -123,10 +125,7 @@ impl CandidateTest {
         let boot = self.boot + nanos(after);
         let mut etcd = self.etcd;
         etcd.expire(boot);
-        let kept = match &settings.inheritance {
-            Inheritance::Resume(memory) | Inheritance::Release { memory, .. } => Some(memory.clone()),
-            Inheritance::Nothing => None,
-        };
+        let kept = settings.inheritance.memory().cloned();
         Self::among(etcd, boot, settings, kept)
     }
 
@@ -173,10 +172,8 @@ impl CandidateTest {
     }
 
     /// The heir: a standby directly behind a rival, which leads.
-    pub fn heir(mut self) -> Self {
-        self.rival_registers(RIVAL, RIVAL_LEASE);
-        self.rival_claims(RIVAL, RIVAL_LEASE);
-        self.standing_by()
+    pub fn heir(self) -> Self {
+        self.behind(1)
     }
 
     /// A standby behind a rival that leads and another standby.

@@ -8,10 +8,7 @@ use bellwether_core::election::{
     TimingsRequest,
 };
 
-use crate::scene::{CandidateTest, K, ME, MILLI, NANO, R, REVOKE_DELAY, RIVAL, RIVAL_LEASE, T};
-
-const DRAIN: Duration = Duration::from_secs(10);
-const COOLDOWN: Duration = Duration::from_secs(30);
+use crate::scene::{COOLDOWN, CandidateTest, DRAIN, K, ME, MILLI, NANO, R, REVOKE_DELAY, RIVAL, RIVAL_LEASE, T};
 
 fn released(scene: &CandidateTest, confirmed: bool) -> usize {
     scene.told(|notice| *notice == Notice::Released { confirmed })

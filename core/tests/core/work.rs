@@ -10,12 +10,10 @@ use bellwether_core::election::{
 #[cfg(feature = "sabotage")]
 use bellwether_core::protections::Protection;
 
-use crate::scene::{CandidateTest, K, M, ME, MILLI, NANO, RIVAL, RIVAL_LEASE, T};
+use crate::scene::{COOLDOWN, CandidateTest, DRAIN, K, M, ME, MILLI, NANO, RIVAL, RIVAL_LEASE, T};
 
 /// How long the work may take to stop: T - K - 2R - M.
 pub const G: Duration = Duration::from_secs(2);
-const DRAIN: Duration = Duration::from_secs(10);
-const COOLDOWN: Duration = Duration::from_secs(30);
 
 pub fn settings() -> Settings {
     settings_with(TimingsRequest::default())

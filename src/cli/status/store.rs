@@ -87,11 +87,8 @@ mod tests {
 
     fn candidate(name: &str, lease: i64) -> CandidateKey {
         let record = CandidateRecord {
-            epoch: Epoch(2),
-            registered_at: WallTime::from_unix_nanos(0),
             leading_since: Some(WallTime::from_unix_nanos(61_000_000_000)),
-            nonce: None,
-            pod_revision: None,
+            ..CandidateRecord::new(Epoch(2), WallTime::from_unix_nanos(0))
         };
         CandidateKey {
             identity: Identity::new(name),

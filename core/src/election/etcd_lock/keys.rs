@@ -66,6 +66,14 @@ pub struct CandidateRecord {
     pub pod_revision: Option<PodRevision>,
 }
 
+impl CandidateRecord {
+    /// A record with only the fields that every version writes.
+    #[must_use]
+    pub const fn new(epoch: Epoch, registered_at: WallTime) -> Self {
+        Self { epoch, registered_at, leading_since: None, nonce: None, pod_revision: None }
+    }
+}
+
 /// The keys that can forbid a candidate to lead, whoever holds the lock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Vetoes {

@@ -74,11 +74,8 @@ mod tests {
         let (revision, at) = name.split_at(1);
         let at = at.parse().expect("a number");
         let record = CandidateRecord {
-            epoch: Epoch(0),
-            registered_at: WallTime::from_unix_nanos(0),
-            leading_since: None,
-            nonce: None,
             pod_revision: (revision != "-").then(|| PodRevision::new(revision)),
+            ..CandidateRecord::new(Epoch(0), WallTime::from_unix_nanos(0))
         };
         CandidateKey {
             identity: Identity::new(name),

@@ -164,21 +164,14 @@ fn a_shutdown_leaves_the_run_to_others_unless_it_ends_well_and_ctrl_c_ends_it() 
 }
 
 #[test]
-fn a_runner_stopped_during_its_request_reports_the_run_as_stopped() {
-    let mut runner = runner(false);
-    runner.handle_stop_signal(at(5), SIGTERM);
-    assert_eq!(acts(&mut runner), [RunnerAction::End(Ending::Stopped)]);
-    runner.end_written(at(10), true);
-    assert_eq!(acts(&mut runner), [RunnerAction::Exit(OnceResult::Signal(SIGTERM))]);
-}
-
-#[test]
-fn a_runner_that_is_stopped_before_the_start_does_not_wait_for_the_store() {
-    let mut runner = runner(false);
-    runner.handle_stop_signal(at(5), SIGINT);
-    assert_eq!(acts(&mut runner), [RunnerAction::End(Ending::Stopped)]);
-    runner.end_written(at(10), false);
-    assert_eq!(acts(&mut runner), [RunnerAction::Exit(OnceResult::Signal(SIGINT))]);
+fn a_runner_stopped_during_its_request_reports_the_run_as_stopped_but_does_not_wait_for_the_store() {
+    for (signal, is_written) in [(SIGTERM, true), (SIGINT, false)] {
+        let mut runner = runner(false);
+        runner.handle_stop_signal(at(5), signal);
+        assert_eq!(acts(&mut runner), [RunnerAction::End(Ending::Stopped)]);
+        runner.end_written(at(10), is_written);
+        assert_eq!(acts(&mut runner), [RunnerAction::Exit(OnceResult::Signal(signal))]);
+    }
 }
 
 #[test]

@@ -16,11 +16,8 @@ impl CandidateTest {
         // The lease does not expire: a rival lives until its test ends it.
         self.etcd.grant(self.boot, lease, Duration::from_hours(10_000));
         let record = CandidateRecord {
-            epoch: Epoch(0),
-            registered_at: self.now().wall,
-            leading_since: None,
-            nonce: None,
             pod_revision: pod_revision.map(PodRevision::new),
+            ..CandidateRecord::new(Epoch(0), self.now().wall)
         };
         self.rival_calls(name, &Call::Register { lease, record });
     }
@@ -32,13 +29,7 @@ impl CandidateTest {
 
     pub fn rival_claims(&mut self, name: &str, lease: LeaseId) {
         self.etcd.grant(self.boot, lease, Duration::from_hours(10_000));
-        let record = CandidateRecord {
-            epoch: Epoch(0),
-            registered_at: self.now().wall,
-            leading_since: None,
-            nonce: None,
-            pod_revision: None,
-        };
+        let record = CandidateRecord::new(Epoch(0), self.now().wall);
         self.rival_calls(name, &Call::Claim { lease, record });
     }
 

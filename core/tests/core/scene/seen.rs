@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Identity, Instant, Lead, LeaseId, LockKey, Notice, PublicState, Reason, Revision, StreamId, View,
+    Identity, Instant, Lead, LeaseId, LockKey, Notice, PublicState, Reason, Revision, StreamId, View, WatchTarget,
 };
 
 use super::{CandidateTest, ME};
@@ -27,6 +27,14 @@ impl CandidateTest {
 
     pub fn lead(&self) -> Lead {
         self.view().lead.expect("it leads")
+    }
+
+    pub fn named_leader(&self) -> Option<&str> {
+        self.view().leader.as_ref().map(|leader| leader.identity.as_str())
+    }
+
+    pub fn watched(&self) -> Vec<WatchTarget> {
+        self.watches.iter().map(|watch| watch.target.clone()).collect()
     }
 
     pub fn token(&self) -> Revision {

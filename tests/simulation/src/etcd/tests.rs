@@ -95,13 +95,7 @@ impl TestCluster {
 }
 
 fn record() -> CandidateRecord {
-    CandidateRecord {
-        epoch: Epoch(0),
-        registered_at: WallTime::from_unix_nanos(0),
-        leading_since: None,
-        nonce: None,
-        pod_revision: None,
-    }
+    CandidateRecord::new(Epoch(0), WallTime::from_unix_nanos(0))
 }
 
 /// Runs the test with every kind of cluster, and with 20 seeds of each.
