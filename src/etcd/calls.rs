@@ -19,42 +19,21 @@ use crate::election::{
 /// How many of the candidates that registered before this one an observation reads.
 const AHEAD_LISTED_MAX: i64 = 2;
 
-/// Makes one call. The timeout includes the time to connect and to authenticate.
 pub(super) async fn execute(endpoint: &Endpoint, keys: &ElectionKeys, request: &Request) -> Result<Answer, CallError> {
-    let before = endpoint.activity();
-    tokio::time::timeout(request.timeout, with_fresh_token(endpoint, keys, request)).await.unwrap_or_else(|_elapsed| {
-        endpoint.drop_connection_if_silent(&before);
-        Err(call_error(CallErrorKind::Timeout, format!("no answer within {:?}", request.timeout)))
-    })
+    // Boxed, because the largest call makes this future 18 KiB, which is too much for the stack.
+    endpoint.call(request.timeout, |session| Box::pin(dispatch(endpoint, session, keys, request))).await
 }
 
-/// Makes the call. If etcd refuses the token, makes it once more with a new token. etcd has not applied a call that it
-/// refused.
-async fn with_fresh_token(endpoint: &Endpoint, keys: &ElectionKeys, request: &Request) -> Result<Answer, CallError> {
-    let session = endpoint.session().await?;
-    match perform(endpoint, &session, keys, request).await {
-        Err(error) if endpoint.wants_new_token(error.kind) => {
-            perform(endpoint, &endpoint.renewed_session(&session).await?, keys, request).await
-        }
-        result => result,
-    }
-}
-
-async fn perform(
+async fn dispatch(
     endpoint: &Endpoint,
-    session: &Session,
+    session: Session,
     keys: &ElectionKeys,
     request: &Request,
 ) -> Result<Answer, CallError> {
     if request.call == Call::Probe {
-        return Box::pin(probe(endpoint, session)).await.map_err(|error| session.explain(error));
+        return probe(endpoint, &session).await;
     }
-    // Boxed, because the largest call makes this future 18 KiB, which is too much for the stack.
-    let answer = Box::pin(dispatch(session.client().await?, keys, request));
-    answer.await.map_err(|error| session.explain(error))
-}
-
-async fn dispatch(client: Client, keys: &ElectionKeys, request: &Request) -> Result<Answer, CallError> {
+    let client = session.client().await?;
     match &request.call {
         Call::Probe => unreachable!("a probe takes more than a client"),
         Call::Grant { lease, ttl } => grant(client, keys, *lease, *ttl).await,

@@ -85,6 +85,7 @@ struct Authentication {
 }
 
 /// A connection with a token, for one call, one stream or one watch.
+#[derive(Clone)]
 pub(super) struct Session {
     connection: EndpointConnection,
     token: Option<HeaderValue>,
@@ -157,6 +158,33 @@ impl Endpoint {
     /// connection.
     pub(super) async fn session(&self) -> Result<Session, CallError> {
         self.session_after(None).await
+    }
+
+    /// Makes one call. The timeout includes the time to connect and to authenticate. If etcd refuses the token, it has
+    /// not applied the call, which is then made once more. That is common: etcd forgets a token that is not used.
+    pub(super) async fn call<T, Answer>(
+        &self,
+        timeout: Duration,
+        call: impl Fn(Session) -> Answer,
+    ) -> Result<T, CallError>
+    where
+        Answer: Future<Output = Result<T, CallError>>,
+    {
+        let before = self.activity();
+        let attempts = async {
+            let session = self.session().await?;
+            match call(session.clone()).await.map_err(|error| session.explain(error)) {
+                Err(error) if self.wants_new_token(error.kind) => {
+                    let session = self.renewed_session(&session).await?;
+                    call(session.clone()).await.map_err(|error| session.explain(error))
+                }
+                result => result,
+            }
+        };
+        tokio::time::timeout(timeout, attempts).await.unwrap_or_else(|_elapsed| {
+            self.drop_connection_if_silent(&before);
+            Err(call_error(CallErrorKind::Timeout, format!("no answer within {timeout:?}")))
+        })
     }
 
     /// A session with a newer token, after the server has refused the token of the session `refused`.

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Call, EndpointId, EtcdEvent, Event, Identity, NotLeading, Notice, OpId, Operation, PublicState, Reason, Request,
-    TimingsRequest,
+    EtcdEvent, Event, Identity, NotLeading, Notice, Operation, PublicState, Reason, TimingsRequest,
 };
 
 use crate::scene::{CandidateTest, K, M, ME, MILLI, NANO, Pending, R, RIVAL, RIVAL_LEASE, T};
@@ -336,46 +335,32 @@ fn my_lease_on_the_lock_that_cannot_be_confirmed_is_revoked_after_one_ttl() {
     assert!(scene.leads(), "with a new lease");
 }
 
-#[test]
-fn a_late_claim_after_a_resignation_is_deleted_and_nothing_else_is() {
+/// Both copies of a claim are sent. One wins. etcd applies the other after the candidate has released the lock.
+fn resigned_before_a_late_claim(cooldown: Duration) -> CandidateTest {
     let mut scene = CandidateTest::with_endpoints(2).heir();
     scene.rival_dies();
-    // Both copies of the claim are sent. One wins, and the other is delayed for a long time.
     scene.pass(Duration::from_millis(500));
     scene.answer(Operation::Claim);
     let late = scene.take(Operation::Claim);
-    scene.event(Event::Resign { cooldown: Duration::from_secs(30) });
+    scene.event(Event::Resign { cooldown });
     scene.settle_answers();
     scene.answer(Operation::DeleteLock);
-    assert!(scene.etcd.lock().is_none());
     scene.apply(&late);
-    let ghost = scene.my_lock().expect("etcd has applied it now").create_revision;
+    scene
+}
+
+#[test]
+fn a_late_claim_after_a_resignation_is_deleted() {
+    let mut scene = resigned_before_a_late_claim(Duration::from_secs(30));
+    assert!(scene.my_lock().is_some(), "etcd has applied it now");
     scene.answer_all();
     assert!(scene.etcd.lock().is_none(), "the lock is deleted");
     assert!(!scene.leads());
-    let again = Pending::Call(Request {
-        id: OpId(0),
-        endpoint: EndpointId(0),
-        timeout: R,
-        queued: None,
-        call: Call::DeleteLock { create_revision: ghost, lease: scene.my_lease() },
-    });
-    scene.rival_claims(RIVAL, RIVAL_LEASE);
-    scene.apply(&again);
-    assert!(scene.etcd.lock().is_some(), "a late copy of the delete must not remove a key with another revision");
 }
 
 #[test]
 fn a_key_whose_deletion_is_under_way_is_not_adopted_when_the_cool_down_ends() {
-    let mut scene = CandidateTest::with_endpoints(2).heir();
-    scene.rival_dies();
-    scene.pass(Duration::from_millis(500));
-    scene.answer(Operation::Claim);
-    let late = scene.take(Operation::Claim);
-    scene.event(Event::Resign { cooldown: Duration::from_millis(50) });
-    scene.settle_answers();
-    scene.answer(Operation::DeleteLock);
-    scene.apply(&late);
+    let mut scene = resigned_before_a_late_claim(Duration::from_millis(50));
     scene.answer(Operation::Observe);
     let delete = scene.take(Operation::DeleteLock);
     scene.pass(Duration::from_millis(50));

@@ -20,6 +20,29 @@ fn resigned() -> CandidateTest {
     scene
 }
 
+fn cooling_down() -> CandidateTest {
+    let mut scene = resigned();
+    scene.settle_answers();
+    scene.answer(Operation::DeleteLock);
+    scene
+}
+
+/// The lock has been free for a second, so the candidate has sent a claim.
+fn claiming_in_the_cool_down() -> CandidateTest {
+    let mut scene = cooling_down();
+    scene.live(Duration::from_secs(1) - MILLI);
+    scene.pass(MILLI);
+    scene
+}
+
+/// A leader that was told to stop, and whose answers have expired.
+fn stopping() -> CandidateTest {
+    let mut scene = CandidateTest::new().leader();
+    scene.event(Event::Stop);
+    scene.settle_answers();
+    scene
+}
+
 #[test]
 fn a_leader_told_to_stop_answers_503_before_anything_else() {
     let mut scene = CandidateTest::new().leader();
@@ -34,9 +57,7 @@ fn a_leader_told_to_stop_answers_503_before_anything_else() {
 
 #[test]
 fn once_the_answers_have_settled_the_lock_is_deleted_and_the_process_ends_a_moment_later() {
-    let mut scene = CandidateTest::new().leader();
-    scene.event(Event::Stop);
-    scene.settle_answers();
+    let mut scene = stopping();
     scene.answer(Operation::DeleteLock);
     assert!(scene.etcd.lock().is_none());
     assert_eq!(released(&scene, true), 1, "the release is reported at once");
@@ -54,9 +75,7 @@ fn once_the_answers_have_settled_the_lock_is_deleted_and_the_process_ends_a_mome
 
 #[test]
 fn a_process_that_released_the_lock_exits_although_its_lease_cannot_be_revoked() {
-    let mut scene = CandidateTest::new().leader();
-    scene.event(Event::Stop);
-    scene.settle_answers();
+    let mut scene = stopping();
     scene.answer(Operation::DeleteLock);
     scene.pass(REVOKE_DELAY);
     scene.lose_all();
@@ -84,9 +103,7 @@ fn a_lease_that_runs_out_before_it_is_given_back_ends_the_process() {
 
 #[test]
 fn a_lock_that_cannot_be_deleted_on_the_way_out_goes_with_its_lease() {
-    let mut scene = CandidateTest::new().leader();
-    scene.event(Event::Stop);
-    scene.settle_answers();
+    let mut scene = stopping();
     while !scene.is_pending(Operation::Revoke) {
         scene.fail(Operation::DeleteLock, CallErrorKind::Other);
         while !scene.is_releasing() {
@@ -120,9 +137,7 @@ fn answers_that_do_not_settle_hold_the_release_for_the_drain_timeout_and_no_long
 
 #[test]
 fn stopping_is_bounded_when_etcd_is_gone() {
-    let mut scene = CandidateTest::new().leader();
-    scene.event(Event::Stop);
-    scene.settle_answers();
+    let mut scene = stopping();
     scene.lose_all();
     scene.pass(R * 2 - NANO);
     assert!(!scene.has_exited());
@@ -174,9 +189,7 @@ fn a_leader_in_jeopardy_stops_after_its_answers() {
 
 #[test]
 fn a_stopped_candidate_does_nothing_more() {
-    let mut scene = CandidateTest::new().leader();
-    scene.event(Event::Stop);
-    scene.settle_answers();
+    let mut scene = stopping();
     assert!(scene.leaves());
     scene.lose_all();
     scene.event(Event::Stop);
@@ -243,9 +256,7 @@ fn a_resigning_leader_registers_again_at_the_end_of_the_line() {
 
 #[test]
 fn a_candidate_that_resigned_stays_away_while_others_lead() {
-    let mut scene = resigned();
-    scene.settle_answers();
-    scene.answer(Operation::DeleteLock);
+    let mut scene = cooling_down();
     scene.rival_claims(RIVAL, RIVAL_LEASE);
     scene.live(Duration::from_secs(10));
     assert_eq!(scene.view().not_leading, Some(NotLeading::LockHeld(Identity::new(RIVAL))));
@@ -259,11 +270,7 @@ fn a_candidate_that_resigned_stays_away_while_others_lead() {
 
 #[test]
 fn a_claim_lost_in_the_cool_down_does_not_end_it() {
-    let mut scene = resigned();
-    scene.settle_answers();
-    scene.answer(Operation::DeleteLock);
-    scene.live(Duration::from_secs(1) - MILLI);
-    scene.pass(MILLI);
+    let mut scene = claiming_in_the_cool_down();
     scene.rival_claims(RIVAL, RIVAL_LEASE);
     scene.answer(Operation::Claim);
     scene.answer_all();
@@ -277,11 +284,7 @@ fn a_claim_lost_in_the_cool_down_does_not_end_it() {
 
 #[test]
 fn the_claim_that_ends_a_cool_down_is_kept_when_the_watch_reports_it_first() {
-    let mut scene = resigned();
-    scene.settle_answers();
-    scene.answer(Operation::DeleteLock);
-    scene.live(Duration::from_secs(1) - MILLI);
-    scene.pass(MILLI);
+    let mut scene = claiming_in_the_cool_down();
     let claim = scene.take(Operation::Claim);
     let answer = scene.apply(&claim);
     scene.catch_up();
@@ -292,9 +295,7 @@ fn the_claim_that_ends_a_cool_down_is_kept_when_the_watch_reports_it_first() {
 
 #[test]
 fn after_the_cool_down_the_candidate_claims_in_its_turn() {
-    let mut scene = resigned();
-    scene.settle_answers();
-    scene.answer(Operation::DeleteLock);
+    let mut scene = cooling_down();
     scene.rival_claims(RIVAL, RIVAL_LEASE);
     scene.live(COOLDOWN);
     scene.rival_dies();

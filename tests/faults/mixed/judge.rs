@@ -114,7 +114,8 @@ fn gaps(lanes: &[&SidecarLane]) -> Vec<Gap> {
 
 #[cfg(test)]
 pub mod tests {
-    use support::{AnswerState, LeaderAnswer, PollOutcome, Sample};
+    use bellwether::election::PublicState;
+    use support::{LeaderAnswer, PollOutcome, Sample};
 
     use super::*;
     use support::Random;
@@ -126,14 +127,14 @@ pub mod tests {
     /// A 200 in this term. All times are in milliseconds.
     pub const fn yes(term: u64, sent: u64, received: u64, valid_for: u64) -> Sample {
         let valid_for = Duration::from_millis(valid_for);
-        let answer = LeaderAnswer { status: 200, epoch: 0, term, valid_for, state: AnswerState::Leading };
+        let answer = LeaderAnswer { status: 200, epoch: 0, term, valid_for, state: PublicState::Leading };
         Sample { sent: at(sent), received: at(received), outcome: PollOutcome::Answered(answer) }
     }
 
     /// A standby's 503.
     const fn no(sent: u64, received: u64) -> Sample {
         let answer =
-            LeaderAnswer { status: 503, epoch: 0, term: 9, valid_for: Duration::ZERO, state: AnswerState::Standby };
+            LeaderAnswer { status: 503, epoch: 0, term: 9, valid_for: Duration::ZERO, state: PublicState::Standby };
         Sample { sent: at(sent), received: at(received), outcome: PollOutcome::Answered(answer) }
     }
 

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use support::{AnswerState, Moment, PollOutcome, Sample};
+use bellwether::election::PublicState;
+use support::{Moment, PollOutcome, Sample};
 
 /// 200s further apart than this belong to two periods, and the time between them counts as time without a leader.
 /// This is far above the polling interval and far below the duration of a failover.
@@ -39,13 +40,13 @@ impl ObservedState {
         match sample.outcome {
             PollOutcome::Answered(answer) if answer.status == 200 => Self::Leading,
             PollOutcome::Answered(answer) => match answer.state {
-                AnswerState::Standby => Self::Standby,
-                AnswerState::Jeopardy => Self::Jeopardy,
-                AnswerState::StandingDown | AnswerState::Stopped => Self::StandingDown,
+                PublicState::Standby => Self::Standby,
+                PublicState::Jeopardy => Self::Jeopardy,
+                PublicState::StandingDown | PublicState::Stopped => Self::StandingDown,
                 // The view says "leading" and the status is 503: `until` has passed, and the driver has not updated the
                 // view yet.
-                AnswerState::Leading => Self::Jeopardy,
-                AnswerState::Starting | AnswerState::Unknown => Self::Starting,
+                PublicState::Leading => Self::Jeopardy,
+                PublicState::Starting => Self::Starting,
             },
             PollOutcome::Refused => Self::Down,
             PollOutcome::TimedOut | PollOutcome::Broken => Self::Silent,

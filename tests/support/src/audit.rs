@@ -217,18 +217,19 @@ fn judge_pairs(result: &mut Audit) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::poller::{AnswerState, LeaderAnswer, PollOutcome};
+    use crate::poller::{LeaderAnswer, PollOutcome};
+    use bellwether_core::election::PublicState;
 
     /// A 200 in this term. All times are in milliseconds.
     fn yes(term: u64, sent: u64, received: u64, valid_for: u64) -> Sample {
         let valid_for = Duration::from_millis(valid_for);
-        let answer = LeaderAnswer { status: 200, epoch: 0, term, valid_for, state: AnswerState::Leading };
+        let answer = LeaderAnswer { status: 200, epoch: 0, term, valid_for, state: PublicState::Leading };
         sample(sent, received, PollOutcome::Answered(answer))
     }
 
     fn no(sent: u64, received: u64) -> Sample {
         let valid_for = Duration::ZERO;
-        let answer = LeaderAnswer { status: 503, epoch: 0, term: 9, valid_for, state: AnswerState::Standby };
+        let answer = LeaderAnswer { status: 503, epoch: 0, term: 9, valid_for, state: PublicState::Standby };
         sample(sent, received, PollOutcome::Answered(answer))
     }
 

@@ -36,7 +36,7 @@ pub use http::{HttpClient, HttpResponse};
 pub use lab::{Host, Lab};
 pub use moment::Moment;
 pub use name_server::NameServer;
-pub use poller::{AnswerState, LeaderAnswer, PollOutcome, Poller, PollerOptions, Sample};
+pub use poller::{LeaderAnswer, PollOutcome, Poller, PollerOptions, Sample};
 pub use process::Process;
 pub use proxy::{Direction, Flow, Proxy};
 pub use random::{Deck, Random};

@@ -8,6 +8,8 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use bellwether_core::election::{Named as _, PublicState};
+use strum::VariantArray as _;
 
 use crate::http::{HttpClient, HttpResponse};
 use crate::lab::NetworkNamespace;
@@ -62,42 +64,8 @@ pub struct LeaderAnswer {
     pub term: u64,
     /// How long the answer is valid.
     pub valid_for: Duration,
-    /// The state in the answer.
-    pub state: AnswerState,
-}
-
-/// The `state` of an answer.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum AnswerState {
-    /// Not registered yet.
-    Starting,
-    /// In line for the lock.
-    Standby,
-    /// Leader.
-    Leading,
-    /// Had the lock, and does not know whether it still has it.
-    Jeopardy,
-    /// Stops leading on purpose.
-    StandingDown,
-    /// Has released everything.
-    Stopped,
-    /// The answer has no state, or an unknown one.
-    #[default]
-    Unknown,
-}
-
-impl AnswerState {
-    fn named(name: &str) -> Self {
-        match name {
-            "starting" => Self::Starting,
-            "standby" => Self::Standby,
-            "leading" => Self::Leading,
-            "jeopardy" => Self::Jeopardy,
-            "standing_down" => Self::StandingDown,
-            "stopped" => Self::Stopped,
-            _ => Self::Unknown,
-        }
-    }
+    /// `Starting` if the answer has no state, or an unknown one.
+    pub state: PublicState,
 }
 
 /// How to poll.
@@ -333,7 +301,11 @@ fn answer_of(response: &HttpResponse) -> LeaderAnswer {
         epoch: number("epoch"),
         term: number("term"),
         valid_for: Duration::from_millis(number("valid_for_ms")),
-        state: AnswerState::named(body["state"].as_str().unwrap_or_default()),
+        state: PublicState::VARIANTS
+            .iter()
+            .copied()
+            .find(|state| body["state"] == state.as_str())
+            .unwrap_or(PublicState::Starting),
     }
 }
 
@@ -368,7 +340,7 @@ mod tests {
         let deadline = begin.after(Duration::from_secs(90));
         let sample = poller.wait_for(begin, deadline, |sample| sample.leading().is_some()).unwrap();
         let valid_for = Duration::from_millis(900);
-        let expected = LeaderAnswer { status: 200, epoch: 2, term: 48, valid_for, state: AnswerState::Leading };
+        let expected = LeaderAnswer { status: 200, epoch: 2, term: 48, valid_for, state: PublicState::Leading };
         assert_eq!(sample.leading(), Some(expected));
         poller.wait_for(sample.received, deadline, |later| later.sent > sample.received).unwrap();
         let samples = poller.stop();

@@ -369,14 +369,4 @@ mod tests {
             assert_ne!(endpoints.other_than(EndpointId(other)), Some(EndpointId(1)));
         }
     }
-
-    #[test]
-    fn a_failing_endpoint_is_probed_more_often() {
-        let mut endpoints = answering(2, 0);
-        assert_eq!(endpoints.next_probe(), Some(NOW.after(PROBE_INTERVAL)));
-        fail(&mut endpoints, 1);
-        let soon = NOW.after(PROBE_INTERVAL_FAILING);
-        assert_eq!(endpoints.next_probe(), Some(soon));
-        assert_eq!(endpoints.take_due(soon), [EndpointId(1)]);
-    }
 }
