@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    AppHealthCheck, EtcdEvent, Identity, NotLeading, Operation, Reason, StoreContact, Unsupported, View,
+    AppHealthCheck, EtcdEvent, Identity, Named, NotLeading, Operation, Reason, StoreContact, Unsupported, View,
 };
 
 use crate::queue::queued;
@@ -22,14 +22,17 @@ fn the_view_lists_the_candidates_by_name() {
 
 #[test]
 fn a_free_lock_is_told_from_an_etcd_without_space() {
-    for (no_space, why) in [(false, NotLeading::LockFree), (true, NotLeading::EtcdNoSpace)] {
+    for (no_space, why) in [(false, "lock_free"), (true, "etcd_no_space")] {
         let mut scene = CandidateTest::new().heir();
         scene.etcd.alarms.no_space = no_space;
         scene.live(T * 2);
         scene.etcd.revoke(RIVAL_LEASE);
         scene.catch_up();
         assert!(scene.is_pending(Operation::Claim));
-        assert_eq!((scene.view().alarms.no_space, &scene.view().not_leading), (no_space, &Some(why)));
+        assert_eq!(
+            (scene.view().alarms.no_space, scene.view().not_leading.as_ref().map(Named::as_str)),
+            (no_space, Some(why))
+        );
     }
 }
 
