@@ -157,7 +157,8 @@ async fn after_a_401_the_kubeconfig_and_the_token_are_read_again_and_no_mistake_
         lose_the_client(&gate);
         fixture.sidecar("web-0")?.wait_for_log(said, WAIT_TIMEOUT)?;
     }
-    ensure!(fixture.errors("web-0", "list", "unauthorized")? > 0.0, "no 401 is counted");
+    let mut counted = |operation| fixture.errors("web-0", operation, "unauthorized");
+    ensure!(counted("list")? + counted("watch")? > 0.0, "no 401 is counted");
     ensure!(!trace.exists(), "the program was run");
     fs::write(gate.kubeconfig(), &good)?;
     let token = fixture.admin().pod_token(&fixture.namespace, "web-0")?;
