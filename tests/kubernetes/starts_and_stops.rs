@@ -157,12 +157,13 @@ async fn after_a_401_the_kubeconfig_and_the_token_are_read_again_and_no_mistake_
         lose_the_client(&gate);
         fixture.sidecar("web-0")?.wait_for_log(said, WAIT_TIMEOUT)?;
     }
-    let mut counted = |operation| fixture.errors("web-0", operation, "unauthorized");
-    ensure!(counted("list")? + counted("watch")? > 0.0, "no 401 is counted");
     ensure!(!trace.exists(), "the program was run");
-    fs::write(gate.kubeconfig(), &good)?;
+    // The token comes first: a client that is made in between would keep the old one for a minute.
     let token = fixture.admin().pod_token(&fixture.namespace, "web-0")?;
     fixture.mount("web-0")?.replace_token(&token)?;
+    fs::write(gate.kubeconfig(), &good)?;
+    // Events have a client of their own, which may have logged the mistakes.
+    wait_for("the labeller gets 401", WAIT_TIMEOUT, || Ok(fixture.errors("web-0", "list", "unauthorized")? > 0.0))?;
     let mended = Moment::now();
     gate.pass_everything();
     let has_the_token = |asked: &GateRequest| is_watch(asked) && asked.authorization.ends_with(&token);
