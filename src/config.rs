@@ -3,8 +3,10 @@
 use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use crate::election::{Epoch, Identity, Participation, PodRevision, Timings};
+use crate::record_store::{RecordStore, StoreDescription};
 
 mod api;
 mod app_health;
@@ -113,6 +115,8 @@ pub enum LockConfig {
     },
     /// A Lease object of Kubernetes.
     Lease(LeaseConfig),
+    /// A shared record in another store.
+    Record(Arc<dyn RecordStore>),
 }
 
 /// The Lease object.
@@ -127,34 +131,44 @@ pub struct LeaseConfig {
 }
 
 impl LockConfig {
-    /// How to reach etcd; `None`: the lock is a Lease.
+    /// How to reach etcd; `None`: the lock is elsewhere.
     #[must_use]
     pub const fn etcd(&self) -> Option<&EtcdConfig> {
         match self {
             Self::Etcd { etcd, .. } => Some(etcd),
-            Self::Lease(_) => None,
+            Self::Lease(_) | Self::Record(_) => None,
         }
     }
 
-    /// The names of the lock's keys in etcd; `None`: the lock is a Lease.
+    /// The names of the lock's keys in etcd; `None`: the lock is elsewhere.
     #[must_use]
     pub const fn key(&self) -> Option<&LockKeyName> {
         match self {
             Self::Etcd { key, .. } => Some(key),
-            Self::Lease(_) => None,
+            Self::Lease(_) | Self::Record(_) => None,
         }
     }
 
-    /// The name of the lock in its store: the etcd key, or the name of the Lease.
+    /// The store of the record; `None`: the lock is in etcd, or is a Lease.
+    #[must_use]
+    pub fn record_store(&self) -> Option<&StoreDescription> {
+        match self {
+            Self::Record(store) => Some(store.description()),
+            Self::Etcd { .. } | Self::Lease(_) => None,
+        }
+    }
+
+    /// The name of the lock in its store: the etcd key, the name of the Lease, or the place of the record.
     #[must_use]
     pub fn name(&self) -> &str {
         match self {
             Self::Etcd { key, .. } => key.as_str(),
             Self::Lease(lease) => &lease.name,
+            Self::Record(store) => &store.description().place,
         }
     }
 
-    /// The URLs of etcd; empty if the lock is a Lease.
+    /// The URLs of etcd; empty if the lock is elsewhere.
     #[must_use]
     pub fn endpoints(&self) -> &[String] {
         self.etcd().map_or(&[], |etcd| &etcd.endpoints)

@@ -27,7 +27,8 @@ use crate::app_health::{self, AppHealthError, AppProbes, StopReason};
 use crate::clock;
 use crate::config::{AppHealthConfig, Config, HumanDuration, LockConfig};
 use crate::election::{
-    AppHealthCheck, Candidate, Effect, Event, Inheritance, Nonce, Notice, OpId, Participation, Reading, Settings, View,
+    AppHealthCheck, Candidate, Effect, Event, Holder, Inheritance, Nonce, Notice, OpId, Participation, Reading,
+    Settings, View,
 };
 use crate::http::{
     BoundServer, HttpError, LocalApi, Shared, SidecarInfo, Telemetry, follow_jobs, install_sigcont_handler,
@@ -69,7 +70,7 @@ pub enum DriverError {
     /// The work cannot be run or supervised.
     #[error(transparent)]
     Work(#[from] WorkError),
-    /// A task for the pod's label or for the Lease has ended: a bug.
+    /// A task for the pod's label has ended: a bug.
     #[error(transparent)]
     Kubernetes(#[from] KubernetesError),
     /// The task that checks the application's health has ended: a bug.
@@ -92,6 +93,7 @@ pub async fn run(config: Config) -> Result<Option<u8>, DriverError> {
 }
 
 /// What can wake the loop.
+#[expect(clippy::large_enum_variant, reason = "each value is handled at once, and none is kept")]
 enum DriverInput {
     /// The deadline has passed, or nothing has happened for `TURN_INTERVAL_MAX`.
     Tick,
@@ -136,12 +138,14 @@ impl Driver {
         let mut state_dir = StateDir::of(config).await?;
         let local_api = LocalApi::bind(&config.http).await?;
         let telemetry = Telemetry::bind(config.telemetry).await?;
-        let store = Store::new(config).map_err(StoreError::from)?;
+        let nonce = Nonce(random()?);
+        let store = Store::new(config, &Holder::of(&config.election.identity, nonce))?;
         let pod_label = PodLabel::start(&config.pod_label, &config.election.identity);
         let lock = state_dir.as_ref().map(StateDir::try_clone_lock).transpose().map_err(DriverError::Descriptors)?;
         let work = Work::new(config, lock)?;
         let inheritance = state_dir.as_mut().map_or(Inheritance::Nothing, StateDir::inherit);
-        let settings = Settings { inheritance, remembers: state_dir.is_some(), ..settings(config, pod_label.is_on())? };
+        let settings =
+            Settings { nonce, inheritance, remembers: state_dir.is_some(), ..settings(config, pod_label.is_on())? };
         let candidate = Candidate::new(settings, clock::now());
         let metrics = Metrics::new(&config.election.name, &config.timings, api_server_use(config, &pod_label));
         let metrics = Arc::new(metrics.expect("each metric has a name of its own"));
@@ -319,7 +323,7 @@ impl Driver {
                     self.unlogged.push((notice, now));
                 }
                 Effect::Exit => return NextStep::Exit,
-                Effect::Etcd(_) | Effect::Lease(_) => unreachable!("the lock asks only for what is of its own store"),
+                Effect::Etcd(_) | Effect::Record(_) => unreachable!("the lock asks only for what is of its own store"),
             }
         }
         NextStep::Continue
@@ -371,7 +375,7 @@ fn log_start(config: &Config, local_api: &BoundServer, telemetry: &BoundServer) 
         Participation::Observer => "observing (--never-lead)",
     };
     let lease = match &config.lock {
-        LockConfig::Etcd { .. } => None,
+        LockConfig::Etcd { .. } | LockConfig::Record(_) => None,
         LockConfig::Lease(lease) => Some(lease),
     };
     info!(
@@ -381,6 +385,8 @@ fn log_start(config: &Config, local_api: &BoundServer, telemetry: &BoundServer) 
         epoch = config.election.epoch.0,
         lock_key = config.lock.etcd().map(|_| config.lock.name()),
         lease = lease.map(|lease| format!("{}/{}", lease.namespace, lease.name)),
+        lock = config.lock.record_store().map(|store| store.lock),
+        record = config.lock.record_store().map(|store| store.place.as_str()),
         lease_ttl = %HumanDuration(config.timings.lease_ttl()),
         etcd_endpoints = config.lock.etcd().map(|etcd| etcd.endpoints.join(" ")),
         local_api = local_api.addresses().join(" "),
@@ -405,14 +411,16 @@ fn settings(config: &Config, publishes: bool) -> Result<Settings, DriverError> {
     };
     let (epoch, pod_revision) = (config.election.epoch, config.election.pod_revision.clone());
     let (part, works) = (config.part, config.work.is_some());
-    Ok(Settings { epoch, pod_revision, nonce: Nonce(random()?), publishes, works, part, application, ..bare })
+    Ok(Settings { epoch, pod_revision, publishes, works, part, application, ..bare })
 }
 
 fn api_server_use(config: &Config, pod_label: &PodLabel) -> ApiServerUse {
     match (&config.app_health, &config.lock) {
         _ if pod_label.is_on() => ApiServerUse::Label,
         (Some(AppHealthConfig::Pod(_)), _) | (_, LockConfig::Lease(_)) => ApiServerUse::Calls,
-        (Some(AppHealthConfig::Probed(_)) | None, LockConfig::Etcd { .. }) => ApiServerUse::Nothing,
+        (Some(AppHealthConfig::Probed(_)) | None, LockConfig::Etcd { .. } | LockConfig::Record(_)) => {
+            ApiServerUse::Nothing
+        }
     }
 }
 

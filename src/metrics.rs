@@ -181,6 +181,9 @@ impl Metrics {
             Notice::LeaderChanged { .. }
             | Notice::StoreSilent
             | Notice::StoreBack
+            | Notice::RecordFailed(_)
+            | Notice::WatchFailed(_)
+            | Notice::ServerChanged
             | Notice::RenewalsTooLate
             | Notice::IdentityTaken { .. }
             | Notice::LockWithoutLease { .. }

@@ -3,6 +3,7 @@
 
 mod label;
 mod lasting_fault;
+mod record;
 mod transition;
 mod version;
 
@@ -22,6 +23,7 @@ use crate::kubernetes::KubernetesReport;
 use crate::logs::printable;
 use label::LabelReporter;
 use lasting_fault::LastingFault;
+use record::RecordFailure;
 use transition::{term_and_epoch, transition};
 
 /// A fault that needs a person is logged again after this time. So the last minutes of a log show it, and still have
@@ -36,7 +38,7 @@ const FAILURE_SERIES_TIMEOUT: Duration = Duration::from_mins(1);
 /// Writes the log lines of one process.
 pub struct Reporter {
     identity: Identity,
-    /// `None` when the lock is a Lease.
+    /// `None` when the lock is not in etcd.
     lock_key: Option<LockKeyName>,
     /// The name of the lock's store in log lines.
     store: &'static str,
@@ -52,6 +54,8 @@ pub struct Reporter {
     /// The failures that go on. The first failure of a series is logged, and later ones at intervals. Has at most one
     /// entry per endpoint and kind.
     failing: HashMap<(EndpointId, CallErrorKind), FailureSeries>,
+    /// The same for a file or a row.
+    failing_record: HashMap<RecordFailure, FailureSeries>,
     /// When each lasting fault was last logged.
     logged_at: HashMap<LastingFault, Instant>,
     /// The last known version of each endpoint.
@@ -87,9 +91,10 @@ impl Reporter {
         Self {
             identity: config.election.identity.clone(),
             lock_key: config.lock.key().cloned(),
-            store: match config.lock {
+            store: match &config.lock {
                 LockConfig::Etcd { .. } => "etcd",
                 LockConfig::Lease(_) => "the API server",
+                LockConfig::Record(store) => store.description().title,
             },
             epoch: config.election.epoch.0,
             lease_ttl: config.timings.lease_ttl(),
@@ -98,6 +103,7 @@ impl Reporter {
             led: false,
             stream_ended: false,
             failing: HashMap::new(),
+            failing_record: HashMap::new(),
             logged_at: HashMap::new(),
             versions: HashMap::new(),
             label: LabelReporter::new(&config.pod_label),
@@ -145,10 +151,10 @@ impl Reporter {
             }
             Notice::StoreSilent => warn!("{} gives no answer that can be used", self.store),
             Notice::StoreBack => self.store_back(),
-            Notice::RenewalsTooLate => warn!(
-                "the API server confirms renewals too late for this sidecar to lead, so it releases the lock; if all \
-                 sidecars say this, raise --lease-ttl and --attempt-timeout"
-            ),
+            Notice::RecordFailed(error) => self.record_failed(error, now.boot),
+            Notice::WatchFailed(message) => self.watch_failed(message, now.boot),
+            Notice::ServerChanged => self.server_changed(),
+            Notice::RenewalsTooLate => self.renewals_too_late(),
             Notice::ServerVersion { endpoint, version } => self.server_version(*endpoint, version),
             Notice::IdentityTaken { lease, is_alive: true } => self.identity_taken(*lease, now.boot),
             Notice::IdentityTaken { is_alive: false, .. } => self.predecessor_left(now.boot),
@@ -280,6 +286,7 @@ impl Reporter {
 
     fn store_back(&mut self) {
         self.failing.clear();
+        self.failing_record.retain(|failure, _| *failure == RecordFailure::Watch);
         info!("{} answers again", self.store);
     }
 

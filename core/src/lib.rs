@@ -12,7 +12,7 @@
 //! 3. Wait for an [`Event`](election::Event), but no longer than `poll_timeout`.
 //! 4. Hand in the event or the timeout, with a reading of the clock.
 //!
-//! This driver keeps a Lease object in a variable, and has a clock that jumps to the next timeout:
+//! This driver keeps the record of the lock in a variable, and has a clock that jumps to the next timeout:
 //!
 //! ```
 //! use bellwether_core::election::*;
@@ -20,20 +20,21 @@
 //! let at = |boot| Reading { boot, wall: WallTime::from_unix_nanos(0) };
 //! let mut now = at(Instant::from_nanos(0));
 //! let timings = Timings::new(TimingsRequest::default()).expect("the defaults are valid");
-//! let mut candidate = Candidate::new(Settings::bare(Identity::new("web-0"), timings, LockKind::Lease, 1), now);
-//! let (spec, note) = Default::default();
-//! let mut lease = LeaseObject { uid: Uid("a".into()), version: Revision(1), spec, note };
+//! let settings = Settings::bare(Identity::new("web-0"), timings, LockKind::Record(RecordKind::Plain), 1);
+//! let mut candidate = Candidate::new(settings, now);
+//! let (server, duration) = (Server::ONLY, timings.lease_ttl());
+//! let mut record = RecordCreation { server, duration }.record(Uid("a".into()), Revision(1));
 //!
 //! while !candidate.view().leads(now) {
 //!     match candidate.poll_effect() {
-//!         Some(Effect::Lease(LeaseEffect::Request(LeaseRequest { id, call, .. }))) => {
-//!             let answer = if let LeaseCall::Write(LeaseWrite { version, spec, note, .. }) = call {
-//!                 lease = LeaseObject { version: Revision(version.0 + 1), spec, note, ..lease };
-//!                 LeaseAnswer::Written(lease.clone())
+//!         Some(Effect::Record(RecordEffect::Request(RecordRequest { id, call, .. }))) => {
+//!             let answer = if let RecordCall::Write(write) = call {
+//!                 record = write.applied_to(&record, Revision(record.version.0 + 1)).expect("nobody else writes");
+//!                 RecordAnswer::Written(record.clone())
 //!             } else {
-//!                 LeaseAnswer::Read { object: Some(lease.clone()), at: lease.version }
+//!                 RecordAnswer::Read { record: Some(record.clone()), at: record.version, server }
 //!             };
-//!             candidate.handle_event(now, Event::Lease(LeaseEvent::Answered { id, result: Ok(answer) }));
+//!             candidate.handle_event(now, Event::Record(RecordEvent::Answered { id, result: Ok(answer) }));
 //!         }
 //!         Some(other) => println!("{other:?}"), // a watch to open, or a line for the log
 //!         None => {

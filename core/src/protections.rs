@@ -70,6 +70,31 @@ impl Protection {
     /// A watch of a Lease that reports nothing is not replaced.
     pub const NO_WATCH_CHECK: Self = Self { code: 77, name: "no-watch-check" };
 
+    /// A record that another server wrote counts as it is.
+    pub const NO_OLD_RECORDS: Self = Self { code: 80, name: "no-old-records" };
+    /// A candidate that an old record names as its holder claims or releases it at once.
+    pub const OWN_OLD_RECORD_COUNTS: Self = Self { code: 81, name: "own-old-record-counts" };
+    /// The wait for an old record does not start again when yet another server answers.
+    pub const ONE_WAIT_FOR_ALL_SERVERS: Self = Self { code: 82, name: "one-wait-for-all-servers" };
+    /// Standbys write their names into an old record.
+    pub const STANDBYS_IN_OLD_RECORD: Self = Self { code: 83, name: "standbys-in-old-record" };
+    /// A missing record counts as free, also after a promotion.
+    pub const MISSING_RECORD_IS_FREE: Self = Self { code: 84, name: "missing-record-is-free" };
+    /// A leader writes its claim over an old record although its right has ended.
+    pub const REWRITE_WITHOUT_RIGHT: Self = Self { code: 85, name: "rewrite-without-right" };
+    /// A leader releases an old record although it has sent a release to another server.
+    pub const SECOND_RELEASE: Self = Self { code: 86, name: "second-release" };
+    /// A process resumes a term over an old record although the saved right has ended.
+    pub const RESUME_WITHOUT_RIGHT: Self = Self { code: 87, name: "resume-without-right" };
+    /// A process releases an old record that names an earlier process.
+    pub const INHERITED_RELEASE_OF_OLD_RECORD: Self = Self { code: 88, name: "inherited-release-of-old-record" };
+    /// A holder leads for its own lease, although the record has named a shorter one lately.
+    pub const NO_SHORTEST_LEASE: Self = Self { code: 89, name: "no-shortest-lease" };
+    /// In a file or a row, the term is the version that the claim replaced.
+    pub const TERM_OF_REPLACED_VERSION: Self = Self { code: 90, name: "term-of-replaced-version" };
+    /// The lock of a dead process is claimed at once, although its answers may be valid.
+    pub const NO_WAIT_AFTER_DEATH: Self = Self { code: 91, name: "no-wait-after-death" };
+
     /// A patch of a pod applies to any version of the pod.
     pub const NO_RESOURCE_VERSION: Self = Self { code: 5, name: "no-resource-version" };
     /// A pod is patched although it has seen a higher term.
@@ -107,7 +132,7 @@ impl Protection {
     pub const NO_ASKER_CHECK: Self = Self { code: 23, name: "no-asker-check" };
 
     /// Every protection.
-    pub const ALL: [Self; 38] = [
+    pub const ALL: [Self; 50] = [
         Self::NO_RUN_WAIT,
         Self::NO_RUN_COMPARE,
         Self::NO_RUN_REPORT,
@@ -133,6 +158,18 @@ impl Protection {
         Self::NO_RETRY_LIMIT,
         Self::NO_WATCH_PAUSE,
         Self::NO_WATCH_CHECK,
+        Self::NO_OLD_RECORDS,
+        Self::OWN_OLD_RECORD_COUNTS,
+        Self::ONE_WAIT_FOR_ALL_SERVERS,
+        Self::STANDBYS_IN_OLD_RECORD,
+        Self::MISSING_RECORD_IS_FREE,
+        Self::REWRITE_WITHOUT_RIGHT,
+        Self::SECOND_RELEASE,
+        Self::RESUME_WITHOUT_RIGHT,
+        Self::INHERITED_RELEASE_OF_OLD_RECORD,
+        Self::NO_SHORTEST_LEASE,
+        Self::TERM_OF_REPLACED_VERSION,
+        Self::NO_WAIT_AFTER_DEATH,
         Self::NO_RESOURCE_VERSION,
         Self::NO_TERM_CHECK,
         Self::NO_LABEL_WAIT,

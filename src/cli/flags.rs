@@ -96,8 +96,8 @@ pub struct LockFlags {
 #[command(next_help_heading = "Election")]
 pub struct KindFlags {
     /// The kind of lock, the same for all replicas. etcd: a key in etcd (--etcd-endpoints). lease: a Lease object in
-    /// Kubernetes, without etcd. queue: the oldest key in etcd below --lock-key, as with Go's concurrency package and
-    /// etcdctl elect [default: etcd]
+    /// Kubernetes. postgres: a row in PostgreSQL (--postgres-url). file: a file, for replicas on one machine. queue: the
+    /// oldest key in etcd below --lock-key, as with Go's concurrency package and etcdctl elect [default: etcd]
     #[arg(long, value_name = "KIND", env = "BELLWETHER_LOCK")]
     pub lock: Option<String>,
 
@@ -105,6 +105,14 @@ pub struct KindFlags {
     /// name]
     #[arg(long, value_name = "NAME", env = "BELLWETHER_LEASE_NAME")]
     pub lease_name: Option<String>,
+
+    /// With --lock file.
+    #[command(flatten)]
+    pub file: crate::file_store::FileFlags,
+
+    /// With --lock postgres.
+    #[command(flatten)]
+    pub postgres: crate::postgres::PostgresFlags,
 }
 
 /// This candidate.

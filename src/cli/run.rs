@@ -96,15 +96,16 @@ async fn drive(config: Config) -> Exit {
 /// The exit code tells whether a restart may help, or whether there is a bug to report.
 fn exit_of(error: &DriverError) -> Exit {
     match error {
-        DriverError::Store(StoreError::Etcd(EtcdError::TaskDied(_)) | StoreError::Kubernetes(_))
+        DriverError::Store(StoreError::Etcd(EtcdError::TaskDied(_)) | StoreError::Task(_))
         | DriverError::Http(HttpError::Ended { .. })
         | DriverError::Kubernetes(_)
         | DriverError::Work(WorkError::GuardianDied)
         | DriverError::AppHealth(_)
         | DriverError::Task(_) => Exit::Internal,
-        DriverError::Store(StoreError::Etcd(
-            EtcdError::File { .. } | EtcdError::Endpoint { .. } | EtcdError::NoAnswer(_),
-        ))
+        DriverError::Store(
+            StoreError::Etcd(EtcdError::File { .. } | EtcdError::Endpoint { .. } | EtcdError::NoAnswer(_))
+            | StoreError::Unusable(_),
+        )
         | DriverError::Http(
             HttpError::Bind { .. } | HttpError::SocketInUse(_) | HttpError::NotASocket(_) | HttpError::NoAddress,
         )

@@ -37,7 +37,7 @@ impl std::error::Error for ConfigFault {}
 pub type FaultPhrase = Cow<'static, str>;
 
 /// One of the functions of [`super::names`].
-pub(super) type NameCheck = fn(&str) -> Result<(), FaultPhrase>;
+pub(crate) type NameCheck = fn(&str) -> Result<(), FaultPhrase>;
 
 /// Stands for a fault that was already added to [`Faults`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,12 +75,12 @@ impl Faults {
     }
 
     /// Adds a warning about settings that are allowed.
-    pub(super) fn warn(&mut self, sentence: String) {
+    pub(crate) fn warn(&mut self, sentence: String) {
         self.warnings.push(sentence);
     }
 
     /// Removes the warnings, and returns them.
-    pub(super) fn take_warnings(&mut self) -> Vec<String> {
+    pub(crate) fn take_warnings(&mut self) -> Vec<String> {
         std::mem::take(&mut self.warnings)
     }
 
@@ -90,12 +90,12 @@ impl Faults {
     }
 
     /// Notes that a variable or flag with another name set this flag.
-    pub(super) fn set_by(&mut self, flag: &str, variable: &str) {
+    pub(crate) fn set_by(&mut self, flag: &str, variable: &str) {
         self.sources.add(flag, variable);
     }
 
     /// Adds a fault if the first of `flags` is set. The others are the flags that it contradicts.
-    pub(super) fn refuse_if_set(&mut self, flags: &[&str], given: Option<&String>, why: &str) {
+    pub(crate) fn refuse_if_set(&mut self, flags: &[&str], given: Option<&String>, why: &str) {
         if self.value(flags[0], given).is_some() {
             self.push(flags, format!("{}: {why}", flags[0]));
         }
@@ -108,7 +108,7 @@ impl Faults {
     }
 
     /// Adds a fault: a required flag is missing.
-    pub(super) fn missing(&mut self, flag: &str, hint: &str) {
+    pub(crate) fn missing(&mut self, flag: &str, hint: &str) {
         self.push(&[], format!("{flag}: is missing; {hint}"));
     }
 
@@ -123,12 +123,12 @@ impl Faults {
     }
 
     /// The values of a flag that can be repeated.
-    pub(super) fn values<'b>(&self, flag: &str, given: &'b [String]) -> Vec<&'b str> {
+    pub(crate) fn values<'b>(&self, flag: &str, given: &'b [String]) -> Vec<&'b str> {
         given.iter().filter_map(|text| self.value(flag, Some(text))).collect()
     }
 
     /// The value of a flag, unchanged. In a command every character may matter.
-    pub(super) fn raw_value<'b>(&self, flag: &str, given: Option<&'b String>) -> Option<&'b str> {
+    pub(crate) fn raw_value<'b>(&self, flag: &str, given: Option<&'b String>) -> Option<&'b str> {
         self.unless_unset(flag, given?)
     }
 
@@ -138,12 +138,12 @@ impl Faults {
     }
 
     /// The path that a flag names; `None`: not set.
-    pub(super) fn path(&self, flag: &str, given: Option<&String>) -> Option<PathBuf> {
+    pub(crate) fn path(&self, flag: &str, given: Option<&String>) -> Option<PathBuf> {
         self.value(flag, given).map(PathBuf::from)
     }
 
     /// The result of reading the file that a flag names; `None`: a fault was added.
-    pub(super) fn file<T>(&mut self, flag: &str, path: &Path, read: Result<T, FileFault>) -> Option<T> {
+    pub(crate) fn file<T>(&mut self, flag: &str, path: &Path, read: Result<T, FileFault>) -> Option<T> {
         let path = path.to_string_lossy();
         let refuse = |fault: FileFault| {
             let fault = if path.contains("-----BEGIN") {
@@ -181,12 +181,12 @@ impl Faults {
     }
 
     /// The value if it passes `check`; `None`: a fault was added.
-    pub(super) fn name(&mut self, flag: &str, value: &str, check: NameCheck) -> Option<String> {
+    pub(crate) fn name(&mut self, flag: &str, value: &str, check: NameCheck) -> Option<String> {
         self.parsed(flag, value, check).map(|()| value.to_owned())
     }
 
     /// The host name as the default of a flag, if it passes `check`; `None`: a fault was added.
-    pub(super) fn host_name(&mut self, flag: &str, name: &str, check: NameCheck) -> Option<String> {
+    pub(crate) fn host_name(&mut self, flag: &str, name: &str, check: NameCheck) -> Option<String> {
         if let Err(why) = check(name) {
             self.push(&[], format!("{flag}: is missing, and the host name {name:?}, its default, {why}; set {flag}"));
             return None;
@@ -196,7 +196,7 @@ impl Faults {
 
     /// A setting that identifies the lock. Extra characters around it are refused and not removed: another program, or
     /// an older release, would keep them, and two replicas would contend for two locks.
-    pub(super) fn name_of_lock(
+    pub(crate) fn name_of_lock(
         &mut self,
         flag: &str,
         given: Option<&String>,
@@ -227,7 +227,7 @@ impl Faults {
     }
 
     /// The duration if it is set; `Err`: a fault was added.
-    pub(super) fn duration_if_set(
+    pub(crate) fn duration_if_set(
         &mut self,
         flag: &str,
         given: Option<&String>,

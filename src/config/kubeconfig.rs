@@ -24,7 +24,7 @@ impl<'a> LeaseByKubeconfig<'a> {
             LockConfig::Lease(LeaseConfig { api_server: ApiServerAccess::Kubeconfig(file), namespace, .. }) => {
                 Some(Self { file, namespace })
             }
-            LockConfig::Lease(_) | LockConfig::Etcd { .. } => None,
+            LockConfig::Lease(_) | LockConfig::Etcd { .. } | LockConfig::Record(_) => None,
         }
     }
 

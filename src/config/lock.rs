@@ -15,12 +15,28 @@ use super::text::redacted_path;
 use super::{ElectionName, EtcdConfig, HumanDuration, LeaseConfig, LockConfig, LockKeyName};
 use crate::cli::flags::{EtcdFlags, KindFlags, LockFlags};
 use crate::election::{Layout, Timings};
+use crate::record_store::StoreChoice;
+
+/// The stores of a shared record, besides the Lease.
+const RECORD_STORES: &[StoreChoice] = &[crate::file_store::CHOICE, crate::postgres::CHOICE];
 
 /// `--lock`
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 enum Kind {
     Etcd(Layout),
     Lease,
+    Record(&'static StoreChoice),
+}
+
+impl Kind {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Etcd(Layout::Key) => "etcd",
+            Self::Etcd(Layout::Queue) => "queue",
+            Self::Lease => "lease",
+            Self::Record(store) => store.name,
+        }
+    }
 }
 
 /// Parses the election, its lock, and how to reach the lock.
@@ -36,34 +52,40 @@ pub(super) fn parse_lock(
     // elsewhere.
     let kind = parse_kind(given.lock.as_ref(), faults);
     let name = parse_name(flags, environment, faults);
-    match kind? {
+    let kind = kind?;
+    refuse_settings_of_other_stores(kind, given, faults);
+    match kind {
         Kind::Etcd(layout) => {
-            let why = "is for a lock on a Lease, and --lock is not lease; leave it out, or set --lock lease";
-            faults.refuse_if_set(&["--lease-name", "--lock"], given.lease_name.as_ref(), why);
             let key = parse_lock_key(flags, layout, name.as_ref(), faults);
             let etcd = parse_etcd(etcd, environment, faults);
             Some((name?, LockConfig::Etcd { key: key?, etcd: etcd? }))
         }
         Kind::Lease => {
-            refuse_settings_of_etcd(flags, etcd, faults);
+            refuse_settings_of_etcd(kind, flags, etcd, faults);
             let lock = LockConfig::Lease(parse_lease(given, name.as_ref(), kubeconfig, environment, faults)?);
             if let Some(lease) = LeaseByKubeconfig::of(&lock) {
                 lease.warn(flags, faults);
             }
             Some((name?, lock))
         }
+        Kind::Record(store) => {
+            refuse_settings_of_etcd(kind, flags, etcd, faults);
+            let store = (store.parse)(given, name.as_ref(), environment, faults);
+            Some((name?, LockConfig::Record(store?)))
+        }
     }
 }
 
 fn parse_kind(given: Option<&String>, faults: &mut Faults) -> Option<Kind> {
     let key = Kind::Etcd(Layout::Key);
-    let known = [("etcd", key), ("queue", Kind::Etcd(Layout::Queue)), ("lease", Kind::Lease)];
+    let all = [key, Kind::Etcd(Layout::Queue), Kind::Lease].into_iter().chain(RECORD_STORES.iter().map(Kind::Record));
+    let known: Vec<_> = all.map(|kind| (kind.name(), kind)).collect();
     faults.choice("--lock", given, &known, key)
 }
 
 /// Whether `--lock` is `queue`, also if other settings of the lock are wrong.
 pub(super) fn is_queue(flags: &KindFlags, faults: &mut Faults) -> bool {
-    parse_kind(flags.lock.as_ref(), faults) == Some(Kind::Etcd(Layout::Queue))
+    matches!(parse_kind(flags.lock.as_ref(), faults), Some(Kind::Etcd(Layout::Queue)))
 }
 
 /// Parses what is needed to read an election in etcd without taking part in it.
@@ -79,6 +101,11 @@ pub(crate) fn parse_lock_and_etcd(
         Some(Kind::Lease) => {
             let why = "is read through a sidecar, or with kubectl get lease; leave out --from and --etcd-endpoints";
             faults.push(&["--lock"], format!("--lock: lease {why}"));
+            None
+        }
+        Some(Kind::Record(store)) => {
+            let why = "is read through a sidecar; leave out --from and --etcd-endpoints";
+            faults.push(&["--lock"], format!("--lock: {} {why}", store.name));
             None
         }
         None => None,
@@ -157,8 +184,22 @@ fn parse_endpoint_flag(given: &[String], faults: &mut Faults) -> Option<Endpoint
     }
 }
 
-/// Refuses the settings of etcd with `--lock lease`: most likely the user has not decided which lock to use.
-fn refuse_settings_of_etcd(lock: &LockFlags, etcd: &EtcdFlags, faults: &mut Faults) {
+/// Refuses the settings of other stores: most likely the user has forgotten `--lock`.
+fn refuse_settings_of_other_stores(kind: Kind, given: &KindFlags, faults: &mut Faults) {
+    if !matches!(kind, Kind::Lease) {
+        let why = "is for a lock on a Lease, and --lock is not lease; leave it out, or set --lock lease";
+        faults.refuse_if_set(&["--lease-name", "--lock"], given.lease_name.as_ref(), why);
+    }
+    for StoreChoice { name, flags, .. } in RECORD_STORES.iter().filter(|store| store.name != kind.name()) {
+        let why = format!("is for --lock {name}, and --lock is {}; leave it out, or set --lock {name}", kind.name());
+        for (flag, value) in flags(given) {
+            faults.refuse_if_set(&[flag, "--lock"], value, &why);
+        }
+    }
+}
+
+/// Refuses the settings of etcd with another lock: most likely the user has not decided which lock to use.
+fn refuse_settings_of_etcd(kind: Kind, lock: &LockFlags, etcd: &EtcdFlags, faults: &mut Faults) {
     let endpoints = etcd.etcd_endpoints.first();
     let settings = [
         ("--lock-key", lock.lock_key.as_ref()),
@@ -171,8 +212,8 @@ fn refuse_settings_of_etcd(lock: &LockFlags, etcd: &EtcdFlags, faults: &mut Faul
         ("--etcd-password-file", etcd.etcd_password_file.as_ref()),
     ];
     for (flag, given) in settings {
-        let why = "is for a lock in etcd, and --lock is lease; leave one of them out";
-        faults.refuse_if_set(&[flag, "--lock"], given, why);
+        let why = format!("is for a lock in etcd, and --lock is {}; leave one of them out", kind.name());
+        faults.refuse_if_set(&[flag, "--lock"], given, &why);
     }
 }
 

@@ -186,15 +186,16 @@ fn parse_log(flags: &LogFlags, faults: &mut Faults) -> Option<LogConfig> {
 /// Warnings about settings that are allowed but may cause trouble, one sentence each.
 fn warnings(config: &Config) -> Vec<String> {
     let mut warnings = Vec::new();
-    if !config.timings.survives_etcd_election() {
+    let election_in_store = match config.lock {
+        LockConfig::Etcd { .. } => Some("an election inside etcd"),
+        LockConfig::Lease(_) => Some("a change of leader in the API server's store"),
+        LockConfig::Record(_) => None,
+    };
+    if let Some(election) = election_in_store.filter(|_| !config.timings.survives_etcd_election()) {
         warnings.push(format!(
-            "--lease-ttl {}: below {} a leader cannot keep its lease through {}, which takes 2 to 3 s",
+            "--lease-ttl {}: below {} a leader cannot keep its lease through {election}, which takes 2 to 3 s",
             HumanDuration(config.timings.lease_ttl()),
             HumanDuration(ETCD_ELECTION_SAFE_TTL),
-            match config.lock {
-                LockConfig::Etcd { .. } => "an election inside etcd",
-                LockConfig::Lease(_) => "a change of leader in the API server's store",
-            },
         ));
     }
     if config.lock.etcd().is_some_and(|etcd| etcd.auth.is_some() && etcd.tls.is_none()) {

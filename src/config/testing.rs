@@ -6,7 +6,7 @@ use super::{Config, Faults, ProcessEnvironment, Sources};
 use crate::cli::flags::{CommandFlags, RunFlags};
 
 /// The host `web-0`, which is not in Kubernetes.
-pub(super) fn outside_a_cluster() -> ProcessEnvironment {
+pub(crate) fn outside_a_cluster() -> ProcessEnvironment {
     ProcessEnvironment {
         password: None,
         host_name: "web-0".into(),
@@ -18,15 +18,16 @@ pub(super) fn outside_a_cluster() -> ProcessEnvironment {
 }
 
 /// The pod `web-0`. The configuration checks only that the token's file exists.
-pub(super) fn in_a_pod() -> ProcessEnvironment {
+pub(crate) fn in_a_pod() -> ProcessEnvironment {
     ProcessEnvironment { token_file: "/dev/null".into(), in_cluster: true, ..outside_a_cluster() }
 }
 
 /// Parses these flags of `run`, or of `exec` if a command follows them. The election is `web`, and a lock in etcd has one
 /// endpoint, unless the flags say more.
-pub(super) fn parse_in(environment: &ProcessEnvironment, flags: &str) -> Result<Config, Vec<String>> {
+pub(crate) fn parse_in(environment: &ProcessEnvironment, flags: &str) -> Result<Config, Vec<String>> {
     let subcommand = if flags.contains("-- ") { "exec" } else { "run" };
-    let etcd = if flags.contains("--lock lease") { "" } else { "--etcd-endpoints http://a:2379" };
+    let is_in_etcd = !["lease", "file", "postgres"].iter().any(|kind| flags.contains(&format!("--lock {kind}")));
+    let etcd = if is_in_etcd { "--etcd-endpoints http://a:2379" } else { "" };
     let line = format!("{subcommand} --election web {etcd} {flags}");
     let parser = crate::cli::command().find_subcommand(subcommand).cloned().expect("the subcommand exists");
     // The variables of the test's own process must not count.
@@ -45,12 +46,12 @@ pub(crate) fn config(flags: &str) -> Config {
 }
 
 /// The faults of these flags, in a pod.
-pub(super) fn faults(flags: &str) -> Vec<String> {
+pub(crate) fn faults(flags: &str) -> Vec<String> {
     parse_in(&in_a_pod(), flags).expect_err("the configuration is invalid")
 }
 
 /// The only fault of these flags, in a pod.
-pub(super) fn fault(flags: &str) -> String {
+pub(crate) fn fault(flags: &str) -> String {
     let [fault] = faults(flags).try_into().expect("there is one fault");
     fault
 }

@@ -17,7 +17,7 @@ use super::error::EtcdError;
 use super::names::LockKeyName;
 use crate::config::EtcdConfig;
 use crate::election::{CallError, CallErrorKind, Revision};
-use crate::jobs::{JobsFault, StoredRecord, read_record, record_json};
+use crate::jobs::{JobCall, JobRecords, JobsFault, StoredRecord, read_record, record_json};
 use crate::once::{JOBS_MAX, JobName, JobRecord, RunId, RunState};
 use crate::protections::Protection;
 
@@ -39,6 +39,24 @@ impl std::fmt::Debug for JobKeys {
     }
 }
 
+impl JobRecords for JobKeys {
+    fn read<'a>(&'a self, job: &'a JobName) -> JobCall<'a, Option<StoredRecord<Revision>>> {
+        Box::pin(self.get(job))
+    }
+
+    fn write<'a>(&'a self, job: &'a JobName, last: Option<Revision>, record: &'a JobRecord) -> JobCall<'a, bool> {
+        Box::pin(self.put(job, last, record))
+    }
+
+    fn forget<'a>(&'a self, job: &'a JobName) -> JobCall<'a, bool> {
+        Box::pin(self.delete(job))
+    }
+
+    fn list(&self) -> JobCall<'_, Vec<(JobName, JobRecord)>> {
+        Box::pin(self.get_all())
+    }
+}
+
 impl JobKeys {
     /// Makes no connection before the first call.
     #[must_use]
@@ -47,20 +65,14 @@ impl JobKeys {
     }
 
     /// The current record: the read is linearizable.
-    pub(crate) async fn read(&self, job: &JobName) -> Result<Option<StoredRecord<Revision>>, JobsFault> {
+    async fn get(&self, job: &JobName) -> Result<Option<StoredRecord<Revision>>, JobsFault> {
         let found = self.call(|mut client| async move { client.get(self.key(job), None).await }).await?;
         let Some(kv) = found.kvs().first() else { return Ok(None) };
         Ok(Some(StoredRecord { record: Some(read_record(kv.value())?), version: Revision(kv.mod_revision()) }))
     }
 
-    /// Replaces the record if it still has the version `last`, or creates it if `last` is `None`. Returns false if
-    /// another writer was faster. Refuses to begin a run if the endpoints belong to several etcds.
-    pub(crate) async fn write(
-        &self,
-        job: &JobName,
-        last: Option<Revision>,
-        record: &JobRecord,
-    ) -> Result<bool, JobsFault> {
+    /// Refuses to begin a run if the endpoints belong to several etcds.
+    async fn put(&self, job: &JobName, last: Option<Revision>, record: &JobRecord) -> Result<bool, JobsFault> {
         // A run begins at the endpoint that was checked, even if another request changes the order meanwhile.
         let known = self.endpoints().await?;
         if begins_run(record) && !Protection::NO_STORE_CHECK.is_off() {
@@ -74,7 +86,7 @@ impl JobKeys {
     }
 
     /// Removes the record. The condition prevents a late request from removing the record of the next run.
-    pub(crate) async fn forget(&self, job: &JobName) -> Result<bool, JobsFault> {
+    async fn delete(&self, job: &JobName) -> Result<bool, JobsFault> {
         let key = self.key(job);
         let found = self.call(|mut client| async move { client.get(self.key(job), None).await }).await?;
         let Some(last) = found.kvs().first().map(|kv| Revision(kv.mod_revision())) else { return Ok(false) };
@@ -84,8 +96,7 @@ impl JobKeys {
         if deleted.succeeded() { Ok(true) } else { Err(JobsFault("its record has just changed; try again".into())) }
     }
 
-    /// Every record that can be read.
-    pub(crate) async fn list(&self) -> Result<Vec<(JobName, JobRecord)>, JobsFault> {
+    async fn get_all(&self) -> Result<Vec<(JobName, JobRecord)>, JobsFault> {
         let options = || GetOptions::new().with_prefix().with_limit(i64::try_from(JOBS_MAX).unwrap_or(i64::MAX));
         let prefix = self.prefix.as_str();
         let found = self.call(|mut client| async move { client.get(prefix, Some(options())).await }).await?;

@@ -4,9 +4,11 @@
 mod answer;
 mod stored;
 
+use std::fmt::Debug;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use thiserror::Error;
 use tokio::time::timeout;
 use tracing::warn;
@@ -43,13 +45,33 @@ pub struct Jobs {
 /// The store of the records.
 #[derive(Debug)]
 enum JobStore {
-    Etcd(Box<JobKeys>),
+    Numbered(Box<dyn JobRecords>),
     Lease(Box<JobLeases>),
 }
 
+/// A store of jobs' records whose versions are numbers. A job never has the same version twice, also not after its
+/// record was removed. Each call may be dropped at any time.
+pub trait JobRecords: Debug + Send + Sync {
+    /// The current record, never from a cache. `None`: the job has none.
+    fn read<'a>(&'a self, job: &'a JobName) -> JobCall<'a, Option<StoredRecord<Revision>>>;
+
+    /// Replaces exactly the version `last`, or creates the record if that is `None`. Returns `false` if another writer
+    /// was faster.
+    fn write<'a>(&'a self, job: &'a JobName, last: Option<Revision>, record: &'a JobRecord) -> JobCall<'a, bool>;
+
+    /// Removes the record. Returns `false` if there was none.
+    fn forget<'a>(&'a self, job: &'a JobName) -> JobCall<'a, bool>;
+
+    /// Every record that can be read, at most [`JOBS_MAX`].
+    fn list(&self) -> JobCall<'_, Vec<(JobName, JobRecord)>>;
+}
+
+/// One call of [`JobRecords`].
+pub type JobCall<'a, T> = BoxFuture<'a, Result<T, JobsFault>>;
+
 /// A record as it was read, with the version that is needed to replace exactly this one.
 #[derive(Debug)]
-pub(crate) struct StoredRecord<V> {
+pub struct StoredRecord<V> {
     /// `None`: the record was removed.
     pub(crate) record: Option<JobRecord>,
     pub(crate) version: V,
@@ -58,7 +80,7 @@ pub(crate) struct StoredRecord<V> {
 /// The version of a record, as its store has it.
 #[derive(Debug)]
 enum RecordVersion {
-    Etcd(Revision),
+    Number(Revision),
     Lease(Box<JobObject>),
 }
 
@@ -103,7 +125,8 @@ impl Jobs {
     #[must_use]
     pub fn new(election: &ElectionName, lock: &LockConfig, me: &Identity) -> Self {
         let store = match lock {
-            LockConfig::Etcd { key, etcd } => JobStore::Etcd(Box::new(JobKeys::new(key, etcd))),
+            LockConfig::Etcd { key, etcd } => JobStore::Numbered(Box::new(JobKeys::new(key, etcd))),
+            LockConfig::Record(store) => JobStore::Numbered(store.jobs()),
             LockConfig::Lease(lease) => JobStore::Lease(Box::new(JobLeases::new(election, lease))),
         };
         Self { store, me: me.clone(), history: Mutex::default() }
@@ -253,7 +276,9 @@ impl JobStore {
     async fn read(&self, job: &JobName) -> Result<Option<StoredRecord<RecordVersion>>, JobsFault> {
         let is = |record, version| StoredRecord { record, version };
         Ok(match self {
-            Self::Etcd(keys) => keys.read(job).await?.map(|found| is(found.record, RecordVersion::Etcd(found.version))),
+            Self::Numbered(records) => {
+                records.read(job).await?.map(|found| is(found.record, RecordVersion::Number(found.version)))
+            }
             Self::Lease(leases) => {
                 leases.read(job).await?.map(|found| is(found.record, RecordVersion::Lease(Box::new(found.version))))
             }
@@ -262,24 +287,28 @@ impl JobStore {
 
     async fn write(&self, job: &JobName, last: Option<RecordVersion>, record: &JobRecord) -> Result<bool, JobsFault> {
         match (self, last) {
-            (Self::Etcd(keys), None) => keys.write(job, None, record).await,
-            (Self::Etcd(keys), Some(RecordVersion::Etcd(last))) => keys.write(job, Some(last), record).await,
+            (Self::Numbered(records), None) => records.write(job, None, record).await,
+            (Self::Numbered(records), Some(RecordVersion::Number(last))) => {
+                records.write(job, Some(last), record).await
+            }
             (Self::Lease(leases), None) => leases.write(job, None, record).await,
             (Self::Lease(leases), Some(RecordVersion::Lease(last))) => leases.write(job, Some(*last), record).await,
-            (Self::Etcd(_) | Self::Lease(_), Some(_)) => unreachable!("a version goes back to the store it came from"),
+            (Self::Numbered(_) | Self::Lease(_), Some(_)) => {
+                unreachable!("a version goes back to the store it came from")
+            }
         }
     }
 
     async fn forget(&self, job: &JobName) -> Result<bool, JobsFault> {
         match self {
-            Self::Etcd(keys) => keys.forget(job).await,
+            Self::Numbered(records) => records.forget(job).await,
             Self::Lease(leases) => leases.forget(job).await,
         }
     }
 
     async fn list(&self) -> Result<Vec<(JobName, JobRecord)>, JobsFault> {
         match self {
-            Self::Etcd(keys) => keys.list().await,
+            Self::Numbered(records) => records.list().await,
             Self::Lease(leases) => leases.list().await,
         }
     }

@@ -41,7 +41,7 @@ pub use jobs::JobLeases;
 pub(crate) use jobs::JobObject;
 pub use kubeconfig::KubeconfigFile;
 use labeller::Labeller;
-pub use lease::{LeaseNews, Leases};
+pub use lease::LeaseApi;
 use pods::Pods;
 pub use report::KubernetesReport;
 use report::ReportSender;

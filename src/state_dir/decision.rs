@@ -85,6 +85,9 @@ pub enum Difference {
     /// `--election` or `--namespace`
     #[error("it belongs to another election")]
     Election,
+    /// `--lock`
+    #[error("it belongs to another kind of lock")]
+    Store,
     /// `--lock-key`
     #[error("it belongs to another lock key")]
     LockKey,
@@ -141,11 +144,12 @@ impl CurrentProcess {
 
 impl StateOrigin {
     fn difference(&self, other: &Self) -> Option<Difference> {
-        let Self { boot, lock, election, lock_key, identity, epoch } = other;
+        let Self { boot, lock, election, store, lock_key, identity, epoch } = other;
         let differs = [
             (self.boot != *boot, Difference::Boot),
             (self.lock != *lock, Difference::LockFile),
             (self.election != *election, Difference::Election),
+            (self.store != *store, Difference::Store),
             (self.lock_key != *lock_key, Difference::LockKey),
             (self.identity != *identity, Difference::Identity),
             (self.epoch != *epoch, Difference::Epoch),

@@ -114,7 +114,9 @@ fn copy_error(error: &io::Error) -> io::Error {
 pub struct SidecarSettings {
     /// `<namespace>/<election>`
     pub election: String,
-    /// The key in etcd, or the name of the Lease.
+    /// `--lock`, unless the lock is in etcd or is a Lease.
+    pub store: Option<String>,
+    /// The key in etcd, the name of the Lease, or the place of the record.
     pub lock_key: String,
     /// `--identity`
     pub identity: String,
@@ -134,6 +136,7 @@ impl SidecarSettings {
     pub fn of(config: &Config) -> Self {
         Self {
             election: format!("{}/{}", config.election.namespace, config.election.name),
+            store: config.lock.record_store().map(|store| store.lock.to_owned()),
             lock_key: config.lock.name().to_owned(),
             identity: config.election.identity.as_str().to_owned(),
             epoch: config.election.epoch.0,
@@ -170,6 +173,7 @@ impl StateDir {
             boot: fs::read_to_string(BOOT_ID).map_err(StateDirError::NoBootId)?.trim().to_owned(),
             lock: lock.id().map_err(no_locks)?,
             election: settings.election,
+            store: settings.store,
             lock_key: settings.lock_key,
             identity: settings.identity,
             epoch: settings.epoch,

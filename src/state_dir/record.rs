@@ -14,6 +14,8 @@ use crate::election::{
 const VERSION_OF_ETCD: u32 = 1;
 /// The format for a lock on a Lease object. A program that knows only etcd refuses to read it.
 const VERSION_OF_LEASE: u32 = 2;
+/// The format for a record in another store, which it names. Earlier programs would take it for a Lease.
+const VERSION_OF_RECORD: u32 = 3;
 
 /// Which sidecar wrote the state, in which boot and in which folder. The next process uses the state only if all of
 /// this is the same.
@@ -25,7 +27,9 @@ pub struct StateOrigin {
     pub lock: FileId,
     /// `<namespace>/<election>`
     pub election: String,
-    /// The key in etcd, or the name of the Lease.
+    /// `--lock`, unless the lock is in etcd or is a Lease.
+    pub store: Option<String>,
+    /// The key in etcd, the name of the Lease, or the place of the record.
     pub lock_key: String,
     /// `--identity`
     pub identity: String,
@@ -52,6 +56,8 @@ struct File {
     lock_device: u64,
     lock_inode: u64,
     election: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    store: Option<String>,
     lock_key: String,
     identity: String,
     epoch: u64,
@@ -69,7 +75,7 @@ struct File {
 #[serde(untagged)]
 enum HeldInFile {
     Etcd { cluster: u64, lease: i64 },
-    Lease { uid: String, holder: String, acquired_unix_ns: i64 },
+    Record { uid: String, holder: String, acquired_unix_ns: i64 },
 }
 
 /// The version. It is read first, because the other fields depend on it.
@@ -86,9 +92,10 @@ impl SavedTerm {
             Held::EtcdLease { cluster, lease } => {
                 (VERSION_OF_ETCD, HeldInFile::Etcd { cluster: cluster.0, lease: lease.0 })
             }
-            Held::LeaseObject { uid, holder, acquired } => {
+            Held::Record { uid, holder, acquired } => {
                 let (uid, holder) = (uid.0.as_ref().to_owned(), holder.as_str().to_owned());
-                (VERSION_OF_LEASE, HeldInFile::Lease { uid, holder, acquired_unix_ns: acquired.unix_nanos() })
+                let version = if origin.store.is_some() { VERSION_OF_RECORD } else { VERSION_OF_LEASE };
+                (version, HeldInFile::Record { uid, holder, acquired_unix_ns: acquired.unix_nanos() })
             }
         };
         let file = File {
@@ -97,6 +104,7 @@ impl SavedTerm {
             lock_device: origin.lock.device,
             lock_inode: origin.lock.inode,
             election: origin.election.clone(),
+            store: origin.store.clone(),
             lock_key: origin.lock_key.clone(),
             identity: origin.identity.clone(),
             epoch: origin.epoch,
@@ -118,9 +126,9 @@ impl SavedTerm {
     /// Why this program cannot have written it, as a clause.
     pub fn parse(bytes: &[u8]) -> Result<Self, String> {
         let Versioned { version } = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-        if !matches!(version, VERSION_OF_ETCD | VERSION_OF_LEASE) {
+        if !matches!(version, VERSION_OF_ETCD..=VERSION_OF_RECORD) {
             return Err(format!(
-                "its version is {version}, and this program supports {VERSION_OF_ETCD} and {VERSION_OF_LEASE}"
+                "its version is {version}, and this program supports {VERSION_OF_ETCD} to {VERSION_OF_RECORD}"
             ));
         }
         let file: File = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
@@ -129,15 +137,20 @@ impl SavedTerm {
             (VERSION_OF_ETCD, HeldInFile::Etcd { cluster, lease }) if lease > 0 => {
                 Held::EtcdLease { cluster: ClusterId(cluster), lease: LeaseId(lease) }
             }
-            (VERSION_OF_LEASE, HeldInFile::Lease { uid, holder, acquired_unix_ns }) => Held::LeaseObject {
-                uid: Uid(uid.into()),
-                holder: Holder::new(&holder),
-                acquired: WallTime::from_unix_nanos(acquired_unix_ns),
-            },
-            (_, HeldInFile::Etcd { .. } | HeldInFile::Lease { .. }) => {
+            (VERSION_OF_LEASE | VERSION_OF_RECORD, HeldInFile::Record { uid, holder, acquired_unix_ns }) => {
+                Held::Record {
+                    uid: Uid(uid.into()),
+                    holder: Holder::new(&holder),
+                    acquired: WallTime::from_unix_nanos(acquired_unix_ns),
+                }
+            }
+            (_, HeldInFile::Etcd { .. } | HeldInFile::Record { .. }) => {
                 return Err("it does not say which lease was held".to_owned());
             }
         };
+        if file.store.is_some() != (version == VERSION_OF_RECORD) {
+            return Err("it does not say which store held the lock".to_owned());
+        }
         if file.term <= 0 {
             return Err("its term is not a positive number".to_owned());
         }
@@ -158,6 +171,7 @@ impl SavedTerm {
                 boot: file.boot,
                 lock,
                 election: file.election,
+                store: file.store,
                 lock_key: file.lock_key,
                 identity: file.identity,
                 epoch: file.epoch,

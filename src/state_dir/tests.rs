@@ -16,6 +16,7 @@ const VALIDITY: Duration = Duration::from_secs(1);
 fn settings() -> SidecarSettings {
     SidecarSettings {
         election: "default/web".into(),
+        store: None,
         lock_key: "/bellwether/default/web".into(),
         identity: "web-0".into(),
         epoch: 2,
@@ -117,11 +118,12 @@ async fn a_lease_that_has_expired_is_stale() {
 #[tokio::test]
 async fn a_state_with_another_origin_is_foreign() {
     type Change = fn(&mut StateOrigin);
-    let changes: [(Change, Difference); 7] = [
+    let changes: [(Change, Difference); 8] = [
         (|origin| origin.boot = "another".into(), Difference::Boot),
         (|origin| origin.lock.inode += 1, Difference::LockFile),
         (|origin| origin.lock.device += 1, Difference::LockFile),
         (|origin| origin.election = "default/api".into(), Difference::Election),
+        (|origin| origin.store = Some("file".into()), Difference::Store),
         (|origin| origin.lock_key = "/other".into(), Difference::LockKey),
         (|origin| origin.identity = "web-1".into(), Difference::Identity),
         (|origin| origin.epoch = 3, Difference::Epoch),

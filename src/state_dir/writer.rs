@@ -175,6 +175,7 @@ mod tests {
                 boot: "boot".into(),
                 lock: FileId { device: 1, inode: 2 },
                 election: "default/web".into(),
+                store: None,
                 lock_key: "/web".into(),
                 identity: "web-0".into(),
                 epoch: 0,

@@ -110,16 +110,17 @@ impl Work {
         }
         let election = &config.election;
         let name_of_lock = match &config.lock {
-            LockConfig::Etcd { key, .. } => ("BELLWETHER_LOCK_KEY", key.as_str().to_owned()),
-            LockConfig::Lease(lease) => ("BELLWETHER_LEASE_NAME", lease.name.clone()),
+            LockConfig::Etcd { key, .. } => Some(("BELLWETHER_LOCK_KEY", key.as_str().to_owned())),
+            LockConfig::Lease(lease) => Some(("BELLWETHER_LEASE_NAME", lease.name.clone())),
+            LockConfig::Record(_) => None,
         };
-        let environment = vec![
+        let mut environment = vec![
             ("BELLWETHER_EPOCH", election.epoch.0.to_string()),
-            name_of_lock,
             ("BELLWETHER_ELECTION", election.name.clone()),
             ("BELLWETHER_NAMESPACE", election.namespace.clone()),
             ("BELLWETHER_IDENTITY", election.identity.as_str().to_owned()),
         ];
+        environment.extend(name_of_lock);
         Ok(Self {
             config: config.work.clone(),
             stop_time: config.timings.stop_time(),

@@ -6,8 +6,10 @@ mod tested_store;
 
 use anyhow::{Context as _, Result, ensure};
 use bellwether::config::{ApiServerAccess, LeaseConfig};
-use bellwether::election::{Holder, LeaseEffect, LeaseEvent, Revision, WatchId};
-use bellwether::kubernetes::{LeaseNews, Leases};
+use bellwether::election::{Event, Holder, RecordEffect, RecordEvent, Revision, WatchId};
+use bellwether::kubernetes::LeaseApi;
+use bellwether::record_store::Records;
+use bellwether::store::StoreOutput;
 use simulation::Control;
 use steps::{StoreHistory, StoreStep, steps};
 use support::kubernetes::ApiServer;
@@ -111,23 +113,24 @@ fn change(store: &mut impl TestedLeaseStore, memory: &mut StoreHistory, steps: &
 }
 
 /// Watches with the product's own adapter.
-fn watch(server: &ApiServer, real: &RealLeaseStore, from: Revision) -> Leases {
+fn watch(server: &ApiServer, real: &RealLeaseStore, from: Revision) -> Records {
     let file = bellwether::kubernetes::KubeconfigFile::open(&server.admin_kubeconfig());
     let api_server = ApiServerAccess::Kubeconfig(file.expect("the server's own kubeconfig is valid"));
-    let mut leases = Leases::new(&LeaseConfig { name: LEASE.into(), namespace: real.namespace.clone(), api_server });
-    leases.carry_out(LeaseEffect::Watch { watch: WATCH, from });
+    let config = LeaseConfig { name: LEASE.into(), namespace: real.namespace.clone(), api_server };
+    let mut leases = Records::new(Box::new(LeaseApi::new(&config)));
+    leases.carry_out(RecordEffect::Watch { watch: WATCH, from });
     leases
 }
 
 /// All events of the watch, up to this version.
-async fn heard(watch: &mut Leases, last: Revision) -> Result<Vec<LeaseEvent>> {
+async fn heard(watch: &mut Records, last: Revision) -> Result<Vec<RecordEvent>> {
     let mut heard = Vec::new();
-    while !matches!(heard.last(), Some(LeaseEvent::Changed { object, .. }) if object.version >= last) {
+    while !matches!(heard.last(), Some(RecordEvent::Changed { record: object, .. }) if object.version >= last) {
         let news = timeout(ANSWER_TIMEOUT, watch.next_news())
             .await
             .with_context(|| format!("timeout after these events: {heard:#?}"))??;
-        if let LeaseNews::Event(event) = news {
-            ensure!(!matches!(event, LeaseEvent::WatchEnded { .. }), "{event:?} after {heard:#?}");
+        if let StoreOutput::Event(Event::Record(event)) = news {
+            ensure!(!matches!(event, RecordEvent::WatchEnded { .. }), "{event:?} after {heard:#?}");
             heard.push(event);
         }
     }
@@ -135,15 +138,15 @@ async fn heard(watch: &mut Leases, last: Revision) -> Result<Vec<LeaseEvent>> {
 }
 
 /// Each event, and whether its version is higher than that of the one before.
-fn words(events: &[LeaseEvent], from: Revision) -> Vec<String> {
+fn words(events: &[RecordEvent], from: Revision) -> Vec<String> {
     let mut before = from;
-    let mut word = |event: &LeaseEvent| {
+    let mut word = |event: &RecordEvent| {
         let (what, version) = match event {
-            LeaseEvent::Changed { object, .. } => {
+            RecordEvent::Changed { record: object, .. } => {
                 (format!("held by {}", object.spec.holder.as_ref().map_or("nobody", Holder::as_str)), object.version)
             }
-            LeaseEvent::Deleted { at, .. } => ("deleted".into(), *at),
-            LeaseEvent::Answered { .. } | LeaseEvent::WatchEnded { .. } => (format!("{event:?}"), before),
+            RecordEvent::Deleted { at, .. } => ("deleted".into(), *at),
+            other => (format!("{other:?}"), before),
         };
         let order = if version > before { "later" } else { "not later" };
         before = version;

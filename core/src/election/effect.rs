@@ -7,8 +7,8 @@
 use super::etcd_lock::EtcdEffect;
 use super::ids::{Identity, OpId, Term};
 use super::instant::{Instant, Until};
-use super::lease_lock::LeaseEffect;
 use super::notice::Notice;
+use super::record_lock::RecordEffect;
 use super::settings::Memory;
 
 /// One thing that the driver must do.
@@ -16,8 +16,8 @@ use super::settings::Memory;
 pub enum Effect {
     /// Communicate with etcd.
     Etcd(EtcdEffect),
-    /// Read, write or watch the Lease object.
-    Lease(LeaseEffect),
+    /// Read, write or watch the shared record.
+    Record(RecordEffect),
     /// Report `Event::AnswersSettled` when every answer that was computed from an older view has been sent, and the
     /// validity of the last one (`valid_for_ms`) has expired.
     SettleAnswers(OpId),

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use super::etcd_lock::EtcdEvent;
 use super::ids::OpId;
-use super::lease_lock::LeaseEvent;
+use super::record_lock::RecordEvent;
 
 /// One thing that happened.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
     /// etcd answered, or the connection to it has changed.
     Etcd(EtcdEvent),
-    /// The API server answered, or the Lease object has changed.
-    Lease(LeaseEvent),
+    /// The store of the shared record answered, or the record has changed.
+    Record(RecordEvent),
     /// After `Effect::SettleAnswers`: every answer computed before it has been sent and has expired.
     AnswersSettled {
         /// The request's id.

@@ -18,7 +18,7 @@ macro_rules! number {
 }
 
 number!(
-    /// A revision of etcd's store, or a `resourceVersion` of Kubernetes. One number per write, for the whole store.
+    /// A revision of etcd's store, a `resourceVersion` of Kubernetes, or the version of a file or a row.
     Revision(i64)
 );
 number!(
@@ -112,7 +112,7 @@ impl PodRevision {
 pub struct Term {
     /// `--epoch` of the sidecar that reports this term.
     pub epoch: Epoch,
-    /// The `create_revision` of the lock key, or the version of the Lease object that the leader's claim replaced.
+    /// The `create_revision` of the lock key, or the version of the record at the leader's claim.
     pub token: Revision,
 }
 

@@ -7,20 +7,19 @@ use super::contract::{Directive, LockUpdate};
 use super::etcd_lock::{Alarms, EtcdLock};
 use super::event::Event;
 use super::instant::{Instant, Reading};
-use super::lease_lock::LeaseLock;
 use super::not_leading::NotLeading;
 use super::outbox::Outbox;
+use super::record_lock::RecordLock;
 use super::settings::{LockKind, Memory, Settings};
 use super::view::{CandidateView, EndpointView, KnownLeader, StoreContact};
 
 /// The lock of a candidate.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "there is one in a process")]
 pub(super) enum Lock {
     /// A key in etcd.
     Etcd(EtcdLock),
-    /// A Lease object of Kubernetes.
-    Lease(LeaseLock),
+    /// A shared record.
+    Record(RecordLock),
 }
 
 /// Evaluates the same expression for each kind of lock.
@@ -28,7 +27,7 @@ macro_rules! dispatch {
     ($lock:expr, $it:ident => $result:expr) => {
         match $lock {
             Lock::Etcd($it) => $result,
-            Lock::Lease($it) => $result,
+            Lock::Record($it) => $result,
         }
     };
 }
@@ -37,7 +36,7 @@ impl Lock {
     pub(super) fn new(settings: Arc<Settings>, directive: Directive, now: Reading, out: Outbox) -> Self {
         match settings.lock {
             LockKind::Etcd(_) => Self::Etcd(EtcdLock::new(settings, directive, now, out)),
-            LockKind::Lease => Self::Lease(LeaseLock::new(settings, directive, now, out)),
+            LockKind::Record(kind) => Self::Record(RecordLock::new(settings, kind, directive, now, out)),
         }
     }
 
@@ -50,8 +49,8 @@ impl Lock {
     pub(super) fn handle_event(&mut self, now: Reading, event: Event) {
         match (self, event) {
             (Self::Etcd(lock), Event::Etcd(event)) => lock.handle_event(now, event),
-            (Self::Lease(lock), Event::Lease(event)) => lock.handle_event(now, event),
-            (Self::Etcd(_) | Self::Lease(_), other) => unreachable!("{other:?} is not of this lock's store"),
+            (Self::Record(lock), Event::Record(event)) => lock.handle_event(now, event),
+            (Self::Etcd(_) | Self::Record(_), other) => unreachable!("{other:?} is not of this lock's store"),
         }
     }
 
@@ -130,24 +129,24 @@ impl Lock {
     pub(super) fn why_not_leading(&self, now: Reading) -> NotLeading {
         match self {
             Self::Etcd(lock) => lock.why_not_leading(),
-            Self::Lease(lock) => lock.why_not_leading(now),
+            Self::Record(lock) => lock.why_not_leading(now),
         }
     }
 
-    /// The known candidates. In etcd the oldest comes first, in a Lease the leader and then the standbys in the order
+    /// The known candidates. In etcd the oldest comes first, in a record the leader and then the standbys in the order
     /// of their claims.
     pub(super) fn candidates(&self) -> Vec<CandidateView> {
         match self {
             Self::Etcd(lock) => lock.candidates().to_vec(),
-            Self::Lease(lock) => lock.candidates(),
+            Self::Record(lock) => lock.candidates(),
         }
     }
 
-    /// The number of all candidates. `None` with a Lease, which does not list them all.
+    /// The number of all candidates. `None` with a record, which does not list them all.
     pub(super) const fn candidates_total(&self) -> Option<u64> {
         match self {
             Self::Etcd(lock) => Some(lock.candidates_total()),
-            Self::Lease(_) => None,
+            Self::Record(_) => None,
         }
     }
 
@@ -155,7 +154,7 @@ impl Lock {
     pub(super) fn endpoint_views(&self) -> Vec<EndpointView> {
         match self {
             Self::Etcd(lock) => lock.endpoint_views(),
-            Self::Lease(_) => Vec::new(),
+            Self::Record(_) => Vec::new(),
         }
     }
 
@@ -163,7 +162,7 @@ impl Lock {
     pub(super) fn alarms(&self) -> Alarms {
         match self {
             Self::Etcd(lock) => lock.alarms(),
-            Self::Lease(_) => Alarms::default(),
+            Self::Record(_) => Alarms::default(),
         }
     }
 }

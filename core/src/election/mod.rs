@@ -9,13 +9,13 @@ mod event;
 mod ids;
 mod instant;
 mod leadership;
-mod lease_lock;
 mod lock;
 mod named;
 mod not_leading;
 mod notice;
 mod outbox;
 mod random;
+mod record_lock;
 mod settings;
 mod timings;
 mod view;
@@ -35,14 +35,15 @@ pub use ids::{
     Term, WatchId,
 };
 pub use instant::{Instant, Reading, Until, WallTime};
-pub use lease_lock::{
-    Holder, LeaseAnswer, LeaseCall, LeaseEffect, LeaseError, LeaseErrorKind, LeaseEvent, LeaseNote, LeaseObject,
-    LeaseRequest, LeaseSpec, LeaseWrite, NotedStandby, NotedTerm, STANDBYS_MAX, Uid,
-};
 pub use named::Named;
 pub use not_leading::NotLeading;
 pub use notice::{ClaimResult, Notice, Reason, RenewalFailure};
 pub use random::Random;
+pub use record_lock::{
+    Holder, LeaseChange, NotedStandby, NotedTerm, RecordAnswer, RecordCall, RecordCreation, RecordEffect, RecordError,
+    RecordErrorKind, RecordEvent, RecordKind, RecordNote, RecordRequest, RecordSpec, RecordWrite, STANDBYS_MAX, Server,
+    SharedRecord, Uid,
+};
 pub use settings::{AppHealthCheck, Held, Inheritance, LockKind, Memory, Participation, Settings};
 pub use timings::{
     ETCD_ELECTION_SAFE_TTL, LEASE_TTL_MAX, LEASE_TTL_MIN, StopTime, TimingFault, Timings, TimingsRequest,

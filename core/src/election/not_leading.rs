@@ -66,6 +66,27 @@ pub enum NotLeading {
         /// How long this candidate waits, from when it learned of the deletion.
         wait: Duration,
     },
+    /// The folder or the database of the lock has not answered for longer than the attempt timeout. The last failure.
+    StoreUnreachable(Option<Arc<str>>),
+    /// The folder or the database of the lock refuses a request, with this message.
+    StoreRefuses(Arc<str>),
+    /// The file or the row was deleted while it had a holder, which may not know that yet.
+    RecordDeleted {
+        /// That holder.
+        holder: Identity,
+        /// How long this candidate waits, from when it learned of the deletion.
+        wait: Duration,
+    },
+    /// The database was restarted or has failed over, so the claim of a leader may have been lost.
+    ServerChanged {
+        /// How long this candidate waits, from the first answer of the new server.
+        wait: Duration,
+    },
+    /// It would have to lead for an earlier, shorter lease, and could not stop its work within that.
+    LeaseRaised {
+        /// That lease.
+        from: Duration,
+    },
 }
 
 impl NotLeading {
@@ -96,7 +117,12 @@ impl NotLeading {
             | Self::ApiServerUnreachable
             | Self::ApiServerRefuses(_)
             | Self::Coordinated
-            | Self::LeaseDeleted { .. } => false,
+            | Self::LeaseDeleted { .. }
+            | Self::StoreUnreachable(_)
+            | Self::StoreRefuses(_)
+            | Self::RecordDeleted { .. }
+            | Self::ServerChanged { .. }
+            | Self::LeaseRaised { .. } => false,
         }
     }
 
@@ -150,12 +176,28 @@ impl NotLeading {
             Self::Coordinated => {
                 "the Lease has a strategy, so the API server chooses its holder; use another --lease-name".into()
             }
-            Self::LeaseDeleted { holder, wait } => format!(
-                "the Lease was deleted while {holder} held it, and {holder} may still lead; it waits until {:.0} s after the deletion",
-                wait.as_secs_f64().ceil()
+            Self::LeaseDeleted { holder, wait } => deleted("the Lease", holder, *wait),
+            Self::StoreUnreachable(cause) => with_cause("the store of the lock does not answer", cause.as_deref()),
+            Self::StoreRefuses(words) => format!("the store of the lock cannot be used: {words}"),
+            Self::RecordDeleted { holder, wait } => deleted("the record of the lock", holder, *wait),
+            Self::ServerChanged { wait } => format!(
+                "a failover or a restart of the database may have lost the claim of a leader; it waits until {} s after this server's first answer",
+                wait.as_secs()
+            ),
+            Self::LeaseRaised { from } => format!(
+                "--lease-ttl was raised from {0}s, and a leader keeps to that lease for an hour; --stop-timeout does not fit into it: \
+                 lower --stop-timeout for that hour, or go back to --lease-ttl {0}s",
+                from.as_secs()
             ),
         }
     }
+}
+
+fn deleted(what: &str, holder: &Identity, wait: Duration) -> String {
+    let seconds = wait.as_secs_f64().ceil();
+    format!(
+        "{what} was deleted while {holder} held it, and {holder} may still lead; it waits until {seconds:.0} s after the deletion"
+    )
 }
 
 fn with_cause(sentence: &str, cause: Option<&str>) -> String {

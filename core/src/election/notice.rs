@@ -1,11 +1,13 @@
 //! What the core reports for the log and the metrics. `report.rs` and `metrics.rs` turn it into log lines and numbers.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use strum::{IntoStaticStr, VariantArray};
 
 use super::etcd_lock::{Alarms, CallErrorKind, Operation, WatchTarget};
 use super::ids::{ClusterId, EndpointId, Epoch, Identity, LeaseId, Revision, Term};
+use super::record_lock::RecordError;
 use super::view::PublicState;
 
 /// Something worth a log line, a metric, or both.
@@ -52,7 +54,13 @@ pub enum Notice {
     StoreSilent,
     /// The store answers again, after [`StoreSilent`](Self::StoreSilent).
     StoreBack,
-    /// This holder of a Lease learns of its renewals too late to lead, so it releases the lock.
+    /// A request for a record failed. The failures of a Lease are not reported here.
+    RecordFailed(RecordError),
+    /// The watch of such a record failed, for this reason. Until it works again, standbys read every second.
+    WatchFailed(Arc<str>),
+    /// Another server of the store answers, or the same one after a restart.
+    ServerChanged,
+    /// This holder of a record learns of its renewals too late to lead, so it releases the lock.
     RenewalsTooLate,
     /// This candidate's identity is already registered under another lease.
     IdentityTaken {
@@ -169,7 +177,7 @@ pub enum Reason {
     StreamEnded,
     /// The lease has expired or was revoked.
     LeaseLost,
-    /// The lock key was deleted, or the Lease object has no holder any more.
+    /// The lock key was deleted, or the record has no holder any more.
     LockDeleted,
     /// Another program wrote the lock.
     LockOverwritten,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::etcd_lock::EtcdKeys;
 use super::ids::{ClusterId, Epoch, Identity, LeaseId, Nonce, PodRevision, Term};
 use super::instant::{Instant, WallTime};
-use super::lease_lock::{Holder, Uid};
+use super::record_lock::{Holder, RecordKind, Uid};
 use super::timings::Timings;
 
 /// The settings of a candidate. They do not change while it runs.
@@ -66,8 +66,8 @@ impl Settings {
 pub enum LockKind {
     /// A key in etcd.
     Etcd(EtcdKeys),
-    /// A Lease object of Kubernetes.
-    Lease,
+    /// A shared record, in a store of this kind.
+    Record(RecordKind),
 }
 
 impl LockKind {
@@ -150,13 +150,13 @@ pub enum Held {
         /// The lease.
         lease: LeaseId,
     },
-    /// A Lease object of Kubernetes.
-    LeaseObject {
-        /// The object's uid.
+    /// A shared record.
+    Record {
+        /// The record's uid.
         uid: Uid,
         /// The holder that it names.
         holder: Holder,
-        /// Its `acquireTime`: when the lock was claimed.
+        /// When the lock was claimed.
         acquired: WallTime,
     },
 }

@@ -13,6 +13,8 @@ pub const LEASE_TTL_MAX: Duration = Duration::from_hours(1);
 pub const ETCD_ELECTION_SAFE_TTL: Duration = Duration::from_secs(8);
 /// The shortest keep-alive interval, attempt timeout and safety margin. Shorter ones cost more than they protect.
 const TIMING_MIN: Duration = Duration::from_millis(10);
+/// What a shortened lease must leave for a renewal and its two attempts: 200 ms each.
+const RENEWAL_TIME_MIN: Duration = Duration::from_millis(600);
 
 const LEASE_TTL_DEFAULT: Duration = Duration::from_secs(15);
 const ATTEMPT_TIMEOUT_DEFAULT_MAX: Duration = Duration::from_secs(3);
@@ -170,6 +172,17 @@ impl Timings {
         };
         let faults = timings.faults();
         if faults.is_empty() { Ok(timings) } else { Err(faults) }
+    }
+
+    /// The timings for a shorter lease. The time to stop the work stays the same, because the user has promised it to
+    /// the work. `None` if the rest is too short to renew in.
+    pub(super) fn shortened_to(self, lease_ttl: Duration) -> Option<Self> {
+        let in_proportion = self.safety_margin.mul_f64(lease_ttl.div_duration_f64(self.lease_ttl));
+        let safety_margin = in_proportion.max(self.safety_margin.min(SAFETY_MARGIN_DEFAULT_MIN));
+        let rest = lease_ttl.checked_sub(safety_margin + self.stop_time).filter(|rest| *rest >= RENEWAL_TIME_MIN)?;
+        let keepalive_interval = self.keepalive_interval.min(rest / 3);
+        let attempt_timeout = self.attempt_timeout.min(rest / 3);
+        Some(Self { lease_ttl, keepalive_interval, attempt_timeout, safety_margin, ..self })
     }
 
     fn faults(&self) -> Vec<TimingFault> {

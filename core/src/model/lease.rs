@@ -1,8 +1,8 @@
 //! The store behind all API servers: one object, and versions that count every write of any object.
 
 use crate::election::{
-    LeaseAnswer, LeaseCall, LeaseErrorKind, LeaseEvent, LeaseNote, LeaseObject, LeaseSpec, Random, Revision, Uid,
-    WatchId,
+    Random, RecordAnswer, RecordCall, RecordErrorKind, RecordEvent, RecordNote, RecordSpec, Revision, Server,
+    SharedRecord, Uid, WatchId,
 };
 
 /// Before each read or write of the object, fewer than this many writes of other objects are counted.
@@ -20,15 +20,15 @@ pub struct StoredChange {
     /// The version of the store.
     pub version: Revision,
     /// The object.
-    pub object: Option<LeaseObject>,
+    pub object: Option<SharedRecord>,
 }
 
 impl StoredChange {
     /// How a watch reports it.
-    pub fn into_event(self, watch: WatchId) -> LeaseEvent {
+    pub fn into_event(self, watch: WatchId) -> RecordEvent {
         match self.object {
-            Some(object) => LeaseEvent::Changed { watch, object },
-            None => LeaseEvent::Deleted { watch, at: self.version },
+            Some(object) => RecordEvent::Changed { watch, record: object },
+            None => RecordEvent::Deleted { watch, at: self.version },
         }
     }
 }
@@ -37,7 +37,7 @@ impl StoredChange {
 #[derive(Clone, Debug)]
 pub struct LeaseStore {
     version: i64,
-    object: Option<LeaseObject>,
+    object: Option<SharedRecord>,
     changes: Vec<StoredChange>,
     /// Versions below this one are not known any more.
     compacted: i64,
@@ -65,7 +65,7 @@ impl LeaseStore {
     }
 
     /// The object, if it exists.
-    pub const fn object(&self) -> Option<&LeaseObject> {
+    pub const fn object(&self) -> Option<&SharedRecord> {
         self.object.as_ref()
     }
 
@@ -78,35 +78,41 @@ impl LeaseStore {
     ///
     /// # Errors
     /// Why the call was not carried out.
-    pub fn call(&mut self, call: &LeaseCall) -> Result<LeaseAnswer, LeaseErrorKind> {
+    pub fn call(&mut self, call: &RecordCall) -> Result<RecordAnswer, RecordErrorKind> {
         match call {
-            LeaseCall::Read => {
+            RecordCall::Read => {
                 self.others_write();
-                Ok(LeaseAnswer::Read { object: self.object.clone(), at: self.version() })
+                Ok(RecordAnswer::Read { record: self.object.clone(), at: self.version(), server: Server::ONLY })
             }
-            LeaseCall::Create if self.object.is_some() => Err(LeaseErrorKind::Conflict),
-            LeaseCall::Create => Ok(LeaseAnswer::Written(self.create(LeaseSpec::default()))),
-            LeaseCall::Write(write) => {
+            RecordCall::Create(_) if self.object.is_some() => Err(RecordErrorKind::Conflict),
+            RecordCall::Create(_) => Ok(RecordAnswer::Written(self.create(RecordSpec::default()))),
+            RecordCall::Write(write) => {
                 let object = self.object.as_ref().filter(|object| object.uid == write.uid);
                 let object = object.filter(|object| !self.is_guarded || object.version == write.version);
-                let old = object.ok_or(LeaseErrorKind::Conflict)?;
-                let new = LeaseObject { spec: write.spec.clone(), note: write.note.clone(), ..old.clone() };
+                let old = object.ok_or(RecordErrorKind::Conflict)?;
+                let new = SharedRecord { spec: write.spec.clone(), note: write.note.clone(), ..old.clone() };
                 // An API server stores nothing if nothing changes, and the version stays the same.
-                Ok(LeaseAnswer::Written(if new == *old { new } else { self.put(new) }))
+                Ok(RecordAnswer::Written(if new == *old { new } else { self.put(new) }))
             }
         }
     }
 
     /// Creates the object with this spec. client-go names itself as the holder at once. The object must not exist yet.
-    pub fn create(&mut self, spec: LeaseSpec) -> LeaseObject {
+    pub fn create(&mut self, spec: RecordSpec) -> SharedRecord {
         assert!(self.object.is_none(), "a create must not replace an object");
         self.uids += 1;
         let uid = Uid(format!("uid-{}", self.uids).into());
-        self.put(LeaseObject { uid, version: Revision(0), spec, note: LeaseNote::default() })
+        self.put(SharedRecord {
+            uid,
+            version: Revision(0),
+            written_on: Server::ONLY,
+            spec,
+            note: RecordNote::default(),
+        })
     }
 
     /// Stores the object without a condition: for operators, and for writes whose condition holds.
-    pub fn put(&mut self, mut object: LeaseObject) -> LeaseObject {
+    pub fn put(&mut self, mut object: SharedRecord) -> SharedRecord {
         self.next_version();
         object.version = self.version();
         self.change(Some(object.clone()));
@@ -128,7 +134,7 @@ impl LeaseStore {
     }
 
     /// The events of a watch from this version on; `None` if the version is too old.
-    pub fn watch(&self, watch: WatchId, from: Revision) -> Option<Vec<LeaseEvent>> {
+    pub fn watch(&self, watch: WatchId, from: Revision) -> Option<Vec<RecordEvent>> {
         Some(self.changes_after(from)?.into_iter().map(|change| change.into_event(watch)).collect())
     }
 
@@ -148,10 +154,10 @@ impl LeaseStore {
     }
 
     /// The store is replaced by that of a younger cluster, in which a backup tool creates a copy of the object.
-    pub fn move_to_another_cluster(&mut self, object: LeaseObject) {
+    pub fn move_to_another_cluster(&mut self, object: SharedRecord) {
         self.restore(&StoredChange { version: Revision(self.version / 4), object: None }, false);
         self.uids += 1;
-        self.put(LeaseObject { uid: Uid(format!("uid-{}", self.uids).into()), ..object });
+        self.put(SharedRecord { uid: Uid(format!("uid-{}", self.uids).into()), ..object });
     }
 
     /// Other objects are written.
@@ -169,7 +175,7 @@ impl LeaseStore {
         }
     }
 
-    fn change(&mut self, object: Option<LeaseObject>) {
+    fn change(&mut self, object: Option<SharedRecord>) {
         self.object.clone_from(&object);
         self.changes.push(StoredChange { version: self.version(), object });
         if self.changes.len() > CHANGES_KEPT {

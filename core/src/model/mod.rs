@@ -6,9 +6,11 @@
 
 mod lease;
 mod queue;
+mod row;
 mod store;
 
 pub use lease::{LeaseStore, StoredChange};
+pub use row::RowStore;
 pub use store::EtcdStore;
 
 use crate::election::{Call, Identity, LeaseId, Revision};

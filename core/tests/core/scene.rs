@@ -330,7 +330,7 @@ impl CandidateTest {
                 Effect::StartWork { .. } | Effect::ExtendWork { .. } | Effect::StopWork { .. } => {
                     self.orders.push(effect);
                 }
-                Effect::Lease(effect) => unreachable!("the lock is in etcd, but {effect:?} is for a Lease"),
+                Effect::Record(effect) => unreachable!("the lock is in etcd, but {effect:?} is for a Lease"),
                 Effect::Remember(memory) => self.memory = Some(memory),
                 Effect::Forget => self.memory = None,
                 Effect::Tell(notice) => self.notices.push(notice),

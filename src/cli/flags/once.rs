@@ -52,7 +52,7 @@ pub struct OnceFlags {
     #[arg(long)]
     pub forget: bool,
 
-    /// Where to ask. api: a running sidecar. store: etcd or Kubernetes, with the flags below [default: store when
+    /// Where to ask. api: a running sidecar. store: the store of the lock, with the flags below [default: store when
     /// --etcd-endpoints or --lock is on the command line, else api]
     #[arg(long, value_name = "SOURCE", env = "BELLWETHER_FROM")]
     pub from: Option<String>,

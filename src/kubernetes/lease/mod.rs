@@ -2,54 +2,32 @@
 
 mod object;
 
-use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
 use k8s_openapi::api::coordination::v1::Lease as ApiLease;
 use kube::api::{ApiResource, DynamicObject, ListParams, PostParams, WatchEvent, WatchParams};
 use kube::{Api, Client, ResourceExt};
-use tokio::sync::{Mutex, mpsc};
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use super::KubernetesError;
 use super::access::ClientCache;
 use super::client::Clients;
 use super::fault::{ApiCode, ApiFault, ApiOperation};
 use super::report::KubernetesReport;
 use crate::config::LeaseConfig;
-use crate::election::{
-    LeaseAnswer, LeaseCall, LeaseEffect, LeaseError, LeaseErrorKind, LeaseEvent, LeaseRequest, Revision, WatchId,
-};
+use crate::election::{RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, Revision, Server, WatchId};
+use crate::record_store::{News, RecordAccess};
+use crate::store::StoreOutput;
 
 const OPERATION: ApiOperation = ApiOperation::Lease;
-/// How much news waits for the driver. The core awaits at most two requests and one watch, and each request sends at
-/// most two pieces of news.
-const NEWS_MAX: usize = 16;
 /// After how many seconds the API server ends a watch. The library allows less than five minutes. The core closes a
 /// watch that has stopped reporting.
 const WATCH_SECONDS: u32 = 290;
 
-/// What the adapter reports.
-#[derive(Debug)]
-pub enum LeaseNews {
-    /// For the core.
-    Event(LeaseEvent),
-    /// For the log and the metrics.
-    ApiServer(KubernetesReport),
-}
-
 /// Access to the Lease object.
-#[derive(Debug)]
-pub struct Leases {
-    lease_api: Arc<LeaseApi>,
-    tasks: JoinSet<()>,
-    watch: Option<(WatchId, AbortHandle)>,
-    news: mpsc::Sender<LeaseNews>,
-    inbox: mpsc::Receiver<LeaseNews>,
-}
-
-struct LeaseApi {
+pub struct LeaseApi {
     config: LeaseConfig,
     client_cache: Mutex<ClientCache>,
     /// The object as the API server last sent it. A write replaces the whole object, and must keep the fields that this
@@ -63,76 +41,39 @@ impl std::fmt::Debug for LeaseApi {
     }
 }
 
-impl Leases {
-    /// Creates the adapter. It sends nothing before the first request.
-    #[must_use]
-    pub fn new(config: &LeaseConfig) -> Self {
-        let (news, inbox) = mpsc::channel(NEWS_MAX);
-        let client_cache = Mutex::new(ClientCache::new(config.api_server.clone()));
-        let lease_api = Arc::new(LeaseApi { config: config.clone(), client_cache, last: std::sync::Mutex::new(None) });
-        Self { lease_api, tasks: JoinSet::new(), watch: None, news, inbox }
-    }
-
-    /// Carries out one effect of the core.
-    pub fn carry_out(&mut self, effect: LeaseEffect) {
-        match effect {
-            LeaseEffect::Request(request) => self.request(request),
-            LeaseEffect::Watch { watch, from } => self.watch(watch, from),
-            LeaseEffect::Unwatch(watch) => self.unwatch(watch),
-        }
-    }
-
-    fn request(&mut self, request: LeaseRequest) {
-        let (lease_api, news) = (Arc::clone(&self.lease_api), self.news.clone());
-        self.tasks.spawn(async move {
-            let LeaseRequest { id, timeout: most, call } = request;
+impl RecordAccess for LeaseApi {
+    fn call<'a>(
+        &'a self,
+        call: RecordCall,
+        most: Duration,
+        news: &'a News,
+    ) -> BoxFuture<'a, Result<RecordAnswer, RecordError>> {
+        Box::pin(async move {
             let late = || ApiFault::new(OPERATION, ApiCode::Timeout, format!("no answer within {most:?}"));
-            let result = timeout(most, lease_api.call(call)).await.unwrap_or_else(|_| Err(late()));
-            let result = lease_api.report(OPERATION, &news, result).await;
-            news.send(LeaseNews::Event(LeaseEvent::Answered { id, result })).await.ok();
-        });
+            let result = timeout(most, self.send(call)).await.unwrap_or_else(|_| Err(late()));
+            self.report(OPERATION, news, result).await
+        })
     }
 
-    fn watch(&mut self, watch: WatchId, from: Revision) {
-        let (lease_api, news) = (Arc::clone(&self.lease_api), self.news.clone());
-        let task = self.tasks.spawn(async move {
-            let ended = lease_api.watch(watch, from, &news).await;
-            let error = lease_api.report(ApiOperation::LeaseWatch, &news, ended).await.err();
-            news.send(LeaseNews::Event(LeaseEvent::WatchEnded { watch, error })).await.ok();
-        });
-        self.watch = Some((watch, task));
-    }
-
-    fn unwatch(&mut self, watch: WatchId) {
-        if let Some((_, task)) = self.watch.take_if(|(open, _)| *open == watch) {
-            task.abort();
-        }
-    }
-
-    /// The next thing that happened. Cancel-safe.
-    ///
-    /// # Errors
-    /// When a task has panicked: a bug.
-    pub async fn next_news(&mut self) -> Result<LeaseNews, KubernetesError> {
-        loop {
-            tokio::select! {
-                news = self.inbox.recv() => return Ok(news.expect("this end has a sender too")),
-                Some(ended) = self.tasks.join_next() => match ended {
-                    Err(error) if error.is_panic() => return Err(error.into()),
-                    Ok(()) | Err(_) => {}
-                },
-            }
-        }
+    fn watch<'a>(&'a self, watch: WatchId, from: Revision, news: &'a News) -> BoxFuture<'a, Result<(), RecordError>> {
+        Box::pin(async move { self.report(ApiOperation::LeaseWatch, news, self.follow(watch, from, news).await).await })
     }
 }
 
 impl LeaseApi {
-    async fn call(&self, call: LeaseCall) -> Result<LeaseAnswer, ApiFault> {
+    /// Connects to nothing before the first request.
+    #[must_use]
+    pub fn new(config: &LeaseConfig) -> Self {
+        let client_cache = Mutex::new(ClientCache::new(config.api_server.clone()));
+        Self { config: config.clone(), client_cache, last: std::sync::Mutex::new(None) }
+    }
+
+    async fn send(&self, call: RecordCall) -> Result<RecordAnswer, ApiFault> {
         let api = self.api(|clients| clients.calls).await?;
         let of_api = |error: kube::Error| ApiFault::of(OPERATION, &error);
         let params = PostParams::default();
         match call {
-            LeaseCall::Read => {
+            RecordCall::Read => {
                 let kept = self.last().as_ref().map(ResourceExt::resource_version);
                 // A list without a version is never older than the last write. It has the store's version even when the
                 // object does not exist.
@@ -140,10 +81,10 @@ impl LeaseApi {
                 let at = object::version(listed.metadata.resource_version.as_deref())?;
                 // The list is newer than what was known before it, also if a restore has lowered the object's version.
                 self.last().take_if(|last| Some(last.resource_version()) == kept);
-                let object = listed.items.into_iter().next().map(|object| self.keep_newest(object)).transpose()?;
-                Ok(LeaseAnswer::Read { object, at })
+                let record = listed.items.into_iter().next().map(|object| self.keep_newest(object)).transpose()?;
+                Ok(RecordAnswer::Read { record, at, server: Server::ONLY })
             }
-            LeaseCall::Create => {
+            RecordCall::Create(_) => {
                 let created = api.create(&params, &object::blank(&self.config.name)).await.map_err(of_api);
                 let created = created.map_err(|mut fault| {
                     // This call creates the object, so a 404 means that the namespace does not exist.
@@ -152,9 +93,9 @@ impl LeaseApi {
                     }
                     fault
                 })?;
-                self.keep_newest(created).map(LeaseAnswer::Written)
+                self.keep_newest(created).map(RecordAnswer::Written)
             }
-            LeaseCall::Write(write) => {
+            RecordCall::Write(write) => {
                 let last = self.last().clone();
                 let Some(object) = last.and_then(|last| object::with(last, &write)) else {
                     return Err(ApiFault::new(
@@ -164,13 +105,13 @@ impl LeaseApi {
                     ));
                 };
                 let written = api.replace(&self.config.name, &params, &object).await.map_err(of_api)?;
-                self.keep_newest(written).map(LeaseAnswer::Written)
+                self.keep_newest(written).map(RecordAnswer::Written)
             }
         }
     }
 
     /// Reports every change until the API server ends the watch.
-    async fn watch(&self, watch: WatchId, from: Revision, news: &mpsc::Sender<LeaseNews>) -> Result<(), ApiFault> {
+    async fn follow(&self, watch: WatchId, from: Revision, news: &News) -> Result<(), ApiFault> {
         let api = self.api(|clients| clients.watches).await?;
         let params = WatchParams::default().fields(&self.selector()).timeout(WATCH_SECONDS);
         let of_api = |error: kube::Error| ApiFault::of(OPERATION, &error);
@@ -178,10 +119,10 @@ impl LeaseApi {
         while let Some(change) = changes.next().await {
             let event = match change.map_err(of_api)? {
                 WatchEvent::Added(object) | WatchEvent::Modified(object) => {
-                    LeaseEvent::Changed { watch, object: self.keep_newest(object)? }
+                    RecordEvent::Changed { watch, record: self.keep_newest(object)? }
                 }
                 WatchEvent::Deleted(object) => {
-                    LeaseEvent::Deleted { watch, at: object::version(object.metadata.resource_version.as_deref())? }
+                    RecordEvent::Deleted { watch, at: object::version(object.metadata.resource_version.as_deref())? }
                 }
                 WatchEvent::Bookmark(_) => continue,
                 // Usually the version is too old: the API server does not have the changes since then any more.
@@ -189,13 +130,13 @@ impl LeaseApi {
                     return Err(ApiFault::new(OPERATION, ApiCode::Other, status.message));
                 }
             };
-            news.send(LeaseNews::Event(event)).await.ok();
+            news.tell(event).await;
         }
         Ok(())
     }
 
     /// Keeps the object for the next write, if it is the newest.
-    fn keep_newest(&self, object: DynamicObject) -> Result<crate::election::LeaseObject, ApiFault> {
+    fn keep_newest(&self, object: DynamicObject) -> Result<crate::election::SharedRecord, ApiFault> {
         let read = object::read(&object)?;
         let mut last = self.last();
         let known = last.as_ref().and_then(|last| object::version(last.metadata.resource_version.as_deref()).ok());
@@ -223,12 +164,12 @@ impl LeaseApi {
     async fn report<T>(
         &self,
         operation: ApiOperation,
-        news: &mpsc::Sender<LeaseNews>,
+        news: &News,
         result: Result<T, ApiFault>,
-    ) -> Result<T, LeaseError> {
+    ) -> Result<T, RecordError> {
         let mut fault = match result {
             Ok(answer) => {
-                news.send(LeaseNews::ApiServer(KubernetesReport::Recovered(operation))).await.ok();
+                news.send(StoreOutput::ApiServer(KubernetesReport::Recovered(operation))).await;
                 return Ok(answer);
             }
             Err(fault) => fault,
@@ -236,17 +177,17 @@ impl LeaseApi {
         fault.operation = operation;
         self.client_cache.lock().await.drop_failed_clients(&fault);
         let kind = match fault.code {
-            ApiCode::Conflict => LeaseErrorKind::Conflict,
-            ApiCode::NotFound => LeaseErrorKind::NotFound,
-            ApiCode::Throttled => LeaseErrorKind::Throttled,
+            ApiCode::Conflict => RecordErrorKind::Conflict,
+            ApiCode::NotFound => RecordErrorKind::NotFound,
+            ApiCode::Throttled => RecordErrorKind::Throttled,
             ApiCode::Unauthorized | ApiCode::Forbidden | ApiCode::Rejected | ApiCode::Unusable => {
-                LeaseErrorKind::Refused
+                RecordErrorKind::Refused
             }
-            ApiCode::Timeout | ApiCode::Unavailable | ApiCode::Other => LeaseErrorKind::Unknown,
+            ApiCode::Timeout | ApiCode::Unavailable | ApiCode::Other => RecordErrorKind::Unknown,
         };
-        let error = LeaseError { kind, message: fault.message.as_str().into(), retry_after: fault.retry_after };
-        if !matches!(kind, LeaseErrorKind::Conflict | LeaseErrorKind::NotFound) {
-            news.send(LeaseNews::ApiServer(KubernetesReport::Failed(fault))).await.ok();
+        let error = RecordError { kind, message: fault.message.as_str().into(), retry_after: fault.retry_after };
+        if !matches!(kind, RecordErrorKind::Conflict | RecordErrorKind::NotFound) {
+            news.send(StoreOutput::ApiServer(KubernetesReport::Failed(fault))).await;
         }
         Err(error)
     }

@@ -10,12 +10,14 @@ use serde_json::{Value, json};
 
 use super::OPERATION;
 use crate::election::{
-    Epoch, Holder, Identity, LeaseNote, LeaseObject, LeaseSpec, LeaseWrite, NotedStandby, NotedTerm, PodRevision,
-    Revision, STANDBYS_MAX, Uid, WallTime,
+    Epoch, Holder, Identity, NotedStandby, NotedTerm, PodRevision, RecordNote, RecordSpec, RecordWrite, Revision,
+    STANDBYS_MAX, Server, SharedRecord, Uid, WallTime,
 };
 use crate::kubernetes::fault::{ApiCode, ApiFault};
 use crate::timestamps::timestamp;
 
+/// The annotation with the note, as JSON.
+const NOTE_KEY: &str = "bellwether.dev/election";
 /// The version of the annotation's format. Raise it when older programs would misread the new format.
 const VERSION: u32 = 1;
 
@@ -79,15 +81,16 @@ fn refused(message: String) -> ApiFault {
 }
 
 /// Reads what the election needs from an object.
-pub(super) fn read(object: &DynamicObject) -> Result<LeaseObject, ApiFault> {
+pub(super) fn read(object: &DynamicObject) -> Result<SharedRecord, ApiFault> {
     let unreadable = |error: serde_json::Error| refused(format!("the Lease cannot be read: {error}"));
     let spec = object.data.get("spec").filter(|spec| !spec.is_null()).cloned().unwrap_or_else(|| json!({}));
     let spec: SpecJson = serde_json::from_value(spec).map_err(unreadable)?;
-    let note = object.metadata.annotations.as_ref().and_then(|all| all.get(LeaseNote::KEY));
-    Ok(LeaseObject {
+    let note = object.metadata.annotations.as_ref().and_then(|all| all.get(NOTE_KEY));
+    Ok(SharedRecord {
         uid: Uid(object.metadata.uid.as_deref().unwrap_or_default().into()),
         version: version(object.metadata.resource_version.as_deref())?,
-        spec: LeaseSpec {
+        written_on: Server::ONLY,
+        spec: RecordSpec {
             holder: spec.holder_identity.filter(|holder| !holder.is_empty()).map(|holder| Holder::new(&holder)),
             duration: spec.lease_duration_seconds.map(|seconds| Duration::from_secs(seconds.into())),
             acquired: spec.acquire_time.map(wall_time),
@@ -95,15 +98,15 @@ pub(super) fn read(object: &DynamicObject) -> Result<LeaseObject, ApiFault> {
             transitions: spec.lease_transitions.unwrap_or_default(),
             is_coordinated: spec.strategy.is_some_and(|strategy| !strategy.is_empty()),
         },
-        note: note.map_or_else(LeaseNote::default, |text| read_note(text)),
+        note: note.map_or_else(RecordNote::default, |text| read_note(text)),
     })
 }
 
 /// Reads the annotation. Text that cannot be read comes from another program and counts as empty.
-fn read_note(text: &str) -> LeaseNote {
-    let Ok(note) = serde_json::from_str::<NoteJson>(text) else { return LeaseNote::default() };
+fn read_note(text: &str) -> RecordNote {
+    let Ok(note) = serde_json::from_str::<NoteJson>(text) else { return RecordNote::default() };
     if note.version != VERSION {
-        return LeaseNote::default();
+        return RecordNote::default();
     }
     let standbys = note.standbys.into_iter().take(STANDBYS_MAX).map(|standby| NotedStandby {
         identity: Identity::new(&standby.identity),
@@ -113,11 +116,12 @@ fn read_note(text: &str) -> LeaseNote {
         holder: Holder::new(&term.holder),
         epoch: Epoch(term.epoch),
         token: Revision(term.term),
+        answer_validity: None,
     });
-    LeaseNote { term, standbys: standbys.collect() }
+    RecordNote { term, standbys: standbys.collect(), lease_change: None }
 }
 
-fn write_note(note: &LeaseNote) -> String {
+fn write_note(note: &RecordNote) -> String {
     let standby = |standby: &NotedStandby| StandbyJson {
         identity: standby.identity.as_str().to_owned(),
         pod_revision: standby.pod_revision.as_ref().map(|revision| revision.as_str().to_owned()),
@@ -132,15 +136,15 @@ fn write_note(note: &LeaseNote) -> String {
 }
 
 /// The object with the new values. All other fields stay as they are. `None` when this is not the version to replace.
-pub(super) fn with(mut object: DynamicObject, write: &LeaseWrite) -> Option<DynamicObject> {
+pub(super) fn with(mut object: DynamicObject, write: &RecordWrite) -> Option<DynamicObject> {
     let is_same = object.metadata.uid.as_deref() == Some(&write.uid.0)
         && version(object.metadata.resource_version.as_deref()).ok() == Some(write.version);
     if !is_same {
         return None;
     }
     let annotations = object.metadata.annotations.get_or_insert_default();
-    annotations.insert(LeaseNote::KEY.to_owned(), write_note(&write.note));
-    let LeaseSpec { holder, duration, acquired, renewed, transitions, is_coordinated: _ } = &write.spec;
+    annotations.insert(NOTE_KEY.to_owned(), write_note(&write.note));
+    let RecordSpec { holder, duration, acquired, renewed, transitions, is_coordinated: _ } = &write.spec;
     let spec = object.data.as_object_mut()?.entry("spec").or_insert_with(|| json!({}));
     if spec.is_null() {
         *spec = json!({});
@@ -185,8 +189,8 @@ mod tests {
         .expect("the JSON is a valid Lease")
     }
 
-    fn write_of(read: &LeaseObject) -> LeaseWrite {
-        LeaseWrite { uid: read.uid.clone(), version: read.version, spec: read.spec.clone(), note: read.note.clone() }
+    fn write_of(read: &SharedRecord) -> RecordWrite {
+        RecordWrite::over(read, Server::ONLY)
     }
 
     #[test]
@@ -195,12 +199,13 @@ mod tests {
         assert_eq!(before.spec.duration, Some(Duration::from_secs(15)));
         assert_eq!(before.spec.renewed.map(|at| at.unix_nanos() % 1_000_000_000), Some(123_456_000));
         let holder = Holder::new("web-1_00000000000000ab");
-        let term = NotedTerm { holder: holder.clone(), epoch: Epoch(2), token: Revision(48_213) };
+        let term =
+            NotedTerm { holder: holder.clone(), epoch: Epoch(2), token: Revision(48_213), answer_validity: None };
         let standby =
             NotedStandby { identity: Identity::new("web-2"), pod_revision: Some(PodRevision::new("6c5b9d4f8d")) };
-        let write = LeaseWrite {
-            spec: LeaseSpec { holder: Some(holder), transitions: 4, ..before.spec.clone() },
-            note: LeaseNote { term: Some(term), standbys: vec![standby] },
+        let write = RecordWrite {
+            spec: RecordSpec { holder: Some(holder), transitions: 4, ..before.spec.clone() },
+            note: RecordNote { term: Some(term), standbys: vec![standby], lease_change: None },
             ..write_of(&before)
         };
         let written = with(object(), &write).expect("the version has not changed");
@@ -213,7 +218,7 @@ mod tests {
     #[test]
     fn a_released_object_has_an_empty_holder_and_not_none() {
         let before = read(&object()).expect("the Lease can be read");
-        let write = LeaseWrite { spec: LeaseSpec { holder: None, ..before.spec.clone() }, ..write_of(&before) };
+        let write = RecordWrite { spec: RecordSpec { holder: None, ..before.spec.clone() }, ..write_of(&before) };
         let written = with(object(), &write).expect("the version has not changed");
         assert_eq!(written.data["spec"]["holderIdentity"], "");
         assert_eq!(read(&written).expect("the Lease can be read").spec.holder, None);
@@ -222,8 +227,8 @@ mod tests {
     #[test]
     fn another_version_or_object_is_not_replaced() {
         let before = read(&object()).expect("the Lease can be read");
-        assert!(with(object(), &LeaseWrite { version: Revision(48_212), ..write_of(&before) }).is_none());
-        assert!(with(object(), &LeaseWrite { uid: Uid("8b".into()), ..write_of(&before) }).is_none());
+        assert!(with(object(), &RecordWrite { version: Revision(48_212), ..write_of(&before) }).is_none());
+        assert!(with(object(), &RecordWrite { uid: Uid("8b".into()), ..write_of(&before) }).is_none());
     }
 
     #[test]
@@ -249,7 +254,7 @@ mod tests {
         for text in
             ["", "web-0", r#"{"version": 2, "standbys": [{"identity": "web-1"}]}"#, r#"{"version": 1, "term": 3}"#]
         {
-            assert_eq!(read_note(text), LeaseNote::default(), "{text}");
+            assert_eq!(read_note(text), RecordNote::default(), "{text}");
         }
     }
 }

@@ -1,8 +1,11 @@
 //! Steps that follow from a seed, and the answers to them.
 
+use std::time::Duration;
+
 use anyhow::{Result, bail};
 use bellwether::election::{
-    Holder, LeaseAnswer, LeaseCall, LeaseErrorKind, LeaseNote, LeaseObject, LeaseSpec, LeaseWrite, Revision, Uid,
+    Holder, RecordAnswer, RecordCall, RecordCreation, RecordErrorKind, RecordNote, RecordSpec, RecordWrite, Revision,
+    Server, SharedRecord, Uid,
 };
 use support::Random;
 
@@ -41,8 +44,8 @@ pub fn steps(seed: u64, count: usize) -> Vec<StoreStep> {
 
 /// What one store has shown so far.
 pub struct StoreHistory {
-    shown: Vec<LeaseObject>,
-    pub now: Option<LeaseObject>,
+    shown: Vec<SharedRecord>,
+    pub now: Option<SharedRecord>,
     /// The store's version at the last read.
     at: Revision,
 }
@@ -55,7 +58,13 @@ impl StoreHistory {
     /// Plays one step. Returns the answer and the state afterwards, without the details that always differ.
     pub fn play(&mut self, store: &mut impl TestedLeaseStore, step: StoreStep) -> Result<String> {
         let (what, said) = match step {
-            StoreStep::Create => ("create", Some(store.call(&LeaseCall::Create)?)),
+            StoreStep::Create => (
+                "create",
+                Some(
+                    store
+                        .call(&RecordCall::Create(RecordCreation { server: Server::ONLY, duration: Duration::ZERO }))?,
+                ),
+            ),
             StoreStep::Delete => {
                 store.delete()?;
                 ("delete", None)
@@ -66,7 +75,7 @@ impl StoreHistory {
             }
             StoreStep::Write { .. } | StoreStep::WriteTheSame | StoreStep::WriteWithAWrongUid => {
                 let Some(write) = self.write(step) else { return Ok("nothing to write yet".into()) };
-                (self.kind_of(&write), Some(store.call(&LeaseCall::Write(write))?))
+                (self.kind_of(&write), Some(store.call(&RecordCall::Write(Box::new(write)))?))
             }
         };
         let said = said.map_or_else(|| Ok("done".into()), |said| self.outcome(said))?;
@@ -74,18 +83,18 @@ impl StoreHistory {
         Ok(format!("{what}: {said}; {}", self.look(store, counts)?))
     }
 
-    fn write(&self, step: StoreStep) -> Option<LeaseWrite> {
+    fn write(&self, step: StoreStep) -> Option<RecordWrite> {
         let back = if let StoreStep::Write { back, .. } = step { back } else { 0 };
-        let LeaseObject { uid, version, spec, .. } = self.shown.iter().rev().nth(back)?.clone();
+        let SharedRecord { uid, version, spec, .. } = self.shown.iter().rev().nth(back)?.clone();
         let (uid, spec) = match step {
             StoreStep::Write { holder, .. } => (uid, held_by(&format!("web-{holder}"))),
             StoreStep::WriteWithAWrongUid => (Uid("00000000-0000-4000-8000-000000000000".into()), held_by("nobody")),
             StoreStep::WriteTheSame | StoreStep::Create | StoreStep::Delete | StoreStep::WriteAnother => (uid, spec),
         };
-        Some(LeaseWrite { uid, version, spec, note: LeaseNote::default() })
+        Some(RecordWrite { uid, version, server: Server::ONLY, begins_term: false, spec, note: RecordNote::default() })
     }
 
-    fn kind_of(&self, write: &LeaseWrite) -> &'static str {
+    fn kind_of(&self, write: &RecordWrite) -> &'static str {
         match &self.now {
             None => "write to a deleted object",
             Some(now) if now.uid != write.uid => "write to another object",
@@ -97,21 +106,23 @@ impl StoreHistory {
 
     fn outcome(&mut self, said: CallResult) -> Result<String> {
         Ok(match said {
-            Ok(LeaseAnswer::Written(object)) => {
+            Ok(RecordAnswer::Written(object)) => {
                 let words = format!("written, {}", self.words(Some(&object)));
                 self.shown.push(object);
                 words
             }
-            Ok(answer @ LeaseAnswer::Read { .. }) => bail!("not an answer to a write: {answer:?}"),
-            Err(LeaseErrorKind::Conflict) => "conflict".into(),
-            Err(LeaseErrorKind::NotFound) => "not found".into(),
+            Ok(answer @ RecordAnswer::Read { .. }) => bail!("not an answer to a write: {answer:?}"),
+            Err(RecordErrorKind::Conflict) => "conflict".into(),
+            Err(RecordErrorKind::NotFound) => "not found".into(),
             Err(kind) => bail!("{kind:?}"),
         })
     }
 
     /// Reads the current state. The store's version must never fall, and with `counts` it must have grown.
     fn look(&mut self, store: &mut impl TestedLeaseStore, counts: bool) -> Result<String> {
-        let Ok(LeaseAnswer::Read { object, at }) = store.call(&LeaseCall::Read)? else { bail!("the read failed") };
+        let Ok(RecordAnswer::Read { record: object, at, .. }) = store.call(&RecordCall::Read)? else {
+            bail!("the read failed")
+        };
         let now = self.words(object.as_ref());
         let newest = object.as_ref().map_or(self.at, |object| object.version);
         let is_right = at >= self.at.max(newest) && (at > self.at || !counts);
@@ -120,8 +131,8 @@ impl StoreHistory {
     }
 
     /// Describes an object, compared with the object at the last read.
-    fn words(&self, object: Option<&LeaseObject>) -> String {
-        let Some(LeaseObject { uid, version, spec, .. }) = object else { return "nothing".into() };
+    fn words(&self, object: Option<&SharedRecord>) -> String {
+        let Some(SharedRecord { uid, version, spec, .. }) = object else { return "nothing".into() };
         let age = match &self.now {
             Some(now) if now.uid == *uid && now.version == *version => "as it was",
             _ if *version > self.at => "newer than all before",
@@ -131,6 +142,6 @@ impl StoreHistory {
     }
 }
 
-fn held_by(holder: &str) -> LeaseSpec {
-    LeaseSpec { holder: Some(Holder::new(holder)), ..LeaseSpec::default() }
+fn held_by(holder: &str) -> RecordSpec {
+    RecordSpec { holder: Some(Holder::new(holder)), ..RecordSpec::default() }
 }

@@ -2,7 +2,8 @@
 
 use anyhow::{Context as _, Result, bail};
 use bellwether::election::{
-    Holder, LeaseAnswer, LeaseCall, LeaseErrorKind, LeaseNote, LeaseObject, LeaseSpec, Random, Revision, Uid,
+    Holder, Random, RecordAnswer, RecordCall, RecordErrorKind, RecordNote, RecordSpec, Revision, Server, SharedRecord,
+    Uid,
 };
 use bellwether_core::model::LeaseStore;
 use serde_json::{Value, json};
@@ -12,10 +13,10 @@ use support::kubernetes::{ApiAnswer, ApiClient, ApiServer, PodSecurity};
 pub const LEASE: &str = "web";
 
 /// The result of a call.
-pub type CallResult = Result<LeaseAnswer, LeaseErrorKind>;
+pub type CallResult = Result<RecordAnswer, RecordErrorKind>;
 
 pub trait TestedLeaseStore {
-    fn call(&mut self, call: &LeaseCall) -> Result<CallResult>;
+    fn call(&mut self, call: &RecordCall) -> Result<CallResult>;
 
     /// An operator deletes the object, whatever its state is.
     fn delete(&mut self) -> Result<()>;
@@ -32,7 +33,7 @@ impl ModelLeaseStore {
 }
 
 impl TestedLeaseStore for ModelLeaseStore {
-    fn call(&mut self, call: &LeaseCall) -> Result<CallResult> {
+    fn call(&mut self, call: &RecordCall) -> Result<CallResult> {
         Ok(self.0.call(call))
     }
 
@@ -43,8 +44,8 @@ impl TestedLeaseStore for ModelLeaseStore {
 
     fn write_another(&mut self) -> Result<()> {
         // The model counts writes of other objects now and then, between two reads.
-        let before = self.0.call(&LeaseCall::Read);
-        while self.0.call(&LeaseCall::Read) == before {}
+        let before = self.0.call(&RecordCall::Read);
+        while self.0.call(&RecordCall::Read) == before {}
         Ok(())
     }
 }
@@ -68,23 +69,23 @@ impl RealLeaseStore {
         format!("/apis/coordination.k8s.io/v1/namespaces/{}/leases", self.namespace)
     }
 
-    fn read(&self) -> Result<LeaseAnswer> {
+    fn read(&self) -> Result<RecordAnswer> {
         let list = self.admin.get(&format!("{}?fieldSelector=metadata.name%3D{LEASE}", self.leases()))?.ok()?;
         let items = list["items"].as_array().context("the list has no items")?;
         let object = items.first().map(object).transpose()?;
-        Ok(LeaseAnswer::Read { object, at: version(&list)? })
+        Ok(RecordAnswer::Read { record: object, at: version(&list)?, server: Server::ONLY })
     }
 }
 
 impl TestedLeaseStore for RealLeaseStore {
-    fn call(&mut self, call: &LeaseCall) -> Result<CallResult> {
+    fn call(&mut self, call: &RecordCall) -> Result<CallResult> {
         let answer = match call {
-            LeaseCall::Read => return Ok(Ok(self.read()?)),
-            LeaseCall::Create => {
+            RecordCall::Read => return Ok(Ok(self.read()?)),
+            RecordCall::Create(_) => {
                 let blank = json!({"metadata": {"name": LEASE}, "spec": {"holderIdentity": ""}});
                 self.admin.post(&self.leases(), &blank)?
             }
-            LeaseCall::Write(write) => {
+            RecordCall::Write(write) => {
                 let holder = write.spec.holder.as_ref().map_or("", Holder::as_str);
                 let metadata =
                     json!({"name": LEASE, "uid": &*write.uid.0, "resourceVersion": write.version.0.to_string()});
@@ -113,18 +114,18 @@ impl TestedLeaseStore for RealLeaseStore {
 
 fn said(answer: &ApiAnswer) -> Result<CallResult> {
     Ok(match answer.status {
-        200 | 201 => Ok(LeaseAnswer::Written(object(&answer.body)?)),
-        404 => Err(LeaseErrorKind::NotFound),
-        409 => Err(LeaseErrorKind::Conflict),
+        200 | 201 => Ok(RecordAnswer::Written(object(&answer.body)?)),
+        404 => Err(RecordErrorKind::NotFound),
+        409 => Err(RecordErrorKind::Conflict),
         _ => bail!("{answer}"),
     })
 }
 
-fn object(body: &Value) -> Result<LeaseObject> {
+fn object(body: &Value) -> Result<SharedRecord> {
     let holder = body["spec"]["holderIdentity"].as_str().filter(|holder| !holder.is_empty());
     let uid = Uid(body["metadata"]["uid"].as_str().context("the object has no uid")?.into());
-    let spec = LeaseSpec { holder: holder.map(Holder::new), ..LeaseSpec::default() };
-    Ok(LeaseObject { uid, version: version(body)?, spec, note: LeaseNote::default() })
+    let spec = RecordSpec { holder: holder.map(Holder::new), ..RecordSpec::default() };
+    Ok(SharedRecord { uid, version: version(body)?, written_on: Server::ONLY, spec, note: RecordNote::default() })
 }
 
 fn version(body: &Value) -> Result<Revision> {

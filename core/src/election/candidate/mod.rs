@@ -60,7 +60,7 @@ impl Candidate {
             Event::AppHealthCause(cause) => self.leadership.on_health_cause(cause),
             Event::AppExit => self.leadership.on_application_exit(),
             Event::ClientsGone => self.leadership.on_clients_gone(),
-            Event::Etcd(_) | Event::Lease(_) => self.lock.handle_event(now, event),
+            Event::Etcd(_) | Event::Record(_) => self.lock.handle_event(now, event),
         }
         self.exchange(now);
         self.turn(now);

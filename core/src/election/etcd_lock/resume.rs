@@ -65,7 +65,7 @@ impl EtcdLock {
         };
         let of_this_cluster = match memory.held {
             Held::EtcdLease { cluster: held_in, lease } => (held_in == cluster && !self.is_barred()).then_some(lease),
-            Held::LeaseObject { .. } => None,
+            Held::Record { .. } => None,
         };
         let Some(lease) = of_this_cluster else {
             self.inherited = Inherited::Nothing;

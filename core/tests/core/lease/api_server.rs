@@ -3,7 +3,7 @@
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use bellwether_core::election::{Holder, LeaseError, LeaseErrorKind, LeaseObject, LeaseSpec, Random, WallTime};
+use bellwether_core::election::{Holder, Random, RecordError, RecordErrorKind, RecordSpec, SharedRecord, WallTime};
 use bellwether_core::model::{LeaseStore, StoredChange};
 
 pub struct ApiServerModel(LeaseStore);
@@ -22,8 +22,8 @@ impl DerefMut for ApiServerModel {
     }
 }
 
-pub fn error(kind: LeaseErrorKind) -> LeaseError {
-    LeaseError { kind, message: "as the story wants it".into(), retry_after: None }
+pub fn error(kind: RecordErrorKind) -> RecordError {
+    RecordError { kind, message: "as the story wants it".into(), retry_after: None }
 }
 
 impl ApiServerModel {
@@ -31,7 +31,7 @@ impl ApiServerModel {
         Self(LeaseStore::new(Random::from_seed(1), true))
     }
 
-    pub fn object(&self) -> &LeaseObject {
+    pub fn object(&self) -> &SharedRecord {
         self.0.object().expect("the object exists")
     }
 
@@ -44,7 +44,7 @@ impl ApiServerModel {
     }
 
     /// Another program changes the object, although it may not hold the lock.
-    pub fn edit(&mut self, change: impl FnOnce(&mut LeaseObject)) {
+    pub fn edit(&mut self, change: impl FnOnce(&mut SharedRecord)) {
         let mut object = self.object().clone();
         change(&mut object);
         self.put(object);
@@ -53,7 +53,7 @@ impl ApiServerModel {
     /// Another holder takes or renews the lock, for this duration.
     pub fn rival_writes(&mut self, rival: &str, lasts: Duration, stamp: i64) {
         if !self.exists() {
-            self.create(LeaseSpec::default());
+            self.create(RecordSpec::default());
         }
         self.edit(|object| {
             object.spec.holder = Some(Holder::new(rival));
@@ -63,7 +63,7 @@ impl ApiServerModel {
     }
 
     /// Replaces the store by a backup with this object. The versions go back, or on if the revision is bumped.
-    pub fn restore(&mut self, object: LeaseObject, bumps_revision: bool) {
+    pub fn restore(&mut self, object: SharedRecord, bumps_revision: bool) {
         self.0.restore(&StoredChange { version: object.version, object: Some(object) }, bumps_revision);
     }
 }

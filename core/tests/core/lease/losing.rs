@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{LeaseCall, PublicState};
+use bellwether_core::election::{PublicState, RecordCall};
 
 use super::stage::{CREATION_DELAY_MAX, LeaseCandidateTest, MILLI, RIVAL, T};
 
@@ -12,7 +12,7 @@ fn two_renewals_differ_by_a_second_however_soon_they_come() {
     stage.pass(T / 3);
     let mut last = None;
     for _ in 0..4 {
-        let LeaseCall::Write(write) = &stage.requests()[0].call else { panic!("{:?}", stage.requests()) };
+        let RecordCall::Write(write) = &stage.requests()[0].call else { panic!("{:?}", stage.requests()) };
         let renewed = write.spec.renewed.expect("a renewal has a time").unix_nanos();
         assert!(last.is_none_or(|last| renewed - last >= 1_000_000_000), "{renewed} after {last:?}");
         last = Some(renewed);
@@ -40,7 +40,7 @@ fn a_leader_whose_watch_is_silent_learns_it_from_its_renewal() {
     stage.answer();
     assert_eq!(
         stage.requests()[0].call,
-        LeaseCall::Read,
+        RecordCall::Read,
         "the conflict may come from a change of the line, so it reads the object"
     );
     stage.answer();

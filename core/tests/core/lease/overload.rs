@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Event, LeaseCall, LeaseError, LeaseErrorKind, LeaseEvent, LeaseObject, LeaseSpec, NotLeading, Notice,
-    Participation, Revision, Settings, WatchId,
+    Event, NotLeading, Notice, Participation, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordSpec,
+    Revision, Settings, SharedRecord, WatchId,
 };
 
 use super::api_server::{ApiServerModel, error};
@@ -12,8 +12,8 @@ use super::stage::{LeaseCandidateTest, M, MILLI, RIVAL, T, releases, settings};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn throttled() -> LeaseError {
-    LeaseError { retry_after: Some(SECOND * 30), ..error(LeaseErrorKind::Throttled) }
+fn throttled() -> RecordError {
+    RecordError { retry_after: Some(SECOND * 30), ..error(RecordErrorKind::Throttled) }
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn a_throttled_watch_delays_only_the_watch() {
 
 #[test]
 fn a_standby_without_a_watch_reads_once_a_second() {
-    for end in [None, Some(error(LeaseErrorKind::Refused))] {
+    for end in [None, Some(error(RecordErrorKind::Refused))] {
         let mut stage = LeaseCandidateTest::standby();
         let live = |stage: &mut LeaseCandidateTest, seconds| {
             for _ in 0..seconds * 100 {
@@ -123,8 +123,8 @@ fn conflicts_that_no_read_explains_are_not_repeated_at_once() {
     stage.pass(T / 3);
     for _ in 0..5000 {
         match stage.requests().first().map(|request| &request.call) {
-            Some(LeaseCall::Read) => stage.answer(),
-            Some(_) => stage.fail(error(LeaseErrorKind::Conflict)),
+            Some(RecordCall::Read) => stage.answer(),
+            Some(_) => stage.fail(error(RecordErrorKind::Conflict)),
             None => {}
         }
         stage.pass(MILLI);
@@ -170,18 +170,18 @@ fn a_holder_that_gets_no_answers_stops_renewing_after_one_ttl() {
     stage.pass(T);
     stage.lose_all();
     stage.pass(T);
-    assert!(stage.requests().iter().all(|request| request.call == LeaseCall::Read), "{:?}", stage.requests());
+    assert!(stage.requests().iter().all(|request| request.call == RecordCall::Read), "{:?}", stage.requests());
 }
 
 #[test]
 fn a_watch_that_was_replaced_reports_nothing() {
     let mut stage = LeaseCandidateTest::leader();
     let (watch, at) = (WatchId(u64::MAX), Revision(stage.api.version().0 + 1));
-    let object = LeaseObject { version: at, spec: LeaseSpec::default(), ..stage.api.object().clone() };
+    let object = SharedRecord { version: at, spec: RecordSpec::default(), ..stage.api.object().clone() };
     let sent = stage.sent;
-    stage.event(Event::Lease(LeaseEvent::Changed { watch, object }));
-    stage.event(Event::Lease(LeaseEvent::Deleted { watch, at }));
-    stage.event(Event::Lease(LeaseEvent::WatchEnded { watch, error: None }));
+    stage.event(Event::Record(RecordEvent::Changed { watch, record: object }));
+    stage.event(Event::Record(RecordEvent::Deleted { watch, at }));
+    stage.event(Event::Record(RecordEvent::WatchEnded { watch, error: None }));
     stage.pass(SECOND);
     assert!(stage.leads() && stage.sent == sent);
 }

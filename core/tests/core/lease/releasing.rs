@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, Event, LeaseErrorKind, LeaseEvent, LeaseSpec, PublicState, Settings,
+    AppHealth, AppHealthCheck, Event, PublicState, RecordErrorKind, RecordEvent, RecordSpec, Settings,
 };
 
 use super::api_server::{ApiServerModel, error};
@@ -54,9 +54,9 @@ fn another_holder_is_never_released() {
 #[test]
 fn a_claim_that_fails_while_the_process_ends_ends_the_wait_for_it() {
     for is_deleted in [true, false] {
-        for kind in [LeaseErrorKind::Conflict, LeaseErrorKind::Unknown] {
+        for kind in [RecordErrorKind::Conflict, RecordErrorKind::Unknown] {
             let mut api = ApiServerModel::new();
-            api.create(LeaseSpec::default());
+            api.create(RecordSpec::default());
             let mut stage = LeaseCandidateTest::new(api);
             stage.answer();
             stage.pass(CLAIM_DELAY_MAX);
@@ -68,7 +68,7 @@ fn a_claim_that_fails_while_the_process_ends_ends_the_wait_for_it() {
                 stage.api.rival_writes(RIVAL, T, 1);
             }
             stage.news();
-            stage.event(Event::Lease(LeaseEvent::Answered { id: claim.id, result: Err(error(kind)) }));
+            stage.event(Event::Record(RecordEvent::Answered { id: claim.id, result: Err(error(kind)) }));
             stage.live(Duration::from_secs(3));
             assert!(stage.exited, "{kind:?}: {:?}", stage.view().state);
         }
@@ -121,7 +121,7 @@ fn without_answers_a_process_ends_after_one_attempt_and_a_standby_sooner() {
 fn a_claim_that_wins_after_the_application_has_failed_is_released() {
     let mut stage =
         LeaseCandidateTest::of(ApiServerModel::new(), Settings { application: AppHealthCheck::Checked, ..settings() });
-    stage.api.create(LeaseSpec::default());
+    stage.api.create(RecordSpec::default());
     stage.event(Event::AppHealth(AppHealth::Healthy));
     stage.answer();
     stage.pass(CLAIM_DELAY_MAX);

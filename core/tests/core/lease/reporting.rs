@@ -1,8 +1,8 @@
 //! What a candidate says about the election: who leads, and why it does not.
 
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, ClaimResult, Event, Identity, LeaseErrorKind, NotLeading, Notice, Participation, Reason,
-    Settings, StoreContact,
+    AppHealth, AppHealthCheck, ClaimResult, Event, Identity, NotLeading, Notice, Participation, Reason,
+    RecordErrorKind, Settings, StoreContact,
 };
 
 use super::api_server::{ApiServerModel, error};
@@ -23,8 +23,9 @@ fn a_standby_says_who_or_what_keeps_it_from_leading() {
 
 #[test]
 fn a_refusal_is_told_from_an_outage() {
-    let refused = NotLeading::ApiServerRefuses(error(LeaseErrorKind::Refused).message);
-    for (kind, why) in [(LeaseErrorKind::Refused, refused), (LeaseErrorKind::Unknown, NotLeading::ApiServerUnreachable)]
+    let refused = NotLeading::ApiServerRefuses(error(RecordErrorKind::Refused).message);
+    for (kind, why) in
+        [(RecordErrorKind::Refused, refused), (RecordErrorKind::Unknown, NotLeading::ApiServerUnreachable)]
     {
         let mut stage = LeaseCandidateTest::new(ApiServerModel::new());
         stage.fail(error(kind));
@@ -55,7 +56,7 @@ fn the_candidates_are_the_leader_and_the_listed_standbys() {
 
 #[test]
 fn a_claim_is_lost_only_if_another_was_first() {
-    for (kind, is_lost) in [(LeaseErrorKind::Conflict, true), (LeaseErrorKind::Unknown, false)] {
+    for (kind, is_lost) in [(RecordErrorKind::Conflict, true), (RecordErrorKind::Unknown, false)] {
         let mut stage = LeaseCandidateTest::standby();
         stage.api.edit(|object| object.spec.holder = None);
         stage.news();

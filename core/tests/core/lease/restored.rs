@@ -1,6 +1,6 @@
 //! After a restore from a backup, the store's versions start again from an earlier one.
 
-use bellwether_core::election::{Epoch, LeaseCall, LeaseErrorKind, NotLeading, Revision, Settings};
+use bellwether_core::election::{Epoch, NotLeading, RecordCall, RecordErrorKind, Revision, Settings};
 
 use super::api_server::error;
 use super::stage::{LeaseCandidateTest, RIVAL, T, settings_with_seed};
@@ -22,7 +22,7 @@ fn a_standby_notices_it_as_well() {
     let backup = stage.api.object().clone();
     stage.live(T / 2);
     stage.api.restore(backup, false);
-    stage.end_watch(Some(error(LeaseErrorKind::Unknown)));
+    stage.end_watch(Some(error(RecordErrorKind::Unknown)));
     stage.live(T * 3);
     assert!(!stage.leads() && !stage.holds());
 }
@@ -64,7 +64,7 @@ fn a_read_is_compared_with_what_the_watch_has_shown_while_it_was_under_way() {
     let backup = stage.api.object().clone();
     stage.pass(T / 5);
     let read = stage.take();
-    assert_eq!(read.call, LeaseCall::Read);
+    assert_eq!(read.call, RecordCall::Read);
     stage.api.rival_writes(RIVAL, T, 2);
     stage.news();
     stage.api.restore(backup, true);

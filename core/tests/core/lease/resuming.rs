@@ -10,7 +10,7 @@ fn memory_of(leader: &LeaseCandidateTest) -> Memory {
     let (Some(holder), Some(acquired)) = (object.spec.holder, object.spec.acquired) else {
         panic!("the lock has no holder")
     };
-    let held = Held::LeaseObject { uid: object.uid, holder, acquired };
+    let held = Held::Record { uid: object.uid, holder, acquired };
     let term = leader.view().lead.expect("it leads").term;
     Memory { held, ttl: T, term, sent: leader.now(), validity: settings().timings.answer_validity() }
 }

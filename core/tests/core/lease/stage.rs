@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Candidate, Effect, Event, Identity, Instant, LeaseAnswer, LeaseCall, LeaseEffect, LeaseError, LeaseErrorKind,
-    LeaseEvent, LeaseRequest, LockKind, Memory, Notice, OpId, PublicState, Reading, Reason, Revision, Settings,
-    Timings, TimingsRequest, View, WallTime, WatchId,
+    Candidate, Effect, Event, Identity, Instant, LockKind, Memory, Notice, OpId, PublicState, Reading, Reason,
+    RecordAnswer, RecordCall, RecordEffect, RecordError, RecordErrorKind, RecordEvent, RecordKind, RecordRequest,
+    Revision, Settings, Timings, TimingsRequest, View, WallTime, WatchId,
 };
 
 use super::api_server::{ApiServerModel, error};
@@ -30,7 +30,7 @@ pub struct LeaseCandidateTest {
     pub api: ApiServerModel,
     candidate: Candidate,
     now: Duration,
-    requests: Vec<LeaseRequest>,
+    requests: Vec<RecordRequest>,
     watch: Option<(WatchId, Revision)>,
     settling: Vec<OpId>,
     pub exited: bool,
@@ -48,7 +48,7 @@ pub fn settings() -> Settings {
 /// Each process has its own seed, and so its own name.
 pub fn settings_with_seed(seed: u64) -> Settings {
     let timings = Timings::new(TimingsRequest::default()).expect("the default timings are valid");
-    Settings::bare(Identity::new(ME), timings, LockKind::Lease, seed)
+    Settings::bare(Identity::new(ME), timings, LockKind::Record(RecordKind::Lease), seed)
 }
 
 impl LeaseCandidateTest {
@@ -118,7 +118,7 @@ impl LeaseCandidateTest {
         self.notices.iter().rev().find_map(reason)
     }
 
-    pub fn requests(&self) -> &[LeaseRequest] {
+    pub fn requests(&self) -> &[RecordRequest] {
         &self.requests
     }
 
@@ -127,7 +127,7 @@ impl LeaseCandidateTest {
     }
 
     /// Removes and returns the oldest request. It is lost, or carried out later.
-    pub fn take(&mut self) -> LeaseRequest {
+    pub fn take(&mut self) -> RecordRequest {
         assert!(!self.requests.is_empty(), "there is no pending request");
         self.requests.remove(0)
     }
@@ -139,8 +139,8 @@ impl LeaseCandidateTest {
 
     /// The API server carries out the request now. The returned event is its answer, which a test can deliver at any
     /// time.
-    pub fn carry_out(&mut self, request: &LeaseRequest) -> Event {
-        Event::Lease(LeaseEvent::Answered { id: request.id, result: self.api.call(&request.call).map_err(error) })
+    pub fn carry_out(&mut self, request: &RecordRequest) -> Event {
+        Event::Record(RecordEvent::Answered { id: request.id, result: self.api.call(&request.call).map_err(error) })
     }
 
     /// The oldest request is carried out and answered.
@@ -154,20 +154,20 @@ impl LeaseCandidateTest {
     pub fn lose_answer(&mut self) {
         let request = self.take();
         self.carry_out(&request);
-        let result: Result<LeaseAnswer, _> = Err(error(LeaseErrorKind::Unknown));
-        self.event(Event::Lease(LeaseEvent::Answered { id: request.id, result }));
+        let result: Result<RecordAnswer, _> = Err(error(RecordErrorKind::Unknown));
+        self.event(Event::Record(RecordEvent::Answered { id: request.id, result }));
     }
 
     /// The oldest request fails, and is not carried out.
-    pub fn fail(&mut self, error: LeaseError) {
+    pub fn fail(&mut self, error: RecordError) {
         let id = self.take().id;
-        self.event(Event::Lease(LeaseEvent::Answered { id, result: Err(error) }));
+        self.event(Event::Record(RecordEvent::Answered { id, result: Err(error) }));
     }
 
     /// The watch ends, if one is open.
-    pub fn end_watch(&mut self, error: Option<LeaseError>) {
+    pub fn end_watch(&mut self, error: Option<RecordError>) {
         if let Some((watch, _)) = self.watch.take() {
-            self.event(Event::Lease(LeaseEvent::WatchEnded { watch, error }));
+            self.event(Event::Record(RecordEvent::WatchEnded { watch, error }));
         }
     }
 
@@ -181,7 +181,7 @@ impl LeaseCandidateTest {
         while let Some((watch, from)) = self.watch {
             let Some(change) = self.api.changes_after(from).into_iter().flatten().next() else { return };
             self.watch = Some((watch, change.version));
-            self.event(Event::Lease(change.into_event(watch)));
+            self.event(Event::Record(change.into_event(watch)));
         }
     }
 
@@ -242,11 +242,11 @@ impl LeaseCandidateTest {
     fn take_effects(&mut self) {
         while let Some(effect) = self.candidate.poll_effect() {
             self.sent +=
-                usize::from(matches!(effect, Effect::Lease(LeaseEffect::Request(_) | LeaseEffect::Watch { .. })));
+                usize::from(matches!(effect, Effect::Record(RecordEffect::Request(_) | RecordEffect::Watch { .. })));
             match effect {
-                Effect::Lease(LeaseEffect::Request(request)) => self.requests.push(request),
-                Effect::Lease(LeaseEffect::Watch { watch, from }) => self.watch = Some((watch, from)),
-                Effect::Lease(LeaseEffect::Unwatch(_)) => self.watch = None,
+                Effect::Record(RecordEffect::Request(request)) => self.requests.push(request),
+                Effect::Record(RecordEffect::Watch { watch, from }) => self.watch = Some((watch, from)),
+                Effect::Record(RecordEffect::Unwatch(_)) => self.watch = None,
                 Effect::SettleAnswers(id) => self.settling.push(id),
                 Effect::Exit => self.exited = true,
                 Effect::Tell(notice) => self.notices.push(notice),
@@ -267,6 +267,6 @@ fn reading(now: Duration) -> Reading {
 }
 
 /// Whether a request would release the lock.
-pub fn releases(request: &LeaseRequest) -> bool {
-    matches!(&request.call, LeaseCall::Write(write) if write.spec.holder.is_none())
+pub fn releases(request: &RecordRequest) -> bool {
+    matches!(&request.call, RecordCall::Write(write) if write.spec.holder.is_none())
 }

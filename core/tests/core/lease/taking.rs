@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{LeaseCall, LeaseSpec, Participation, Settings};
+use bellwether_core::election::{Participation, RecordCall, RecordSpec, Settings};
 
 use super::api_server::ApiServerModel;
 use super::stage::{CLAIM_DELAY_MAX, LeaseCandidateTest, M, MILLI, RIVAL, T, settings};
@@ -10,7 +10,7 @@ use super::stage::{CLAIM_DELAY_MAX, LeaseCandidateTest, M, MILLI, RIVAL, T, sett
 #[test]
 fn a_free_object_is_taken() {
     let mut api = ApiServerModel::new();
-    let free = api.create(LeaseSpec::default());
+    let free = api.create(RecordSpec::default());
     let mut stage = LeaseCandidateTest::new(api);
     stage.live(CLAIM_DELAY_MAX);
     assert!(stage.leads() && stage.holds());
@@ -24,7 +24,7 @@ fn a_missing_object_is_created_without_a_holder_and_then_taken() {
     let mut stage = LeaseCandidateTest::new(ApiServerModel::new());
     stage.answer();
     stage.pass(CLAIM_DELAY_MAX);
-    assert_eq!(stage.requests()[0].call, LeaseCall::Create);
+    assert!(matches!(stage.requests()[0].call, RecordCall::Create(_)));
     stage.answer();
     assert_eq!(stage.api.holder(), None);
     stage.live(CLAIM_DELAY_MAX);
@@ -56,7 +56,7 @@ fn a_renewal_starts_the_time_anew_and_a_note_does_not() {
 #[test]
 fn the_slower_candidate_reads_and_stands_by() {
     let mut api = ApiServerModel::new();
-    api.create(LeaseSpec::default());
+    api.create(RecordSpec::default());
     let mut stage = LeaseCandidateTest::new(api);
     stage.answer();
     stage.pass(CLAIM_DELAY_MAX);
@@ -64,7 +64,7 @@ fn the_slower_candidate_reads_and_stands_by() {
     stage.answer();
     // The watch does not report the change in time.
     stage.pass(Duration::from_millis(100));
-    assert_eq!(stage.requests()[0].call, LeaseCall::Read);
+    assert_eq!(stage.requests()[0].call, RecordCall::Read);
     stage.answer();
     assert_eq!(stage.view().leader.as_ref().map(|leader| leader.identity.as_str()), Some("web-0"));
 }
@@ -72,7 +72,7 @@ fn the_slower_candidate_reads_and_stands_by() {
 #[test]
 fn a_claim_whose_answer_is_lost_counts_when_the_object_shows_it() {
     let mut api = ApiServerModel::new();
-    let free = api.create(LeaseSpec::default());
+    let free = api.create(RecordSpec::default());
     let mut stage = LeaseCandidateTest::new(api);
     stage.answer();
     stage.pass(CLAIM_DELAY_MAX);
@@ -88,7 +88,7 @@ fn a_claim_whose_answer_is_lost_counts_when_the_object_shows_it() {
 #[test]
 fn the_right_to_lead_counts_from_the_sending_of_the_claim() {
     let mut api = ApiServerModel::new();
-    api.create(LeaseSpec::default());
+    api.create(RecordSpec::default());
     let mut stage = LeaseCandidateTest::new(api);
     stage.answer();
     stage.pass(CLAIM_DELAY_MAX);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Event, Holder, LeaseErrorKind, LeaseEvent, LeaseObject, LeaseSpec, Timings, TimingsRequest,
+    Event, Holder, RecordErrorKind, RecordEvent, RecordSpec, SharedRecord, Timings, TimingsRequest,
 };
 
 use super::faults::{LeaseFault, MachineTarget};
@@ -119,8 +119,8 @@ impl LeaseWorld {
             let open = &mut self.store.servers[server].watches;
             let silent: Vec<_> = open.extract_if(.., |watch| watch.machine == node).collect();
             for watch in silent {
-                let event = LeaseEvent::WatchEnded { watch: watch.id, error: None };
-                self.after(ends_after, WorldEvent::Tells { node, life: watch.life, event: Event::Lease(event) });
+                let event = RecordEvent::WatchEnded { watch: watch.id, error: None };
+                self.after(ends_after, WorldEvent::Tells { node, life: watch.life, event: Event::Record(event) });
             }
         }
     }
@@ -129,14 +129,14 @@ impl LeaseWorld {
         self.store.servers[server].down_until = self.now + lasts;
         self.store.servers[server].lag = 0;
         for watch in std::mem::take(&mut self.store.servers[server].watches) {
-            let error = super::wire::error(LeaseErrorKind::Unknown, "connection reset");
+            let error = super::wire::error(RecordErrorKind::Unknown, "connection reset");
             self.ends_watch(watch.machine, watch.life, watch.id, Some(error));
         }
     }
 
     // ---- operators
 
-    fn takes_away(&mut self, from: &LeaseObject, deleted: bool) {
+    fn takes_away(&mut self, from: &SharedRecord, deleted: bool) {
         let version = self.store.data.version();
         self.store.judge.is_off(self.now, version, from, deleted, &self.nodes);
         self.store.judge.spec_changed(self.now, &self.nodes);
@@ -148,7 +148,7 @@ impl LeaseWorld {
         self.takes_away(&object, true);
         self.tell_of_change();
         if again {
-            self.store.data.create(LeaseSpec::default());
+            self.store.data.create(RecordSpec::default());
             self.store.judge.spec_changed(self.now, &self.nodes);
             self.tell_of_change();
         }

@@ -4,7 +4,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Holder, LeaseAnswer, LeaseCall, LeaseObject, LeaseSpec, LeaseWrite, WallTime};
+use bellwether_core::election::{
+    Holder, RecordAnswer, RecordCall, RecordCreation, RecordSpec, RecordWrite, Server, SharedRecord, WallTime,
+};
 
 use super::faults::HEAL;
 use super::{LeaseWorld, LeaseWorldEvent};
@@ -30,7 +32,7 @@ struct ElectionRecord {
 }
 
 impl ElectionRecord {
-    fn of(spec: &LeaseSpec) -> Self {
+    fn of(spec: &RecordSpec) -> Self {
         let seconds = |time: Option<WallTime>| time.map(|time| time.unix_nanos().div_euclid(1_000_000_000));
         Self {
             holder: spec.holder.clone(),
@@ -57,8 +59,9 @@ enum ClientState {
 
 /// The result of a request.
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "most replies have an object")]
 pub(crate) enum ClientReply {
-    Object(Option<LeaseObject>),
+    Object(Option<SharedRecord>),
     Failed,
 }
 
@@ -71,12 +74,12 @@ pub(super) struct GoClient {
     /// Counts requests and waits. Answers with an earlier number are too late.
     number: u64,
     /// The object as it was last got or written; an update carries its version.
-    lease: Option<LeaseObject>,
+    lease: Option<SharedRecord>,
     observed: Option<(ElectionRecord, u64)>,
     leads: bool,
     /// While it leads: when it gives up renewing.
     deadline: u64,
-    asks: Option<LeaseCall>,
+    asks: Option<RecordCall>,
 }
 
 impl GoClient {
@@ -110,7 +113,7 @@ impl GoClient {
     }
 
     /// The spec it writes to acquire or renew.
-    fn spec(&self, now: u64) -> LeaseSpec {
+    fn spec(&self, now: u64) -> RecordSpec {
         let old = self.lease.as_ref().map(|lease| &lease.spec);
         let wall = WallTime::from_unix_nanos(1_700_000_000_000_000_000 + i64::try_from(now).expect("minutes"));
         let (acquired, transitions) = match old {
@@ -119,16 +122,23 @@ impl GoClient {
             None => (Some(wall), 0),
         };
         let (holder, duration) = (Some(self.me.clone()), Some(LEASE_DURATION));
-        LeaseSpec { holder, duration, acquired, renewed: Some(wall), transitions, is_coordinated: false }
+        RecordSpec { holder, duration, acquired, renewed: Some(wall), transitions, is_coordinated: false }
     }
 
-    fn update(&self, spec: LeaseSpec) -> Option<LeaseCall> {
+    fn update(&self, spec: RecordSpec) -> Option<RecordCall> {
         let lease = self.lease.as_ref()?;
         let (uid, version, note) = (lease.uid.clone(), lease.version, lease.note.clone());
-        Some(LeaseCall::Write(LeaseWrite { uid, version, spec, note }))
+        Some(RecordCall::Write(Box::new(RecordWrite {
+            uid,
+            version,
+            server: Server::ONLY,
+            begins_term: false,
+            spec,
+            note,
+        })))
     }
 
-    fn observes(&mut self, now: u64, object: &LeaseObject) {
+    fn observes(&mut self, now: u64, object: &SharedRecord) {
         let record = ElectionRecord::of(&object.spec);
         if self.observed.as_ref().is_none_or(|(old, _)| *old != record) {
             self.observed = Some((record, now));
@@ -137,7 +147,7 @@ impl GoClient {
     }
 
     /// What a reply leads to: the next request, or `None` and a wait.
-    fn hears(&mut self, now: u64, reply: ClientReply) -> Option<(ClientState, LeaseCall)> {
+    fn hears(&mut self, now: u64, reply: ClientReply) -> Option<(ClientState, RecordCall)> {
         match (self.doing, reply) {
             (
                 ClientState::FastUpdate | ClientState::Update | ClientState::Create,
@@ -150,8 +160,11 @@ impl GoClient {
                 self.deadline = now + RETRY_PERIOD + RENEW_DEADLINE;
                 None
             }
-            (ClientState::FastUpdate, _) => Some((ClientState::Get, LeaseCall::Read)),
-            (ClientState::Get, ClientReply::Object(None)) => Some((ClientState::Create, LeaseCall::Create)),
+            (ClientState::FastUpdate, _) => Some((ClientState::Get, RecordCall::Read)),
+            (ClientState::Get, ClientReply::Object(None)) => Some((
+                ClientState::Create,
+                RecordCall::Create(RecordCreation { server: Server::ONLY, duration: Duration::ZERO }),
+            )),
             (ClientState::Get, ClientReply::Object(Some(object))) => {
                 self.observes(now, &object);
                 if object.spec.holder.is_some() && self.is_lease_valid(now) && !self.is_leader() {
@@ -165,7 +178,7 @@ impl GoClient {
                 self.lease = Some(object.clone());
                 let wall = self.spec(now).renewed;
                 let duration = Some(Duration::from_secs(1));
-                let spec = LeaseSpec { holder: None, duration, acquired: wall, renewed: wall, ..object.spec };
+                let spec = RecordSpec { holder: None, duration, acquired: wall, renewed: wall, ..object.spec };
                 let update = self.update(spec).filter(|_| self.is_leader())?;
                 Some((ClientState::ReleaseUpdate, update))
             }
@@ -175,7 +188,7 @@ impl GoClient {
 }
 
 impl LeaseWorld {
-    fn client_sends(&mut self, place: usize, doing: ClientState, call: LeaseCall) {
+    fn client_sends(&mut self, place: usize, doing: ClientState, call: RecordCall) {
         let client = &mut self.store.clients[place];
         client.number += 1;
         client.doing = doing;
@@ -216,7 +229,7 @@ impl LeaseWorld {
         {
             return self.client_sends(place, ClientState::FastUpdate, update);
         }
-        self.client_sends(place, ClientState::Get, LeaseCall::Read);
+        self.client_sends(place, ClientState::Get, RecordCall::Read);
     }
 
     fn client_has_lost(&mut self, place: usize) {
@@ -224,7 +237,7 @@ impl LeaseWorld {
         let client = &mut self.store.clients[place];
         client.leads = false;
         if client.releases {
-            self.client_sends(place, ClientState::ReleaseGet, LeaseCall::Read);
+            self.client_sends(place, ClientState::ReleaseGet, RecordCall::Read);
         } else {
             self.client_restarts(place);
         }
@@ -252,14 +265,14 @@ impl LeaseWorld {
             return;
         }
         let before = self.store.data.object().cloned();
-        let answer = if call == LeaseCall::Create && before.is_none() {
-            Ok(LeaseAnswer::Written(self.store.data.create(self.store.clients[place].spec(self.now))))
+        let answer = if matches!(call, RecordCall::Create(_)) && before.is_none() {
+            Ok(RecordAnswer::Written(self.store.data.create(self.store.clients[place].spec(self.now))))
         } else {
             self.store.data.call(&call)
         };
         let reply = match answer {
-            Ok(LeaseAnswer::Read { object, .. }) => ClientReply::Object(object),
-            Ok(LeaseAnswer::Written(after)) => {
+            Ok(RecordAnswer::Read { record: object, .. }) => ClientReply::Object(object),
+            Ok(RecordAnswer::Written(after)) => {
                 self.client_has_written(place, before, &after);
                 ClientReply::Object(Some(after))
             }
@@ -273,7 +286,7 @@ impl LeaseWorld {
         self.after(way, LeaseWorldEvent::ClientHears { client: place, number, reply });
     }
 
-    fn client_has_written(&mut self, place: usize, before: Option<LeaseObject>, after: &LeaseObject) {
+    fn client_has_written(&mut self, place: usize, before: Option<SharedRecord>, after: &SharedRecord) {
         let me = &self.store.clients[place].me;
         let foreign = before.filter(|before| before.spec.holder.is_some() && before.spec.holder.as_ref() != Some(me));
         if let Some(before) = foreign

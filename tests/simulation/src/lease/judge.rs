@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bellwether_core::election::{Holder, Instant, LeaseCall, LeaseObject, Revision, Term, WallTime};
+use bellwether_core::election::{Holder, Instant, RecordCall, Revision, SharedRecord, Term, WallTime};
 
 use super::rules::{
     AnsweringSidecar, a_holder_is_replaced_after_its_time, answers_hold_for_their_validity, at_most_one_leader_answers,
@@ -140,7 +140,14 @@ impl LeaseJudge {
 
     /// An operator, or a program that breaks the rules, has taken the lock from its holder. If the object was deleted,
     /// a process that knows the holder must wait.
-    pub(super) fn is_off(&mut self, now: u64, version: Revision, from: &LeaseObject, deleted: bool, machines: &[Node]) {
+    pub(super) fn is_off(
+        &mut self,
+        now: u64,
+        version: Revision,
+        from: &SharedRecord,
+        deleted: bool,
+        machines: &[Node],
+    ) {
         let is_first = self.taken_away_at.is_none_or(|at| now - at > 60_000_000_000);
         self.taken_away_at = Some(now);
         if !is_first {
@@ -194,11 +201,11 @@ impl LeaseJudge {
     }
 
     /// A candidate sends a request.
-    pub(super) fn sends(&mut self, node: usize, machine: &Node, call: &LeaseCall) -> InvariantResult {
-        if machine.features.observes && *call != LeaseCall::Read {
+    pub(super) fn sends(&mut self, node: usize, machine: &Node, call: &RecordCall) -> InvariantResult {
+        if machine.features.observes && *call != RecordCall::Read {
             return observers_write_nothing(node);
         }
-        if let LeaseCall::Write(write) = call
+        if let RecordCall::Write(write) = call
             && write.spec.holder == Some(holder_of(machine))
         {
             let stamp = write.spec.renewed.expect("a holder always writes its renewal time");
@@ -214,8 +221,8 @@ impl LeaseJudge {
         node: usize,
         machine: &Node,
         me: &Holder,
-        before: &LeaseObject,
-        after: &LeaseObject,
+        before: &SharedRecord,
+        after: &SharedRecord,
     ) -> InvariantResult {
         let Some(since) = self.spec_written.get(node) else { return Ok(()) };
         // A process may replace an earlier process of its own machine at once: the folder shows that the earlier one is

@@ -17,7 +17,9 @@ mod wire;
 
 use std::time::Duration;
 
-use bellwether_core::election::{Effect, Event, LeaseEffect, LockKind, Revision, Settings, Timings, WatchId};
+use bellwether_core::election::{
+    Effect, Event, LockKind, RecordEffect, RecordKind, Revision, Settings, Timings, WatchId,
+};
 use bellwether_core::model::LeaseStore;
 
 use crate::Control;
@@ -167,7 +169,7 @@ impl Store for Kubernetes {
     }
 
     fn process_starts(world: &mut LeaseWorld, node: usize, timings: Timings, seed: u64) -> Settings {
-        Settings::bare(world.nodes[node].identity.clone(), timings, LockKind::Lease, seed)
+        Settings::bare(world.nodes[node].identity.clone(), timings, LockKind::Record(RecordKind::Lease), seed)
     }
 
     fn takes(world: &mut LeaseWorld, node: usize, event: &Event) -> bool {
@@ -187,9 +189,9 @@ impl Store for Kubernetes {
 
     fn carry_out(world: &mut LeaseWorld, node: usize, effect: Effect) {
         match effect {
-            Effect::Lease(LeaseEffect::Request(request)) => world.sends(node, request),
-            Effect::Lease(LeaseEffect::Watch { watch, from }) => world.asks_for_watch(node, watch, from),
-            Effect::Lease(LeaseEffect::Unwatch(watch)) => {
+            Effect::Record(RecordEffect::Request(request)) => world.sends(node, request),
+            Effect::Record(RecordEffect::Watch { watch, from }) => world.asks_for_watch(node, watch, from),
+            Effect::Record(RecordEffect::Unwatch(watch)) => {
                 world.store.adapters[node].watches.remove(&watch);
             }
             other => unreachable!("{other:?} is another lock's, or for who publishes"),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Holder, LeaseObject, Term, WallTime};
+use bellwether_core::election::{Holder, SharedRecord, Term, WallTime};
 
 use crate::world::{InvariantResult, broken};
 
@@ -74,8 +74,8 @@ pub(super) fn renewals_differ_by_a_second(node: usize, last: Option<WallTime>, n
 pub(super) fn a_holder_is_replaced_after_its_time(
     node: usize,
     me: &Holder,
-    before: &LeaseObject,
-    after: &LeaseObject,
+    before: &SharedRecord,
+    after: &SharedRecord,
     counted: Duration,
 ) -> InvariantResult {
     let Some(holder) = before.spec.holder.as_ref().filter(|holder| *holder != me) else { return Ok(()) };

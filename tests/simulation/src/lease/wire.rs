@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Event, Holder, Instant, LeaseAnswer, LeaseCall, LeaseError, LeaseErrorKind, LeaseEvent, LeaseObject, LeaseRequest,
-    OpId, Revision, WatchId,
+    Event, Holder, Instant, OpId, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordRequest,
+    Revision, SharedRecord, WatchId,
 };
 
 use super::faults::WatchFault;
@@ -69,26 +69,31 @@ impl LeaseAdapter {
     /// Whether the adapter passes this event to the candidate: results of requests once, and changes while the watch is
     /// open.
     pub(super) fn takes(&mut self, event: &Event) -> bool {
-        let Event::Lease(event) = event else { return true };
+        let Event::Record(event) = event else { return true };
         match event {
-            LeaseEvent::Answered { id, .. } => self.reads.remove(id).is_some() || self.writes.remove(id).is_some(),
-            LeaseEvent::Changed { watch, .. } | LeaseEvent::Deleted { watch, .. } => self.watches.contains(watch),
-            LeaseEvent::WatchEnded { watch, .. } => self.watches.remove(watch),
+            RecordEvent::Answered { id, .. } => self.reads.remove(id).is_some() || self.writes.remove(id).is_some(),
+            RecordEvent::Changed { watch, .. }
+            | RecordEvent::Deleted { watch, .. }
+            | RecordEvent::Notified { watch } => self.watches.contains(watch),
+            RecordEvent::HolderGone(_) => true,
+            RecordEvent::WatchEnded { watch, .. } => self.watches.remove(watch),
         }
     }
 }
 
 /// The version of the store that an event shows.
 pub(super) fn version_of(event: &Event) -> Option<Revision> {
-    let Event::Lease(event) = event else { return None };
+    let Event::Record(event) = event else { return None };
     match event {
-        LeaseEvent::Answered { result: Ok(LeaseAnswer::Read { at, .. }), .. } | LeaseEvent::Deleted { at, .. } => {
+        RecordEvent::Answered { result: Ok(RecordAnswer::Read { at, .. }), .. } | RecordEvent::Deleted { at, .. } => {
             Some(*at)
         }
-        LeaseEvent::Answered { result: Ok(LeaseAnswer::Written(object)), .. } | LeaseEvent::Changed { object, .. } => {
-            Some(object.version)
-        }
-        LeaseEvent::Answered { result: Err(_), .. } | LeaseEvent::WatchEnded { .. } => None,
+        RecordEvent::Answered { result: Ok(RecordAnswer::Written(object)), .. }
+        | RecordEvent::Changed { record: object, .. } => Some(object.version),
+        RecordEvent::Answered { result: Err(_), .. }
+        | RecordEvent::Notified { .. }
+        | RecordEvent::HolderGone(_)
+        | RecordEvent::WatchEnded { .. } => None,
     }
 }
 
@@ -100,15 +105,15 @@ pub(crate) struct SentRequest {
     pub(super) me: Holder,
     pub(super) server: usize,
     pub(super) id: OpId,
-    pub(super) call: LeaseCall,
+    pub(super) call: RecordCall,
 }
 
-pub(super) fn error(kind: LeaseErrorKind, message: &str) -> LeaseError {
-    LeaseError { kind, message: message.into(), retry_after: None }
+pub(super) fn error(kind: RecordErrorKind, message: &str) -> RecordError {
+    RecordError { kind, message: message.into(), retry_after: None }
 }
 
-fn throttled(retry_after: Duration) -> LeaseError {
-    LeaseError { retry_after: Some(retry_after), ..error(LeaseErrorKind::Throttled, "too many requests") }
+fn throttled(retry_after: Duration) -> RecordError {
+    RecordError { retry_after: Some(retry_after), ..error(RecordErrorKind::Throttled, "too many requests") }
 }
 
 impl LeaseWorld {
@@ -123,12 +128,12 @@ impl LeaseWorld {
         self.random.nanos(Duration::from_micros(100), most)
     }
 
-    pub(super) fn sends(&mut self, node: usize, request: LeaseRequest) {
-        let LeaseRequest { id, timeout, call } = request;
+    pub(super) fn sends(&mut self, node: usize, request: RecordRequest) {
+        let RecordRequest { id, timeout, call } = request;
         let (it, adapter) = (&self.nodes[node], &mut self.store.adapters[node]);
         let (life, began, me) = (it.life, it.running().turn_began, holder_of(it));
-        let replaces = if let LeaseCall::Write(write) = &call { Some(write.version) } else { None };
-        if call == LeaseCall::Read {
+        let replaces = if let RecordCall::Write(write) = &call { Some(write.version) } else { None };
+        if call == RecordCall::Read {
             adapter.reads.insert(id, began);
         } else {
             adapter.writes.insert(id, (began, replaces));
@@ -143,8 +148,8 @@ impl LeaseWorld {
         self.count_request(node);
         let verdict = self.store.judge.sends(node, &self.nodes[node], &sent.call);
         self.record_result(verdict);
-        let no_answer = Err(error(LeaseErrorKind::Unknown, "no answer in time"));
-        let given_up = Event::Lease(LeaseEvent::Answered { id, result: no_answer });
+        let no_answer = Err(error(RecordErrorKind::Unknown, "no answer in time"));
+        let given_up = Event::Record(RecordEvent::Answered { id, result: no_answer });
         let span = self.nodes[node].clock.true_span(timeout);
         self.after(span, WorldEvent::Tells { node, life, event: given_up });
         if !is_lost {
@@ -165,7 +170,7 @@ impl LeaseWorld {
     pub(super) fn arrives(&mut self, sent: SentRequest) {
         let server = &self.store.servers[sent.server];
         if server.down_until > self.now {
-            return self.answers(&sent, Err(error(LeaseErrorKind::Unknown, "connection refused")));
+            return self.answers(&sent, Err(error(RecordErrorKind::Unknown, "connection refused")));
         }
         if server.frozen_until > self.now {
             let until = server.frozen_until;
@@ -175,7 +180,7 @@ impl LeaseWorld {
             return self.answers(&sent, Err(throttled(self.store.retry_after)));
         }
         if self.store.refuses_until > self.now {
-            return self.answers(&sent, Err(error(LeaseErrorKind::Refused, "forbidden")));
+            return self.answers(&sent, Err(error(RecordErrorKind::Refused, "forbidden")));
         }
         if self.store.down_until > self.now {
             if self.random.coin() {
@@ -189,13 +194,13 @@ impl LeaseWorld {
         self.answers(&sent, result);
     }
 
-    fn apply(&mut self, sent: &SentRequest) -> Result<LeaseAnswer, LeaseError> {
+    fn apply(&mut self, sent: &SentRequest) -> Result<RecordAnswer, RecordError> {
         let before = self.store.data.object().cloned();
         let answer = self.store.data.call(&sent.call).map_err(|kind| error(kind, "the object has changed"))?;
-        let LeaseAnswer::Written(after) = answer else { return Ok(answer) };
+        let RecordAnswer::Written(after) = answer else { return Ok(answer) };
         if let Some(before) = before.filter(|before| before.spec != after.spec) {
             let holder =
-                |object: &LeaseObject| object.spec.holder.as_ref().map_or("nobody".into(), ToString::to_string);
+                |object: &SharedRecord| object.spec.holder.as_ref().map_or("nobody".into(), ToString::to_string);
             if before.spec.holder != after.spec.holder {
                 self.note(format!("{} → {} at {} by {}", holder(&before), holder(&after), after.version, sent.node));
             }
@@ -205,21 +210,21 @@ impl LeaseWorld {
             self.store.judge.spec_changed(self.now, &self.nodes);
         }
         self.tell_of_change();
-        Ok(LeaseAnswer::Written(after))
+        Ok(RecordAnswer::Written(after))
     }
 
     pub(super) fn store_times_out(&mut self, sent: &SentRequest) {
-        self.answers(sent, Err(error(LeaseErrorKind::Unknown, "etcdserver: request timed out")));
+        self.answers(sent, Err(error(RecordErrorKind::Unknown, "etcdserver: request timed out")));
     }
 
-    fn answers(&mut self, sent: &SentRequest, result: Result<LeaseAnswer, LeaseError>) {
+    fn answers(&mut self, sent: &SentRequest, result: Result<RecordAnswer, RecordError>) {
         let SentRequest { node, life, id, .. } = *sent;
         if self.store.networks[node].cut_back_until > self.now {
             return;
         }
-        let at_server = if sent.call == LeaseCall::Read { 0 } else { self.store.late_writes.at(self.now) };
+        let at_server = if sent.call == RecordCall::Read { 0 } else { self.store.late_writes.at(self.now) };
         let way = at_server + self.message_delay(node) + self.store.networks[node].late.at(self.now);
-        self.after(way, WorldEvent::Tells { node, life, event: Event::Lease(LeaseEvent::Answered { id, result }) });
+        self.after(way, WorldEvent::Tells { node, life, event: Event::Record(RecordEvent::Answered { id, result }) });
     }
 
     // ---- watches
@@ -261,7 +266,7 @@ impl LeaseWorld {
         }
         if let Some((fault, _)) = self.store.watch_fault.filter(|(_, until)| *until > self.now) {
             let error = match fault {
-                WatchFault::Refused => Some(error(LeaseErrorKind::Refused, "forbidden")),
+                WatchFault::Refused => Some(error(RecordErrorKind::Refused, "forbidden")),
                 WatchFault::Throttled => Some(throttled(RETRY_AFTER_MAX)),
                 WatchFault::Ended => None,
             };
@@ -269,13 +274,13 @@ impl LeaseWorld {
         }
         let missed = self.store.data.changes_after(from);
         let fails = if self.store.servers[server].down_until > self.now {
-            Some(error(LeaseErrorKind::Unknown, "connection refused"))
+            Some(error(RecordErrorKind::Unknown, "connection refused"))
         } else if self.store.throttles_until > self.now {
             Some(throttled(self.store.retry_after))
         } else if self.store.refuses_until > self.now {
-            Some(error(LeaseErrorKind::Refused, "forbidden"))
+            Some(error(RecordErrorKind::Refused, "forbidden"))
         } else if missed.is_none() {
-            Some(error(LeaseErrorKind::Unknown, "too old resource version"))
+            Some(error(RecordErrorKind::Unknown, "too old resource version"))
         } else {
             None
         };
@@ -289,9 +294,9 @@ impl LeaseWorld {
         self.after(lasts, LeaseWorldEvent::WatchExpires { node, life, id, server });
     }
 
-    pub(super) fn ends_watch(&mut self, node: usize, life: u64, id: WatchId, error: Option<LeaseError>) {
+    pub(super) fn ends_watch(&mut self, node: usize, life: u64, id: WatchId, error: Option<RecordError>) {
         let way = self.message_delay(node);
-        let event = Event::Lease(LeaseEvent::WatchEnded { watch: id, error });
+        let event = Event::Record(RecordEvent::WatchEnded { watch: id, error });
         self.after(way, WorldEvent::Tells { node, life, event });
     }
 
@@ -303,7 +308,7 @@ impl LeaseWorld {
             return;
         };
         let last = open.remove(at).last_arrival.max(self.now);
-        let event = Event::Lease(LeaseEvent::WatchEnded { watch: id, error: None });
+        let event = Event::Record(RecordEvent::WatchEnded { watch: id, error: None });
         self.at(last + self.store.networks[node].late.at(last) + 1, WorldEvent::Tells { node, life, event });
     }
 
@@ -314,6 +319,6 @@ impl LeaseWorld {
             return self.at(until + 1, LeaseWorldEvent::Brings(news));
         }
         let event = news.change.into_event(news.watch);
-        self.deliver_event(news.machine, news.life, Event::Lease(event));
+        self.deliver_event(news.machine, news.life, Event::Record(event));
     }
 }

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Call, Effect, EtcdEffect, Event, LeaseCall, LeaseEffect, Named as _, Notice, OpId, Participation, Settings,
+    Call, Effect, EtcdEffect, Event, Named as _, Notice, OpId, Participation, RecordCall, RecordEffect, Settings,
     Timings, TimingsRequest,
 };
 
@@ -245,7 +245,7 @@ impl<S: Store> World<S> {
     fn carry_out_one(&mut self, node: usize, effect: Effect) {
         let life = self.nodes[node].life;
         match effect {
-            Effect::Etcd(_) | Effect::Lease(_) | Effect::Publish(_) => S::carry_out(self, node, effect),
+            Effect::Etcd(_) | Effect::Record(_) | Effect::Publish(_) => S::carry_out(self, node, effect),
             Effect::SettleAnswers(op) => {
                 // Now and then a client reads an answer slowly.
                 let most = if self.random.once_in(SLOW_ANSWER_ONE_IN) { SLOW_ANSWER_MAX } else { Duration::ZERO };
@@ -299,8 +299,8 @@ fn releases_lock(effect: &Effect) -> bool {
         Effect::Etcd(EtcdEffect::Request(request)) => {
             matches!(request.call, Call::DeleteLock { .. } | Call::Revoke { .. })
         }
-        Effect::Lease(LeaseEffect::Request(request)) => {
-            matches!(&request.call, LeaseCall::Write(write) if write.spec.holder.is_none())
+        Effect::Record(RecordEffect::Request(request)) => {
+            matches!(&request.call, RecordCall::Write(write) if write.spec.holder.is_none())
         }
         _ => false,
     }

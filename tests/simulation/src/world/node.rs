@@ -325,7 +325,7 @@ impl NodeProcess {
             | Event::WorkFailed { .. }
             | Event::WorkStopped { .. }
             | Event::Resign { .. }
-            | Event::Lease(_) => {}
+            | Event::Record(_) => {}
         }
     }
 }

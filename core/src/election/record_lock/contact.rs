@@ -1,9 +1,9 @@
-//! Whether the API server answers, and what this candidate can report about the election.
+//! Whether the store answers, and what this candidate can report about the election.
 
 use std::time::Duration;
 
-use super::LeaseLock;
-use super::calls::{LeaseError, LeaseErrorKind};
+use super::RecordLock;
+use super::calls::{RecordError, RecordErrorKind};
 use crate::election::ids::{Revision, Term};
 use crate::election::instant::{Instant, Reading};
 use crate::election::not_leading::NotLeading;
@@ -11,7 +11,7 @@ use crate::election::notice::Notice;
 use crate::election::view::{CandidateView, KnownLeader, StoreContact};
 use crate::protections::Protection;
 
-impl LeaseLock {
+impl RecordLock {
     pub(super) fn note_answer(&mut self, now: Reading) {
         self.answered_at = Some(now.boot);
         self.failing_since = None;
@@ -19,7 +19,7 @@ impl LeaseLock {
         self.backoff.reset();
     }
 
-    /// The watch has reported a change. So the API server can be reached, but it may still refuse requests.
+    /// The watch has reported a change. So the store can be reached, but it may still refuse requests.
     pub(super) fn note_report(&mut self, now: Reading) {
         self.answered_at = Some(now.boot);
         self.failing_since.take_if(|_| self.refusal.is_none());
@@ -36,14 +36,19 @@ impl LeaseLock {
         end.map_or(interval, |end| interval.min(end.since(now.boot) / 2))
     }
 
-    /// A request failed. There is a pause before the next one, however fast the API server answers.
-    pub(super) fn on_failed(&mut self, now: Reading, error: LeaseError) {
+    /// A request failed. There is a pause before the next one, however fast the store answers.
+    pub(super) fn on_failed(&mut self, now: Reading, error: RecordError) {
         let asked = error.retry_after.unwrap_or_default().min(self.retry_after_max(now));
         let wait = self.backoff.next_random(&mut self.out.random).max(asked);
         self.pause_until = now.boot.after(wait);
         self.failing_since.get_or_insert(now.boot);
-        if error.kind == LeaseErrorKind::Refused {
-            self.refusal = Some(error.message);
+        if error.kind == RecordErrorKind::Refused {
+            self.refusal = Some(error.message.clone());
+        }
+        // The adapter of the API server reports its failures itself, with more detail.
+        if !self.kind.is_lease() {
+            self.failure = Some(error.message.clone());
+            self.out.report(Notice::RecordFailed(error));
         }
     }
 
@@ -62,22 +67,22 @@ impl LeaseLock {
         Some(failing.after(self.attempt_timeout()))
     }
 
-    /// When the leader becomes unknown, unless the object changes.
+    /// When the leader becomes unknown, unless the record changes.
     pub(in crate::election) fn leader_expires_at(&self) -> Option<Instant> {
         self.observed.holder()?;
         self.observed.free_from()
     }
 
-    /// The leader, if it is another candidate.
+    /// The leader, if it is another candidate. An old record may name an earlier one.
     pub(in crate::election) fn other_leader(&self, now: Reading) -> Option<KnownLeader> {
-        let object = self.observed.object()?;
-        let holder = object.spec.holder.as_ref().filter(|holder| **holder != self.me)?;
+        let record = self.observed.record().filter(|_| !self.observed.is_old())?;
+        let holder = record.spec.holder.as_ref().filter(|holder| **holder != self.me)?;
         if now.boot >= self.observed.free_from()? {
             return None;
         }
         // A term of an earlier epoch would look higher than the terms of this one.
         let token =
-            object.term().filter(|term| term.epoch >= self.settings.epoch).map_or(Revision(0), |term| term.token);
+            record.term().filter(|term| term.epoch >= self.settings.epoch).map_or(Revision(0), |term| term.token);
         Some(KnownLeader { identity: holder.identity(), term: Term { epoch: self.settings.epoch, token } })
     }
 
@@ -89,28 +94,29 @@ impl LeaseLock {
         }
     }
 
-    /// Why no candidate can lead with this object, or why this one cannot until it is restarted.
+    /// Why no candidate can lead with this record, or why this one cannot until it is restarted.
     pub(in crate::election) fn obstacle(&self) -> Option<NotLeading> {
         if self.is_barred {
             Some(NotLeading::StoreReset)
         } else if self.is_coordinated() {
             Some(NotLeading::Coordinated)
         } else {
-            None
+            self.too_short_lease().map(|from| NotLeading::LeaseRaised { from })
         }
     }
 
     pub(super) fn is_coordinated(&self) -> bool {
-        self.observed.object().is_some_and(|object| object.spec.is_coordinated)
+        self.observed.record().is_some_and(|record| record.spec.is_coordinated)
     }
 
     /// Why a candidate that wants to lead does not.
     pub(in crate::election) fn why_not_leading(&self, now: Reading) -> NotLeading {
-        if let Some(refusal) = &self.refusal {
-            return NotLeading::ApiServerRefuses(refusal.clone());
-        }
-        if self.is_silent {
-            return NotLeading::ApiServerUnreachable;
+        match (self.refusal.clone(), self.kind.is_lease()) {
+            (Some(refusal), true) => return NotLeading::ApiServerRefuses(refusal),
+            (Some(refusal), false) => return NotLeading::StoreRefuses(refusal),
+            (None, true) if self.is_silent => return NotLeading::ApiServerUnreachable,
+            (None, false) if self.is_silent => return NotLeading::StoreUnreachable(self.failure.clone()),
+            (None, _) => {}
         }
         if self.link.is_starting() {
             return NotLeading::Starting;
@@ -119,15 +125,28 @@ impl LeaseLock {
             _ if self.is_held() => NotLeading::Unconfirmed,
             Some(leader) if leader.identity == self.settings.identity => NotLeading::IdentityTaken,
             Some(leader) => NotLeading::LockHeld(leader.identity),
-            None => self.observed.wait_after_deletion(now.boot).unwrap_or(NotLeading::LockFree),
+            None => self.why_waiting(now).unwrap_or(NotLeading::LockFree),
         }
     }
 
-    /// The leader, if it is a Bellwether sidecar, and the listed standbys. The object names no other candidates.
+    /// Why the lock is not free, although no leader is known.
+    fn why_waiting(&self, now: Reading) -> Option<NotLeading> {
+        if self.observed.is_old() && now.boot < self.observed.free_from()? {
+            return Some(NotLeading::ServerChanged { wait: self.observed.wait_for_old_record() });
+        }
+        let (holder, wait) = self.observed.wait_after_deletion(now.boot)?;
+        Some(if self.kind.is_lease() {
+            NotLeading::LeaseDeleted { holder, wait }
+        } else {
+            NotLeading::RecordDeleted { holder, wait }
+        })
+    }
+
+    /// The leader, if it is a Bellwether sidecar, and the listed standbys. The record names no other candidates.
     pub(in crate::election) fn candidates(&self) -> Vec<CandidateView> {
-        let Some(object) = self.observed.object() else { return Vec::new() };
-        let leader = object.term().map(|term| term.holder.identity());
-        let standbys = object.note.standbys.iter().map(|standby| standby.identity.clone());
+        let Some(record) = self.observed.record() else { return Vec::new() };
+        let leader = record.term().filter(|_| !self.observed.is_old()).map(|term| term.holder.identity());
+        let standbys = record.note.standbys.iter().map(|standby| standby.identity.clone());
         leader.into_iter().chain(standbys).map(|identity| CandidateView { identity, record: None }).collect()
     }
 }

@@ -1,8 +1,9 @@
-//! The lock that is a Lease object of Kubernetes.
+//! The lock that is one shared record: a Lease object of Kubernetes, a file, or a row in PostgreSQL. It asks its store
+//! to read the record, to create it, to replace exactly the version that was read, and to report changes.
 //!
-//! The candidate that the object names as its holder holds the lock. It renews the lock by writing the object again.
-//! Every write replaces one version of the object, so if two candidates write at the same time, one write fails. Other
-//! candidates may take the lock when the object has not changed for the duration that the holder asked for. Each of
+//! The candidate that the record names as its holder holds the lock. It renews the lock by writing the record again.
+//! Every write replaces one version of the record, so if two candidates write at the same time, one write fails. Other
+//! candidates may take the lock when the record has not changed for the duration that the holder asked for. Each of
 //! them measures that with its own clock, from the moment when it saw the last change.
 //!
 //! A leader counts its time from before it sent a renewal, and subtracts the safety margin. So it has stopped before
@@ -14,7 +15,10 @@ mod claim;
 mod confirmation;
 mod contact;
 mod hold;
-mod object;
+mod kind;
+mod lease_change;
+mod observed;
+mod old_record;
 mod record;
 mod requests;
 mod restore;
@@ -27,9 +31,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use calls::{
-    LeaseAnswer, LeaseCall, LeaseEffect, LeaseError, LeaseErrorKind, LeaseEvent, LeaseRequest, LeaseWrite,
+    RecordAnswer, RecordCall, RecordCreation, RecordEffect, RecordError, RecordErrorKind, RecordEvent, RecordRequest,
+    RecordWrite,
 };
-pub use object::{Holder, LeaseNote, LeaseObject, LeaseSpec, NotedStandby, NotedTerm, STANDBYS_MAX, Uid};
+pub use kind::RecordKind;
+pub use record::{
+    Holder, LeaseChange, NotedStandby, NotedTerm, RecordNote, RecordSpec, STANDBYS_MAX, Server, SharedRecord, Uid,
+};
 
 use super::backoff::Backoff;
 use super::contract::{Directive, LeadershipLink, LockStatus, LockTask, LockUpdate, RightToLead};
@@ -38,11 +46,12 @@ use super::instant::{Instant, Reading, WallTime};
 use super::notice::Reason;
 use super::outbox::Outbox;
 use super::settings::{Inheritance, Settings};
+use super::timings::Timings;
 use confirmation::{Timeliness, UnconfirmedWrite};
-use record::{ObservedLease, Source};
+use observed::{ObservedRecord, Source};
 use requests::{InFlight, WriteInFlight};
 use restore::Floor;
-use watch::{LeaseWatch, WATCH_BACKOFF};
+use watch::{RecordWatch, WATCH_BACKOFF};
 
 /// How long a process that ends may take to remove itself from the list of standbys. If it stays listed, the next
 /// failover takes a moment longer.
@@ -51,7 +60,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
 /// What a write is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Purpose {
-    /// To create the object.
+    /// To create the record.
     Create,
     /// To claim the lock.
     Acquire,
@@ -68,26 +77,31 @@ enum Purpose {
 /// The claim by which this candidate holds the lock.
 #[derive(Clone, Copy, Debug)]
 struct WonClaim {
-    /// The version of the object that the claim replaced. It is the token of the term.
+    /// The token of the term.
     token: Revision,
     acquired: Option<WallTime>,
+    /// The server to which a release of this claim was first sent.
+    released_on: Option<Server>,
 }
 
 /// The lock as this candidate knows it, and the state for claiming, renewing and releasing it.
 #[derive(Debug)]
-pub(super) struct LeaseLock {
+pub(super) struct RecordLock {
     settings: Arc<Settings>,
+    kind: RecordKind,
     pub(super) out: Outbox,
     link: LeadershipLink,
     /// What this process writes as the holder.
     me: Holder,
 
-    /// The object as it was last seen.
-    observed: ObservedLease,
-    watch: LeaseWatch,
+    /// The record as it was last seen.
+    observed: ObservedRecord,
+    watch: RecordWatch,
     watch_backoff: Backoff,
-    /// When the object must be read, because a change may have been missed. Until then nothing is written.
+    /// When the record must be read, because a change may have been missed. Until then nothing is written.
     read_at: Option<Instant>,
+    /// When the watch reported a change, if no read was sent since.
+    notified_at: Option<Instant>,
     /// When the last successful read was sent.
     last_read: Instant,
     reading: Option<InFlight>,
@@ -99,7 +113,7 @@ pub(super) struct LeaseLock {
     writing: Option<WriteInFlight>,
     unconfirmed: VecDeque<UnconfirmedWrite>,
     timeliness: Timeliness,
-    /// Present after a conflict, until the object changes: the pauses after further conflicts.
+    /// Present after a conflict, until the record changes: the pauses after further conflicts.
     conflict_backoff: Option<Backoff>,
     /// The last `renewTime` that was sent.
     last_timestamp: WallTime,
@@ -112,6 +126,8 @@ pub(super) struct LeaseLock {
     inherited_answers_until: Instant,
     /// When the last successful write with this process as the holder was sent.
     renewed: Option<Reading>,
+    /// The timings that apply to this write. After `--lease-ttl` was raised, they may be shorter than the settings.
+    held_timings: Timings,
     /// The right to lead that this write gives.
     right: Option<RightToLead>,
     /// When to renew next.
@@ -134,24 +150,35 @@ pub(super) struct LeaseLock {
     answered_at: Option<Instant>,
     failing_since: Option<Instant>,
     is_silent: bool,
-    /// The message with which the API server last refused a request.
+    /// Why the last request failed.
+    failure: Option<Arc<str>>,
+    /// The message with which the store last refused a request.
     refusal: Option<Arc<str>>,
 }
 
-impl LeaseLock {
-    pub(super) fn new(settings: Arc<Settings>, directive: Directive, now: Reading, out: Outbox) -> Self {
+impl RecordLock {
+    pub(super) fn new(
+        settings: Arc<Settings>,
+        kind: RecordKind,
+        directive: Directive,
+        now: Reading,
+        out: Outbox,
+    ) -> Self {
         let me = Holder::of(&settings.identity, settings.nonce);
         Self {
             inheritance: settings.inheritance.clone(),
             inherited_answers_until: resume::answers_until(&settings.inheritance, now.boot),
-            observed: ObservedLease::unknown(settings.timings.lease_ttl()),
+            observed: ObservedRecord::unknown(settings.timings.lease_ttl()),
+            held_timings: settings.timings,
             settings,
+            kind,
             out,
             link: LeadershipLink::new(directive),
             me,
-            watch: LeaseWatch::Closed { open_at: now.boot, needs_read: true },
+            watch: RecordWatch::Closed { open_at: now.boot, needs_read: true },
             watch_backoff: WATCH_BACKOFF,
             read_at: None,
+            notified_at: None,
             last_read: now.boot,
             reading: None,
             floor: Floor::ZERO,
@@ -176,25 +203,31 @@ impl LeaseLock {
             answered_at: None,
             failing_since: None,
             is_silent: false,
+            failure: None,
             refusal: None,
         }
     }
 
-    /// Handles an event from the API server.
-    pub(super) fn handle_event(&mut self, now: Reading, event: LeaseEvent) {
+    /// Handles an event from the store.
+    pub(super) fn handle_event(&mut self, now: Reading, event: RecordEvent) {
         match event {
-            LeaseEvent::Answered { id, result } => self.on_answered(now, id, result),
-            LeaseEvent::Changed { watch, object } if self.is_watching(watch) => {
-                self.observe_object(now, object.version, Some(object), Source::Watch);
+            RecordEvent::Answered { id, result } => self.on_answered(now, id, result),
+            RecordEvent::Changed { watch, record } if self.is_watching(watch) => {
+                self.observe_record(now, record.version, Some(record), Source::Watch);
             }
-            LeaseEvent::Deleted { watch, at } if self.is_watching(watch) => {
-                self.observe_object(now, at, None, Source::Watch);
+            RecordEvent::Deleted { watch, at } if self.is_watching(watch) => {
+                self.observe_record(now, at, None, Source::Watch);
             }
-            LeaseEvent::WatchEnded { watch, error } if self.is_watching(watch) => {
-                self.on_watch_ended(now, error.as_ref());
+            RecordEvent::Notified { watch } if self.is_watching(watch) => self.on_notified(now),
+            RecordEvent::HolderGone(holder) => self.observed.note_gone(now.boot, holder),
+            RecordEvent::WatchEnded { watch, error } if self.is_watching(watch) => {
+                self.on_watch_ended(now, error);
             }
             // From a watch that was closed.
-            LeaseEvent::Changed { .. } | LeaseEvent::Deleted { .. } | LeaseEvent::WatchEnded { .. } => {}
+            RecordEvent::Changed { .. }
+            | RecordEvent::Deleted { .. }
+            | RecordEvent::Notified { .. }
+            | RecordEvent::WatchEnded { .. } => {}
         }
     }
 
@@ -219,6 +252,7 @@ impl LeaseLock {
     /// Gives up everything that has timed out. Must run before anything new is decided.
     pub(super) fn expire(&mut self, now: Reading) {
         self.expire_requests(now);
+        self.check_old_record(now);
     }
 
     /// Starts everything that the directive needs and that is not running yet.
@@ -246,6 +280,7 @@ impl LeaseLock {
             self.watch_deadline(),
             self.write_deadline(),
             self.contact_deadline(),
+            self.old_record_deadline(),
             self.release_by,
         ];
         deadlines.into_iter().flatten().min()
@@ -271,6 +306,15 @@ impl LeaseLock {
     fn lose(&mut self, reason: Reason) {
         self.right = None;
         self.link.lose(reason);
+    }
+
+    /// The claim of this process does not count any more. A candidate that stands down does not lead anyway.
+    fn lose_claim(&mut self, reason: Reason) {
+        self.won = None;
+        self.right = None;
+        if self.link.term().is_some() {
+            self.link.lose(reason);
+        }
     }
 
     /// Whether leadership knows of a term that this process may still hold.

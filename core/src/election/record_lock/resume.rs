@@ -1,14 +1,13 @@
 //! Resumes the term of an earlier process of this candidate, and prepares the same for the next process.
 //!
-//! After a process has died, the object still names it as the holder. The next process writes its own name there and
-//! leads the same term. That write fails if the object has changed in the meantime. The driver must make sure that the
+//! After a process has died, the record still names it as the holder. The next process writes its own name there and
+//! leads the same term. That write fails if the record has changed in the meantime. The driver must make sure that the
 //! earlier process is dead.
 
 use std::time::Duration;
 
-use super::calls::LeaseWrite;
-use super::object::{LeaseNote, LeaseObject, LeaseSpec, NotedTerm};
-use super::{LeaseLock, Purpose, WonClaim};
+use super::record::SharedRecord;
+use super::{Purpose, RecordLock, WonClaim};
 use crate::election::contract::{LockStatus, LockTask, LockUpdate};
 use crate::election::instant::{Instant, Reading};
 use crate::election::notice::{Notice, Reason};
@@ -24,9 +23,12 @@ pub(super) fn answers_until(inheritance: &Inheritance, now: Instant) -> Instant 
     }
 }
 
-impl LeaseLock {
+impl RecordLock {
     /// Decides to release the lock of the earlier process if it is too late to resume, or leadership does not want it.
     pub(super) fn advance_inheritance(&mut self, now: Reading) {
+        if self.observed.is_old() && self.inherited_right_end().is_some_and(|end| now.boot >= end) {
+            self.drop_inheritance();
+        }
         let is_unwanted =
             matches!(self.link.directive.task, LockTask::Watch | LockTask::Release { .. } | LockTask::Keep);
         if let Inheritance::Resume(memory) = &self.inheritance
@@ -36,13 +38,30 @@ impl LeaseLock {
             let not_before = self.inherited_answers_until;
             self.inheritance = Inheritance::Release { memory: memory.clone(), not_before };
         }
+        if self.observed.is_old() {
+            self.check_inheritance();
+        }
     }
 
-    /// Forgets the earlier process if the object does not show its claim any more.
+    /// When the right to lead ends that the earlier process saved.
+    pub(super) fn inherited_right_end(&self) -> Option<Instant> {
+        let Inheritance::Resume(memory) = &self.inheritance else { return None };
+        let end = memory.sent.after(memory.ttl).before(self.settings.timings.safety_margin());
+        (!Protection::RESUME_WITHOUT_RIGHT.is_off()).then_some(end)
+    }
+
+    /// Forgets the earlier process if the record does not show its claim any more. An old record is never released for
+    /// it, and is resumed only while the saved right lasts: after that, the claim of another may have been lost.
     pub(super) fn check_inheritance(&mut self) {
         if self.inheritance.memory().is_some_and(|memory| self.is_barred || !self.names(memory))
-            && let Inheritance::Resume(Memory { term, .. }) =
-                std::mem::replace(&mut self.inheritance, Inheritance::Nothing)
+            || (self.observed.is_old() && !self.is_resuming() && !Protection::INHERITED_RELEASE_OF_OLD_RECORD.is_off())
+        {
+            self.drop_inheritance();
+        }
+    }
+
+    fn drop_inheritance(&mut self) {
+        if let Inheritance::Resume(Memory { term, .. }) = std::mem::replace(&mut self.inheritance, Inheritance::Nothing)
         {
             self.out.report(Notice::NotResumed { term });
         }
@@ -55,18 +74,18 @@ impl LeaseLock {
 
     /// The duration that this holder asks for. Answers of the earlier process rely on the duration that it wrote, so
     /// that is not lowered while they are valid.
-    pub(super) fn duration_to_write(&self, now: Reading, object: &LeaseObject) -> Duration {
+    pub(super) fn duration_to_write(&self, now: Reading, record: &SharedRecord) -> Duration {
         let is_relied_on = now.boot < self.inherited_answers_until && !Protection::NO_INHERITED_DURATION.is_off();
-        object.spec.duration.filter(|_| is_relied_on).unwrap_or_default().max(self.lease_ttl())
+        record.spec.duration.filter(|_| is_relied_on).unwrap_or_default().max(self.lease_ttl())
     }
 
-    /// Whether the object still shows the claim of that process. The holder may be a later process that has resumed the
+    /// Whether the record still shows the claim of that process. The holder may be a later process that has resumed the
     /// term: this one, if the answer to its write is late or lost, or one that died before it saved its state.
     fn names(&self, memory: &Memory) -> bool {
-        let Held::LeaseObject { uid, holder, acquired } = &memory.held else { return false };
-        self.observed.object().is_some_and(|object| {
-            let is_ours = object.spec.holder.as_ref().is_some_and(|named| named.identity() == holder.identity());
-            object.uid == *uid && is_ours && object.spec.acquired == Some(*acquired)
+        let Held::Record { uid, holder, acquired } = &memory.held else { return false };
+        self.observed.record().is_some_and(|record| {
+            let is_ours = record.spec.holder.as_ref().is_some_and(|named| named.identity() == holder.identity());
+            record.uid == *uid && is_ours && record.spec.acquired == Some(*acquired)
         })
     }
 
@@ -84,27 +103,20 @@ impl LeaseLock {
         }
     }
 
-    pub(super) fn write_resume(&mut self, now: Reading, object: &LeaseObject) {
+    pub(super) fn write_resume(&mut self, now: Reading, record: &SharedRecord) {
         let Inheritance::Resume(Memory { term, validity, .. }) = self.inheritance else { return };
         self.out.report(Notice::Resuming { term });
         self.link.notify(LockUpdate::Resuming { validity });
-        let timestamp = self.next_timestamp(now);
-        let spec = LeaseSpec {
-            holder: Some(self.me.clone()),
-            duration: Some(self.duration_to_write(now, object)),
-            renewed: Some(timestamp),
-            ..object.spec.clone()
-        };
-        let noted = NotedTerm { holder: self.me.clone(), epoch: term.epoch, token: term.token };
-        let note = LeaseNote { term: Some(noted), ..object.note.clone() };
-        self.write(now, Purpose::Resume, LeaseWrite { uid: object.uid.clone(), version: object.version, spec, note });
+        let mut write = self.write_as_holder(now, record);
+        write.note.term = Some(self.noted_term(now, term.token));
+        self.write(now, Purpose::Resume, write);
     }
 
     /// This process now holds the lock, and the term continues.
-    pub(super) fn on_resumed(&mut self, now: Reading, sent: Reading, object: &LeaseObject) {
+    pub(super) fn on_resumed(&mut self, now: Reading, sent: Reading, record: &SharedRecord) {
         let Inheritance::Resume(Memory { term, .. }) = self.inheritance else { return };
         self.inheritance = Inheritance::Nothing;
-        self.won = Some(WonClaim { token: term.token, acquired: object.spec.acquired });
+        self.won = Some(WonClaim { token: term.token, acquired: record.spec.acquired, released_on: None });
         self.note_renewal(sent);
         let right = self.right.filter(|right| !right.end().passed(now));
         if let Some(right) = right.filter(|_| self.link.is_starting() && self.link.directive.task != LockTask::Watch) {
@@ -122,10 +134,9 @@ impl LeaseLock {
             }
             (LockStatus::Holding(term), _) => term,
         };
-        let (object, renewed) = self.observed.object().filter(|_| self.is_held()).zip(self.renewed)?;
-        let held =
-            Held::LeaseObject { uid: object.uid.clone(), holder: self.me.clone(), acquired: object.spec.acquired? };
-        let (ttl, validity) = (self.lease_ttl(), self.settings.timings.answer_validity());
+        let (record, renewed) = self.observed.record().filter(|_| self.is_held()).zip(self.renewed)?;
+        let held = Held::Record { uid: record.uid.clone(), holder: self.me.clone(), acquired: self.won?.acquired? };
+        let (ttl, validity) = (self.held_timings.lease_ttl(), self.settings.timings.answer_validity());
         Some(Memory { held, ttl, term, sent: renewed.boot, validity })
     }
 }

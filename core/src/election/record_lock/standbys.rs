@@ -1,15 +1,16 @@
-//! The list of standbys that claim first when the lock is free. Up to three standbys write their names into the object,
-//! after a random time. So a thousand standbys cost the API server no more than three.
+//! The list of standbys that claim first when the lock is free. Up to three standbys write their names into the record,
+//! after a random time. So a thousand standbys cost the store no more than three.
 //!
 //! The pods of the workload's newest revision come first in the list. A rolling update replaces the other pods one
 //! after another, and each of them that led would have to release the lock again.
 
 use std::time::Duration;
 
-use super::calls::LeaseWrite;
-use super::object::{LeaseNote, LeaseObject, NotedStandby, NotedTerm, STANDBYS_MAX};
-use super::{LeaseLock, Purpose};
+use super::calls::RecordWrite;
+use super::record::{NotedStandby, RecordNote, STANDBYS_MAX, SharedRecord};
+use super::{Purpose, RecordLock};
 use crate::election::instant::Reading;
+use crate::protections::Protection;
 
 /// The longest time that a new pod waits before it enters the list. In a rolling update the next pod is replaced as
 /// soon as this one is ready, and that may be the leader's pod. All other candidates wait for up to one lease TTL for
@@ -17,9 +18,9 @@ use crate::election::instant::Reading;
 /// one free place.
 const FIRST_ENTRY_DELAY_MAX: Duration = Duration::from_millis(100);
 
-impl LeaseLock {
+impl RecordLock {
     pub(super) fn standbys(&self) -> &[NotedStandby] {
-        self.observed.object().map_or(&[], |object| &object.note.standbys)
+        self.observed.record().map_or(&[], |record| &record.note.standbys)
     }
 
     /// How many standbys are before this candidate in the list. `None` if it is not listed.
@@ -28,10 +29,15 @@ impl LeaseLock {
         u32::try_from(place).ok()
     }
 
+    /// A write over an old record would make it count as it is, although a later claim may have been lost.
+    pub(super) fn may_change_standbys(&self) -> bool {
+        self.observed.record().is_some() && (!self.observed.is_old() || Protection::STANDBYS_IN_OLD_RECORD.is_off())
+    }
+
     /// Chooses a random time to enter the list, if there is a place for this candidate. After each change of the list
     /// it chooses again.
     pub(super) fn choose_entry_time(&mut self, now: Reading) {
-        let is_led = self.observed.holder().is_some() && !self.is_held();
+        let is_led = self.observed.holder().is_some() && !self.is_held() && self.may_change_standbys();
         let has_room = self.with_me(self.standbys()).is_some();
         let places = u32::try_from(self.standbys().len() + 1).unwrap_or(u32::MAX);
         self.is_settled |= !has_room;
@@ -45,15 +51,14 @@ impl LeaseLock {
 
     /// Writes the list with this candidate, or without it if the process ends. The spec does not change, because other
     /// candidates would take that for a renewal.
-    pub(super) fn write_standbys(&mut self, now: Reading, object: &LeaseObject) {
-        let line = &object.note.standbys;
+    pub(super) fn write_standbys(&mut self, now: Reading, record: &SharedRecord) {
+        let line = &record.note.standbys;
         let without_me = || line.iter().filter(|standby| standby.identity != self.settings.identity).cloned().collect();
         let standbys = if self.release_by.is_some() { Some(without_me()) } else { self.with_me(line) };
         let Some(standbys) = standbys else { return };
         self.enter_at = None;
-        let note = LeaseNote { standbys, ..object.note.clone() };
-        let write = LeaseWrite { uid: object.uid.clone(), version: object.version, spec: object.spec.clone(), note };
-        self.write(now, Purpose::UpdateStandbys, write);
+        let note = RecordNote { standbys, ..record.note.clone() };
+        self.write(now, Purpose::UpdateStandbys, RecordWrite { note, ..self.write_over(record) });
     }
 
     /// The list with this candidate in it. `None` if there is no place for it.
@@ -77,15 +82,14 @@ impl LeaseLock {
         (place < STANDBYS_MAX).then_some(with_me)
     }
 
-    /// The annotation that a new leader writes: its term, and the standbys after it in the list. The standbys before it
-    /// did not claim the lock, so they have died or are stuck.
-    pub(super) fn leader_note(&self, object: &LeaseObject) -> LeaseNote {
-        let line = &object.note.standbys;
-        let after_me =
-            line.iter().position(|standby| standby.identity == self.settings.identity).map(|place| place + 1);
-        LeaseNote {
-            term: Some(NotedTerm { holder: self.me.clone(), epoch: self.settings.epoch, token: object.version }),
-            standbys: after_me.map_or_else(Vec::new, |next| line[next..].to_vec()),
-        }
+    /// The list that a new leader writes: the standbys after it. The standbys before it did not claim the lock, so they
+    /// have died or are stuck.
+    pub(super) fn standbys_after_me(&self) -> Vec<NotedStandby> {
+        self.standbys()
+            .iter()
+            .skip_while(|standby| standby.identity != self.settings.identity)
+            .skip(1)
+            .cloned()
+            .collect()
     }
 }

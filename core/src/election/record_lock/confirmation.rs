@@ -1,11 +1,11 @@
-//! When a write with this process as the holder counts: as soon as the object shows it. It does not matter whether the
-//! write's answer, the watch or a read brings that object, so a write also counts after its request has timed out. The
+//! When a write with this process as the holder counts: as soon as the record shows it. It does not matter whether the
+//! write's answer, the watch or a read brings that record, so a write also counts after its request has timed out. The
 //! right to lead is counted from when the write was sent, because no other candidate can have seen it earlier.
 
 use std::time::Duration;
 
-use super::calls::LeaseWrite;
-use super::{LeaseLock, Purpose};
+use super::calls::RecordWrite;
+use super::{Purpose, RecordLock};
 use crate::election::instant::Reading;
 use crate::election::notice::{Notice, Reason};
 use crate::protections::Protection;
@@ -14,12 +14,12 @@ use crate::protections::Protection;
 /// default lease. A write that was forgotten does not count, and is repeated.
 const UNCONFIRMED_MAX: usize = 32;
 
-/// A write with this process as the holder, which the API server may have carried out or may still carry out.
+/// A write with this process as the holder, which the store may have carried out or may still carry out.
 #[derive(Debug)]
 pub(super) struct UnconfirmedWrite {
     sent: Reading,
     purpose: Purpose,
-    write: LeaseWrite,
+    write: RecordWrite,
 }
 
 /// Whether the writes of this holder are confirmed in time for it to lead.
@@ -32,37 +32,41 @@ pub(super) enum Timeliness {
     GaveUp,
 }
 
-impl LeaseLock {
-    pub(super) fn await_confirmation(&mut self, sent: Reading, purpose: Purpose, write: &LeaseWrite) {
+impl RecordLock {
+    pub(super) fn await_confirmation(&mut self, sent: Reading, purpose: Purpose, write: &RecordWrite) {
         if self.unconfirmed.len() == UNCONFIRMED_MAX {
             self.unconfirmed.pop_front();
         }
         self.unconfirmed.push_back(UnconfirmedWrite { sent, purpose, write: write.clone() });
     }
 
-    /// After a change of the object: accepts the write that it shows. All others have failed or will fail, because the
+    /// After a change of the record: accepts the write that it shows. All others have failed or will fail, because the
     /// version that they replace is gone.
     pub(super) fn confirm(&mut self, now: Reading) {
         let unconfirmed = std::mem::take(&mut self.unconfirmed);
-        let Some(object) = self.observed.object().filter(|_| self.is_held() && !self.is_barred).cloned() else {
+        let is_held = self.is_held() && !self.is_barred && !self.observed.is_old();
+        let Some(record) = self.observed.record().filter(|_| is_held).cloned() else {
             self.timeliness = Timeliness::InTime;
             return;
         };
-        // Each write of this process has another `renewTime`.
-        let is_shown = |one: &UnconfirmedWrite| one.write.uid == object.uid && one.write.spec == object.spec;
+        // Each write of this process has another time.
+        let is_shown = |one: &UnconfirmedWrite| one.write.uid == record.uid && one.write.spec == record.spec;
         let Some(UnconfirmedWrite { sent, purpose, write }) = unconfirmed.into_iter().find(is_shown) else { return };
         // The answer to the write under way can say nothing new. If it is slow, it must not delay the next write.
         self.writing = None;
         self.note_answer(now);
         self.timeliness = self.timeliness_after(now, sent);
         if self.timeliness == Timeliness::GaveUp {
+            self.out.report(Notice::RenewalsTooLate);
             return self.give_up();
         }
+        let Ok(timings) = self.timings_for(&record) else { return self.give_up() };
+        self.held_timings = timings;
         let sent = if Protection::LATEST_SEND.is_off() { now } else { sent };
         match purpose {
-            Purpose::Acquire => self.on_acquired(now, sent, write.version, &object),
+            Purpose::Acquire => self.on_acquired(now, sent, &write, &record),
             Purpose::Renew => self.on_renewed(now, sent),
-            Purpose::Resume => self.on_resumed(now, sent, &object),
+            Purpose::Resume => self.on_resumed(now, sent, &record),
             Purpose::Create | Purpose::Release | Purpose::UpdateStandbys => unreachable!("{purpose:?} holds no lock"),
         }
     }
@@ -83,7 +87,6 @@ impl LeaseLock {
     }
 
     fn give_up(&mut self) {
-        self.out.report(Notice::RenewalsTooLate);
         self.won = None;
         if self.link.term().is_some() {
             self.lose(Reason::LeaseLost);

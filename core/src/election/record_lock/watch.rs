@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use super::LeaseLock;
-use super::calls::{LeaseEffect, LeaseError};
+use super::RecordLock;
+use super::calls::{RecordEffect, RecordError};
 use crate::election::backoff::Backoff;
 use crate::election::effect::Effect;
 use crate::election::ids::WatchId;
 use crate::election::instant::{Instant, Reading};
+use crate::election::notice::Notice;
 use crate::protections::Protection;
 
 /// A watch that has lasted this long is replaced without a pause. Shorter ones are tried about this often in the end.
@@ -17,14 +18,14 @@ pub(super) const WATCH_BACKOFF: Backoff = Backoff::new(Duration::from_millis(500
 /// A watch that has reported nothing for this long is replaced, because its connection may have been dropped silently.
 /// This is also the longest `Retry-After` that delays a watch.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(60);
-/// How often a listed standby without a watch reads. A handover takes this much longer.
-const LISTED_READ_INTERVAL: Duration = Duration::from_secs(1);
-/// All others read once per renewal, because there may be a thousand of them, but at least this often.
+/// How often a standby without a watch reads. A handover takes this much longer.
+const READ_INTERVAL: Duration = Duration::from_secs(1);
+/// The unlisted standbys of a Lease read once per renewal, because there may be a thousand, but at least this often.
 const UNLISTED_READ_INTERVAL_MAX: Duration = Duration::from_secs(5);
 
-/// The watch of the object.
+/// The watch of the record.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum LeaseWatch {
+pub(super) enum RecordWatch {
     Closed {
         open_at: Instant,
         /// The known version may be too old for a watch, or from before a restore.
@@ -38,22 +39,32 @@ pub(super) enum LeaseWatch {
     },
 }
 
-impl LeaseLock {
+impl RecordLock {
     pub(super) fn is_watching(&self, watch: WatchId) -> bool {
-        matches!(self.watch, LeaseWatch::Open { id, .. } if id == watch)
+        matches!(self.watch, RecordWatch::Open { id, .. } if id == watch)
+    }
+
+    const fn trust_watch(&mut self, now: Reading) {
+        if let RecordWatch::Open { report_by, .. } = &mut self.watch {
+            *report_by = now.boot.after(SILENCE_MAX);
+        }
     }
 
     pub(super) fn on_watch_reported(&mut self, now: Reading) {
-        if let LeaseWatch::Open { report_by, .. } = &mut self.watch {
-            *report_by = now.boot.after(SILENCE_MAX);
-        }
+        self.trust_watch(now);
         self.note_report(now);
+    }
+
+    /// The watch says that the record may have changed.
+    pub(super) const fn on_notified(&mut self, now: Reading) {
+        self.notified_at = Some(now.boot);
+        self.trust_watch(now);
     }
 
     /// An answer has shown a change. A watch that works reports it soon.
     pub(super) fn expect_report(&mut self, now: Reading) {
         let soon = now.boot.after(self.attempt_timeout());
-        if let LeaseWatch::Open { report_by, .. } = &mut self.watch
+        if let RecordWatch::Open { report_by, .. } = &mut self.watch
             && !Protection::NO_WATCH_CHECK.is_off()
         {
             *report_by = soon.min(*report_by);
@@ -64,33 +75,36 @@ impl LeaseLock {
     pub(super) const fn note_read(&mut self, sent: Instant) {
         self.read_at = None;
         self.last_read = sent;
-        if let LeaseWatch::Closed { needs_read, .. } = &mut self.watch {
+        if let RecordWatch::Closed { needs_read, .. } = &mut self.watch {
             *needs_read = false;
         }
     }
 
     /// Delays only the next watch: reads and writes may work although watches do not.
-    pub(super) fn on_watch_ended(&mut self, now: Reading, error: Option<&LeaseError>) {
-        let asked = error.and_then(|error| error.retry_after).unwrap_or_default().min(SILENCE_MAX);
+    pub(super) fn on_watch_ended(&mut self, now: Reading, error: Option<RecordError>) {
+        let asked = error.as_ref().and_then(|error| error.retry_after).unwrap_or_default().min(SILENCE_MAX);
         let open_at = self.next_watch_at(now).max(now.boot.after(asked));
-        self.watch = LeaseWatch::Closed { open_at, needs_read: error.is_some() };
+        self.watch = RecordWatch::Closed { open_at, needs_read: error.is_some() };
+        if let Some(error) = error.filter(|_| !self.kind.is_lease()) {
+            self.out.report(Notice::WatchFailed(error.message));
+        }
     }
 
     pub(super) fn replace_watch(&mut self, now: Reading) {
-        if let LeaseWatch::Open { id, .. } = self.watch {
-            self.out.push(Effect::Lease(LeaseEffect::Unwatch(id)));
-            self.watch = LeaseWatch::Closed { open_at: self.next_watch_at(now), needs_read: true };
+        if let RecordWatch::Open { id, .. } = self.watch {
+            self.out.push(Effect::Record(RecordEffect::Unwatch(id)));
+            self.watch = RecordWatch::Closed { open_at: self.next_watch_at(now), needs_read: true };
         }
     }
 
     fn next_watch_at(&mut self, now: Reading) -> Instant {
         match self.watch {
-            LeaseWatch::Open { opened, .. }
+            RecordWatch::Open { opened, .. }
                 if now.boot.since(opened) < USEFUL_DURATION && !Protection::NO_WATCH_PAUSE.is_off() =>
             {
                 opened.after(self.watch_backoff.next_random(&mut self.out.random))
             }
-            LeaseWatch::Open { .. } | LeaseWatch::Closed { .. } => {
+            RecordWatch::Open { .. } | RecordWatch::Closed { .. } => {
                 self.watch_backoff.reset();
                 now.boot
             }
@@ -101,16 +115,16 @@ impl LeaseLock {
         self.read_at = Some(self.read_at.map_or(at, |due| due.min(at)));
     }
 
-    /// Opens or replaces the watch, and reads the object, if that is due.
+    /// Opens or replaces the watch, and reads the record, if that is due.
     pub(super) fn advance_watch(&mut self, now: Reading) {
         if now.boot < self.pause_until {
             return;
         }
         if self.watch_due().is_some_and(|due| now.boot >= due) {
-            if let (LeaseWatch::Closed { .. }, Some(from)) = (self.watch, self.observed.at()) {
+            if let (RecordWatch::Closed { .. }, Some(from)) = (self.watch, self.observed.at()) {
                 let id = self.out.next_watch();
-                self.watch = LeaseWatch::Open { id, opened: now.boot, report_by: now.boot.after(SILENCE_MAX) };
-                self.out.push(Effect::Lease(LeaseEffect::Watch { watch: id, from }));
+                self.watch = RecordWatch::Open { id, opened: now.boot, report_by: now.boot.after(SILENCE_MAX) };
+                self.out.push(Effect::Record(RecordEffect::Watch { watch: id, from }));
             } else {
                 self.replace_watch(now);
             }
@@ -126,24 +140,26 @@ impl LeaseLock {
 
     const fn watch_due(&self) -> Option<Instant> {
         match self.watch {
-            LeaseWatch::Closed { needs_read: true, .. } => None,
-            LeaseWatch::Closed { open_at: due, .. } | LeaseWatch::Open { report_by: due, .. } => Some(due),
+            RecordWatch::Closed { needs_read: true, .. } => None,
+            RecordWatch::Closed { open_at: due, .. } | RecordWatch::Open { report_by: due, .. } => Some(due),
         }
     }
 
     fn read_due(&self) -> Option<Instant> {
         let reasons = match self.watch {
-            LeaseWatch::Closed { open_at, needs_read } => [self.read_at, self.poll_at(), needs_read.then_some(open_at)],
-            LeaseWatch::Open { .. } => [self.read_at, self.check_at(), None],
+            RecordWatch::Closed { open_at, needs_read } => {
+                [self.read_at, self.poll_at(), needs_read.then_some(open_at)]
+            }
+            RecordWatch::Open { .. } => [self.read_at, self.check_at(), None],
         };
-        reasons.into_iter().flatten().min().filter(|_| self.reading.is_none())
+        reasons.into_iter().flatten().chain(self.notified_at).min().filter(|_| self.reading.is_none())
     }
 
     /// When to read while there is no watch. A leader learns enough from the answers to its renewals, if they arrive.
     fn poll_at(&self) -> Option<Instant> {
         let lacks_answer = self.writing.is_none() && !self.unconfirmed.is_empty();
-        let interval = if self.standby_position().is_some() || lacks_answer {
-            LISTED_READ_INTERVAL
+        let interval = if self.standby_position().is_some() || lacks_answer || !self.kind.is_lease() {
+            READ_INTERVAL
         } else {
             self.settings.timings.keepalive_interval().min(UNLISTED_READ_INTERVAL_MAX)
         };

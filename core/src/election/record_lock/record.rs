@@ -1,4 +1,4 @@
-//! The Lease object as the election sees it: its holder, its duration and Bellwether's annotation.
+//! The record as the election sees it. Its fields have the meanings of a Lease object, in every store.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,27 +6,51 @@ use std::time::Duration;
 
 use crate::election::ids::{Epoch, Identity, Nonce, PodRevision, Revision};
 use crate::election::instant::WallTime;
+use crate::protections::Protection;
 
-/// A Lease object of `coordination.k8s.io/v1`.
+/// The record that all candidates of an election share: a Lease object, a file, or a row.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LeaseObject {
-    /// Distinguishes it from an object of the same name that was created after it was deleted.
+pub struct SharedRecord {
+    /// Distinguishes it from a record of the same name that was created after it was deleted.
     pub uid: Uid,
-    /// `resourceVersion`. It grows with every change, also if the object is deleted and created again.
+    /// It grows with every change, also if the record is deleted and created again.
     pub version: Revision,
+    /// The server that carried out the last write.
+    pub written_on: Server,
     /// The holder and its times.
-    pub spec: LeaseSpec,
-    /// Bellwether's annotation.
-    pub note: LeaseNote,
+    pub spec: RecordSpec,
+    /// What only Bellwether reads.
+    pub note: RecordNote,
 }
 
-/// `metadata.uid`
+/// One primary server of a store, from its start or promotion to its end. No write is lost in that time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Server {
+    /// 1 at first. It grows when a replica server is promoted.
+    pub timeline: u32,
+    /// When its process started. Two replica servers can be promoted to the same timeline.
+    pub started: WallTime,
+}
+
+impl Server {
+    /// The server of a store that loses no writes.
+    pub const ONLY: Self = Self { timeline: 1, started: WallTime::from_unix_nanos(0) };
+
+    /// What `written_on` is in a record that this server creates. After a promotion an earlier record may have been
+    /// lost, so the new one is old from the start.
+    #[must_use]
+    pub fn of_new_record(self) -> Self {
+        if self.timeline == 1 || Protection::MISSING_RECORD_IS_FREE.is_off() { self } else { Self::ONLY }
+    }
+}
+
+/// A random text.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Uid(pub Arc<str>);
 
 /// The part that all clients understand. If it does not change for its `duration`, the lock has expired.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LeaseSpec {
+pub struct RecordSpec {
     /// `holderIdentity`; `None` when it is missing or empty.
     pub holder: Option<Holder>,
     /// `leaseDurationSeconds`
@@ -37,7 +61,7 @@ pub struct LeaseSpec {
     pub renewed: Option<WallTime>,
     /// `leaseTransitions`
     pub transitions: u32,
-    /// `strategy` is set: the API server chooses the holder.
+    /// `strategy` is set in a Lease: the API server chooses the holder.
     pub is_coordinated: bool,
 }
 
@@ -83,25 +107,40 @@ impl fmt::Display for Holder {
     }
 }
 
-/// The annotation [`LeaseNote::KEY`], as JSON with `"version": 1`. Other programs do not change it when they take the
+/// What only Bellwether reads. In a Lease it is an annotation. Other programs do not change that when they take the
 /// lock, so it also names the holder of its term.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LeaseNote {
+pub struct RecordNote {
     /// The term of the last holder that was a Bellwether sidecar.
     pub term: Option<NotedTerm>,
     /// The standbys that claim first when the lock is free, in this order. At most [`STANDBYS_MAX`].
     pub standbys: Vec<NotedStandby>,
+    /// Only in a [`Replicated`](super::RecordKind::Replicated) store.
+    pub lease_change: Option<LeaseChange>,
+}
+
+/// The record has named leases of different length lately.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeaseChange {
+    /// No holder leads for longer than this.
+    pub shortest: Duration,
+    /// Candidates wait this long if the record is old.
+    pub longest: Duration,
+    /// How long that still applies. Each write of a holder lowers it.
+    pub remaining: Duration,
 }
 
 /// A term that a sidecar leads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NotedTerm {
-    /// Its leader. The term is over when the Lease has another holder.
+    /// Its leader. The term is over when the record has another holder.
     pub holder: Holder,
     /// `--epoch` of that sidecar.
     pub epoch: Epoch,
-    /// The version of the object that the sidecar replaced when it took the lock.
+    /// The version that its claim wrote. In a Lease, the version that its claim replaced.
     pub token: Revision,
+    /// How long an answer of that sidecar is valid at most. Only in a [`Plain`](super::RecordKind::Plain) store.
+    pub answer_validity: Option<Duration>,
 }
 
 /// A standby that claims before all candidates that are not listed.
@@ -114,15 +153,10 @@ pub struct NotedStandby {
 }
 
 /// The longest list of standbys. If the first one has died, there is still a next one. And a thousand standbys cost the
-/// API server no more than three.
+/// store no more than three.
 pub const STANDBYS_MAX: usize = 3;
 
-impl LeaseNote {
-    /// The annotation's key.
-    pub const KEY: &str = "bellwether.dev/election";
-}
-
-impl LeaseObject {
+impl SharedRecord {
     /// The term that its holder leads, if that is a Bellwether sidecar.
     #[must_use]
     pub fn term(&self) -> Option<&NotedTerm> {

@@ -2,27 +2,27 @@
 
 use std::time::Duration;
 
-use super::calls::LeaseWrite;
-use super::object::{LeaseObject, LeaseSpec};
-use super::{LeaseLock, Purpose};
+use super::calls::RecordWrite;
+use super::record::{NotedTerm, RecordSpec, SharedRecord};
+use super::{Purpose, RecordKind, RecordLock, WonClaim};
 use crate::election::contract::RightToLead;
 use crate::election::ids::{Revision, Term};
 use crate::election::instant::{Reading, Until, WallTime};
 use crate::election::notice::{ClaimResult, Notice, Reason};
 use crate::protections::Protection;
 
-/// The smallest difference between the times of two writes, in nanoseconds. client-go compares the times of renewals in
-/// whole seconds, and does not notice a renewal with the same time as the one before.
-const TIMESTAMP_STEP: i64 = 1_000_000_000;
-/// The precision of the times in the object, in nanoseconds.
+/// The precision of the times in the record, in nanoseconds.
 const MICROSECOND: i64 = 1_000;
-/// The duration in a released object. client-go writes the same.
-const RELEASED_DURATION: Duration = Duration::from_secs(1);
 
-impl LeaseLock {
-    /// Whether the object names this process as its holder, as far as is known.
+impl RecordLock {
+    /// Whether this process holds the lock, as far as is known. An old record cannot tell.
     pub(in crate::election) fn is_held(&self) -> bool {
-        self.observed.holder() == Some(&self.me)
+        let names_me = self.observed.holder() == Some(&self.me);
+        if self.observed.is_old() {
+            (self.has_term() && self.won.is_some()) || (names_me && Protection::OWN_OLD_RECORD_COUNTS.is_off())
+        } else {
+            names_me
+        }
     }
 
     /// Whether this candidate holds the lock without leading, and clients or work may still depend on that.
@@ -33,64 +33,90 @@ impl LeaseLock {
 
     /// The time to put into a write. It is different in every write of this process.
     pub(super) fn next_timestamp(&mut self, now: Reading) -> WallTime {
-        let next = now.wall.unix_nanos().max(self.last_timestamp.unix_nanos().saturating_add(TIMESTAMP_STEP));
+        let next = now.wall.unix_nanos().max(self.last_timestamp.after(self.kind.timestamp_step()).unix_nanos());
         self.last_timestamp = WallTime::from_unix_nanos(next - next.rem_euclid(MICROSECOND));
         self.last_timestamp
     }
 
-    pub(super) fn acquire(&mut self, now: Reading, object: &LeaseObject) {
-        let timestamp = self.next_timestamp(now);
-        let spec = LeaseSpec {
-            holder: Some(self.me.clone()),
-            duration: Some(self.duration_to_write(now, object)),
-            acquired: Some(timestamp),
-            renewed: Some(timestamp),
-            transitions: object.spec.transitions.saturating_add(1),
-            is_coordinated: false,
-        };
-        let note = self.leader_note(object);
-        self.write(now, Purpose::Acquire, LeaseWrite { uid: object.uid.clone(), version: object.version, spec, note });
+    /// A write that replaces this version of the record, and changes nothing yet.
+    pub(super) fn write_over(&self, record: &SharedRecord) -> RecordWrite {
+        RecordWrite::over(record, self.observed.server())
     }
 
-    pub(super) fn renew(&mut self, now: Reading, object: &LeaseObject) {
-        let timestamp = self.next_timestamp(now);
-        let duration = Some(self.duration_to_write(now, object));
-        let spec = LeaseSpec { renewed: Some(timestamp), duration, ..object.spec.clone() };
-        let write = LeaseWrite { uid: object.uid.clone(), version: object.version, spec, note: object.note.clone() };
+    /// The same with this process as the holder, and with a new time.
+    pub(super) fn write_as_holder(&mut self, now: Reading, record: &SharedRecord) -> RecordWrite {
+        let duration = self.duration_to_write(now, record);
+        let mut write = self.write_over(record);
+        write.spec.holder = Some(self.me.clone());
+        write.spec.duration = Some(duration);
+        write.spec.renewed = Some(self.next_timestamp(now));
+        write.note.lease_change = self.lease_change(now, record, duration);
+        write
+    }
+
+    /// The term with this token, as the record notes it. Answers of an earlier process may be valid for longer than the
+    /// answers of this one.
+    pub(super) fn noted_term(&self, now: Reading, token: Revision) -> NotedTerm {
+        let validity = self.settings.timings.answer_validity().max(self.inherited_answers_until.since(now.boot));
+        let answer_validity = (self.kind == RecordKind::Plain).then_some(validity);
+        NotedTerm { holder: self.me.clone(), epoch: self.settings.epoch, token, answer_validity }
+    }
+
+    pub(super) fn acquire(&mut self, now: Reading, record: &SharedRecord) {
+        let mut write = self.write_as_holder(now, record);
+        write.spec.acquired = write.spec.renewed;
+        write.spec.transitions = record.spec.transitions.saturating_add(1);
+        write.spec.is_coordinated = false;
+        write.note.term = Some(self.noted_term(now, record.version));
+        write.note.standbys = self.standbys_after_me();
+        // If a claim is lost, the next one replaces the same version. Only an API server cannot write its own version.
+        write.begins_term = !self.kind.is_lease() && !Protection::TERM_OF_REPLACED_VERSION.is_off();
+        self.write(now, Purpose::Acquire, write);
+    }
+
+    pub(super) fn renew(&mut self, now: Reading, record: &SharedRecord) {
+        let mut write = self.write_as_holder(now, record);
+        if let Some(won) = self.won.filter(|_| self.observed.is_old()) {
+            // The claim may have been lost.
+            write.spec.acquired = won.acquired;
+            write.note.term = Some(self.noted_term(now, won.token));
+            write.note.standbys.retain(|standby| standby.identity != self.settings.identity);
+        }
         self.write(now, Purpose::Renew, write);
     }
 
-    pub(super) fn write_release(&mut self, now: Reading, object: &LeaseObject) {
-        let timestamp = self.next_timestamp(now);
-        let spec = LeaseSpec {
-            holder: None,
-            duration: Some(RELEASED_DURATION),
-            acquired: Some(timestamp),
-            renewed: Some(timestamp),
-            ..object.spec.clone()
-        };
-        let write = LeaseWrite { uid: object.uid.clone(), version: object.version, spec, note: object.note.clone() };
-        self.write(now, Purpose::Release, write);
+    pub(super) fn write_release(&mut self, now: Reading, record: &SharedRecord) {
+        let timestamp = Some(self.next_timestamp(now));
+        let duration = self.kind.released_duration(record.spec.duration);
+        let spec =
+            RecordSpec { holder: None, duration, acquired: timestamp, renewed: timestamp, ..record.spec.clone() };
+        if let Some(won) = &mut self.won {
+            won.released_on.get_or_insert(self.observed.server());
+        }
+        self.write(now, Purpose::Release, RecordWrite { spec, ..self.write_over(record) });
     }
 
     /// A write that was sent at `sent` made this process the holder. Sets until when it may lead, and when to renew.
     pub(super) fn note_renewal(&mut self, sent: Reading) {
         self.renewed = Some(sent);
         self.right = Some(self.right_of(sent));
-        self.renew_at = sent.boot.after(self.settings.timings.keepalive_interval());
+        self.renew_at = sent.boot.after(self.held_timings.keepalive_interval());
     }
 
     fn right_of(&self, sent: Reading) -> RightToLead {
-        let timings = &self.settings.timings;
+        let timings = &self.held_timings;
         let margin = if Protection::NO_MARGIN.is_off() { Duration::ZERO } else { timings.safety_margin() };
         let until = Until::from_renewal(sent, timings.lease_ttl(), margin).earlier(timings.stop_time());
         RightToLead { until, reconnect_by: None }
     }
 
     /// A claim has succeeded: this candidate holds the lock, with a new term.
-    pub(super) fn on_acquired(&mut self, now: Reading, sent: Reading, replaced: Revision, object: &LeaseObject) {
+    pub(super) fn on_acquired(&mut self, now: Reading, sent: Reading, claim: &RecordWrite, record: &SharedRecord) {
         self.out.report(Notice::ClaimAnswered(ClaimResult::Won));
-        self.won = Some(super::WonClaim { token: replaced, acquired: object.spec.acquired });
+        // A standby may have written a later version since the claim.
+        let written = record.term().map_or(record.version, |term| term.token);
+        let token = if claim.begins_term { written } else { claim.version };
+        self.won = Some(WonClaim { token, acquired: record.spec.acquired, released_on: None });
         self.note_renewal(sent);
         self.link.end_cool_down();
         self.lead_if_wanted(now);
@@ -124,9 +150,9 @@ impl LeaseLock {
         }
     }
 
-    /// After a change of the object: if it does not show the claim of this process any more, the lock is lost.
+    /// After a change of the record: if it does not show the claim of this process any more, the lock is lost.
     pub(super) fn react_as_holder(&mut self) {
-        if !self.has_term() || self.is_claim_current() {
+        if !self.has_term() || self.observed.is_old() || self.shows_own_claim() {
             return;
         }
         let reason = match self.observed.holder() {
@@ -135,18 +161,13 @@ impl LeaseLock {
             Some(_) if self.link.is_in_jeopardy() => Reason::LeaseLost,
             Some(_) => Reason::LockOverwritten,
         };
-        self.won = None;
-        if self.link.term().is_some() {
-            self.lose(reason);
-        } else {
-            self.right = None;
-        }
+        self.lose_claim(reason);
     }
 
-    /// Whether the object still shows the claim that gave this candidate the lock.
-    fn is_claim_current(&self) -> bool {
-        let acquired = self.observed.object().and_then(|object| object.spec.acquired);
-        self.is_held() && self.won.is_some_and(|won| won.acquired == acquired)
+    /// Whether the record shows the claim that gave this candidate the lock.
+    pub(super) fn shows_own_claim(&self) -> bool {
+        let acquired = self.observed.record().and_then(|record| record.spec.acquired);
+        self.observed.holder() == Some(&self.me) && self.won.is_some_and(|won| won.acquired == acquired)
     }
 
     /// Starts to release the lock. If the process ends, it also leaves the list of standbys.
@@ -160,6 +181,7 @@ impl LeaseLock {
         self.release_by = Some(now.boot.after(patience));
         // A pause could last longer than the release may take.
         self.pause_until = now.boot;
+        self.check_old_record(now);
         self.finish_release_if_done();
     }
 
@@ -169,11 +191,11 @@ impl LeaseLock {
 
     /// Waits for a claim that is under way, because it may still succeed.
     pub(super) fn finish_release_if_done(&mut self) {
-        let has_place = self.link.is_leaving() && self.standby_position().is_some();
+        let has_place = self.link.is_leaving() && self.standby_position().is_some() && self.may_change_standbys();
         let is_done =
             self.is_barred || (!self.is_held() && !self.is_claiming() && !self.has_inheritance() && !has_place);
         if self.release_by.is_some() && is_done {
-            self.finish_release(true);
+            self.finish_release(!self.observed.is_old());
         }
     }
 

@@ -1,0 +1,50 @@
+//! How the stores of a record differ.
+
+use std::time::Duration;
+
+/// What a store does beyond reading, creating and replacing a record. A new store chooses one of these.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordKind {
+    /// A Lease object of Kubernetes. Other programs share it, so the habits of client-go apply. Its watch reports each
+    /// version. Its versions come from one counter of the store, and go back only in a restore.
+    Lease,
+    /// Only Bellwether writes the record, and no write is lost while its writer runs. The watch reports only that
+    /// something has changed. Versions follow a clock, so terms also grow after a restore.
+    Plain,
+    /// Like `Plain`, but a change of server can lose the last writes.
+    Replicated,
+}
+
+impl RecordKind {
+    pub(super) const fn is_lease(self) -> bool {
+        matches!(self, Self::Lease)
+    }
+
+    /// The smallest difference between the times of two writes. client-go compares the times of renewals in whole
+    /// seconds, and does not notice a renewal with the same time as the one before.
+    pub(super) const fn timestamp_step(self) -> Duration {
+        if self.is_lease() { Duration::from_secs(1) } else { Duration::from_micros(1) }
+    }
+
+    /// The duration that a release writes. client-go writes one second. Elsewhere the holder's duration stays, because
+    /// candidates wait for it after a change of server.
+    pub(super) const fn released_duration(self, held: Option<Duration>) -> Option<Duration> {
+        if self.is_lease() { Some(Duration::from_secs(1)) } else { held }
+    }
+
+    /// If no standby is listed, each candidate waits for a random time between these two before it claims, so that not
+    /// all write at once. A Lease may have a thousand candidates, and its API server has other work to do.
+    pub(super) const fn claim_delays(self) -> (Duration, Duration) {
+        if self.is_lease() {
+            (Duration::from_millis(150), Duration::from_millis(300))
+        } else {
+            (Duration::from_millis(1), Duration::from_millis(10))
+        }
+    }
+
+    /// The same delay while other standbys are listed. It ends after their turns. With a Lease it is more than a
+    /// second: in that time even a slow API server can accept a claim and notify a thousand others.
+    pub(super) fn delay_behind_list(self, claim_delay: Duration) -> Duration {
+        if self.is_lease() { claim_delay * 8 } else { claim_delay + Duration::from_millis(300) }
+    }
+}

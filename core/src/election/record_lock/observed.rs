@@ -1,0 +1,213 @@
+//! The record as it was last seen, and since when.
+
+use std::time::Duration;
+
+use super::record::{Holder, Server, SharedRecord};
+use super::watch::SILENCE_MAX;
+use crate::election::ids::{Identity, Revision};
+use crate::election::instant::{Instant, Reading};
+use crate::election::timings::LEASE_TTL_MAX;
+use crate::protections::Protection;
+
+/// How many holders of deleted records are told apart. There is more than one only if the record is deleted again and
+/// again.
+const DELETED_HOLDS_MAX: usize = 4;
+
+/// What is known about the record.
+#[derive(Debug)]
+pub(super) struct ObservedRecord {
+    /// The version of the store at which the record was like this. `None`: nothing is known.
+    at: Option<Revision>,
+    record: Option<SharedRecord>,
+    /// When this process first saw the current uid and spec.
+    since: Instant,
+    /// The server that answered the last read, and when it first answered.
+    server: Option<(Server, Instant)>,
+    /// A holder whose process has ended, and when this process learned that.
+    gone: Option<(Holder, Instant)>,
+    /// `--lease-ttl`
+    ttl: Duration,
+    /// Sorted by their ends, the latest first.
+    deleted_holds: Vec<DeletedHold>,
+}
+
+/// The record was deleted while it had this holder, which may lead until it learns that.
+#[derive(Debug)]
+struct DeletedHold {
+    holder: Holder,
+    /// No other holder can have come between this one and the deletion.
+    is_certain: bool,
+    noticed: Instant,
+    until: Instant,
+}
+
+/// How something was learned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    /// By a watch, which misses no change.
+    Watch,
+    /// By the answer to a request: there may have been changes in between.
+    Answer,
+    /// The same, by a read of a change that the watch had reported.
+    Notification,
+}
+
+impl ObservedRecord {
+    pub(super) const fn unknown(ttl: Duration) -> Self {
+        Self {
+            at: None,
+            record: None,
+            since: Instant::from_nanos(0),
+            server: None,
+            gone: None,
+            ttl,
+            deleted_holds: Vec::new(),
+        }
+    }
+
+    /// Stores which server answered a read. Returns whether another one answered before.
+    pub(super) fn update_server(&mut self, now: Instant, server: Server) -> bool {
+        let before = self.server;
+        if before.is_some_and(|(known, _)| known == server) {
+            return false;
+        }
+        let kept = before.filter(|_| Protection::ONE_WAIT_FOR_ALL_SERVERS.is_off() && self.is_old());
+        self.server = Some((server, kept.map_or(now, |(_, since)| since)));
+        // The versions of two servers cannot be compared.
+        self.forget();
+        before.is_some()
+    }
+
+    pub(super) fn server(&self) -> Server {
+        self.server.map_or(Server::ONLY, |(server, _)| server)
+    }
+
+    /// Whether writes after this record may have been lost.
+    pub(super) fn is_old(&self) -> bool {
+        let server = self.server();
+        let written_on = self.record.as_ref().map_or(server.of_new_record(), |record| record.written_on);
+        written_on != server && !Protection::NO_OLD_RECORDS.is_off()
+    }
+
+    pub(super) fn note_gone(&mut self, now: Instant, holder: Holder) {
+        if self.gone.as_ref().is_none_or(|(known, _)| *known != holder) {
+            self.gone = Some((holder, now));
+        }
+    }
+
+    /// Stores the state of the record at this version, unless a newer one is known. Returns whether it was stored.
+    /// `informed` is a holder that need not be waited for if its record was deleted: this process itself.
+    pub(super) fn update(
+        &mut self,
+        now: Reading,
+        at: Revision,
+        record: Option<SharedRecord>,
+        source: Source,
+        informed: Option<&Holder>,
+    ) -> bool {
+        if self.at.is_some_and(|known| at < known) {
+            return false;
+        }
+        let before = self.record.as_ref();
+        let is_same = match (before, &record) {
+            (Some(old), Some(new)) => old.uid == new.uid && old.spec == new.spec,
+            (None, None) => self.at.is_some(),
+            (Some(_), None) | (None, Some(_)) => false,
+        };
+        let is_replaced = before.map(|old| &old.uid) != record.as_ref().map(|new| &new.uid);
+        if is_replaced && self.holder() != informed && !Protection::NO_WAIT_AFTER_DELETION.is_off() {
+            self.note_deletion(now.boot, source);
+        }
+        // A holder that holds the new record knows of the deletion.
+        let holder = record.as_ref().and_then(|record| record.spec.holder.as_ref());
+        self.deleted_holds.retain(|hold| !hold.is_certain || Some(&hold.holder) != holder);
+        if !is_same {
+            self.since = held_since(now, record.as_ref());
+        }
+        self.at = Some(at);
+        self.record = record;
+        true
+    }
+
+    /// An operator may have deleted the record to end the long lease of a dead holder. So a lease that is longer than
+    /// this candidate's own counts only until a live holder has noticed the deletion, even with a silent watch.
+    fn note_deletion(&mut self, now: Instant, source: Source) {
+        let Some(holder) = self.holder().cloned() else { return };
+        let is_certain = source == Source::Watch;
+        // Otherwise the last renewal may have come just before the record was deleted.
+        let last_renewal = if is_certain { self.since } else { now };
+        let until = last_renewal.after(self.duration()).min(now.after(self.ttl.max(SILENCE_MAX)));
+        let place = self.deleted_holds.partition_point(|hold| hold.until > until);
+        self.deleted_holds.insert(place, DeletedHold { holder, is_certain, noticed: now, until });
+        self.deleted_holds.truncate(DELETED_HOLDS_MAX);
+    }
+
+    /// The holder of a deleted record for which this candidate waits, and how long that takes in all.
+    pub(super) fn wait_after_deletion(&self, now: Instant) -> Option<(Identity, Duration)> {
+        let hold = self.deleted_holds.first().filter(|hold| now < hold.until)?;
+        Some((hold.holder.identity(), hold.until.since(hold.noticed)))
+    }
+
+    /// How long an old record counts as held, from the first answer of its new server.
+    pub(super) fn wait_for_old_record(&self) -> Duration {
+        let named = self.record.iter().flat_map(|it| [it.spec.duration, it.note.lease_change.map(|it| it.longest)]);
+        named.flatten().fold(self.ttl, Duration::max).min(LEASE_TTL_MAX)
+    }
+
+    /// When the last answer of the holder expires, if its process has ended.
+    fn end_of_dead_holder(&self) -> Option<Instant> {
+        let (gone, noticed) = self.gone.as_ref()?;
+        let validity = self.record.as_ref()?.term().filter(|term| term.holder == *gone)?.answer_validity?;
+        Some(if Protection::NO_WAIT_AFTER_DEATH.is_off() { *noticed } else { noticed.after(validity) })
+    }
+
+    /// How long the record is held after its last change. No sidecar asks for more than the limit.
+    fn duration(&self) -> Duration {
+        let held = self.record.as_ref().filter(|record| record.spec.holder.is_some());
+        held.map_or(Duration::ZERO, |record| record.spec.duration.unwrap_or(self.ttl).min(LEASE_TTL_MAX))
+    }
+
+    /// After a restore of the store: accepts a lower version than the last one.
+    pub(super) const fn forget(&mut self) {
+        self.at = None;
+    }
+
+    pub(super) const fn is_known(&self) -> bool {
+        self.at.is_some()
+    }
+
+    pub(super) const fn at(&self) -> Option<Revision> {
+        self.at
+    }
+
+    pub(super) const fn record(&self) -> Option<&SharedRecord> {
+        self.record.as_ref()
+    }
+
+    pub(super) const fn since(&self) -> Instant {
+        self.since
+    }
+
+    pub(super) fn holder(&self) -> Option<&Holder> {
+        self.record.as_ref().and_then(|record| record.spec.holder.as_ref())
+    }
+
+    /// When the lock is free, if the record does not change until then. `None` while nothing is known. The times in the
+    /// record are not used, because clocks differ.
+    pub(super) fn free_from(&self) -> Option<Instant> {
+        self.at?;
+        let expires = match self.server {
+            Some((_, first_answer)) if self.is_old() => first_answer.after(self.wait_for_old_record()),
+            Some(_) | None => self.since.after(self.duration()),
+        };
+        Some(self.end_of_dead_holder().map_or(expires, |end| end.min(expires)))
+            .max(self.deleted_holds.first().map(|hold| hold.until))
+    }
+}
+
+/// When the hold time of a newly seen holder starts. The times that it wrote are not used, because clocks differ.
+fn held_since(now: Reading, record: Option<&SharedRecord>) -> Instant {
+    let renewed = record.and_then(|record| record.spec.renewed).filter(|_| Protection::HOLD_BY_RENEW_TIME.is_off());
+    let age = renewed.map_or(0, |renewed| now.wall.unix_nanos().saturating_sub(renewed.unix_nanos()));
+    now.boot.before(Duration::from_nanos(u64::try_from(age).unwrap_or(0)))
+}

@@ -1,0 +1,173 @@
+//! The requests whose answers are awaited: at most one read and one write.
+
+use std::time::Duration;
+
+use super::calls::{
+    RecordAnswer, RecordCall, RecordCreation, RecordEffect, RecordError, RecordErrorKind, RecordRequest, RecordWrite,
+};
+use super::observed::Source;
+use super::record::{Server, SharedRecord};
+use super::restore::Floor;
+use super::{Purpose, RecordLock};
+use crate::election::backoff::Backoff;
+use crate::election::effect::Effect;
+use crate::election::ids::{OpId, Revision};
+use crate::election::instant::{Instant, Reading};
+use crate::election::notice::{ClaimResult, Notice, RenewalFailure};
+use crate::protections::Protection;
+
+/// Stands for the replaced version when the record is created.
+const NO_RECORD: Revision = Revision(0);
+/// After a conflict, a standby waits this long for its watch to report the change. Then it reads the record.
+const CONFLICT_READ_DELAY: Duration = Duration::from_millis(100);
+/// The pauses between conflicts while reads show no change. Such a fault does not end soon.
+const CONFLICT_BACKOFF: Backoff = Backoff::new(CONFLICT_READ_DELAY, Duration::from_secs(2));
+
+/// One request that was sent and not answered yet.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct InFlight {
+    id: OpId,
+    /// The clocks, read before the request was sent.
+    pub(super) sent: Reading,
+    /// What was known at that moment.
+    floor: Floor,
+    /// It is a read of a change that the watch has reported.
+    is_notified: bool,
+}
+
+/// A write under way.
+#[derive(Debug)]
+pub(super) struct WriteInFlight {
+    request: InFlight,
+    pub(super) purpose: Purpose,
+    /// The version that it replaces.
+    replaces: Revision,
+}
+
+impl RecordLock {
+    fn send(&mut self, now: Reading, call: RecordCall) -> InFlight {
+        let id = self.out.next_op();
+        let is_notified = call == RecordCall::Read && self.notified_at.take().is_some();
+        self.out.push(Effect::Record(RecordEffect::Request(RecordRequest {
+            id,
+            timeout: self.attempt_timeout(),
+            call,
+        })));
+        InFlight { id, sent: now, floor: self.floor, is_notified }
+    }
+
+    pub(super) fn read(&mut self, now: Reading) {
+        self.reading = Some(self.send(now, RecordCall::Read));
+    }
+
+    /// Whether the watch has reported a change that no read has shown yet.
+    pub(super) fn is_notified(&self) -> bool {
+        self.notified_at.is_some() || self.reading.is_some_and(|reading| reading.is_notified)
+    }
+
+    pub(super) fn create(&mut self, now: Reading) {
+        let creation = RecordCreation { server: self.observed.server(), duration: self.lease_ttl() };
+        let request = self.send(now, RecordCall::Create(creation));
+        self.writing = Some(WriteInFlight { request, purpose: Purpose::Create, replaces: NO_RECORD });
+    }
+
+    pub(super) fn write(&mut self, now: Reading, purpose: Purpose, write: RecordWrite) {
+        if matches!(purpose, Purpose::Acquire | Purpose::Renew | Purpose::Resume) {
+            self.await_confirmation(now, purpose, &write);
+        }
+        let replaces = write.version;
+        let request = self.send(now, RecordCall::Write(Box::new(write)));
+        self.writing = Some(WriteInFlight { request, purpose, replaces });
+    }
+
+    pub(super) fn on_answered(&mut self, now: Reading, id: OpId, result: Result<RecordAnswer, RecordError>) {
+        if let Some(reading) = self.reading.filter(|reading| reading.id == id) {
+            self.reading = None;
+            match result {
+                Ok(RecordAnswer::Read { record, at, server }) => self.on_read(now, reading, record, at, server),
+                Ok(RecordAnswer::Written(_)) => unreachable!("a read was answered like a write"),
+                Err(error) => self.on_not_read(now, reading, error),
+            }
+        } else if let Some(writing) = self.writing.take_if(|writing| writing.request.id == id) {
+            match result {
+                Ok(RecordAnswer::Written(record)) => self.on_written(now, record),
+                Ok(RecordAnswer::Read { .. }) => unreachable!("a write was answered like a read"),
+                Err(error) => self.on_not_written(now, &writing, error),
+            }
+        }
+    }
+
+    fn on_read(&mut self, now: Reading, reading: InFlight, record: Option<SharedRecord>, at: Revision, server: Server) {
+        self.note_answer(now);
+        // Only reads name a new server. They are sent one after another, so a late answer cannot bring back an old one.
+        if self.observed.update_server(now.boot, server) {
+            self.floor = Floor::ZERO;
+            self.on_server_changed(now);
+        } else {
+            self.check_read(now, reading.floor, at, record.as_ref());
+        }
+        self.note_read(reading.sent.boot);
+        self.observe_record(now, at, record, if reading.is_notified { Source::Notification } else { Source::Answer });
+    }
+
+    fn on_not_read(&mut self, now: Reading, reading: InFlight, error: RecordError) {
+        if reading.is_notified {
+            self.notified_at = Some(now.boot);
+        }
+        self.on_failed(now, error);
+    }
+
+    fn on_written(&mut self, now: Reading, record: SharedRecord) {
+        self.note_answer(now);
+        self.observe_record(now, record.version, Some(record), Source::Answer);
+    }
+
+    /// The write failed, or it is not known whether it was carried out. In the second case the record will show it.
+    fn on_not_written(&mut self, now: Reading, writing: &WriteInFlight, error: RecordError) {
+        if Protection::NO_LATE_WRITES.is_off() {
+            self.unconfirmed.clear();
+        }
+        // Compares the record's own version, because the version of the store also grows when other records change.
+        let has_changed = self.observed.record().map_or(NO_RECORD, |record| record.version) != writing.replaces;
+        if has_changed && error.kind == RecordErrorKind::Unknown {
+            // The record has already shown the result.
+            return self.finish_release_if_done();
+        }
+        let is_conflict = matches!(error.kind, RecordErrorKind::Conflict | RecordErrorKind::NotFound);
+        match writing.purpose {
+            Purpose::Acquire if is_conflict => self.out.report(Notice::ClaimAnswered(ClaimResult::Lost)),
+            Purpose::Renew => self.out.report(Notice::RenewalFailed(RenewalFailure::Error)),
+            Purpose::Acquire | Purpose::Create | Purpose::Release | Purpose::UpdateStandbys | Purpose::Resume => {}
+        }
+        if !is_conflict {
+            return self.on_failed(now, error);
+        }
+        self.note_answer(now);
+        if has_changed {
+            return self.finish_release_if_done();
+        }
+        // The watch will soon report the change. A leader cannot wait for that.
+        let first = if self.has_term() { Duration::ZERO } else { CONFLICT_READ_DELAY };
+        let wait = self.conflict_backoff.as_mut().map_or(first, Backoff::next_wait);
+        self.conflict_backoff.get_or_insert(CONFLICT_BACKOFF);
+        self.schedule_read(now.boot.after(wait));
+    }
+
+    /// Gives up requests that have timed out. The store may still carry out such a write.
+    pub(super) fn expire_requests(&mut self, now: Reading) {
+        let timeout = self.attempt_timeout();
+        let is_overdue = |request: InFlight| now.boot >= request.sent.boot.after(timeout);
+        if let Some(reading) = self.reading.take_if(|reading| is_overdue(*reading)) {
+            self.on_not_read(now, reading, RecordError::no_answer(timeout));
+        }
+        if let Some(writing) = self.writing.take_if(|writing| is_overdue(writing.request)) {
+            self.on_not_written(now, &writing, RecordError::no_answer(timeout));
+        }
+    }
+
+    pub(super) fn requests_deadline(&self) -> Option<Instant> {
+        let writing = self.writing.as_ref().map(|writing| writing.request);
+        let overdue = |request: InFlight| request.sent.boot.after(self.attempt_timeout());
+        self.reading.into_iter().chain(writing).map(overdue).min()
+    }
+}

@@ -1,0 +1,76 @@
+//! A row in PostgreSQL, whose last writes a failover can lose. Without failovers and restarts it is also a file.
+
+use crate::election::{RecordAnswer, RecordCall, RecordErrorKind, Revision, Server, SharedRecord, Uid, WallTime};
+
+/// A version counts the failovers in the bits above these, and the milliseconds of the server's clock in these.
+const CLOCK_BITS: u32 = 42;
+
+/// One row on the primary server.
+#[derive(Clone, Debug)]
+pub struct RowStore {
+    server: Server,
+    /// The row after each write, the newest last. `None`: it is missing.
+    log: Vec<Option<SharedRecord>>,
+    uids: u64,
+}
+
+impl RowStore {
+    /// A store without the row.
+    pub fn new(server: Server) -> Self {
+        Self { server, log: vec![None], uids: 0 }
+    }
+
+    /// The primary server.
+    pub const fn server(&self) -> Server {
+        self.server
+    }
+
+    /// The row, if it exists.
+    pub fn record(&self) -> Option<&SharedRecord> {
+        self.log.last()?.as_ref()
+    }
+
+    /// Carries out a call, if its condition holds. `clock` is the server's.
+    ///
+    /// # Errors
+    /// Why the call was not carried out.
+    pub fn call(&mut self, call: &RecordCall, clock: WallTime) -> Result<RecordAnswer, RecordErrorKind> {
+        let millis = clock.unix_nanos() / 1_000_000;
+        let written = match (call, self.record()) {
+            (RecordCall::Read, record) => {
+                let at = record.map_or(Revision(0), |record| record.version);
+                return Ok(RecordAnswer::Read { record: record.cloned(), at, server: self.server });
+            }
+            (RecordCall::Create(creation), None) if creation.server == self.server => {
+                self.uids += 1;
+                Some(creation.record(Uid(format!("uid-{}", self.uids).into()), Revision(millis)))
+            }
+            (RecordCall::Write(write), Some(old)) if write.server == self.server => {
+                write.applied_to(old, self.version_after(old, millis))
+            }
+            (RecordCall::Create(_) | RecordCall::Write(_), _) => None,
+        };
+        let written = written.ok_or(RecordErrorKind::Conflict)?;
+        self.put(Some(written.clone()));
+        Ok(RecordAnswer::Written(written))
+    }
+
+    /// It is higher than the versions of lost writes: by the timeline, or on the same timeline by the clock. It does
+    /// not use the timeline's own number, because `pg_upgrade` sets that back to 1.
+    fn version_after(&self, old: &SharedRecord, millis: i64) -> Revision {
+        let promotions = self.server.timeline.saturating_sub(old.written_on.timeline);
+        let failovers = (old.version.0 >> CLOCK_BITS) + i64::from(promotions);
+        Revision((old.version.0 + 1).max((failovers << CLOCK_BITS) + millis))
+    }
+
+    /// Stores or deletes the row without a condition, as an operator can.
+    pub fn put(&mut self, record: Option<SharedRecord>) {
+        self.log.push(record);
+    }
+
+    /// This server becomes the primary. It lacks the last `lost` writes.
+    pub fn change_server(&mut self, server: Server, lost: usize) {
+        self.log.truncate(self.log.len().saturating_sub(lost).max(1));
+        self.server = server;
+    }
+}
