@@ -3,8 +3,8 @@
 #
 #   scripts/test.sh [--profile NAME] ARGUMENT…      a profile of .config/nextest.toml; arguments for `cargo nextest run`
 #
-# Variables: ETCD=etcd-3.6 and KUBERNETES=kubernetes-newest choose other tools of scripts/tools.sh. The exit code is 0 only
-# if there were tests and all passed.
+# Variables: ETCD=etcd-3.6, KUBERNETES=kubernetes-newest and POSTGRES=postgres-17 choose other tools of scripts/tools.sh.
+# The exit code is 0 only if there were tests and all passed.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -35,6 +35,9 @@ runs() {
 
 # The tools that only some tests need. If one of them cannot be had, those tests fail and say so, and the others run.
 readonly kubernetes=${KUBERNETES:-kubernetes}
+# A version that was asked for must be there: otherwise the tests would pass with the machine's.
+postgres=${POSTGRES:-postgres}
+if [[ $postgres == postgres ]]; then postgres='postgres?'; fi
 tools=("${ETCD:-etcd}")
 servers=no
 if runs kubernetes "$@" || runs lease "$@" || runs honesty "$@"; then
@@ -46,6 +49,9 @@ if runs faults "$@" || runs honesty "$@" || [[ " $* " == *" --lib "* ]]; then to
 if runs manifests "$@"; then tools+=('kubectl?'); fi
 if [[ $profile == release ]]; then tools+=('helm?' 'faults?'); fi
 if runs peers "$@"; then tools+=('peers?'); fi
+if runs postgres "$@" || runs peers "$@" || runs honesty "$@" || runs once "$@"; then tools+=("$postgres"); fi
+if runs once "$@"; then tools+=("$kubernetes?"); fi
+if runs postgres "$@"; then tools+=('pgbouncer?'); fi
 nodes=no
 if [[ $profile == default || $profile == soak ]] && runs node "$@"; then
   nodes=yes

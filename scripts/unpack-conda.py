@@ -3,14 +3,22 @@
 
     unpack-conda.py FOLDER PACKAGE=VERSION…
 
-Each package gets its own folder in FOLDER. Needs the Python package py-rattler.
+Each package gets its own folder in FOLDER.
+
+    unpack-conda.py FOLDER --installed-as PATH PACKAGE=VERSION…
+
+This installs them with all that they depend on, together in FOLDER. They work once FOLDER is moved to PATH.
+
+Needs the Python package py-rattler.
 """
 
 import asyncio
 import os
 import sys
+import tempfile
+from pathlib import Path
 
-from rattler import Channel, Client, Gateway, MatchSpec, Platform, RepoDataRecord
+from rattler import Channel, Client, Gateway, MatchSpec, Platform, RepoDataRecord, VirtualPackage, install, solve
 from rattler.package_streaming import download_and_extract
 
 
@@ -29,7 +37,13 @@ async def newest_builds(specs: list[str]) -> list[RepoDataRecord]:
     return list(newest.values())
 
 
-async def main(folder: str, specs: list[str]) -> None:
+async def install_with_dependencies(folder: str, final_path: str, specs: list[str]) -> None:
+    records = await solve([Channel("conda-forge")], specs, virtual_packages=VirtualPackage.detect())
+    with tempfile.TemporaryDirectory(dir=folder) as downloads:
+        await install(records, folder, cache_dir=Path(downloads), alternative_target_prefix=final_path, show_progress=False)
+
+
+async def unpack(folder: str, specs: list[str]) -> None:
     client = Client()
     await asyncio.gather(
         *(
@@ -43,6 +57,9 @@ async def main(folder: str, specs: list[str]) -> None:
 if __name__ == "__main__":
     if len(sys.argv) < 3:
         sys.exit(__doc__)
-    asyncio.run(main(sys.argv[1], sys.argv[2:]))
+    if sys.argv[2] == "--installed-as":
+        asyncio.run(install_with_dependencies(sys.argv[1], sys.argv[3], sys.argv[4:]))
+    else:
+        asyncio.run(unpack(sys.argv[1], sys.argv[2:]))
     # The threads of py-rattler continue, and Python sometimes crashes when it ends before them.
     os._exit(0)
