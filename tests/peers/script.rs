@@ -39,6 +39,7 @@ impl Script {
         }
         fs::write(folder.path().join("script"), text)?;
         let mut command = Command::new("bash");
+        support::postgres::forget_pg_variables(&mut command);
         command
             .args(["-u", "script"])
             .current_dir(folder.path())

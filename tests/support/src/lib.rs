@@ -18,6 +18,7 @@ pub mod moment;
 mod name_server;
 pub mod poller;
 pub mod ports;
+pub mod postgres;
 pub mod process;
 pub mod proxy;
 pub mod random;

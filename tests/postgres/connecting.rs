@@ -1,0 +1,1 @@
+//! How a sidecar reaches its server.

@@ -1,0 +1,1 @@
+//! `bellwether once` with its records in PostgreSQL.

@@ -1,0 +1,11 @@
+//! Elections and jobs with `--lock postgres`, on real servers.
+
+#![expect(
+    clippy::panic_in_result_fn,
+    reason = "a test asserts what it is about, and returns the failures of what it only needs"
+)]
+
+mod connecting;
+pub mod harness;
+mod jobs;
+mod servers;

@@ -1,0 +1,81 @@
+//! A replica server with asynchronous replication.
+
+use std::fs;
+
+use anyhow::{Context as _, Result};
+
+use super::{DATABASE, Postgres};
+use crate::Proxy;
+use crate::tools::run_command;
+
+const REPLICATION_USER: &str = "replicator";
+const REPLICATION_PASSWORD: &str = "password-of-replicator";
+
+impl Postgres {
+    /// Starts a replica server of this one, and waits until it answers.
+    ///
+    /// # Errors
+    /// When it does not start, with its log.
+    pub fn replica(&self) -> Result<Self> {
+        self.sql(&format!(
+            "DROP USER IF EXISTS {REPLICATION_USER};
+             CREATE USER {REPLICATION_USER} REPLICATION PASSWORD '{REPLICATION_PASSWORD}'"
+        ))?;
+        let mut replica = Self::without_data()?;
+        replica.follow(self)?;
+        Ok(replica)
+    }
+
+    /// Replaces the data of this stopped server with a copy of the primary's, and starts it as a replica server.
+    ///
+    /// # Errors
+    /// When it does not start, with its log.
+    pub fn follow(&mut self, primary: &Self) -> Result<()> {
+        assert!(self.postmaster.is_none(), "a running server cannot get other data");
+        let data = self.folder.path().join("data");
+        if data.exists() {
+            fs::remove_dir_all(data)?;
+        }
+        let mut backup = self.program("pg_basebackup");
+        backup.args(["--pgdata=data", "--checkpoint=fast", "--wal-method=fetch", "--no-sync", "--no-manifest"]);
+        backup.envs(primary.environment(DATABASE));
+        run_command(backup, "")?;
+
+        let proxy = Proxy::start(primary.address)?;
+        let (host, port) = (proxy.address().ip(), proxy.address().port());
+        let source = format!("host={host} port={port} user={REPLICATION_USER} password={REPLICATION_PASSWORD}");
+        self.folder.write("data/postgresql.auto.conf", &format!("primary_conninfo = '{source}'\n"))?;
+        self.folder.write("data/standby.signal", "")?;
+        self.replication = Some(proxy);
+        self.start_again()
+    }
+
+    /// Waits until this replica server has all that the primary has committed by now.
+    ///
+    /// # Errors
+    /// When it does not in time.
+    pub fn catch_up_with(&self, primary: &Self) -> Result<()> {
+        let position = primary.sql("SELECT pg_current_wal_flush_lsn()")?;
+        self.wait_until(&format!("SELECT pg_last_wal_replay_lsn() >= '{position}'")).with_context(|| self.log())
+    }
+
+    /// Nothing that the primary writes after this call reaches this replica server.
+    ///
+    /// # Errors
+    /// When it is not a replica server.
+    pub fn cut_replication(&mut self) -> Result<()> {
+        self.replication.as_ref().context("this is not a replica server")?.cut_and_refuse();
+        self.wait_until("SELECT count(*) = 0 FROM pg_stat_wal_receiver WHERE status = 'streaming'")
+    }
+
+    /// Makes this replica server a primary, on a new timeline. Returns when it accepts writes.
+    ///
+    /// # Errors
+    /// When it is not a replica server.
+    pub fn promote(&mut self) -> Result<()> {
+        self.sql("SELECT pg_promote(wait => false)")?;
+        self.wait_until("SELECT NOT pg_is_in_recovery()")?;
+        self.replication = None;
+        Ok(())
+    }
+}
