@@ -22,6 +22,7 @@ mod random_walks;
 mod renewal;
 mod reporting;
 mod resets;
+mod row;
 mod scene;
 mod standing_down;
 mod turn;

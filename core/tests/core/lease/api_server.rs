@@ -3,8 +3,13 @@
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use bellwether_core::election::{Holder, Random, RecordError, RecordErrorKind, RecordSpec, SharedRecord, WallTime};
+use bellwether_core::election::{
+    Holder, Random, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordSpec, Revision,
+    SharedRecord, WallTime, WatchId,
+};
 use bellwether_core::model::{LeaseStore, StoredChange};
+
+use super::stage::TestStore;
 
 pub struct ApiServerModel(LeaseStore);
 
@@ -19,6 +24,18 @@ impl Deref for ApiServerModel {
 impl DerefMut for ApiServerModel {
     fn deref_mut(&mut self) -> &mut LeaseStore {
         &mut self.0
+    }
+}
+
+impl TestStore for ApiServerModel {
+    fn carry_out(&mut self, call: &RecordCall, _now: WallTime) -> Result<RecordAnswer, RecordErrorKind> {
+        self.call(call)
+    }
+
+    fn report(&self, watch: WatchId, from: Revision) -> Option<(RecordEvent, Revision)> {
+        let change = self.changes_after(from)?.into_iter().next()?;
+        let version = change.version;
+        Some((change.into_event(watch), version))
     }
 }
 

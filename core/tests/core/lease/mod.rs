@@ -8,5 +8,5 @@ mod releasing;
 mod reporting;
 mod restored;
 mod resuming;
-mod stage;
+pub mod stage;
 mod taking;

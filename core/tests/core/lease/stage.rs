@@ -1,4 +1,4 @@
-//! One candidate in a test. The test moves the clock, and the API server answers when the test tells it to.
+//! One candidate in a test. The test moves the clock, and the store answers when the test tells it to.
 
 use std::time::Duration;
 
@@ -26,8 +26,18 @@ pub const MILLI: Duration = Duration::from_millis(1);
 
 const ROUNDS_MAX: usize = 10_000;
 
-pub struct LeaseCandidateTest {
-    pub api: ApiServerModel,
+/// The model of a store, as the candidate sees it.
+pub trait TestStore {
+    fn carry_out(&mut self, call: &RecordCall, now: WallTime) -> Result<RecordAnswer, RecordErrorKind>;
+
+    /// What a watch reports next if it has reported this version, and the version after that.
+    fn report(&self, watch: WatchId, from: Revision) -> Option<(RecordEvent, Revision)>;
+}
+
+pub type LeaseCandidateTest = CandidateTest<ApiServerModel>;
+
+pub struct CandidateTest<S> {
+    pub api: S,
     candidate: Candidate,
     now: Duration,
     requests: Vec<RecordRequest>,
@@ -56,7 +66,31 @@ impl LeaseCandidateTest {
         Self::of(api, settings())
     }
 
-    pub fn of(api: ApiServerModel, settings: Settings) -> Self {
+    /// The only candidate of its election.
+    pub fn leader() -> Self {
+        let mut stage = Self::new(ApiServerModel::new());
+        stage.live(CREATION_DELAY_MAX);
+        assert!(stage.leads(), "{:?}", stage.view());
+        stage
+    }
+
+    /// A standby that has just read that a rival leads.
+    pub fn standby() -> Self {
+        let mut api = ApiServerModel::new();
+        api.rival_writes(RIVAL, T, 1);
+        let mut stage = Self::new(api);
+        stage.answer();
+        assert_eq!(stage.view().state, PublicState::Standby);
+        stage
+    }
+
+    pub fn holds(&self) -> bool {
+        self.api.holder().is_some_and(|holder| holder.starts_with(ME))
+    }
+}
+
+impl<S: TestStore> CandidateTest<S> {
+    pub fn of(api: S, settings: Settings) -> Self {
         let now = Duration::from_secs(3600);
         let memory = settings.inheritance.memory().cloned();
         let candidate = Candidate::new(settings, reading(now));
@@ -73,24 +107,6 @@ impl LeaseCandidateTest {
             sent: 0,
         };
         stage.take_effects();
-        stage
-    }
-
-    /// The only candidate of its election.
-    pub fn leader() -> Self {
-        let mut stage = Self::new(ApiServerModel::new());
-        stage.live(CREATION_DELAY_MAX);
-        assert!(stage.leads(), "{:?}", stage.view());
-        stage
-    }
-
-    /// A standby that has just read that a rival leads.
-    pub fn standby() -> Self {
-        let mut api = ApiServerModel::new();
-        api.rival_writes(RIVAL, T, 1);
-        let mut stage = Self::new(api);
-        stage.answer();
-        assert_eq!(stage.view().state, PublicState::Standby);
         stage
     }
 
@@ -122,10 +138,6 @@ impl LeaseCandidateTest {
         &self.requests
     }
 
-    pub fn holds(&self) -> bool {
-        self.api.holder().is_some_and(|holder| holder.starts_with(ME))
-    }
-
     /// Removes and returns the oldest request. It is lost, or carried out later.
     pub fn take(&mut self) -> RecordRequest {
         assert!(!self.requests.is_empty(), "there is no pending request");
@@ -137,10 +149,13 @@ impl LeaseCandidateTest {
         self.requests.clear();
     }
 
-    /// The API server carries out the request now. The returned event is its answer, which a test can deliver at any
+    /// The store carries out the request now. The returned event is its answer, which a test can deliver at any
     /// time.
     pub fn carry_out(&mut self, request: &RecordRequest) -> Event {
-        Event::Record(RecordEvent::Answered { id: request.id, result: self.api.call(&request.call).map_err(error) })
+        Event::Record(RecordEvent::Answered {
+            id: request.id,
+            result: self.api.carry_out(&request.call, reading(self.now).wall).map_err(error),
+        })
     }
 
     /// The oldest request is carried out and answered.
@@ -179,9 +194,9 @@ impl LeaseCandidateTest {
     /// The watch reports all changes that it has not reported yet.
     pub fn news(&mut self) {
         while let Some((watch, from)) = self.watch {
-            let Some(change) = self.api.changes_after(from).into_iter().flatten().next() else { return };
-            self.watch = Some((watch, change.version));
-            self.event(Event::Record(change.into_event(watch)));
+            let Some((event, version)) = self.api.report(watch, from) else { return };
+            self.watch = Some((watch, version));
+            self.event(Event::Record(event));
         }
     }
 
@@ -202,7 +217,7 @@ impl LeaseCandidateTest {
         self.run(lasts, |_| {});
     }
 
-    /// Time passes. The API server answers every request and reports every change at once.
+    /// Time passes. The store answers every request and reports every change at once.
     pub fn live(&mut self, lasts: Duration) {
         self.run(lasts, Self::catch_up);
     }
