@@ -18,8 +18,9 @@ image:
 election:
   # -- Name of the election in which the replicas take part, a valid label value. If empty, the release's full name
   name: ""
-  # -- Namespace of the election, a part of the lock key. If empty, the pod's. Leave it empty with `lock.kind: lease`. If several
-  # Kubernetes clusters share an etcd, give each its own value: otherwise releases with the same namespace and name share one lock
+  # -- Namespace of the election, a part of the lock's name. If empty, the pod's. Leave it empty with `lock.kind: lease`. If several
+  # Kubernetes clusters share an etcd or a database, give each its own value: otherwise releases with the same namespace and name
+  # share one lock
   namespace: ""
   # -- With `lock.kind: etcd`: the key that is the lock. If empty, `/bellwether/<namespace>/<election>`
   lockKey: ""
@@ -31,8 +32,9 @@ election:
 
 lock:
   # -- What the lock is. `etcd`: a key in etcd. `lease`: a Lease object of Kubernetes, for clusters whose etcd cannot be reached. The
-  # lock is then as available as the API server. `queue`: the oldest key in etcd under `election.lockKey`, to share an election with Go
-  # programs and `etcdctl elect`. All replicas must use the same kind: stop all of them before you change it
+  # lock is then as available as the API server. `postgres`: a row in PostgreSQL. `queue`: the oldest key in etcd under
+  # `election.lockKey`, to share an election with Go programs and `etcdctl elect`. All replicas must use the same kind: stop all of them
+  # before you change it
   kind: etcd
   # -- With `lock.kind: lease`: name of the Lease object in the release's namespace. If empty, the election's name
   leaseName: ""
@@ -85,6 +87,29 @@ etcd:
     # -- In place of the Secret: file with the password that already exists in the sidecar's container
     passwordFile: ""
 
+# For `lock.kind: postgres`: docs/postgres.md. Other settings of psql, such as a client certificate, go into `sidecar.extraEnv`.
+postgres:
+  # -- URL without a password: `postgres://bellwether@db.shop:5432/shop`. Separate several hosts with commas
+  url: ""
+  # -- In place of `url`: Secret with the URL, which may contain the password. A pod reads it only when it starts
+  existingSecret: ""
+  # -- Key of the URL in that Secret
+  urlKey: uri
+  auth:
+    # -- Secret with the password. The sidecar uses a changed password without a restart
+    existingSecret: ""
+    # -- Key of the password in the Secret
+    passwordKey: password
+  tls:
+    # The certificate of the CA that signed the server's. With it, `sslmode` is `verify-full`, unless the URL has another.
+    ca:
+      # -- Secret with the CA certificate
+      existingSecret: ""
+      # -- ConfigMap with the CA certificate
+      existingConfigMap: ""
+      # -- Key of the certificate in the Secret or ConfigMap
+      key: ca.crt
+
 # Durations, such as 15s, 500ms or 1m30s. If empty, the sidecar's default, in brackets below. The chart checks before the installation
 # that keepaliveInterval + 2 × attemptTimeout + safetyMargin ≤ leaseTtl, and answerValidity ≤ drainTimeout.
 timings:
@@ -106,7 +131,7 @@ timings:
 
 # The label that marks the leader's pod. It only routes traffic: it does not stop a former leader from acting.
 label:
-  # -- Label the pods. If false, there is no leader Service. With a lock in etcd there is then also no token, Role or policy
+  # -- Label the pods. If false, there is no leader Service. Without `lock.kind: lease` there is then also no token, Role or policy
   enabled: true
   # -- Use the label key and values of this tool: bellwether, leader-labeler, leader-elector, patroni, spilo or vault
   preset: bellwether
@@ -163,7 +188,7 @@ stateDir:
 log:
   # -- auto, text or json. In a container, auto is json
   format: auto
-  # -- error, warn, info (one line per change of state) or debug (every call to etcd)
+  # -- error, warn, info (one line per change of state) or debug (every request for the lock)
   level: info
 
 sidecar:
@@ -232,7 +257,7 @@ rbac:
   # that Lease get, list, watch, update; leases create. There are no other rights, unless `jobs` is true
   create: true
   # -- With `lock.kind: lease`: add the rights for scheduled jobs (docs/once.md). These are get, list and update for every Lease in the
-  # namespace. The admission policy limits writes to the Leases of this election. With a lock in etcd, jobs need no rights
+  # namespace. The admission policy limits writes to the Leases of this election. With other locks, jobs need no rights
   jobs: false
 
 # A ValidatingAdmissionPolicy. With it the sidecar's token can patch only the role label and the term annotation of this election's

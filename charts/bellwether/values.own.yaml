@@ -150,6 +150,10 @@ networkPolicy:
   # -- Peers where etcd runs, as in `to`. If empty, all. Only the ports of `etcd.endpoints` are allowed, so a Service in between must
   # not translate them
   etcdTo: []
+  # -- With `lock.kind: postgres`: peers where PostgreSQL runs, as in `to`. If empty, all
+  postgresTo: []
+  # -- With `lock.kind: postgres`: its ports, both before and after a Service's translation. 6432 is PgBouncer's
+  postgresPorts: [5432, 6432]
   # -- Peers where the API server runs, as in `to`. Use an ipBlock, because it is not a pod. If empty, all
   apiServerTo: []
   # -- Ports of the API server, both before and after the Service's translation

@@ -43,7 +43,7 @@
 - arguments: --set 'etcd.endpoints={http://a:2379}' --set etcd.auth.existingSecret=s --set etcd.auth.user=me --set etcd.auth.passwordFile=/p
   message: etcd.auth sets both
 - arguments: --set lock.kind=configmap
-  message: value must be one of 'etcd', 'lease', 'queue'
+  message: value must be one of 'etcd', 'lease', 'postgres', 'queue'
 - arguments: --set lock.leaseName=web
   message: lock.leaseName is set, but lock.kind is etcd
 - arguments: --set lock.kind=queue,lock.leaseName=web
@@ -60,6 +60,16 @@
   message: election.lockKey is set, but lock.kind is lease
 - arguments: --set lock.kind=lease --set 'networkPolicy.etcdTo[0].podSelector.a=b'
   message: networkPolicy.etcdTo is set, but lock.kind is lease
+- arguments: --set lock.kind=postgres
+  message: lock.kind is postgres, but postgres.url is empty
+- arguments: --set postgres.url=postgres://db/shop
+  message: postgres.url is set, but lock.kind is etcd
+- arguments: --set lock.kind=postgres,postgres.url=postgres://me:secret@db/shop
+  message: postgres.url contains a password
+- arguments: --set lock.kind=postgres,postgres.url=postgres://db/shop,postgres.existingSecret=s
+  message: postgres sets both url and existingSecret
+- arguments: --set lock.kind=postgres,postgres.existingSecret=s --set 'etcd.endpoints={http://a:2379}'
+  message: etcd.endpoints is set, but lock.kind is postgres
 - arguments: --set lock.kind=lease,election.name=Web_1
   message: 'election.name is "Web_1", which is not a valid name for a Lease: set lock.leaseName'
 - arguments: --set lock.kind=lease,election.namespace=other

@@ -56,3 +56,8 @@
 - [1.36/queue, 'STATE_DIR|bellwether-state', 0]
 # The security context of one container must not get into another.
 - [1.36/everything, 'runAsUser: 1001', 1]
+# With PostgreSQL: the replicas and the observer of `helm test` get the URL and the files, and there is no etcd.
+- [1.36/postgres, '--lock=postgres', 2]
+- [1.36/postgres, 'name: (BELLWETHER_POSTGRES_URL|BELLWETHER_POSTGRES_PASSWORD_FILE|PGSSLROOTCERT|PGSSLMODE)$', 8]
+- [1.36/postgres, 'name: bellwether-postgres$', 4]
+- [1.36/postgres, 'ETCD|etcd-trial|2379|leases', 0]

@@ -3,6 +3,11 @@
 {{- (.config.lock | default dict).kind | default "etcd" -}}
 {{- end }}
 
+{{/* Whether the lock is in etcd. Empty if it is not. */}}
+{{- define "bellwether.usesEtcd" -}}
+{{- has (include "bellwether.lockKind" .) (list "etcd" "queue") | ternary "true" "" -}}
+{{- end }}
+
 {{/* The Lease's name, with lock.kind lease. */}}
 {{- define "bellwether.leaseName" -}}
 {{- (.config.lock | default dict).leaseName | default .config.election.name | default (include "bellwether.name" .) -}}
@@ -23,8 +28,8 @@ unknown argument, but ignores an unknown variable.
 {{- if eq (include "bellwether.lockKind" .) "lease" -}}
 - --lock=lease
 - --lease-name={{ include "bellwether.leaseName" . }}
-{{- else if eq (include "bellwether.lockKind" .) "queue" -}}
-- --lock=queue
+{{- else if ne (include "bellwether.lockKind" .) "etcd" -}}
+- --lock={{ include "bellwether.lockKind" . }}
 {{- end -}}
 {{- end }}
 
@@ -34,6 +39,11 @@ unknown argument, but ignores an unknown variable.
 {{- $lock := $config.lock | default dict -}}
 {{- $isLease := eq $settings.lock "lease" -}}
 {{- $faults := list -}}
+{{- if not $settings.usesEtcd -}}
+  {{- range $value := include "bellwether.etcdValues" $config | fromYamlArray -}}
+    {{- $faults = append $faults (printf "%s is set, but lock.kind is %s, which uses no etcd: remove %s, or set lock.kind to etcd" $value $settings.lock $value) -}}
+  {{- end -}}
+{{- end -}}
 {{- if not $isLease -}}
   {{- range $value, $set := dict "lock.leaseName" $lock.leaseName "lock.flowSchema.enabled" ($lock.flowSchema | default dict).enabled -}}
     {{- if $set -}}
@@ -41,9 +51,6 @@ unknown argument, but ignores an unknown variable.
     {{- end -}}
   {{- end -}}
 {{- else -}}
-  {{- range $value := include "bellwether.etcdValues" $config | fromYamlArray -}}
-    {{- $faults = append $faults (printf "%s is set, but lock.kind is lease, which uses no etcd: remove %s, or set lock.kind to etcd" $value $value) -}}
-  {{- end -}}
   {{- if not (regexMatch "^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$" $settings.lease) -}}
     {{- $faults = append $faults (printf "election.name is %q, which is not a valid name for a Lease: set lock.leaseName to a name of lower-case letters, digits, \"-\" and \".\"" $settings.lease) -}}
   {{- end -}}
@@ -62,8 +69,8 @@ unknown argument, but ignores an unknown variable.
   {{- $flag := index . 1 | trimPrefix "BELLWETHER_" | trimPrefix "--" | lower | replace "_" "-" -}}
   {{- if has $flag (list "lock" "lease-name") -}}
     {{- $faults = append $faults (printf "%s has %s: set lock.kind and lock.leaseName instead, which also give the sidecar the rights for it" (first .) (last .)) -}}
-  {{- else if and $isLease (regexMatch "^(lock-key|etcd-.*)$" $flag) -}}
-    {{- $faults = append $faults (printf "%s has %s, but lock.kind is lease, which uses no etcd: remove it, or set lock.kind to etcd" (first .) (last .)) -}}
+  {{- else if and (not $settings.usesEtcd) (regexMatch "^(lock-key|etcd-.*)$" $flag) -}}
+    {{- $faults = append $faults (printf "%s has %s, but lock.kind is %s, which uses no etcd: remove it, or set lock.kind to etcd" (first .) (last .) $settings.lock) -}}
   {{- end -}}
 {{- end -}}
 {{- toYaml $faults -}}

@@ -14,8 +14,8 @@ several values, or a value with the cluster.
 {{- define "bellwether.faults" -}}
 {{- $both := list . (include "bellwether.uncheckedSettings" . | fromYaml) -}}
 {{- $faults := list -}}
-{{- $kinds := list "lock" "election" "timing" "sidecar" "service" -}}
-{{- if ne (last $both).lock "lease" -}}
+{{- $kinds := list "lock" "postgres" "election" "timing" "sidecar" "service" -}}
+{{- if (last $both).usesEtcd -}}
   {{- $kinds = append $kinds "etcd" -}}
 {{- end -}}
 {{- range $kind := $kinds -}}
@@ -34,6 +34,7 @@ several values, or a value with the cluster.
   "namespace" .root.Release.Namespace
   "election" ($config.election.name | default (include "bellwether.name" .))
   "lock" (include "bellwether.lockKind" .)
+  "usesEtcd" (not (empty (include "bellwether.usesEtcd" .)))
   "lease" (include "bellwether.leaseName" .)
   "container" $config.sidecar.name
   "serviceAccount" (include "bellwether.serviceAccountName" .)

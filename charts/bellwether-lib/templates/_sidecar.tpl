@@ -207,7 +207,7 @@ The pod's name, namespace and revision. The identity is always the pod's name: o
 {{- end }}
 
 {{/*
-The variables that `bellwether run` and `bellwether status` share: the election, and the connection to etcd if the lock is there.
+The variables that `bellwether run` and `bellwether status` share: the election, and the connection to etcd or PostgreSQL.
 Takes a list of the arguments and the settings.
 */}}
 {{- define "bellwether.etcdEnv" -}}
@@ -224,7 +224,9 @@ Takes a list of the arguments and the settings.
 {{- else }}
   valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
 {{- end }}
-{{- if ne $settings.lock "lease" }}
+{{- if eq $settings.lock "postgres" }}
+{{ include "bellwether.postgresEnv" (index . 0) }}
+{{- else if $settings.usesEtcd }}
 {{- with $config.election.lockKey }}
 - name: BELLWETHER_LOCK_KEY
   value: {{ . | quote }}

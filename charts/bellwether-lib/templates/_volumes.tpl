@@ -1,4 +1,4 @@
-{{/* Items of the pod's `volumes`: the token, etcd's certificates and password, the state. Only the sidecar mounts them. */}}
+{{/* Items of the pod's `volumes`: the token, the store's certificates and password, the state. Only the sidecar mounts them. */}}
 {{- define "bellwether.volumes" -}}
 {{- $settings := include "bellwether.settings" . | fromYaml -}}
 {{- if $settings.hasToken -}}
@@ -32,11 +32,20 @@
           items: [{path: namespace, fieldRef: {apiVersion: v1, fieldPath: metadata.namespace}}]
 {{- end }}
 
-{{/* One volume for all of etcd's files. Rotated Secrets appear in it, and the sidecar checks the files every ten seconds. */}}
+{{/* The store that has files: `etcd` or `postgres`. */}}
+{{- define "bellwether.storeOfFiles" -}}
+{{- eq (include "bellwether.lockKind" .) "postgres" | ternary "postgres" "etcd" -}}
+{{- end }}
+
+{{/*
+One volume for all files of etcd or of PostgreSQL. Rotated Secrets appear in it. The sidecar checks etcd's files every ten seconds, and
+reads PostgreSQL's for each new connection.
+*/}}
 {{- define "bellwether.etcdVolumes" -}}
-{{- $sources := include "bellwether.etcdFileSources" . | fromYamlArray -}}
+{{- $store := include "bellwether.storeOfFiles" . -}}
+{{- $sources := include (printf "bellwether.%sFileSources" $store) . | fromYamlArray -}}
 {{- if $sources -}}
-- name: bellwether-etcd
+- name: bellwether-{{ $store }}
   projected:
     # Readable for every user, as the token: only the sidecar mounts this volume.
     defaultMode: 0444
@@ -84,9 +93,10 @@
 {{- end }}
 
 {{- define "bellwether.etcdMounts" -}}
-{{- if include "bellwether.etcdFileSources" . | fromYamlArray -}}
-- name: bellwether-etcd
-  mountPath: /etc/bellwether/etcd
+{{- $store := include "bellwether.storeOfFiles" . -}}
+{{- if include (printf "bellwether.%sFileSources" $store) . | fromYamlArray -}}
+- name: bellwether-{{ $store }}
+  mountPath: /etc/bellwether/{{ $store }}
   readOnly: true
 {{- end -}}
 {{- end }}

@@ -83,8 +83,12 @@ Ends the rendering if values contradict each other. Includes the library's check
 {{- else if and $budget.enabled (has (toString $budget.maxUnavailable) (list "0" "0%")) -}}
   {{- $faults = append $faults "podDisruptionBudget.maxUnavailable is 0, so no node could be drained: use 1, or set podDisruptionBudget.enabled to false" -}}
 {{- end -}}
-{{- if and .Values.networkPolicy.etcdTo (eq (include "bellwether.lockKind" (dict "config" .Values)) "lease") -}}
-  {{- $faults = append $faults "networkPolicy.etcdTo is set, but lock.kind is lease, which uses no etcd: remove networkPolicy.etcdTo, or set lock.kind to etcd" -}}
+{{- $lock := include "bellwether.lockKind" (dict "config" .Values) -}}
+{{- if and .Values.networkPolicy.etcdTo (not (include "bellwether.usesEtcd" (dict "config" .Values))) -}}
+  {{- $faults = append $faults (printf "networkPolicy.etcdTo is set, but lock.kind is %s, which uses no etcd: remove networkPolicy.etcdTo, or set lock.kind to etcd" $lock) -}}
+{{- end -}}
+{{- if and .Values.networkPolicy.postgresTo (ne $lock "postgres") -}}
+  {{- $faults = append $faults (printf "networkPolicy.postgresTo is set, but lock.kind is %s: remove networkPolicy.postgresTo, or set lock.kind to postgres" $lock) -}}
 {{- end -}}
 {{- if and .Values.hostNetwork .Values.networkPolicy.enabled -}}
   {{- $faults = append $faults "networkPolicy.enabled has no effect with hostNetwork, because the pods use the node's network: set one of them to false" -}}
@@ -168,7 +172,7 @@ missing in the upgrade. Helm can check this only if it talks to the cluster. Tak
       {{- $faults = append $faults (printf "election.name is empty, so the election has the release's full name (nameOverride, fullnameOverride), which changes from %q to %q. To keep it, set election.name to %s. To rename it, %s" $before.election $election $before.election $stop) -}}
     {{- end -}}
     {{- $trial := printf "-etcd-trial.%s.svc:2379" $root.Release.Namespace -}}
-    {{- if and (ne $before.endpoints $endpoints) (or (hasSuffix $trial $before.endpoints) (hasSuffix $trial $endpoints)) -}}
+    {{- if and $settings.usesEtcd (ne $before.endpoints $endpoints) (or (hasSuffix $trial $before.endpoints) (hasSuffix $trial $endpoints)) -}}
       {{- $faults = append $faults (printf "etcd.endpoints would be %s, but the running pods use %s (the trial member's name contains the release's full name). To keep it, pass the values that the release had. To change it, %s" $endpoints $before.endpoints $stop) -}}
     {{- end -}}
   {{- end -}}

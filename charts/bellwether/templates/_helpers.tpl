@@ -100,15 +100,15 @@ They have the values, with the trial member's endpoint and the ports of the lead
 {{- end }}
 
 {{- define "bellwether.app.onTrial" -}}
-{{- and (empty .Values.etcd.endpoints) .Values.etcd.trial.enabled (ne (include "bellwether.lockKind" (dict "config" .Values)) "lease") -}}
+{{- and (empty .Values.etcd.endpoints) .Values.etcd.trial.enabled (eq (include "bellwether.usesEtcd" (dict "config" .Values)) "true") -}}
 {{- end }}
 
 {{/*
-Whether there is a pod for `helm test`. With a Lease it needs a native sidecar: a classic one never ends, so the test would never
+Whether there is a pod for `helm test`. Without etcd it needs a native sidecar: a classic one never ends, so the test would never
 end either.
 */}}
 {{- define "bellwether.app.hasTest" -}}
-{{- or (ne (include "bellwether.lockKind" (dict "config" .Values)) "lease") (semverCompare ">=1.29-0" .Capabilities.KubeVersion.Version) -}}
+{{- or (eq (include "bellwether.usesEtcd" (dict "config" .Values)) "true") (semverCompare ">=1.29-0" .Capabilities.KubeVersion.Version) -}}
 {{- end }}
 
 {{- define "bellwether.app.trialName" -}}

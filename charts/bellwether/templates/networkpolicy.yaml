@@ -43,7 +43,17 @@ spec:
     {{- toYaml . | nindent 4 }}
     {{- end }}
   egress:
-    {{- if ne $lock "lease" }}
+    {{- if eq $lock "postgres" }}
+    # PostgreSQL
+    - ports:
+        {{- range $policy.postgresPorts | default (list 5432 6432) }}
+        - {protocol: TCP, port: {{ int . }}}
+        {{- end }}
+      {{- with $policy.postgresTo }}
+      to:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- else if ne $lock "lease" }}
     # etcd
     {{- $etcdPorts := list }}
     {{- range .Values.etcd.endpoints }}

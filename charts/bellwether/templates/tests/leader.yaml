@@ -1,12 +1,12 @@
 {{- $bellwether := set (include "bellwether.app.arguments" . | fromYaml) "root" $ -}}
 {{- $settings := include "bellwether.settings" $bellwether | fromYaml -}}
 {{- if eq (include "bellwether.app.hasTest" .) "true" -}}
-{{- $isLease := eq $settings.lock "lease" -}}
+{{- $observes := not $settings.usesEtcd -}}
 {{- /*
-`status` can read etcd, but no Lease. For a Lease the test has its own sidecar: an observer without the application's settings.
+`status` can read only etcd. For other stores the test has its own sidecar: an observer without the application's settings.
 */ -}}
 {{- $watcher := dict -}}
-{{- if $isLease -}}
+{{- if $observes -}}
   {{- $config := deepCopy $bellwether.config -}}
   {{- $_ := set $config.election "neverLead" true -}}
   {{- $_ := set $config.label "enabled" false -}}
@@ -19,6 +19,15 @@
   {{- $_ := set $config.sidecar "mode" "native" -}}
   {{- range $own := list "extraArgs" "extraEnv" "extraVolumeMounts" -}}
     {{- $_ := set $config.sidecar $own list -}}
+  {{- end -}}
+  {{- if eq $settings.lock "postgres" -}}
+    {{- /* The connection may need more files and variables, such as a client certificate. */ -}}
+    {{- $_ := set $config.sidecar "extraVolumeMounts" .Values.sidecar.extraVolumeMounts -}}
+    {{- range .Values.sidecar.extraEnv -}}
+      {{- if not (regexMatch "^BELLWETHER_" (trimPrefix "BELLWETHER_POSTGRES_" .name)) -}}
+        {{- $_ := set $config.sidecar "extraEnv" (append $config.sidecar.extraEnv .) -}}
+      {{- end -}}
+    {{- end -}}
   {{- end -}}
   {{- $watcher = set (omit $bellwether "hostNetwork" "runAsRoot") "config" $config -}}
 {{- end -}}
@@ -38,7 +47,7 @@ spec:
   # Retries until a replica leads, or until the deadline.
   restartPolicy: OnFailure
   activeDeadlineSeconds: {{ int .Values.test.timeoutSeconds }}
-  {{- if $isLease }}
+  {{- if eq $settings.lock "lease" }}
   serviceAccountName: {{ $settings.serviceAccount | quote }}
   {{- end }}
   automountServiceAccountToken: false
@@ -58,7 +67,7 @@ spec:
   tolerations:
     {{- toYaml . | nindent 4 }}
   {{- end }}
-  {{- if $isLease }}
+  {{- if $observes }}
   initContainers:
     {{- include "bellwether.initContainers" $watcher | nindent 4 }}
   {{- end }}
@@ -66,7 +75,7 @@ spec:
     - name: status
       image: {{ include "bellwether.image" $bellwether | quote }}
       imagePullPolicy: {{ .Values.image.pullPolicy }}
-      {{- if $isLease }}
+      {{- if $observes }}
       # Asks the sidecar in this pod. Fails if it does not answer, or if no replica leads.
       args: [status, --require-leader]
       {{- else }}
@@ -83,22 +92,19 @@ spec:
       securityContext:
         {{- include "bellwether.sidecarSecurityContext" (omit $bellwether "runAsRoot") | nindent 8 }}
       terminationMessagePolicy: FallbackToLogsOnError
-      {{- if not $isLease }}
+      {{- if not $observes }}
       {{- $mounts := concat (include "bellwether.etcdMounts" $bellwether | fromYamlArray) .Values.sidecar.extraVolumeMounts }}
       {{- with $mounts }}
       volumeMounts:
         {{- toYaml . | nindent 8 }}
       {{- end }}
       {{- end }}
-  {{- if $isLease }}
-  volumes:
-    {{- include "bellwether.volumes" $watcher | trim | nindent 4 }}
-  {{- else }}
   {{- $volumes := include "bellwether.etcdVolumes" $bellwether }}
+  {{- if $observes }}{{ $volumes = include "bellwether.volumes" $watcher | trim }}{{ end }}
   {{- $extra := list }}
   {{- range .Values.volumes }}
   {{- $volume := . }}
-  {{- range $.Values.sidecar.extraVolumeMounts }}
+  {{- range ($watcher.config | default $.Values).sidecar.extraVolumeMounts }}
   {{- if eq .name $volume.name }}{{ $extra = append $extra $volume | uniq }}{{ end }}
   {{- end }}
   {{- end }}
@@ -110,6 +116,5 @@ spec:
     {{- with $extra }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
-  {{- end }}
   {{- end }}
 {{- end }}
