@@ -1147,6 +1147,11 @@ components:
             - api_server_refuses
             - coordinated
             - lease_deleted
+            - store_unreachable
+            - store_refuses
+            - record_deleted
+            - server_changed
+            - lease_raised
             - null
         candidates:
           type: array

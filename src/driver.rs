@@ -141,8 +141,9 @@ impl Driver {
         let nonce = Nonce(random()?);
         let store = Store::new(config, &Holder::of(&config.election.identity, nonce))?;
         let pod_label = PodLabel::start(&config.pod_label, &config.election.identity);
-        let lock = state_dir.as_ref().map(StateDir::try_clone_lock).transpose().map_err(DriverError::Descriptors)?;
-        let work = Work::new(config, lock)?;
+        let sign_of_life = store.sign_of_life().map(|file| file.try_clone_to_owned());
+        let locks = state_dir.iter().map(StateDir::try_clone_lock).chain(sign_of_life);
+        let work = Work::new(config, locks.collect::<Result<_, _>>().map_err(DriverError::Descriptors)?)?;
         let inheritance = state_dir.as_mut().map_or(Inheritance::Nothing, StateDir::inherit);
         let settings =
             Settings { nonce, inheritance, remembers: state_dir.is_some(), ..settings(config, pod_label.is_on())? };

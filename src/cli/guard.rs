@@ -13,12 +13,12 @@ use crate::work;
 /// What the guardian runs.
 #[derive(Args, Clone, Debug)]
 pub struct GuardFlags {
-    /// A file descriptor that the guardian keeps open while it runs. The command does not get it.
+    /// File descriptors that the guardian keeps open while it runs. The command does not get them.
     #[arg(value_name = "NUMBER")]
-    pub lock_descriptor: Option<RawFd>,
+    pub lock_descriptors: Vec<RawFd>,
 
     /// Runs the command of `bellwether once`, with this file descriptor as its standard input.
-    #[arg(long, value_name = "NUMBER", conflicts_with = "lock_descriptor")]
+    #[arg(long, value_name = "NUMBER", conflicts_with = "lock_descriptors")]
     pub standalone: Option<RawFd>,
 
     /// The program and its arguments.
@@ -31,7 +31,7 @@ pub fn guard(flags: &GuardFlags) -> Exit {
     if let Err(fault) = sabotage() {
         return fail(Exit::Configuration, fault);
     }
-    match work::guard(&flags.command, flags.lock_descriptor, flags.standalone) {
+    match work::guard(&flags.command, &flags.lock_descriptors, flags.standalone) {
         Ok(()) => Exit::Done,
         Err(error @ work::GuardianError::NoSocket) => fail(Exit::Configuration, error),
         Err(error @ (work::GuardianError::System(_) | work::GuardianError::Order(_))) => fail(Exit::Internal, error),

@@ -1,18 +1,102 @@
-//! `--lock file`
+//! `--lock file`: the records of an election and of its jobs are files in one folder of this machine.
+
+mod access;
+mod folder;
+mod jobs;
+mod life;
+mod names;
+mod place;
+mod record;
+mod replace;
+mod threads;
+mod watch;
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use clap::Args;
 
-use crate::record_store::StoreChoice;
+use self::access::FileAccess;
+use self::jobs::JobFiles;
+use self::names::Names;
+use self::place::Place;
+use crate::cli::flags::KindFlags;
+use crate::config::{ElectionName, FaultPhrase, Faults, ProcessEnvironment};
+use crate::election::{Holder, RecordKind};
+use crate::jobs::JobRecords;
+use crate::record_store::{RecordAccess, RecordStore, StoreChoice, StoreDescription};
+
+const FLAG: &str = "--lock-dir";
 
 /// The settings of `--lock file`.
 #[derive(Args, Clone, Debug, Default)]
-pub struct FileFlags {}
+pub struct FileFlags {
+    /// With --lock file: the folder of the lock, on a local file system and the same for all replicas. The packaged
+    /// service uses /var/lib/bellwether [default: /tmp/bellwether-UID, one for each user]
+    #[arg(long, value_name = "DIR", env = "BELLWETHER_LOCK_DIR")]
+    pub lock_dir: Option<String>,
+}
 
-pub(crate) const CHOICE: StoreChoice = StoreChoice {
-    name: "file",
-    flags: |_| Vec::new(),
-    parse: |_, _, _, faults| {
-        faults.push(&["--lock"], "--lock: file is not available in this version");
-        None
-    },
-};
+pub(crate) const CHOICE: StoreChoice =
+    StoreChoice { name: "file", flags: |flags| vec![(FLAG, flags.file.lock_dir.as_ref())], parse };
+
+fn parse(
+    flags: &KindFlags,
+    election: Option<&ElectionName>,
+    _: &ProcessEnvironment,
+    faults: &mut Faults,
+) -> Option<Arc<dyn RecordStore>> {
+    let given = faults.name_of_lock(FLAG, flags.file.lock_dir.as_ref(), check_folder).ok()?;
+    let names = Names::of(election?);
+    let place = match given {
+        // Each spelling of a path must give the same text, because the state folder compares it.
+        Some(path) => Place::given(Path::new(&path).components().collect::<PathBuf>(), names),
+        None => Place::default_for(names),
+    };
+    let description = StoreDescription {
+        lock: CHOICE.name,
+        title: "the folder of the lock",
+        kind: RecordKind::Plain,
+        place: place.path.join(place.names.record()).display().to_string(),
+        folder: Some(place.path.clone()),
+    };
+    Some(Arc::new(FileStore { place: Arc::new(place), description }))
+}
+
+fn check_folder(text: &str) -> Result<(), FaultPhrase> {
+    if text.chars().any(char::is_control) {
+        return Err("contains a control character; leave it out".into());
+    }
+    if !text.starts_with('/') {
+        return Err("is not an absolute path, and replicas may start in different folders; write for example \
+                    /var/lib/bellwether"
+            .into());
+    }
+    Ok(())
+}
+
+#[derive(Debug)]
+struct FileStore {
+    place: Arc<Place>,
+    description: StoreDescription,
+}
+
+impl RecordStore for FileStore {
+    fn description(&self) -> &StoreDescription {
+        &self.description
+    }
+
+    fn open(&self, me: &Holder) -> Result<Box<dyn RecordAccess>, String> {
+        Ok(Box::new(FileAccess::open(Arc::clone(&self.place), me).map_err(|fault| fault.to_string())?))
+    }
+
+    fn jobs(&self) -> Box<dyn JobRecords> {
+        Box::new(JobFiles::new(Arc::clone(&self.place)))
+    }
+}
+
+/// A number that no other process or call gets. The standard library seeds it from the system.
+fn random() -> u64 {
+    RandomState::new().hash_one(())
+}

@@ -67,9 +67,9 @@ impl From<Errno> for GuardianError {
 ///
 /// # Errors
 /// When the guardian cannot work. Then the command does not run.
-pub fn guard(command: &[OsString], lock: Option<RawFd>, input: Option<RawFd>) -> Result<(), GuardianError> {
+pub fn guard(command: &[OsString], locks: &[RawFd], input: Option<RawFd>) -> Result<(), GuardianError> {
     let bellwether = stdin_socket()?;
-    let _held_until_the_end = lock.map(keep_open).transpose()?;
+    let _held_until_the_end = locks.iter().copied().map(keep_open).collect::<Result<Vec<_>, _>>()?;
     let input = input.map(keep_open).transpose()?;
     // All signals are blocked, because orders come only from bellwether's socket.
     sigprocmask(SigmaskHow::SIG_SETMASK, Some(&SigSet::all()), None)?;

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::ffi::OsString;
 use std::fs;
 use std::future::pending;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use nix::sys::prctl;
@@ -61,8 +61,8 @@ pub struct Work {
     config: Option<WorkConfig>,
     stop_time: Duration,
     environment: Vec<(&'static str, String)>,
-    /// The lock file of `--state-dir`.
-    lock: Option<OwnedFd>,
+    /// The lock file of `--state-dir`, and the sign of life of `--lock file`.
+    locks: Vec<OwnedFd>,
     active: Option<ActiveWork>,
     /// The signal that told bellwether to stop. The command gets it first.
     first_signal: Option<i32>,
@@ -99,12 +99,12 @@ impl ActiveWork {
 }
 
 impl Work {
-    /// Starts nothing yet. Guardians hold `lock` open as long as they live. Needs a Tokio runtime that can run
+    /// Starts nothing yet. Guardians hold `locks` open as long as they live. Needs a Tokio runtime that can run
     /// processes.
     ///
     /// # Errors
     /// When the system lacks what guardians need.
-    pub fn new(config: &Config, lock: Option<OwnedFd>) -> Result<Self, WorkError> {
+    pub fn new(config: &Config, locks: Vec<OwnedFd>) -> Result<Self, WorkError> {
         if config.work.is_some() {
             prepare()?;
         }
@@ -125,7 +125,7 @@ impl Work {
             config: config.work.clone(),
             stop_time: config.timings.stop_time(),
             environment,
-            lock,
+            locks,
             active: None,
             first_signal: None,
             reports: VecDeque::new(),
@@ -278,7 +278,7 @@ impl Work {
         let mut environment = self.environment.clone();
         environment.push(("BELLWETHER_TERM", active.term.token.0.to_string()));
         let Some(deadline) = active.deadline(self.stop_time) else { return };
-        let kind = RunKind::Leader { lock: self.lock.as_ref().map(AsFd::as_fd) };
+        let kind = RunKind::Leader { locks: &self.locks };
         match Run::start(&command, &environment, kind, deadline) {
             Ok(run) => active.run = Some(run),
             Err(error) => {

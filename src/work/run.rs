@@ -61,9 +61,9 @@ enum RunPhase {
 pub(super) enum RunKind<'a> {
     /// The command of `bellwether exec`, or a hook.
     Leader {
-        /// The lock of `--state-dir`, which the guardian holds as well. If bellwether is killed, the next process then
-        /// starts only when nothing is left of the old command.
-        lock: Option<BorrowedFd<'a>>,
+        /// Locked files that the guardian holds as well. If bellwether is killed, they are free only when nothing is
+        /// left of the old command.
+        locks: &'a [OwnedFd],
     },
     /// The command of `bellwether once`.
     Standalone {
@@ -121,8 +121,11 @@ impl Run {
         let mut guardian = Command::new(THIS_PROGRAM);
         guardian.arg0("bellwether").arg("guard");
         match kind {
-            RunKind::Leader { lock: None } => {}
-            RunKind::Leader { lock: Some(lock) } => pass_descriptor(&mut guardian, lock.as_raw_fd()),
+            RunKind::Leader { locks } => {
+                for lock in locks {
+                    pass_descriptor(&mut guardian, lock.as_raw_fd());
+                }
+            }
             RunKind::Standalone { input } => pass_descriptor(guardian.arg("--standalone"), input.as_raw_fd()),
         }
         guardian

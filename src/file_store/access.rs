@@ -1,0 +1,144 @@
+//! Reads and writes the record of an election.
+//!
+//! Writes do not wait for the disk, so a busy disk costs no leadership. A power cut ends all holders, and later terms are
+//! higher because versions follow the clock.
+
+use std::fs::File;
+use std::os::fd::{AsFd as _, BorrowedFd};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+
+use super::folder::{Folder, FolderFault};
+use super::place::Place;
+use super::replace::{Survives, replace};
+use super::threads::Threads;
+use super::watch::Watcher;
+use super::{life, record};
+use crate::clock;
+use crate::config::HumanDuration;
+use crate::election::{
+    Holder, Instant, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, Revision, Server,
+    SharedRecord, Uid, WatchId,
+};
+use crate::record_store::{News, RecordAccess};
+
+/// One process's access to the record.
+pub(super) struct FileAccess {
+    file: Arc<RecordFile>,
+    threads: Threads,
+    watcher: Watcher,
+    sign_of_life: File,
+    /// systemd-tmpfiles does not clean a folder on which a process holds a `flock`.
+    _in_use: File,
+}
+
+impl FileAccess {
+    pub(super) fn open(place: Arc<Place>, me: &Holder) -> Result<Self, FolderFault> {
+        let folder = place.open()?;
+        let name = place.names.sign_of_life(me).expect("the holder of a sidecar ends with its nonce");
+        let sign_of_life = life::show(&folder, &name)?;
+        // If these two fail, elections work all the same.
+        life::remove_dead(&folder, &place.names).ok();
+        let in_use = folder.into_file();
+        in_use.try_lock_shared().ok();
+        let watcher = Watcher::new(Arc::clone(&place));
+        let file = Arc::new(RecordFile { place, blank_since: Mutex::default() });
+        Ok(Self { file, threads: Threads::new(), watcher, sign_of_life, _in_use: in_use })
+    }
+}
+
+impl RecordAccess for FileAccess {
+    fn call<'a>(
+        &'a self,
+        call: RecordCall,
+        timeout: Duration,
+        news: &'a News,
+    ) -> BoxFuture<'a, Result<RecordAnswer, RecordError>> {
+        let file = Arc::clone(&self.file);
+        Box::pin(async move {
+            let ended = tokio::time::timeout(timeout, self.threads.run(move || file.carry_out(&call))).await;
+            let (answer, gone) = ended.map_err(|_elapsed| RecordError::no_answer(timeout))??;
+            if let Some(holder) = gone {
+                news.tell(RecordEvent::HolderGone(holder)).await;
+            }
+            Ok(answer)
+        })
+    }
+
+    fn watch<'a>(&'a self, watch: WatchId, _: Revision, news: &'a News) -> BoxFuture<'a, Result<(), RecordError>> {
+        Box::pin(async move { Ok(self.watcher.run(&self.threads, watch, news).await?) })
+    }
+
+    fn sign_of_life(&self) -> Option<BorrowedFd<'_>> {
+        Some(self.sign_of_life.as_fd())
+    }
+}
+
+impl From<FolderFault> for RecordError {
+    fn from(fault: FolderFault) -> Self {
+        Self::new(RecordErrorKind::Refused, fault.0)
+    }
+}
+
+/// The part that runs in other threads.
+struct RecordFile {
+    place: Arc<Place>,
+    /// Since when every read has found the file blank.
+    blank_since: Mutex<Option<Instant>>,
+}
+
+impl RecordFile {
+    /// The answer to a read comes with the holder, if that has gone. So this also works without a watch.
+    fn carry_out(&self, call: &RecordCall) -> Result<(RecordAnswer, Option<Holder>), RecordError> {
+        let (folder, names) = (self.place.open()?, &self.place.names);
+        let name = names.record();
+        let content = folder.read(&name)?;
+        let blank_for = self.note_blank(content.as_deref().is_some_and(record::is_blank));
+        let old = content.as_deref().filter(|_| blank_for.is_none()).map(record::parse).transpose();
+        let old = old.map_err(|why| folder.fault(&name, &why))?;
+        let by_clock = (clock::now().wall.unix_nanos() / 1_000_000).max(1);
+        let new = match (call, old) {
+            (RecordCall::Read, record) => return Ok(self.answer_read(&folder, record)),
+            (RecordCall::Create(creation), None) => {
+                if blank_for.is_some_and(|time| time < creation.duration) {
+                    let why = format!(
+                        "is empty, as after a power cut; it may have had a holder, so it is replaced after {}",
+                        HumanDuration(creation.duration)
+                    );
+                    return Err(folder.fault(&name, &why).into());
+                }
+                Some(creation.record(Uid(format!("{:016x}", super::random()).into()), Revision(by_clock)))
+            }
+            (RecordCall::Write(write), Some(old)) => write.applied_to(&old, Revision(by_clock.max(old.version.0 + 1))),
+            (RecordCall::Create(_), Some(_)) | (RecordCall::Write(_), None) => None,
+        };
+        let conflict = || RecordError::new(RecordErrorKind::Conflict, "the record has changed");
+        let new = new.ok_or_else(conflict)?;
+        if !replace(&folder, &name, content.as_deref(), &record::to_bytes(&new), Survives::Crash)? {
+            return Err(conflict());
+        }
+        self.note_blank(false);
+        if matches!(call, RecordCall::Write(write) if write.begins_term) {
+            // If this fails, the next claim or start tries again.
+            life::remove_dead(&folder, names).ok();
+        }
+        Ok((RecordAnswer::Written(new), None))
+    }
+
+    fn answer_read(&self, folder: &Folder<'_>, record: Option<SharedRecord>) -> (RecordAnswer, Option<Holder>) {
+        let holder = record.as_ref().and_then(|record| record.spec.holder.clone());
+        let gone = holder.filter(|holder| life::has_gone(folder, &self.place.names, holder));
+        let at = record.as_ref().map_or(Revision(0), |record| record.version);
+        (RecordAnswer::Read { record, at, server: Server::ONLY }, gone)
+    }
+
+    /// Returns for how long the file has been blank, if it is.
+    fn note_blank(&self, is_blank: bool) -> Option<Duration> {
+        let now = clock::now().boot;
+        let mut since = self.blank_since.lock().unwrap_or_else(PoisonError::into_inner);
+        *since = is_blank.then(|| since.unwrap_or(now));
+        since.map(|since| now.since(since))
+    }
+}
