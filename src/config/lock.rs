@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use super::credentials::{parse_auth, parse_tls};
 use super::endpoints::{Endpoints, parse_endpoints};
-use super::fault::Faults;
+use super::fault::{ConfigFault, Faults};
 use super::kubeconfig::LeaseByKubeconfig;
 use super::names::{check_election, check_lease_name, check_lock_key, check_namespace};
 use super::own_pod::find_api_server;
-use super::sources::ProcessEnvironment;
+use super::sources::{ProcessEnvironment, Sources};
 use super::text::redacted_path;
 use super::{ElectionName, EtcdConfig, HumanDuration, LeaseConfig, LockConfig, LockKeyName};
-use crate::cli::flags::{EtcdFlags, KindFlags, LockFlags};
+use crate::cli::flags::{EtcdFlags, KindFlags, LockFlags, RunFlags};
 use crate::election::{Layout, Timings};
 use crate::record_store::StoreChoice;
 
@@ -73,6 +73,19 @@ pub(super) fn parse_lock(
             let store = (store.parse)(given, name.as_ref(), environment, faults);
             Some((name?, LockConfig::Record(store?)))
         }
+    }
+}
+
+impl LockConfig {
+    /// Parses only the lock, for a program that uses its store without taking part in the election.
+    ///
+    /// # Errors
+    /// All faults of its settings.
+    pub fn parse(flags: &RunFlags) -> Result<Self, Vec<ConfigFault>> {
+        let (mut faults, environment) = (Faults::new(&Sources::default()), ProcessEnvironment::read());
+        let kubeconfig = flags.kubernetes.kubeconfig.as_ref();
+        let lock = parse_lock(&flags.lock, &flags.kind, &flags.etcd, kubeconfig, &environment, &mut faults);
+        faults.finish(lock.map(|(_, lock)| lock))
     }
 }
 
@@ -193,7 +206,10 @@ fn refuse_settings_of_other_stores(kind: Kind, given: &KindFlags, faults: &mut F
     for StoreChoice { name, flags, .. } in RECORD_STORES.iter().filter(|store| store.name != kind.name()) {
         let why = format!("is for --lock {name}, and --lock is {}; leave it out, or set --lock {name}", kind.name());
         for (flag, value) in flags(given) {
-            faults.refuse_if_set(&[flag, "--lock"], value, &why);
+            // The packaged service sets the variable of `--lock-dir` for every kind of lock.
+            if flag != "--lock-dir" || faults.variable_of(flag).is_none() {
+                faults.refuse_if_set(&[flag, "--lock"], value, &why);
+            }
         }
     }
 }
