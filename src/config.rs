@@ -51,6 +51,7 @@ pub use once::{JobTimes, OnceConfig, OnceRun, OnceTarget, OnceTask};
 pub use own_pod::{ApiServerAccess, OwnPod};
 pub use pod_health::PodHealthConfig;
 pub use sources::{PASSWORD_VARIABLE, ProcessEnvironment, Sources, VARIABLE_PREFIX, variable};
+pub(crate) use text::{clean, password_of, redacted_path};
 pub use work::{Restart, WorkConfig};
 
 pub use crate::etcd::LockKeyName;

@@ -17,7 +17,7 @@ const QUOTES: [char; 2] = ['"', '\''];
 const SHOWN_BYTES_MAX: usize = 600;
 
 /// The value without the characters around it that do not belong to it.
-pub(super) fn clean(text: &str) -> &str {
+pub(crate) fn clean(text: &str) -> &str {
     let text = text.trim_start_matches(BYTE_ORDER_MARK).trim();
     let unquoted = QUOTES.iter().find_map(|quote| text.strip_prefix(*quote)?.strip_suffix(*quote));
     unquoted.map_or(text, str::trim)
@@ -65,7 +65,7 @@ pub(super) fn redacted(value: &str) -> String {
 }
 
 /// The same for a path.
-pub(super) fn redacted_path(path: &Path) -> String {
+pub(crate) fn redacted_path(path: &Path) -> String {
     redacted(&path.to_string_lossy())
 }
 

@@ -1,1 +1,189 @@
-//! How a sidecar reaches its server.
+//! How a sidecar reaches its server and its table.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+use nix::sys::signal::Signal;
+use support::certificates::Authority;
+use support::postgres::{DATABASE, PASSWORD, PgBouncer, PoolMode, Postgres, PostgresOptions, USER, url_of};
+use support::{Sidecar, SidecarOptions};
+
+use crate::harness::{WAIT_TIMEOUT, bare_sidecar, sidecar};
+
+/// The sidecar is its own election, so it waits for no earlier one.
+fn leading(options: SidecarOptions) -> Result<Sidecar> {
+    let sidecar = Sidecar::start(&SidecarOptions { election: options.identity.clone(), ..options })?;
+    sidecar.wait_until_leading(WAIT_TIMEOUT)?;
+    Ok(sidecar)
+}
+
+/// The sidecar logs this reason, and does not lead.
+fn refused(options: &SidecarOptions, why: &str) -> Result<Sidecar> {
+    let sidecar = Sidecar::start(options)?;
+    sidecar.wait_for_log(why, WAIT_TIMEOUT)?;
+    assert_ne!(sidecar.leader()?.0, 200);
+    Ok(sidecar)
+}
+
+/// Writes a file with the permissions of a Secret in Kubernetes, and returns its path.
+fn write(folder: &Path, name: &str, text: &str) -> Result<String> {
+    let path = folder.join(name);
+    fs::write(&path, text)?;
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o644))?;
+    Ok(path.display().to_string())
+}
+
+/// Runs the SQL that the sidecar has logged after `before`.
+fn run_logged_sql(server: &Postgres, sidecar: &Sidecar, before: &str) -> Result<()> {
+    let line = sidecar.wait_for_log(before, WAIT_TIMEOUT)?;
+    let sql = line.split_once(before).and_then(|(_, rest)| rest.rsplit_once(';')).context("the line has no SQL")?.0;
+    server.sql(sql).map(drop)
+}
+
+#[test]
+fn each_tls_mode_checks_what_it_checks_in_psql() -> Result<()> {
+    let (authority, folder) = (Authority::new("ours")?, tempfile::tempdir()?);
+    let server = Postgres::start_with(&PostgresOptions {
+        tls: Some(&authority.server(&["127.0.0.1"])?),
+        client_authority: Some(&authority.cert_pem),
+        access: &["hostnossl all all all reject", "hostssl all certified all cert"],
+        ..PostgresOptions::default()
+    })?;
+    let ours = write(folder.path(), "ours", &authority.cert_pem)?;
+    let other = write(folder.path(), "other", &Authority::new("other")?.cert_pem)?;
+    let by_address = |name, query: &str| sidecar(name, &format!("{}?{query}", server.url()));
+    let by_name = |name, query: &str| by_address(name, &format!("host=localhost&sslrootcert={ours}&{query}"));
+
+    leading(by_address("full", &format!("sslmode=verify-full&sslrootcert={ours}&channel_binding=require")))?;
+    leading(by_address("system", "sslrootcert=system").with_env("SSL_CERT_FILE", &ours))?;
+    leading(by_name("ca", "sslmode=verify-ca"))?;
+    leading(by_address("prefer", ""))?;
+    leading(by_address("allow", "sslmode=allow"))?;
+    refused(&by_name("a", "sslmode=verify-full"), "subjectAltName")?;
+    refused(&by_address("a", &format!("sslmode=require&sslrootcert={other}")), "set sslrootcert to the authority")?;
+    refused(&by_address("a", "sslmode=disable"), "pg_hba.conf")?;
+
+    server.sql(&format!("CREATE USER certified IN ROLE {USER}"))?;
+    let client = authority.client("certified")?;
+    let certified = by_address("certified", "user=certified&sslmode=require");
+    refused(&certified, "sslcert")?;
+    let certified = certified.with_env("PGSSLCERT", &write(folder.path(), "cert", &client.cert_pem)?);
+    leading(certified.with_env("PGSSLKEY", &write(folder.path(), "key", &client.key_pem)?)).map(drop)
+}
+
+#[test]
+fn a_password_comes_from_any_source_and_is_never_shown() -> Result<()> {
+    let options = PostgresOptions { access: &["local all all scram-sha-256"], ..PostgresOptions::default() };
+    let (server, folder) = (Postgres::start_with(&options)?, tempfile::tempdir()?);
+    let (url, port) = (server.url(), server.address().port().to_string());
+    let without = |name| bare_sidecar(name).with(&["--postgres-url", &url]);
+    refused(&without("a"), "it asks for a password, but none is set")?;
+    refused(&sidecar("a", &format!("{url}?sslmode=require")), "it offers no TLS")?;
+    refused(&sidecar("a", &format!("{url}?channel_binding=require")), "needs TLS and a SCRAM password")?;
+
+    let file = write(folder.path(), "password", "wrong\n")?;
+    let rotated = refused(&without("a").with(&["--postgres-password-file", &file]), "check the user and the password")?;
+    write(folder.path(), "password", &format!("{PASSWORD}\n"))?;
+    rotated.wait_until_leading(WAIT_TIMEOUT)?;
+
+    let file = write(folder.path(), ".pgpass", &format!("*:1:*:*:wrong\n*:{port}:{DATABASE}:{USER}:{PASSWORD}\n"))?;
+    refused(&without("b").with_env("HOME", &folder.path().to_string_lossy()), "chmod 600")?;
+    let by_socket = bare_sidecar("socket").with_env("PGHOST", &server.socket_folder().to_string_lossy());
+    let by_socket = by_socket.with_env("PGPORT", &port).with_env("PGUSER", USER).with_env("PGDATABASE", DATABASE);
+    leading(by_socket.with_env("PGPASSFILE", &file))?;
+
+    let in_url = bare_sidecar("url").with_env("BELLWETHER_POSTGRES_URL", &url.replace('@', &format!(":{PASSWORD}@")));
+    let in_url = leading(in_url.with(&["--log-level", "debug"]))?;
+    let shown =
+        [in_url.log().concat(), in_url.stdout().concat(), in_url.status()?.to_string(), in_url.metrics()?].concat();
+    assert!(shown.contains("public.bellwether") && !shown.contains(PASSWORD), "{shown}");
+    Ok(())
+}
+
+#[test]
+fn the_primary_is_found_behind_a_replica_a_frozen_and_a_read_only_server() -> Result<()> {
+    let primary = Postgres::start()?;
+    let mut replica = primary.replica()?;
+    let url = url_of(&[replica.address(), primary.address()]);
+    leading(sidecar("replica", &url))?;
+    refused(&sidecar("a", &replica.url()), "only a primary is used")?;
+    refused(&sidecar("a", &format!("{url}?options=-cdefault_transaction_read_only=on")), "only a primary is used")?;
+    replica.freeze()?;
+    leading(sidecar("frozen", &format!("{url}?connect_timeout=600"))).map(drop)
+}
+
+#[test]
+fn handovers_work_through_a_pooler_and_only_transaction_mode_loses_notifications() -> Result<()> {
+    let server = Postgres::start()?;
+    server.sql(&format!("CREATE SCHEMA shop AUTHORIZATION {USER}"))?;
+    for (mode, name) in [(PoolMode::Session, "session"), (PoolMode::Transaction, "transaction")] {
+        let pooler = PgBouncer::start(&server, mode)?;
+        let url = format!("{}?schema=shop", pooler.url());
+        let mut first = leading(sidecar(name, &url))?;
+        let second = Sidecar::start(&SidecarOptions { election: name.into(), ..sidecar("second", &url) })?;
+        match mode {
+            PoolMode::Session => {
+                server.wait_until("SELECT count(*) = 2 FROM pg_stat_activity WHERE query ^@ 'LISTEN bellwether_'")?;
+            }
+            PoolMode::Transaction => drop(second.wait_for_log("notifications do not arrive", WAIT_TIMEOUT)?),
+        }
+        first.signal(Signal::SIGTERM)?;
+        second.wait_until_leading(WAIT_TIMEOUT)?;
+        refused(&sidecar("a", &format!("{url}&options=-cjit=off")), "leave out options")?;
+    }
+    assert_eq!(server.sql("SELECT schemaname FROM pg_tables WHERE tablename = 'bellwether'")?, "shop");
+    Ok(())
+}
+
+#[test]
+fn each_fault_of_the_table_is_logged_with_the_sql_that_corrects_it() -> Result<()> {
+    let server = Postgres::start()?;
+    server.sql(&format!("REVOKE CREATE ON SCHEMA public FROM {USER}; CREATE TABLE bellwether (id int)"))?;
+    let start = |why| refused(&sidecar("a", &server.url()), why);
+    start("public.bellwether is not Bellwether's table")?;
+    for (fault, before) in [
+        ("DROP TABLE bellwether", "let an administrator run: "),
+        ("ALTER TABLE bellwether SET UNLOGGED", "would free the lock; run: "),
+        ("ALTER TABLE bellwether DROP CONSTRAINT bellwether_namespace_election_job_epoch_term_key", "needs; run: "),
+        (&format!("REVOKE UPDATE ON bellwether FROM {USER}"), "let its owner run: "),
+    ] {
+        server.sql(&format!("TRUNCATE bellwether; {fault}"))?;
+        let sidecar = start(before)?;
+        run_logged_sql(&server, &sidecar, before)?;
+        sidecar.wait_until_leading(WAIT_TIMEOUT)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn writes_are_durable_and_the_table_may_be_locked_or_dropped() -> Result<()> {
+    let settings = &["synchronous_commit = off", "default_transaction_isolation = serializable"];
+    let server = Postgres::start_with(&PostgresOptions { settings, ..PostgresOptions::default() })?;
+    let short = |options: SidecarOptions| options.with(&["--lease-ttl", "6s"]);
+    let sidecar = leading(short(sidecar("a", &server.url())))?;
+    server.sql(
+        "ALTER TABLE bellwether ADD seen text;
+         CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+           NEW.seen = current_setting('synchronous_commit') || ', ' || current_setting('transaction_isolation');
+           RETURN NEW;
+         END $$;
+         CREATE TRIGGER note BEFORE UPDATE ON bellwether FOR EACH ROW EXECUTE FUNCTION note()",
+    )?;
+    server.wait_until("SELECT seen = 'on, read committed' FROM bellwether")?;
+    server.sql("ALTER SYSTEM SET synchronous_commit = remote_apply; SELECT pg_reload_conf()")?;
+    server.wait_until("SELECT seen = 'remote_apply, read committed' FROM bellwether")?;
+
+    let mut psql = server.psql(DATABASE);
+    psql.args(["-c", "LOCK bellwether; SELECT pg_sleep(600)"]).env("PGAPPNAME", "locker");
+    let _locker = support::Process::spawn(psql)?;
+    support::wait_for("the server gives up a blocked statement", WAIT_TIMEOUT, || {
+        Ok(server.log().contains("lock timeout"))
+    })?;
+    server.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'locker'")?;
+
+    let before = sidecar.wait_until_leading(WAIT_TIMEOUT)?;
+    server.sql("DROP TABLE bellwether")?;
+    sidecar.wait_for(WAIT_TIMEOUT, |status, body| status == 200 && body["term"].as_u64() > Some(before)).map(drop)
+}

@@ -1,0 +1,92 @@
+//! Why a call to PostgreSQL failed.
+
+use std::error::Error as _;
+use std::io;
+
+use tokio_postgres::error::DbError;
+
+use super::tls;
+use crate::election::{RecordError, RecordErrorKind};
+
+/// The codes of PostgreSQL that are handled.
+pub(super) const NO_PRIVILEGE: &str = "42501";
+pub(super) const LOCK_TIMEOUT: &str = "55P03";
+pub(super) const NO_ENTRY_IN_HBA: &str = "28000";
+const NO_TABLE: &str = "42P01";
+
+pub(super) const NOT_PRIMARY: &str = "it is in recovery or read-only, and only a primary is used";
+
+#[derive(Clone, Debug)]
+pub(super) struct Failure {
+    /// Only a person can correct it.
+    pub(super) is_refused: bool,
+    pub(super) message: String,
+    /// The SQLSTATE, if the server sent the error. Otherwise empty.
+    pub(super) code: String,
+}
+
+impl Failure {
+    pub(super) fn refused(message: impl Into<String>) -> Self {
+        Self { is_refused: true, ..Self::passing(message) }
+    }
+
+    /// A failure that may end by itself.
+    pub(super) fn passing(message: impl Into<String>) -> Self {
+        Self { is_refused: false, message: message.into(), code: String::new() }
+    }
+
+    fn of_server(error: &DbError) -> Self {
+        let (code, text) = (error.code().code(), error.message());
+        // PgBouncer has one code for nearly all of its errors.
+        let says = |words: &str| text.contains(words);
+        let fix = match code {
+            LOCK_TIMEOUT => {
+                "another transaction has locked the row or the table. A claim waits for each transaction that has checked \
+                 the term FOR KEY SHARE; find it in pg_stat_activity, and end it"
+            }
+            NO_TABLE => "it was dropped, and is created again",
+            NO_PRIVILEGE => "the user needs SELECT, INSERT, UPDATE and DELETE on the table bellwether",
+            NO_ENTRY_IN_HBA => "check the user, sslmode, sslcert and the server's pg_hba.conf",
+            _ if code == "28P01" || says("authentication failed") => "check the user and the password",
+            _ if code == "3D000" || says("no such database") => "create the database, or name another one",
+            _ if says("unsupported startup parameter") => {
+                "a pooler does not pass on options; leave out options and PGOPTIONS"
+            }
+            "22003" => "--epoch must be at most 9223372036854775807",
+            _ => "",
+        };
+        // The classes of unsupported features, wrong data, constraints and wrong statements.
+        let is_lasting = !fix.is_empty() || ["0A", "22", "23", "42"].iter().any(|class| code.starts_with(class));
+        Self {
+            is_refused: is_lasting && ![LOCK_TIMEOUT, NO_TABLE].contains(&code),
+            message: if fix.is_empty() { format!("{text} (SQLSTATE {code})") } else { format!("{text}; {fix}") },
+            code: code.to_owned(),
+        }
+    }
+}
+
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        tls::explain(&error).unwrap_or_else(|| Self::passing(error.to_string()))
+    }
+}
+
+impl From<tokio_postgres::Error> for Failure {
+    fn from(error: tokio_postgres::Error) -> Self {
+        if let Some(error) = error.as_db_error() {
+            return Self::of_server(error);
+        }
+        let Some(cause) = error.source() else { return Self::passing(error.to_string()) };
+        let message = format!("{error}: {cause}");
+        match cause.downcast_ref::<io::Error>() {
+            Some(cause) => tls::explain(cause).unwrap_or_else(|| Self::passing(message)),
+            None => Self::refused(message),
+        }
+    }
+}
+
+impl From<Failure> for RecordError {
+    fn from(failure: Failure) -> Self {
+        Self::new(if failure.is_refused { RecordErrorKind::Refused } else { RecordErrorKind::Unknown }, failure.message)
+    }
+}

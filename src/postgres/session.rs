@@ -1,0 +1,277 @@
+//! One connection to one server. It has no task: it does its IO while a caller waits for it.
+
+use std::convert::Infallible;
+use std::future::{Ready, poll_fn, ready};
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, try_join3};
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::net::{TcpStream, UnixStream};
+use tokio_postgres::config::SslNegotiation;
+use tokio_postgres::tls::{ChannelBinding, TlsConnect, TlsStream};
+use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::{AsyncMessage, Client, Connection};
+use tokio_rustls::TlsConnector;
+
+use super::certificate::channel_binding;
+use super::failure::{Failure, NO_ENTRY_IN_HBA};
+use super::password::Found;
+use super::settings::{Host, Settings};
+use super::tls::SslMode;
+
+/// The message that asks a server for TLS: its length, and the code 1234.5679.
+const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
+
+/// The parameters of a statement. All are text, and the statement converts them.
+pub(super) type Values<'a> = &'a [Option<&'a str>];
+
+pub(super) struct Session {
+    /// `None` only while the session is dropped.
+    client: Option<Client>,
+    io: Io,
+    /// The statement that sets the `search_path`, if there is one.
+    set_schema: String,
+}
+
+struct Io {
+    connection: Connection<Wire, Wire>,
+    is_notified: bool,
+}
+
+/// What is needed to log in to one host.
+pub(super) struct Login<'a> {
+    pub(super) settings: &'a Settings,
+    pub(super) host: &'a Host,
+    pub(super) password: Found,
+    pub(super) tls: Arc<ClientConfig>,
+}
+
+impl Login<'_> {
+    /// Connects to this address of the host, or else to its Unix socket. That never has TLS, as in psql.
+    pub(super) async fn open(&self, address: Option<SocketAddr>) -> Result<Session, Failure> {
+        let mode = if address.is_some() { self.settings.tls.mode } else { SslMode::Disable };
+        let mut has_tls = mode >= SslMode::Prefer;
+        let first = match self.open_with(address, &mut has_tls).boxed().await {
+            Ok(session) => return Ok(session),
+            Err(failure) => failure,
+        };
+        let is_other_way_open = mode == SslMode::Allow || (mode == SslMode::Prefer && has_tls);
+        let may_differ =
+            first.code == NO_ENTRY_IN_HBA || first.message.contains("TLS") || first.message.contains("SSL");
+        if !(is_other_way_open && may_differ) {
+            return Err(first);
+        }
+        self.open_with(address, &mut !has_tls).boxed().await.map_err(|second| {
+            let way = if has_tls { "without" } else { "with" };
+            Failure { message: format!("{}; and {way} TLS: {}", first.message, second.message), ..second }
+        })
+    }
+
+    /// `has_tls` becomes false if the server offers no TLS, and the mode allows that.
+    async fn open_with(&self, address: Option<SocketAddr>, has_tls: &mut bool) -> Result<Session, Failure> {
+        let wire = match address {
+            Some(address) => self.dial(address, has_tls).await?,
+            None => Wire::plain(UnixStream::connect(self.host.socket().unwrap_or_default()).await?),
+        };
+        let Settings { user, database, application_name, options, schema, .. } = self.settings;
+        let mut config = tokio_postgres::Config::new();
+        config.user(user).dbname(database).application_name(application_name);
+        config.channel_binding(self.settings.channel_binding);
+        // With these two the library leaves TLS to `Established`.
+        config.ssl_mode(tokio_postgres::config::SslMode::Require).ssl_negotiation(SslNegotiation::Direct);
+        if let Some(options) = options {
+            config.options(options);
+        }
+        if let Ok(password) = &self.password {
+            config.password(password);
+        }
+        let (client, connection) = config.connect_raw(wire, Established).await.map_err(|error| {
+            let failure = Failure::from(error);
+            match &self.password {
+                Err(why) if failure.message.ends_with("password missing") => {
+                    Failure::refused(format!("it asks for a password, but {why}"))
+                }
+                Ok(_) | Err(_) if failure.message.ends_with("channel binding") => Failure::refused(
+                    "channel_binding=require needs TLS and a SCRAM password; set both up, or leave it out",
+                ),
+                Ok(_) | Err(_) => failure,
+            }
+        })?;
+        let set_schema = schema.as_ref().map(|name| format!("SET LOCAL search_path = \"{name}\";")).unwrap_or_default();
+        Ok(Session { client: Some(client), io: Io { connection, is_notified: false }, set_schema })
+    }
+
+    async fn dial(&self, address: SocketAddr, has_tls: &mut bool) -> Result<Wire, Failure> {
+        let mut tcp = TcpStream::connect(address).await?;
+        tcp.set_nodelay(true)?;
+        if *has_tls && !self.settings.tls.is_direct {
+            tcp.write_all(&TLS_REQUEST).await?;
+            match tcp.read_u8().await? {
+                b'S' => {}
+                b'N' if self.settings.tls.mode < SslMode::Require => *has_tls = false,
+                b'N' => return Err(Failure::refused("it offers no TLS, which sslmode demands; set ssl = on there")),
+                _ => return Err(Failure::passing("it does not answer like PostgreSQL; check the host and the port")),
+            }
+        }
+        if !*has_tls {
+            return Ok(Wire::plain(tcp));
+        }
+        let name = ServerName::try_from(self.host.name.clone()).map_err(|_why| {
+            Failure::refused("TLS cannot be used with this host name; use another name of the server")
+        })?;
+        let stream = TlsConnector::from(Arc::clone(&self.tls)).connect(name, tcp).await?;
+        let binding = stream.get_ref().1.peer_certificates().and_then(|chain| channel_binding(chain.first()?));
+        Ok(Wire { stream: Box::new(stream), binding })
+    }
+}
+
+impl Session {
+    /// What the server has reported about itself.
+    pub(super) fn parameter(&self, name: &str) -> Option<&str> {
+        self.io.connection.parameter(name)
+    }
+
+    /// Whether the server has not closed the connection, as far as is known without waiting.
+    pub(super) fn is_open(&mut self) -> bool {
+        self.io.poll(&mut Context::from_waker(Waker::noop())).is_pending()
+    }
+
+    /// Runs one statement in a transaction of its own, and returns its first column after the commit.
+    ///
+    /// All three parts are sent together, so they take one round trip, and no lock waits for this process. The settings
+    /// end with the transaction, so a pooler can share the connection. The server gives up after `limit`: otherwise the
+    /// statements of clients that have gone would pile up behind a lock.
+    pub(super) async fn run(&mut self, sql: &str, values: Values<'_>, limit: Duration) -> Result<Vec<String>, Failure> {
+        // 0 would mean no limit.
+        let millis = limit.as_millis().max(2);
+        let begin = format!(
+            "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = {millis}; SET LOCAL lock_timeout = {}; \
+             SET LOCAL idle_in_transaction_session_timeout = {}; {} SELECT set_config('synchronous_commit', 'on', true) \
+             WHERE current_setting('synchronous_commit') <> 'remote_apply'",
+            millis / 2,
+            millis.max(1000),
+            self.set_schema
+        );
+        let values: Vec<_> = values.iter().map(|value| (value as &(dyn ToSql + Sync), Type::TEXT)).collect();
+        let client = self.client.as_ref().expect("the session is not being dropped");
+        let all =
+            try_join3(client.batch_execute(&begin), client.query_typed(sql, &values), client.batch_execute("COMMIT"));
+        let texts = async { all.await?.1.iter().map(|row| row.try_get(0)).collect() };
+        self.io.drive(texts.boxed()).await
+    }
+
+    /// Runs statements whose effect lasts for the session.
+    pub(super) async fn execute(&mut self, sql: &str) -> Result<(), Failure> {
+        let client = self.client.as_ref().expect("the session is not being dropped");
+        self.io.drive(client.batch_execute(sql).map(|done| done.map(|()| Vec::new())).boxed()).await.map(drop)
+    }
+
+    /// Waits until at least one notification has arrived since the last call.
+    pub(super) async fn notified(&mut self) -> Result<(), Failure> {
+        poll_fn(|context| match self.io.poll(context) {
+            Poll::Ready(failure) => Poll::Ready(Err(failure)),
+            Poll::Pending if std::mem::take(&mut self.io.is_notified) => Poll::Ready(Ok(())),
+            Poll::Pending => Poll::Pending,
+        })
+        .await
+    }
+}
+
+/// Says goodbye if that needs no waiting. Otherwise the server logs an error.
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.client = None;
+        self.is_open();
+    }
+}
+
+impl Io {
+    /// Sends and receives what it can. It is ready when the connection has ended.
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<Failure> {
+        loop {
+            match std::task::ready!(self.connection.poll_message(context)) {
+                Some(Ok(message)) => self.is_notified |= matches!(message, AsyncMessage::Notification(_)),
+                Some(Err(error)) => return Poll::Ready(error.into()),
+                None => return Poll::Ready(Failure::passing("connection closed")),
+            }
+        }
+    }
+
+    async fn drive(
+        &mut self,
+        mut work: BoxFuture<'_, Result<Vec<String>, tokio_postgres::Error>>,
+    ) -> Result<Vec<String>, Failure> {
+        poll_fn(|context| {
+            // The work comes second, so that it gets the server's last words.
+            let end = self.poll(context);
+            match work.poll_unpin(context) {
+                Poll::Ready(result) => Poll::Ready(result.map_err(Failure::from)),
+                Poll::Pending => end.map(Err),
+            }
+        })
+        .await
+    }
+}
+
+trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
+
+/// Any kind of connection as one type, so that the program contains the library only once.
+struct Wire {
+    stream: Box<dyn ByteStream>,
+    binding: Option<Vec<u8>>,
+}
+
+impl Wire {
+    fn plain(stream: impl ByteStream + 'static) -> Self {
+        Self { stream: Box::new(stream), binding: None }
+    }
+}
+
+/// Tells the library that the connection needs no further handshake.
+struct Established;
+
+impl TlsConnect<Wire> for Established {
+    type Stream = Wire;
+    type Error = Infallible;
+    type Future = Ready<Result<Wire, Infallible>>;
+
+    fn connect(self, wire: Wire) -> Self::Future {
+        ready(Ok(wire))
+    }
+}
+
+impl TlsStream for Wire {
+    fn channel_binding(&self) -> ChannelBinding {
+        self.binding.clone().map_or_else(ChannelBinding::none, ChannelBinding::tls_server_end_point)
+    }
+}
+
+impl AsyncRead for Wire {
+    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_read(context, into)
+    }
+}
+
+impl AsyncWrite for Wire {
+    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(context, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
