@@ -84,8 +84,8 @@ impl Protection {
     pub const REWRITE_WITHOUT_RIGHT: Self = Self { code: 85, name: "rewrite-without-right" };
     /// A leader releases an old record although it has sent a release to another server.
     pub const SECOND_RELEASE: Self = Self { code: 86, name: "second-release" };
-    /// A process resumes a term over an old record although the saved right has ended.
-    pub const RESUME_WITHOUT_RIGHT: Self = Self { code: 87, name: "resume-without-right" };
+    /// A process resumes a term over an old record.
+    pub const RESUME_OVER_OLD_RECORD: Self = Self { code: 87, name: "resume-over-old-record" };
     /// A process releases an old record that names an earlier process.
     pub const INHERITED_RELEASE_OF_OLD_RECORD: Self = Self { code: 88, name: "inherited-release-of-old-record" };
     /// A holder leads for its own lease, although the record has named a shorter one lately.
@@ -94,6 +94,10 @@ impl Protection {
     pub const TERM_OF_REPLACED_VERSION: Self = Self { code: 90, name: "term-of-replaced-version" };
     /// The lock of a dead process is claimed at once, although its answers may be valid.
     pub const NO_WAIT_AFTER_DEATH: Self = Self { code: 91, name: "no-wait-after-death" };
+    /// A leader continues until its right ends, although a record that is not old does not show its claim.
+    pub const NO_STOP_WITHOUT_CLAIM: Self = Self { code: 92, name: "no-stop-without-claim" };
+    /// A leader writes its claim over an old record that names a later term.
+    pub const REWRITE_OVER_LATER_TERM: Self = Self { code: 93, name: "rewrite-over-later-term" };
 
     /// A patch of a pod applies to any version of the pod.
     pub const NO_RESOURCE_VERSION: Self = Self { code: 5, name: "no-resource-version" };
@@ -132,7 +136,7 @@ impl Protection {
     pub const NO_ASKER_CHECK: Self = Self { code: 23, name: "no-asker-check" };
 
     /// Every protection.
-    pub const ALL: [Self; 50] = [
+    pub const ALL: [Self; 52] = [
         Self::NO_RUN_WAIT,
         Self::NO_RUN_COMPARE,
         Self::NO_RUN_REPORT,
@@ -165,11 +169,13 @@ impl Protection {
         Self::MISSING_RECORD_IS_FREE,
         Self::REWRITE_WITHOUT_RIGHT,
         Self::SECOND_RELEASE,
-        Self::RESUME_WITHOUT_RIGHT,
+        Self::RESUME_OVER_OLD_RECORD,
         Self::INHERITED_RELEASE_OF_OLD_RECORD,
         Self::NO_SHORTEST_LEASE,
         Self::TERM_OF_REPLACED_VERSION,
         Self::NO_WAIT_AFTER_DEATH,
+        Self::NO_STOP_WITHOUT_CLAIM,
+        Self::REWRITE_OVER_LATER_TERM,
         Self::NO_RESOURCE_VERSION,
         Self::NO_TERM_CHECK,
         Self::NO_LABEL_WAIT,

@@ -152,7 +152,8 @@ impl RecordLock {
 
     /// After a change of the record: if it does not show the claim of this process any more, the lock is lost.
     pub(super) fn react_as_holder(&mut self) {
-        if !self.has_term() || self.observed.is_old() || self.shows_own_claim() {
+        let continues = Protection::NO_STOP_WITHOUT_CLAIM.is_off() && self.link.leading_term().is_some();
+        if !self.has_term() || self.observed.is_old() || self.shows_own_claim() || continues {
             return;
         }
         let reason = match self.observed.holder() {

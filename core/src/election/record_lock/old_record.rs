@@ -2,7 +2,7 @@
 //! holder still leads. So an old record counts as held, whatever it says: see `ObservedRecord::free_from`.
 //!
 //! Only a candidate that can rule out such a claim writes over it without waiting. That is the leader, while its right
-//! to lead lasts and it has not released the lock on another server.
+//! to lead lasts, it has not released the lock on another server, and the record names no later term.
 
 use super::RecordLock;
 use crate::election::instant::{Instant, Reading};
@@ -27,8 +27,12 @@ impl RecordLock {
         let has_right = self.right.is_some_and(|right| !right.end().passed(now));
         let is_released = won.released_on.is_some_and(|server| server != self.observed.server());
         let has_nothing_to_release = self.release_by.is_some() && !self.shows_own_claim();
+        // After an operator has deleted the record, another candidate may have claimed although this one has its right.
+        let noted = self.observed.record().and_then(|record| record.note.term.as_ref());
+        let is_superseded = noted.is_some_and(|term| term.epoch == self.settings.epoch && term.token > won.token);
         if (!has_right && !Protection::REWRITE_WITHOUT_RIGHT.is_off())
             || (is_released && !Protection::SECOND_RELEASE.is_off())
+            || (is_superseded && !Protection::REWRITE_OVER_LATER_TERM.is_off())
             || has_nothing_to_release
         {
             self.lose_claim(Reason::LeaseLost);
@@ -38,11 +42,7 @@ impl RecordLock {
 
     /// When this candidate loses the right to write over an old record.
     pub(super) fn old_record_deadline(&self) -> Option<Instant> {
-        if !self.observed.is_old() {
-            return None;
-        }
-        let has_claim = self.is_held() && !Protection::REWRITE_WITHOUT_RIGHT.is_off();
-        let own = self.right.filter(|_| has_claim).map(|right| right.end().boot());
-        own.into_iter().chain(self.inherited_right_end()).min()
+        let applies = self.observed.is_old() && self.is_held() && !Protection::REWRITE_WITHOUT_RIGHT.is_off();
+        self.right.filter(|_| applies).map(|right| right.end().boot())
     }
 }

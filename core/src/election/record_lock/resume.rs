@@ -26,9 +26,6 @@ pub(super) fn answers_until(inheritance: &Inheritance, now: Instant) -> Instant 
 impl RecordLock {
     /// Decides to release the lock of the earlier process if it is too late to resume, or leadership does not want it.
     pub(super) fn advance_inheritance(&mut self, now: Reading) {
-        if self.observed.is_old() && self.inherited_right_end().is_some_and(|end| now.boot >= end) {
-            self.drop_inheritance();
-        }
         let is_unwanted =
             matches!(self.link.directive.task, LockTask::Watch | LockTask::Release { .. } | LockTask::Keep);
         if let Inheritance::Resume(memory) = &self.inheritance
@@ -38,30 +35,20 @@ impl RecordLock {
             let not_before = self.inherited_answers_until;
             self.inheritance = Inheritance::Release { memory: memory.clone(), not_before };
         }
-        if self.observed.is_old() {
-            self.check_inheritance();
-        }
     }
 
-    /// When the right to lead ends that the earlier process saved.
-    pub(super) fn inherited_right_end(&self) -> Option<Instant> {
-        let Inheritance::Resume(memory) = &self.inheritance else { return None };
-        let end = memory.sent.after(memory.ttl).before(self.settings.timings.safety_margin());
-        (!Protection::RESUME_WITHOUT_RIGHT.is_off()).then_some(end)
-    }
-
-    /// Forgets the earlier process if the record does not show its claim any more. An old record is never released for
-    /// it, and is resumed only while the saved right lasts: after that, the claim of another may have been lost.
+    /// Forgets the earlier process if the record does not show its claim any more, or is old. Then the claim of another
+    /// candidate may have been lost. The saved time cannot rule that out, because the boot clock may have stood still.
     pub(super) fn check_inheritance(&mut self) {
-        if self.inheritance.memory().is_some_and(|memory| self.is_barred || !self.names(memory))
-            || (self.observed.is_old() && !self.is_resuming() && !Protection::INHERITED_RELEASE_OF_OLD_RECORD.is_off())
-        {
-            self.drop_inheritance();
-        }
-    }
-
-    fn drop_inheritance(&mut self) {
-        if let Inheritance::Resume(Memory { term, .. }) = std::mem::replace(&mut self.inheritance, Inheritance::Nothing)
+        let protection = if self.is_resuming() {
+            Protection::RESUME_OVER_OLD_RECORD
+        } else {
+            Protection::INHERITED_RELEASE_OF_OLD_RECORD
+        };
+        let is_old = self.observed.is_old() && !protection.is_off();
+        if self.inheritance.memory().is_some_and(|memory| self.is_barred || is_old || !self.names(memory))
+            && let Inheritance::Resume(Memory { term, .. }) =
+                std::mem::replace(&mut self.inheritance, Inheritance::Nothing)
         {
             self.out.report(Notice::NotResumed { term });
         }

@@ -112,20 +112,11 @@ fn a_leader_that_has_sent_no_release_releases_an_old_record_only_if_that_names_i
 }
 
 #[test]
-fn a_restarted_process_resumes_over_an_old_record_only_while_the_saved_right_lasts() {
-    for (age, resumes) in [(T - M - MOMENT * 2, true), (T - M + MOMENT, false)] {
-        let mut first = RowTest::alone(settings(1));
-        first.api.change_server(server(2, 2), 0);
-        let mut memory = first.memory.clone().expect("a leader saves its state");
-        memory.sent = memory.sent.before(age);
-        let mut second = first.next(Settings { inheritance: Inheritance::Resume(memory), ..settings(2) });
-        if resumes {
-            second.live(MILLI);
-            assert_eq!(second.term(), first.term());
-        } else {
-            assert_waits(&mut second, T);
-        }
-    }
+fn a_restarted_process_does_not_resume_over_an_old_record() {
+    let mut first = RowTest::alone(settings(1));
+    first.api.change_server(server(2, 2), 0);
+    let memory = first.memory.clone().expect("a leader saves its state");
+    assert_waits(&mut first.next(Settings { inheritance: Inheritance::Resume(memory), ..settings(2) }), T);
 }
 
 #[test]
