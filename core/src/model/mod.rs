@@ -10,7 +10,7 @@ mod row;
 mod store;
 
 pub use lease::{LeaseStore, StoredChange};
-pub use row::RowStore;
+pub use row::{RowStore, VersionPart};
 pub use store::EtcdStore;
 
 use crate::election::{Call, Identity, LeaseId, Revision};

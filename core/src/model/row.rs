@@ -1,23 +1,41 @@
 //! A row in PostgreSQL, whose last writes a failover can lose. Without failovers and restarts it is also a file.
 
-use crate::election::{RecordAnswer, RecordCall, RecordErrorKind, Revision, Server, SharedRecord, Uid, WallTime};
+use crate::election::{
+    RecordAnswer, RecordCall, RecordErrorKind, RecordWrite, Revision, Server, SharedRecord, Uid, WallTime,
+};
 
 /// A version counts the failovers in the bits above these, and the milliseconds of the server's clock in these.
 const CLOCK_BITS: u32 = 42;
+
+/// What the version of a write depends on, besides the version before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum VersionPart {
+    /// It is not behind the server's clock.
+    Clock,
+    /// It counts the failovers.
+    Failovers,
+    /// It is higher than the term that the write names.
+    Term,
+}
 
 /// One row on the primary server.
 #[derive(Clone, Debug)]
 pub struct RowStore {
     server: Server,
-    /// The row after each write, the newest last. `None`: it is missing.
     log: Vec<Option<SharedRecord>>,
     uids: u64,
+    left_out: Option<VersionPart>,
 }
 
 impl RowStore {
     /// A store without the row.
     pub fn new(server: Server) -> Self {
-        Self { server, log: vec![None], uids: 0 }
+        Self { server, log: vec![None], uids: 0, left_out: None }
+    }
+
+    /// For a control: versions lack this part from now on.
+    pub const fn leave_out(&mut self, part: VersionPart) {
+        self.left_out = Some(part);
     }
 
     /// The primary server.
@@ -35,7 +53,7 @@ impl RowStore {
     /// # Errors
     /// Why the call was not carried out.
     pub fn call(&mut self, call: &RecordCall, clock: WallTime) -> Result<RecordAnswer, RecordErrorKind> {
-        let millis = clock.unix_nanos() / 1_000_000;
+        let millis = self.part(VersionPart::Clock, clock.unix_nanos() / 1_000_000);
         let written = match (call, self.record()) {
             (RecordCall::Read, record) => {
                 let at = record.map_or(Revision(0), |record| record.version);
@@ -43,10 +61,10 @@ impl RowStore {
             }
             (RecordCall::Create(creation), None) if creation.server == self.server => {
                 self.uids += 1;
-                Some(creation.record(Uid(format!("uid-{}", self.uids).into()), Revision(millis)))
+                Some(creation.record(Uid(format!("uid-{}", self.uids).into()), Revision(millis.max(1))))
             }
             (RecordCall::Write(write), Some(old)) if write.server == self.server => {
-                write.applied_to(old, self.version_after(old, millis))
+                write.applied_to(old, self.version_after(old, write, millis))
             }
             (RecordCall::Create(_) | RecordCall::Write(_), _) => None,
         };
@@ -57,10 +75,28 @@ impl RowStore {
 
     /// It is higher than the versions of lost writes: by the timeline, or on the same timeline by the clock. It does
     /// not use the timeline's own number, because `pg_upgrade` sets that back to 1.
-    fn version_after(&self, old: &SharedRecord, millis: i64) -> Revision {
+    ///
+    /// A leader whose claim was lost writes it again. The clock may be behind its term then, and the next term must
+    /// still be higher.
+    fn version_after(&self, old: &SharedRecord, write: &RecordWrite, millis: i64) -> Revision {
         let promotions = self.server.timeline.saturating_sub(old.written_on.timeline);
-        let failovers = (old.version.0 >> CLOCK_BITS) + i64::from(promotions);
-        Revision((old.version.0 + 1).max((failovers << CLOCK_BITS) + millis))
+        let failovers = (old.version.0 >> CLOCK_BITS) + self.part(VersionPart::Failovers, promotions.into());
+        let term = self.part(VersionPart::Term, write.note.term.as_ref().map_or(0, |term| term.token.0));
+        Revision((old.version.0.max(term) + 1).max((failovers << CLOCK_BITS) + millis))
+    }
+
+    fn part(&self, part: VersionPart, value: i64) -> i64 {
+        if self.left_out == Some(part) { 0 } else { value }
+    }
+
+    /// The row after each write, the newest last. `None`: it was missing.
+    pub fn log(&self) -> &[Option<SharedRecord>] {
+        &self.log
+    }
+
+    /// This server becomes the primary, with these writes.
+    pub fn promote(&mut self, server: Server, log: Vec<Option<SharedRecord>>) {
+        (self.server, self.log) = (server, log);
     }
 
     /// Stores or deletes the row without a condition, as an operator can.
