@@ -3,8 +3,9 @@
 //! One seed decides the whole run. [`run`] plays a [`Scenario`]. If an invariant does not hold, the outcome has a
 //! [`Violation`] and the story of the run, which is its event log. [`runner`] plays many.
 //!
-//! `world` has the machines, which are the same for every lock. `etcd_lock` and [`lease`] each add a store, with its
-//! network, its faults and its invariants. [`etcd`] is the cluster of `etcd_lock`. [`once`] simulates scheduled jobs.
+//! `world` has the machines, which are the same for every lock. `etcd_lock`, [`lease`] and `row` each add a store,
+//! with its network, its faults and its invariants. `record` has what the last two share. [`etcd`] is the cluster of
+//! `etcd_lock`. [`once`] simulates scheduled jobs.
 #![expect(clippy::unchecked_time_subtraction, reason = "a world that subtracts too much should panic")]
 
 mod agenda;
@@ -16,6 +17,8 @@ pub mod lease;
 pub mod once;
 mod panics;
 mod random;
+mod record;
+mod row;
 pub mod runner;
 mod scenario;
 mod world;

@@ -5,12 +5,14 @@ use std::fmt;
 use std::time::Duration;
 
 use bellwether_core::election::{PublicState, Reason};
+use bellwether_core::model::VersionPart;
 use bellwether_core::protections::Protection;
 use clap::ValueEnum;
 
 use crate::digest::EffectsDigest;
 use crate::etcd_lock::Etcd;
 use crate::lease::Kubernetes;
+use crate::row::Rows;
 use crate::world::Store as _;
 
 /// The lock of an election, and its store.
@@ -22,14 +24,26 @@ pub enum Lock {
     Queue,
     /// A Lease object of Kubernetes.
     Lease,
+    /// A row in PostgreSQL.
+    Postgres,
+    /// A file on one machine.
+    File,
 }
 
 impl Lock {
+    /// Whether its store is etcd.
+    pub const fn is_in_etcd(self) -> bool {
+        matches!(self, Self::Etcd | Self::Queue)
+    }
+
     /// The weathers in which this lock is played.
     pub fn weathers(self) -> Vec<Weather> {
+        use Weather::{Copies, Fading, Failovers, LongLines, OldRevokes, Overload, Updates};
         let of_others: &[Weather] = match self {
-            Self::Etcd | Self::Queue => &[Weather::Overload],
-            Self::Lease => &[Weather::OldRevokes, Weather::LongLines, Weather::Updates],
+            Self::Etcd | Self::Queue => &[Overload, Failovers],
+            Self::Lease => &[OldRevokes, LongLines, Updates, Failovers],
+            Self::Postgres => &[OldRevokes, LongLines, Updates, Copies, Overload],
+            Self::File => &[OldRevokes, LongLines, Updates, Copies, Overload, Failovers, Fading],
         };
         Weather::value_variants().iter().copied().filter(|weather| !of_others.contains(weather)).collect()
     }
@@ -67,6 +81,8 @@ pub enum Weather {
     Updates,
     /// Only with a Lease: the API server has one lasting fault. The election must go on.
     Overload,
+    /// Only with PostgreSQL: failovers in quick succession, also to a second replica server with the same timeline.
+    Failovers,
 }
 
 /// One whole run: the same scenario gives the same outcome.
@@ -105,8 +121,20 @@ pub enum Control {
     StopTimeKept,
     /// etcd: the confirming read is sent together with the keep-alive, and not after its answer.
     ConfirmBeside,
-    /// Lease: the API server replaces an object even if the writer has not seen its current version.
+    /// The store replaces a record even if the writer has not seen its current version.
     NoVersionGuard,
+    /// PostgreSQL: a server carries out a write that was decided for another one.
+    NoServerGuard,
+    /// PostgreSQL: answers name the server by its timeline alone.
+    TimelineAlone,
+    /// PostgreSQL: the adapter stays with a server that is in recovery.
+    ReplicaIsUsed,
+    /// PostgreSQL and file: the version of a write lacks this part.
+    VersionWithout(VersionPart),
+    /// File: a process counts as gone although its guardian still has work.
+    GuardianHoldsNoSign,
+    /// File: the adapter never reports that a holder is gone.
+    NoSignOfLife,
 }
 
 impl Control {
@@ -118,6 +146,14 @@ impl Control {
             Self::StopTimeKept => "stop-time-kept",
             Self::ConfirmBeside => "confirm-beside",
             Self::NoVersionGuard => "no-version-guard",
+            Self::NoServerGuard => "no-server-guard",
+            Self::TimelineAlone => "timeline-alone",
+            Self::ReplicaIsUsed => "replica-is-used",
+            Self::VersionWithout(VersionPart::Clock) => "version-without-clock",
+            Self::VersionWithout(VersionPart::Failovers) => "version-without-failovers",
+            Self::VersionWithout(VersionPart::Term) => "version-without-term",
+            Self::GuardianHoldsNoSign => "guardian-holds-no-sign",
+            Self::NoSignOfLife => "no-sign-of-life",
         }
     }
 
@@ -184,6 +220,7 @@ pub fn run(scenario: &Scenario) -> RunOutcome {
     let outcome = match scenario.lock {
         Lock::Etcd | Lock::Queue => Etcd::world(scenario).play(),
         Lock::Lease => Kubernetes::world(scenario).play(),
+        Lock::Postgres | Lock::File => Rows::world(scenario).play(),
     };
     turn_off(None);
     outcome

@@ -2,26 +2,10 @@
 
 use std::time::Duration;
 
-use crate::clock::nanos;
 use crate::random::SeededRandom;
-use crate::world::{MachineFault, PausePoint, PlannedFault};
+use crate::record::{CALM, FaultDraw, LAST, MachineTarget, SidecarFault, SidecarFaultKind};
+use crate::world::{MachineFault, PlannedFault};
 use crate::{Scenario, Weather};
-
-/// The first fault comes after this time.
-const CALM: Duration = Duration::from_secs(3);
-/// From here on nothing goes wrong any more.
-pub(super) const HEAL: Duration = Duration::from_secs(150);
-/// Every fault that has an end has ended by then.
-const LAST: Duration = Duration::from_secs(140);
-
-/// The machines that a fault hits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum MachineTarget {
-    /// The machine that holds the lock at that moment.
-    Holder,
-    Machine(usize),
-    Everybody,
-}
 
 /// What happens to each watch.
 #[derive(Clone, Copy, Debug)]
@@ -42,9 +26,7 @@ impl WatchFault {
 /// One fault. Times are nanoseconds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum LeaseFault {
-    Machine(MachineTarget, MachineFault),
-    IsCut { whom: MachineTarget, to: bool, back: bool, lasts: u64 },
-    IsSlow { whom: MachineTarget, most: Duration, lasts: u64 },
+    Sidecar(SidecarFault),
     WatchGoesSilent { whom: MachineTarget, ends_after: u64 },
     CacheLags { server: usize, by: u64 },
     ServerFreezes { server: usize, lasts: u64 },
@@ -52,9 +34,7 @@ pub(crate) enum LeaseFault {
     StoreIsDown { lasts: u64 },
     Throttles { retry_after: Duration, lasts: u64 },
     WritesAreAnsweredLate { by: u64, lasts: u64 },
-    HearsLate { whom: MachineTarget, by: u64, lasts: u64 },
     WatchesFail { how: WatchFault, lasts: u64 },
-    RestartsBriefly { shorter_lease: bool, lives: u64, is_killed: bool },
     Refuses { lasts: u64 },
     ClientStops { client: usize },
     Deletes { again: bool },
@@ -68,9 +48,7 @@ impl LeaseFault {
     /// Its name in the summary.
     pub(super) const fn kind(&self) -> &'static str {
         match self {
-            Self::Machine(_, fault) => fault.kind(),
-            Self::IsCut { .. } => "network cut",
-            Self::IsSlow { .. } => "network slow",
+            Self::Sidecar(fault) => fault.kind(),
             Self::WatchGoesSilent { .. } => "watch silent",
             Self::CacheLags { .. } => "watch cache behind",
             Self::ServerFreezes { .. } => "API server frozen",
@@ -86,9 +64,7 @@ impl LeaseFault {
             Self::Restores { bumps_revision: true, .. } => "store restored with a higher revision",
             Self::MovesToAnotherCluster { .. } => "object restored into another cluster",
             Self::WritesAreAnsweredLate { .. } => "writes answered late",
-            Self::HearsLate { .. } => "answers and changes late",
             Self::WatchesFail { .. } => "watches refused, throttled or ended",
-            Self::RestartsBriefly { .. } => "holder restarted for a moment",
         }
     }
 }
@@ -105,8 +81,8 @@ pub(super) fn plan(
     let mut plan: Vec<_> = (0..count)
         .map(|_| {
             let at = random.nanos(CALM, LAST);
-            let most = nanos(LAST) - at;
-            PlannedFault { at, fault: draw(&mut random, scenario.weather, [machines, servers, clients], most) }
+            let mut chance = FaultDraw::new(&mut random, machines, at);
+            PlannedFault { at, fault: draw(&mut chance, scenario.weather, servers, clients) }
         })
         .collect();
     plan.sort_by_key(|planned| planned.at);
@@ -125,79 +101,42 @@ const fn kinds_of(weather: Weather) -> &'static [usize] {
     }
 }
 
-fn draw(
-    random: &mut SeededRandom,
-    weather: Weather,
-    [machines, servers, clients]: [usize; 3],
-    most: u64,
-) -> LeaseFault {
-    let seconds = |random: &mut SeededRandom, least: u64, longest: u64| {
-        random.nanos(Duration::from_secs(least), Duration::from_secs(longest)).min(most)
-    };
-    let time = |random: &mut SeededRandom, longest: u64| Duration::from_nanos(seconds(random, 0, longest));
-    let whom = match random.below(8) {
-        0..4 => MachineTarget::Holder,
-        4..7 => MachineTarget::Machine(random.below(machines)),
-        _ => MachineTarget::Everybody,
-    };
-    let one = if whom == MachineTarget::Everybody { MachineTarget::Holder } else { whom };
-    let kinds = kinds_of(weather);
-    match kinds[random.below(kinds.len())] {
-        0 => {
-            let place = [None, Some(PausePoint::BeforeAnything), Some(PausePoint::InBetween)][random.below(3)];
-            let lasts = time(random, 25);
-            let in_turn = |place| MachineFault::PauseInTurn { place, lasts };
-            LeaseFault::Machine(one, place.map_or(MachineFault::Pause { lasts }, in_turn))
+fn draw(chance: &mut FaultDraw<'_>, weather: Weather, servers: usize, clients: usize) -> LeaseFault {
+    use SidecarFaultKind::{AppIll, Cut, Kill, Pause, Resign, Slow, StopGuest, Terminate, WallJump};
+    let whom = chance.whom;
+    match chance.one_of(kinds_of(weather)) {
+        kind @ 0..=8 => {
+            let kind = [Pause, StopGuest, WallJump, Kill, Terminate, Resign, AppIll, Cut, Slow][kind];
+            LeaseFault::Sidecar(chance.sidecar_fault(kind))
         }
-        1 => LeaseFault::Machine(one, MachineFault::StopGuest { lasts: time(random, 25) }),
-        2 => {
-            let by = [-3600, -2, 1, 5, 3600][random.below(5)] * 1_000_000_000;
-            LeaseFault::Machine(one, MachineFault::WallJump { by })
-        }
-        3 => LeaseFault::Machine(one, MachineFault::Kill { rest: time(random, 20) }),
-        4 => LeaseFault::Machine(one, MachineFault::Terminate { rest: time(random, 20) }),
-        5 => {
-            let cooldown = Duration::from_secs([0, 1, 30][random.below(3)]);
-            LeaseFault::Machine(MachineTarget::Holder, MachineFault::Resign { cooldown })
-        }
-        6 => LeaseFault::Machine(whom, MachineFault::AppIll { lasts: time(random, 30) }),
-        7 => {
-            let (to, back) = [(true, false), (false, true), (true, true)][random.below(3)];
-            LeaseFault::IsCut { whom, to, back, lasts: seconds(random, 1, 30) }
-        }
-        8 => {
-            let longest = Duration::from_secs([1, 3, 8][random.below(3)]);
-            LeaseFault::IsSlow { whom, most: longest, lasts: seconds(random, 5, 40) }
-        }
-        9 => LeaseFault::WatchGoesSilent { whom, ends_after: seconds(random, 5, 120) },
+        9 => LeaseFault::WatchGoesSilent { whom, ends_after: chance.seconds(5, 120) },
         10 => LeaseFault::CacheLags {
-            server: random.below(servers),
-            by: random.nanos(Duration::ZERO, Duration::from_secs(6)),
+            server: chance.random.below(servers),
+            by: chance.random.nanos(Duration::ZERO, Duration::from_secs(6)),
         },
-        11 => LeaseFault::ServerFreezes { server: random.below(servers), lasts: seconds(random, 1, 20) },
-        12 => LeaseFault::ServerDies { server: random.below(servers), lasts: seconds(random, 0, 30) },
-        13 => LeaseFault::StoreIsDown { lasts: seconds(random, 1, 40) },
-        14 => LeaseFault::Throttles { retry_after: Duration::from_secs(1), lasts: seconds(random, 1, 15) },
-        15 => LeaseFault::Refuses { lasts: seconds(random, 1, 30) },
-        16 if clients > 0 => LeaseFault::ClientStops { client: random.below(clients) },
-        16 => LeaseFault::Machine(MachineTarget::Holder, MachineFault::Kill { rest: time(random, 5) }),
+        11 => LeaseFault::ServerFreezes { server: chance.random.below(servers), lasts: chance.seconds(1, 20) },
+        12 => LeaseFault::ServerDies { server: chance.random.below(servers), lasts: chance.seconds(0, 30) },
+        13 => LeaseFault::StoreIsDown { lasts: chance.seconds(1, 40) },
+        14 => LeaseFault::Throttles { retry_after: Duration::from_secs(1), lasts: chance.seconds(1, 15) },
+        15 => LeaseFault::Refuses { lasts: chance.seconds(1, 30) },
+        16 if clients > 0 => LeaseFault::ClientStops { client: chance.random.below(clients) },
+        16 => LeaseFault::Sidecar(SidecarFault::Machine(
+            MachineTarget::Holder,
+            MachineFault::Kill { rest: chance.time(5) },
+        )),
         17 => LeaseFault::Deletes { again: false },
-        18 => LeaseFault::Deletes { again: random.coin() },
+        18 => LeaseFault::Deletes { again: chance.random.coin() },
         19 => LeaseFault::Clears,
         20 => LeaseFault::Overwrites,
         kind @ (21 | 26) => LeaseFault::Restores {
-            age: seconds(random, 0, 40),
+            age: chance.seconds(0, 40),
             bumps_revision: kind == 26,
-            restart_after: seconds(random, 5, 25),
+            restart_after: chance.seconds(5, 25),
         },
-        22 => LeaseFault::WritesAreAnsweredLate { by: seconds(random, 0, 10), lasts: seconds(random, 5, 60) },
-        23 => LeaseFault::HearsLate { whom, by: seconds(random, 0, 15), lasts: seconds(random, 5, 60) },
-        24 => LeaseFault::WatchesFail { how: WatchFault::draw(random), lasts: seconds(random, 5, 60) },
-        25 => LeaseFault::RestartsBriefly {
-            shorter_lease: random.coin(),
-            lives: seconds(random, 0, 2),
-            is_killed: random.coin(),
-        },
-        _ => LeaseFault::MovesToAnotherCluster { restart_after: seconds(random, 5, 25) },
+        22 => LeaseFault::WritesAreAnsweredLate { by: chance.seconds(0, 10), lasts: chance.seconds(5, 60) },
+        23 => LeaseFault::Sidecar(chance.sidecar_fault(SidecarFaultKind::HearsLate)),
+        24 => LeaseFault::WatchesFail { how: WatchFault::draw(chance.random), lasts: chance.seconds(5, 60) },
+        25 => LeaseFault::Sidecar(chance.sidecar_fault(SidecarFaultKind::RestartsBriefly)),
+        _ => LeaseFault::MovesToAnotherCluster { restart_after: chance.seconds(5, 25) },
     }
 }

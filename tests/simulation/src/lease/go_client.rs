@@ -8,10 +8,10 @@ use bellwether_core::election::{
     Holder, RecordAnswer, RecordCall, RecordCreation, RecordSpec, RecordWrite, Server, SharedRecord, WallTime,
 };
 
-use super::faults::HEAL;
 use super::{LeaseWorld, LeaseWorldEvent};
 use crate::clock::nanos;
 use crate::random::SeededRandom;
+use crate::record::HEAL;
 
 const LEASE_DURATION: Duration = Duration::from_secs(15);
 const RENEW_DEADLINE: u64 = 10_000_000_000;
@@ -293,9 +293,9 @@ impl LeaseWorld {
             && after.spec.holder.is_none()
         {
             self.note(format!("client {place} releases a lock that it has lost"));
-            self.store.judge.is_off(self.now, after.version, &before, false, &self.nodes);
+            self.store.sidecars.judge.is_off(self.now, after.version, &before, false, &self.nodes);
         }
-        self.store.judge.spec_changed(self.now, &self.nodes);
+        self.store.sidecars.judge.spec_changed(self.now, &self.nodes);
         self.tell_of_change();
     }
 

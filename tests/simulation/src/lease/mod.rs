@@ -1,47 +1,40 @@
 //! The lock on a Lease object: modelled API servers of Kubernetes, the network to them, and their faults and
 //! invariants.
 //!
-//! `setup` and `faults` draw what a seed decides. `wire` connects the machines with the `servers`, which share one
-//! `store`. `go_client` plays programs that use client-go. `judge` and `checks` apply the `rules`.
+//! `faults` draws what a seed decides. `wire` connects the machines with the `servers`, which share one store.
+//! `go_client` plays programs that use client-go. What all records have in common is in `crate::record`.
 
 mod checks;
 mod execute;
 mod faults;
 mod go_client;
-mod judge;
 mod overload;
-mod rules;
 mod servers;
-mod setup;
 mod wire;
 
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Effect, Event, LockKind, RecordEffect, RecordKind, Revision, Settings, Timings, WatchId,
+    Effect, Event, LockKind, RecordEffect, RecordKind, Revision, Settings, SharedRecord, Timings, WatchId,
 };
 use bellwether_core::model::LeaseStore;
 
 use crate::Control;
 use crate::random::SeededRandom;
-use crate::world::{MachineFault, Store, World, WorldEvent};
+use crate::record::{Delay, RecordAdapter, RecordStore, SentRequest, Sidecars, draw_machines, timings_request};
+use crate::world::{Store, World};
 use crate::{Scenario, Weather};
 use bellwether_core::model::StoredChange;
 use checks::Progress;
 use faults::{LeaseFault, WatchFault};
 use go_client::{ClientReply, GoClient};
-use judge::LeaseJudge;
 use servers::{LeaseChange, SimulatedApiServer};
-use setup::LeaseSetup;
-use wire::{Delay, LeaseAdapter, MachineNetwork, SentRequest};
 
 type LeaseWorld = World<Kubernetes>;
 
 /// An event outside the machines.
 #[derive(Debug)]
 pub(crate) enum LeaseWorldEvent {
-    /// The second part of a fault hits this machine.
-    FollowUp(usize, MachineFault),
     /// A request reaches its API server.
     Arrives(SentRequest),
     /// The store has not answered the API server.
@@ -68,10 +61,7 @@ pub(crate) struct Kubernetes {
     /// Every change of the object, with its time. The store can be restored to each of them.
     backups: Vec<(u64, StoredChange)>,
     servers: Vec<SimulatedApiServer>,
-    /// That of each machine.
-    networks: Vec<MachineNetwork>,
-    /// That of each machine's process.
-    adapters: Vec<LeaseAdapter>,
+    sidecars: Sidecars,
     clients: Vec<GoClient>,
     down_until: u64,
     throttles_until: u64,
@@ -82,8 +72,17 @@ pub(crate) struct Kubernetes {
     late_writes: Delay,
     /// What happens to watches, and until when.
     watch_fault: Option<(WatchFault, u64)>,
-    judge: LeaseJudge,
     progress: Progress,
+}
+
+impl RecordStore for Kubernetes {
+    fn sidecars(&mut self) -> &mut Sidecars {
+        &mut self.sidecars
+    }
+
+    fn record(&self) -> Option<&SharedRecord> {
+        self.data.object()
+    }
 }
 
 impl Store for Kubernetes {
@@ -95,7 +94,13 @@ impl Store for Kubernetes {
     const EVENTS_MAX: u64 = 400_000;
 
     fn world(scenario: &Scenario) -> LeaseWorld {
-        let LeaseSetup { nodes, servers, clients } = LeaseSetup::draw(scenario);
+        let mut random = SeededRandom::of(scenario.seed, "lease setup");
+        // The limits of `overload` do not allow for work, or for programs that follow other rules.
+        let bare = scenario.bare || scenario.weather == Weather::Overload;
+        let request = timings_request(&mut random, scenario.weather);
+        let nodes = draw_machines(&Scenario { bare, ..scenario.clone() }, &mut random, || request);
+        let clients = if bare || !random.once_in(4) { 0 } else { 1 + random.below(2) };
+        let servers = 1 + random.below(3);
         let (plan, without_leader_max) = if scenario.weather == Weather::Overload {
             overload::plan(scenario.seed)
         } else {
@@ -108,10 +113,7 @@ impl Store for Kubernetes {
             ),
             backups: Vec::new(),
             servers: (0..servers).map(|_| SimulatedApiServer::default()).collect(),
-            networks: (0..nodes.len())
-                .map(|node| MachineNetwork { server: node % servers, ..MachineNetwork::default() })
-                .collect(),
-            adapters: vec![LeaseAdapter::default(); nodes.len()],
+            sidecars: Sidecars::new(RecordKind::Lease, nodes.len()),
             clients: (0..clients).map(|it| GoClient::new(it, SeededRandom::of(scenario.seed, "client"))).collect(),
             down_until: 0,
             throttles_until: 0,
@@ -119,15 +121,11 @@ impl Store for Kubernetes {
             refuses_until: 0,
             late_writes: Delay::default(),
             watch_fault: None,
-            judge: LeaseJudge::new(nodes.len()),
             progress: Progress::new(without_leader_max),
         };
         let mut world = World::new(scenario, store, nodes);
         world.schedule_faults(plan, &scenario.left_out);
-        for node in 0..world.nodes.len() {
-            let soon = world.random.nanos(Duration::ZERO, Duration::from_secs(2));
-            world.at(soon, WorldEvent::Starts { node });
-        }
+        world.start_sidecars();
         for client in 0..clients {
             let soon = world.random.nanos(Duration::ZERO, Duration::from_secs(2));
             world.at(soon, LeaseWorldEvent::ClientTurns { client, number: 0 });
@@ -136,15 +134,11 @@ impl Store for Kubernetes {
     }
 
     fn play(world: &mut LeaseWorld) {
-        world.run_until_settled();
-        world.tally.terms = world.store.judge.terms();
+        world.run_until_settled(LeaseWorld::leaders);
     }
 
     fn handle_event(world: &mut LeaseWorld, event: LeaseWorldEvent) {
         match event {
-            LeaseWorldEvent::FollowUp(node, fault) => {
-                world.strike(node, fault);
-            }
             LeaseWorldEvent::Arrives(sent) => world.arrives(sent),
             LeaseWorldEvent::Fails(sent) => world.store_times_out(&sent),
             LeaseWorldEvent::Watches { node, life, id, from, server } => world.watches(node, life, id, from, server),
@@ -173,7 +167,7 @@ impl Store for Kubernetes {
     }
 
     fn takes(world: &mut LeaseWorld, node: usize, event: &Event) -> bool {
-        world.store.adapters[node].takes(event)
+        world.store.sidecars.adapters[node].takes(event)
     }
 
     fn turn_begins(world: &mut LeaseWorld, node: usize, event: Option<&Event>) {
@@ -184,22 +178,24 @@ impl Store for Kubernetes {
     }
 
     fn view_is_published(world: &mut LeaseWorld, node: usize) {
-        world.store.judge.published(node, &world.nodes[node]);
+        world.store.sidecars.judge.published(node, &world.nodes[node]);
     }
 
     fn carry_out(world: &mut LeaseWorld, node: usize, effect: Effect) {
         match effect {
-            Effect::Record(RecordEffect::Request(request)) => world.sends(node, request),
+            Effect::Record(RecordEffect::Request(request)) => {
+                world.send_request(node, request, LeaseWorldEvent::Arrives);
+            }
             Effect::Record(RecordEffect::Watch { watch, from }) => world.asks_for_watch(node, watch, from),
             Effect::Record(RecordEffect::Unwatch(watch)) => {
-                world.store.adapters[node].watches.remove(&watch);
+                world.store.sidecars.adapters[node].watches.remove(&watch);
             }
             other => unreachable!("{other:?} is another lock's, or for who publishes"),
         }
     }
 
     fn process_ends(world: &mut LeaseWorld, node: usize) {
-        world.store.adapters[node] = LeaseAdapter::default();
+        world.store.sidecars.adapters[node] = RecordAdapter::default();
         for server in &mut world.store.servers {
             server.watches.retain(|watch| watch.machine != node);
         }

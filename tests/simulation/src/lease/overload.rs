@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
-use super::faults::{LeaseFault, MachineTarget, WatchFault};
+use super::faults::{LeaseFault, WatchFault};
 use crate::clock::nanos;
 use crate::random::SeededRandom;
+use crate::record::{MachineTarget, SidecarFault};
 use crate::world::{MachineFault, PlannedFault};
 
 /// The leader stops: up to 2 s for the last answers, 1 s until a standby without a watch reads, and the claim.
@@ -25,8 +26,8 @@ pub(super) fn plan(seed: u64) -> (Vec<PlannedFault<LeaseFault>>, Duration) {
     let (holder, everybody) = (MachineTarget::Holder, MachineTarget::Everybody);
     let (fault, cost) = match kind {
         0 => (LeaseFault::WritesAreAnsweredLate { by: seconds(3, 20), lasts }, HANDOVER),
-        1 => (LeaseFault::HearsLate { whom: holder, by: seconds(3, 4), lasts }, NEW_WATCHES),
-        2 => (LeaseFault::HearsLate { whom: holder, by: seconds(9, 15), lasts }, REPLACEMENT),
+        1 => (LeaseFault::Sidecar(SidecarFault::HearsLate { whom: holder, by: seconds(3, 4), lasts }), NEW_WATCHES),
+        2 => (LeaseFault::Sidecar(SidecarFault::HearsLate { whom: holder, by: seconds(9, 15), lasts }), REPLACEMENT),
         3 => (LeaseFault::Throttles { retry_after: Duration::from_secs(32), lasts: seconds(1, 5) }, Duration::ZERO),
         4 => (LeaseFault::WatchGoesSilent { whom: everybody, ends_after: lasts }, HANDOVER),
         _ => (LeaseFault::WatchesFail { how: WatchFault::draw(&mut random), lasts }, HANDOVER),
@@ -34,7 +35,10 @@ pub(super) fn plan(seed: u64) -> (Vec<PlannedFault<LeaseFault>>, Duration) {
     let mut faults = vec![PlannedFault { at: begins, fault }];
     if !matches!(kind, 1..=3) {
         let at = begins + random.nanos(Duration::from_secs(30), Duration::from_secs(90));
-        let fault = LeaseFault::Machine(holder, MachineFault::Terminate { rest: Duration::from_secs(30) });
+        let fault = LeaseFault::Sidecar(SidecarFault::Machine(
+            holder,
+            MachineFault::Terminate { rest: Duration::from_secs(30) },
+        ));
         faults.push(PlannedFault { at, fault });
     }
     (faults, cost)

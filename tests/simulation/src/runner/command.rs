@@ -83,7 +83,8 @@ impl SimulateArguments {
 
 /// The two locks in etcd share their controls.
 fn trial_named(name: &str, lock: Lock) -> Result<ControlTrial, String> {
-    let trials = || TRIALS.into_iter().filter(|trial| (trial.lock == Lock::Lease) == (lock == Lock::Lease));
+    let trials =
+        || TRIALS.into_iter().filter(|trial| trial.lock == lock || (trial.lock.is_in_etcd() && lock.is_in_etcd()));
     let names: Vec<&str> = trials().map(|trial| trial.control.name()).collect();
     match trials().find(|trial| trial.control.name() == name) {
         Some(trial) if trial.control.is_possible() => Ok(trial),

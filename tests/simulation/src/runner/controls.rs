@@ -2,13 +2,16 @@
 
 use std::ops::Range;
 
+use bellwether_core::model::VersionPart;
 use bellwether_core::protections::Protection;
 
 use super::{Batch, FailedRun};
-use crate::Control::{self, Candidate};
-use crate::Lock::{self, Etcd, Lease, Queue};
+use crate::Control::{self, Candidate, VersionWithout};
+use crate::Lock::{self, Etcd, File, Lease, Postgres, Queue};
 use crate::Scenario;
-use crate::Weather::{self, Copies, Fading, Handovers, OldRevokes, Operators, Overload, Restarts, Storm, Updates};
+use crate::Weather::{
+    self, Copies, Fading, Failovers, Handovers, OldRevokes, Operators, Overload, Restarts, Storm, Updates,
+};
 
 /// A control, and when it must be detected.
 #[derive(Clone, Debug)]
@@ -25,7 +28,7 @@ pub struct ControlTrial {
 }
 
 /// Every protection that an election depends on.
-pub const TRIALS: [ControlTrial; 33] = [
+pub const TRIALS: [ControlTrial; 60] = [
     trial(Etcd, Candidate(Protection::NO_REQUEST_CHECK), Storm, 0..200),
     trial(Etcd, Candidate(Protection::NO_MARGIN), Fading, 0..200),
     trial(Etcd, Candidate(Protection::NO_CONFIRM), Storm, 0..200),
@@ -59,6 +62,33 @@ pub const TRIALS: [ControlTrial; 33] = [
     trial(Lease, Candidate(Protection::NO_RETRY_LIMIT), Overload, 0..200),
     trial(Lease, Candidate(Protection::NO_WATCH_PAUSE), Overload, 0..200),
     trial(Lease, Candidate(Protection::NO_WATCH_CHECK), Overload, 0..200),
+    trial(Postgres, Candidate(Protection::NO_OLD_RECORDS), Handovers, 0..400),
+    trial(Postgres, Candidate(Protection::OWN_OLD_RECORD_COUNTS), Handovers, 0..400),
+    trial(Postgres, Candidate(Protection::ONE_WAIT_FOR_ALL_SERVERS), Failovers, 0..400),
+    trial(Postgres, Candidate(Protection::STANDBYS_IN_OLD_RECORD), Handovers, 0..400),
+    trial(Postgres, Candidate(Protection::MISSING_RECORD_IS_FREE), Handovers, 0..400),
+    trial(Postgres, Candidate(Protection::REWRITE_WITHOUT_RIGHT), Fading, 0..400),
+    trial(Postgres, Candidate(Protection::SECOND_RELEASE), Handovers, 0..400),
+    trial(Postgres, Candidate(Protection::RESUME_OVER_OLD_RECORD), Restarts, 0..400),
+    trial(Postgres, Candidate(Protection::INHERITED_RELEASE_OF_OLD_RECORD), Restarts, 0..400),
+    trial(Postgres, Candidate(Protection::NO_SHORTEST_LEASE), Handovers, 0..400),
+    trial(Postgres, Candidate(Protection::TERM_OF_REPLACED_VERSION), Handovers, 0..400),
+    trial(Postgres, Candidate(Protection::NO_STOP_WITHOUT_CLAIM), Operators, 0..400),
+    trial(Postgres, Candidate(Protection::REWRITE_OVER_LATER_TERM), Operators, 0..400),
+    trial(Postgres, Candidate(Protection::NO_WAIT_AFTER_DELETION), Operators, 0..400),
+    trial(Postgres, Control::NoVersionGuard, Storm, 0..400),
+    trial(Postgres, Control::NoServerGuard, Handovers, 0..400),
+    trial(Postgres, Control::TimelineAlone, Failovers, 0..400),
+    trial(Postgres, Control::ReplicaIsUsed, Failovers, 0..400),
+    trial(Postgres, VersionWithout(VersionPart::Clock), Failovers, 0..400),
+    trial(Postgres, VersionWithout(VersionPart::Failovers), Handovers, 0..400),
+    trial(Postgres, VersionWithout(VersionPart::Term), Failovers, 0..400),
+    trial(File, Candidate(Protection::NO_WAIT_AFTER_DEATH), Restarts, 0..400),
+    trial(File, Candidate(Protection::NO_WAIT_AFTER_DELETION), Operators, 0..400),
+    trial(File, Control::NoVersionGuard, Storm, 0..400),
+    trial(File, VersionWithout(VersionPart::Clock), Operators, 0..400),
+    trial(File, Control::GuardianHoldsNoSign, Restarts, 0..400),
+    trial(File, Control::NoSignOfLife, Restarts, 0..400),
 ];
 
 const fn trial(lock: Lock, control: Control, weather: Weather, seeds: Range<u64>) -> ControlTrial {
@@ -67,7 +97,7 @@ const fn trial(lock: Lock, control: Control, weather: Weather, seeds: Range<u64>
 
 /// The invariants that say that a lock was taken too early, or that applications relied on two leaders or on a wrong
 /// one. A run that only has no leader, sends too many requests, or panics does not prove that a protection is needed.
-const SAFETY: [&str; 12] = [
+const SAFETY: [&str; 13] = [
     "at_most_one_leader_answers",
     "answers_hold_for_their_validity",
     "terms_only_grow",
@@ -77,7 +107,8 @@ const SAFETY: [&str; 12] = [
     "resign_deletes_only_own_key",
     "child_runs_only_inside_a_term",
     "superseded_ends_by_until",
-    // Lease
+    // a shared record
+    "no_term_returns",
     "nobody_leads_below_what_it_has_named",
     "a_holder_is_replaced_after_its_time",
     "work_runs_on_one_machine",
@@ -95,17 +126,19 @@ impl ControlTrial {
 impl FailedRun {
     /// Whether this failure shows that the protection that was removed is needed.
     pub fn is_proof(&self) -> bool {
-        let proofs: &[&str] = match self.scenario.weather {
-            // The protections for these two weathers are there for progress. They do not prevent two leaders.
-            Overload => &["the_election_goes_on", "requests_are_paced"],
-            Updates => &["an_update_hands_over_twice_at_most"],
+        let proofs: &[&str] = match (self.scenario.weather, self.scenario.control) {
+            // These protections are there for progress. They do not prevent two leaders.
+            (Overload, _) => &["the_election_goes_on", "requests_are_paced"],
+            (Updates, _) => &["an_update_hands_over_twice_at_most"],
+            (_, Some(Control::ReplicaIsUsed)) => &["somebody_leads_after_the_heal"],
+            (_, Some(Control::NoSignOfLife)) => &["a_dead_holder_is_replaced_soon"],
             _ => &SAFETY,
         };
         proofs.contains(&self.violation.invariant)
     }
 
-    /// Without one of its rules, the lock on a Lease often breaks another invariant first. The search goes on then.
+    /// Without one of its rules, the lock on a record often breaks another invariant first. The search goes on then.
     pub(super) fn is_side_effect(&self) -> bool {
-        self.scenario.lock == Lease && self.scenario.control.is_some() && !self.is_proof()
+        !self.scenario.lock.is_in_etcd() && self.scenario.control.is_some() && !self.is_proof()
     }
 }

@@ -113,7 +113,7 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    /// The coverage of these runs. `None` for a Lease: the list is that of the locks in etcd.
+    /// The coverage of these runs. `None` for other stores: the list is that of the locks in etcd.
     pub fn of(summary: &Summary, lock: Lock) -> Option<Self> {
         let (mut unseen, mut unlisted) = (Vec::new(), Vec::new());
         for (weather, runs) in &summary.weathers {
@@ -124,7 +124,7 @@ impl Coverage {
             let unknown = runs.first.iter().filter(|(key, _)| EDGES.iter().all(|edge| edge.key != **key));
             unlisted.extend(unknown.map(|(key, seed)| (*weather, *key, *seed)));
         }
-        (lock != Lock::Lease).then_some(Self { unseen, unlisted })
+        lock.is_in_etcd().then_some(Self { unseen, unlisted })
     }
 }
 

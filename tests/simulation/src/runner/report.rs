@@ -69,7 +69,8 @@ pub(super) fn figures(batch: &Batch, summary: &Summary) {
         line("longest leaderless after repair", format!("{:.3} s", total.leaderless_after_heal.as_secs_f64()));
     }
     let overlap = if batch.first.lock == Lock::Lease { "longest overlap with client-go" } else { "longest overlap" };
-    for (weather, runs) in &summary.weathers {
+    let is_measured = !matches!(batch.first.lock, Lock::Postgres | Lock::File);
+    for (weather, runs) in summary.weathers.iter().filter(|_| is_measured) {
         line(&format!("{overlap}, {}", name_of(weather)), format!("{:.6} s", runs.tally.overlap.as_secs_f64()));
     }
     line("digest of all effects", total.effects.to_string());

@@ -34,6 +34,11 @@ pub(crate) enum WorldEvent<E> {
     Store(E),
     /// The fault with this number happens.
     Fault(usize),
+    /// The second part of a fault hits this machine.
+    Strikes {
+        node: usize,
+        fault: MachineFault,
+    },
     /// The process receives an event.
     Tells {
         node: usize,
@@ -211,6 +216,9 @@ impl<S: Store> World<S> {
         match event {
             WorldEvent::Store(event) => S::handle_event(self, event),
             WorldEvent::Fault(number) => self.fault_happens(number),
+            WorldEvent::Strikes { node, fault } => {
+                self.strike(node, fault);
+            }
             WorldEvent::Tells { node, life, event } => self.deliver_event(node, life, event),
             WorldEvent::Step { node, life } => self.continue_turn(node, life),
             WorldEvent::Timer { node, life, number } => self.timer_rings(node, life, number),

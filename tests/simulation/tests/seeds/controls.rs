@@ -17,12 +17,17 @@ fn trial_of_etcd(name: &str) -> ControlTrial {
 
 #[test]
 fn every_missing_protection_is_detected_with_etcd() {
-    TRIALS.iter().filter(|trial| trial.lock != Lock::Lease).for_each(assert_detected);
+    TRIALS.iter().filter(|trial| trial.lock.is_in_etcd()).for_each(assert_detected);
 }
 
 #[test]
 fn every_missing_protection_is_detected_with_a_lease() {
     TRIALS.iter().filter(|trial| trial.lock == Lock::Lease).for_each(assert_detected);
+}
+
+#[test]
+fn every_missing_protection_is_detected_with_postgres_and_with_a_file() {
+    TRIALS.iter().filter(|trial| matches!(trial.lock, Lock::Postgres | Lock::File)).for_each(assert_detected);
 }
 
 #[test]

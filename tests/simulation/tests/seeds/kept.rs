@@ -4,7 +4,7 @@ use clap::ValueEnum as _;
 use simulation::runner::parse_left_out;
 use simulation::{Lock, Scenario, Weather, run};
 
-/// `weather seed [faults left out] [bare] [queue | lease]`
+/// `weather seed [faults left out] [bare] [lock]`
 fn parse(plan: &str) -> Option<Scenario> {
     let mut words = plan.split_whitespace();
     let (weather, seed) = (Weather::from_str(words.next()?, false).ok()?, words.next()?.parse().ok()?);

@@ -53,8 +53,18 @@ fn no_weather_breaks_an_invariant_of_the_lease() -> Result<()> {
 }
 
 #[test]
+fn no_weather_breaks_an_invariant_of_the_row_in_postgres() -> Result<()> {
+    Lock::Postgres.weathers().into_iter().try_for_each(|weather| holds(Lock::Postgres, weather))
+}
+
+#[test]
+fn no_weather_breaks_an_invariant_of_the_file() -> Result<()> {
+    Lock::File.weathers().into_iter().try_for_each(|weather| holds(Lock::File, weather))
+}
+
+#[test]
 fn the_same_seed_tells_the_same_story_and_has_the_same_plan_without_its_faults() {
-    for lock in [Lock::Etcd, Lock::Lease] {
+    for lock in [Lock::Etcd, Lock::Lease, Lock::Postgres, Lock::File] {
         for weather in lock.weathers() {
             let scenario = Scenario::of_seed(lock, 5, weather);
             let (first, again) = (run(&scenario), run(&scenario));
@@ -68,10 +78,10 @@ fn the_same_seed_tells_the_same_story_and_has_the_same_plan_without_its_faults()
 }
 
 #[test]
-fn without_faults_the_first_leader_of_a_lease_stays() {
-    for seed in 0..20 {
-        let storm = Scenario::of_seed(Lock::Lease, seed, Weather::Storm);
+fn without_faults_the_first_leader_of_a_record_stays() {
+    for (seed, lock) in (0..30).zip([Lock::Lease, Lock::Postgres, Lock::File].into_iter().cycle()) {
+        let storm = Scenario::of_seed(lock, seed, Weather::Storm);
         let calm = run(&Scenario { left_out: (0..100).collect(), bare: true, ..storm });
-        assert_eq!((calm.verdict, calm.tally.terms), (Ok(()), 1), "seed {seed}");
+        assert_eq!((calm.verdict, calm.tally.terms), (Ok(()), 1), "{lock:?}, seed {seed}");
     }
 }

@@ -22,7 +22,9 @@ pub(super) fn plan_feature_faults(scenario: &Scenario, setup: &Setup) -> Vec<Pla
         Weather::Handovers => (ttl / 2, ttl * 2),
         Weather::Fading => (ttl * 2, ttl * 4),
         // These have a mix of faults of their own.
-        Weather::Restarts | Weather::Copies | Weather::Updates | Weather::Overload => return Vec::new(),
+        Weather::Restarts | Weather::Copies | Weather::Updates | Weather::Overload | Weather::Failovers => {
+            return Vec::new();
+        }
     };
     if scenario.bare {
         return Vec::new();

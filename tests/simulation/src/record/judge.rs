@@ -4,11 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bellwether_core::election::{Holder, Instant, RecordCall, Revision, SharedRecord, Term, WallTime};
+use bellwether_core::election::{Holder, Instant, RecordCall, RecordKind, Revision, SharedRecord, Term, WallTime};
 
 use super::rules::{
     AnsweringSidecar, a_holder_is_replaced_after_its_time, answers_hold_for_their_validity, at_most_one_leader_answers,
-    nobody_leads_below_what_it_has_named, observers_write_nothing, renewals_differ_by_a_second, terms_only_grow,
+    no_term_returns, nobody_leads_below_what_it_has_named, observers_write_nothing, renewals_differ_by_a_second,
+    terms_only_grow, work_runs_on_one_machine,
 };
 use crate::clock::nanos;
 use crate::world::{InvariantResult, Node};
@@ -16,8 +17,8 @@ use crate::world::{InvariantResult, Node};
 /// A lease, and the time that work may take to stop.
 const LOSER_STOP_TIME_MAX: Duration = Duration::from_secs(25);
 
-/// The name that the running process of a machine writes into the object.
-pub(super) fn holder_of(machine: &Node) -> Holder {
+/// The name that the running process of a machine writes into the record.
+pub(crate) fn holder_of(machine: &Node) -> Holder {
     Holder::of(&machine.identity, machine.running().nonce)
 }
 
@@ -34,31 +35,35 @@ struct Excuse {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct LeaseJudge {
+pub(crate) struct RecordJudge {
+    has_client_go_habits: bool,
     answering: Vec<AnsweringSidecar>,
     /// Until when the last answer of each sidecar may be relied on, in true time.
     promises: Vec<u64>,
     excuses: Vec<Option<Excuse>>,
     /// The leader of the highest term since the store was restored.
     highest: Option<AnsweringSidecar>,
+    /// Terms that an operator has put back. Their holders cannot know of later ones.
+    revived: BTreeSet<Revision>,
     led: BTreeSet<(usize, u64, Term)>,
     /// The highest term that each process has led or named.
     named: BTreeMap<(usize, u64), Term>,
     /// The time of the last renewal that each process has written.
     stamps: BTreeMap<(usize, u64), WallTime>,
-    /// What each machine's clock showed when the object's current spec was written. Empty if that is not known.
+    /// What each machine's clock showed when the record's current spec was written. Empty if that is not known.
     spec_written: Vec<Instant>,
     /// When each sidecar last had its lock taken away.
     lost_at: Vec<Option<u64>>,
     /// When the store was last restored.
     restored_at: Option<u64>,
     /// When the lock was last taken away.
-    pub(super) taken_away_at: Option<u64>,
+    pub(crate) taken_away_at: Option<u64>,
 }
 
-impl LeaseJudge {
-    pub(super) fn new(machines: usize) -> Self {
+impl RecordJudge {
+    pub(crate) fn new(kind: RecordKind, machines: usize) -> Self {
         Self {
+            has_client_go_habits: kind == RecordKind::Lease,
             promises: vec![0; machines],
             excuses: vec![None; machines],
             lost_at: vec![None; machines],
@@ -66,17 +71,22 @@ impl LeaseJudge {
         }
     }
 
-    pub(super) fn terms(&self) -> u64 {
+    pub(crate) fn terms(&self) -> u64 {
         self.led.len() as u64
     }
 
     /// The sidecars that answered 200 at the last check.
-    pub(super) fn answering(&self) -> &[AnsweringSidecar] {
+    pub(crate) fn answering(&self) -> &[AnsweringSidecar] {
         &self.answering
     }
 
+    /// Their machines.
+    pub(crate) fn leaders(&self) -> Vec<usize> {
+        self.answering.iter().map(|one| one.node).collect()
+    }
+
     /// Whether the work on this machine may still exist because the lock was taken away.
-    pub(super) fn was_excused(&self, node: usize, now: u64) -> bool {
+    fn was_excused(&self, node: usize, now: u64) -> bool {
         self.lost_at[node].is_some_and(|at| now - at < nanos(LOSER_STOP_TIME_MAX))
     }
 
@@ -85,7 +95,7 @@ impl LeaseJudge {
     }
 
     /// Checks all sidecars at one instant.
-    pub(super) fn look(&mut self, now: u64, machines: &mut [Node]) -> InvariantResult {
+    pub(crate) fn look(&mut self, now: u64, machines: &mut [Node]) -> InvariantResult {
         for (node, machine) in machines.iter().enumerate() {
             let excuse = self.excuses[node].as_ref();
             if excuse.is_some_and(|excuse| excuse.until <= now || excuse.life != machine.life) {
@@ -105,7 +115,17 @@ impl LeaseJudge {
             self.look_at_term(one)?;
             self.promises[one.node] = self.promises[one.node].max(machines[one.node].promise(now));
         }
-        Ok(())
+        self.look_at_work(now, machines)
+    }
+
+    fn look_at_work(&self, now: u64, machines: &[Node]) -> InvariantResult {
+        let counts = |node: &usize| !self.was_excused(*node, now);
+        let mut working: Vec<usize> =
+            (0..machines.len()).filter(|node| machines[*node].has_live_work()).filter(counts).collect();
+        if let [worker] = working[..] {
+            working.extend(self.answering.iter().map(|one| one.node).filter(|node| *node != worker).filter(counts));
+        }
+        work_runs_on_one_machine(&working)
     }
 
     fn look_at_promises(&self, now: u64, one: AnsweringSidecar) -> InvariantResult {
@@ -121,8 +141,12 @@ impl LeaseJudge {
     }
 
     fn look_at_term(&mut self, one: AnsweringSidecar) -> InvariantResult {
-        if !self.led.insert((one.node, one.life, one.term)) || self.is_excused(one.node) {
+        let is_new = self.led.insert((one.node, one.life, one.term));
+        if self.is_excused(one.node) || self.revived.contains(&one.term.token) {
             return Ok(());
+        }
+        if !is_new {
+            return no_term_returns(one, self.highest);
         }
         terms_only_grow(one, self.highest)?;
         self.highest = Some(one);
@@ -138,9 +162,9 @@ impl LeaseJudge {
         gives_way(one, other) || gives_way(other, one)
     }
 
-    /// An operator, or a program that breaks the rules, has taken the lock from its holder. If the object was deleted,
+    /// An operator, or a program that breaks the rules, has taken the lock from its holder. If the record was deleted,
     /// a process that knows the holder must wait.
-    pub(super) fn is_off(
+    pub(crate) fn is_off(
         &mut self,
         now: u64,
         version: Revision,
@@ -176,7 +200,7 @@ impl LeaseJudge {
     }
 
     /// The candidate has published its view, after it has handled everything up to the version that it has heard.
-    pub(super) fn published(&mut self, node: usize, machine: &Node) {
+    pub(crate) fn published(&mut self, node: usize, machine: &Node) {
         let process = machine.running();
         if let Some(leader) = process.published.leader.as_ref().filter(|leader| leader.term.token.0 > 0) {
             let named = self.named.entry((node, machine.life)).or_insert(leader.term);
@@ -194,18 +218,25 @@ impl LeaseJudge {
     }
 
     /// The store was restored, and counts its versions from there.
-    pub(super) fn restored(&mut self, now: u64) {
+    pub(crate) fn restored(&mut self, now: u64) {
         self.restored_at = Some(now);
         self.highest = None;
         self.spec_written.clear();
     }
 
+    /// This older copy of the record was put back. New terms must still grow.
+    pub(crate) fn put_back(&mut self, copy: &SharedRecord) {
+        self.revived.extend(copy.term().map(|term| term.token));
+        self.spec_written.clear();
+    }
+
     /// A candidate sends a request.
-    pub(super) fn sends(&mut self, node: usize, machine: &Node, call: &RecordCall) -> InvariantResult {
+    pub(crate) fn sends(&mut self, node: usize, machine: &Node, call: &RecordCall) -> InvariantResult {
         if machine.features.observes && *call != RecordCall::Read {
             return observers_write_nothing(node);
         }
         if let RecordCall::Write(write) = call
+            && self.has_client_go_habits
             && write.spec.holder == Some(holder_of(machine))
         {
             let stamp = write.spec.renewed.expect("a holder always writes its renewal time");
@@ -214,8 +245,8 @@ impl LeaseJudge {
         Ok(())
     }
 
-    /// A write of a sidecar has replaced the object. The process that sent it may have ended.
-    pub(super) fn written(
+    /// A write of a sidecar has replaced the record. The process that sent it may have ended.
+    pub(crate) fn written(
         &self,
         now: u64,
         node: usize,
@@ -236,15 +267,7 @@ impl LeaseJudge {
     }
 
     /// The object's spec has changed.
-    pub(super) fn spec_changed(&mut self, now: u64, machines: &[Node]) {
+    pub(crate) fn spec_changed(&mut self, now: u64, machines: &[Node]) {
         self.spec_written = machines.iter().map(|machine| machine.clock.reading(now).boot).collect();
-    }
-
-    /// How long a client-go program and a sidecar may lead at the same time. This is longer after the lock was taken
-    /// away.
-    pub(super) fn overlap_most(&self, now: u64) -> Duration {
-        let recently = self.taken_away_at.is_some_and(|at| now - at < nanos(Duration::from_secs(40)));
-        // The answer to an earlier renewal may come 10 s later. The rest is for clocks.
-        Duration::from_millis(if recently { 22_500 } else { 7_500 })
     }
 }

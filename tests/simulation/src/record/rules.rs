@@ -11,8 +11,8 @@ const REQUESTS_PER_SECOND_MAX: usize = 20;
 
 /// A sidecar that answers 200 at this instant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct AnsweringSidecar {
-    pub(super) node: usize,
+pub(crate) struct AnsweringSidecar {
+    pub(crate) node: usize,
     pub(super) life: u64,
     pub(super) term: Term,
 }
@@ -34,8 +34,8 @@ pub(super) fn answers_hold_for_their_validity(
     broken("answers_hold_for_their_validity", what)
 }
 
-/// A claim replaces a version that is newer than that of every earlier claim. Only the next process of the same machine
-/// may resume a term.
+/// The version of a claim is higher than that of every earlier claim. Only the next process of the same machine may
+/// resume a term.
 pub(super) fn terms_only_grow(new: AnsweringSidecar, highest: Option<AnsweringSidecar>) -> InvariantResult {
     let goes_on = |old: AnsweringSidecar| (new.node, new.term) == (old.node, old.term) && new.life > old.life;
     match highest {
@@ -45,6 +45,14 @@ pub(super) fn terms_only_grow(new: AnsweringSidecar, highest: Option<AnsweringSi
         }
         Some(_) | None => Ok(()),
     }
+}
+
+/// A leader whose right has ended continues its term only if no other candidate can have led since.
+pub(super) fn no_term_returns(one: AnsweringSidecar, highest: Option<AnsweringSidecar>) -> InvariantResult {
+    let Some(AnsweringSidecar { node, term, .. }) = highest.filter(|highest| one.term < highest.term) else {
+        return Ok(());
+    };
+    broken("no_term_returns", format!("{} continues term {} after {node} led {term}", one.node, one.term))
 }
 
 /// A process knows the highest version that it has seen. If the store shows a lower one, terms may repeat, and the
@@ -87,18 +95,18 @@ pub(super) fn a_holder_is_replaced_after_its_time(
     broken("a_holder_is_replaced_after_its_time", what)
 }
 
-/// Only candidates change the object. Observers do not.
+/// Only candidates change the record. Observers do not.
 pub(super) fn observers_write_nothing(node: usize) -> InvariantResult {
     broken("observers_write_nothing", format!("{node} looks on, and writes"))
 }
 
-/// Work is asked to stop in time, and the candidate waits for its end. So the next leader's work begins later.
+/// Work is asked to stop in time, and the candidate waits for its end. So the next leader begins later.
 pub(super) fn work_runs_on_one_machine(working: &[usize]) -> InvariantResult {
     if working.len() < 2 { Ok(()) } else { broken("work_runs_on_one_machine", format!("it runs on {working:?}")) }
 }
 
-/// A candidate has at most one read under way, and one write for each version. So no request delays another one, and
-/// the API server is not flooded.
+/// A candidate has at most one read under way, and one write for each version and server. So no request delays another one, and
+/// the store is not flooded.
 pub(super) fn requests_are_bounded(node: usize, reads: usize, writes: usize) -> InvariantResult {
     if reads <= 1 && writes <= 1 {
         return Ok(());
@@ -107,7 +115,7 @@ pub(super) fn requests_are_bounded(node: usize, reads: usize, writes: usize) -> 
 }
 
 /// A write that fails and a watch that ends are followed by a read or a pause. Otherwise a candidate sends requests as
-/// fast as the API server answers.
+/// fast as the store answers.
 pub(super) fn requests_are_paced(node: usize, in_a_second: usize) -> InvariantResult {
     if in_a_second <= REQUESTS_PER_SECOND_MAX {
         return Ok(());
@@ -115,32 +123,9 @@ pub(super) fn requests_are_paced(node: usize, in_a_second: usize) -> InvariantRe
     broken("requests_are_paced", format!("{node} has sent {in_a_second} requests within a second"))
 }
 
-/// client-go counts its time from the answer, so it leads a little longer than its lease. `most` is the limit with its
-/// defaults.
-pub(super) fn a_client_overlaps_for_a_bounded_time(
-    client: usize,
-    sidecar: usize,
-    lasts: Duration,
-    most: Duration,
-) -> InvariantResult {
-    if lasts <= most {
-        return Ok(());
-    }
-    let what = format!("client {client} and sidecar {sidecar} both lead for {lasts:?}, longer than {most:?}");
-    broken("a_client_overlaps_for_a_bounded_time", what)
-}
-
 /// Without new faults, the lock expires at the latest, and a candidate takes it.
 pub(super) fn somebody_leads_after_the_heal(leads: bool, waited: Duration) -> InvariantResult {
     if leads { Ok(()) } else { broken("somebody_leads_after_the_heal", format!("nobody does {waited:?} after it")) }
-}
-
-/// An API server that is slow, throttles or serves no watches still stores the lock. So there is a leader.
-pub(super) fn the_election_goes_on(without_leader: Duration, most: Duration) -> InvariantResult {
-    if without_leader <= most {
-        return Ok(());
-    }
-    broken("the_election_goes_on", format!("nobody has led for {without_leader:?}, longer than {most:?}"))
 }
 
 /// Without a reason no leader gives up the lock.

@@ -1,4 +1,4 @@
-//! What a run consists of: machines, their clocks and timings, API servers.
+//! The machines of a run, with their clocks and timings.
 
 use std::time::Duration;
 
@@ -7,34 +7,24 @@ use bellwether_core::election::{AppHealthCheck, StopTime, Timings, TimingsReques
 use crate::clock::{MachineClock, draw_drift};
 use crate::random::SeededRandom;
 use crate::world::{CandidateFeatures, Node};
-use crate::{Scenario, Weather};
+use crate::{Lock, Scenario, Weather};
 
-#[derive(Debug)]
-pub(super) struct LeaseSetup {
-    pub(super) nodes: Vec<Node>,
-    pub(super) servers: usize,
-    /// How many programs that use client-go take part.
-    pub(super) clients: usize,
-}
-
-impl LeaseSetup {
-    pub(super) fn draw(scenario: &Scenario) -> Self {
-        let mut random = SeededRandom::of(scenario.seed, "lease setup");
-        // The limits of `overload` do not allow for work, or for programs that follow other rules.
-        let scenario = &Scenario { bare: scenario.bare || scenario.weather == Weather::Overload, ..scenario.clone() };
-        let request = timings_request(&mut random, scenario.weather);
-        let candidates = 2 + random.below(4);
-        let works = random.once_in(3) && !scenario.bare;
-        let mut nodes: Vec<Node> =
-            (0..candidates).map(|place| machine(place, &request, works, scenario, &mut random)).collect();
-        if random.once_in(3) {
-            let mut observer = machine(candidates, &request, false, scenario, &mut random);
-            observer.features.observes = true;
-            nodes.push(observer);
-        }
-        let clients = if scenario.bare || !random.once_in(4) { 0 } else { 1 + random.below(2) };
-        Self { nodes, servers: 1 + random.below(3), clients }
+/// Two to five candidates, and sometimes an observer. `request` gives the timings of each.
+pub(crate) fn draw_machines(
+    scenario: &Scenario,
+    random: &mut SeededRandom,
+    mut request: impl FnMut() -> TimingsRequest,
+) -> Vec<Node> {
+    let candidates = 2 + random.below(4);
+    let works = random.once_in(3) && !scenario.bare;
+    let mut nodes: Vec<Node> =
+        (0..candidates).map(|place| machine(place, &request(), works, scenario, random)).collect();
+    if random.once_in(3) {
+        let mut observer = machine(candidates, &request(), false, scenario, random);
+        observer.features.observes = true;
+        nodes.push(observer);
     }
+    nodes
 }
 
 fn machine(
@@ -51,14 +41,14 @@ fn machine(
     clock.wall_jumps([-8, -1, 0, 1, 20][random.below(5)] * 1_000_000_000);
     let is_watched = random.once_in(3) && !scenario.bare;
     let application = if is_watched { AppHealthCheck::Watched } else { AppHealthCheck::NotChecked };
-    // Only the simulation of etcd has machines with both work and a folder.
-    let remembers = !works && (random.coin() || scenario.weather == Weather::Restarts);
+    let remembers =
+        !(works && scenario.lock == Lock::Lease) && (random.coin() || scenario.weather == Weather::Restarts);
     let features = CandidateFeatures { works, remembers, application, observes: false };
     Node::new(&format!("web-{place}"), timings, features, clock)
 }
 
 /// Common timings, and some that leave little room.
-fn timings_request(random: &mut SeededRandom, weather: Weather) -> TimingsRequest {
+pub(crate) fn timings_request(random: &mut SeededRandom, weather: Weather) -> TimingsRequest {
     let seconds = |seconds: u64| Some(Duration::from_secs(seconds));
     let drain_timeout = seconds(2);
     let kinds = match weather {

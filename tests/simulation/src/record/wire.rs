@@ -1,0 +1,176 @@
+//! The adapter of a process, and its requests and answers on their way.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use bellwether_core::election::{
+    Event, Holder, Instant, OpId, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordRequest,
+    Revision, Server, SharedRecord, WatchId,
+};
+
+use super::RecordStore;
+use super::judge::holder_of;
+use super::rules::{requests_are_bounded, requests_are_paced};
+use crate::world::{World, WorldEvent};
+
+const SECOND: u64 = 1_000_000_000;
+
+/// The network between a machine and the store.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct MachineNetwork {
+    /// No request arrives before this time.
+    pub(crate) cut_to_until: u64,
+    /// No answer arrives before this time.
+    pub(crate) cut_back_until: u64,
+    /// Until this time, a message may take up to this long.
+    pub(crate) slow: (u64, Duration),
+    /// The delay of all answers and changes.
+    pub(crate) late: Delay,
+}
+
+/// A constant delay that ends at some time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Delay {
+    pub(crate) by: u64,
+    pub(crate) until: u64,
+}
+
+impl Delay {
+    /// The delay of a message that is sent now. No message overtakes another when the delay ends.
+    pub(crate) fn at(self, now: u64) -> u64 {
+        self.by.min(self.until.saturating_sub(now))
+    }
+}
+
+/// What a process has open. It is empty while no process runs.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RecordAdapter {
+    /// Requests that have not been answered, with the boot time at which the candidate sent them.
+    reads: BTreeMap<OpId, Instant>,
+    /// Also with the server and the version that they are for.
+    writes: BTreeMap<OpId, (Instant, Option<(Server, Revision)>)>,
+    pub(crate) watches: BTreeSet<WatchId>,
+    /// When it sent its requests of the last second, in true time.
+    sent: VecDeque<u64>,
+}
+
+impl RecordAdapter {
+    /// Whether the adapter passes this event to the candidate: results of requests once, and changes while the watch is
+    /// open.
+    pub(crate) fn takes(&mut self, event: &Event) -> bool {
+        let Event::Record(event) = event else { return true };
+        match event {
+            RecordEvent::Answered { id, .. } => self.reads.remove(id).is_some() || self.writes.remove(id).is_some(),
+            RecordEvent::Changed { watch, .. }
+            | RecordEvent::Deleted { watch, .. }
+            | RecordEvent::Notified { watch } => self.watches.contains(watch),
+            RecordEvent::HolderGone(_) => true,
+            RecordEvent::WatchEnded { watch, .. } => self.watches.remove(watch),
+        }
+    }
+}
+
+/// A request that has left its machine. It may be carried out even if the process has ended.
+#[derive(Clone, Debug)]
+pub(crate) struct SentRequest {
+    pub(crate) node: usize,
+    pub(crate) life: u64,
+    pub(crate) me: Holder,
+    pub(crate) id: OpId,
+    pub(crate) call: RecordCall,
+}
+
+impl<S: RecordStore> World<S> {
+    /// How long a message takes in one direction.
+    pub(crate) fn message_delay(&mut self, node: usize) -> u64 {
+        let (slow_until, most) = self.store.sidecars().networks[node].slow;
+        let most = if slow_until > self.now {
+            most
+        } else {
+            Duration::from_millis(if self.random.once_in(20) { 80 } else { 4 })
+        };
+        self.random.nanos(Duration::from_micros(100), most)
+    }
+
+    /// Sends a request. Unless it is lost, `arrives` happens when it reaches the store.
+    pub(crate) fn send_request(&mut self, node: usize, request: RecordRequest, arrives: fn(SentRequest) -> S::Event) {
+        let RecordRequest { id, timeout, call } = request;
+        let (it, sidecars) = (&self.nodes[node], self.store.sidecars());
+        let (life, began, me) = (it.life, it.running().turn_began, holder_of(it));
+        let adapter = &mut sidecars.adapters[node];
+        let replaces = if let RecordCall::Write(write) = &call { Some((write.server, write.version)) } else { None };
+        if call == RecordCall::Read {
+            adapter.reads.insert(id, began);
+        } else {
+            adapter.writes.insert(id, (began, replaces));
+        }
+        let overdue = |sent: &Instant| sent.after(timeout) <= began;
+        let reads = adapter.reads.values().filter(|sent| !overdue(sent)).count();
+        let writes =
+            adapter.writes.values().filter(|(sent, of)| !overdue(sent) && of.is_some() && *of == replaces).count();
+        let is_lost = sidecars.networks[node].cut_to_until > self.now;
+        let verdict = requests_are_bounded(node, reads, writes).and(sidecars.judge.sends(node, it, &call));
+        self.record_result(verdict);
+        self.count_request(node);
+        let no_answer = Err(RecordError::new(RecordErrorKind::Unknown, "no answer in time"));
+        let given_up = Event::Record(RecordEvent::Answered { id, result: no_answer });
+        let span = self.nodes[node].clock.true_span(timeout);
+        self.after(span, WorldEvent::Tells { node, life, event: given_up });
+        if !is_lost {
+            let way = self.message_delay(node);
+            self.after(way, arrives(SentRequest { node, life, me, id, call }));
+        }
+    }
+
+    /// The process asks for a watch. Returns how long that request takes to reach the store.
+    pub(crate) fn open_watch(&mut self, node: usize, id: WatchId) -> u64 {
+        self.store.sidecars().adapters[node].watches.insert(id);
+        self.count_request(node);
+        self.message_delay(node)
+    }
+
+    fn count_request(&mut self, node: usize) {
+        let sent = &mut self.store.sidecars().adapters[node].sent;
+        sent.push_back(self.now);
+        sent.retain(|at| at + SECOND > self.now);
+        let verdict = requests_are_paced(node, sent.len());
+        self.record_result(verdict);
+    }
+
+    /// The store sends an answer, after the time `at_server`.
+    pub(crate) fn send_answer(
+        &mut self,
+        sent: &SentRequest,
+        at_server: u64,
+        result: Result<RecordAnswer, RecordError>,
+    ) {
+        let SentRequest { node, life, id, .. } = *sent;
+        let network = self.store.sidecars().networks[node];
+        if network.cut_back_until > self.now {
+            return;
+        }
+        let way = at_server + self.message_delay(node) + network.late.at(self.now);
+        self.after(way, WorldEvent::Tells { node, life, event: Event::Record(RecordEvent::Answered { id, result }) });
+    }
+
+    /// The store has carried out a write. `lease_counts`: the holder that it replaces could rely on its lease.
+    pub(crate) fn judge_write(
+        &mut self,
+        sent: &SentRequest,
+        before: Option<&SharedRecord>,
+        after: &SharedRecord,
+        lease_counts: bool,
+    ) {
+        let Some(before) = before.filter(|before| before.spec != after.spec) else { return };
+        let holder = |record: &SharedRecord| record.spec.holder.as_ref().map_or("nobody".into(), ToString::to_string);
+        if before.spec.holder != after.spec.holder || before.written_on != after.written_on {
+            self.note(format!("{} → {} at {} by {}", holder(before), holder(after), after.version, sent.node));
+        }
+        let judge = &mut self.store.sidecars().judge;
+        let verdict = judge.written(self.now, sent.node, &self.nodes[sent.node], &sent.me, before, after);
+        judge.spec_changed(self.now, &self.nodes);
+        if lease_counts {
+            self.record_result(verdict);
+        }
+    }
+}

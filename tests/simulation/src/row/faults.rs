@@ -1,0 +1,143 @@
+//! The faults of PostgreSQL and of a file, and how they are carried out.
+
+use std::time::Duration;
+
+use super::RowWorld;
+use super::failovers::Failover;
+use crate::record::{MachineTarget, SidecarFault};
+use crate::world::MachineFault;
+
+/// What happens to each watch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WatchFault {
+    Fails,
+    /// It begins to work, and then reports nothing.
+    IsSilent,
+}
+
+/// One fault. Times are nanoseconds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum RowFault {
+    Sidecar(SidecarFault),
+    FailsOver(Failover),
+    FailsOverAfterClaim {
+        delay: u64,
+        failover: Failover,
+    },
+    ServerRestarts {
+        down: u64,
+    },
+    Upgrades {
+        down: u64,
+    },
+    /// The process is killed, and the next one has this lease.
+    ChangesLease {
+        whom: MachineTarget,
+        lease: Duration,
+        rest: u64,
+    },
+    /// The server or the disk. Requests wait.
+    Freezes {
+        lasts: u64,
+    },
+    WritesFail {
+        lasts: u64,
+    },
+    /// A transaction of an application has locked the term.
+    ClaimsWait {
+        lasts: u64,
+    },
+    WatchesBreak {
+        how: WatchFault,
+        lasts: u64,
+    },
+    /// The one wall clock of all processes.
+    WallJumps {
+        by: i64,
+    },
+    /// The row is deleted, or the folder is emptied. The processes that start then do not know the holder.
+    Deletes {
+        restarts_others: bool,
+    },
+    /// The file gets the content that it had so many writes ago.
+    PutsBack {
+        age: usize,
+    },
+}
+
+impl RowFault {
+    /// Its name in the summary.
+    pub(super) const fn kind(self) -> &'static str {
+        match self {
+            Self::Sidecar(fault) => fault.kind(),
+            Self::FailsOver(_) => "failover",
+            Self::FailsOverAfterClaim { .. } => "failover after the next claim",
+            Self::ServerRestarts { .. } => "server restarted",
+            Self::Upgrades { .. } => "pg_upgrade",
+            Self::ChangesLease { .. } => "restart with another lease",
+            Self::Freezes { .. } => "server or disk frozen",
+            Self::WritesFail { .. } => "disk full",
+            Self::ClaimsWait { .. } => "claims blocked",
+            Self::WatchesBreak { how: WatchFault::Fails, .. } => "watches fail",
+            Self::WatchesBreak { how: WatchFault::IsSilent, .. } => "watches silent",
+            Self::WallJumps { .. } => "wall clock set",
+            Self::Deletes { .. } => "record deleted",
+            Self::PutsBack { .. } => "older copy put back",
+        }
+    }
+}
+
+impl RowWorld {
+    /// Returns whether the fault took place.
+    pub(super) fn carry_out_fault(&mut self, fault: RowFault) -> bool {
+        let now = self.now;
+        match fault {
+            RowFault::Sidecar(fault) => self.strike_sidecars(fault),
+            RowFault::FailsOver(failover) => self.fails_over(failover),
+            RowFault::FailsOverAfterClaim { delay, failover } => {
+                self.store.replication.after_claim = Some((delay, failover));
+            }
+            RowFault::ServerRestarts { down } => self.server_restarts(down),
+            RowFault::Upgrades { down } => return self.upgrades(down),
+            RowFault::ChangesLease { whom, lease, rest } => self.each(whom, |world, node| {
+                if world.strike(node, MachineFault::Kill { rest: Duration::from_nanos(rest) }) {
+                    world.set_lease(node, lease);
+                }
+            }),
+            RowFault::Freezes { lasts } => self.store.frozen_until = now + lasts,
+            RowFault::WritesFail { lasts } => self.store.writes_fail_until = now + lasts,
+            RowFault::ClaimsWait { lasts } => self.store.claims_wait_until = now + lasts,
+            RowFault::WatchesBreak { how, lasts } => {
+                self.store.watch_fault = Some((how, now + lasts));
+                self.break_watches(how);
+            }
+            RowFault::WallJumps { by } => self.nodes.iter_mut().for_each(|node| node.clock.wall_jumps(by)),
+            RowFault::Deletes { restarts_others } => {
+                if restarts_others {
+                    self.each(MachineTarget::Others, |world, node| world.restarts(node, 0));
+                }
+                return self.operator_replaces(None);
+            }
+            RowFault::PutsBack { age } => return self.operator_replaces(Some(age)),
+        }
+        true
+    }
+
+    /// An operator puts back the record of this age, or deletes the record.
+    fn operator_replaces(&mut self, age: Option<usize>) -> bool {
+        let store = &mut self.store;
+        let Some(before) = store.data.record().cloned() else { return false };
+        let copy = age.and_then(|age| store.data.log().iter().rev().nth(age).cloned().flatten());
+        store.takings.0 += 1;
+        store.sidecars.judge.is_off(self.now, store.takings, &before, copy.is_none(), &self.nodes);
+        if let Some(copy) = &copy {
+            store.sidecars.judge.put_back(copy);
+        }
+        store.data.put(copy);
+        // PostgreSQL reports only the writes of Bellwether.
+        if store.is_file() {
+            self.notify_listeners();
+        }
+        true
+    }
+}
