@@ -8,6 +8,9 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+# PGHOST and its kin may name a database that no test must touch.
+unset "${!PG@}"
+
 profile=default
 if [[ ${1:-} == --profile ]]; then
   profile=$2
@@ -55,7 +58,7 @@ if runs postgres "$@"; then tools+=('pgbouncer?'); fi
 nodes=no
 if [[ $profile == default || $profile == soak ]] && runs node "$@"; then
   nodes=yes
-  tools+=("$kubernetes?" 'helm?' "${kubernetes/kubernetes/cluster}?" 'faults?' 'released?')
+  tools+=("$kubernetes?" 'helm?' "${kubernetes/kubernetes/cluster}?" 'faults?' 'released?' "$postgres")
 fi
 node_profile=node
 if [[ $profile == soak ]]; then
