@@ -6,6 +6,7 @@
 )]
 
 mod connecting;
+mod failovers;
 pub mod harness;
 mod jobs;
 mod servers;
