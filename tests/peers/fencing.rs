@@ -4,6 +4,7 @@
 mod etcd;
 mod object_storage;
 mod postgres;
+mod postgres_lock;
 
 use anyhow::{Context, Result};
 
@@ -13,16 +14,17 @@ use crate::script::{PAUSE, Script, ScriptResult, WAIT_TIMEOUT};
 
 /// The examples that the tests here run. Other examples in the document would not be tested, although it says that all
 /// are.
-const RUN: [&str; 11] = [
+const RUN: [&str; 12] = [
     "etcd-write",
     "etcd-write.py",
     "pg-fence",
-    "pg-function",
+    "pg-lock-function",
+    "pg-lock-rights",
+    "pg-lock-write",
     "pg-options",
     "pg-table",
     "pg-transaction",
     "pg-trigger",
-    "pg-write",
     "read-term",
     "s3-write",
 ];
