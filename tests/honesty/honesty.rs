@@ -9,6 +9,7 @@
 mod lease;
 mod model;
 mod real;
+mod row;
 mod stories;
 mod story_log;
 mod tested_etcd;
