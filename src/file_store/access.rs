@@ -5,10 +5,12 @@
 
 use std::fs::File;
 use std::os::fd::{AsFd as _, BorrowedFd};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::os::unix::fs::MetadataExt as _;
+use std::sync::{Arc, Mutex, Once, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use tracing::warn;
 
 use super::folder::{Folder, FolderFault};
 use super::place::Place;
@@ -29,7 +31,6 @@ pub(super) struct FileAccess {
     file: Arc<RecordFile>,
     threads: Threads,
     watcher: Watcher,
-    sign_of_life: File,
     /// systemd-tmpfiles does not clean a folder on which a process holds a `flock`.
     _in_use: File,
 }
@@ -44,8 +45,9 @@ impl FileAccess {
         let in_use = folder.into_file();
         in_use.try_lock_shared().ok();
         let watcher = Watcher::new(Arc::clone(&place));
-        let file = Arc::new(RecordFile { place, blank_since: Mutex::default() });
-        Ok(Self { file, threads: Threads::new(), watcher, sign_of_life, _in_use: in_use })
+        let file =
+            Arc::new(RecordFile { place, sign_of_life, sign_is_missed: Once::new(), blank_since: Mutex::default() });
+        Ok(Self { file, threads: Threads::new(), watcher, _in_use: in_use })
     }
 }
 
@@ -72,7 +74,7 @@ impl RecordAccess for FileAccess {
     }
 
     fn sign_of_life(&self) -> Option<BorrowedFd<'_>> {
-        Some(self.sign_of_life.as_fd())
+        Some(self.file.sign_of_life.as_fd())
     }
 }
 
@@ -85,6 +87,8 @@ impl From<FolderFault> for RecordError {
 /// The part that runs in other threads.
 struct RecordFile {
     place: Arc<Place>,
+    sign_of_life: File,
+    sign_is_missed: Once,
     /// Since when every read has found the file blank.
     blank_since: Mutex<Option<Instant>>,
 }
@@ -120,6 +124,7 @@ impl RecordFile {
             return Err(conflict());
         }
         self.note_blank(false);
+        self.check_sign_of_life();
         if matches!(call, RecordCall::Write(write) if write.begins_term) {
             // If this fails, the next claim or start tries again.
             life::remove_dead(&folder, names).ok();
@@ -132,6 +137,19 @@ impl RecordFile {
         let gone = holder.filter(|holder| life::has_gone(folder, &self.place.names, holder));
         let at = record.as_ref().map_or(Revision(0), |record| record.version);
         (RecordAnswer::Read { record, at, server: Server::ONLY }, gone)
+    }
+
+    /// A new file would be unsafe: a guardian that runs already would not hold it.
+    fn check_sign_of_life(&self) {
+        if self.sign_of_life.metadata().is_ok_and(|about| about.nlink() == 0) {
+            self.sign_is_missed.call_once(|| {
+                warn!(
+                    lock_dir = %self.place.path.display(),
+                    "the file that shows that this sidecar is alive was removed; if it is killed, the others wait for its \
+                     lease; restart it to create the file again"
+                );
+            });
+        }
     }
 
     /// Returns for how long the file has been blank, if it is.

@@ -8,7 +8,7 @@ use std::path::Path;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, openat, renameat};
 use nix::sys::stat::Mode;
-use nix::unistd::{UnlinkatFlags, geteuid, unlinkat};
+use nix::unistd::{UnlinkatFlags, fsync, geteuid, unlinkat};
 use thiserror::Error;
 
 /// The largest file that is read. A record with the longest names has a tenth of this size.
@@ -146,5 +146,12 @@ impl<'a> Folder<'a> {
     /// Waits until the disk has the folder's list of files.
     pub(super) fn sync(&self) -> Result<(), FolderFault> {
         self.folder.sync_all().map_err(|error| self.not_writable(&error))
+    }
+
+    /// The same for its parent, because the folder may be new. If this user may not read the parent, another one has
+    /// created the folder.
+    pub(super) fn sync_parent(&self) {
+        let parent = openat(&self.folder, "..", OFlag::O_RDONLY | OFlag::O_CLOEXEC, Mode::empty());
+        parent.and_then(fsync).ok();
     }
 }

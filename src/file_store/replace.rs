@@ -49,6 +49,9 @@ pub(super) fn replace(
         if draft.remove_others()? && draft.replaces(old)? && draft.rename()? {
             if survives == Survives::PowerCut {
                 folder.sync()?;
+                if old.is_none() {
+                    folder.sync_parent();
+                }
             }
             return Ok(true);
         }
