@@ -149,6 +149,8 @@ fn the_debian_package_installs_upgrades_and_leaves_nothing_behind() -> Result<()
     dpkg(&["--install", package])?;
     ensure!(fs::read_to_string(&settings)? == "BELLWETHER_ELECTION=web\n", "an upgrade keeps the settings");
 
+    fs::create_dir(root.join("var/lib/bellwether"))?;
+    fs::write(root.join("var/lib/bellwether/default.web.json"), "")?;
     dpkg(&["--purge", "bellwether"])?;
     // Debian's packages leave the system's users, so that a file of theirs never belongs to another user later.
     let users = [".pwd.lock", "group", "gshadow", "passwd", "shadow"].map(|name| Path::new("etc").join(name));
