@@ -1,0 +1,50 @@
+//! The folder is removed, or its record is damaged.
+
+use std::fs;
+use std::time::Duration;
+
+use anyhow::Result;
+use support::{Moment, Sidecar, wait_for};
+
+use crate::fixture::{Election, LONG_LEASE, PATIENCE, leader, standby};
+
+#[test]
+fn the_election_goes_on_with_higher_terms_when_its_folder_is_removed() -> Result<()> {
+    let election = Election::new()?;
+    let (one, mut term) = leader(&election.candidate("one").with(&LONG_LEASE))?;
+    let two = standby(&election.candidate("two").with(&LONG_LEASE), "one")?;
+    for round in 0..2 {
+        if round == 0 {
+            fs::rename(election.path("locks"), election.path("moved"))?;
+            fs::remove_dir_all(election.path("moved"))?;
+        } else {
+            // The leader may be faster, and create its record before the folder is gone.
+            fs::remove_dir_all(election.path("locks")).ok();
+        }
+        let body = one.wait_for(PATIENCE, |status, body| status == 200 && body["term"].as_u64() > Some(term))?;
+        term = body["term"].as_u64().unwrap_or_default();
+        two.wait_for(PATIENCE, |status, body| status == 503 && body["name"] == "one" && body["term"] == term)?;
+    }
+    one.wait_for_log("the others wait for its lease", PATIENCE)?;
+    assert!(!two.stdout().contains(&"two is the leader".to_owned()));
+    Ok(())
+}
+
+#[test]
+fn a_newer_record_stays_and_an_empty_one_is_replaced_after_one_lease() -> Result<()> {
+    let election = Election::new()?;
+    fs::create_dir(election.path("locks"))?;
+    fs::write(election.record(), r#"{"version":2}"#)?;
+    let one = Sidecar::start(&election.candidate("one").with(&["--lease-ttl", "3s"]))?;
+    let advice = "has the format 2 of a newer Bellwether; update this one";
+    one.wait_for_log(advice, PATIENCE)?;
+    let says_why = || Ok(one.status()?["not_leading"].as_str().is_some_and(|why| why.ends_with(advice)));
+    wait_for("/status says why", PATIENCE, says_why)?;
+    assert_eq!(fs::read_to_string(election.record())?, r#"{"version":2}"#);
+
+    let emptied = Moment::now();
+    fs::write(election.record(), "")?;
+    one.wait_until_leading(PATIENCE)?;
+    assert!(emptied.after(Duration::from_secs(3)).passed());
+    Ok(())
+}
