@@ -73,7 +73,13 @@ pub fn measure(programs: &Programs, amount: Amount) -> Result<Vec<ApiLoad>> {
     admin.grant(NAMESPACE, ACCOUNT, RULES)?;
     admin.create_pod(NAMESPACE, &PodOptions::new("sidecars", ACCOUNT))?;
     let token = server.mount_token(NAMESPACE, "sidecars")?;
-    let stores = Stores { etcd: String::new(), tls: None, kubeconfig: Some(token.kubeconfig(server.address())?) };
+    let stores = Stores {
+        etcd: String::new(),
+        tls: None,
+        kubeconfig: Some(token.kubeconfig(server.address())?),
+        postgres: None,
+        lock_dir: None,
+    };
     in_parallel(amount.elections, |&(contestant, candidates)| {
         measure_one(programs, &server, &stores, contestant, candidates, amount)
             .with_context(|| format!("requests of {candidates} × {}", contestant.name()))

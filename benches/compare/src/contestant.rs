@@ -8,11 +8,15 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use support::HttpResponse;
 use support::ports::free_loopback_address;
+use support::postgres::{USER, forget_pg_variables};
 
 use crate::environment::{Programs, Stores};
 
-/// The TTL of every lease on etcd, and client-go's default `LeaseDuration`.
+/// The TTL of every lease on etcd and PostgreSQL, and client-go's default `LeaseDuration`.
 pub const LEASE_TTL: Duration = Duration::from_secs(15);
+/// `ShedLock` cannot wait for a lock, so a standby tries again after this time. Bellwether's standbys read as often if
+/// their watch fails.
+pub const SHEDLOCK_RETRY: Duration = Duration::from_secs(1);
 
 /// A program with certain settings. docs/benchmarks.md describes each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
@@ -22,6 +26,11 @@ pub enum Contestant {
     BellwetherQueue,
     BellwetherLeaseAtOnce,
     BellwetherLease,
+    BellwetherFileAtOnce,
+    BellwetherFile,
+    BellwetherPostgresAtOnce,
+    BellwetherPostgres,
+    ShedLock,
     EtcdElection,
     EtcdRecipe,
     Javascript,
@@ -44,6 +53,7 @@ enum Program {
     /// A Go sidecar on etcd, by the name of its folder.
     GoOnEtcd(&'static str),
     Javascript,
+    ShedLock,
     /// Its lease duration, renew deadline, retry period and requests per second.
     ClientGo([&'static str; 4]),
     Elector,
@@ -59,7 +69,7 @@ pub struct Lock {
 }
 
 impl Contestant {
-    /// All contestants whose failover is measured.
+    /// The contestants of the failovers on etcd and on the API server.
     pub const ALL: [Self; 11] = [
         Self::BellwetherAtOnce,
         Self::Bellwether,
@@ -82,6 +92,11 @@ impl Contestant {
             Self::BellwetherQueue => "Bellwether in a queue, --answer-validity 0s",
             Self::BellwetherLeaseAtOnce => "Bellwether on a Lease, --answer-validity 0s",
             Self::BellwetherLease => "Bellwether on a Lease",
+            Self::BellwetherFileAtOnce => "Bellwether on a file, --answer-validity 0s",
+            Self::BellwetherFile => "Bellwether on a file",
+            Self::BellwetherPostgresAtOnce => "Bellwether on PostgreSQL, --answer-validity 0s",
+            Self::BellwetherPostgres => "Bellwether on PostgreSQL",
+            Self::ShedLock => "ShedLock on PostgreSQL",
             Self::EtcdElection => "Go, concurrency.Election",
             Self::EtcdRecipe => "Go, the lock by hand",
             Self::Javascript => "Node.js, etcd3 election",
@@ -99,6 +114,11 @@ impl Contestant {
             Self::BellwetherQueue => Program::Bellwether("queue", "0s"),
             Self::BellwetherLeaseAtOnce => Program::Bellwether("lease", "0s"),
             Self::BellwetherLease => Program::Bellwether("lease", "1s"),
+            Self::BellwetherFileAtOnce => Program::Bellwether("file", "0s"),
+            Self::BellwetherFile => Program::Bellwether("file", "1s"),
+            Self::BellwetherPostgresAtOnce => Program::Bellwether("postgres", "0s"),
+            Self::BellwetherPostgres => Program::Bellwether("postgres", "1s"),
+            Self::ShedLock => Program::ShedLock,
             Self::EtcdElection => Program::GoOnEtcd("etcd-election"),
             Self::EtcdRecipe => Program::GoOnEtcd("etcd-recipe"),
             Self::Javascript => Program::Javascript,
@@ -109,8 +129,8 @@ impl Contestant {
         }
     }
 
-    /// The name in identities and keys.
-    fn slug(self) -> String {
+    /// The name in identities and keys, and of its database.
+    pub fn slug(self) -> String {
         format!("{self:?}").to_lowercase()
     }
 
@@ -143,6 +163,11 @@ impl Contestant {
             Self::Javascript => Some(Lock { key: format!("election/{}/", self.key(election)), is_prefix: true }),
             Self::BellwetherLeaseAtOnce
             | Self::BellwetherLease
+            | Self::BellwetherFileAtOnce
+            | Self::BellwetherFile
+            | Self::BellwetherPostgresAtOnce
+            | Self::BellwetherPostgres
+            | Self::ShedLock
             | Self::ClientGo
             | Self::ClientGoFast
             | Self::ClientGoUnlimited
@@ -170,6 +195,7 @@ impl Contestant {
             Program::Bellwether(..) => programs.bellwether.clone(),
             Program::GoOnEtcd(name) => programs.go.join(name),
             Program::Javascript => programs.node.clone(),
+            Program::ShedLock => "java".into(),
             Program::ClientGo(_) => programs.go.join("client-go"),
             Program::Elector => programs.elector.clone().context("BELLWETHER_ELECTOR is not set")?,
         })
@@ -189,6 +215,7 @@ impl Contestant {
         let (http, telemetry) = (free_loopback_address()?, free_loopback_address()?.to_string());
         let (name, key) = (self.election(election), self.key(election));
         let kubeconfig = || stores.kubeconfig.as_ref().context("a Lease needs an API server");
+        let postgres = || stores.postgres.context("there is no PostgreSQL").map(|it| format!("{it}/{}", self.slug()));
         let mut command = Command::new(self.file(programs)?);
         match self.program() {
             Program::Bellwether(lock, validity) => {
@@ -196,6 +223,10 @@ impl Contestant {
                 command.args(["--answer-validity", validity, "--log-level", "warn", "--telemetry", &telemetry]);
                 if lock == "lease" {
                     command.args(["--pod-label", "off", "--kubeconfig"]).arg(kubeconfig()?);
+                } else if lock == "file" {
+                    command.arg("--lock-dir").arg(stores.lock_dir.as_ref().context("there is no folder for locks")?);
+                } else if lock == "postgres" {
+                    command.args(["--postgres-url", &format!("postgres://{USER}@{}?sslmode=disable", postgres()?)]);
                 } else {
                     let flags = ["--etcd-endpoints", "--etcd-ca-file", "--etcd-cert-file", "--etcd-key-file"];
                     connect_to_etcd(&mut command, stores, flags);
@@ -212,6 +243,12 @@ impl Contestant {
                 }
                 command.args(["--key", &key, "--ttl", &LEASE_TTL.as_secs().to_string()]);
                 connect_to_etcd(&mut command, stores, ["--endpoints", "--ca", "--cert", "--key-file"]);
+            }
+            Program::ShedLock => {
+                command.arg("-cp").arg(programs.shedlock.join("*")).args(["ShedLockSidecar", "--name", &name]);
+                command.args(["--url", &format!("jdbc:postgresql://{}?user={USER}&sslmode=disable", postgres()?)]);
+                command.args(["--ttl", &LEASE_TTL.as_secs().to_string()]);
+                command.args(["--retry", &SHEDLOCK_RETRY.as_secs().to_string()]);
             }
             Program::ClientGo([lease, deadline, retry, rate]) => {
                 command.arg("--kubeconfig").arg(kubeconfig()?).args(["--lease", &name, "--telemetry", &telemetry]);
@@ -260,6 +297,7 @@ fn apart(mut command: Command) -> Command {
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("BELLWETHER_")) {
         command.env_remove(name);
     }
+    forget_pg_variables(&mut command);
     command.stdin(Stdio::null()).stdout(Stdio::null());
     command
 }

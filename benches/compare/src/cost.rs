@@ -1,16 +1,14 @@
 //! What a sidecar costs while nothing happens: memory, CPU time, wake-ups, threads and connections. Also how soon it
 //! answers after its start, and how large it is. The connections to the stores use TLS.
 
-use std::net::SocketAddr;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use serde::{Deserialize, Serialize};
 use support::etcd::ClientTls;
 use support::kubernetes::{ApiClient, ApiServer, PodOptions};
-use support::{HttpClient, HttpResponse, Moment, Process};
+use support::{HttpClient, Moment, Process};
 
 use crate::args::Amounts;
 use crate::contestant::Contestant;
@@ -213,11 +211,7 @@ fn starts(contestants: &[Contestant], programs: &Programs, stores: &Stores, amou
     }
     for turn in 0..amount {
         for row in &mut rows {
-            let election = format!("start-{turn}");
-            let identity = row.contestant.identity(0);
-            let (command, http) = row.contestant.command(programs, stores, &election, &identity)?;
-            let leads = |answer: &HttpResponse| row.contestant.reports_leading(&identity, answer);
-            let (answered, led) = start(command, http, leads).with_context(|| row.contestant.name())?;
+            let (answered, led) = start(row.contestant, programs, stores, turn)?;
             row.to_first_answer.push(answered);
             row.to_first_200.push(led);
         }
@@ -225,11 +219,15 @@ fn starts(contestants: &[Contestant], programs: &Programs, stores: &Stores, amou
     Ok(rows)
 }
 
-fn start(
-    mut command: Command,
-    address: SocketAddr,
-    leads: impl Fn(&HttpResponse) -> bool,
+/// The times from the start of a process in a new election to its first answer, and to its first 200.
+pub fn start(
+    contestant: Contestant,
+    programs: &Programs,
+    stores: &Stores,
+    turn: usize,
 ) -> Result<(Duration, Duration)> {
+    let identity = contestant.identity(0);
+    let (mut command, address) = contestant.command(programs, stores, &format!("start-{turn}"), &identity)?;
     command.stderr(std::process::Stdio::null());
     let begun = Moment::now();
     let _process = Process::spawn(command)?;
@@ -238,11 +236,11 @@ fn start(
     loop {
         if let Ok(answer) = client.get("/leader") {
             let first = *answered.get_or_insert(answer.received);
-            if leads(&answer) {
+            if contestant.reports_leading(&identity, &answer) {
                 return Ok((first.since(begun), answer.received.since(begun)));
             }
         }
-        ensure!(!begun.after(WAIT_TIMEOUT).passed(), "no 200 in time");
+        ensure!(!begun.after(WAIT_TIMEOUT).passed(), "{}: no 200 in time", contestant.name());
         std::thread::sleep(CONNECT_INTERVAL);
     }
 }

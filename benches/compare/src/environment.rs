@@ -1,5 +1,6 @@
 //! The programs and servers that are measured, and where they are.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
@@ -18,6 +19,8 @@ pub struct Programs {
     pub node: PathBuf,
     /// A folder with `sidecar.js` and its `node_modules`.
     pub javascript: PathBuf,
+    /// A folder with the jars of `benches/contestants/java`.
+    pub shedlock: PathBuf,
     /// An existing sidecar, `nais/elector`, if it was built.
     pub elector: Option<PathBuf>,
 }
@@ -33,6 +36,7 @@ impl Programs {
             go: named("BELLWETHER_CONTESTANTS_GO")?,
             node: named("BELLWETHER_NODE")?,
             javascript: named("BELLWETHER_CONTESTANTS_JAVASCRIPT")?,
+            shedlock: named("BELLWETHER_SHEDLOCK")?,
             elector: std::env::var_os("BELLWETHER_ELECTOR").map(PathBuf::from),
         })
     }
@@ -103,6 +107,10 @@ pub struct Stores {
     pub tls: Option<TlsFiles>,
     /// The kubeconfig for the API server.
     pub kubeconfig: Option<PathBuf>,
+    /// The address of PostgreSQL.
+    pub postgres: Option<SocketAddr>,
+    /// The folder for `--lock file`.
+    pub lock_dir: Option<PathBuf>,
 }
 
 /// What a client of etcd needs for TLS.
@@ -126,6 +134,6 @@ impl Stores {
             key: etcd.client_key_file(),
         });
         let kubeconfig = api_server.map(ApiServer::admin_kubeconfig);
-        Self { etcd: etcd.endpoint(0), tls, kubeconfig }
+        Self { etcd: etcd.endpoint(0), tls, kubeconfig, postgres: None, lock_dir: None }
     }
 }

@@ -29,7 +29,7 @@ pub const CRASH_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// expired.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How many trials of one contestant run before the next contestant's turn.
-const TRIALS_IN_A_ROW: usize = 5;
+pub const TRIALS_IN_A_ROW: usize = 5;
 /// A standby of client-go tries again after its retry period of 2 s and a random time of up to 1.2 times as much.
 const ATTEMPT_INTERVAL_MAX: Duration = Duration::from_millis(4400);
 /// The time between two crashes, so that no two locks expire together.
@@ -160,7 +160,10 @@ fn clean(programs: &Programs, stores: &Stores, storage: Storage, amount: Amount)
         // Contestants on the API server do not depend on etcd's storage.
         for contestant in amount.contestants().filter(|it| it.is_on_etcd() || storage == Storage::Disk) {
             floor.extend(&floor::measure(&stores.etcd, 1)?);
-            let some = measure_clean_stops(contestant, programs, stores, done, in_a_row)
+            // Contestants that try all the time need no spread, and may lose their short lease while they wait.
+            let is_spread = !contestant.is_on_etcd() && !contestant.is_busy();
+            let spread = if is_spread { ATTEMPT_INTERVAL_MAX } else { Duration::ZERO };
+            let some = measure_clean_stops(contestant, programs, stores, spread, done, in_a_row)
                 .with_context(|| format!("{}, SIGTERM, {}", contestant.name(), storage.name()))?;
             trials.entry(contestant).or_default().0.extend(some);
         }
@@ -171,11 +174,13 @@ fn clean(programs: &Programs, stores: &Stores, storage: Storage, amount: Amount)
     Ok(CleanStops { storage, floor, trials: trials.into_iter().collect() })
 }
 
-/// Trials of one contestant. No other contestant runs at the same time.
-fn measure_clean_stops(
+/// Trials of one contestant. No other contestant runs at the same time. `spread` is the time between two
+/// attempts of a standby that polls.
+pub fn measure_clean_stops(
     contestant: Contestant,
     programs: &Programs,
     stores: &Stores,
+    spread: Duration,
     done: usize,
     amount: usize,
 ) -> Result<Vec<Trial>> {
@@ -189,23 +194,19 @@ fn measure_clean_stops(
             group.replace(stopped)?;
         }
         let leader = group.wait_until_settled()?;
-        // Contestants that try all the time need no such moment, and may lose their short lease while they wait.
-        if !contestant.is_on_etcd() && !contestant.is_busy() {
-            std::thread::sleep(signal_delay(done + trials.len()));
-        }
+        std::thread::sleep(signal_delay(spread, done + trials.len()));
         trials.push(stop_leader(&mut group, leader, watcher.as_ref())?);
         stopped = Some(leader);
     }
     Ok(trials)
 }
 
-/// How long to wait before the signal. Over all trials, the signals are spread evenly between two attempts of a standby
-/// that polls.
-fn signal_delay(trial: usize) -> Duration {
+/// How long to wait before the signal. Over all trials, the signals are spread evenly over `spread`.
+fn signal_delay(spread: Duration, trial: usize) -> Duration {
     // Multiples of the golden ratio are spread evenly, however many there are.
     const GOLDEN_RATIO: f64 = 0.618_033_988_749_895;
     let trial = u32::try_from(trial).unwrap_or(u32::MAX);
-    ATTEMPT_INTERVAL_MAX.mul_f64((f64::from(trial) * GOLDEN_RATIO).fract())
+    spread.mul_f64((f64::from(trial) * GOLDEN_RATIO).fract())
 }
 
 fn stop_leader(group: &mut Group<'_>, leader: usize, watcher: Option<&Watcher>) -> Result<Trial> {
@@ -270,23 +271,34 @@ pub fn crashes(programs: &Programs, amount: Amount) -> Result<Vec<(Contestant, T
     let stores = Stores::of(&etcd, Some(&api_server));
     // Contestants that try a hundred times a second would disturb the others.
     let (busy, quiet): (Vec<_>, Vec<_>) = amount.contestants().partition(|it| it.is_busy());
-    let mut trials: BTreeMap<Contestant, Trials> = BTreeMap::new();
-    for (name, contestants) in [("crash", quiet), ("crash-busy", busy)] {
-        let mut groups = Vec::new();
-        for election in 0..PARALLEL_CRASHES {
-            for &contestant in &contestants {
-                groups.push(CrashGroup::start(contestant, programs, &stores, &format!("{name}-{election}"))?);
-            }
-        }
-        let rounds = amount.trials.div_ceil(PARALLEL_CRASHES);
-        for done in 1..=rounds {
-            for (contestant, trial) in crash_round(&mut groups)? {
-                trials.entry(contestant).or_default().0.push(trial);
-            }
-            eprintln!("failover, kill -9 ({name}): round {done} of {rounds}");
+    let mut trials = crashes_of(&quiet, programs, &stores, "crash", amount.trials)?;
+    trials.extend(crashes_of(&busy, programs, &stores, "crash-busy", amount.trials)?);
+    Ok(trials.into_iter().collect())
+}
+
+/// Crashes of these contestants in parallel, in elections whose names begin with `name`.
+pub fn crashes_of(
+    contestants: &[Contestant],
+    programs: &Programs,
+    stores: &Stores,
+    name: &str,
+    amount: usize,
+) -> Result<BTreeMap<Contestant, Trials>> {
+    let mut groups = Vec::new();
+    for election in 0..PARALLEL_CRASHES {
+        for &contestant in contestants {
+            groups.push(CrashGroup::start(contestant, programs, stores, &format!("{name}-{election}"))?);
         }
     }
-    Ok(trials.into_iter().collect())
+    let mut trials: BTreeMap<Contestant, Trials> = BTreeMap::new();
+    let rounds = amount.div_ceil(PARALLEL_CRASHES);
+    for done in 1..=rounds {
+        for (contestant, trial) in crash_round(&mut groups)? {
+            trials.entry(contestant).or_default().0.push(trial);
+        }
+        eprintln!("failover, kill -9 ({name}): round {done} of {rounds}");
+    }
+    Ok(trials)
 }
 
 struct CrashGroup<'a> {

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use crate::api_load::ApiLoad;
 use crate::contestant::Contestant::{
-    Bellwether, BellwetherAtOnce, BellwetherLease, BellwetherLeaseAtOnce, ClientGo, ClientGoFast, EtcdElection,
-    EtcdRecipe,
+    Bellwether, BellwetherAtOnce, BellwetherFile, BellwetherLease, BellwetherLeaseAtOnce, ClientGo, ClientGoFast,
+    EtcdElection, EtcdRecipe, ShedLock,
 };
 use crate::cost::{Costs, IdleCost, Program, Role};
 use crate::deletion::Deletion;
@@ -14,7 +14,9 @@ use crate::failover::{CleanStops, Failover, Trial, Trials};
 use crate::floor::Floor;
 use crate::growth::{GrowthResult, Size};
 use crate::load::Connections;
+use crate::locks::{LockResult, Locks};
 use crate::poll::{HighestRate, Polls, RateLatencies, Server};
+use crate::postgres::DatabaseLoad;
 use crate::process_cost::HeldResources;
 use crate::results::{RemeasuredPart, Results};
 use crate::stats::Times;
@@ -30,6 +32,7 @@ pub fn results() -> Results {
         costs: Some(costs()),
         growth: vec![growth(1, 3, 4.0), growth(1, 1000, 14.0), growth(1000, 3, 9.0)],
         api_load: vec![on_a_lease(3, 700.0), on_a_lease(1000, 770.0)],
+        locks: Some(locks()),
         left_out: vec!["1 × 3000: too many".into()],
         again: vec![RemeasuredPart { part: "poll".into(), date: "2026-02-01".into(), version: "0.2.0".into() }],
         ..Results::default()
@@ -63,6 +66,22 @@ fn failover() -> Failover {
     let clean = [(Storage::Memory, 2.0), (Storage::Disk, 4.0), (Storage::SlowDisk, 15.0)];
     let clean = clean.map(|(storage, median)| CleanStops { storage, floor: floor(median), trials: all(0.0) });
     Failover { clean: clean.into(), crash: all(14_000.0) }
+}
+
+fn locks() -> Locks {
+    let load = DatabaseLoad { connections: 3, statements: 128.0, commits: 8.0 };
+    let all = [(Bellwether, 20.0, 6.0, None), (BellwetherFile, 10.0, 2.0, None), (ShedLock, 900.0, 300.0, Some(load))];
+    let results = all.map(|(contestant, start, stop, load)| LockResult {
+        contestant,
+        starts: times(start),
+        stops: times(1000.0 + stop),
+        stops_at_once: times(stop.min(5.0)),
+        crashes: times(12_000.0),
+        floor: times(0.5),
+        resident: 8 << 20,
+        load,
+    });
+    Locks { results: results.into(), ..Locks::default() }
 }
 
 fn polls() -> Polls {

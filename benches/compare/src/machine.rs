@@ -54,10 +54,20 @@ impl Machine {
             cores: std::thread::available_parallelism()?.get(),
             memory: memory("MemTotal:")?,
             kernel: said(Command::new("uname").arg("-r"))?,
-            file_system: last_word(&said(Command::new("df").arg("--output=fstype").arg(&folder))?),
+            file_system: file_system(&folder)?,
             append: append(&folder)?,
         })
     }
+}
+
+/// The type of this folder's file system.
+pub fn file_system(folder: &Path) -> Result<String> {
+    Ok(last_word(&said(Command::new("df").arg("--output=fstype").arg(folder))?))
+}
+
+/// The day in UTC.
+pub fn today() -> String {
+    jiff::Timestamp::now().strftime("%Y-%m-%d").to_string()
 }
 
 /// Bytes of memory that programs can use without swapping.
@@ -92,10 +102,6 @@ fn append(folder: &Path) -> Result<Duration> {
 /// # Errors
 /// When a program does not report its version.
 pub fn versions(programs: &Programs) -> Result<Vec<(String, String)>> {
-    let version = |program: &Path| {
-        let text = said(Command::new(program).arg("--version"))?;
-        anyhow::Ok(last_word(text.lines().next().unwrap_or(UNKNOWN)))
-    };
     let of_client_go = build_info(&programs.go.join("client-go"))?;
     let of_etcd_client = build_info(&programs.go.join("etcd-election"))?;
     let etcd3 = fs::read_to_string(programs.javascript.join("node_modules/etcd3/package.json")).context("etcd3")?;
@@ -116,8 +122,30 @@ pub fn versions(programs: &Programs) -> Result<Vec<(String, String)>> {
     ];
     let main_module = |info: &str| word_after(info, &format!("\tmod\t{}\t", word_after(info, "\tmod\t")));
     let elector = elector.map(|info| ("nais/elector", main_module(&info)));
-    let written = |(name, version): (&str, String)| (name.to_owned(), version.trim_start_matches('v').to_owned());
     Ok(versions.into_iter().chain(elector).map(written).collect())
+}
+
+/// Names and versions of what the comparison of the locks measures, except PostgreSQL.
+pub fn versions_of_locks(programs: &Programs) -> Result<Vec<(String, String)>> {
+    let mut jars = fs::read_dir(&programs.shedlock)?.flatten().map(|jar| jar.file_name());
+    let shedlock =
+        jars.find_map(|jar| Some(jar.to_str()?.strip_prefix("shedlock-core-")?.strip_suffix(".jar")?.to_owned()));
+    let versions = [
+        ("Bellwether", our_version(programs)?),
+        ("ShedLock", shedlock.context("ShedLock's jar is missing")?),
+        ("Java", word_after(&said(Command::new("java").arg("--version"))?, " ")),
+        ("etcd", version(&etcd_binary()?)?),
+        ("kube-apiserver", version(&kubernetes_binary("kube-apiserver")?)?),
+    ];
+    Ok(versions.map(written).into())
+}
+
+fn version(program: &Path) -> Result<String> {
+    Ok(last_word(said(Command::new(program).arg("--version"))?.lines().next().unwrap_or(UNKNOWN)))
+}
+
+fn written((name, version): (&str, String)) -> (String, String) {
+    (name.to_owned(), version.trim_start_matches('v').to_owned())
 }
 
 /// Bellwether's version, the commit of the working tree, and whether there are local changes.
@@ -143,7 +171,8 @@ fn last_word(text: &str) -> String {
     text.split_whitespace().last().unwrap_or(UNKNOWN).to_owned()
 }
 
-fn said(command: &mut Command) -> Result<String> {
+/// What a command prints.
+pub fn said(command: &mut Command) -> Result<String> {
     let output = command.output().with_context(|| format!("{command:?}"))?;
     ensure!(output.status.success(), "{command:?}: {}", output.status);
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())

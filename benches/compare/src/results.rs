@@ -12,6 +12,7 @@ use crate::cost::Costs;
 use crate::deletion::Deletion;
 use crate::failover::Failover;
 use crate::growth::GrowthResult;
+use crate::locks::Locks;
 use crate::machine::Machine;
 use crate::poll::Polls;
 use crate::stats::Times;
@@ -45,6 +46,8 @@ pub struct Results {
     pub growth: Vec<GrowthResult>,
     /// The requests of elections on a Lease to the API server.
     pub api_load: Vec<ApiLoad>,
+    /// The comparison of the locks.
+    pub locks: Option<Locks>,
     /// The sizes that the machine could not handle, and why.
     pub left_out: Vec<String>,
     /// The parts that were measured again later.

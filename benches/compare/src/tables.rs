@@ -7,6 +7,8 @@ use crate::cost::Costs;
 use crate::failover::{Origin, Trials};
 use crate::floor::Floor;
 use crate::growth::GrowthResult;
+use crate::lock_tables;
+use crate::machine::Machine;
 use crate::poll::Polls;
 use crate::requirements::{self, Requirement};
 use crate::results::Results;
@@ -17,7 +19,9 @@ type Row = Vec<(&'static str, String)>;
 
 /// Each table that has figures, with its name in docs/benchmarks.md.
 pub fn all(results: &Results) -> Vec<(String, String)> {
-    let mut all = vec![("run".to_owned(), run(results)), ("machine".to_owned(), machine(results))];
+    let machine = machine(&results.machine, &results.versions);
+    let mut all = vec![("run".to_owned(), run(results)), ("machine".to_owned(), machine)];
+    all.extend(results.locks.iter().flat_map(lock_tables::all));
     let mut add = |name: &str, text: String| all.push((name.to_owned(), text));
     for clean in &results.failover.clean {
         for origin in [Origin::Signal, Origin::Release] {
@@ -55,7 +59,7 @@ pub fn all(results: &Results) -> Vec<(String, String)> {
 }
 
 /// Columns of numbers are aligned to the right. Without rows, the text is empty.
-fn table<T>(items: impl IntoIterator<Item = T>, row: impl Fn(T) -> Row) -> String {
+pub fn table<T>(items: impl IntoIterator<Item = T>, row: impl Fn(T) -> Row) -> String {
     let rows: Vec<Row> = items.into_iter().map(row).collect();
     let Some(first) = rows.first() else { return String::new() };
     let mut lines = vec![String::from("|"); rows.len() + 2];
@@ -87,8 +91,7 @@ fn run(results: &Results) -> String {
     with_notes(format!("This run began on {date}, and took {minutes} minutes:\n\n```sh\n{command}\n```\n"), again)
 }
 
-fn machine(results: &Results) -> String {
-    let machine = &results.machine;
+pub fn machine(machine: &Machine, versions: &[(String, String)]) -> String {
     let facts = [
         ("processor", machine.processor.clone()),
         ("cores", machine.cores.to_string()),
@@ -98,7 +101,7 @@ fn machine(results: &Results) -> String {
         ("append of 4 KiB and fdatasync there, median", written(machine.append)),
     ];
     let facts = table(facts, |(name, value)| vec![("machine", name.to_owned()), ("", value)]);
-    let versions = results.versions.iter().cloned();
+    let versions = versions.iter().cloned();
     facts + "\n" + &table(versions, |(name, version)| vec![("program or library", name), ("version", version)])
 }
 
@@ -114,7 +117,7 @@ fn verdict(all: &[Requirement]) -> String {
     format!("{} of {} requirements hold.\n\n{table}", all.iter().filter(|it| it.holds()).count(), all.len())
 }
 
-fn percentile(times: &Times, percent: f64) -> String {
+pub fn percentile(times: &Times, percent: f64) -> String {
     times.percentile(percent).map_or_else(String::new, written)
 }
 

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- What ShedLock.java needs: scripts/bench-once.sh fetches it. -->
+<!-- What the programs in this folder need: scripts/tools.sh fetches it. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>dev.bellwether.contestants</groupId>

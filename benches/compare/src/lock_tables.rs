@@ -1,0 +1,68 @@
+//! The comparison of the locks as Markdown tables.
+
+use crate::contestant::Contestant;
+use crate::locks::{LockResult, Locks};
+use crate::stats::{Times, mebibytes, three_digits, whole, written};
+use crate::tables::{machine, percentile, table};
+
+/// Each table, with its name in docs/benchmarks.md.
+pub fn all(locks: &Locks) -> Vec<(String, String)> {
+    let Locks { date, command, results, .. } = locks;
+    let Some(etcd) = results.first() else { return Vec::new() };
+    let run = format!("`{command}` measured the tables of this section on {date}.\n\n");
+    let all = [
+        ("run", run + &machine(&locks.machine, &locks.versions)),
+        ("times", times(results, etcd)),
+        ("floors", floors(results)),
+        ("load", load(results)),
+    ];
+    all.map(|(name, text)| (format!("locks, {name}"), text)).into()
+}
+
+fn name(result: &LockResult) -> String {
+    if result.contestant == Contestant::Bellwether { "Bellwether on etcd" } else { result.contestant.name() }.to_owned()
+}
+
+fn times(results: &[LockResult], etcd: &LockResult) -> String {
+    let median = |times: &Times, of_etcd: &Times| match times.median().zip(of_etcd.median()) {
+        Some((time, of_etcd)) => format!("{} ({} ×)", written(time), three_digits(time.div_duration_f64(of_etcd))),
+        None => String::new(),
+    };
+    table(results, |it| {
+        let [memory, of_etcd] = [it.resident, etcd.resident].map(mebibytes);
+        vec![
+            ("", name(it)),
+            ("first leader", median(&it.starts, &etcd.starts)),
+            ("SIGTERM", median(&it.stops, &etcd.stops)),
+            ("SIGTERM, at once", median(&it.stops_at_once, &etcd.stops_at_once)),
+            ("kill -9", median(&it.crashes, &etcd.crashes)),
+            ("kill -9, longest", percentile(&it.crashes, 100.0)),
+            ("idle leader, resident", format!("{} MiB ({} ×)", three_digits(memory), three_digits(memory / of_etcd))),
+        ]
+    })
+}
+
+fn floors(results: &[LockResult]) -> String {
+    let rows = results.iter().filter_map(|it| Some((it, it.floor.median()?, it.stops_at_once.median()?)));
+    table(rows, |(it, floor, stop)| {
+        let what =
+            if it.contestant == Contestant::BellwetherFile { "write and rename of a file" } else { "durable commit" };
+        vec![
+            ("", name(it)),
+            ("floor", what.to_owned()),
+            ("floor's median", written(floor)),
+            ("SIGTERM, at once ÷ floor", three_digits(stop.div_duration_f64(floor))),
+        ]
+    })
+}
+
+fn load(results: &[LockResult]) -> String {
+    table(results.iter().filter_map(|it| Some((it, it.load?))), |(it, load)| {
+        vec![
+            ("", name(it)),
+            ("connections", load.connections.to_string()),
+            ("statements per minute", whole(load.statements)),
+            ("commits that write, per minute", whole(load.commits)),
+        ]
+    })
+}

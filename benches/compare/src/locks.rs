@@ -1,0 +1,166 @@
+//! What somebody who chooses a lock asks: etcd, a Lease, a file and PostgreSQL side by side, with `ShedLock` as a peer.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use serde::{Deserialize, Serialize};
+use support::Moment;
+use support::etcd::ClientTls;
+use support::kubernetes::ApiServer;
+
+use crate::args::Amounts;
+use crate::contestant::Contestant::{
+    self, Bellwether, BellwetherAtOnce, BellwetherFile, BellwetherFileAtOnce, BellwetherLease, BellwetherLeaseAtOnce,
+    BellwetherPostgres, BellwetherPostgresAtOnce, ShedLock,
+};
+use crate::contestant::SHEDLOCK_RETRY;
+use crate::cost;
+use crate::environment::{Programs, Storage, Stores, start_etcd};
+use crate::failover::{Origin, TRIALS_IN_A_ROW, Trials, crashes_of, measure_clean_stops};
+use crate::group::{Group, SETTLE};
+use crate::machine::{self, Machine};
+use crate::postgres::{DatabaseLoad, Server};
+use crate::process_cost::held;
+use crate::stats::Times;
+
+/// Each contestant with its defaults, and with a release that does not wait. The ratios refer to the first one.
+const CONTESTANTS: [(Contestant, Contestant); 5] = [
+    (Bellwether, BellwetherAtOnce),
+    (BellwetherLease, BellwetherLeaseAtOnce),
+    (BellwetherFile, BellwetherFileAtOnce),
+    (BellwetherPostgres, BellwetherPostgresAtOnce),
+    (ShedLock, ShedLock),
+];
+/// PostgreSQL may count what a connection has done 10 s later. The starts must be counted before the idle time begins.
+const IDLE_SETTLE: Duration = Duration::from_secs(11);
+/// A lock's record is smaller than this.
+const RECORD_BYTES: usize = 1024;
+
+pub const AMOUNTS: Amounts<Amount> = Amounts {
+    // The idle time is a multiple of each contestant's interval of renewals.
+    whole: Amount { trials: 10, idle: Duration::from_mins(1) },
+    quick: Amount { trials: 2, idle: Duration::from_secs(15) },
+};
+
+/// How much to measure.
+#[derive(Clone, Copy, Debug)]
+pub struct Amount {
+    /// Starts, stops and crashes of each contestant.
+    pub trials: usize,
+    /// How long idle elections are watched.
+    pub idle: Duration,
+}
+
+/// All results. This part can run alone, so it describes its own run.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Locks {
+    pub date: String,
+    pub command: String,
+    pub machine: Machine,
+    pub versions: Vec<(String, String)>,
+    pub results: Vec<LockResult>,
+}
+
+/// The results of one contestant.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LockResult {
+    pub contestant: Contestant,
+    /// From its start to its first 200 in a new election.
+    pub starts: Times,
+    /// From SIGTERM to the next leader's first 200.
+    pub stops: Times,
+    /// The same if the release does not wait for answers to expire.
+    pub stops_at_once: Times,
+    /// From kill -9 to the next leader's first 200.
+    pub crashes: Times,
+    /// One write to its file or to PostgreSQL.
+    pub floor: Times,
+    /// Bytes of an idle leader's memory.
+    pub resident: u64,
+    /// What an idle election costs PostgreSQL.
+    pub load: Option<DatabaseLoad>,
+}
+
+/// Measures all contestants.
+///
+/// # Errors
+/// When a program does not start, or no other candidate takes over.
+pub fn measure(programs: &Programs, command: String, amount: Amount) -> Result<Locks> {
+    let (date, machine, mut versions) = (machine::today(), Machine::this()?, machine::versions_of_locks(programs)?);
+    let api_server = ApiServer::start()?;
+    let etcd = start_etcd(Storage::Disk, ClientTls::Off)?;
+    let postgres = Server::start()?;
+    versions.push(("PostgreSQL".to_owned(), postgres.version()?));
+    let folder = tempfile::tempdir_in(Storage::Disk.folder()?)?;
+    let stores = Stores {
+        postgres: Some(postgres.address()),
+        lock_dir: Some(folder.path().join("locks")),
+        ..Stores::of(&etcd, Some(&api_server))
+    };
+    let mut results = idle(programs, &stores, &postgres, amount.idle)?;
+    for turn in 0..amount.trials {
+        for result in &mut results {
+            result.starts.push(cost::start(result.contestant, programs, &stores, turn)?.1);
+        }
+    }
+    for done in (0..amount.trials).step_by(TRIALS_IN_A_ROW) {
+        let in_a_row = TRIALS_IN_A_ROW.min(amount.trials - done);
+        let stops = |contestant: Contestant| {
+            let spread = if contestant == ShedLock { SHEDLOCK_RETRY } else { Duration::ZERO };
+            let trials = measure_clean_stops(contestant, programs, &stores, spread, done, in_a_row);
+            anyhow::Ok(Trials(trials.with_context(|| format!("{}, SIGTERM", contestant.name()))?).times(Origin::Signal))
+        };
+        let commits = postgres.commits(SETTLE, in_a_row)?;
+        for (result, (contestant, at_once)) in results.iter_mut().zip(CONTESTANTS) {
+            let times = stops(contestant)?;
+            result.stops.extend(&times);
+            result.stops_at_once.extend(&if at_once == contestant { times } else { stops(at_once)? });
+            result.floor.extend(&match contestant {
+                BellwetherFile => (0..in_a_row).map(|_| write_and_rename(folder.path())).collect::<Result<_>>()?,
+                BellwetherPostgres | ShedLock => commits.clone(),
+                _ => Times::default(),
+            });
+        }
+        eprintln!("locks, SIGTERM: {} of {}", done + in_a_row, amount.trials);
+    }
+    let crashes = crashes_of(&CONTESTANTS.map(|(it, _)| it), programs, &stores, "locks", amount.trials)?;
+    for result in &mut results {
+        result.crashes = crashes[&result.contestant].times(Origin::Signal);
+    }
+    Ok(Locks { date, command, machine, versions, results })
+}
+
+/// Runs three candidates of each contestant at the same time. The results have no times yet.
+fn idle(programs: &Programs, stores: &Stores, postgres: &Server, length: Duration) -> Result<Vec<LockResult>> {
+    eprintln!("locks: idle for {} s", (IDLE_SETTLE + length).as_secs());
+    let start = |&(contestant, _): &(Contestant, _)| Group::start(contestant, programs, stores, "idle", 3);
+    let mut groups = CONTESTANTS.iter().map(start).collect::<Result<Vec<_>>>()?;
+    std::thread::sleep(IDLE_SETTLE);
+    let loads = postgres.loads(length)?;
+    let result = |group: &mut Group<'_>| {
+        let leader = group.wait_until_settled()?;
+        Ok(LockResult {
+            contestant: group.contestant,
+            starts: Times::default(),
+            stops: Times::default(),
+            stops_at_once: Times::default(),
+            crashes: Times::default(),
+            floor: Times::default(),
+            resident: held(group.members[leader].pid())?.resident,
+            load: loads.get(&group.contestant).copied(),
+        })
+    };
+    groups.iter_mut().map(result).collect()
+}
+
+/// The shortest change of a file that no reader sees in part, after the same pause as the contestants have.
+fn write_and_rename(folder: &Path) -> Result<Duration> {
+    let (new, file) = (folder.join("floor.new"), folder.join("floor"));
+    std::thread::sleep(SETTLE);
+    let begun = Moment::now();
+    fs::write(&new, [b' '; RECORD_BYTES])?;
+    fs::rename(new, file)?;
+    Ok(Moment::now().since(begun))
+}
