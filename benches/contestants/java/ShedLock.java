@@ -44,14 +44,14 @@ final class ShedLock {
         List<Long> granted = new ArrayList<>();
         List<Long> refused = new ArrayList<>();
         List<Long> ended = new ArrayList<>();
-        long before = 0;
+        // Counted over both halves, because a connection that stays open reports its transactions late.
+        long before = transactions(url);
         // The first half warms up the virtual machine.
         for (int run = 0; run < 2 * runs; run++) {
             if (run == runs) {
                 granted.clear();
                 refused.clear();
                 ended.clear();
-                before = transactions(url);
             }
             Instant now = Instant.EPOCH.plus(DAY.multipliedBy(run));
             ClockProvider.setClock(Clock.fixed(now, ZoneOffset.UTC));
@@ -72,7 +72,7 @@ final class ShedLock {
             throw new IllegalStateException(granted.size() + " of " + runs + " runs were given out");
         }
         pools.forEach(HikariDataSource::close);
-        double each = (double) (transactions(url) - before) / runs;
+        double each = (double) (transactions(url) - before) / (2 * runs);
         System.out.printf("%.1f %.3f %.3f %.3f%n", each, median(granted), median(refused), median(ended));
     }
 
