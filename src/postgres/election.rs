@@ -7,7 +7,6 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio::time::timeout;
-use tracing::{info, warn};
 
 use super::failure::Failure;
 use super::link::Link;
@@ -15,14 +14,12 @@ use super::record::{read_record, record_json};
 use super::rows::{Change, Rows};
 use super::session::Session;
 use super::settings::Settings;
-use super::table::Table;
 use crate::clock;
 use crate::config::ElectionName;
 use crate::election::{
     Holder, Instant, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordNote, RecordSpec,
     Revision, WatchId,
 };
-use crate::logs::printable;
 use crate::record_store::{News, RecordAccess};
 
 /// How long the test of notifications waits. They arrive within milliseconds, or never.
@@ -51,29 +48,10 @@ fn channel(name: &str) -> String {
     })
 }
 
-/// Logs the server and the table when they change. Two users can find two tables, and then each has a leader.
-fn log_connections() -> impl Fn(&str, &Table) + Send + Sync {
-    let last = Mutex::new(String::new());
-    move |host, table| {
-        let now = format!("{host} {}", table.name);
-        if std::mem::replace(&mut *last.lock().unwrap_or_else(PoisonError::into_inner), now.clone()) == now {
-            return;
-        }
-        info!(host, table = %printable(&table.name), "connected to PostgreSQL");
-        if let Some(others) = &table.others {
-            warn!(
-                table = %printable(&table.name),
-                schemas = %printable(others),
-                "other schemas also have a table bellwether; all replicas must use the same one, or each has a leader"
-            );
-        }
-    }
-}
-
 impl ElectionRow {
     pub(super) fn new(settings: &Arc<Settings>, election: &ElectionName, me: &Holder) -> Self {
         let rows = Rows {
-            link: Link::new(settings, Box::new(log_connections())),
+            link: Link::new(settings, "election"),
             election: election.clone(),
             channel: Some(channel(&format!("{}/{}", election.namespace, election.name))),
         };

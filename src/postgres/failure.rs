@@ -52,6 +52,7 @@ impl Failure {
             _ if says("unsupported startup parameter") => {
                 "a pooler does not pass on options; leave out options and PGOPTIONS"
             }
+            _ if says("Aurora") || says("wal_level must be") => "Aurora has no timelines; use another --lock",
             "22003" => "--epoch must be at most 9223372036854775807",
             _ => "",
         };

@@ -105,7 +105,7 @@ impl Memory {
 
 impl JobRows {
     pub(super) fn new(settings: &Arc<Settings>, election: &ElectionName) -> Self {
-        let rows = Rows { link: Link::new(settings, Box::new(|_, _| {})), election: election.clone(), channel: None };
+        let rows = Rows { link: Link::new(settings, "jobs"), election: election.clone(), channel: None };
         Self { rows, memory: Mutex::default() }
     }
 
@@ -179,5 +179,50 @@ impl JobRecords for JobRows {
             let read = |row: Row| Some((JobName::parse(&row.job).ok()?, Version::of(row).ok()?.record));
             Ok(rows.into_iter().filter_map(read).collect())
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::election::{Identity, WallTime};
+    use crate::once::{JobInterval, KeepAlive, RunId, StartRequest, StartVerdict, rules};
+
+    const TTL: Duration = Duration::from_secs(15);
+    const NOW: Instant = Instant::from_nanos(0);
+    const PROMOTED: Server = Server { timeline: 2, ..Server::ONLY };
+
+    /// The start of a run on the first timeline.
+    fn version(number: u8) -> Version {
+        let every = JobInterval::new(Duration::from_hours(24)).expect("the interval is valid");
+        let ask = StartRequest {
+            keep_alive: KeepAlive::new(TTL, false).ok(),
+            ..StartRequest::every(RunId::random(number.into()), every)
+        };
+        let verdict =
+            rules::ask(&Identity::new("a"), &ask, rules::ObservedRecord::default(), WallTime::from_unix_nanos(0));
+        let StartVerdict::Begin(record) = verdict else { panic!("the first run begins") };
+        Version { uid: "7a".into(), number: Revision(number.into()), timeline: 1, record }
+    }
+
+    #[test]
+    fn after_a_noticed_failover_only_the_lost_run_may_be_written_for_one_ttl() {
+        let job = JobName::parse("report").expect("the name is valid");
+        for row in [Some(version(1)), None] {
+            let mut memory = Memory::default();
+            let waits = |memory: &Memory, run, now| memory.must_wait(&memory.jobs[&job], &version(run).record, now);
+            memory.note(&job, PROMOTED, row.clone(), NOW);
+            assert!(!waits(&memory, 3, NOW), "a failover of long ago delays nothing");
+
+            memory.note(&job, Server::ONLY, Some(version(2)), NOW);
+            let stored = memory.note(&job, PROMOTED, row.clone(), NOW).map(|it| (it.record, it.version));
+            assert_eq!(stored, row.map(|row| (Some(version(2).record), row.number)));
+            assert!(waits(&memory, 3, NOW) && !waits(&memory, 2, NOW) && !waits(&memory, 3, NOW.after(TTL)));
+
+            let written = Version { timeline: 2, ..version(4) };
+            let stored = memory.note(&job, PROMOTED, Some(written.clone()), NOW);
+            assert_eq!(stored.and_then(|it| it.record), Some(written.record));
+            assert!(!waits(&memory, 3, NOW));
+        }
     }
 }

@@ -9,6 +9,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
+use tracing::{info, warn};
 
 use super::failure::{Failure, LOCK_TIMEOUT, NOT_PRIMARY};
 use super::password;
@@ -18,6 +19,7 @@ use super::settings::Settings;
 use super::table::{self, Table};
 use crate::clock;
 use crate::election::Instant;
+use crate::logs::printable;
 
 /// Each host gets this much time before the next one is tried as well. So a frozen host delays the others very little,
 /// and a healthy one is usually the only one that is asked.
@@ -29,14 +31,12 @@ const IDLE_MAX: Duration = Duration::from_secs(120);
 /// A refusal is repeated for this long without asking again. Each login costs the server a process and a log line.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(2);
 
-/// It is told the host and the table of each new connection.
-type OnConnected = Box<dyn Fn(&str, &Table) + Send + Sync>;
-
 pub(super) struct Link {
     settings: Arc<Settings>,
     /// The calls take turns.
     state: Mutex<State>,
-    on_connected: OnConnected,
+    /// For the log.
+    purpose: &'static str,
 }
 
 #[derive(Default)]
@@ -48,6 +48,8 @@ struct State {
     /// They outlast the call that began them, because connecting may take longer than one call may.
     attempts: Vec<Attempt>,
     refusal: Option<(Failure, Instant)>,
+    /// The host and the table that the log has named last.
+    logged: Option<(usize, String)>,
 }
 
 struct Connected {
@@ -62,8 +64,8 @@ struct Attempt {
 }
 
 impl Link {
-    pub(super) fn new(settings: &Arc<Settings>, on_connected: OnConnected) -> Self {
-        Self { settings: Arc::clone(settings), state: Mutex::default(), on_connected }
+    pub(super) fn new(settings: &Arc<Settings>, purpose: &'static str) -> Self {
+        Self { settings: Arc::clone(settings), state: Mutex::default(), purpose }
     }
 
     /// Runs a statement whose rows are [`Answer`]s, and ends within `limit`.
@@ -130,7 +132,7 @@ impl Link {
             match result {
                 Ok((session, table)) => {
                     state.attempts.clear();
-                    (self.on_connected)(&self.settings.hosts[host].to_string(), &table);
+                    self.log_change(state, host, table);
                     return Ok(Connected { host, session });
                 }
                 Err(failure) => failures.push((host, failure)),
@@ -141,6 +143,23 @@ impl Link {
             state.refusal = Some((summary.clone(), clock::now().boot));
         }
         Err(summary)
+    }
+
+    /// Two users can find two tables, and then each has a leader. So the log names the table.
+    fn log_change(&self, state: &mut State, host: usize, Table { name, others, .. }: Table) {
+        let table = printable(&name);
+        if state.logged.replace((host, name)) == state.logged {
+            return;
+        }
+        info!(host = %self.settings.hosts[host], %table, purpose = self.purpose, "connected to PostgreSQL");
+        if let Some(others) = others.filter(|_| self.settings.schema.is_none()) {
+            warn!(
+                %table,
+                schemas = %printable(&others),
+                "other schemas also have a table bellwether, and each table has its own leader and runs; choose one with \
+                 ?schema= in the URL"
+            );
+        }
     }
 
     /// Begins an attempt for each host that has none.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use super::parameters::Parameters;
 use super::settings::{Host, Settings};
 use super::{PASSWORD_FILE, URL};
-use crate::config::{Faults, password_of, redacted_path};
+use crate::config::{Faults, redacted_path};
 use crate::files::{self, FileFault};
 
 /// The source of the password.
@@ -84,12 +84,11 @@ pub(super) fn find(settings: &Settings, host: &Host) -> Found {
 fn read_password(path: &Path) -> Result<Vec<u8>, FileFault> {
     let text =
         String::from_utf8(files::read(path)?).map_err(|_why| FileFault::whole("is not UTF-8; save it as that"))?;
-    match password_of(text.trim_start_matches('\u{feff}')) {
-        "" => Err(FileFault::whole("is empty; write the password into it")),
-        password if password.contains(['\n', '\r', '\0']) => {
-            Err(FileFault::whole("has more than one line; write only the password into it"))
-        }
-        password => Ok(password.into()),
+    let mut lines = text.trim_start_matches('\u{feff}').split(['\n', '\r']).filter(|line| !line.trim().is_empty());
+    match (lines.next(), lines.next()) {
+        (Some(password), None) => Ok(password.into()),
+        (Some(_), Some(_)) => Err(FileFault::whole("has more than one line; write only the password into it")),
+        (None, _) => Err(FileFault::whole("is empty; write the password into it")),
     }
 }
 

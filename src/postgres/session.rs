@@ -99,6 +99,9 @@ impl Login<'_> {
                 Err(why) if failure.message.ends_with("password missing") => {
                     Failure::refused(format!("it asks for a password, but {why}"))
                 }
+                Ok(password) if failure.message.ends_with("the password") && password.trim_ascii() != password => {
+                    Failure::refused(format!("{}: it begins or ends with white space", failure.message))
+                }
                 Ok(_) | Err(_) if failure.message.ends_with("channel binding") => Failure::refused(
                     "channel_binding=require needs TLS and a SCRAM password; set both up, or leave it out",
                 ),

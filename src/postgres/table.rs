@@ -28,7 +28,8 @@ const COLUMNS: [(&str, bool); 11] = [
 const TERM_KEY: &str = "UNIQUE (namespace, election, job, epoch, term)";
 
 const INSPECT: &str = "SELECT json_build_object(
-  'product', CASE WHEN to_regproc('aurora_version') IS NULL THEN version() ELSE 'Aurora' END,
+  'product', CASE WHEN to_regproc('aurora_version') IS NULL AND current_setting('apg_ccm_enabled', true) IS NULL
+    THEN version() ELSE 'Aurora' END,
   'is_primary', NOT pg_is_in_recovery() AND current_setting('transaction_read_only') = 'off',
   'user', quote_ident(current_user),
   'schema', quote_ident(current_schema()),
