@@ -11,9 +11,9 @@ use support::wait_for;
 use crate::fixture::HealthFixture;
 use crate::group::PATIENCE;
 
-#[tokio::test]
-async fn a_health_command_and_its_child_end_with_the_sidecar() -> Result<()> {
-    let mut fixture = HealthFixture::new().await?;
+#[test]
+fn a_health_command_and_its_child_end_with_the_sidecar() -> Result<()> {
+    let mut fixture = HealthFixture::new()?;
     let file = fixture.path("pids");
     let command = format!("exec:trap '' TERM; sleep 600 & echo $! $$ >> {}; wait", file.display());
     let probes = ["--app-health", &command, "--app-health-interval", "1h", "--app-health-timeout", "1h"];

@@ -1,14 +1,14 @@
-//! Sidecars with an application each, and their keys in etcd.
+//! Sidecars with an application each, and a file as their lock.
 
 use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
-use support::etcd::{EtcdOptions, EtcdServer, KeyTimeline};
+use support::sidecar::LockStore;
 use support::wait_for;
 use tempfile::TempDir;
 
-use crate::group::{LOCK_KEY, NEVER_EXPIRES, PATIENCE, SidecarGroup};
+use crate::group::{NEVER_EXPIRES, PATIENCE, SidecarGroup};
 
 /// An application is unhealthy after two seconds of failures, which a pause of a busy machine does not cause.
 const PROBES: [&str; 6] =
@@ -16,20 +16,20 @@ const PROBES: [&str; 6] =
 /// Answers are valid for a short time, so that a release does not wait for them.
 const SHORT_VALIDITY: [&str; 2] = ["--answer-validity", "100ms"];
 
-/// An etcd, and sidecars whose leases never expire: nothing happens because a lease has expired.
+/// Sidecars whose leases never expire: nothing happens because a lease has expired.
 ///
 /// An application is a file that exists while it runs. The other kinds of probes are tested in `src/app_health/`.
 pub struct HealthFixture {
-    pub etcd: EtcdServer,
+    pub store: LockStore,
     pub group: SidecarGroup,
     folder: TempDir,
 }
 
 impl HealthFixture {
-    pub async fn new() -> Result<Self> {
-        let etcd = EtcdServer::start_with(EtcdOptions::fast()).await?;
-        let group = SidecarGroup::new(etcd.endpoints(), &[&NEVER_EXPIRES, &SHORT_VALIDITY]);
-        Ok(Self { etcd, group, folder: TempDir::new()? })
+    pub fn new() -> Result<Self> {
+        let store = LockStore::file()?;
+        let group = SidecarGroup::new(Vec::new(), &[&store.arguments(), &NEVER_EXPIRES, &SHORT_VALIDITY]);
+        Ok(Self { store, group, folder: TempDir::new()? })
     }
 
     /// A file of this fixture.
@@ -61,10 +61,5 @@ impl HealthFixture {
         let sidecar = self.group.sidecar(name)?;
         let says_it = || Ok(sidecar.status()?["not_leading"].as_str().is_some_and(|reason| reason.contains(why)));
         wait_for(why, PATIENCE, says_it).with_context(|| format!("{:?}", sidecar.status()))
-    }
-
-    /// Every change of the lock key.
-    pub fn lock_timeline(&self) -> Result<KeyTimeline> {
-        KeyTimeline::start(self.etcd.endpoint(), LOCK_KEY.to_owned())
     }
 }

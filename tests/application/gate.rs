@@ -12,9 +12,9 @@ const UNHEALTHY: &str = "its application is not healthy";
 /// Ten times as long as a candidate leaves a free lock to others.
 const CLAIM_IS_OVERDUE: Duration = Duration::from_secs(2);
 
-#[tokio::test]
-async fn an_unhealthy_leader_resigns_and_a_healthy_standby_leads() -> Result<()> {
-    let mut fixture = HealthFixture::new().await?;
+#[test]
+fn an_unhealthy_leader_resigns_and_a_healthy_standby_leads() -> Result<()> {
+    let mut fixture = HealthFixture::new()?;
     fixture.start_application("old")?;
     fixture.join("old", &[], None)?;
     let old = fixture.group.wait_for_lead_of("old", Moment::now())?;
@@ -31,9 +31,8 @@ async fn an_unhealthy_leader_resigns_and_a_healthy_standby_leads() -> Result<()>
 
 /// Starts one sidecar alone, whose application is unhealthy: it must not lead until the application is healthy. Returns
 /// whether it claimed the lock before that.
-async fn claims_while_unhealthy(sabotage: Option<&str>) -> Result<bool> {
-    let mut fixture = HealthFixture::new().await?;
-    let lock = fixture.lock_timeline()?;
+fn claims_while_unhealthy(sabotage: Option<&str>) -> Result<bool> {
+    let mut fixture = HealthFixture::new()?;
     fixture.join("alone", &["--app-health-start-grace", "0s"], sabotage)?;
     if sabotage.is_some() {
         fixture.group.wait_for_lead_of("alone", Moment::now())?;
@@ -41,22 +40,22 @@ async fn claims_while_unhealthy(sabotage: Option<&str>) -> Result<bool> {
         fixture.wait_for_reason("alone", UNHEALTHY)?;
     }
     wait_until(Moment::now().after(CLAIM_IS_OVERDUE));
-    let has_claimed = !lock.changes().is_empty();
+    let has_claimed = fixture.store.record()?.is_some();
     fixture.start_application("alone")?;
     fixture.group.wait_for_lead_of("alone", Moment::now())?;
     fixture.group.end()?;
     Ok(has_claimed)
 }
 
-#[tokio::test]
-async fn an_unhealthy_sidecar_never_claims_the_lock_even_if_it_is_alone() -> Result<()> {
-    ensure!(!claims_while_unhealthy(None).await?, "the sidecar claimed the lock while its application was unhealthy");
+#[test]
+fn an_unhealthy_sidecar_never_claims_the_lock_even_if_it_is_alone() -> Result<()> {
+    ensure!(!claims_while_unhealthy(None)?, "the sidecar claimed the lock while its application was unhealthy");
     Ok(())
 }
 
 #[cfg(feature = "sabotage")]
-#[tokio::test]
-async fn control_without_the_health_check_an_unhealthy_sidecar_claims_the_lock() -> Result<()> {
-    ensure!(claims_while_unhealthy(Some("no-health-gate")).await?, "the sidecar did not claim the lock");
+#[test]
+fn control_without_the_health_check_an_unhealthy_sidecar_claims_the_lock() -> Result<()> {
+    ensure!(claims_while_unhealthy(Some("no-health-gate"))?, "the sidecar did not claim the lock");
     Ok(())
 }

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
-use support::etcd::{EtcdOptions, EtcdServer};
-use support::{Process, Sidecar, SidecarOptions, wait_for};
+use support::sidecar::LockStore;
+use support::{Process, Sidecar, wait_for};
 
 use crate::group::NEVER_EXPIRES;
 
@@ -68,9 +68,8 @@ fn address(sidecar: &Sidecar) -> String {
     format!("http://{}", sidecar.http())
 }
 
-fn start_sidecar(name: &str, etcd: &EtcdServer) -> Result<Sidecar> {
-    let options = SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), name, &etcd.endpoints());
-    Sidecar::start(&options.with(&NEVER_EXPIRES))
+fn start_sidecar(name: &str, store: &LockStore) -> Result<Sidecar> {
+    Sidecar::start(&store.sidecar(env!("CARGO_BIN_EXE_bellwether"), name).with(&NEVER_EXPIRES))
 }
 
 /// The command that runs a program of the examples, without the extension of its file. Compiles it first if necessary.
@@ -145,17 +144,17 @@ impl Program {
 }
 
 /// One test for both kinds of programs, so that each compiler compiles its standard library only once.
-#[tokio::test]
-async fn every_program_works_only_while_its_replica_leads_and_every_job_runs_on_one_replica() -> Result<()> {
+#[test]
+fn every_program_works_only_while_its_replica_leads_and_every_job_runs_on_one_replica() -> Result<()> {
     let runtimes = installed()?;
     let folder = tempfile::TempDir::new()?;
-    every_program_works_only_while_its_replica_leads(&runtimes, folder.path()).await?;
-    every_job_runs_on_one_replica(&runtimes, folder.path()).await
+    every_program_works_only_while_its_replica_leads(&runtimes, folder.path())?;
+    every_job_runs_on_one_replica(&runtimes, folder.path())
 }
 
-async fn every_program_works_only_while_its_replica_leads(runtimes: &[&'static str], folder: &Path) -> Result<()> {
-    let etcd = EtcdServer::start_with(EtcdOptions::fast()).await?;
-    let mut sidecar = start_sidecar("web-0", &etcd)?;
+fn every_program_works_only_while_its_replica_leads(runtimes: &[&'static str], folder: &Path) -> Result<()> {
+    let store = LockStore::file()?;
+    let mut sidecar = start_sidecar("web-0", &store)?;
     sidecar.wait_until_leading(PATIENCE)?;
     let start = |runtime: &&'static str| Program::start(runtime, folder, &sidecar);
     let programs = runtimes.iter().map(start).collect::<Result<Vec<_>>>()?;
@@ -175,7 +174,7 @@ async fn every_program_works_only_while_its_replica_leads(runtimes: &[&'static s
     each(&Program::wait_for_another_piece)?;
 
     // Another replica leads. At first nothing listens at the address of the programs.
-    let other = start_sidecar("web-1", &etcd)?;
+    let other = start_sidecar("web-1", &store)?;
     other.wait_for(PATIENCE, |_, body| body["name"] == "web-0")?;
     sidecar.signal(Signal::SIGTERM)?;
     sidecar.wait_exit(PATIENCE)?;
@@ -192,9 +191,9 @@ async fn every_program_works_only_while_its_replica_leads(runtimes: &[&'static s
     each(&Program::wait_for_another_piece)
 }
 
-async fn every_job_runs_on_one_replica(runtimes: &[&'static str], folder: &Path) -> Result<()> {
-    let etcd = EtcdServer::start_with(EtcdOptions::fast()).await?;
-    let sidecars = [start_sidecar("web-0", &etcd)?, start_sidecar("web-1", &etcd)?];
+fn every_job_runs_on_one_replica(runtimes: &[&'static str], folder: &Path) -> Result<()> {
+    let store = LockStore::file()?;
+    let sidecars = [start_sidecar("web-0", &store)?, start_sidecar("web-1", &store)?];
     let mut programs = Vec::new();
     for runtime in runtimes {
         let mut program = command(runtime, "once", folder)?;

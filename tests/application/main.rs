@@ -1,4 +1,4 @@
-//! The health of the application decides whether a candidate may lead. The tests use the real binary, a real etcd, and
+//! The health of the application decides whether a candidate may lead. The tests use the real binary, a file as the lock, and
 //! applications that become unhealthy.
 
 mod exec;

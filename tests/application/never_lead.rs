@@ -6,16 +6,16 @@ use anyhow::{Result, ensure};
 use etcd_client::{Permission, PermissionType};
 use nix::sys::signal::Signal;
 
-use crate::fixture::HealthFixture;
-use crate::group::{LOCK_KEY, PATIENCE};
+use crate::group::{LOCK_KEY, NEVER_EXPIRES, PATIENCE, SidecarGroup, one_member};
 
 /// The sidecar reads the lock again only after the TTL of a lease, which this test does not outlive. So it is the watch
 /// that reports each change.
 #[tokio::test]
 async fn an_observer_names_the_leader_with_only_read_permission_and_without_a_lease() -> Result<()> {
-    let mut fixture = HealthFixture::new().await?;
-    fixture.etcd.add_user("leader", "secret", LOCK_KEY).await?;
-    let mut client = fixture.etcd.any_client().await?;
+    let mut etcd = one_member().await?;
+    let mut group = SidecarGroup::new(etcd.endpoints(), &[&NEVER_EXPIRES]);
+    etcd.add_user("leader", "secret", LOCK_KEY).await?;
+    let mut client = etcd.any_client().await?;
     client.user_add("watcher", "secret", None).await?;
     client.role_add("watcher").await?;
     for permission in [
@@ -25,27 +25,27 @@ async fn an_observer_names_the_leader_with_only_read_permission_and_without_a_le
         client.role_grant_permission("watcher", permission).await?;
     }
     client.user_grant_role("watcher", "watcher").await?;
-    fixture.etcd.enable_auth().await?;
+    etcd.enable_auth().await?;
 
     for (name, more) in [("watcher", &["--never-lead"][..]), ("leader", &[])] {
-        let options = fixture.group.options(name).with(&["--etcd-user", name]).with(more);
-        fixture.group.join_as(name, &options.with_env("BELLWETHER_ETCD_PASSWORD", "secret"))?;
-        fixture.group.wait_for(name, |_, body| body["state"] != "starting")?;
+        let options = group.options(name).with(&["--etcd-user", name]).with(more);
+        group.join_as(name, &options.with_env("BELLWETHER_ETCD_PASSWORD", "secret"))?;
+        group.wait_for(name, |_, body| body["state"] != "starting")?;
     }
-    fixture.group.wait_for("watcher", |status, body| status == 503 && body["name"] == "leader")?;
-    ensure!(fixture.etcd.any_client().await?.leases().await?.leases().len() == 1, "only the leader has a lease");
+    group.wait_for("watcher", |status, body| status == 503 && body["name"] == "leader")?;
+    ensure!(etcd.any_client().await?.leases().await?.leases().len() == 1, "only the leader has a lease");
 
-    fixture.group.sidecar("watcher")?.wait_for_stdout(&["leader is the leader"], PATIENCE)?;
+    group.sidecar("watcher")?.wait_for_stdout(&["leader is the leader"], PATIENCE)?;
 
-    fixture.group.sidecar("leader")?.signal(Signal::SIGTERM)?;
-    fixture.group.wait_for("watcher", |status, body| status == 503 && body["name"] == "")?;
-    let log = fixture.group.sidecar("watcher")?.log();
+    group.sidecar("leader")?.signal(Signal::SIGTERM)?;
+    group.wait_for("watcher", |status, body| status == 503 && body["name"] == "")?;
+    let log = group.sidecar("watcher")?.log();
     ensure!(!log.iter().any(|line| line.contains("permission")), "{log:#?}");
 
-    let at = fixture.group.sidecar("watcher")?.http().to_string();
+    let at = group.sidecar("watcher")?.http().to_string();
     let status = ["status", "--timeout", "60s", "--api", &at];
     let table = String::from_utf8(Command::new(env!("CARGO_BIN_EXE_bellwether")).args(status).output()?.stdout)?;
     ensure!(table.contains(&format!("Source    observer watcher at http://{at} (etcd connected)\n")), "{table}");
     ensure!(table.contains("watcher does not lead: it was started with --never-lead\n"), "{table}");
-    fixture.group.end().map(drop)
+    group.end().map(drop)
 }

@@ -4,28 +4,25 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
-use support::Moment;
-use support::etcd::KeyChange;
+use support::{Moment, wait_for};
 
 use crate::fixture::HealthFixture;
-use crate::group::{LOCK_KEY, PATIENCE, figure, wait_until};
+use crate::group::{PATIENCE, figure, wait_until};
 
 /// How long the application takes to end: ten times as long as answers are valid.
 const STOP_DURATION: Duration = Duration::from_secs(1);
 
-fn is_released(change: &KeyChange) -> bool {
-    change.value.is_none()
+fn wait_for_release(fixture: &HealthFixture) -> Result<()> {
+    wait_for("the release", PATIENCE, || fixture.store.is_held().map(|is_held| !is_held))
 }
 
 /// Stops a leader whose application continues for a while after SIGTERM. Returns whether the lock was held until the
 /// application's end.
-async fn is_lock_held_until_application_ends(sabotage: Option<&str>) -> Result<bool> {
-    let mut fixture = HealthFixture::new().await?;
+fn is_lock_held_until_application_ends(sabotage: Option<&str>) -> Result<bool> {
+    let mut fixture = HealthFixture::new()?;
     fixture.start_application("old")?;
     fixture.join("old", &["--drain-timeout", "1h"], sabotage)?;
     let old = fixture.group.wait_for_lead_of("old", Moment::now())?;
-    let lock = fixture.lock_timeline()?;
-    lock.wait_for(PATIENCE, |change| change.value.as_deref() == Some("old"))?;
 
     let told = Moment::now();
     fixture.group.sidecar("old")?.signal(Signal::SIGTERM)?;
@@ -33,18 +30,18 @@ async fn is_lock_held_until_application_ends(sabotage: Option<&str>) -> Result<b
     figure("SIGTERM to 503", format_args!("{:?}", no.received.since(told)));
     let released_early = if sabotage.is_some() {
         // The application still runs.
-        lock.wait_for(PATIENCE, is_released).is_ok()
+        wait_for_release(&fixture).is_ok()
     } else {
         wait_until(told.after(STOP_DURATION));
         let (status, body) = fixture.group.sidecar("old")?.leader()?;
         ensure!((status, &body["state"]) == (503, &"standing_down".into()), "{status}: {body}");
-        fixture.etcd.get(LOCK_KEY).await?.as_deref() != Some("old")
+        !fixture.store.is_held()?
     };
     let app_may_be_gone = Moment::now();
     fixture.end_application("old")?;
-    let released = lock.wait_for(PATIENCE, is_released)?;
+    wait_for_release(&fixture)?;
     if !released_early {
-        figure("the application's end to the release", format_args!("{:?}", released.seen.since(app_may_be_gone)));
+        figure("the application's end to the release", format_args!("{:?}", Moment::now().since(app_may_be_gone)));
     }
     let exit = fixture.group.sidecar("old")?.wait_exit(PATIENCE)?;
     ensure!(exit.code() == Some(0), "{exit}");
@@ -53,17 +50,17 @@ async fn is_lock_held_until_application_ends(sabotage: Option<&str>) -> Result<b
     Ok(!released_early)
 }
 
-#[tokio::test]
-async fn the_lock_is_held_until_the_application_has_ended() -> Result<()> {
-    ensure!(is_lock_held_until_application_ends(None).await?, "the lock was released before the application's end");
+#[test]
+fn the_lock_is_held_until_the_application_has_ended() -> Result<()> {
+    ensure!(is_lock_held_until_application_ends(None)?, "the lock was released before the application's end");
     Ok(())
 }
 
 #[cfg(feature = "sabotage")]
-#[tokio::test]
-async fn control_without_waiting_for_the_application_the_lock_is_released_before_its_end() -> Result<()> {
+#[test]
+fn control_without_waiting_for_the_application_the_lock_is_released_before_its_end() -> Result<()> {
     ensure!(
-        !is_lock_held_until_application_ends(Some("no-app-wait")).await?,
+        !is_lock_held_until_application_ends(Some("no-app-wait"))?,
         "the lock was held until the application's end"
     );
     Ok(())

@@ -12,6 +12,7 @@ use nix::pty::openpty;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, close, setsid};
 use support::process::{children_of, spawn_bound_in_same_group, stat_of};
+use support::sidecar::Lock;
 use support::{WallClock, wait_for};
 
 use crate::fixture::{OnceFixture, WAIT_TIMEOUT, begin, finish};
@@ -35,9 +36,9 @@ fn is_alive(pid: Pid) -> bool {
     stat_of(pid).is_some_and(|(state, _)| state != 'Z')
 }
 
-#[tokio::test]
-async fn a_file_a_pipe_and_a_closed_input_reach_the_command() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+#[test]
+fn a_file_a_pipe_and_a_closed_input_reach_the_command() -> Result<()> {
+    let fixture = OnceFixture::new()?;
     fs::write(fixture.path("input"), "file")?;
     let (reader, mut writer) = pipe()?;
     writer.write_all(b"pipe")?;
@@ -58,9 +59,9 @@ async fn a_file_a_pipe_and_a_closed_input_reach_the_command() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn on_a_terminal_the_command_reads_what_is_typed_and_ctrl_c_ends_it() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+#[test]
+fn on_a_terminal_the_command_reads_what_is_typed_and_ctrl_c_ends_it() -> Result<()> {
+    let fixture = OnceFixture::new()?;
     let terminal = openpty(None, None)?;
     let mut command = job(&fixture, "typed", r#"exec cat >>"$BOOK""#);
     command.stdin(terminal.slave);
@@ -84,10 +85,10 @@ async fn on_a_terminal_the_command_reads_what_is_typed_and_ctrl_c_ends_it() -> R
     Ok(())
 }
 
-#[tokio::test]
-async fn daemons_outlive_a_command_that_exits_by_itself() -> Result<()> {
+#[test]
+fn daemons_outlive_a_command_that_exits_by_itself() -> Result<()> {
     for code in [0, 7] {
-        let fixture = OnceFixture::new().await?;
+        let fixture = OnceFixture::new()?;
         let script = format!(r#"{DAEMONS} until [ $(wc -l <"$BOOK") = 2 ]; do sleep 0.01; done; exit {code}"#);
         ensure!(begin(job(&fixture, "restart", &script))?.wait_exit(WAIT_TIMEOUT)?.code() == Some(code));
         ensure!(wait_for_pids(&fixture, 2)?.into_iter().all(is_alive), "a daemon is dead after exit code {code}");
@@ -95,18 +96,18 @@ async fn daemons_outlive_a_command_that_exits_by_itself() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn the_command_inherits_no_descriptor_of_bellwether() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+#[test]
+fn the_command_inherits_no_descriptor_of_bellwether() -> Result<()> {
+    let fixture = OnceFixture::new()?;
     let mut alone = Command::new("ls");
     alone.arg("/proc/self/fd");
     ensure!(finish(job(&fixture, "list", "ls /proc/self/fd"))? == finish(alone)?);
     Ok(())
 }
 
-#[tokio::test]
-async fn daemons_end_with_a_command_that_is_stopped_or_killed() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+#[test]
+fn daemons_end_with_a_command_that_is_stopped_or_killed() -> Result<()> {
+    let fixture = OnceFixture::new()?;
     // Below bellwether is the guardian, and below that the command.
     let kills = [0, 1, 2].map(|depth| (depth, Signal::SIGKILL));
     for (depth, signal) in [(0, Signal::SIGTERM), (0, Signal::SIGINT), (0, Signal::SIGQUIT)].into_iter().chain(kills) {
@@ -130,14 +131,14 @@ async fn daemons_end_with_a_command_that_is_stopped_or_killed() -> Result<()> {
 #[tokio::test]
 async fn a_wall_clock_set_forward_ends_the_command_only_if_the_step_uses_up_the_lease() -> Result<()> {
     const MINUTE: i64 = 60_000;
-    let (fixture, clock) = (OnceFixture::new().await?, WallClock::new()?);
+    let (fixture, clock) = (OnceFixture::on(Lock::Etcd).await?, WallClock::new()?);
     let script = r#"note() { echo $$ >>"$BOOK"; }; trap note WINCH; note; while :; do sleep 0.01; done"#;
     let mut command = job(&fixture, "step", script);
     command.envs(clock.environment());
     let mut once = begin(command)?;
     let shell = wait_for_pids(&fixture, 1)?[0];
     // No renewal can hide the effect.
-    fixture.etcd.freeze()?;
+    fixture.store.etcd()?.freeze()?;
     clock.set_ahead_by(3 * MINUTE)?;
     // The guardian reads the clocks after it has passed a signal on. So the second answer comes after its decision.
     for lines in [2, 3] {

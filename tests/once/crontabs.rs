@@ -1,13 +1,16 @@
 //! `bellwether once` in the crontabs of several machines, which are frozen or cut off.
 
 use std::fs::{self, File};
+use std::thread;
 
 use anyhow::{Result, ensure};
+use jiff::{SignedDuration, Timestamp};
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use support::ports::free_loopback_address;
 use support::process::{stat_of, tree_of};
+use support::sidecar::Lock;
 use support::{Proxy, figure, wait_for};
 
 use crate::fixture::{OnceFixture, TTL, WAIT_TIMEOUT, begin, finish, once, once_at};
@@ -17,20 +20,34 @@ const TAKE_OVER: [&str; 6] = ["nightly", "--every", "24h", "--lease-ttl", TTL, "
 /// Writes the number of the start and the time, every 20 ms.
 const WORK: &str = "while :; do echo \"$0 $BELLWETHER_START $(date +%s%N)\" >>\"$BOOK\"; sleep 0.02; done";
 
+/// The store is new, so the starts also race to create its folder or its table.
 #[tokio::test]
-async fn one_of_three_machines_runs_the_command_and_the_others_print_nothing() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
-    let line = |machine| fixture.crontab(machine, &DAILY, "echo $BELLWETHER_JOB $BELLWETHER_START | tee -a $BOOK");
-    for (machine, output) in [("a", "nightly 1\n"), ("b", ""), ("c", "")] {
-        assert_eq!(finish(line(machine))?, (0, output.to_owned(), String::new()));
+async fn with_every_lock_one_of_five_racing_starts_runs_the_command_and_the_others_print_nothing() -> Result<()> {
+    let schedule = (Timestamp::now() - SignedDuration::from_hours(1)).strftime("%M %H * * *").to_string();
+    let job = ["nightly", "--schedule", &schedule, "--timezone", "UTC", "--election", "test"];
+    let command = ["--", "/bin/sh", "-c", "echo $BELLWETHER_JOB $BELLWETHER_START"];
+    for lock in Lock::ALL {
+        let fixture = OnceFixture::on(lock).await?;
+        let start = || {
+            let mut line = once(&[&job[..], &fixture.store.arguments(), &command].concat());
+            line.env_clear().current_dir("/");
+            finish(line)
+        };
+        let mut outcomes = thread::scope(|scope| {
+            let starts = [(); 5].map(|()| scope.spawn(start));
+            starts.into_iter().map(|start| start.join().expect("the thread does not panic")).collect::<Result<Vec<_>>>()
+        })?;
+        outcomes.sort();
+        let expected = ["", "", "", "", "nightly 1\n"].map(|output| (0, output.to_owned(), String::new()));
+        assert_eq!(outcomes, expected, "{lock:?}");
+        assert_eq!(start()?, expected[0], "{lock:?}: a start after the run");
     }
-    ensure!(fixture.book() == ["nightly 1"]);
     Ok(())
 }
 
-#[tokio::test]
-async fn a_sidecar_decides_for_a_crontab_and_knows_the_result() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+#[test]
+fn a_sidecar_decides_for_a_crontab_and_knows_the_result() -> Result<()> {
+    let fixture = OnceFixture::new()?;
     let (one, other) = (fixture.sidecar("web-0", &[])?, fixture.sidecar("web-1", &[])?);
     let ask = |sidecar: &support::Sidecar| {
         let mut command = once(&["report", "--every", "1h", "--api", &format!("http://{}", sidecar.http())]);
@@ -56,8 +73,8 @@ fn wait_for_takeover(fixture: &OnceFixture) -> Result<()> {
 
 #[tokio::test]
 async fn a_command_cut_off_from_the_store_is_killed_before_another_starts() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
-    let proxy = Proxy::start(fixture.etcd.client_address(0).parse()?)?;
+    let fixture = OnceFixture::on(Lock::Etcd).await?;
+    let proxy = Proxy::start(fixture.store.etcd()?.client_address(0).parse()?)?;
     let mut cut = once_at("a", &format!("http://{}", proxy.address()), &TAKE_OVER);
     cut.args(["--", "/bin/sh", "-c", WORK]).env("BOOK", fixture.path("book"));
     let mut first = begin(cut)?;
@@ -73,7 +90,7 @@ async fn a_command_cut_off_from_the_store_is_killed_before_another_starts() -> R
 /// The whole machine is frozen, including the guardian, as with `docker pause` or a live migration.
 #[tokio::test]
 async fn a_machine_that_resumes_after_a_takeover_kills_its_command() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+    let fixture = OnceFixture::on(Lock::Etcd).await?;
     let first = begin(fixture.crontab("a", &TAKE_OVER, WORK))?;
     fixture.wait_for_lines(1)?;
     let mut second = begin(fixture.crontab("b", &TAKE_OVER, WORK))?;
@@ -103,8 +120,8 @@ async fn a_machine_that_resumes_after_a_takeover_kills_its_command() -> Result<(
 
 #[tokio::test]
 async fn with_take_over_a_command_starts_again_after_an_outage() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
-    let proxy = Proxy::start(fixture.etcd.client_address(0).parse()?)?;
+    let fixture = OnceFixture::on(Lock::Etcd).await?;
+    let proxy = Proxy::start(fixture.store.etcd()?.client_address(0).parse()?)?;
     let script = "echo $BELLWETHER_START $(cat) >>$BOOK; [ $BELLWETHER_START = 2 ] || sleep 600";
     let mut line = once_at("a", &format!("http://{}", proxy.address()), &TAKE_OVER);
     fs::write(fixture.path("input"), "all of it")?;
@@ -123,8 +140,8 @@ async fn with_take_over_a_command_starts_again_after_an_outage() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn without_an_answer_of_the_store_cron_gets_the_reason() -> Result<()> {
+#[test]
+fn without_an_answer_of_the_store_cron_gets_the_reason() -> Result<()> {
     let nobody = format!("http://{}", free_loopback_address()?);
     let mut line = once_at("a", &nobody, &["nightly", "--every", "24h", "--wait", "1s"]);
     line.args(["--", "true"]);
@@ -134,11 +151,11 @@ async fn without_an_answer_of_the_store_cron_gets_the_reason() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn a_job_can_be_forgotten() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+#[test]
+fn a_job_can_be_forgotten() -> Result<()> {
+    let fixture = OnceFixture::new()?;
     let line = || fixture.crontab("a", &DAILY, "echo ran >>$BOOK");
-    let forget = || finish(once_at("a", &fixture.etcd.endpoints()[0], &["nightly", "--forget"]));
+    let forget = || finish(fixture.once("a", &["nightly", "--forget"]));
     finish(line())?;
     finish(line())?;
     ensure!(fixture.book().len() == 1);

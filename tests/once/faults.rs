@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use support::amount::{self, number};
 use support::etcd::{EtcdCluster, EtcdServer};
+use support::sidecar::Lock;
 use support::{Moment, Random, figure};
 
 use crate::fixture::{CHECK_INTERVAL, OnceFixture};
@@ -100,7 +101,7 @@ async fn scheduled_time(
     loop {
         let lasts = Moment::now().since(begun);
         if let Some(outage) = &mut outage {
-            outage.go_on(lasts, &mut fixture.etcd)?;
+            outage.go_on(lasts, fixture.store.etcd_mut()?)?;
         }
         let mut all_ended = outage.as_ref().is_none_or(|outage| outage.phase == OutagePhase::Over);
         for group in groups.iter_mut() {
@@ -133,7 +134,7 @@ async fn whatever_breaks_no_run_is_doubled_and_few_are_lost() -> Result<()> {
     let count = if amount::soak_round()?.is_some() { SOAK_GROUPS } else { GROUPS };
     figure("seed", seed);
     let mut random = Random::seeded(seed);
-    let mut fixture = OnceFixture::new().await?;
+    let mut fixture = OnceFixture::on(Lock::Etcd).await?;
     let group = |number: usize| {
         let rules = JobSettings {
             every: EVERY,
@@ -165,7 +166,7 @@ async fn whatever_breaks_no_run_is_doubled_and_few_are_lost() -> Result<()> {
 #[cfg(feature = "sabotage")]
 #[tokio::test]
 async fn control_without_the_wait_two_commands_run_at_once() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+    let fixture = OnceFixture::on(Lock::Etcd).await?;
     let rules = JobSettings { every: EVERY, take_over: true, by_sidecar: true, sabotage: Some("no-run-wait") };
     let mut group = JobGroup::new(&fixture, "control", rules)?;
     group.begin_with(Duration::from_secs(5), Vec::new());

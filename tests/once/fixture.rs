@@ -1,4 +1,4 @@
-//! An etcd, sidecars, and machines that run `bellwether once`.
+//! A store, sidecars, and machines that run `bellwether once`.
 
 use std::fs;
 use std::path::PathBuf;
@@ -6,9 +6,10 @@ use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use support::etcd::{EtcdOptions, EtcdServer};
+use support::etcd::EtcdOptions;
 use support::process::Process;
-use support::{Sidecar, SidecarOptions, wait_for};
+use support::sidecar::{Lock, LockStore};
+use support::{Sidecar, wait_for};
 use tempfile::TempDir;
 
 pub const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
@@ -27,13 +28,17 @@ pub const IDS: [&str; 3] = [
 ];
 
 pub struct OnceFixture {
-    pub etcd: EtcdServer,
+    pub store: LockStore,
     folder: TempDir,
 }
 
 impl OnceFixture {
-    pub async fn new() -> Result<Self> {
-        Ok(Self { etcd: EtcdServer::start_with(EtcdOptions::fast()).await?, folder: TempDir::new()? })
+    pub fn new() -> Result<Self> {
+        Ok(Self { store: LockStore::file()?, folder: TempDir::new()? })
+    }
+
+    pub async fn on(lock: Lock) -> Result<Self> {
+        Ok(Self { store: LockStore::start(lock, EtcdOptions::fast()).await?, folder: TempDir::new()? })
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -42,15 +47,20 @@ impl OnceFixture {
 
     /// A sidecar that leads or stands by.
     pub fn sidecar(&self, name: &str, more: &[&str]) -> Result<Sidecar> {
-        let sidecar = Sidecar::start(&SidecarOptions::new(BINARY, name, &self.etcd.endpoints()).with(more))?;
+        let sidecar = Sidecar::start(&self.store.sidecar(BINARY, name).with(more))?;
         sidecar.wait_for(WAIT_TIMEOUT, |_, body| body["state"] != "starting")?;
         Ok(sidecar)
+    }
+
+    /// `bellwether once JOB …` on a machine that sends its requests directly to the store.
+    pub fn once(&self, machine: &str, arguments: &[&str]) -> Command {
+        once(&[arguments, &["--election", "test", "--identity", machine], &self.store.arguments()].concat())
     }
 
     /// `bellwether once` on a machine. Its command is a shell with this script, which finds the path of the book in
     /// `$BOOK`.
     pub fn crontab(&self, machine: &str, arguments: &[&str], script: &str) -> Command {
-        let mut command = once_at(machine, &self.etcd.endpoints()[0], arguments);
+        let mut command = self.once(machine, arguments);
         command.args(["--", "/bin/sh", "-c", script]).env("BOOK", self.path("book"));
         command
     }

@@ -118,7 +118,8 @@ impl JobGroup {
         let folder = fixture.path(election);
         fs::create_dir(&folder)?;
         let machine = |number: usize| {
-            let (name, proxy) = (format!("machine-{number}"), Proxy::start(fixture.etcd.client_address(0).parse()?)?);
+            let (name, proxy) =
+                (format!("machine-{number}"), Proxy::start(fixture.store.etcd()?.client_address(0).parse()?)?);
             let mut options = SidecarOptions::new(BINARY, &name, &[format!("http://{}", proxy.address())]);
             election.clone_into(&mut options.election);
             if let Some(protection) = rules.sabotage {

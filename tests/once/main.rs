@@ -1,5 +1,5 @@
-//! Scheduled jobs: first the rules without IO, then `bellwether once` and `POST /once` with real sidecars and a real
-//! etcd.
+//! Scheduled jobs: first the rules without IO, then `bellwether once` and `POST /once` with real sidecars. The
+//! store is a file, or a real server where a test needs it.
 
 mod commands;
 mod crontabs;

@@ -5,9 +5,10 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use jiff::{SignedDuration, Timestamp};
 use nix::sys::signal::Signal;
+use support::sidecar::Lock;
 use support::wait_for;
 
-use crate::fixture::{BINARY, OnceFixture, TTL, WAIT_TIMEOUT, begin, expect, finish, once, once_at};
+use crate::fixture::{BINARY, OnceFixture, TTL, WAIT_TIMEOUT, begin, expect, finish, once};
 
 /// A start of a daily job that was last due this many hours ago. Fewer hours make a later scheduled time.
 fn due(fixture: &OnceFixture, hours: i64) -> impl Fn(&str, &[&str], &str) -> Command {
@@ -22,13 +23,13 @@ fn due(fixture: &OnceFixture, hours: i64) -> impl Fn(&str, &[&str], &str) -> Com
 
 fn status(fixture: &OnceFixture) -> Result<String> {
     let mut command = Command::new(BINARY);
-    command.args(["status", "--election", "test", "--etcd-endpoints", &fixture.etcd.endpoints()[0]]);
+    command.args(["status", "--election", "test"]).args(fixture.store.arguments());
     Ok(finish(command)?.1)
 }
 
-#[tokio::test]
-async fn a_failed_run_is_reported_once_and_can_be_repeated() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+#[test]
+fn a_failed_run_is_reported_once_and_can_be_repeated() -> Result<()> {
+    let fixture = OnceFixture::new()?;
     let (night, next) = (due(&fixture, 13), due(&fixture, 1));
     let work = "echo $BELLWETHER_SLOT >>$BOOK";
     expect(night("a", &[], &format!("{work}; exit 7")), 7, "")?;
@@ -42,18 +43,19 @@ async fn a_failed_run_is_reported_once_and_can_be_repeated() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn max_run_ends_a_command_and_the_next_run_reports_it() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+#[test]
+fn max_run_ends_a_command_and_the_next_run_reports_it() -> Result<()> {
+    let fixture = OnceFixture::new()?;
     expect(due(&fixture, 2)("a", &["--max-run", "200ms"], "sleep 600"), 124, "has reached --max-run 200ms")?;
     expect(due(&fixture, 1)("b", &[], "echo ran >>$BOOK"), 75, "failed with exit code 124")?;
     ensure!(fixture.book() == ["ran"]);
     Ok(())
 }
 
+/// Without a sidecar, `bellwether status` reads only etcd.
 #[tokio::test]
 async fn a_run_that_hangs_and_then_dies_is_reported_each_time_once() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+    let fixture = OnceFixture::on(Lock::Etcd).await?;
     let (night, next) = (due(&fixture, 2), due(&fixture, 1));
     let mut first = begin(night("a", &["--lease-ttl", TTL], "echo begun >>$BOOK; sleep 600"))?;
     fixture.wait_for_lines(1)?;
@@ -67,11 +69,11 @@ async fn a_run_that_hangs_and_then_dies_is_reported_each_time_once() -> Result<(
     expect(night("c", &["--again"], "false"), 75, "use bellwether once --forget first")
 }
 
-#[tokio::test]
-async fn another_program_under_the_same_name_gets_a_warning() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+#[test]
+fn another_program_under_the_same_name_gets_a_warning() -> Result<()> {
+    let fixture = OnceFixture::new()?;
     let line = |command: &[&str]| {
-        let mut line = once_at("a", &fixture.etcd.endpoints()[0], &["cleanup", "--every", "24h"]);
+        let mut line = fixture.once("a", &["cleanup", "--every", "24h"]);
         line.arg("--").args(command);
         line
     };

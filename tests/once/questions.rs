@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use support::process::Process;
+use support::sidecar::Lock;
 use support::{Direction, Flow, Proxy, Sidecar, SidecarOptions, wait_for};
 
 use crate::fixture::{BINARY, IDS, OnceFixture, WAIT_TIMEOUT};
@@ -16,9 +17,9 @@ fn ask(sidecar: &Sidecar, target: &str) -> Result<(u16, Value)> {
     Ok((answer.status, answer.json()))
 }
 
-#[tokio::test]
-async fn one_replica_gets_the_run_and_its_end_is_reported_to_all() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+#[test]
+fn one_replica_gets_the_run_and_its_end_is_reported_to_all() -> Result<()> {
+    let fixture = OnceFixture::new()?;
     let (one, other) = (fixture.sidecar("web-0", &[])?, fixture.sidecar("web-1", &[])?);
     let run = IDS[0];
     ensure!(ask(&one, &format!("/once/report?every=1h&run={run}"))?.0 == 200);
@@ -47,9 +48,9 @@ async fn one_replica_gets_the_run_and_its_end_is_reported_to_all() -> Result<()>
     Ok(())
 }
 
-#[tokio::test]
-async fn a_request_with_a_schedule_gets_its_time_one_report_and_a_second_run() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+#[test]
+fn a_request_with_a_schedule_gets_its_time_one_report_and_a_second_run() -> Result<()> {
+    let fixture = OnceFixture::new()?;
     let (one, other) = (fixture.sidecar("web-0", &[])?, fixture.sidecar("web-1", &[])?);
     let friday = "/once/report?schedule=0+2+*+*+mon-fri&timezone=Europe/Berlin&slot=2025-07-04T14:30:00Z";
     let [first, second, third] = IDS.map(|id| format!("{friday}&run={id}"));
@@ -67,9 +68,9 @@ async fn a_request_with_a_schedule_gets_its_time_one_report_and_a_second_run() -
     Ok(())
 }
 
-#[tokio::test]
-async fn an_invalid_request_is_refused_with_an_example() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+#[test]
+fn an_invalid_request_is_refused_with_an_example() -> Result<()> {
+    let fixture = OnceFixture::new()?;
     let sidecar = fixture.sidecar("web-0", &[])?;
     let run = IDS[0];
     for (target, word) in [
@@ -97,14 +98,14 @@ async fn an_invalid_request_is_refused_with_an_example() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn a_replica_that_must_not_lead_starts_no_run() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+#[test]
+fn a_replica_that_must_not_lead_starts_no_run() -> Result<()> {
+    let fixture = OnceFixture::new()?;
     let target = format!("/once/nightly?every=24h&run={}", IDS[0]);
     let observer = fixture.sidecar("observer", &["--never-lead"])?;
     ensure!(ask(&observer, &target)?.0 == 403);
     // Nothing listens on this port, so the application has not been healthy yet.
-    let options = SidecarOptions::new(BINARY, "sick", &fixture.etcd.endpoints());
+    let options = fixture.store.sidecar(BINARY, "sick");
     let sick = Sidecar::start(&options.with(&["--app-health", "http://127.0.0.1:1/healthz"]))?;
     sick.wait_for(WAIT_TIMEOUT, |_, _| {
         sick.status().is_ok_and(|status| status["not_leading_reason"] == "app_starting")
@@ -119,8 +120,8 @@ async fn a_replica_that_must_not_lead_starts_no_run() -> Result<()> {
 
 #[tokio::test]
 async fn during_an_outage_nobody_starts_and_the_same_id_gets_the_run_afterwards() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
-    let proxy = Proxy::start(fixture.etcd.client_address(0).parse()?)?;
+    let fixture = OnceFixture::on(Lock::Etcd).await?;
+    let proxy = Proxy::start(fixture.store.etcd()?.client_address(0).parse()?)?;
     let endpoint = format!("http://{}", proxy.address());
     let options = SidecarOptions::new(BINARY, "web-0", &[endpoint]);
     let sidecar = Sidecar::start(&options)?;
@@ -144,9 +145,9 @@ fn curl_line(address: &str, id: &str) -> Result<String> {
     Ok(line.replace("localhost:4040", address).replace("$(uuidgen)", id))
 }
 
-#[tokio::test]
-async fn curl_repeats_a_request_after_a_lost_answer_and_gets_the_same_yes() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+#[test]
+fn curl_repeats_a_request_after_a_lost_answer_and_gets_the_same_yes() -> Result<()> {
+    let fixture = OnceFixture::new()?;
     let (sidecar, other) = (fixture.sidecar("web-0", &[])?, fixture.sidecar("web-1", &[])?);
     let proxy = Proxy::start(sidecar.http())?;
     proxy.set(Direction::ToClient, Flow::Silent);

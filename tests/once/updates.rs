@@ -7,19 +7,26 @@ use axum::extract::Query;
 use axum::http::StatusCode;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
+use support::sidecar::Lock;
 use support::wait_for;
 
 use crate::fixture::{IDS, OnceFixture, WAIT_TIMEOUT, begin, expect, once};
 
 #[tokio::test]
 async fn a_late_start_is_told_who_had_the_run_in_an_old_record() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+    let fixture = OnceFixture::on(Lock::Etcd).await?;
     let at = Timestamp::now() - SignedDuration::from_hours(5);
     let record = json!({
         "version": 1, "run": IDS[0], "by": "old", "every_ms": 43_200_000, "slot": at, "taken_at": at, "starts": 1,
         "state": "ended", "exit_code": 0, "ended_at": at, "last_success": at,
     });
-    fixture.etcd.client(0).await?.put("/bellwether/default/test/once/nightly", record.to_string(), None).await?;
+    fixture
+        .store
+        .etcd()?
+        .client(0)
+        .await?
+        .put("/bellwether/default/test/once/nightly", record.to_string(), None)
+        .await?;
     let schedule = at.strftime("%M %H * * *").to_string();
     let line = |more: &[&str]| fixture.crontab("a", &[&["nightly"], more].concat(), "false");
     expect(line(&["--schedule", &schedule, "--timezone", "UTC"]), 0, "was not started: old took this run at")?;
@@ -58,9 +65,9 @@ async fn an_old_sidecar_gets_the_parameters_that_it_knows() -> Result<()> {
     .await?
 }
 
-#[tokio::test]
-async fn a_command_outlives_a_sidecar_that_comes_back_under_another_identity() -> Result<()> {
-    let fixture = OnceFixture::new().await?;
+#[test]
+fn a_command_outlives_a_sidecar_that_comes_back_under_another_identity() -> Result<()> {
+    let fixture = OnceFixture::new()?;
     let socket = format!("unix:{}", fixture.path("api").display());
     let first = fixture.sidecar("web-0", &["--http", &socket])?;
     let mut line = once(&["nightly", "--every", "24h", "--lease-ttl", "3s", "--api", &socket, "--", "/bin/sh", "-c"]);

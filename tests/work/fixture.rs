@@ -1,4 +1,4 @@
-//! One election with its etcd, its sidecars, and the file (book) to which their commands write.
+//! One election with its store, its sidecars, and the file (book) to which their commands write.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,8 +8,9 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use support::etcd::{EtcdOptions, EtcdServer};
+use support::etcd::EtcdOptions;
 use support::process::{children_of, stat_of};
+use support::sidecar::{Lock, LockStore};
 use support::{Moment, Sidecar, SidecarOptions};
 pub use support::{figure, wait_until};
 use tempfile::TempDir;
@@ -57,13 +58,17 @@ pub fn wait_for<T>(what: &str, mut look: impl FnMut() -> Result<Option<T>>) -> R
 
 /// One election.
 pub struct WorkFixture {
-    pub etcd: EtcdServer,
+    pub store: LockStore,
     folder: TempDir,
 }
 
 impl WorkFixture {
-    pub async fn new() -> Result<Self> {
-        Ok(Self { etcd: EtcdServer::start_with(EtcdOptions::fast()).await?, folder: TempDir::new()? })
+    pub fn new() -> Result<Self> {
+        Ok(Self { store: LockStore::file()?, folder: TempDir::new()? })
+    }
+
+    pub async fn on_etcd() -> Result<Self> {
+        Ok(Self { store: LockStore::start(Lock::Etcd, EtcdOptions::fast()).await?, folder: TempDir::new()? })
     }
 
     /// A file of this fixture.
@@ -82,9 +87,7 @@ impl WorkFixture {
     }
 
     fn timed(&self, timings: &[&str], identity: &str, command: &[&str]) -> SidecarOptions {
-        SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), identity, &self.etcd.endpoints())
-            .with(timings)
-            .executing(command)
+        self.store.sidecar(env!("CARGO_BIN_EXE_bellwether"), identity).with(timings).executing(command)
     }
 
     /// A sidecar whose command is a witness.

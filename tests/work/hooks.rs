@@ -18,7 +18,7 @@ fn noted_words(fixture: &WorkFixture) -> Vec<String> {
 
 #[tokio::test]
 async fn on_lead_the_command_on_stand_down_and_the_release_never_overlap() -> Result<()> {
-    let fixture = WorkFixture::new().await?;
+    let fixture = WorkFixture::on_etcd().await?;
     let command = format!(
         "trap '{}; exit' TERM; echo begin command >> {order}; while :; do sleep 0.01; done",
         format_args!("sleep 0.2; echo end command >> {}", fixture.path("order").display()),
@@ -32,18 +32,18 @@ async fn on_lead_the_command_on_stand_down_and_the_release_never_overlap() -> Re
     wait_for("the on-stand-down hook starts", || {
         Ok(noted_words(&fixture).contains(&"begin on-stand-down".to_owned()).then_some(()))
     })?;
-    ensure!(fixture.etcd.get(LOCK_KEY).await?.is_some(), "the lock is held as long as a hook runs");
+    ensure!(fixture.store.etcd()?.get(LOCK_KEY).await?.is_some(), "the lock is held as long as a hook runs");
     ensure!(one.wait_exit(WAIT_TIMEOUT)?.code() == Some(0), "{}", one.log_tail());
-    ensure!(fixture.etcd.get(LOCK_KEY).await?.is_none());
+    ensure!(fixture.store.etcd()?.get(LOCK_KEY).await?.is_none());
     let expected =
         ["begin on-lead", "end on-lead", "begin command", "end command", "begin on-stand-down", "end on-stand-down"];
     ensure!(noted_words(&fixture) == expected, "{:?}", fixture.lines("order"));
     Ok(())
 }
 
-#[tokio::test]
-async fn after_an_on_lead_that_hangs_the_lock_is_released_and_the_command_never_runs() -> Result<()> {
-    let fixture = WorkFixture::new().await?;
+#[test]
+fn after_an_on_lead_that_hangs_the_lock_is_released_and_the_command_never_runs() -> Result<()> {
+    let fixture = WorkFixture::new()?;
     let ran = fixture.path("ran").display().to_string();
     let options = fixture.options("bad", &["touch", &ran]).with(&["--on-lead", "sleep 600", "--hook-timeout", "1s"]);
     let bad = Sidecar::start(&options.with(&["--on-stand-down", &noting_command(&fixture, "undo", "0")]))?;
@@ -57,11 +57,11 @@ async fn after_an_on_lead_that_hangs_the_lock_is_released_and_the_command_never_
     Ok(())
 }
 
-#[tokio::test]
-async fn an_on_stand_down_that_fails_or_hangs_is_logged_and_does_not_block_the_release() -> Result<()> {
+#[test]
+fn an_on_stand_down_that_fails_or_hangs_is_logged_and_does_not_block_the_release() -> Result<()> {
     for (on_stand_down, told) in [("exit 5", "exit code 5"), ("trap '' TERM; sleep 600", "its time limit was reached")]
     {
-        let fixture = WorkFixture::new().await?;
+        let fixture = WorkFixture::new()?;
         let hooks = ["--on-lead", "true", "--on-stand-down", on_stand_down, "--hook-timeout", "300ms"];
         let mut one = Sidecar::start(&fixture.options("one", &[]).with(&hooks))?;
         one.wait_for_log("the on-lead hook has ended", WAIT_TIMEOUT)?;
@@ -70,7 +70,7 @@ async fn an_on_stand_down_that_fails_or_hangs_is_logged_and_does_not_block_the_r
         ensure!(one.wait_exit(WAIT_TIMEOUT)?.code() == Some(0), "{}", one.log_tail());
         ensure!(one.log_tail().contains(told), "{}", one.log_tail());
         ensure!(one.stdout().contains(&"one is the leader".into()), "without a command, bellwether writes to stdout");
-        ensure!(fixture.etcd.get(LOCK_KEY).await?.is_none());
+        ensure!(!fixture.store.is_held()?);
     }
     Ok(())
 }

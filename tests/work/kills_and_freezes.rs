@@ -17,8 +17,11 @@ use crate::witness::{SigtermBehaviour, WitnessLife, lives, overlaps};
 const SOME_LINES: Duration = Duration::from_millis(200);
 
 /// A leader whose command runs with all its descendants, and a standby. The processes ignore SIGTERM.
-async fn leader_and_standby(timings: &[&str], sabotage: Option<&str>) -> Result<(WorkFixture, Sidecar, Sidecar, u64)> {
-    let fixture = WorkFixture::new().await?;
+fn leader_and_standby(
+    fixture: &WorkFixture,
+    timings: &[&str],
+    sabotage: Option<&str>,
+) -> Result<(Sidecar, Sidecar, u64)> {
     let join = |name: &str| {
         let mut options = fixture.with_timed_witness(timings, name, SigtermBehaviour::Ignores)?;
         if let Some(protection) = sabotage {
@@ -30,7 +33,7 @@ async fn leader_and_standby(timings: &[&str], sabotage: Option<&str>) -> Result<
     let term = fixture.wait_for_witnesses("one", 0)?;
     let two = join("two")?;
     two.wait_for(WAIT_TIMEOUT, |_, body| body["state"] == "standby")?;
-    Ok((fixture, one, two, term))
+    Ok((one, two, term))
 }
 
 /// Waits until the command of this term is dead. With [`TIMINGS`], the end of the lease is minutes away: so the command
@@ -41,10 +44,10 @@ fn wait_until_dead(fixture: &WorkFixture, term: u64, struck: Moment, how: &str) 
     Ok(())
 }
 
-#[tokio::test]
-async fn when_bellwether_is_killed_its_command_with_all_descendants_is_killed_long_before_the_lease_ends() -> Result<()>
-{
-    let (fixture, mut one, _two, term) = leader_and_standby(&TIMINGS, None).await?;
+#[test]
+fn when_bellwether_is_killed_its_command_with_all_descendants_is_killed_long_before_the_lease_ends() -> Result<()> {
+    let fixture = WorkFixture::new()?;
+    let (mut one, _two, term) = leader_and_standby(&fixture, &TIMINGS, None)?;
     let struck = Moment::now();
     one.kill9()?;
     wait_until_dead(&fixture, term, struck, "bellwether killed")
@@ -52,7 +55,7 @@ async fn when_bellwether_is_killed_its_command_with_all_descendants_is_killed_lo
 
 #[tokio::test]
 async fn after_an_immediate_restart_bellwether_waits_for_the_previous_processes() -> Result<()> {
-    let fixture = WorkFixture::new().await?;
+    let fixture = WorkFixture::on_etcd().await?;
     let state = fixture.path("state").display().to_string();
     let timings = ["--lease-ttl", "60s", "--keepalive-interval", "500ms", "--stop-timeout", "900ms"];
     let options = fixture.with_timed_witness(&timings, "one", SigtermBehaviour::Ignores)?;
@@ -84,9 +87,10 @@ async fn after_an_immediate_restart_bellwether_waits_for_the_previous_processes(
     Ok(())
 }
 
-#[tokio::test]
-async fn when_the_guardian_is_killed_bellwether_kills_the_command_and_ends_with_the_reason() -> Result<()> {
-    let (fixture, mut one, _two, term) = leader_and_standby(&TIMINGS, None).await?;
+#[test]
+fn when_the_guardian_is_killed_bellwether_kills_the_command_and_ends_with_the_reason() -> Result<()> {
+    let fixture = WorkFixture::new()?;
+    let (mut one, _two, term) = leader_and_standby(&fixture, &TIMINGS, None)?;
     let guardian = guardian_of(&one).context("there is no guardian")?;
     let name = std::fs::read_to_string(format!("/proc/{guardian}/comm"))?;
     ensure!(name == "bw-guardian\n", "{name}: a kill by name must not end both bellwether and its guardian");
@@ -99,9 +103,10 @@ async fn when_the_guardian_is_killed_bellwether_kills_the_command_and_ends_with_
     fixture.check_no_overlaps()
 }
 
-#[tokio::test]
-async fn when_the_guardian_is_frozen_bellwether_still_kills() -> Result<()> {
-    let (fixture, mut one, _two, term) = leader_and_standby(&TIMINGS, None).await?;
+#[test]
+fn when_the_guardian_is_frozen_bellwether_still_kills() -> Result<()> {
+    let fixture = WorkFixture::new()?;
+    let (mut one, _two, term) = leader_and_standby(&fixture, &TIMINGS, None)?;
     let guardian = guardian_of(&one).context("there is no guardian")?;
     send(guardian, Signal::SIGSTOP)?;
     let struck = Moment::now();
@@ -115,7 +120,8 @@ async fn when_the_guardian_is_frozen_bellwether_still_kills() -> Result<()> {
 
 /// Freezes the leader until another leads.
 async fn freeze_leader(sabotage: Option<&str>) -> Result<(WorkFixture, u64, Moment)> {
-    let (fixture, mut one, _two, term) = leader_and_standby(&EXPIRING, sabotage).await?;
+    let fixture = WorkFixture::on_etcd().await?;
+    let (mut one, _two, term) = leader_and_standby(&fixture, &EXPIRING, sabotage)?;
     let struck = Moment::now();
     one.freeze()?;
     fixture.wait_for_witnesses("two", term)?;

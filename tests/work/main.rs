@@ -1,4 +1,5 @@
-//! What runs only while a candidate leads: `bellwether exec` and the hooks, with the real binary against a real etcd.
+//! What runs only while a candidate leads: `bellwether exec` and the hooks, with the real binary. The lock is a file,
+//! or a real etcd where a test needs it.
 //!
 //! The command is a witness: this test program itself, which writes every few milliseconds that it is alive, and in
 //! which term. Whatever happens to bellwether or to its guardian, no witness may be alive outside

@@ -3,15 +3,14 @@
 use anyhow::{Result, ensure};
 use nix::libc::SIGRTMIN;
 use nix::sys::signal::Signal;
-use support::etcd::KeyTimeline;
 use support::{Moment, Sidecar};
 
-use crate::fixture::{LOCK_KEY, STOP_TIME, WAIT_TIMEOUT, WorkFixture, figure, is_there, wait_for};
+use crate::fixture::{STOP_TIME, WAIT_TIMEOUT, WorkFixture, figure, is_there, wait_for};
 use crate::witness::SigtermBehaviour;
 
 #[tokio::test]
 async fn a_command_runs_only_while_its_candidate_leads_and_moves_with_the_lock() -> Result<()> {
-    let fixture = WorkFixture::new().await?;
+    let fixture = WorkFixture::on_etcd().await?;
     let mut one = Sidecar::start(&fixture.with_witness("one", SigtermBehaviour::Ends)?)?;
     let first = fixture.wait_for_witnesses("one", 0)?;
     let two = Sidecar::start(&fixture.with_witness("two", SigtermBehaviour::Ends)?)?;
@@ -30,9 +29,8 @@ async fn a_command_runs_only_while_its_candidate_leads_and_moves_with_the_lock()
 
 /// Stops a leader whose command ignores SIGTERM. Returns when the lock was seen free, and the command's last sign of
 /// life.
-async fn stop_slow_command(sabotage: Option<&str>) -> Result<(Moment, Moment)> {
-    let fixture = WorkFixture::new().await?;
-    let timeline = KeyTimeline::start(fixture.etcd.endpoint(), LOCK_KEY.to_owned())?;
+fn stop_slow_command(sabotage: Option<&str>) -> Result<(Moment, Moment)> {
+    let fixture = WorkFixture::new()?;
     let mut options = fixture.with_witness("one", SigtermBehaviour::Ignores)?;
     if let Some(protection) = sabotage {
         options = options.with_env("BELLWETHER_SABOTAGE", protection);
@@ -41,7 +39,7 @@ async fn stop_slow_command(sabotage: Option<&str>) -> Result<(Moment, Moment)> {
     let term = fixture.wait_for_witnesses("one", 0)?;
     let begin = Moment::now();
     one.signal(Signal::SIGTERM)?;
-    let released = timeline.wait_for(WAIT_TIMEOUT, |change| change.value.is_none())?.seen;
+    let released = wait_for("the release", || Ok((!fixture.store.is_held()?).then(Moment::now)))?;
     let last = fixture.wait_for_the_end_of(term)?;
     figure("SIGTERM to a command that ignores it: last sign of life", format_args!("{:?}", last.since(begin)));
     figure("SIGTERM to a command that ignores it: lock released", format_args!("{:?}", released.since(begin)));
@@ -52,24 +50,24 @@ async fn stop_slow_command(sabotage: Option<&str>) -> Result<(Moment, Moment)> {
     Ok((released, last))
 }
 
-#[tokio::test]
-async fn the_lock_is_released_only_after_all_processes_of_a_slow_command_have_ended() -> Result<()> {
-    let (released, last) = stop_slow_command(None).await?;
+#[test]
+fn the_lock_is_released_only_after_all_processes_of_a_slow_command_have_ended() -> Result<()> {
+    let (released, last) = stop_slow_command(None)?;
     ensure!(released > last, "released {:?} before the last sign of life", last.since(released));
     Ok(())
 }
 
 #[cfg(feature = "sabotage")]
-#[tokio::test]
-async fn control_without_waiting_for_the_work_the_lock_is_released_while_the_command_runs() -> Result<()> {
-    let (released, last) = stop_slow_command(Some("no-work-wait")).await?;
+#[test]
+fn control_without_waiting_for_the_work_the_lock_is_released_while_the_command_runs() -> Result<()> {
+    let (released, last) = stop_slow_command(Some("no-work-wait"))?;
     ensure!(released < last, "released {:?} after the last sign of life", released.since(last));
     Ok(())
 }
 
-#[tokio::test]
-async fn a_second_sigterm_ends_bellwether_at_once_and_the_guardian_ends_the_command() -> Result<()> {
-    let fixture = WorkFixture::new().await?;
+#[test]
+fn a_second_sigterm_ends_bellwether_at_once_and_the_guardian_ends_the_command() -> Result<()> {
+    let fixture = WorkFixture::new()?;
     let mut one = Sidecar::start(&fixture.with_witness("one", SigtermBehaviour::Ignores)?)?;
     let term = fixture.wait_for_witnesses("one", 0)?;
     one.signal(Signal::SIGTERM)?;
@@ -90,9 +88,9 @@ fn listener(fixture: &WorkFixture) -> String {
     format!("{traps} echo ready >> {heard}; while :; do sleep 0.02; done")
 }
 
-#[tokio::test]
-async fn every_signal_that_can_be_caught_reaches_the_command() -> Result<()> {
-    let fixture = WorkFixture::new().await?;
+#[test]
+fn every_signal_that_can_be_caught_reaches_the_command() -> Result<()> {
+    let fixture = WorkFixture::new()?;
     let one = Sidecar::start(&fixture.options("one", &["bash", "-c", &listener(&fixture)]))?;
     let heard = |what: &str| wait_for(what, || Ok(fixture.lines("heard").contains(&what.to_owned()).then_some(())));
     heard("ready")?;
@@ -107,10 +105,10 @@ async fn every_signal_that_can_be_caught_reaches_the_command() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn the_command_is_stopped_with_the_signal_that_bellwether_got_and_then_with_sigterm() -> Result<()> {
+#[test]
+fn the_command_is_stopped_with_the_signal_that_bellwether_got_and_then_with_sigterm() -> Result<()> {
     for (signal, name) in [(Signal::SIGINT, "INT"), (Signal::SIGQUIT, "QUIT"), (Signal::SIGTERM, "TERM")] {
-        let fixture = WorkFixture::new().await?;
+        let fixture = WorkFixture::new()?;
         let mut one = Sidecar::start(&fixture.options("one", &["bash", "-c", &listener(&fixture)]))?;
         wait_for("the command is ready", || Ok((!fixture.lines("heard").is_empty()).then_some(())))?;
         one.signal(signal)?;
@@ -122,21 +120,21 @@ async fn the_command_is_stopped_with_the_signal_that_bellwether_got_and_then_wit
     Ok(())
 }
 
-#[tokio::test]
-async fn when_a_command_ends_bellwether_releases_the_lock_and_exits_with_its_code() -> Result<()> {
-    let fixture = WorkFixture::new().await?;
+#[test]
+fn when_a_command_ends_bellwether_releases_the_lock_and_exits_with_its_code() -> Result<()> {
+    let fixture = WorkFixture::new()?;
     for (script, code) in [("exit 0", 0), ("exit 7", 7), ("kill -KILL $$", 137), ("kill -34 $$", 162)] {
         let mut one = Sidecar::start(&fixture.options("one", &["sh", "-c", &format!("sleep 0.5; {script}")]))?;
         let exit = one.wait_exit(WAIT_TIMEOUT)?.code();
         ensure!(exit == Some(code), "{script}: {exit:?} {}", one.log_tail());
-        ensure!(fixture.etcd.get(LOCK_KEY).await?.is_none(), "{script}");
+        ensure!(!fixture.store.is_held()?, "{script}");
     }
     Ok(())
 }
 
-#[tokio::test]
-async fn processes_that_a_command_leaves_behind_are_killed_before_the_release() -> Result<()> {
-    let fixture = WorkFixture::new().await?;
+#[test]
+fn processes_that_a_command_leaves_behind_are_killed_before_the_release() -> Result<()> {
+    let fixture = WorkFixture::new()?;
     let pids = fixture.path("pids").display().to_string();
     let daemon = format!("(trap '' TERM; echo $BASHPID >> {pids}; exec sleep 300)");
     let script = format!("sleep 0.5; {daemon} & setsid bash -c \"{}\" & sleep 0.5; exit 3", daemon.replace('$', "\\$"));
@@ -148,9 +146,9 @@ async fn processes_that_a_command_leaves_behind_are_killed_before_the_release() 
     Ok(())
 }
 
-#[tokio::test]
-async fn a_failing_command_runs_again_in_the_same_term_as_the_policy_says() -> Result<()> {
-    let fixture = WorkFixture::new().await?;
+#[test]
+fn a_failing_command_runs_again_in_the_same_term_as_the_policy_says() -> Result<()> {
+    let fixture = WorkFixture::new()?;
     let runs = fixture.path("runs").display().to_string();
     let fails_thrice =
         format!("sleep 0.2; echo $BELLWETHER_TERM >> {runs}; [ $(wc -l < {runs}) -lt 4 ] && exit 9; exit 0");
@@ -164,7 +162,7 @@ async fn a_failing_command_runs_again_in_the_same_term_as_the_policy_says() -> R
 
 #[tokio::test]
 async fn the_command_has_the_lock_in_its_environment_and_no_secret_default_signals_and_no_stdin() -> Result<()> {
-    let fixture = WorkFixture::new().await?;
+    let fixture = WorkFixture::on_etcd().await?;
     let found = fixture.path("found").display().to_string();
     let looks = ["env", "cat", "grep '^Sig[BC]' /proc/self/status", "ps -o pgid= $$", "echo $$", "sleep 0.5"];
     let script = looks.map(|look| format!("{look} >> {found}")).join("; ");

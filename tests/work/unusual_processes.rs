@@ -7,18 +7,18 @@ use anyhow::{Context as _, Result, ensure};
 use nix::libc::{RLIMIT_NOFILE, prlimit, rlim_t, rlimit};
 use nix::unistd::Pid;
 use support::process::{stat_of, write_program};
-use support::{Moment, Sidecar, SidecarOptions};
+use support::{Moment, Sidecar};
 
 use crate::fixture::{TIMINGS, WAIT_TIMEOUT, WorkFixture, guardian_of, is_there, wait_for, wait_until};
 use crate::witness::SigtermBehaviour;
 
-#[tokio::test]
-async fn the_end_of_a_command_is_noticed_even_if_sigchld_was_ignored_at_the_start() -> Result<()> {
-    let fixture = WorkFixture::new().await?;
+#[test]
+fn the_end_of_a_command_is_noticed_even_if_sigchld_was_ignored_at_the_start() -> Result<()> {
+    let fixture = WorkFixture::new()?;
     let caller = fixture.path("caller");
     let bellwether = env!("CARGO_BIN_EXE_bellwether");
     write_program(&caller, &format!("#!/bin/sh\nexec env --ignore-signal=CHLD {bellwether} \"$@\"\n"))?;
-    let options = SidecarOptions::new(&caller, "one", &fixture.etcd.endpoints()).with(&TIMINGS);
+    let options = fixture.store.sidecar(&caller, "one").with(&TIMINGS);
     let pid = fixture.path("pid").display().to_string();
     let mut one = Sidecar::start(&options.executing(&["sh", "-c", &format!("echo $$ > {pid}; exit 7")]))?;
     let ended = one.wait_exit(WAIT_TIMEOUT)?;
@@ -38,9 +38,9 @@ fn limit_open_files(pid: Pid, most: rlim_t) -> Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn a_guardian_without_a_process_list_kills_the_group_first_and_the_others_later() -> Result<()> {
-    let fixture = WorkFixture::new().await?;
+#[test]
+fn a_guardian_without_a_process_list_kills_the_group_first_and_the_others_later() -> Result<()> {
+    let fixture = WorkFixture::new()?;
     let mut one = Sidecar::start(&fixture.with_witness("one", SigtermBehaviour::Ignores)?)?;
     let term = fixture.wait_for_witnesses("one", 0)?;
     let guardian = guardian_of(&one).context("there is no guardian")?;
@@ -64,9 +64,9 @@ fn zombie_of(parent: u32) -> Result<Option<Pid>> {
     Ok(pids.map(Pid::from_raw).find(|pid| stat_of(*pid) == Some(('Z', parent))))
 }
 
-#[tokio::test]
-async fn a_process_that_a_health_probe_leaves_in_another_session_is_reaped() -> Result<()> {
-    let fixture = WorkFixture::new().await?;
+#[test]
+fn a_process_that_a_health_probe_leaves_in_another_session_is_reaped() -> Result<()> {
+    let fixture = WorkFixture::new()?;
     let probe = "exec:setsid sleep 0.1 & sleep 0.05";
     let options =
         fixture.options("one", &["sleep", "600"]).with(&["--app-health", probe, "--app-health-interval", "1s"]);

@@ -20,8 +20,10 @@ use crate::process::Process;
 use crate::secrets;
 
 mod options;
+mod store;
 
 pub use options::SidecarOptions;
+pub use store::{Lock, LockStore};
 
 /// The product's default ports, for a sidecar that is alone on its host.
 const HOST_HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 4040);

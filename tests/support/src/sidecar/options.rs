@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use anyhow::Result;
 
 use crate::lab::Host;
+use crate::postgres::forget_pg_variables;
 
 /// How to start a sidecar. Everything else stays at its default.
 #[derive(Clone, Debug)]
@@ -82,6 +83,7 @@ impl SidecarOptions {
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("BELLWETHER_")) {
             command.env_remove(name);
         }
+        forget_pg_variables(&mut command);
         let endpoints = ["--etcd-endpoints".to_owned(), self.etcd_endpoints.join(",")];
         command
             .arg(if self.command.is_empty() { "run" } else { "exec" })

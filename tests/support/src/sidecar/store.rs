@@ -1,0 +1,203 @@
+//! The store of any kind of lock, and the flags with which Bellwether uses it.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, bail};
+use serde_json::Value;
+use strum::{Display, EnumString};
+use tempfile::TempDir;
+
+use super::SidecarOptions;
+use crate::etcd::{EtcdOptions, EtcdServer};
+#[cfg(feature = "kubernetes")]
+use crate::kubernetes::{ApiServer, PodSecurity};
+use crate::postgres::{self, Postgres};
+
+/// The record of the election `test` in the folder of a file lock.
+const RECORD: &str = "default.test.json";
+
+/// A value of `--lock`.
+#[derive(Clone, Copy, Debug, Display, EnumString, PartialEq, Eq)]
+#[strum(serialize_all = "lowercase")]
+pub enum Lock {
+    /// A file.
+    File,
+    /// A row in PostgreSQL.
+    Postgres,
+    /// A queue of keys in etcd.
+    Queue,
+    /// One key in etcd.
+    Etcd,
+    /// A Lease object.
+    Lease,
+}
+
+impl Lock {
+    /// All of them.
+    pub const ALL: [Self; 5] = [Self::File, Self::Postgres, Self::Queue, Self::Etcd, Self::Lease];
+
+    /// Its store, for a sentence.
+    #[must_use]
+    pub const fn store(self) -> &'static str {
+        match self {
+            Self::File => "a file",
+            Self::Postgres => "PostgreSQL",
+            Self::Queue | Self::Etcd => "etcd",
+            Self::Lease => "kube-apiserver",
+        }
+    }
+}
+
+enum Server {
+    None,
+    Postgres(Box<Postgres>),
+    Etcd(Box<EtcdServer>),
+    #[cfg(feature = "kubernetes")]
+    Kubernetes(Box<ApiServer>),
+}
+
+/// A new, empty store. Dropping it stops its server and removes its data.
+pub struct LockStore {
+    server: Server,
+    arguments: Vec<String>,
+    folder: TempDir,
+}
+
+impl LockStore {
+    /// A file lock, with a `--lock-dir` of its own.
+    ///
+    /// # Errors
+    /// When there is no temporary folder.
+    pub fn file() -> Result<Self> {
+        let store = Self::without_server(Lock::File)?;
+        let folder = store.lock_dir();
+        Ok(store.with("--lock-dir", folder.display()))
+    }
+
+    /// Starts the server that this lock needs. `etcd` is for the locks in etcd.
+    ///
+    /// # Errors
+    /// When the server does not come up, with the end of its log.
+    pub async fn start(lock: Lock, etcd: EtcdOptions) -> Result<Self> {
+        let store = Self::without_server(lock)?;
+        Ok(match lock {
+            Lock::File => Self::file()?,
+            Lock::Postgres => {
+                let (server, password) = (Postgres::start()?, store.folder.path().join("password"));
+                fs::write(&password, postgres::PASSWORD)?;
+                let store = store.with("--postgres-url", server.url());
+                let store = store.with("--postgres-password-file", password.display());
+                Self { server: Server::Postgres(server.into()), ..store }
+            }
+            Lock::Queue | Lock::Etcd => {
+                let server = EtcdServer::start_with(etcd).await?;
+                let store = store.with("--etcd-endpoints", server.endpoint());
+                Self { server: Server::Etcd(server.into()), ..store }
+            }
+            #[cfg(feature = "kubernetes")]
+            Lock::Lease => {
+                let server = ApiServer::start()?;
+                let store = store.with("--kubeconfig", server.admin_kubeconfig().display());
+                let store =
+                    store.with("--namespace", server.admin().create_namespace("lock", PodSecurity::Privileged)?);
+                Self { server: Server::Kubernetes(server.into()), ..store }
+            }
+            #[cfg(not(feature = "kubernetes"))]
+            Lock::Lease => bail!("this program was built without the feature support/kubernetes"),
+        })
+    }
+
+    fn without_server(lock: Lock) -> Result<Self> {
+        let folder = TempDir::with_prefix("bellwether-lock-")?;
+        Ok(Self { server: Server::None, arguments: Vec::new(), folder }.with("--lock", lock))
+    }
+
+    fn with(mut self, flag: &str, value: impl std::fmt::Display) -> Self {
+        self.arguments.extend([flag.to_owned(), value.to_string()]);
+        self
+    }
+
+    fn lock_dir(&self) -> PathBuf {
+        self.folder.path().join("locks")
+    }
+
+    /// The flags that name this store, for `run`, `exec`, `once` and `status`. They need no environment.
+    #[must_use]
+    pub fn arguments(&self) -> Vec<&str> {
+        self.arguments.iter().map(String::as_str).collect()
+    }
+
+    /// A sidecar of the election `test` in this store.
+    #[must_use]
+    pub fn sidecar(&self, binary: impl AsRef<Path>, identity: &str) -> SidecarOptions {
+        SidecarOptions::new(binary, identity, &[]).with(&self.arguments())
+    }
+
+    /// The file lock's record of the election `test`. `None`: no candidate has written it yet.
+    ///
+    /// # Errors
+    /// When the file cannot be read, or is not JSON.
+    pub fn record(&self) -> Result<Option<Value>> {
+        match fs::read(self.lock_dir().join(RECORD)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            read => Ok(Some(serde_json::from_slice(&read?)?)),
+        }
+    }
+
+    /// Whether that record names a holder. It still names one that has died without a release.
+    ///
+    /// # Errors
+    /// When there is no record.
+    pub fn is_held(&self) -> Result<bool> {
+        Ok(self.record()?.context("the lock has no file")?["holder"].is_string())
+    }
+
+    /// The etcd.
+    ///
+    /// # Errors
+    /// When the lock is not in etcd.
+    pub fn etcd(&self) -> Result<&EtcdServer> {
+        let Server::Etcd(etcd) = &self.server else { bail!("the lock is not in etcd") };
+        Ok(etcd)
+    }
+
+    /// The etcd, to break it.
+    ///
+    /// # Errors
+    /// When the lock is not in etcd.
+    pub fn etcd_mut(&mut self) -> Result<&mut EtcdServer> {
+        let Server::Etcd(etcd) = &mut self.server else { bail!("the lock is not in etcd") };
+        Ok(etcd)
+    }
+
+    /// SIGKILL to the server. Returns when it has ended.
+    ///
+    /// # Errors
+    /// When there is no server.
+    pub fn kill(&mut self) -> Result<()> {
+        match &mut self.server {
+            Server::None => bail!("a file has no server"),
+            Server::Postgres(server) => server.kill9()?,
+            Server::Etcd(server) => server.kill(),
+            #[cfg(feature = "kubernetes")]
+            Server::Kubernetes(server) => server.kill(),
+        }
+        Ok(())
+    }
+
+    /// Starts the server again after [`kill`](Self::kill), with its port and data, and waits until it answers.
+    ///
+    /// # Errors
+    /// When there is no server, or it does not come up.
+    pub async fn restart(&mut self) -> Result<()> {
+        match &mut self.server {
+            Server::None => bail!("a file has no server"),
+            Server::Postgres(server) => server.restart(),
+            Server::Etcd(server) => server.restart().await,
+            #[cfg(feature = "kubernetes")]
+            Server::Kubernetes(server) => server.restart(),
+        }
+    }
+}
