@@ -2,7 +2,7 @@
 #
 # Each target fetches the tools that it needs and that the machine lacks (protoc, etcd, Kubernetes, PostgreSQL, Helm, linters). It
 # needs no root for this and keeps them in ~/.cache/bellwether: see scripts/tools.sh. Install these yourself: Rust (rustup or a
-# package), make, git, and Python with pip; Go for lint and the benchmarks.
+# package), make, git, and Python with pip; Go for lint; Go, a JDK and Maven for the benchmarks.
 
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
@@ -13,6 +13,10 @@ SHELL := bash
 ETCD ?= etcd
 # The Kubernetes to test against: `kubernetes` comes from packages, `kubernetes-newest` is built from source in up to half an hour.
 KUBERNETES ?= kubernetes
+# The PostgreSQL to test against: `postgres` is the machine's own or Debian's, `postgres-13` to `postgres-17` come from conda-forge.
+POSTGRES ?= postgres
+# The lock of `make demo` and `make simulate`: file, postgres, lease, queue. Empty: one key in etcd.
+LOCK ?=
 # More arguments for the tests: `make test ARGS='--lib election'`.
 ARGS ?=
 # The fault that the demo plays unattended: kill, pause, resign, term, etcd-restart. Empty: the demo takes key presses.
@@ -27,10 +31,8 @@ ONLY ?=
 # More arguments for the demo: `make demo ARGS='--ttl 15s --trials 20' SCENARIO=term`.
 
 # The simulation. SEEDS: how many seeds (10000) or which ones (100..200). SEED: play this one seed and print its story. LEAVE_OUT:
-# the numbers of faults to leave out of that seed (3,7-9). WEATHER: what goes wrong. CONTROL: the protection to turn off. LOCK:
-# `lease` for a Lease object, `queue` for a queue in etcd, empty for one key in etcd.
+# the numbers of faults to leave out of that seed (3,7-9). WEATHER: what goes wrong. CONTROL: the protection to turn off.
 SEEDS ?= 1000
-LOCK ?=
 WEATHER ?=
 LEAVE_OUT ?=
 CONTROL ?=
@@ -55,14 +57,16 @@ lint test: export GOGC ?= 300
 help: ## Show this help
 	@printf 'Bellwether: leader-election sidecar for Kubernetes\n\nUsage: make TARGET [VARIABLE=VALUE…]\n\n'
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
-	@printf '\nVariables: SCENARIO=kill|pause|resign|term|etcd-restart (demo)  ETCD=etcd|etcd-3.6 (demo, test, faults)  KUBERNETES=kubernetes|kubernetes-newest (test)  DURATION=… SEED=… ONLY=… (faults, soak)\n'
-	@printf '           SEEDS=… SEED=… WEATHER=storm|operators|old-revokes|fading|handovers|restarts|copies|long-lines|updates|overload LEAVE_OUT=… CONTROL=… LOCK=lease|queue (simulate)\n'
-	@printf '           ARGS=… (demo, check, test, bench, bench-push, bench-once, simulate, mutants)  SHARD=0/40 (mutants)  IMAGE=name:tag ARCH=amd64|arm64 (image, image-archive)\n'
+	@printf '\nVariables: SCENARIO=kill|pause|resign|term|etcd-restart (demo)  ETCD=etcd|etcd-3.6 (demo, test, faults)  KUBERNETES=kubernetes|kubernetes-newest (demo, test)  DURATION=… SEED=… ONLY=… (faults, soak)\n'
+	@printf '           LOCK=file|postgres|lease|queue (demo, simulate)  POSTGRES=postgres|postgres-13…17 (demo, test, soak)\n'
+	@printf '           SEEDS=… SEED=… WEATHER=storm|operators|old-revokes|fading|handovers|restarts|copies|long-lines|updates|overload LEAVE_OUT=… CONTROL=… (simulate)\n'
+	@printf '           ARGS=… (demo, check, test, bench, bench-locks, bench-push, bench-once, simulate, mutants)  SHARD=0/40 (mutants)  IMAGE=name:tag ARCH=amd64|arm64 (image, image-archive)\n'
 	@printf '\nMissing tools are fetched, and kept in ~/.cache/bellwether.\n'
 
 .PHONY: demo
-demo: ## Watch three sidecars elect a leader on a real etcd; curl and kill them (SCENARIO=kill: unattended)
-	@$(WITH) protoc $(ETCD) -- scripts/demo.sh $(if $(SCENARIO),--scenario $(SCENARIO)) $(ARGS)
+demo: ## Watch three sidecars elect a leader on a real etcd; curl and kill them (LOCK=file: another lock; SCENARIO=kill: unattended)
+	@ETCD='$(ETCD)' KUBERNETES='$(KUBERNETES)' POSTGRES='$(POSTGRES)' scripts/demo.sh '$(or $(LOCK),etcd)' \
+	  $(if $(SCENARIO),--scenario $(SCENARIO)) $(ARGS)
 
 .PHONY: demo-kubernetes
 demo-kubernetes: ## Start two real Kubernetes nodes on this machine with the chart installed, and a shell to try it (needs root)
@@ -74,11 +78,11 @@ check: ## Run the quick checks in five minutes: formatting, clippy, tests of the
 
 .PHONY: test
 test: ## Run the tests, against a real etcd and real Kubernetes nodes; the last line is the total
-	@ETCD='$(ETCD)' KUBERNETES='$(KUBERNETES)' scripts/test.sh $(ARGS)
+	@ETCD='$(ETCD)' KUBERNETES='$(KUBERNETES)' POSTGRES='$(POSTGRES)' scripts/test.sh $(ARGS)
 
 .PHONY: soak
 soak: ## Repeat the long tests with many trials and new seeds for DURATION (10m); ONLY=thaw: only some of them
-	@ETCD='$(ETCD)' KUBERNETES='$(KUBERNETES)' scripts/soak.sh '$(DURATION)' $(ONLY)
+	@ETCD='$(ETCD)' KUBERNETES='$(KUBERNETES)' POSTGRES='$(POSTGRES)' scripts/soak.sh '$(DURATION)' $(ONLY)
 
 .PHONY: simulate
 simulate: ## Simulate elections on all cores, for example SEEDS=10000 (SEED=17 WEATHER=storm: one, with its story; ARGS=--help)
@@ -112,9 +116,16 @@ generate: ## Update the generated files that `make lint` compares: the charts' v
 	@$(WITH) helm kubectl lint -- scripts/lint-charts.sh --write
 
 .PHONY: bench
-bench: build image-binary ## Compare with peers in 45 minutes: writes the figures of docs/benchmarks.md (ARGS=--quick: short test; ARGS=--help)
-	@$(WITH) protoc etcd-3.6 kubernetes contestants faults -- env BELLWETHER_BIN=target/release/bellwether \
+bench: build image-binary ## Compare with peers in 50 minutes: writes the figures of docs/benchmarks.md (ARGS=--quick: short test; ARGS=--help)
+	@$(WITH) protoc etcd-3.6 kubernetes contestants postgres shedlock faults -- env BELLWETHER_BIN=target/release/bellwether \
 	  cargo run --quiet --locked --profile measure --package compare -- $(ARGS)
+
+# The program that measures is built like the tests, so that no further profile has to be compiled.
+.PHONY: bench-locks
+bench-locks: build ## Compare the locks and ShedLock in six minutes: writes that section of docs/benchmarks.md (ARGS=--quick: short test)
+	@$(WITH) protoc -- cargo build --quiet --locked --workspace --features sabotage --bin compare
+	@$(WITH) etcd-3.6 kubernetes contestants postgres shedlock -- env BELLWETHER_BIN=target/release/bellwether \
+	  $${CARGO_TARGET_DIR:-target}/debug/compare --locks $(ARGS)
 
 .PHONY: bench-push
 bench-push: ## Measure how fast changes reach clients, and what a thousand streams cost clients that poll (ARGS=2000: changes)

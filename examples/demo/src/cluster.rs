@@ -1,4 +1,4 @@
-//! One etcd, three sidecars, and a poller on each.
+//! One store, three sidecars, and a poller on each.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -8,8 +8,9 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use support::etcd::EtcdServer;
-use support::{Audit, LeaderAnswer, Moment, Poller, PollerOptions, Sidecar, SidecarOptions, audit};
+use support::etcd::EtcdOptions;
+use support::sidecar::{Lock, LockStore};
+use support::{Audit, LeaderAnswer, Moment, Poller, PollerOptions, Sidecar, audit};
 use tokio::runtime::Runtime;
 
 use crate::log::EventLog;
@@ -43,6 +44,7 @@ impl std::error::Error for Interrupted {}
 #[derive(Clone, Debug)]
 pub(crate) struct DemoOptions {
     pub(crate) binary: PathBuf,
+    pub(crate) lock: Lock,
     pub(crate) ttl: Duration,
     pub(crate) answer_validity: Duration,
     /// The caller sets it to end every wait.
@@ -75,12 +77,12 @@ impl Leader {
     }
 }
 
-/// etcd, the sidecars and their pollers. The fields are dropped in this order, so that clients end before their
+/// The store, the sidecars and their pollers. The fields are dropped in this order, so that clients end before their
 /// servers.
 pub(crate) struct DemoCluster {
     watched: Vec<Arc<WatchedSidecar>>,
     sidecars: Vec<Sidecar>,
-    etcd: EtcdServer,
+    store: LockStore,
     runtime: Runtime,
     options: DemoOptions,
     pub(crate) log: EventLog,
@@ -90,16 +92,17 @@ impl DemoCluster {
     /// Starts everything and waits for the first leader.
     pub(crate) fn start(options: DemoOptions, log: EventLog) -> Result<Self> {
         log.add(&format!(
-            "starting etcd and {SIDECARS} sidecars of the election 'demo': exactly one of them will lead"
+            "starting {SIDECARS} sidecars of the election 'demo', with {}: exactly one of them will lead",
+            options.lock.store()
         ));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let etcd = runtime.block_on(EtcdServer::start()).context("cannot start etcd")?;
-        let endpoint = etcd.endpoint();
-        log.add(&format!("etcd listens on {endpoint}, with temporary data"));
-        let mut cluster = Self { watched: Vec::new(), sidecars: Vec::new(), etcd, runtime, options, log };
+        let store = runtime.block_on(LockStore::start(options.lock, EtcdOptions::default()));
+        let store = store.with_context(|| format!("cannot set up {}", options.lock.store()))?;
+        log.add(&format!("the lock, with temporary data: {}", store.arguments().join(" ")));
+        let mut cluster = Self { watched: Vec::new(), sidecars: Vec::new(), store, runtime, options, log };
         for number in 0..SIDECARS {
             cluster.check_interrupted()?;
-            cluster.add_sidecar(&format!("web-{number}"), &endpoint)?;
+            cluster.add_sidecar(&format!("web-{number}"))?;
         }
         let leader = cluster.wait_for_leader()?;
         let (name, term) = (cluster.name(leader.place), leader.term.1);
@@ -109,8 +112,8 @@ impl DemoCluster {
         Ok(cluster)
     }
 
-    fn add_sidecar(&mut self, identity: &str, endpoint: &str) -> Result<()> {
-        let mut options = SidecarOptions::new(&self.options.binary, identity, &[endpoint.to_owned()]).with(&[
+    fn add_sidecar(&mut self, identity: &str) -> Result<()> {
+        let mut options = self.store.sidecar(&self.options.binary, identity).with(&[
             "--lease-ttl",
             &format!("{}ms", self.options.ttl.as_millis()),
             "--answer-validity",
@@ -132,6 +135,10 @@ impl DemoCluster {
 
     pub(crate) fn watched(&self) -> &[Arc<WatchedSidecar>] {
         &self.watched
+    }
+
+    pub(crate) const fn lock(&self) -> Lock {
+        self.options.lock
     }
 
     pub(crate) const fn ttl(&self) -> Duration {
@@ -225,13 +232,13 @@ impl DemoCluster {
         }
     }
 
-    pub(crate) fn kill_etcd(&mut self) {
-        self.etcd.kill();
+    pub(crate) fn kill_store(&mut self) -> Result<()> {
+        self.store.kill()
     }
 
-    /// Starts etcd again with its data, and waits until it answers.
-    pub(crate) fn restart_etcd(&mut self) -> Result<()> {
-        self.runtime.block_on(self.etcd.restart())
+    /// Starts the server again with its data, and waits until it answers.
+    pub(crate) fn restart_store(&mut self) -> Result<()> {
+        self.runtime.block_on(self.store.restart())
     }
 
     /// How many renewals of this sidecar were confirmed.

@@ -1,4 +1,4 @@
-//! `make demo`: three sidecars elect a leader on a real etcd; break something and watch another take over.
+//! `make demo`: three sidecars elect a leader with a real store; break something and watch another take over.
 //!
 //! On a terminal it shows a live view and takes key presses. With `--scenario`, or without a terminal, it plays one
 //! failure unattended, and exits 0 only if the election kept its promises. However it ends, it leaves nothing behind.
@@ -24,6 +24,7 @@ use bellwether::config::parse_duration;
 use clap::Parser;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::flag;
+use support::sidecar::Lock;
 
 use crate::cluster::{DemoCluster, DemoOptions, Interrupted};
 use crate::log::EventLog;
@@ -36,9 +37,12 @@ const EXIT_INTERRUPTED: u8 = 130;
 /// The time between two trials. It is long enough for all sidecars to renew and register again.
 const TRIAL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Three Bellwether sidecars on a real etcd, and ways to break them.
+/// Three Bellwether sidecars with a real store, and ways to break them.
 #[derive(Debug, Parser)]
 struct Arguments {
+    /// The sidecars' `--lock`: etcd, queue, lease, postgres or file. The demo starts the server that it needs.
+    #[arg(long, value_name = "KIND", default_value = "etcd")]
+    lock: Lock,
     /// Break this, unattended, and exit 0 only if the election kept its promise. Default without a terminal: kill.
     #[arg(long, value_enum, value_name = "NAME")]
     scenario: Option<Scenario>,
@@ -74,6 +78,7 @@ fn main() -> ExitCode {
 fn run(arguments: &Arguments) -> Result<()> {
     let options = DemoOptions {
         binary: sidecar_binary(arguments)?,
+        lock: arguments.lock,
         ttl: arguments.ttl,
         answer_validity: arguments.answer_validity,
         interrupted: interrupted_by_signals()?,
@@ -109,6 +114,7 @@ fn sidecar_binary(arguments: &Arguments) -> Result<PathBuf> {
 }
 
 fn unattended(options: DemoOptions, scenario: Scenario, trials: u32) -> Result<()> {
+    scenario.check_possible_with(options.lock)?;
     let log = EventLog::plain();
     let mut cluster = DemoCluster::start(options, log.clone())?;
     let mut takeovers = Vec::new();
@@ -147,6 +153,10 @@ fn play_by_keys(options: DemoOptions) -> Result<()> {
         cluster.check_interrupted()?;
         cluster.forget_old_samples();
         let Some(scenario) = keys.next().and_then(Scenario::of_key) else { continue };
+        if let Err(refusal) = scenario.check_possible_with(cluster.lock()) {
+            log.add(&refusal.to_string());
+            continue;
+        }
         match scenario::play_and_check(&mut cluster, scenario) {
             Err(error) if !error.is::<Interrupted>() => log.add(&format!("FAILED: {error:#}")),
             result => drop(result?),

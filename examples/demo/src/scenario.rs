@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use clap::ValueEnum;
 use nix::sys::signal::Signal;
 use support::Moment;
+use support::sidecar::Lock;
 
 use crate::cluster::{DemoCluster, Leader};
 
@@ -13,8 +14,8 @@ use crate::cluster::{DemoCluster, Leader};
 const STOP_PATIENCE: Duration = Duration::from_secs(15);
 /// How long a resigned sidecar stays away: short, so that a series of trials does not run out of candidates.
 const COOLDOWN: &str = "1s";
-/// How long etcd is down, in addition to its own start time. This is a restart, not an outage.
-const ETCD_DOWNTIME: Duration = Duration::from_millis(500);
+/// How long the server is down, in addition to its own start time. This is a restart, not an outage.
+const STORE_DOWNTIME: Duration = Duration::from_millis(500);
 /// How long a sidecar is watched after SIGCONT. A stale answer would come in the first milliseconds.
 const WATCH_AFTER_THAW: Duration = Duration::from_secs(1);
 /// How long everything is watched before it is broken, so that the answers of the old leader are recorded.
@@ -23,7 +24,7 @@ const WATCH_BEFORE: Duration = Duration::from_millis(500);
 /// What is broken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Scenario {
-    /// SIGKILL to the leader: the lease runs out, then another leads.
+    /// SIGKILL to the leader: another leads when the lease has run out; with a file, when the answers have expired.
     Kill,
     /// SIGSTOP to the leader for longer than the lease, then SIGCONT: it must not answer 200 again.
     Pause,
@@ -31,7 +32,7 @@ pub(crate) enum Scenario {
     Resign,
     /// SIGTERM to the leader.
     Term,
-    /// etcd is killed and started again with its data.
+    /// The lock's server, whichever it is, is killed and started again with its data.
     EtcdRestart,
 }
 
@@ -58,6 +59,15 @@ impl Scenario {
         }
     }
 
+    /// Fails if this lock has nothing that the scenario could break.
+    pub(crate) fn check_possible_with(self, lock: Lock) -> Result<()> {
+        ensure!(
+            (self, lock) != (Self::EtcdRestart, Lock::File),
+            "etcd-restart restarts the lock's server, and a file has none: choose another scenario or another lock"
+        );
+        Ok(())
+    }
+
     /// What the printed time means.
     pub(crate) const fn measures(self) -> &'static str {
         match self {
@@ -65,7 +75,7 @@ impl Scenario {
             Self::Pause => "from SIGSTOP to the next leader's 200",
             Self::Resign => "from POST /resign to the next leader's 200",
             Self::Term => "from SIGTERM to the next leader's 200",
-            Self::EtcdRestart => "from etcd's death to a leader with a confirmed renewal",
+            Self::EtcdRestart => "from the server's death to a leader with a confirmed renewal",
         }
     }
 }
@@ -81,7 +91,7 @@ pub(crate) fn play_and_check(cluster: &mut DemoCluster, scenario: Scenario) -> R
     let (name, seconds) = (cluster.name(new.place).to_owned(), took.as_secs_f64());
     if scenario == Scenario::EtcdRestart && resumed {
         cluster.log.add(&format!(
-            "{name} continues to lead in term {}: confirmed {seconds:.3} s after etcd's death",
+            "{name} continues to lead in term {}: confirmed {seconds:.3} s after the server's death",
             new.term.1
         ));
     } else {
@@ -103,11 +113,14 @@ fn play(cluster: &mut DemoCluster, scenario: Scenario, old: Leader) -> Result<(L
     let (name, pid) = (cluster.name(old.place).to_owned(), cluster.sidecar(old.place).pid());
     let ttl = cluster.ttl();
     cluster.log.add(&match scenario {
+        Scenario::Kill if cluster.lock() == Lock::File => {
+            format!("kill -9 of {name}, pid {pid}: only its last answers must expire")
+        }
         Scenario::Kill => format!("kill -9 of {name}, pid {pid}: the lease of {ttl:?} must expire"),
         Scenario::Pause => format!("SIGSTOP to {name}, pid {pid}, for longer than the lease of {ttl:?}"),
         Scenario::Resign => format!("POST /resign to {name}"),
         Scenario::Term => format!("SIGTERM to {name}, pid {pid}"),
-        Scenario::EtcdRestart => "kill -9 of etcd, and a start with its data".to_owned(),
+        Scenario::EtcdRestart => format!("kill -9 of {}, and a start with its data", cluster.lock().store()),
     });
     let broken = Moment::now();
     let sidecar = cluster.sidecar(old.place);
@@ -119,7 +132,7 @@ fn play(cluster: &mut DemoCluster, scenario: Scenario, old: Leader) -> Result<(L
             let status = sidecar.resign(COOLDOWN)?;
             ensure!(status == 202, "POST /resign was answered with {status}");
         }
-        Scenario::EtcdRestart => return restart_etcd(cluster, broken),
+        Scenario::EtcdRestart => return restart_store(cluster, broken),
     }
     let new = cluster.wait_for_leading(broken, Some(old.place), ttl)?;
     if scenario == Scenario::Pause {
@@ -129,14 +142,14 @@ fn play(cluster: &mut DemoCluster, scenario: Scenario, old: Leader) -> Result<(L
     Ok((new, new.received.since(broken)))
 }
 
-fn restart_etcd(cluster: &mut DemoCluster, broken: Moment) -> Result<(Leader, Duration)> {
-    cluster.kill_etcd();
+fn restart_store(cluster: &mut DemoCluster, broken: Moment) -> Result<(Leader, Duration)> {
+    cluster.kill_store()?;
     let renewals: Vec<_> = (0..cluster.watched().len()).map(|place| cluster.renewals(place)).collect();
-    cluster.pause(ETCD_DOWNTIME)?;
-    cluster.restart_etcd()?;
+    cluster.pause(STORE_DOWNTIME)?;
+    cluster.restart_store()?;
     let back = Moment::now();
     let seconds = back.since(broken).as_secs_f64();
-    cluster.log.add(&format!("etcd answers again, {seconds:.3} s after its death"));
+    cluster.log.add(&format!("{} answers again, {seconds:.3} s after its death", cluster.lock().store()));
     loop {
         // A leader may still answer 200 because of its old lease, so wait for one that has renewed since.
         let leader = cluster.wait_for_leading(Moment::now(), None, cluster.ttl())?;
@@ -193,5 +206,14 @@ mod tests {
             assert_eq!(Scenario::from_str(scenario.name(), false), Ok(*scenario));
         }
         assert_eq!(Scenario::of_key(b'x'), None);
+    }
+
+    #[test]
+    fn only_the_restart_of_a_file_is_refused() {
+        for scenario in Scenario::value_variants() {
+            let refused: Vec<_> =
+                Lock::ALL.into_iter().filter(|lock| scenario.check_possible_with(*lock).is_err()).collect();
+            assert_eq!(refused, Vec::from_iter((*scenario == Scenario::EtcdRestart).then_some(Lock::File)));
+        }
     }
 }

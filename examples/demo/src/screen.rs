@@ -20,7 +20,7 @@ const REDRAW: Duration = Duration::from_millis(200);
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(100);
 /// If a poller has had no answer for this long, the sidecar is frozen, and the view sends it no request.
 const SILENCE_TIMEOUT: Duration = Duration::from_millis(300);
-const HELP: &str = "  k kill -9 the leader   p pause it   r resign   t SIGTERM   e restart etcd   q quit\x1b[K";
+const HELP: &str = "  k kill -9 the leader   p pause it   r resign   t SIGTERM   e restart the store   q quit\x1b[K";
 
 /// A thread that draws. Dropping it stops it.
 #[derive(Debug)]
@@ -113,7 +113,7 @@ impl SidecarView {
             state: text(&body["state"]),
             term: body["term"].as_u64().unwrap_or(0),
             valid_for_ms: body["valid_for_ms"].as_u64().unwrap_or(0),
-            etcd: text(&body["etcd"]),
+            store: text(body.get("store").unwrap_or(&body["etcd"])),
         })
     }
 

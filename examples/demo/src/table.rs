@@ -23,14 +23,14 @@ pub(crate) struct SidecarReport {
     pub(crate) state: String,
     pub(crate) term: u64,
     pub(crate) valid_for_ms: u64,
-    pub(crate) etcd: String,
+    pub(crate) store: String,
 }
 
 /// The table, line by line, with colours.
 pub(crate) fn lines(rows: &[Row]) -> Vec<String> {
     let mut lines = vec![line(
         "",
-        ["identity", "/leader", "state", "term", "renewals", "valid_for_ms", "etcd", "pid", "url"].map(str::to_owned),
+        ["identity", "/leader", "state", "term", "renewals", "valid_for_ms", "store", "pid", "url"].map(str::to_owned),
     )];
     lines.extend(rows.iter().map(row));
     lines
@@ -53,7 +53,7 @@ fn row(row: &Row) -> String {
             number(told.map(|told| told.term)),
             number(row.renewals),
             number(told.map(|told| told.valid_for_ms)),
-            told.map_or_else(|| "-".to_owned(), |told| told.etcd.clone()),
+            told.map_or_else(|| "-".to_owned(), |told| told.store.clone()),
             row.pid.to_string(),
             row.url.clone(),
         ],
@@ -61,9 +61,9 @@ fn row(row: &Row) -> String {
 }
 
 fn line(colour: &str, cells: [String; 9]) -> String {
-    let [identity, answer, state, term, renewals, valid, etcd, pid, url] = cells;
+    let [identity, answer, state, term, renewals, valid, store, pid, url] = cells;
     format!(
-        "{colour}  {identity:<9} {answer:<8} {state:<13} {term:>7} {renewals:>9} {valid:>13}  {etcd:<12} {pid:>7}  \
+        "{colour}  {identity:<9} {answer:<8} {state:<13} {term:>13} {renewals:>9} {valid:>13}  {store:<12} {pid:>7}  \
          {url}{RESET}{CLEAR_TO_END}"
     )
 }
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     fn told(status: u16, state: &str) -> SidecarReport {
-        SidecarReport { status, state: state.to_owned(), term: 12, valid_for_ms: 997, etcd: "connected".to_owned() }
+        SidecarReport { status, state: state.to_owned(), term: 12, valid_for_ms: 997, store: "connected".to_owned() }
     }
 
     fn web(answer: Option<SidecarReport>) -> Row {
