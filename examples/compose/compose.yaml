@@ -1,11 +1,14 @@
-# Two replicas of an application, each with its sidecar, and an etcd. docs/quick-start.md says how to start them.
+# Two replicas of an application, each with its sidecar. The lock is a file in a shared volume.
+# docs/quick-start.md says how to start them.
 
 name: bellwether-demo
 
 x-sidecar: &sidecar
   image: bellwether:0.2.0
   restart: unless-stopped
-  depends_on: [etcd]
+  volumes: ["locks:/locks"]
+  depends_on:
+    locks-owner: {condition: service_completed_successfully}
 
 # An application in place of yours. It prints once a second whether it leads.
 x-application: &application
@@ -19,10 +22,15 @@ x-application: &application
         if timeout 1 wget -q -O /dev/null http://localhost:4040/leader 2>/dev/null; then echo leader; else echo standby; fi
       done
 
+volumes:
+  locks:
+
 services:
-  etcd:
-    image: quay.io/coreos/etcd:v3.6.12
-    command: [etcd, --listen-client-urls=http://0.0.0.0:2379, --advertise-client-urls=http://etcd:2379]
+  # A new volume belongs to root, and the sidecars do not run as root.
+  locks-owner:
+    image: busybox:1.37
+    volumes: ["locks:/locks"]
+    command: [chown, "65532:65532", /locks]
 
   # A sidecar shares the network of its application, so that both have the same localhost.
   web-1:
@@ -32,7 +40,8 @@ services:
     network_mode: service:web-1
     environment: &settings
       BELLWETHER_ELECTION: web
-      BELLWETHER_ETCD_ENDPOINTS: http://etcd:2379
+      BELLWETHER_LOCK: file
+      BELLWETHER_LOCK_DIR: /locks
       BELLWETHER_IDENTITY: web-1
 
   web-2:

@@ -56,6 +56,8 @@ pub struct PodFiles {
     pub hosts: String,
     /// Further files, as volumes would add them: the path in the root, and the original.
     pub files: Vec<(&'static str, PathBuf)>,
+    /// Folders that are mounted writable: the path in the root, and the folder.
+    pub volumes: Vec<(&'static str, PathBuf)>,
 }
 
 /// A root in which nothing can be written, and the program to start in it.
@@ -78,10 +80,16 @@ impl EmptyRoot {
             root.write(path, &[])?;
             fs::copy(original, root.path().join(path))?;
         }
+        for (path, _) in &pod.volumes {
+            fs::create_dir(root.path().join(path))?;
+        }
         // A mount of its own, so that it can be read-only, as with `readOnlyRootFilesystem`.
         execute(Command::new("mount").arg("--bind").args([root.path(), root.path()]))?;
         execute(Command::new("mount").args(["-o", "remount,bind,ro"]).arg(root.path()))?;
         ensure!(fs::write(root.path().join("written"), "x").is_err(), "the root is writable");
+        for (path, folder) in &pod.volumes {
+            execute(Command::new("mount").arg("--bind").arg(folder).arg(root.path().join(path)))?;
+        }
         Ok(root)
     }
 
@@ -128,7 +136,7 @@ pub fn run(program: PathBuf, arguments: &[&str]) -> Result<Output> {
 impl Drop for EmptyRoot {
     fn drop(&mut self) {
         // Otherwise the folder could not be deleted.
-        execute(Command::new("umount").arg(self.path())).ok();
+        execute(Command::new("umount").arg("--recursive").arg(self.path())).ok();
     }
 }
 

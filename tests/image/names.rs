@@ -79,6 +79,7 @@ fn it_checks_etcd_s_certificate_against_the_name() -> Result<()> {
         let root = EmptyRoot::with(&PodFiles {
             hosts: "127.0.0.1\tetcd.hosts".to_owned(),
             files: vec![("etc/bellwether/ca.crt", etcd.ca_file())],
+            ..PodFiles::default()
         })?;
         let ca = ["--etcd-ca-file", "/etc/bellwether/ca.crt"];
         // The certificate is for localhost.

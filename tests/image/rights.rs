@@ -9,6 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
 use support::etcd::EtcdServer;
 use support::{Sidecar, SidecarOptions};
+use tempfile::TempDir;
 
 use crate::dockerfile::Dockerfile;
 use crate::empty_root::{EmptyRoot, PodFiles, in_own_network, run};
@@ -46,6 +47,31 @@ fn it_leads_and_hands_over_without_any_rights() -> Result<()> {
         let exit = sidecar.wait_exit(WAIT_TIMEOUT)?;
         ensure!(exit.success(), "{exit}: {}", sidecar.log_tail());
         ensure!(etcd.get("/bellwether/default/test").await?.is_none(), "the lock was not released");
+        Ok(())
+    })
+}
+
+/// As in examples/compose.
+#[test]
+fn containers_elect_a_leader_in_a_shared_volume_and_none_leads_without_it() -> Result<()> {
+    in_own_network(async || {
+        let start = |root: &EmptyRoot, name| {
+            let options = SidecarOptions::new(root.entrypoint()?, name, &[]);
+            Sidecar::start(&options.with(&["--lock", "file", "--lock-dir", "/locks", "--lease-ttl", "10m"]))
+        };
+        let volume = TempDir::new()?;
+        let pod = PodFiles { volumes: vec![("locks", volume.path().to_owned())], ..PodFiles::default() };
+        let roots = [EmptyRoot::with(&pod)?, EmptyRoot::with(&pod)?, EmptyRoot::with(&PodFiles::default())?];
+        let mut one = start(&roots[0], "web-1")?;
+        let term = one.wait_until_leading(WAIT_TIMEOUT)?;
+        let two = start(&roots[1], "web-2")?;
+        two.wait_for(WAIT_TIMEOUT, |status, body| status == 503 && body["name"] == "web-1")?;
+        one.kill9()?;
+        ensure!(two.wait_until_leading(WAIT_TIMEOUT)? > term);
+
+        let alone =
+            run(roots[2].entrypoint()?, &["run", "--election", "test", "--lock", "file", "--lock-dir", "/locks"])?;
+        ensure!(!alone.status.success() && String::from_utf8_lossy(&alone.stderr).contains("--lock-dir"), "{alone:?}");
         Ok(())
     })
 }
