@@ -34,6 +34,7 @@ impl RecordLock {
         {
             let not_before = self.inherited_answers_until;
             self.inheritance = Inheritance::Release { memory: memory.clone(), not_before };
+            self.check_inheritance();
         }
     }
 
