@@ -13,8 +13,6 @@ use crate::election::instant::{Instant, Reading};
 /// The listed standbys claim one after another, with this time between them. It is longer than a write takes, so
 /// usually only one of them writes.
 const CLAIM_INTERVAL: Duration = Duration::from_millis(50);
-/// If the lock has been free for this long, no other candidate wants it, so a cool-down ends.
-const UNCLAIMED_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl RecordLock {
     /// Stores the state of the record at a version, and reacts to the change.
@@ -132,7 +130,7 @@ impl RecordLock {
             None if self.standbys().is_empty() => free_from.after(self.claim_delay?),
             None => free_from.after(self.kind.delay_behind_list(self.claim_delay?)),
         };
-        let back = self.link.not_before().map(|until| until.min(free_from.after(UNCLAIMED_TIMEOUT)));
+        let back = self.link.not_before().map(|until| until.min(free_from.after(self.kind.unclaimed_timeout())));
         Some(back.map_or(in_turn, |back| back.max(in_turn)))
     }
 

@@ -47,4 +47,10 @@ impl RecordKind {
     pub(super) fn delay_behind_list(self, claim_delay: Duration) -> Duration {
         if self.is_lease() { claim_delay * 8 } else { claim_delay + Duration::from_millis(300) }
     }
+
+    /// If the lock has been free for this long, no other candidate wants it, so a cool-down ends. Watches of a file or a
+    /// row may fail for good, and for some candidates only. Those see a release a second later.
+    pub(super) const fn unclaimed_timeout(self) -> Duration {
+        Duration::from_secs(if self.is_lease() { 1 } else { 2 })
+    }
 }

@@ -36,6 +36,8 @@ pub(super) enum RecordWatch {
         opened: Instant,
         /// If it reports nothing until then, it is replaced.
         report_by: Instant,
+        /// A watch of a file or a row says when it has begun to work. Behind a pooler it never does.
+        works: bool,
     },
 }
 
@@ -45,8 +47,9 @@ impl RecordLock {
     }
 
     const fn trust_watch(&mut self, now: Reading) {
-        if let RecordWatch::Open { report_by, .. } = &mut self.watch {
+        if let RecordWatch::Open { report_by, works, .. } = &mut self.watch {
             *report_by = now.boot.after(SILENCE_MAX);
+            *works = true;
         }
     }
 
@@ -123,7 +126,8 @@ impl RecordLock {
         if self.watch_due().is_some_and(|due| now.boot >= due) {
             if let (RecordWatch::Closed { .. }, Some(from)) = (self.watch, self.observed.at()) {
                 let id = self.out.next_watch();
-                self.watch = RecordWatch::Open { id, opened: now.boot, report_by: now.boot.after(SILENCE_MAX) };
+                let (report_by, works) = (now.boot.after(SILENCE_MAX), self.kind.is_lease());
+                self.watch = RecordWatch::Open { id, opened: now.boot, report_by, works };
                 self.out.push(Effect::Record(RecordEffect::Watch { watch: id, from }));
             } else {
                 self.replace_watch(now);
@@ -150,12 +154,13 @@ impl RecordLock {
             RecordWatch::Closed { open_at, needs_read } => {
                 [self.read_at, self.poll_at(), needs_read.then_some(open_at)]
             }
-            RecordWatch::Open { .. } => [self.read_at, self.check_at(), None],
+            RecordWatch::Open { works: false, .. } => [self.read_at, self.poll_at(), None],
+            RecordWatch::Open { works: true, .. } => [self.read_at, self.check_at(), None],
         };
         reasons.into_iter().flatten().chain(self.notified_at).min().filter(|_| self.reading.is_none())
     }
 
-    /// When to read while there is no watch. A leader learns enough from the answers to its renewals, if they arrive.
+    /// When to read while no watch works. A leader learns enough from the answers to its renewals, if they arrive.
     fn poll_at(&self) -> Option<Instant> {
         let lacks_answer = self.writing.is_none() && !self.unconfirmed.is_empty();
         let interval = if self.standby_position().is_some() || lacks_answer || !self.kind.is_lease() {

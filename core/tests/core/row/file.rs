@@ -81,6 +81,26 @@ fn a_watch_that_works_is_kept_and_a_standby_without_one_reads_every_second() {
 }
 
 #[test]
+fn a_standby_reads_every_second_until_its_watch_has_begun_to_work() {
+    let mut standby = RowTest::alone(settings(1)).next(settings(2));
+    standby.silence_watch();
+    standby.live(SECOND / 2);
+    let before = standby.sent;
+    standby.live(SECOND * 2);
+    assert_eq!(standby.sent - before, 2);
+}
+
+#[test]
+fn a_leader_that_has_resigned_leaves_time_for_a_standby_without_a_watch() {
+    let mut stage = RowTest::alone(settings(1));
+    stage.event(Event::Resign { cooldown: T });
+    stage.settle_answers();
+    stage.catch_up();
+    assert_eq!(stage.record().spec.holder, None);
+    assert_leads_after(&mut stage, SECOND * 2);
+}
+
+#[test]
 fn after_the_folder_was_emptied_a_candidate_waits_for_the_holder_and_leads_a_higher_term() {
     let first = RowTest::alone(settings(1));
     let mut second = first.next(settings(2));
