@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, Inheritance, NotLeading, Reason, RecordKind, Settings};
+use bellwether_core::election::{Event, Inheritance, NotLeading, Reason, RecordCall, RecordKind, Settings};
 use bellwether_core::model::RowStore;
 
 use super::{MOMENT, RowTest, server};
@@ -78,6 +78,40 @@ fn a_leader_whose_right_has_ended_waits_like_the_others_although_the_record_name
     assert!(!stage.leads() && stage.record().written_on == server(1, 1));
     assert_eq!(stage.last_reason(), Some(Reason::LeaseLost));
     stage.live(T / 2);
+    assert!(stage.term() > term);
+}
+
+#[test]
+fn a_leader_does_not_write_over_an_old_record_with_a_later_term() {
+    let mut stage = RowTest::alone(settings(1));
+    stage.api.put(None);
+    let mut other = stage.next(settings(2));
+    other.live(MOMENT);
+    let mut record = other.record().clone();
+    record.note.term.as_mut().expect("the other one has claimed").token.0 = stage.term().token.0 + 1;
+    stage.api.put(Some(record.clone()));
+    stage.fail_over(server(2, 2), 0);
+    stage.live(READ);
+    assert_eq!((stage.record(), stage.last_reason()), (&record, Some(Reason::LeaseLost)));
+}
+
+#[test]
+fn the_next_term_is_higher_than_a_claim_that_was_written_again_on_a_server_whose_clock_is_behind() {
+    let mut stage = RowTest::of(RowStore::new(server(2, 1)), settings(1));
+    stage.live(T);
+    stage.pass(MOMENT);
+    stage.answer();
+    let claim = stage.take().call;
+    let RecordCall::Write(write) = &claim else { panic!("expected a claim: {claim:?}") };
+    let ahead = write.spec.renewed.expect("a claim has a time").after(T / 2);
+    stage.api.call(&claim, ahead).expect("the lock is free");
+    stage.catch_up();
+    let term = stage.term();
+    stage.fail_over(server(2, 2), 1);
+    stage.live(READ);
+    stage.event(Event::Resign { cooldown: Duration::ZERO });
+    stage.settle_answers();
+    stage.live(MOMENT);
     assert!(stage.term() > term);
 }
 

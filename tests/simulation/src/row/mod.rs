@@ -212,6 +212,6 @@ impl Store for Rows {
         world.store.sidecars.adapters[node] = RecordAdapter::default();
         world.store.listeners.retain(|listener| listener.node != node);
         world.store.telling_reads[node].clear();
-        world.store.signs.stops_waiting(node);
+        world.store.signs.ends(node);
     }
 }

@@ -32,6 +32,8 @@ enum Single {
     WallJump,
     DeathAtRelease,
     OtherLease,
+    /// Other faults of the holder's process or its work.
+    Process,
 }
 
 /// The faults of a seed, in the order of their times.
@@ -105,7 +107,7 @@ impl Planner {
             }
             (Lock::File, _) => (
                 &[Pause, Pause, Kill, Kill, Terminate, Resign, AppIll, Slow, RestartsBriefly],
-                &[Freeze, FullDisk, BrokenWatches, Single::WallJump],
+                &[Freeze, FullDisk, BrokenWatches, Single::WallJump, Single::Process],
                 20,
             ),
             (_, Weather::Storm) => (
@@ -137,6 +139,7 @@ impl Planner {
                     BlockedClaims,
                     BrokenWatches,
                     DeathAtRelease,
+                    Single::Process,
                 ],
                 30,
             ),
@@ -188,6 +191,16 @@ impl Planner {
             Single::OtherLease => {
                 let lease = Duration::from_secs(chance.one_of(&[3, 5, 15]));
                 RowFault::ChangesLease { whom: chance.whom, lease, rest: chance.seconds(0, 3) }
+            }
+            Single::Process => {
+                let (after, rest, lasts) = (chance.time(3), chance.time(10), chance.time(30));
+                let faults = [
+                    MachineFault::StopsHard { after, rest },
+                    MachineFault::WorkEnds { fails: chance.random.coin() },
+                    MachineFault::Starve { most: Duration::from_millis(500), lasts },
+                    MachineFault::CrashLoop { times: 3, lives: after / 3 },
+                ];
+                strike(Holder, chance.one_of(&faults))
             }
             Single::DeathAtRelease => strike(Holder, MachineFault::DiesAtRelease { rest: chance.time(1) }),
         }

@@ -1,5 +1,5 @@
-//! With a file, each process holds a sign of life, and so does its guardian while work is alive. The adapter waits for
-//! the sign of the holder that it has last read.
+//! With a file, each process holds a sign of life, and so does its guardian while work is alive. Watches report the
+//! end of the holder like a change, and each read checks its sign.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -10,14 +10,14 @@ use super::RowWorld;
 use crate::Control;
 use crate::world::{InvariantResult, Node, broken};
 
-/// A cool-down of a second, a read of a standby without a watch, and the delay of one that is not listed.
-const CLAIM_TIME_MAX: Duration = Duration::from_millis(2_500);
+/// A read of a standby without a watch, a cool-down of two seconds, and late timers.
+const CLAIM_TIME_MAX: Duration = Duration::from_millis(3_500);
 
 pub(super) struct SignsOfLife {
     /// The machine and the life of each process.
     processes: HashMap<Holder, (usize, u64)>,
-    /// The holder for which each machine's adapter waits.
-    awaited: Vec<Option<Holder>>,
+    /// The last holder whose end the watches have reported.
+    reported: Option<Holder>,
     /// Whether the weather has no fault that may delay a claim.
     claims_are_timed: bool,
     /// Since when each machine could claim the lock of this dead holder.
@@ -26,24 +26,15 @@ pub(super) struct SignsOfLife {
 
 impl SignsOfLife {
     pub(super) fn new(machines: usize, claims_are_timed: bool) -> Self {
-        Self {
-            processes: HashMap::new(),
-            awaited: vec![None; machines],
-            claims_are_timed,
-            could_claim: vec![None; machines],
-        }
+        Self { processes: HashMap::new(), reported: None, claims_are_timed, could_claim: vec![None; machines] }
     }
 
     pub(super) fn begins(&mut self, node: usize, life: u64, settings: &Settings) {
         self.processes.insert(Holder::of(&settings.identity, settings.nonce), (node, life));
     }
 
-    pub(super) fn waits_for(&mut self, node: usize, holder: Option<&Holder>) {
-        self.awaited[node] = holder.cloned();
-    }
-
-    pub(super) fn stops_waiting(&mut self, node: usize) {
-        (self.awaited[node], self.could_claim[node]) = (None, None);
+    pub(super) fn ends(&mut self, node: usize) {
+        self.could_claim[node] = None;
     }
 }
 
@@ -60,13 +51,22 @@ impl RowWorld {
         self.store.is_file() && record.spec.holder.as_ref().is_some_and(|holder| self.is_gone(holder))
     }
 
+    /// The holder of the record, if it has ended.
+    fn gone_holder(&self) -> Option<&Holder> {
+        self.store.data.record().filter(|record| self.holder_is_gone(record))?.spec.holder.as_ref()
+    }
+
+    /// A process reads the record, and with it the holder's sign.
+    pub(super) fn reads_sign_of_life(&mut self, node: usize) {
+        if let Some(holder) = self.gone_holder().filter(|_| self.control != Some(Control::NoSignOfLife)).cloned() {
+            self.deliver_event_soon(node, self.nodes[node].life, Event::Record(RecordEvent::HolderGone(holder)));
+        }
+    }
+
     pub(super) fn check_signs_of_life(&mut self) {
-        for node in (0..self.nodes.len()).filter(|_| self.control != Some(Control::NoSignOfLife)).collect::<Vec<_>>() {
-            if self.store.signs.awaited[node].as_ref().is_some_and(|holder| self.is_gone(holder))
-                && let Some(holder) = self.store.signs.awaited[node].take()
-            {
-                self.deliver_event_soon(node, self.nodes[node].life, Event::Record(RecordEvent::HolderGone(holder)));
-            }
+        if let Some(holder) = self.gone_holder().filter(|holder| self.store.signs.reported.as_ref() != Some(holder)) {
+            self.store.signs.reported = Some(holder.clone());
+            self.notify_listeners();
         }
         if self.store.signs.claims_are_timed {
             self.check_claim_times();

@@ -100,7 +100,7 @@ impl RowWorld {
         if !is_old && holder != Some(&sent.me) {
             self.store.telling_reads[sent.node].insert(sent.id, self.store.takings);
         }
-        self.store.signs.waits_for(sent.node, holder);
+        self.reads_sign_of_life(sent.node);
     }
 
     // ---- watches
@@ -116,9 +116,11 @@ impl RowWorld {
         }
         let fault = self.store.watch_fault.filter(|(_, until)| *until > self.now).map(|(fault, _)| fault);
         if fault == Some(WatchFault::Fails) || self.store.down_until > self.now {
-            return self.ends_watch(listener);
+            // The test that finds a pooler takes a second.
+            let after = if self.random.coin() { 0 } else { 1_000_000_000 };
+            return self.ends_watch(listener, after);
         }
-        self.report(listener, RecordEvent::Notified { watch });
+        self.report(listener, 0, RecordEvent::Notified { watch });
         if fault.is_none() {
             self.store.listeners.push(listener);
         }
@@ -126,7 +128,7 @@ impl RowWorld {
 
     pub(super) fn notify_listeners(&mut self) {
         for listener in self.store.listeners.clone() {
-            self.report(listener, RecordEvent::Notified { watch: listener.watch });
+            self.report(listener, 0, RecordEvent::Notified { watch: listener.watch });
         }
     }
 
@@ -134,20 +136,20 @@ impl RowWorld {
     pub(super) fn break_watches(&mut self, how: WatchFault) {
         for listener in std::mem::take(&mut self.store.listeners) {
             if how == WatchFault::Fails {
-                self.ends_watch(listener);
+                self.ends_watch(listener, 0);
             }
         }
     }
 
-    fn ends_watch(&mut self, listener: Listener) {
+    fn ends_watch(&mut self, listener: Listener, after: u64) {
         let error = Some(RecordError::new(RecordErrorKind::Unknown, "the watch has failed"));
-        self.report(listener, RecordEvent::WatchEnded { watch: listener.watch, error });
+        self.report(listener, after, RecordEvent::WatchEnded { watch: listener.watch, error });
     }
 
     /// If the network is cut, the report arrives after the cut.
-    fn report(&mut self, Listener { node, life, .. }: Listener, event: RecordEvent) {
+    fn report(&mut self, Listener { node, life, .. }: Listener, after: u64, event: RecordEvent) {
         let network = self.store.sidecars.networks[node];
-        let at = network.cut_back_until.max(self.now) + network.late.at(self.now) + self.message_delay(node);
+        let at = network.cut_back_until.max(self.now + after) + network.late.at(self.now) + self.message_delay(node);
         self.at(at, WorldEvent::Tells { node, life, event: Event::Record(event) });
     }
 }
