@@ -201,6 +201,12 @@ async fn the_modelled_row_answers_like_postgresql_through_a_restart_and_a_promot
     both.change_server(2, lost).await?;
     both.play().await?;
 
+    // A leader writes its lost claim again, and the clock of the old server was an hour ahead.
+    let found = both.compare(RecordCall::Read).await?.context("there is no row")?;
+    let mut write = RecordWrite::over(&found, both.model.server());
+    write.note.term.as_mut().context("there was no claim")?.token.0 += 3_600_000;
+    both.compare(RecordCall::Write(Box::new(write))).await?;
+
     both.delete(|| second.sql("DELETE FROM bellwether").map(drop)).await?;
     both.play().await?;
     both.ensure_tried(&["write for another server"])
