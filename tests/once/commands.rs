@@ -99,9 +99,13 @@ fn daemons_outlive_a_command_that_exits_by_itself() -> Result<()> {
 #[test]
 fn the_command_inherits_no_descriptor_of_bellwether() -> Result<()> {
     let fixture = OnceFixture::new()?;
-    let mut alone = Command::new("ls");
-    alone.arg("/proc/self/fd");
-    ensure!(finish(job(&fixture, "list", "ls /proc/self/fd"))? == finish(alone)?);
+    // One shell makes both lists, because a test in another thread may open a terminal that children inherit.
+    let line = job(&fixture, "list", "ls /proc/self/fd");
+    let mut both = Command::new("/bin/sh");
+    both.args(["-c", r#"ls /proc/self/fd >&2; exec "$@""#, "sh"]).arg(line.get_program()).args(line.get_args());
+    both.env_clear();
+    let (code, of_command, of_shell) = finish(both)?;
+    ensure!(code == 0 && !of_shell.is_empty() && of_command == of_shell, "{code}: {of_command:?}, {of_shell:?}");
     Ok(())
 }
 
