@@ -55,6 +55,11 @@ pub(crate) struct RecordAdapter {
 }
 
 impl RecordAdapter {
+    /// When the candidate sent this read, if it has not been answered.
+    pub(crate) fn read_began(&self, id: OpId) -> Option<Instant> {
+        self.reads.get(&id).copied()
+    }
+
     /// Whether the adapter passes this event to the candidate: results of requests once, and changes while the watch is
     /// open.
     pub(crate) fn takes(&mut self, event: &Event) -> bool {

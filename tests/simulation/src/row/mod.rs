@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Effect, Event, LockKind, OpId, RecordEffect, RecordEvent, RecordKind, Revision, Server, Settings, SharedRecord,
-    Timings, WatchId,
+    Effect, Event, Instant, LockKind, OpId, RecordEffect, RecordEvent, RecordKind, Revision, Server, Settings,
+    SharedRecord, Timings, WatchId,
 };
 use bellwether_core::model::RowStore;
 
@@ -64,8 +64,8 @@ pub(crate) struct Rows {
     claims_wait_until: u64,
     /// How often an operator has taken the lock away. For the judge, this is the version that a process has heard.
     takings: Revision,
-    /// The reads of each machine whose answers show that it does not hold the lock, with `takings` at that time.
-    telling_reads: Vec<BTreeMap<OpId, Revision>>,
+    /// The reads of each machine whose answers show that it does not hold the lock, with their starts and `takings`.
+    telling_reads: Vec<BTreeMap<OpId, (Instant, Revision)>>,
 }
 
 impl Rows {
@@ -181,10 +181,10 @@ impl Store for Rows {
 
     fn turn_begins(world: &mut RowWorld, node: usize, event: Option<&Event>) {
         let Some(Event::Record(RecordEvent::Answered { id, result })) = event else { return };
+        let Some((began, takings)) = world.store.telling_reads[node].remove(id) else { return };
         let it = &mut world.nodes[node];
         // A candidate ignores an answer that comes after its timeout.
-        let takings = world.store.telling_reads[node].remove(id);
-        if let Some(takings) = takings.filter(|_| result.is_ok() && !it.is_due(world.now)) {
+        if result.is_ok() && it.clock.reading(world.now).boot < began.after(it.timings.attempt_timeout()) {
             it.running_mut().heard = takings;
         }
     }

@@ -97,8 +97,9 @@ impl RowWorld {
         let server = self.store.data.server();
         let holder = record.and_then(|record| record.spec.holder.as_ref());
         let is_old = record.map_or(server.of_new_record(), |record| record.written_on) != server;
-        if !is_old && holder != Some(&sent.me) {
-            self.store.telling_reads[sent.node].insert(sent.id, self.store.takings);
+        let began = self.store.sidecars.adapters[sent.node].read_began(sent.id);
+        if let Some(began) = began.filter(|_| !is_old && holder != Some(&sent.me)) {
+            self.store.telling_reads[sent.node].insert(sent.id, (began, self.store.takings));
         }
         self.reads_sign_of_life(sent.node);
     }
