@@ -66,7 +66,7 @@ impl Config {
         };
         let app_health = parse_app_health(&flags.app_health, of_pod, faults);
         let log = parse_log(&flags.log, faults);
-        let state_dir = parse_state_dir(&flags, faults);
+        let state_dir = parse_state_dir(&flags, lock.as_ref().map(|(_, lock)| lock), faults);
 
         let (name, lock) = lock?;
         let candidate = candidate?;
