@@ -98,6 +98,7 @@ fn serve() -> Result<()> {
             part: Participation::Candidate,
             timings: Timings::new(TimingsRequest::default()).map_err(|faults| anyhow::anyhow!("{faults:?}"))?,
             endpoints: vec!["http://localhost:2379".into()],
+            record: None,
             allow_remote_resign: false,
             compat: None,
         };

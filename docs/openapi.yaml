@@ -867,7 +867,7 @@ paths:
       operationId: getReadyz
       summary: Whether the listeners are up and the main loop runs
       description: >-
-        It depends neither on who leads nor on etcd. Otherwise rollouts would hang, and an outage of etcd would stop the application.
+        It depends neither on who leads nor on the lock's store. Otherwise rollouts would hang, and an outage would stop the application.
       responses:
         '200':
           description: They are.
@@ -1088,7 +1088,7 @@ components:
             Whether etcd answers. This shows whether an outage is the reason that no leader is known. Missing if the lock is not in etcd.
           enum: &contact [connecting, connected, unreachable]
         store:
-          description: The same for the API server, if the lock is a Lease. Missing if it is in etcd.
+          description: The same for the API server, PostgreSQL, or the folder of `--lock file`. Missing if the lock is in etcd.
           enum: *contact
         version:
           type: string
@@ -1110,6 +1110,12 @@ components:
         - timings
         - endpoints
       properties:
+        lock:
+          enum: [file, postgres]
+          description: The value of `--lock`. Missing if the lock is in etcd or is a Lease.
+        record:
+          type: string
+          description: Where the record of such a lock is, for people. It is the path of the file, or the database without its password.
         part:
           type: string
           enum: [candidate, observer]
@@ -1156,7 +1162,7 @@ components:
         candidates:
           type: array
           description: >-
-            The oldest candidates when they were last read, 32 at most. With a lock on a Lease: the leader, if it is a sidecar, and up to
+            The oldest candidates when they were last read, 32 at most. Unless the lock is in etcd: the leader, if it is a sidecar, and up to
             three standbys that try first when the lock is free.
           maxItems: 32
           items:
@@ -1164,7 +1170,7 @@ components:
         candidates_total:
           type: integer
           minimum: 0
-          description: The number of all candidates. Missing if the lock is a Lease, which does not show it.
+          description: The number of all candidates. Missing unless the lock is in etcd.
         recent_terms:
           type: array
           description: The last terms that this sidecar saw, the newest first.
@@ -1179,8 +1185,7 @@ components:
           $ref: '#/components/schemas/Timings'
         endpoints:
           type: array
-          description: In the order of `--etcd-endpoints`.
-          minItems: 1
+          description: In the order of `--etcd-endpoints`. Empty if the lock is not in etcd.
           items:
             $ref: '#/components/schemas/Endpoint'
     Candidate:

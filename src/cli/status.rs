@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use clap::Args;
 
+use self::sidecar::WantedElection;
 use super::client::{ApiFlags, Source};
 use super::exit::Exit;
 use super::flags::{EtcdFlags, LockFlags, Switch as _};
@@ -21,21 +22,24 @@ use crate::config::{
 
 /// Examples and exit codes, below the flags.
 pub const AFTER_HELP: &str = "\
-Roles: the leader holds the lock. The heir claims it first when it is free. The others are standbys. Candidates are \
-listed in the order of their registration. During a rolling update, the heir is the first pod of the newest \
---pod-revision.
+Roles: the leader holds the lock. The heir claims it first when it is free. The others are standbys. During a \
+rolling update, the heir is the first pod of the newest --pod-revision. Observers (--never-lead), and candidates whose \
+application is not healthy, do not wait for the lock.
 
-Observers (--never-lead), and candidates whose application is not healthy, do not wait for the lock. A sidecar shows \
-the candidates as it last read them, at most one lease TTL ago. etcd shows the current ones.
+With a lock in etcd, candidates are listed in the order of their registration. A sidecar shows them as it last read \
+them, at most one lease TTL ago. etcd shows the current ones.
+
+A Lease, a file and PostgreSQL are read through a sidecar. They name only the leader and up to three standbys.
 
 Exit codes:
   0   the status is on stdout, even if there is no leader
   1   the same, but there is no leader: only with --require-leader
-  2   no answer from the sidecar or from etcd
+  2   no answer from etcd, or from a sidecar of the election
   64  the command line or the environment is wrong
 
 Examples:
   bellwether status
+  bellwether status --api http://localhost:4050
   kubectl exec web-0 -c bellwether -- bellwether status --output json
   bellwether status --election web --etcd-endpoints http://localhost:2379";
 
@@ -68,7 +72,8 @@ pub struct StatusFlags {
     #[arg(long, value_name = "DURATION", env = "BELLWETHER_TIMEOUT")]
     pub timeout: Option<String>,
 
-    /// With etcd: the kind of lock that the sidecars use, etcd or queue [default: etcd]
+    /// The kind of lock that the sidecars use. To read etcd: etcd or queue. With file or postgres, the sidecar at --api
+    /// must have that lock and the election below [default: etcd]
     #[arg(id = "lock", long = "lock", value_name = "KIND", env = "BELLWETHER_LOCK")]
     pub kind: Option<String>,
 
@@ -98,7 +103,7 @@ struct StatusOptions {
 
 /// Where to read, with the settings for that.
 enum StatusSource {
-    Sidecar(ApiAddress),
+    Sidecar(ApiAddress, Option<WantedElection>),
     Etcd(Box<(ElectionName, LockKeyName, EtcdConfig)>),
 }
 
@@ -111,7 +116,8 @@ pub async fn run(flags: &StatusFlags, sources: &Sources) -> Result<Exit, Vec<Con
     let options = parse(flags, &mut faults);
     let StatusOptions { source, timeout, format, leader_required } = faults.finish(options)?;
     let report = match source {
-        StatusSource::Sidecar(address) => sidecar::read_status(&address, timeout).await,
+        StatusSource::Sidecar(address, None) => sidecar::read_status(&address, timeout).await,
+        StatusSource::Sidecar(address, Some(wanted)) => wanted.read_status(&address, timeout).await,
         StatusSource::Etcd(source) => store::read_status(&source.0, &source.1, &source.2, timeout).await,
     };
     let report = match report {
@@ -138,11 +144,24 @@ fn parse(flags: &StatusFlags, faults: &mut Faults) -> Option<StatusOptions> {
 fn parse_source(flags: &StatusFlags, faults: &mut Faults) -> Option<StatusSource> {
     let default = flags.api.default_source(&[("--etcd-endpoints", !flags.etcd.etcd_endpoints.is_empty())], faults)?;
     match faults.choice("--from", flags.from.as_ref(), &[("api", Source::Api), ("etcd", Source::Store)], default)? {
-        Source::Api => flags.api.parse(faults).map(StatusSource::Sidecar),
+        Source::Api => Some(StatusSource::Sidecar(flags.api.parse(faults)?, wanted_election(flags, faults))),
         Source::Store => {
             let environment = ProcessEnvironment::read();
             let etcd = parse_lock_and_etcd(&flags.lock, flags.kind.as_ref(), &flags.etcd, &environment, faults)?;
             Some(StatusSource::Etcd(Box::new(etcd)))
         }
     }
+}
+
+/// Only the command line counts, because a container has the settings of its own sidecar in its environment. A sidecar
+/// does not say whether its lock is `etcd`, `queue` or `lease`.
+fn wanted_election(flags: &StatusFlags, faults: &Faults) -> Option<WantedElection> {
+    let typed = |flag, given: &Option<String>| {
+        faults.value(flag, given.as_ref()).filter(|_| faults.variable_of(flag).is_none()).map(str::to_owned)
+    };
+    Some(WantedElection {
+        lock: typed("--lock", &flags.kind).filter(|lock| !matches!(lock.as_str(), "etcd" | "queue" | "lease"))?,
+        namespace: typed("--namespace", &flags.lock.namespace),
+        name: typed("--election", &flags.lock.election),
+    })
 }

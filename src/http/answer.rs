@@ -181,6 +181,11 @@ impl<'a> LeaderBody<'a> {
 pub(super) struct StatusBody<'a> {
     #[serde(flatten)]
     leader: LeaderBody<'a>,
+    /// This and `record` are left out if the lock is in etcd or is a Lease.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lock: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    record: Option<&'a str>,
     part: &'static str,
     not_leading: Option<String>,
     not_leading_reason: Option<&'static str>,
@@ -200,6 +205,8 @@ impl<'a> StatusBody<'a> {
         let ViewSnapshot { view, info, .. } = snapshot;
         Self {
             leader: LeaderBody::of(snapshot, true),
+            lock: info.record.as_ref().map(|store| store.lock),
+            record: info.record.as_ref().map(|store| store.place.as_str()),
             part: match info.part {
                 Participation::Candidate => "candidate",
                 Participation::Observer => "observer",

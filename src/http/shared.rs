@@ -16,6 +16,7 @@ use crate::config::{Compat, Config};
 use crate::election::{Event, Identity, Instant, Participation, Reading, Timings, View};
 use crate::jobs::Jobs;
 use crate::metrics::Metrics;
+use crate::record_store::StoreDescription;
 
 /// The driver's loop turns at least once a second. After ten missed turns in a row the driver is stuck.
 const DRIVER_STUCK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -55,6 +56,8 @@ pub struct SidecarInfo {
     pub timings: Timings,
     /// The URLs of `--etcd-endpoints`, without credentials.
     pub endpoints: Vec<String>,
+    /// The store of the lock, unless that is etcd or a Lease.
+    pub record: Option<StoreDescription>,
     /// `--allow-remote-resign`
     pub allow_remote_resign: bool,
     /// `--compat`
@@ -71,6 +74,7 @@ impl SidecarInfo {
             part: config.part,
             timings: config.timings,
             endpoints: config.lock.endpoints().iter().map(|url| without_credentials(url)).collect(),
+            record: config.lock.record_store().cloned(),
             allow_remote_resign: config.http.allow_remote_resign,
             compat: config.compat,
         }

@@ -5,3 +5,4 @@ mod fixture;
 mod folder;
 mod jobs;
 mod machine;
+mod status;

@@ -147,6 +147,7 @@ impl Sidecar {
             part: Participation::Candidate,
             timings,
             endpoints: vec!["https://etcd-0:2379".into(), "https://etcd-1:2379".into()],
+            record: None,
             allow_remote_resign: false,
             compat: options.compat,
         };

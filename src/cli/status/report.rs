@@ -21,6 +21,12 @@ const OBSERVER: &str = "observer";
 pub struct StatusReport {
     /// `<namespace>/<election>`
     pub election: String,
+    /// `--lock`. This and `record` are left out if the lock is in etcd or is a Lease.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lock: Option<String>,
+    /// Where the record of the lock is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub record: Option<String>,
     /// The leader. `None` if there is none, or if it is not known.
     pub leader: Option<ReportedLeader>,
     /// Since when this is so, in RFC 3339, as far as the source knows.
@@ -47,7 +53,7 @@ pub struct ReportedLeader {
     pub identity: String,
     /// Its epoch, if it is known.
     pub epoch: Option<u64>,
-    /// Its term: the lock key's `create_revision`.
+    /// Its term.
     pub term: i64,
     /// How long the lock stays without another renewal, in seconds, if that is known.
     pub lease_remaining_s: Option<u64>,
@@ -70,7 +76,7 @@ pub enum ReportSource {
         /// Its contact with etcd, if the lock is in etcd.
         #[serde(skip_serializing_if = "Option::is_none")]
         etcd: Option<String>,
-        /// Its contact with the API server, if the lock is a Lease.
+        /// Its contact with any other store.
         #[serde(skip_serializing_if = "Option::is_none")]
         store: Option<String>,
         /// Why it does not lead; `None` while it does.
@@ -177,7 +183,9 @@ impl StatusReport {
 
     /// The report as a table for people, with ages as of `now`.
     pub fn table(&self, now: WallTime) -> String {
-        let mut lines = vec![("Election", printable(&self.election)), ("Leader", self.leader_line())];
+        let mut lines = vec![("Election", printable(&self.election))];
+        lines.extend(self.record.as_deref().map(|record| ("Record", printable(record))));
+        lines.push(("Leader", self.leader_line()));
         lines.extend(self.since.as_deref().map(|since| ("Since", with_age(since, now))));
         let lease = self.leader.as_ref().and_then(|leader| leader.lease_remaining_s);
         lines.extend(lease.map(|left| {
@@ -209,6 +217,7 @@ impl StatusReport {
             ReportSource::Sidecar { address, identity, part, state, etcd, store, .. } => {
                 let contact = match (etcd, store) {
                     (Some(etcd), _) => format!("etcd {}", printable(etcd)),
+                    (None, Some(store)) if self.lock.is_some() => format!("store {}", printable(store)),
                     (None, Some(store)) => format!("API server {}", printable(store)),
                     (None, None) => "contact with the lock unknown".into(),
                 };
@@ -299,6 +308,8 @@ mod tests {
         });
         StatusReport {
             election: "default/web".into(),
+            lock: None,
+            record: None,
             leader: Some(ReportedLeader {
                 identity: "web-0".into(),
                 epoch: Some(0),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use hyper::{Method, StatusCode};
 use serde::Deserialize;
 
@@ -11,6 +11,7 @@ use super::report::{ListState, RegisteredCandidate, ReportSource, ReportedLeader
 use crate::cli::ask::ask;
 use crate::config::ApiAddress;
 use crate::election::{Named as _, NotLeading};
+use crate::logs::printable;
 
 /// Requests `/status`, and then the jobs.
 pub async fn read_status(address: &ApiAddress, timeout: Duration) -> anyhow::Result<StatusReport> {
@@ -19,6 +20,36 @@ pub async fn read_status(address: &ApiAddress, timeout: Duration) -> anyhow::Res
     let body: SidecarStatus = serde_json::from_str(&answer.body)
         .with_context(|| format!("{address} did not answer with a sidecar's status"))?;
     Ok(StatusReport { jobs: jobs::of_sidecar(address, timeout).await, ..report(address, body) })
+}
+
+/// The election that the command line names, if its lock can be read only through a sidecar.
+pub struct WantedElection {
+    /// `--lock`
+    pub lock: String,
+    /// `--namespace`
+    pub namespace: Option<String>,
+    /// `--election`
+    pub name: Option<String>,
+}
+
+impl WantedElection {
+    /// Refuses the status of another election. Any sidecar may listen at the default address.
+    pub async fn read_status(&self, address: &ApiAddress, timeout: Duration) -> anyhow::Result<StatusReport> {
+        let advice =
+            format!("--lock {} is read through a sidecar of the election: give its address with --api", self.lock);
+        let report = read_status(address, timeout).await.map_err(|error| anyhow!("{error:#}; {advice}"))?;
+        let (namespace, name) = report.election.split_once('/').unwrap_or_default();
+        ensure!(
+            report.lock.as_ref() == Some(&self.lock),
+            "the sidecar at {address} has another kind of lock; {advice}"
+        );
+        ensure!(
+            self.namespace.as_ref().is_none_or(|it| it == namespace) && self.name.as_ref().is_none_or(|it| it == name),
+            "the sidecar at {address} is in the election {}; {advice}",
+            printable(&report.election)
+        );
+        Ok(report)
+    }
 }
 
 /// The fields of `/status` that are used here. Other versions may leave some of them out.
@@ -36,6 +67,8 @@ struct SidecarStatus {
     etcd: Option<String>,
     /// Takes the place of `etcd` for a lock that is not in etcd.
     store: Option<String>,
+    lock: Option<String>,
+    record: Option<String>,
     part: Option<String>,
     not_leading: Option<String>,
     not_leading_reason: Option<String>,
@@ -76,7 +109,11 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
         Some(_) | None => ListState::Current,
     };
     if line == ListState::Past {
-        let store = if body.etcd.is_some() { "etcd" } else { "the API server" };
+        let store = match (&body.etcd, &body.lock) {
+            (Some(_), _) => "etcd",
+            (None, Some(_)) => "the store of the lock",
+            (None, None) => "the API server",
+        };
         notes.push(format!("this sidecar gets no usable answer from {store}: this status is from its last contact"));
     }
     notes.extend(body.endpoints.iter().filter_map(endpoint_note));
@@ -92,6 +129,8 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
     let candidates = with_roles(&queue.collect::<Vec<_>>(), leader.as_deref(), line);
     StatusReport {
         election: body.election,
+        lock: body.lock,
+        record: body.record,
         since: leading_since.or(body.since),
         candidates,
         candidates_total: body.candidates_total,

@@ -41,6 +41,8 @@ fn report(election: &ElectionName, key: &str, snapshot: ElectionSnapshot) -> Sta
     let queue: Vec<_> = queue.collect();
     StatusReport {
         election: format!("{}/{}", election.namespace, election.name),
+        lock: None,
+        record: None,
         since,
         candidates: with_roles(&queue, leader.as_ref().map(|leader| leader.identity.as_str()), ListState::Current),
         candidates_total: Some(candidates_total),

@@ -57,6 +57,7 @@ impl PartlySentEvent {
             part: Participation::Candidate,
             timings: Timings::new(validity).expect("the timings are valid"),
             endpoints: Vec::new(),
+            record: None,
             allow_remote_resign: false,
             compat: None,
         };
