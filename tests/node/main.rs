@@ -10,6 +10,7 @@ mod images;
 mod install;
 mod networks;
 mod nodes;
+mod postgres;
 mod rollouts;
 mod scenario;
 mod trial_etcd;
