@@ -37,7 +37,7 @@ const UNUSABLE: [Unusable; 7] = [
         why: "its lease lasts 59s500ms, less than --lease-ttl 1m",
     },
     Unusable { change: |state| state["lease"] = Value::Null, flags: &[], why: "it is damaged" },
-    Unusable { change: |state| state["version"] = 3.into(), flags: &[], why: "its version is 3" },
+    Unusable { change: |state| state["version"] = 4.into(), flags: &[], why: "its version is 4" },
 ];
 
 /// Kills the leader, and starts it again with each of these states.
