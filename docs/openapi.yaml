@@ -451,8 +451,8 @@ paths:
         - name: cooldown
           in: query
           description: >-
-            For how long this candidate does not claim the lock, unless the lock has been free for a second: `30s`, `1m30s`, at most
-            one hour.
+            For how long this candidate does not claim the lock, unless the lock has been free for a second (two with a file or
+            PostgreSQL): `30s`, `1m30s`, at most one hour.
           schema:
             type: string
             pattern: '^([0-9]+h)?([0-9]+m)?([0-9]+s)?([0-9]+ms)?$'

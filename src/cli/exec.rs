@@ -15,7 +15,7 @@ use crate::config::{ConfigFault, Sources};
 
 /// The usage line, with what every start needs: an election, a lock and a command.
 pub const USAGE: &str =
-    "bellwether exec --election <NAME> <--etcd-endpoints <URL,…>|--lock lease> [OPTIONS] -- <COMMAND> [ARGUMENTS]…";
+    "bellwether exec --election <NAME> <--etcd-endpoints <URL,…>|--lock <KIND>> [OPTIONS] -- <COMMAND> [ARGUMENTS]…";
 
 /// Examples, signals and exit codes, below the flags.
 pub const AFTER_HELP: &str = concat!(

@@ -50,8 +50,9 @@ const HELP_WIDTH: usize = 120;
 
 /// Leader election for the replicas of an application.
 ///
-/// Each replica has a sidecar, which competes for a lock in etcd or in Kubernetes. The application sends a request to
-/// http://localhost:4040/leader: 200 means "you lead". Every other answer, and no answer, means "you do not lead".
+/// Each replica has a sidecar, which competes for a lock in etcd, Kubernetes, PostgreSQL or a file. The application
+/// sends a request to http://localhost:4040/leader: 200 means "you lead". Every other answer, and no answer, means "you
+/// do not lead".
 #[expect(clippy::doc_markdown, reason = "this comment is shown on a terminal")]
 #[derive(Parser)]
 #[command(name = "bellwether", version, max_term_width = HELP_WIDTH, subcommand_required = true)]

@@ -59,6 +59,7 @@ Exit codes:
 Examples:
   bellwether once report --schedule '0 2 * * *' -- /usr/local/bin/report
   bellwether once report --schedule '0 2 * * *' --again -- /usr/local/bin/report
+  bellwether once report --schedule @hourly --election web --lock file -- /usr/local/bin/report
   bellwether once backup --schedule @daily --max-run 2h --take-over \\
     --election web --etcd-endpoints http://etcd-0:2379 -- /usr/local/bin/backup
   bellwether once --forget backup";

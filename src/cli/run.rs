@@ -15,7 +15,7 @@ use crate::store::StoreError;
 use crate::work::WorkError;
 
 /// The usage line, with what every start needs: an election and a lock.
-pub const USAGE: &str = "bellwether run --election <NAME> <--etcd-endpoints <URL,…>|--lock lease> [OPTIONS]";
+pub const USAGE: &str = "bellwether run --election <NAME> <--etcd-endpoints <URL,…>|--lock <KIND>> [OPTIONS]";
 
 /// Examples, signals and exit codes, below the flags.
 pub const AFTER_HELP: &str = concat!(
@@ -36,6 +36,8 @@ Exit codes:
   143  a second signal came, and it was TERM
 
 Examples:
+  bellwether run --election web --lock file
+  bellwether run --election web --lock postgres --postgres-url postgresql://app@db/shop
   bellwether run --election web --etcd-endpoints http://localhost:2379
   bellwether run --election web --lock lease
   bellwether run --election web --ttl 15s --etcd-endpoints https://etcd-0:2379,https://etcd-1:2379 \\

@@ -51,7 +51,7 @@ pub enum Event {
     Stop,
     /// `POST /resign`: stand down, release the lock, and let other candidates claim first during the cool-down.
     Resign {
-        /// Do not claim for this long, unless the lock has been free for a second.
+        /// Do not claim for this long, unless the lock has been free for a second: for two in a file or a row.
         cooldown: Duration,
     },
 }
