@@ -2,7 +2,7 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
-use std::os::unix::fs::{OpenOptionsExt as _, chown};
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -33,8 +33,12 @@ pub(super) struct ServerFolder(TempDir);
 
 impl ServerFolder {
     pub(super) fn new() -> Result<Self> {
-        let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
-        let folder = tempfile::Builder::new().prefix("postgres-").permissions(private).tempdir()?;
+        // The tests on nodes have a TMPDIR that only root can enter.
+        let usual = std::env::temp_dir();
+        let is_open = |folder: &Path| folder.metadata().is_ok_and(|about| about.permissions().mode() & 0o001 != 0);
+        let parent = if other_user().is_none() || usual.ancestors().all(is_open) { usual } else { "/tmp".into() };
+        let private = fs::Permissions::from_mode(0o700);
+        let folder = tempfile::Builder::new().prefix("postgres-").permissions(private).tempdir_in(parent)?;
         chown(folder.path(), other_user(), other_user())?;
         Ok(Self(folder))
     }
