@@ -1162,8 +1162,8 @@ components:
         candidates:
           type: array
           description: >-
-            The oldest candidates when they were last read, 32 at most. Unless the lock is in etcd: the leader, if it is a sidecar, and up to
-            three standbys that try first when the lock is free.
+            The oldest candidates when they were last read, 32 at most. Unless the lock is in etcd: the leader, if it is a sidecar, and
+            up to three standbys that try first when the lock is free.
           maxItems: 32
           items:
             $ref: '#/components/schemas/Candidate'

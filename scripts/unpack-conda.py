@@ -18,7 +18,17 @@ import sys
 import tempfile
 from pathlib import Path
 
-from rattler import Channel, Client, Gateway, MatchSpec, Platform, RepoDataRecord, VirtualPackage, install, solve
+from rattler import (
+    Channel,
+    Client,
+    Gateway,
+    MatchSpec,
+    Platform,
+    RepoDataRecord,
+    VirtualPackage,
+    install,
+    solve,
+)
 from rattler.package_streaming import download_and_extract
 
 
