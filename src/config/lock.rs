@@ -182,7 +182,7 @@ fn parse_endpoint_flag(given: &[String], faults: &mut Faults) -> Option<Endpoint
     let lists = faults.values(FLAG, given);
     if lists.iter().all(|list| list.is_empty()) {
         let hint = "list etcd's URLs, for example --etcd-endpoints https://etcd-0:2379,https://etcd-1:2379; in Kubernetes \
-                    without an etcd, use --lock lease";
+                    without an etcd, use --lock lease; elsewhere --lock postgres, or on one machine --lock file";
         faults.missing(FLAG, hint);
         return None;
     }

@@ -56,7 +56,8 @@ fn settings_without_a_default_are_required_and_an_empty_variable_counts_as_not_s
         [
             "--election: is missing; name the election, for example --election web",
             "--etcd-endpoints: is missing; list etcd's URLs, for example --etcd-endpoints \
-             https://etcd-0:2379,https://etcd-1:2379; in Kubernetes without an etcd, use --lock lease",
+             https://etcd-0:2379,https://etcd-1:2379; in Kubernetes without an etcd, use --lock lease; elsewhere \
+             --lock postgres, or on one machine --lock file",
         ]
     );
 }
