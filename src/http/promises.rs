@@ -12,12 +12,14 @@
 //!
 //! The same holds for clients that wait for changes. A waiting poll holds no guard, and takes one when it is answered
 //! (`handover.rs`). An event stream takes a guard for each write, and gives it back after the write (`events.rs`).
+//!
+//! A [`ReleaseHold`] is a promise that can end early. It is made under a guard too, so the same order protects it.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use super::Clock;
 use crate::election::Instant;
@@ -37,6 +39,8 @@ pub struct Promises {
     state: Mutex<PromiseState>,
     /// Notified when the last guard of a generation is given back.
     released: Notify,
+    /// Each [`ReleaseHold`] is one of its receivers.
+    holds: watch::Sender<()>,
 }
 
 #[derive(Debug)]
@@ -49,14 +53,25 @@ struct PromiseState {
     in_flight: VecDeque<(u64, usize)>,
     /// When the last promise expires. `None` before the first promise.
     promised: Option<Instant>,
+    hold_limit: HoldLimit,
+}
+
+/// How long a release waits for holds.
+#[derive(Clone, Copy, Debug)]
+enum HoldLimit {
+    /// For this long, from the next call of `settled`.
+    NotStarted(Duration),
+    /// Until this instant. A stop that follows a resignation calls `settled` again, and must not move it.
+    EndsAt(Instant),
 }
 
 impl Promises {
     /// Starts without promises. `clock` measures how long promises last.
     #[must_use]
     pub fn new(clock: Clock) -> Arc<Self> {
-        let state = PromiseState { generation: 0, in_flight: VecDeque::new(), promised: None };
-        Arc::new(Self { clock, state: Mutex::new(state), released: Notify::new() })
+        let hold_limit = HoldLimit::NotStarted(Duration::ZERO);
+        let state = PromiseState { generation: 0, in_flight: VecDeque::new(), promised: None, hold_limit };
+        Arc::new(Self { clock, state: Mutex::new(state), released: Notify::new(), holds: watch::Sender::new(()) })
     }
 
     /// Call this before the view is borrowed. Drop the guard when the socket has the answer.
@@ -72,10 +87,11 @@ impl Promises {
         AnswerGuard { promises: Arc::clone(self), generation }
     }
 
-    /// Completes when every guard that was taken before this call has been given back and the last promise has expired
-    /// on the boot clock. The wait is limited: for a guard by the time limit of a request, for a promise by
-    /// `--answer-validity`.
+    /// Completes when every guard that was taken before this call has been given back, the last promise has expired
+    /// on the boot clock, and no hold is left. The wait is limited: for a guard by the time limit of a request, for a
+    /// promise and a hold by `--answer-validity`.
     pub async fn settled(&self) {
+        let called_at = (self.clock)().boot;
         let before = self.next_generation();
         loop {
             // Registered before the check, so that a guard that is given back in between is not missed.
@@ -86,9 +102,20 @@ impl Promises {
             }
             released.await;
         }
+        let holds_end = self.state().start_hold_limit(called_at);
+        tokio::select! {
+            biased;
+            () = self.holds.closed() => {}
+            () = self.reached(holds_end) => {}
+        }
         let Some(promised) = self.state().promised else { return };
+        self.reached(promised).await;
+    }
+
+    /// Completes when the boot clock has reached `end`.
+    async fn reached(&self, end: Instant) {
         loop {
-            let left = promised.since((self.clock)().boot);
+            let left = end.since((self.clock)().boot);
             if left.is_zero() {
                 return;
             }
@@ -112,6 +139,16 @@ impl Promises {
 }
 
 impl PromiseState {
+    /// Returns when the wait for holds ends.
+    fn start_hold_limit(&mut self, now: Instant) -> Instant {
+        let end = match self.hold_limit {
+            HoldLimit::NotStarted(limit) => now.after(limit),
+            HoldLimit::EndsAt(end) => end,
+        };
+        self.hold_limit = HoldLimit::EndsAt(end);
+        end
+    }
+
     fn has_in_flight_before(&self, generation: u64) -> bool {
         self.in_flight.front().is_some_and(|(oldest, _)| *oldest < generation)
     }
@@ -144,6 +181,19 @@ impl AnswerGuard {
         let mut state = self.promises.state();
         state.promised = state.promised.max(Some(end));
     }
+
+    /// Delays a release until the result is dropped, by `limit` at most.
+    pub(super) fn hold(&self, limit: Duration) -> ReleaseHold {
+        self.promises.state().hold_limit = HoldLimit::NotStarted(limit);
+        ReleaseHold { _counted: self.promises.holds.subscribe() }
+    }
+}
+
+/// Delays a voluntary release of the lock until it is dropped, by `--answer-validity` at most. See
+/// [`Shared::hold_release`](super::Shared::hold_release).
+#[derive(Debug)]
+pub struct ReleaseHold {
+    _counted: watch::Receiver<()>,
 }
 
 impl Drop for AnswerGuard {
@@ -155,123 +205,4 @@ impl Drop for AnswerGuard {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::cell::Cell;
-    use std::time::Duration;
-
-    use futures_util::FutureExt;
-
-    use super::*;
-    use crate::election::{Reading, WallTime};
-
-    thread_local! {
-        static BOOT: Cell<u64> = const { Cell::new(0) };
-    }
-
-    fn clock() -> Reading {
-        let nanos = BOOT.get();
-        Reading { boot: Instant::from_nanos(nanos), wall: WallTime::from_unix_nanos(0) }
-    }
-
-    fn set_clock(at: Duration) {
-        BOOT.set(u64::try_from(at.as_nanos()).expect("a test's clock stays below 584 years"));
-    }
-
-    fn at(millis: u64) -> Instant {
-        Instant::from_nanos(0).after(Duration::from_millis(millis))
-    }
-
-    #[test]
-    fn nothing_promised_is_settled_at_once() {
-        let promises = Promises::new(clock);
-        assert!(promises.settled().now_or_never().is_some());
-    }
-
-    /// An answer was computed from a view that leads, and is not sent yet. The driver publishes a view that does not
-    /// lead and calls `settled`. Returns whether the lock would be released before the 200 is sent.
-    fn lock_is_released_before_the_answer_is_sent(counted: bool) -> bool {
-        let promises = Promises::new(clock);
-        let guard = counted.then(|| promises.guard());
-        let mut settled = std::pin::pin!(promises.settled());
-        let overtaken = settled.as_mut().now_or_never().is_some();
-        drop(guard);
-        overtaken
-    }
-
-    #[test]
-    fn an_answer_in_flight_is_waited_for() {
-        assert!(!lock_is_released_before_the_answer_is_sent(true));
-    }
-
-    #[test]
-    fn control_the_lock_is_released_before_an_uncounted_answer_is_sent() {
-        assert!(lock_is_released_before_the_answer_is_sent(false));
-    }
-
-    #[test]
-    fn dropping_the_last_guard_ends_the_wait() {
-        let promises = Promises::new(clock);
-        let (first, second) = (promises.guard(), promises.guard());
-        let mut settled = std::pin::pin!(promises.settled());
-        drop(first);
-        assert!(settled.as_mut().now_or_never().is_none());
-        drop(second);
-        assert!(settled.now_or_never().is_some());
-    }
-
-    #[test]
-    fn a_promise_made_by_an_answer_in_flight_is_waited_for_too() {
-        let promises = Promises::new(clock);
-        set_clock(Duration::ZERO);
-        let guard = promises.guard();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime starts");
-        runtime.block_on(async {
-            let mut settled = std::pin::pin!(promises.settled());
-            assert!(settled.as_mut().now_or_never().is_none());
-            guard.promise(at(1000));
-            drop(guard);
-            assert!(settled.as_mut().now_or_never().is_none(), "the promise of 1 s has not expired yet");
-            set_clock(Duration::from_millis(999));
-            let early = tokio::time::timeout(CLOCK_CHECK_INTERVAL * 2, settled.as_mut()).await;
-            assert!(early.is_err(), "1 ms is left");
-            set_clock(Duration::from_secs(1));
-            settled.await;
-        });
-    }
-
-    #[test]
-    fn answers_that_begin_later_are_not_waited_for() {
-        let promises = Promises::new(clock);
-        let before = promises.guard();
-        let mut settled = std::pin::pin!(promises.settled());
-        assert!(settled.as_mut().now_or_never().is_none());
-        let _after = promises.guard();
-        drop(before);
-        assert!(settled.now_or_never().is_some());
-    }
-
-    #[test]
-    fn the_longest_promise_counts_not_the_last() {
-        let promises = Promises::new(clock);
-        set_clock(Duration::from_millis(500));
-        promises.guard().promise(at(800));
-        promises.guard().promise(at(300));
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime starts");
-        runtime.block_on(async {
-            let settled = promises.settled();
-            assert!(tokio::time::timeout(CLOCK_CHECK_INTERVAL * 2, settled).await.is_err());
-            set_clock(Duration::from_millis(800));
-            promises.settled().await;
-        });
-    }
-
-    #[test]
-    fn generations_without_guards_are_removed() {
-        let promises = Promises::new(clock);
-        for _ in 0..100 {
-            drop(promises.guard());
-            assert!(promises.settled().now_or_never().is_some());
-        }
-        assert!(promises.state().in_flight.is_empty());
-    }
-}
+mod tests;

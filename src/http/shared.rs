@@ -10,7 +10,7 @@ use super::Clock;
 use super::answer::ViewSnapshot;
 use super::cached_answer::CachedAnswer;
 use super::handover::PushPlaces;
-use super::promises::Promises;
+use super::promises::{Promises, ReleaseHold};
 use super::version::{AnswerVersion, ProcessNonce};
 use crate::config::{Compat, Config};
 use crate::election::{Event, Identity, Instant, Participation, Reading, Timings, View};
@@ -116,6 +116,15 @@ impl Shared {
         &self.promises
     }
 
+    /// `Some` if this candidate leads now. A voluntary release of the lock then waits until the hold is dropped, but
+    /// for at most `--answer-validity` after standing down.
+    #[must_use]
+    pub fn hold_release(&self) -> Option<ReleaseHold> {
+        let guard = self.promises.guard();
+        let view = self.view();
+        view.leads(self.now()).then(|| guard.hold(self.info.timings.answer_validity()))
+    }
+
     /// Call this at every turn of the driver's loop, which turns at least once a second.
     pub fn heartbeat(&self) {
         self.heartbeat.store(self.now().boot.nanos(), Ordering::Relaxed);
@@ -143,7 +152,8 @@ impl Shared {
     }
 
     /// Receives the views that are published from now on.
-    pub(super) fn views(&self) -> watch::Receiver<Arc<View>> {
+    #[must_use]
+    pub fn views(&self) -> watch::Receiver<Arc<View>> {
         self.view.clone()
     }
 
@@ -177,7 +187,9 @@ impl Shared {
         self.changes.send_replace(());
     }
 
-    pub(super) fn now(&self) -> Reading {
+    /// Reads the clock with which answers are computed.
+    #[must_use]
+    pub fn now(&self) -> Reading {
         (self.clock)()
     }
 }
