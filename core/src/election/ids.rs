@@ -63,6 +63,12 @@ number!(
     Epoch(u64)
 );
 
+number!(
+    /// `--priority`. A candidate with a higher one claims first.
+    #[derive(Default)]
+    Priority(u16)
+);
+
 /// The name of a candidate. It is the value of the lock key and the last part of the candidate key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Identity(Arc<str>);
@@ -93,6 +99,24 @@ pub struct PodRevision(Arc<str>);
 
 impl PodRevision {
     /// Accepts any text. It is only compared with others.
+    #[must_use]
+    pub fn new(text: &str) -> Self {
+        Self(text.into())
+    }
+
+    /// The text.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+/// Where other sidecars reach the leader port of a candidate: `host:port`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Address(Arc<str>);
+
+impl Address {
+    /// Accepts any text, because it may come from the store. The election only passes it on.
     #[must_use]
     pub fn new(text: &str) -> Self {
         Self(text.into())

@@ -31,8 +31,8 @@ pub use etcd_lock::{
 };
 pub use event::{AppHealth, Event};
 pub use ids::{
-    ClusterId, EndpointId, Epoch, Identity, LeaseId, MemberId, Nonce, OpId, PodRevision, RaftTerm, Revision, StreamId,
-    Term, WatchId,
+    Address, ClusterId, EndpointId, Epoch, Identity, LeaseId, MemberId, Nonce, OpId, PodRevision, Priority, RaftTerm,
+    Revision, StreamId, Term, WatchId,
 };
 pub use instant::{Instant, Reading, Until, WallTime};
 pub use named::Named;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::etcd_lock::EtcdKeys;
-use super::ids::{ClusterId, Epoch, Identity, LeaseId, Nonce, PodRevision, Term};
+use super::ids::{Address, ClusterId, Epoch, Identity, LeaseId, Nonce, PodRevision, Priority, Term};
 use super::instant::{Instant, WallTime};
 use super::record_lock::{Holder, RecordKind, Uid};
 use super::timings::Timings;
@@ -17,6 +17,12 @@ pub struct Settings {
     pub epoch: Epoch,
     /// `--pod-revision`; `None`: unknown.
     pub pod_revision: Option<PodRevision>,
+    /// `--priority`
+    pub priority: Priority,
+    /// `--prefer-after`; `None`: as leader it keeps the lock, whatever the priorities are.
+    pub prefer_after: Option<Duration>,
+    /// The address of its leader port. With one, it also finds out the address of the leader.
+    pub address: Option<Address>,
     /// The timings.
     pub timings: Timings,
     /// The kind of lock.
@@ -47,6 +53,9 @@ impl Settings {
             identity,
             epoch: Epoch(0),
             pod_revision: None,
+            priority: Priority(0),
+            prefer_after: None,
+            address: None,
             timings,
             lock,
             seed,

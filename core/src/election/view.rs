@@ -5,7 +5,7 @@ use std::time::Duration;
 use strum::{IntoStaticStr, VariantArray};
 
 use super::etcd_lock::{Alarms, CallErrorKind, CandidateRecord, Operation, Unsupported};
-use super::ids::{Epoch, Identity, Term};
+use super::ids::{Address, Epoch, Identity, Term};
 use super::instant::{Reading, Until, WallTime};
 use super::not_leading::NotLeading;
 use crate::protections::Protection;
@@ -23,6 +23,8 @@ pub struct View {
     pub lead: Option<Lead>,
     /// The known leader, which can be this candidate. `None` if there is none, or if it cannot be known.
     pub leader: Option<KnownLeader>,
+    /// The address of that leader's leader port. `None` if it has none, or if it is not known yet.
+    pub leader_address: Option<Address>,
     /// `--epoch`.
     pub epoch: Epoch,
     /// When this sidecar last saw `leader` change.
@@ -67,6 +69,7 @@ impl View {
             state: PublicState::Starting,
             lead: None,
             leader: None,
+            leader_address: None,
             epoch,
             since,
             contact: StoreContact::Connecting,
@@ -101,6 +104,7 @@ impl View {
             not_leading,
             version: _,
             answer_version: _,
+            leader_address: _,
             candidates: _,
             candidates_total: _,
             recent_terms: _,

@@ -36,6 +36,7 @@ impl Candidate {
             answer_version: self.view.answer_version,
             state: self.leadership.public_state(),
             lead: self.leadership.lead(),
+            leader_address: self.leadership.lead().and_then(|_| self.settings.address.clone()),
             leader,
             epoch: self.settings.epoch,
             since,
