@@ -1,8 +1,8 @@
 # yamllint disable-file
 # Rendered from charts/bellwether by scripts/render-manifests.sh. Do not edit: change the chart, or that script.
-# Limits what a sidecar may change in pods: only the role label and the term annotation, and only on pods of its election. It may set
-# the leader value only on its own pod. Without the policy, the right to patch pods includes their images. If the lock is a Lease, a
-# second policy limits which Lease the sidecar may write. An administrator applies this once per cluster. It needs Kubernetes 1.30:
+# Limits what a sidecar may change in pods: only the role label, the term annotation and its own deletion cost, and only on pods of its
+# election. It may set the leader value only on its own pod. Without the policy, the right to patch pods includes their images. If the lock is
+# a Lease, a second policy limits which Lease the sidecar may write. An administrator applies this once per cluster. It needs Kubernetes 1.30:
 #
 #   kubectl apply --filename manifests/policy.yaml
 #

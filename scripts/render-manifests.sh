@@ -113,9 +113,9 @@ create. Replace the poller with your containers.
   kubectl get lease --namespace NAMESPACE lease-bellwether'
   render example --set fullnameOverride=example --show-only templates/etcd-trial.yaml | without_namespace |
     write examples/etcd/etcd.yaml 'One etcd member, only for trying things out.'
-  policy | write policy.yaml 'Limits what a sidecar may change in pods: only the role label and the term annotation, and only on pods of its election. It may set
-the leader value only on its own pod. Without the policy, the right to patch pods includes their images. If the lock is a Lease, a
-second policy limits which Lease the sidecar may write. An administrator applies this once per cluster. It needs Kubernetes 1.30:
+  policy | write policy.yaml 'Limits what a sidecar may change in pods: only the role label, the term annotation and its own deletion cost, and only on pods of its
+election. It may set the leader value only on its own pod. Without the policy, the right to patch pods includes their images. If the lock is
+a Lease, a second policy limits which Lease the sidecar may write. An administrator applies this once per cluster. It needs Kubernetes 1.30:
 
   kubectl apply --filename manifests/policy.yaml
 
