@@ -53,6 +53,7 @@ if runs manifests "$@"; then tools+=('kubectl?'); fi
 if [[ $profile == release ]]; then tools+=('helm?' 'faults?'); fi
 if runs peers "$@"; then tools+=('peers?'); fi
 if runs postgres "$@" || runs peers "$@" || runs honesty "$@" || runs once "$@"; then tools+=("$postgres"); fi
+if runs leader_port "$@"; then tools+=('released?' "$postgres"); fi
 if runs once "$@"; then tools+=("$kubernetes?"); fi
 if runs postgres "$@"; then tools+=('pgbouncer?'); fi
 nodes=no
