@@ -16,7 +16,8 @@ info:
 
     **What a 200 promises.** For `valid_for_ms`, counted from when you *sent* the request, no other candidate is elected, whatever
     happens to this one. Act within this time, or ask again. For side effects that may come later, send the term to the resource,
-    and let it refuse a lower one. Compare `epoch` first, then `term`.
+    and let it refuse a lower one. Compare `epoch` first, then `term`. A leader that resigns or stops waits until its answers have
+    expired, and nobody leads in that time. `?valid_for=100ms` asks for a shorter answer.
 
     **Wait for changes.** `GET /leader?wait=30s&seen=<version>` answers when the state is no longer the one in `seen`. `GET /events`
     is a stream of the changes. Both together can have 1,024 open connections, fewer if the process may open fewer than 1,536 files.
@@ -25,7 +26,7 @@ info:
     ```sh
     version=
     while sleep 0.1; do
-      answer=$(curl -s "localhost:4040/leader?wait=30s&seen=$version") || continue
+      answer=$(curl -s "localhost:4040/leader?valid_for=0s&wait=30s&seen=$version") || continue
       version=$(echo "$answer" | jq -r .version)
       echo "$answer"
     done
@@ -48,8 +49,8 @@ paths:
       summary: Whether this sidecar's replica leads
       description: |
         Without `wait` the answer comes at once. With `wait` and `seen` it comes when the state is no longer the one in `seen`, or when
-        the wait is over. It is computed at that moment, and its `valid_for_ms` counts from then. The client does not know how long
-        the answer was on its way. So before it acts, it sends another request without `wait`, or calls `/check`.
+        the wait is over. It is computed at that moment, and its `valid_for_ms` counts from then, also with `valid_for`. The client
+        does not know how long the answer was on its way. So before it acts, it sends another request without `wait`, or calls `/check`.
 
         No release of the lock waits for such a request. The request is also answered when this candidate's right to lead ends. If
         1,024 connections already wait, the current answer comes at once, with `Retry-After`. After its wait a connection stays open,
@@ -59,6 +60,7 @@ paths:
         "no" of the leader.
       parameters:
         - $ref: '#/components/parameters/Identity'
+        - $ref: '#/components/parameters/ValidFor'
         - $ref: '#/components/parameters/Wait'
         - $ref: '#/components/parameters/Seen'
       responses:
@@ -100,7 +102,7 @@ paths:
                     etcd: connected
                     version: 8f1ce2d09a637b45-7-0
         '400':
-          description: The `wait` cannot be read, or is too long.
+          description: A parameter cannot be read, or `wait` is too long.
           headers: &plain_headers
             Cache-Control:
               $ref: '#/components/headers/Cache-Control'
@@ -157,6 +159,7 @@ paths:
       summary: The status and headers of `GET /leader`
       parameters:
         - $ref: '#/components/parameters/Identity'
+        - $ref: '#/components/parameters/ValidFor'
         - $ref: '#/components/parameters/Wait'
         - $ref: '#/components/parameters/Seen'
       responses:
@@ -164,7 +167,7 @@ paths:
           description: It leads.
           headers: *versioned_headers
         '400':
-          description: The `wait` cannot be read, or is too long.
+          description: A parameter cannot be read, or `wait` is too long.
           headers: *plain_headers
         '503':
           description: It does not lead, or `identity` names another sidecar.
@@ -186,8 +189,12 @@ paths:
         **Only the newest state.** A client that reads slowly misses the changes in between. If its socket takes nothing for 30 s, the
         stream is closed. No release of the lock waits for a stream, and after a release no event says that this candidate leads.
         Whatever the client sends on the connection is ignored.
+
+        Some clients act on an event at once. So a release waits after an event with `leading: true` as long as after a 200 of `/leader`.
+        `valid_for` shortens that.
       parameters:
         - $ref: '#/components/parameters/Identity'
+        - $ref: '#/components/parameters/ValidFor'
         - name: Last-Event-ID
           in: header
           description: The `id` of the event received last.
@@ -207,6 +214,16 @@ paths:
                     \"election\":\"default/web\",\"leading\":true,\"state\":\"leading\",\"epoch\":0,\"term\":48213,\
                     \"valid_for_ms\":0,\"since\":\"2026-11-22T07:00:00Z\",\"etcd\":\"connected\",\
                     \"version\":\"8f1ce2d09a637b45-7-0\"}\n\n:\n\n"
+        '400': &wrong_validity
+          description: '`valid_for` cannot be read.'
+          headers: *plain_headers
+          content:
+            application/json:
+              schema: *error
+              examples:
+                unit:
+                  value:
+                    error: 'valid_for: "100" has no unit; write 100s for seconds or 100ms for milliseconds'
         '503':
           description: Too many streams are open.
           headers: &retry_headers
@@ -224,9 +241,14 @@ paths:
     head:
       operationId: headEvents
       summary: The status and headers of `GET /events`, without a stream
+      parameters: &validity_parameter
+        - $ref: '#/components/parameters/ValidFor'
       responses:
         '200':
           description: The path exists.
+          headers: *plain_headers
+        '400': &wrong_validity_head
+          description: '`valid_for` cannot be read.'
           headers: *plain_headers
   /check:
     get:
@@ -251,6 +273,7 @@ paths:
             type: integer
             minimum: 0
         - $ref: '#/components/parameters/Identity'
+        - $ref: '#/components/parameters/ValidFor'
       responses:
         '200':
           description: This candidate leads that term, for `valid_for_ms` at least.
@@ -284,7 +307,7 @@ paths:
                     etcd: connected
                     version: 8f1ce2d09a637b45-7-0
         '400':
-          description: The term is missing, or cannot be read.
+          description: The term is missing, or a parameter cannot be read.
           headers: *plain_headers
           content:
             application/json:
@@ -331,7 +354,7 @@ paths:
           description: It leads that term.
           headers: *leader_headers
         '400':
-          description: The term is missing, or cannot be read.
+          description: The term is missing, or a parameter cannot be read.
           headers: *plain_headers
         '412':
           description: It does not.
@@ -341,8 +364,10 @@ paths:
       operationId: getName
       summary: The leader's name, in the format of the old `leader-elector` sidecar
       description: |
-        Always 200. A client compares the name with its own, and acts if they are equal. This sidecar names itself only when `/leader`
-        would be 200. But the answer has no `valid_for_ms`, so `/leader` is better.
+        200 whoever leads. A client compares the name with its own, and acts if they are equal. This sidecar names itself only when
+        `/leader` would be 200, and a release waits for such an answer in the same way. But the answer has no `valid_for_ms`, so `/leader`
+        is better.
+      parameters: *validity_parameter
       responses:
         '200':
           description: The name. It is empty if no leader is known.
@@ -358,17 +383,21 @@ paths:
                 unknown:
                   value:
                     name: ''
+        '400': *wrong_validity
     head:
       operationId: headName
-      summary: Always 200, for probes
+      summary: 200 whoever leads, for probes
+      parameters: *validity_parameter
       responses:
         '200':
           description: The local API answers.
           headers: *leader_headers
+        '400': *wrong_validity_head
   /status:
     get:
       operationId: getStatus
       summary: Everything that this sidecar knows, for people
+      parameters: *validity_parameter
       responses:
         '200':
           description: The same as `/leader`, and more.
@@ -431,13 +460,16 @@ paths:
                         failed_operation: keepalive
                         failure: timeout
                         version: 3.6.9
+        '400': *wrong_validity
     head:
       operationId: headStatus
       summary: The headers of `GET /status`
+      parameters: *validity_parameter
       responses:
         '200':
           description: The local API answers.
           headers: *leader_headers
+        '400': *wrong_validity_head
   /resign:
     post:
       operationId: resign
@@ -935,6 +967,17 @@ components:
         belong to the sidecar of another pod. An empty name belongs to no sidecar.
       schema:
         type: string
+    ValidFor:
+      name: valid_for
+      in: query
+      description: |
+        The longest time for which you will rely on the answer: `100ms`. The answer is valid for the shortest of this, `--answer-validity`,
+        and the time for which this candidate may still lead. A resignation or a stop waits only for the answers that were given. `0s`
+        delays nothing: use it to read the role without acting on it. If there are several, the shortest counts. Older sidecars ignore
+        the parameter, so always obey `valid_for_ms`.
+      schema:
+        type: string
+        pattern: '^([0-9]+h)?([0-9]+m)?([0-9]+s)?([0-9]+ms)?$'
     Wait:
       name: wait
       in: query

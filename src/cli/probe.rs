@@ -50,6 +50,11 @@ pub struct ProbeFlags {
     #[arg(long, value_name = "NAME", env = "BELLWETHER_IDENTITY", visible_alias = "id")]
     pub identity: Option<String>,
 
+    /// For leader: the longest time for which a yes is valid. A resignation waits that long. 0s only reads the role [default and
+    /// maximum: the sidecar's --answer-validity]
+    #[arg(long, value_name = "DURATION", env = "BELLWETHER_VALID_FOR")]
+    pub valid_for: Option<String>,
+
     /// Print only errors. The exit code has the answer, and cron sends no mail
     #[arg(long, short)]
     pub quiet: bool,
@@ -110,14 +115,15 @@ fn parse_target(flags: &ProbeFlags, faults: &mut Faults) -> Option<(ApiAddress, 
     let api = flags.api.parse(faults);
     let default = ApiAddress::of(default_telemetry());
     let telemetry = faults.parsed_or("--telemetry", flags.telemetry.as_ref(), default, ApiAddress::parse);
+    let valid_for = faults.duration_if_set("--valid-for", flags.valid_for.as_ref()).transpose().ok()?;
     Some(match flags.question {
         Question::Livez => (telemetry?, "/livez".into()),
         Question::Readyz => (telemetry?, "/readyz".into()),
-        Question::Leader => (api?, leader_path(faults.value("--identity", flags.identity.as_ref()))),
+        Question::Leader => (api?, leader_path(faults.value("--identity", flags.identity.as_ref()), valid_for)),
     })
 }
 
-fn leader_path(identity: Option<&str>) -> String {
+fn leader_path(identity: Option<&str>, valid_for: Option<Duration>) -> String {
     let mut path = "/leader".to_owned();
     if let Some(identity) = identity {
         path.push_str("?identity=");
@@ -128,6 +134,10 @@ fn leader_path(identity: Option<&str>) -> String {
                 let _infallible = write!(path, "%{byte:02X}");
             }
         }
+    }
+    if let Some(valid_for) = valid_for {
+        let separator = if identity.is_some() { '&' } else { '?' };
+        let _infallible = write!(path, "{separator}valid_for={}ms", valid_for.as_millis());
     }
     path
 }
@@ -181,7 +191,7 @@ fn judge_leader(answer: &HttpAnswer, took: Duration) -> ProbeVerdict {
     let valid_for = Duration::from_millis(valid_for_ms);
     match (answer.status, leading) {
         // The promise began after the request was sent. So if the answer took longer than the promise lasts, it may
-        // have expired. With --answer-validity 0s there is no promise that can expire.
+        // have expired. With a validity of 0s there is no promise that can expire.
         (StatusCode::OK, true) if valid_for_ms > 0 && took >= valid_for => ProbeVerdict::No(format!(
             "{identity} led, but its answer was valid for {valid_for:?} and took {took:?} to arrive"
         )),
@@ -231,7 +241,7 @@ mod tests {
 
     #[test]
     fn an_identity_is_encoded_for_the_query() {
-        assert_eq!(leader_path(None), "/leader");
-        assert_eq!(leader_path(Some("a b&c=é")), "/leader?identity=a%20b%26c%3D%C3%A9");
+        assert_eq!(leader_path(None, None), "/leader");
+        assert_eq!(leader_path(Some("a b&c=é"), None), "/leader?identity=a%20b%26c%3D%C3%A9");
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::shared::SidecarInfo;
+use super::validity::AskedValidity;
 use super::version::{AnswerVersion, ProcessNonce};
 use crate::config::Compat;
 use crate::election::{
@@ -50,6 +51,15 @@ impl<'a> ViewSnapshot<'a> {
         let leader = view.leader.as_ref().filter(|leader| leading.is_some() || !names_itself(leader));
         let version = AnswerVersion::of(nonce, view, now);
         Self { view, info, now, version, leading, leader }
+    }
+
+    /// The same moment for a client that wants a shorter promise. The promise and `valid_for_ms` change together.
+    pub(super) fn limited_to(self, asked: AskedValidity) -> Self {
+        let leading = self.leading.map(|leading| {
+            let valid_for = leading.valid_for.min(asked.0);
+            Leading { valid_for, promised: self.now.boot.after(valid_for), ..leading }
+        });
+        Self { leading, ..self }
     }
 
     pub(super) fn version(&self) -> AnswerVersion {

@@ -13,6 +13,7 @@ use super::answer::LeaderBody;
 use super::local_api::{AnswerExtension, record_promise, with_term_headers};
 use super::query::{bad_request, query_pairs, truncated};
 use super::refusal::{Refusal, json};
+use super::validity::AskedValidity;
 use crate::election::Term;
 
 const EXAMPLE: &str = "?term=48213, with the term from /leader";
@@ -29,11 +30,12 @@ struct CheckQuery {
 pub(super) async fn check(
     State(shared): State<Arc<Shared>>,
     Extension(answer): AnswerExtension,
+    asked: AskedValidity,
     uri: Uri,
 ) -> Result<Response<Body>, Refusal> {
     let query = CheckQuery::read(&uri, shared.info.identity.as_str())?;
     let view = shared.view();
-    let snapshot = shared.snapshot(&view);
+    let snapshot = shared.snapshot(&view).limited_to(asked);
     let leading = snapshot.leading().filter(|leading| query.is_about(leading.term));
     record_promise(&answer, leading);
     let status = if leading.is_some() { StatusCode::OK } else { StatusCode::PRECONDITION_FAILED };

@@ -14,6 +14,7 @@ use super::Shared;
 use super::answer::{NameBody, ViewSnapshot};
 use super::events::{EventContent, stream};
 use super::local_api::{AnswerExtension, name, record_promise, with_term_headers, wrong_method};
+use super::validity::AskedValidity;
 use crate::config::Compat;
 use crate::metrics::RequestPath;
 
@@ -33,9 +34,13 @@ pub(super) fn add_routes(ours: Router<Arc<Shared>>, compat: Compat) -> Router<Ar
 }
 
 /// `/health` of instana's sidecar: whether a leader is known, this candidate or another.
-async fn health(State(shared): State<Arc<Shared>>, Extension(answer): AnswerExtension) -> Response<Body> {
+async fn health(
+    State(shared): State<Arc<Shared>>,
+    Extension(answer): AnswerExtension,
+    asked: AskedValidity,
+) -> Response<Body> {
     let view = shared.view();
-    let snapshot = shared.snapshot(&view);
+    let snapshot = shared.snapshot(&view).limited_to(asked);
     record_promise(&answer, snapshot.leading_by_name());
     let (status, text) = match snapshot.leader() {
         Some(leader) => (StatusCode::OK, format!("Valid leader set: &{{{}}}", leader.identity)),
@@ -49,10 +54,11 @@ async fn health(State(shared): State<Arc<Shared>>, Extension(answer): AnswerExte
 async fn sse(
     State(shared): State<Arc<Shared>>,
     Extension(answer): AnswerExtension,
+    asked: AskedValidity,
     request: Request<Body>,
 ) -> Response<Body> {
     let (request, _no_body) = request.into_parts();
     let write_event =
         |snapshot: &ViewSnapshot<'_>| EventContent::json(None, &NameBody::of(snapshot), snapshot.leading_by_name());
-    stream(&shared, &answer, &request, RequestPath::Other, BARE_HEARTBEAT, Box::new(write_event)).await
+    stream(&shared, &answer, &request, RequestPath::Other, BARE_HEARTBEAT, asked, Box::new(write_event)).await
 }

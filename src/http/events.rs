@@ -52,6 +52,7 @@ use super::handover::Handover;
 use super::local_api::AnswerExtension;
 use super::query::is_addressed_to;
 use super::refusal::Refusal;
+use super::validity::AskedValidity;
 use super::version::AnswerVersion;
 use super::watched::WatchedStream;
 use crate::election::Term;
@@ -96,6 +97,7 @@ pub(super) type EventWriter = Box<dyn Fn(&ViewSnapshot<'_>) -> EventContent + Se
 pub(super) async fn events(
     State(shared): State<Arc<Shared>>,
     Extension(answer): AnswerExtension,
+    asked: AskedValidity,
     request: Request<Body>,
 ) -> Response<Body> {
     let (request, _no_body) = request.into_parts();
@@ -104,7 +106,7 @@ pub(super) async fn events(
         let leading = snapshot.leading().filter(|_| is_addressed);
         EventContent::json(Some("leader"), &LeaderBody::of(snapshot, is_addressed).into_event_body(), leading)
     };
-    stream(&shared, &answer, &request, RequestPath::Events, HEARTBEAT, Box::new(write_event)).await
+    stream(&shared, &answer, &request, RequestPath::Events, HEARTBEAT, asked, Box::new(write_event)).await
 }
 
 /// Answers with an event stream. `write_event` writes an event from the newest view, at first and after each change
@@ -115,6 +117,7 @@ pub(super) async fn stream(
     request: &Parts,
     path: RequestPath,
     heartbeat: &'static [u8],
+    asked: AskedValidity,
     write_event: EventWriter,
 ) -> Response<Body> {
     if request.method == Method::HEAD {
@@ -131,6 +134,7 @@ pub(super) async fn stream(
     let events = Events {
         shared: Arc::clone(shared),
         write_event,
+        asked,
         sent_version,
         heartbeat,
         heartbeat_due: true,
@@ -144,6 +148,8 @@ pub(super) async fn stream(
 pub(super) struct Events {
     shared: Arc<Shared>,
     write_event: EventWriter,
+    /// It limits the promise of each event.
+    asked: AskedValidity,
     /// The version that was sent last.
     sent_version: Option<AnswerVersion>,
     heartbeat: &'static [u8],
@@ -222,7 +228,7 @@ impl Events {
         let guard = shared.promises().guard();
         loop {
             let view = shared.view();
-            let snapshot = shared.snapshot(&view);
+            let snapshot = shared.snapshot(&view).limited_to(self.asked);
             let Some(outgoing) = self.outgoing.take().or_else(|| self.compose(&snapshot)) else {
                 return Poll::Ready(Ok(WriteOutcome::NothingToSend));
             };

@@ -23,6 +23,7 @@ use tokio::io::{AsyncRead, ReadBuf};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError};
 
 use super::events::Events;
+use super::validity::AskedValidity;
 use super::version::AnswerVersion;
 use super::watched::WatchedStream;
 use super::{REQUEST_HEAD_BYTES_MAX, Shared};
@@ -110,6 +111,8 @@ pub fn raise_open_file_limit() -> io::Result<()> {
 pub(super) struct ResumedPoll {
     /// Whether the request meant this sidecar.
     pub(super) is_addressed: bool,
+    /// The request's `valid_for`.
+    pub(super) asked: AskedValidity,
 }
 
 /// A poll that waits until the version changes.

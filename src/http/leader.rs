@@ -15,6 +15,7 @@ use super::handover::{Handover, ResumedPoll, WaitingPoll};
 use super::local_api::{AnswerExtension, record_promise};
 use super::query::{bad_request, query_pairs, truncated};
 use super::refusal::Refusal;
+use super::validity::AskedValidity;
 use crate::config::{HumanDuration, parse_duration};
 use crate::metrics::PushKind;
 
@@ -38,39 +39,49 @@ struct LeaderQuery {
 pub(super) async fn leader(
     State(shared): State<Arc<Shared>>,
     Extension(answer): AnswerExtension,
+    asked: AskedValidity,
     request: Request<Body>,
 ) -> Result<Response<Body>, Refusal> {
     if let Some(waited) = request.extensions().get::<ResumedPoll>() {
-        return Ok(current_answer(&shared, &answer, waited.is_addressed));
+        return Ok(current_answer(&shared, &answer, waited.is_addressed, waited.asked));
     }
     let query = LeaderQuery::read(request.uri(), shared.info.identity.as_str())?;
     // A client that has not seen the current version gets it at once.
     let waits_with = query.seen.filter(|_| !query.wait.is_zero());
     let seen = waits_with.and_then(|seen| Some(shared.version()).filter(|present| present.matches(&seen)));
     let Some(seen) = seen else {
-        return Ok(current_answer(&shared, &answer, query.is_addressed));
+        return Ok(current_answer(&shared, &answer, query.is_addressed, asked));
     };
     let Some(place) = shared.push_places.take(PushKind::Polls) else {
         // The current answer, at once: a refusal would tell a leader that it does not lead.
-        let mut response = current_answer(&shared, &answer, query.is_addressed);
+        let mut response = current_answer(&shared, &answer, query.is_addressed, asked);
         response.headers_mut().insert(header::RETRY_AFTER, RETRY_AFTER);
         return Ok(response);
     };
-    let wait = WaitingPoll::new(&shared, &request, ResumedPoll { is_addressed: query.is_addressed }, seen, query.wait);
+    let resumed = ResumedPoll { is_addressed: query.is_addressed, asked };
+    let wait = WaitingPoll::new(&shared, &request, resumed, seen, query.wait);
     match answer.hand_over(Handover::WaitingPoll(wait, place)).await {}
 }
 
-/// Whether a request is `GET /leader` without a query, as applications send it all the time. It is answered without the
-/// router, which would cost as much as the answer.
-pub(super) fn is_plain_poll<B>(request: &Request<B>) -> bool {
+/// `Some` if a request is `GET /leader` with no parameter but `valid_for`, as applications send it all the time. It is
+/// answered without the router, which would cost as much as the answer.
+pub(super) fn plain_poll<B>(request: &Request<B>) -> Option<AskedValidity> {
     let uri = request.uri();
-    request.method() == Method::GET && uri.query().is_none() && uri.path() == "/leader"
+    if request.method() != Method::GET || uri.path() != "/leader" {
+        return None;
+    }
+    uri.query().map_or(Some(AskedValidity::UNLIMITED), AskedValidity::of_whole_query)
 }
 
 /// The current answer.
-pub(super) fn current_answer(shared: &Shared, answer: &AnswerInProgress, is_addressed: bool) -> Response<Body> {
+pub(super) fn current_answer(
+    shared: &Shared,
+    answer: &AnswerInProgress,
+    is_addressed: bool,
+    asked: AskedValidity,
+) -> Response<Body> {
     let view = shared.view();
-    let snapshot = shared.snapshot(&view);
+    let snapshot = shared.snapshot(&view).limited_to(asked);
     let leading = snapshot.leading().filter(|_| is_addressed);
     record_promise(answer, leading);
     let cached = if is_addressed {

@@ -18,6 +18,7 @@ use super::leader::leader;
 use super::once;
 use super::refusal::{Refusal, json};
 use super::resign::resign;
+use super::validity::AskedValidity;
 
 /// The known leader's term, as in the body. Absent when no leader is known.
 const TERM: HeaderName = HeaderName::from_static("bellwether-term");
@@ -45,16 +46,24 @@ pub(super) fn routes(shared: Arc<Shared>) -> Router {
     all.with_state(shared)
 }
 
-pub(super) async fn name(State(shared): State<Arc<Shared>>, Extension(answer): AnswerExtension) -> Response<Body> {
+pub(super) async fn name(
+    State(shared): State<Arc<Shared>>,
+    Extension(answer): AnswerExtension,
+    asked: AskedValidity,
+) -> Response<Body> {
     let view = shared.view();
-    let snapshot = shared.snapshot(&view);
+    let snapshot = shared.snapshot(&view).limited_to(asked);
     record_promise(&answer, snapshot.leading_by_name());
     with_term_headers(json(StatusCode::OK, &NameBody::of(&snapshot)), &snapshot)
 }
 
-async fn status(State(shared): State<Arc<Shared>>, Extension(answer): AnswerExtension) -> Response<Body> {
+async fn status(
+    State(shared): State<Arc<Shared>>,
+    Extension(answer): AnswerExtension,
+    asked: AskedValidity,
+) -> Response<Body> {
     let view = shared.view();
-    let snapshot = shared.snapshot(&view);
+    let snapshot = shared.snapshot(&view).limited_to(asked);
     record_promise(&answer, snapshot.leading());
     with_term_headers(json(StatusCode::OK, &StatusBody::of(&snapshot)), &snapshot)
 }

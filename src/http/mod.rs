@@ -26,6 +26,7 @@ mod sender;
 mod server;
 mod shared;
 mod stopped_write;
+mod validity;
 mod version;
 mod watched;
 

@@ -22,7 +22,7 @@ use tower::Service;
 use super::change_notifier::notify_of_changes;
 use super::connection::{AnswerInProgress, Connection, OrdinaryConnections};
 use super::handover::Handover;
-use super::leader::{current_answer, is_plain_poll};
+use super::leader::{current_answer, plain_poll};
 use super::listener::{Listener, Stream};
 use super::refusal::Refusal;
 use super::watched::{CountedBody, WatchedStream};
@@ -283,8 +283,11 @@ impl RequestHandler {
         let waited = self.connection.take_resumed_poll();
         let answered = if !request.body().is_end_stream() {
             Answered::Now(Refusal::body_not_wanted())
-        } else if *makes_promises && waited.is_none() && is_plain_poll(&request) {
-            Answered::Now(current_answer(shared, &answer, true))
+        } else if *makes_promises
+            && waited.is_none()
+            && let Some(asked) = plain_poll(&request)
+        {
+            Answered::Now(current_answer(shared, &answer, true, asked))
         } else {
             request.extensions_mut().insert(Arc::clone(&answer));
             request.extensions_mut().insert(self.connection.peer());

@@ -44,6 +44,21 @@ fn probe_leader_can_require_an_identity() {
 }
 
 #[test]
+fn probe_leader_can_ask_for_a_shorter_validity_and_reports_the_one_it_gets() {
+    for (identity, query) in [(&[][..], "?valid_for=2000ms"), (&["--id", "web-0"], "?identity=web-0&valid_for=2000ms")]
+    {
+        // A sidecar that does not know the parameter.
+        let server = OneAnswerServer::http("200 OK", LEADING);
+        let output = say(&[&["probe", "leader", "--valid-for", "2s", "--api", &server.address], identity].concat());
+        assert!(output.out.ends_with("valid for 60000 ms\n"), "{output:?}");
+        assert!(server.request().starts_with(&format!("GET /leader{query} HTTP/1.1\r\n")));
+    }
+    let server = OneAnswerServer::http("200 OK", LEADING);
+    let CommandOutput { code, err, .. } = say(&["probe", "leader", "--valid-for", "100", "--api", &server.address]);
+    assert!(code == Some(64) && err.contains("--valid-for") && err.contains("has no unit"), "{err}");
+}
+
+#[test]
 fn probe_leader_recognises_another_program_on_the_port() {
     let server = OneAnswerServer::http("200 OK", "hello");
     let expected =

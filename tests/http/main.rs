@@ -19,3 +19,4 @@ mod sidecar;
 mod sockets;
 mod streams;
 mod telemetry;
+mod validity;

@@ -160,6 +160,9 @@ impl DocumentedAnswers {
     async fn ask_for_changes(&mut self) -> Result<()> {
         self.sidecar.publish(leading());
         self.ask_both("/leader?wait=1h", 400).await?;
+        for path in ["/leader", "/events", "/", "/status"] {
+            self.ask_both(&format!("{path}?valid_for=100"), 400).await?;
+        }
         self.ask_both("/check?term=48300", 200).await?;
         self.ask_both("/check?term=48299", 412).await?;
         self.ask_both("/check", 400).await?;

@@ -14,7 +14,7 @@ use crate::client::{Client, get, request, sent_so_far};
 use crate::sidecar::{LEAD, OTHER, Options, Sidecar, advance, leading, pause_after_readings, standby};
 
 /// Every kind of request whose answer can say that this replica leads.
-const REQUESTS: [(Option<Compat>, &str); 10] = [
+pub const REQUESTS: [(Option<Compat>, &str); 10] = [
     (None, "/leader"),
     (None, "/leader?identity=web-1"),
     (None, "/check?term=48300"),
@@ -32,7 +32,7 @@ fn names_this_replica(answer: &str) -> bool {
 }
 
 /// A leader, and a client that has got one answer of it.
-async fn answered(compat: Option<Compat>, path: &str) -> Result<(Sidecar, Client)> {
+pub async fn answered(compat: Option<Compat>, path: &str) -> Result<(Sidecar, Client)> {
     let sidecar = Sidecar::start_with(leading(), Options { compat, ..Options::default() }).await?;
     let mut client = sidecar.client().await?;
     let answer = client.get(path).await?;

@@ -185,12 +185,18 @@ impl Sidecar {
 
     /// Ends the lead, and checks that the release waits exactly as long as the last answer is valid.
     #[track_caller]
-    pub fn assert_release_waits_a_second(&self, answer: &str) {
+    pub fn assert_release_waits(&self, validity: Duration, answer: &str) {
         self.publish(standby());
-        advance(Duration::from_millis(999));
+        advance(validity.saturating_sub(Duration::from_millis(1)));
         assert!(!self.is_settled(), "{answer} is still valid");
         advance(Duration::from_millis(1));
         assert!(self.is_settled(), "{answer} has expired");
+    }
+
+    /// The same for the default of `--answer-validity`.
+    #[track_caller]
+    pub fn assert_release_waits_a_second(&self, answer: &str) {
+        self.assert_release_waits(Duration::from_secs(1), answer);
     }
 
     /// The number of connections that are event streams or waiting long polls.

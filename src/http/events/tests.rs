@@ -78,6 +78,7 @@ impl PartlySentEvent {
             shared,
             // More than any socket takes at a time.
             write_event: Box::new(|snapshot| EventContent::json(None, &"x".repeat(1 << 20), snapshot.leading())),
+            asked: AskedValidity::UNLIMITED,
             sent_version: None,
             heartbeat: HEARTBEAT,
             heartbeat_due: true,
