@@ -119,6 +119,12 @@ impl SidecarGroup {
         self
     }
 
+    /// Sets the path and the query of the polls.
+    pub const fn polled_at(mut self, target: &'static str) -> Self {
+        self.polling.target = target;
+        self
+    }
+
     /// The options with which a sidecar of this election is started.
     pub fn options(&self, identity: &str) -> SidecarOptions {
         let mut options = SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), identity, &self.endpoints);

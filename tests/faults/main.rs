@@ -15,6 +15,7 @@ mod mixed;
 mod network;
 mod not_etcd;
 mod operator;
+mod resignation;
 mod resume;
 mod rollout;
 mod secured;

@@ -1,4 +1,5 @@
-//! The time without a leader after each fault, compared with its bound. There are five sidecars and three etcd members.
+//! The time without a leader after each fault, compared with its bound. Most tests have five sidecars and three etcd
+//! members.
 //!
 //! All times come from the polled answers, so the tests measure only what the sidecars answer. `make soak ONLY=bounds::`
 //! runs them; `make test` runs only the controls, which compare no times.
@@ -11,6 +12,7 @@ mod etcd_leader;
 mod handover;
 mod partition;
 mod quorum;
+mod resignation;
 
 /// The number of trials for each fault in one round of `make soak`.
 const SOAK_TRIALS: usize = 20;

@@ -71,6 +71,8 @@ pub struct LeaderAnswer {
 /// How to poll.
 #[derive(Clone, Copy, Debug)]
 pub struct PollerOptions {
+    /// `/leader`, with or without a query.
+    pub target: &'static str,
     /// The time from one request to the next. A slower answer delays the next request.
     pub interval: Duration,
     /// After this time a request counts as unanswered, and its connection is closed. It must be longer than a freeze if
@@ -86,6 +88,7 @@ impl Default for PollerOptions {
     /// Every 4 ms over a kept connection, which can prove "5 ms or faster".
     fn default() -> Self {
         Self {
+            target: "/leader",
             interval: Duration::from_millis(4),
             timeout: Duration::from_secs(1),
             fresh_connections: false,
@@ -258,7 +261,7 @@ fn poll(shared: &SharedPollerData, sidecar: SocketAddr, options: PollerOptions) 
     let mut client = HttpClient::new(sidecar, options.timeout);
     loop {
         let sent = Moment::now();
-        let results = client.pipeline(options.pipelined, "/leader");
+        let results = client.pipeline(options.pipelined, options.target);
         if options.fresh_connections {
             client = HttpClient::new(sidecar, options.timeout);
         }
