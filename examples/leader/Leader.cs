@@ -8,8 +8,9 @@ static class Leader
 {
     static readonly string Sidecar = Environment.GetEnvironmentVariable("SIDECAR") ?? "http://localhost:4040";
     static readonly HttpClient Client = new(new SocketsHttpHandler { UseProxy = false }); // Not the proxy in $http_proxy.
-    /// <summary>Must be shorter than the sidecar's --answer-validity, which is 1 s.</summary>
-    static readonly TimeSpan LongestPiece = TimeSpan.FromMilliseconds(500);
+    static readonly TimeSpan LongestPiece = TimeSpan.FromMilliseconds(50);
+    // The request needs time too. A resignation waits this long. At most the sidecar's --answer-validity, which is 1 s.
+    static readonly TimeSpan ValidFor = LongestPiece + TimeSpan.FromMilliseconds(50);
 
     /// <summary>Whether this replica leads, and the sidecar's answer. Without an answer it does not lead.</summary>
     static async Task<(bool Leads, JsonNode? Answer)> Ask(string query, TimeSpan timeout)
@@ -31,7 +32,7 @@ static class Leader
     static async Task<TimeSpan> LeadsFor()
     {
         var sent = Stopwatch.StartNew();
-        var (leads, answer) = await Ask("", TimeSpan.FromSeconds(1));
+        var (leads, answer) = await Ask($"?valid_for={(long)ValidFor.TotalMilliseconds}ms", TimeSpan.FromSeconds(1));
         return leads ? TimeSpan.FromMilliseconds((int)answer!["valid_for_ms"]!) - sent.Elapsed : TimeSpan.Zero;
     }
 
@@ -57,7 +58,8 @@ static class Leader
         var (stop, worker) = (new CancellationTokenSource(), Task.CompletedTask);
         while (true)
         {
-            var (leads, answer) = await Ask($"?wait=30s&seen={seen}", TimeSpan.FromSeconds(35));
+            // This answer permits no work, so it needs no validity.
+            var (leads, answer) = await Ask($"?valid_for=0s&wait=30s&seen={seen}", TimeSpan.FromSeconds(35));
             seen = (string?)answer?["version"] ?? ""; // Empty after an error, so that the next answer comes at once.
             var newTerm = leads ? (long)answer!["term"]! : 0;
             if (newTerm != term) // Between two terms of this replica, another one may have led.

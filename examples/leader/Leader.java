@@ -10,8 +10,9 @@ import java.util.regex.Pattern;
 class Leader {
     static final String SIDECAR = System.getenv().getOrDefault("SIDECAR", "http://localhost:4040");
     static final HttpClient CLIENT = HttpClient.newHttpClient();
-    /** Must be shorter than the sidecar's --answer-validity, which is 1 s. */
-    static final Duration LONGEST_PIECE = Duration.ofMillis(500);
+    static final Duration LONGEST_PIECE = Duration.ofMillis(50);
+    // The request needs time too. A resignation waits this long. At most the sidecar's --answer-validity, which is 1 s.
+    static final Duration VALID_FOR = LONGEST_PIECE.plusMillis(50);
 
     /** Whether this replica leads, and the sidecar's answer as JSON. */
     record Answer(boolean leads, String json) {
@@ -36,7 +37,7 @@ class Leader {
     /** How much time is left in which this replica surely leads. */
     static Duration leadsFor() throws InterruptedException {
         long sent = System.nanoTime();
-        var answer = ask("", Duration.ofSeconds(1));
+        var answer = ask("?valid_for=" + VALID_FOR.toMillis() + "ms", Duration.ofSeconds(1));
         if (!answer.leads()) {
             return Duration.ZERO;
         }
@@ -63,7 +64,8 @@ class Leader {
         String seen = "", term = "";
         var worker = new Thread();
         while (true) {
-            var answer = ask("?wait=30s&seen=" + seen, Duration.ofSeconds(35));
+            // This answer permits no work, so it needs no validity.
+            var answer = ask("?valid_for=0s&wait=30s&seen=" + seen, Duration.ofSeconds(35));
             seen = answer.get("version"); // Empty after an error, so that the next answer comes at once.
             var newTerm = answer.leads() ? answer.get("term") : "";
             if (!newTerm.equals(term)) { // Between two terms of this replica, another one may have led.

@@ -12,8 +12,10 @@ import (
 	"time"
 )
 
-// longestPiece must be shorter than the sidecar's --answer-validity, which is 1 s.
-const longestPiece = 500 * time.Millisecond
+const longestPiece = 50 * time.Millisecond
+
+// The request needs time too. A resignation waits this long. At most the sidecar's --answer-validity, which is 1 s.
+const validFor = longestPiece + 50*time.Millisecond
 
 var sidecar = cmp.Or(os.Getenv("SIDECAR"), "http://localhost:4040")
 
@@ -41,7 +43,7 @@ func ask(query string, timeout time.Duration) (answer, bool) {
 // leadsFor returns how much time is left in which this replica surely leads.
 func leadsFor() time.Duration {
 	sent := time.Now()
-	body, leads := ask("", time.Second)
+	body, leads := ask(fmt.Sprintf("?valid_for=%dms", validFor.Milliseconds()), time.Second)
 	if !leads {
 		return 0
 	}
@@ -66,7 +68,8 @@ func follow() {
 	var worker sync.WaitGroup
 	ctx, stop := context.WithCancel(context.Background())
 	for ; ; time.Sleep(100 * time.Millisecond) { // The pause limits the rate of retries.
-		body, leads := ask("?wait=30s&seen="+seen, 35*time.Second)
+		// This answer permits no work, so it needs no validity.
+		body, leads := ask("?valid_for=0s&wait=30s&seen="+seen, 35*time.Second)
 		seen = body.Version // Empty after an error, so that the next answer comes at once.
 		if !leads {
 			body.Term = 0 // It was the term of another replica.

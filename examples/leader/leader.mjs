@@ -2,7 +2,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 const SIDECAR = process.env.SIDECAR ?? "http://localhost:4040";
-const LONGEST_PIECE_MS = 500; // Must be shorter than the sidecar's --answer-validity, which is 1 s.
+const LONGEST_PIECE_MS = 50;
+// The request needs time too. A resignation waits this long. At most the sidecar's --answer-validity, which is 1 s.
+const VALID_FOR_MS = LONGEST_PIECE_MS + 50;
 
 /** Whether this replica leads, and the sidecar's answer. Without an answer it does not lead. */
 async function ask(query, timeoutMs) {
@@ -17,7 +19,7 @@ async function ask(query, timeoutMs) {
 /** How many milliseconds are left in which this replica surely leads. */
 async function leadsForMs() {
   const sent = performance.now();
-  const { answer, leads } = await ask("", 1000);
+  const { answer, leads } = await ask(`?valid_for=${VALID_FOR_MS}ms`, 1000);
   return leads ? sent + answer.valid_for_ms - performance.now() : 0;
 }
 
@@ -35,7 +37,8 @@ async function work(stop) {
 async function follow() {
   let seen = "", term = 0, stop, worker;
   for (;;) {
-    const { answer, leads } = await ask(`?wait=30s&seen=${seen}`, 35_000);
+    // This answer permits no work, so it needs no validity.
+    const { answer, leads } = await ask(`?valid_for=0s&wait=30s&seen=${seen}`, 35_000);
     seen = answer.version ?? ""; // Empty after an error, so that the next answer comes at once.
     const newTerm = leads ? answer.term : 0;
     if (newTerm !== term) { // Between two terms of this replica, another one may have led.

@@ -10,7 +10,9 @@ from typing import Any
 from urllib.parse import urlsplit
 
 SIDECAR = urlsplit(os.environ.get("SIDECAR", "http://localhost:4040"))
-LONGEST_PIECE = 0.5  # Seconds. Must be shorter than the sidecar's --answer-validity, which is 1 s.
+LONGEST_PIECE_MS = 50
+# The request needs time too. A resignation waits this long. At most the sidecar's --answer-validity, which is 1 s.
+VALID_FOR_MS = LONGEST_PIECE_MS + 50
 
 
 def ask(query: str, timeout: float) -> tuple[bool, dict[str, Any]]:
@@ -24,18 +26,18 @@ def ask(query: str, timeout: float) -> tuple[bool, dict[str, Any]]:
         return False, {}
 
 
-def leads_for() -> float:
-    """How many seconds are left in which this replica surely leads."""
+def leads_for_ms() -> float:
+    """How many milliseconds are left in which this replica surely leads."""
     sent = time.monotonic()
-    leads, answer = ask("", timeout=1)
-    return sent + answer["valid_for_ms"] / 1000 - time.monotonic() if leads else 0
+    leads, answer = ask(f"?valid_for={VALID_FOR_MS}ms", timeout=1)
+    return answer["valid_for_ms"] - (time.monotonic() - sent) * 1000 if leads else 0
 
 
 def work(stop: threading.Event) -> None:
     """Asks before each piece of work."""
     print("the work starts")
     while not stop.wait(0.1):
-        if leads_for() > LONGEST_PIECE:
+        if leads_for_ms() > LONGEST_PIECE_MS:
             print("one piece of work")
     print("the work stops")
 
@@ -44,7 +46,8 @@ def follow() -> None:
     """Starts the work when this replica becomes the leader, and stops it when it no longer leads."""
     seen, term, stop, worker = "", 0, threading.Event(), None
     while True:
-        leads, answer = ask(f"?wait=30s&seen={seen}", timeout=35)
+        # This answer permits no work, so it needs no validity.
+        leads, answer = ask(f"?valid_for=0s&wait=30s&seen={seen}", timeout=35)
         seen = answer.get("version", "")  # Empty after an error, so that the next answer comes at once.
         new_term = answer["term"] if leads else 0
         if new_term != term:  # Between two terms of this replica, another one may have led.

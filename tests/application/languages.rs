@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
@@ -188,7 +188,50 @@ fn every_program_works_only_while_its_replica_leads(runtimes: &[&'static str], f
 
     ensure!(other.resign("10m")? == 202, "web-1 resigns");
     each(&|program| program.wait_for(STARTS, 2))?;
-    each(&Program::wait_for_another_piece)
+    each(&Program::wait_for_another_piece)?;
+
+    // The answers are valid for less than the programs ask for, and for less than a piece takes.
+    sidecar.kill9()?;
+    each(&|program| program.wait_for(STOPS, 2))?;
+    let (before, listener) = (pieces()?, TcpListener::bind(sidecar.http())?);
+    listener.set_nonblocking(true)?;
+    wait_for("the work starts again", PATIENCE, || {
+        answer_too_briefly(&listener)?;
+        programs.iter().try_fold(true, |all, program| Ok(all && program.count(STARTS)? >= 3))
+    })?;
+    let mut answered = 0;
+    wait_for("the programs ask before their pieces", PATIENCE, || {
+        answered += answer_too_briefly(&listener)?;
+        Ok(answered >= 5 * programs.len())
+    })?;
+    let after = pieces()?;
+    ensure!(after == before, "pieces of work without enough time: {before:?}, then {after:?}");
+    Ok(())
+}
+
+/// Answers the pending requests as a leader whose answers are valid for 40 ms. Each request must limit its validity.
+/// Returns how many of them were for a piece of work.
+fn answer_too_briefly(listener: &TcpListener) -> Result<usize> {
+    const BODY: &str = r#"{"leading":true,"term":1,"valid_for_ms":40,"version":"1"}"#;
+    let mut for_pieces = 0;
+    while let Ok((mut stream, _)) = listener.accept() {
+        stream.set_read_timeout(Some(REQUEST_IS_OVER))?;
+        let Some(request) = read_request(&stream) else { continue };
+        let is_for_piece = request.starts_with("GET /leader?valid_for=100ms ");
+        ensure!(is_for_piece || request.starts_with("GET /leader?valid_for=0s&wait="), "{request}");
+        let sent =
+            write!(stream, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{BODY}", BODY.len());
+        // On a busy machine the program may have given up.
+        for_pieces += usize::from(is_for_piece && sent.is_ok());
+    }
+    Ok(for_pieces)
+}
+
+/// Reads the head of a request, and returns its first line.
+fn read_request(stream: &TcpStream) -> Option<String> {
+    let lines = BufReader::new(stream).lines().map_while(Result::ok);
+    let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+    head.into_iter().next()
 }
 
 fn every_job_runs_on_one_replica(runtimes: &[&'static str], folder: &Path) -> Result<()> {
@@ -239,8 +282,7 @@ fn fails_after(mut program: Command, statuses: &[Option<u16>]) -> Result<()> {
     let (mut process, mut requests) = (Process::spawn(program)?, Vec::new());
     wait_for(&format!("{name} ends"), PATIENCE, || {
         let Ok((mut stream, _)) = sidecar.accept() else { return Ok(process.exited()?.is_some()) };
-        let lines = BufReader::new(&stream).lines().map_while(Result::ok);
-        let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+        let request = read_request(&stream);
         if let Some(status) = statuses.get(requests.len()).with_context(|| format!("{name} asks too often"))? {
             let body = format!(r#"{{"error":"reason {}"}}"#, requests.len() + 1);
             write!(
@@ -249,7 +291,7 @@ fn fails_after(mut program: Command, statuses: &[Option<u16>]) -> Result<()> {
                 body.len()
             )?;
         }
-        requests.extend(head.into_iter().next());
+        requests.extend(request);
         Ok(false)
     })?;
     let (exit, said) = (process.wait_exit(PATIENCE)?, fs::read_to_string(stderr.path())?);
