@@ -51,7 +51,7 @@ fn main() -> Result<()> {
         Some(number) => number.parse().with_context(|| format!("{number:?} is not a number of changes"))?,
         None => CHANGES_DEFAULT,
     };
-    raise_open_file_limit()?;
+    raise_open_file_limit(0)?;
     let mut server = Server::start()?;
     println!("from a change of the state until one client receives it, without other connections");
     print("  long poll", &mut by_long_poll(&mut server, changes)?);
@@ -84,7 +84,7 @@ fn main() -> Result<()> {
 
 /// Serves a view that changes with each line on stdin. The reply to a line is the time of the change.
 fn serve() -> Result<()> {
-    raise_open_file_limit()?;
+    raise_open_file_limit(0)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));

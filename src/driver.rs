@@ -132,7 +132,7 @@ impl Driver {
         restore_default_sigchld().map_err(DriverError::Signals)?;
         let signals = Signals::listen(config.runs_a_command()).map_err(DriverError::Signals)?;
         install_sigcont_handler().map_err(DriverError::Signals)?;
-        if let Err(error) = raise_open_file_limit() {
+        if let Err(error) = raise_open_file_limit(0) {
             warn!(%error, "cannot raise the limit of open files: fewer event streams and waiting polls are possible");
         }
         let mut state_dir = StateDir::of(config).await?;

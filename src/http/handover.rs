@@ -93,17 +93,18 @@ fn places_within_file_limit() -> usize {
 
 /// Raises the process's limit for open files to what all places need, as far as the system allows. 1,024 is the usual
 /// limit of a process. Call this before [`Shared::new`], which reads the limit. It is not raised further, because child
-/// processes inherit it.
+/// processes inherit it. `more` files are wanted for another use. Returns how many of these the limit allows.
 ///
 /// # Errors
 /// When the system refuses. Then there are fewer places.
-pub fn raise_open_file_limit() -> io::Result<()> {
-    let wanted = RESERVED_FILES + u64::try_from(PUSH_PLACES_MAX).unwrap_or(u64::MAX);
+pub fn raise_open_file_limit(more: u64) -> io::Result<u64> {
+    let own = RESERVED_FILES + u64::try_from(PUSH_PLACES_MAX).unwrap_or(u64::MAX);
     let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
-    if soft < wanted.min(hard) {
-        setrlimit(Resource::RLIMIT_NOFILE, wanted.min(hard), hard)?;
+    let allowed = own.saturating_add(more).min(hard);
+    if soft < allowed {
+        setrlimit(Resource::RLIMIT_NOFILE, allowed, hard)?;
     }
-    Ok(())
+    Ok(allowed.saturating_sub(own))
 }
 
 /// Marks a request that has waited and is read again.

@@ -59,14 +59,9 @@ impl Listener {
         }
     }
 
-    /// Binds a TCP address. Error messages name `flag`, which set the address.
+    /// Binds a TCP address, with the socket options for HTTP.
     pub(super) async fn tcp(address: SocketAddr, flag: &'static str) -> Result<Self, HttpError> {
-        let listener = bind_when_free(address).await.map_err(|source| HttpError::Bind {
-            flag,
-            address: address.to_string(),
-            remedy: remedy(&source),
-            source,
-        })?;
+        let listener = listen_on(address, flag).await?;
         if let Err(error) = set_listener_options(&listener) {
             tracing::debug!(%address, %error, "cannot set the socket options; connections are slightly slower");
         }
@@ -114,6 +109,19 @@ impl fmt::Display for Listener {
             Self::Unix(_, file) => write!(f, "unix:{}", file.path.display()),
         }
     }
+}
+
+/// Binds a TCP address.
+///
+/// # Errors
+/// When it cannot be bound. The message names `flag`, which set the address.
+pub async fn listen_on(address: SocketAddr, flag: &'static str) -> Result<TcpListener, HttpError> {
+    bind_when_free(address).await.map_err(|source| HttpError::Bind {
+        flag,
+        address: address.to_string(),
+        remedy: remedy(&source),
+        source,
+    })
 }
 
 async fn bind_when_free(address: SocketAddr) -> io::Result<TcpListener> {

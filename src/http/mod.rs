@@ -39,6 +39,7 @@ use thiserror::Error;
 
 pub use self::handover::{PUSH_PLACES_MAX, raise_open_file_limit};
 use self::listener::Listener;
+pub use self::listener::listen_on;
 pub use self::once::follow_jobs;
 pub use self::promises::{AnswerGuard, Promises, ReleaseHold};
 pub use self::server::{BoundServer, Limits, REQUEST_HEAD_BYTES_MAX};
