@@ -161,8 +161,8 @@ image-archive: ## Write an image file without Docker, for docker load, podman lo
 	  scripts/image-archive.py $(IMAGE_ARGS) --architecture '$(ARCH)' "$$folder" "$$archive" && printf '%s\n' "$$archive"
 
 .PHONY: dist
-dist: ## Build and test all release files: archive, Debian package, image, charts, SBOM, checksums; prints their folder
-	@$(WITH) protoc helm packaging -- scripts/dist.sh '$(ARCH)'
+dist: ## Build and test all release files: archive, Debian package, wheel, image, charts, SBOM, checksums; prints their folder
+	@$(WITH) protoc helm packaging wheel -- scripts/dist.sh '$(ARCH)'
 
 .PHONY: clean
 clean: ## Remove the build output

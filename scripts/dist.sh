@@ -3,9 +3,9 @@
 #
 #   scripts/dist.sh [ARCH]      amd64 or arm64, by default this machine's
 #
-# All of it has the binary of the image, which is static. Needed: protoc, cargo-deb, cargo-cyclonedx and helm-4
-# (scripts/tools.sh). The same commit gives the same files, except for the charts and the SBOM, which have the time in them.
-# Files for another architecture are not tested.
+# All of it has the binary of the image, which is static. Needed: protoc, cargo-deb, cargo-cyclonedx, helm-4 and
+# wheel-python (scripts/tools.sh). The same commit gives the same files, except for the charts and the SBOM, which have the
+# time in them. Files for another architecture are not tested.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -25,7 +25,7 @@ readonly release=target/dist/bellwether-$version
 
 say() { printf '%s\n' "$*" >&2; }
 
-# What the tar archive and the Debian package contain.
+# What the tar archive, the Debian package and the wheel contain.
 collect_files() {
   local image
   image=$(scripts/image-stages.sh "$arch")
@@ -42,6 +42,19 @@ write_archive() {
 write_debian_package() {
   # Not exported: cargo would build crates with C code again.
   SOURCE_DATE_EPOCH=$committed_at cargo deb --quiet --locked --no-build --no-strip --target "$triple" --output "$release/"
+}
+
+# pip copies a wheel's scripts to the PATH. The program is static, so one wheel serves every Python, with glibc or musl.
+write_wheel() {
+  local name=bellwether_sidecar-$version machine=${triple%%-*} tree=target/dist/wheel
+  local info=$tree/$name.dist-info
+  install -D --target-directory "$tree/$name.data/scripts" "$files/bellwether"
+  install -D --target-directory "$info/licenses" "$files"/{LICENSE,THIRD-PARTY-LICENSES}
+  sed "s/@VERSION@/$version/" packaging/wheel/METADATA >"$info/METADATA"
+  sed "s/@MACHINE@/$machine/" packaging/wheel/WHEEL >"$info/WHEEL"
+  # The wheel records the modes, which must not depend on the umask.
+  chmod 644 "$info"/{METADATA,WHEEL,licenses/*}
+  SOURCE_DATE_EPOCH=$committed_at wheel-python -m wheel pack --dest-dir "$release" "$tree"
 }
 
 write_image() {
@@ -65,9 +78,9 @@ write_charts() {
 
 rm -rf target/dist
 mkdir -p "$files" "$release"
-for step in collect_files write_archive write_debian_package write_image write_charts write_sbom; do
+for step in collect_files write_archive write_debian_package write_wheel write_image write_charts write_sbom; do
   say "dist: ${step//_/ }"
-  "$step" >&2 # cargo deb prints the path of its package
+  "$step" >&2 # some tools print the path of their package
 done
 (cd "$release" && sha256sum -- * >SHA256SUMS)
 if [[ $triple == "$(uname -m)"-* ]]; then

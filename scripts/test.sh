@@ -50,8 +50,8 @@ fi
 # `--lib` also selects the library tests of tests/support, which need these tools.
 if runs faults "$@" || runs honesty "$@" || [[ " $* " == *" --lib "* ]]; then tools+=('faults?'); fi
 if runs manifests "$@"; then tools+=('kubectl?'); fi
-if [[ $profile == release ]]; then tools+=('helm?' 'faults?'); fi
-if runs peers "$@"; then tools+=('peers?'); fi
+if [[ $profile == release ]]; then tools+=('helm?' 'faults?' 'wheel?'); fi
+if runs peers "$@"; then tools+=('peers?' 'faults?'); fi
 if runs postgres "$@" || runs peers "$@" || runs honesty "$@" || runs once "$@"; then tools+=("$postgres"); fi
 if runs leader_port "$@"; then tools+=('released?' "$postgres"); fi
 if runs once "$@"; then tools+=("$kubernetes?"); fi

@@ -1,7 +1,9 @@
-//! Installs and runs what `make dist` writes: the archive, the Debian package, the charts and the SBOM. The image is
-//! tested in tests/image and tests/node.
+//! Installs and runs what `make dist` writes: the archive, the Debian package, the wheel, the charts and the SBOM. The
+//! image is tested in tests/image and tests/node.
 //!
 //! `BELLWETHER_RELEASE` names the folder with the files. scripts/test.sh sets it.
+
+mod wheel;
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
