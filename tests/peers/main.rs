@@ -1,5 +1,6 @@
-//! Bellwether in place of other sidecars, and the check of the term at a resource. The tests do what
-//! `docs/migration.md` and `docs/fencing.md` say, with the real binary, a real etcd and the clients that users have.
+//! Bellwether in place of other sidecars, the check of the term at a resource, and traffic to the leader. The tests do
+//! what `docs/migration.md`, `docs/fencing.md` and `docs/load-balancers.md` say, with the real binary, a real etcd and
+//! the programs that users have.
 
 #![expect(
     clippy::panic_in_result_fn,
@@ -10,6 +11,7 @@ mod compat;
 mod document;
 mod fencing;
 mod fixture;
+mod load_balancers;
 mod queue;
 mod script;
 mod sidecar;

@@ -27,7 +27,7 @@ pub mod sidecar;
 pub mod stall;
 pub mod starve;
 pub mod state_dir;
-mod tools;
+pub mod tools;
 mod wait;
 pub mod wall_clock;
 

@@ -1,4 +1,4 @@
-//! The programs of the system with which tests cause faults.
+//! Finds and runs the programs of the system that tests need.
 
 use std::env;
 use std::ffi::OsStr;
@@ -26,7 +26,7 @@ pub fn program(name: &str) -> Result<PathBuf> {
         .map(|folder| folder.join(name))
         .find(|candidate| candidate.is_file())
         .with_context(|| {
-            format!("there is no {name}: run this with `scripts/tools.sh with faults -- …`, or set {variable}")
+            format!("there is no {name}: run this with `scripts/tools.sh with faults peers -- …`, or set {variable}")
         })
 }
 
