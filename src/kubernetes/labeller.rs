@@ -285,7 +285,8 @@ impl Labeller {
 
     async fn label_own_pod(&mut self, publication: &Publication) -> Result<LabelResult, ApiFault> {
         let mut repaired = false;
-        for _ in 0..TRIES_MAX {
+        // The last pass only checks the result of the last patch.
+        for tries in 0..=TRIES_MAX {
             self.refresh_own_pod().await?;
             let Some(ObservedPod { pod, .. }) = &self.own else { break };
             if *self.uid.get_or_insert_with(|| pod.uid.clone()) != pod.uid {
@@ -300,6 +301,7 @@ impl Labeller {
                     self.shown(publication).await;
                     return Ok(LabelResult { is_correct: true, repaired });
                 }
+                LabelPlan::Patch(_) if tries == TRIES_MAX => break,
                 LabelPlan::Patch(patch) => {
                     let patching = self.pods.send_patch(&pod.name, patch).await?;
                     let resource_version = pod.resource_version.clone();

@@ -1,6 +1,7 @@
 //! Another writer undoes the sidecar's changes, or the API server refuses them. The number of tries is limited, and the
 //! log says what is wrong.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::Duration;
@@ -138,8 +139,16 @@ async fn a_server_that_refuses_patches_gets_few_requests_on_few_connections() ->
 }
 
 #[tokio::test]
-async fn an_endless_conflict_is_logged() -> Result<()> {
+async fn an_endless_conflict_is_logged_but_two_conflicts_are_not() -> Result<()> {
     let (mut fixture, gate) = leader_behind_a_gate().await?;
+    let patches = AtomicUsize::new(0);
+    gate.set_rule(move |asked| {
+        let conflicts = asked.patches("web-0") && patches.fetch_add(1, Ordering::Relaxed) < 2;
+        if conflicts { GateAction::Refuse(409) } else { GateAction::Pass }
+    });
+    fixture.label("web-0", ROLE, None)?;
+    fixture.sidecar("web-0")?.wait_for_log("the label is restored", WAIT_TIMEOUT)?;
+    ensure!(fixture.errors("web-0", "patch", "conflict")? < 1.0);
     gate.set_rule(|asked| if asked.patches("web-0") { GateAction::Refuse(409) } else { GateAction::Pass });
     fixture.label("web-0", ROLE, None)?;
     fixture.sidecar("web-0")?.wait_for_log("another client keeps changing this pod", WAIT_TIMEOUT)?;
