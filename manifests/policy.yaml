@@ -51,6 +51,21 @@ spec:
       expression: "has(oldObject.metadata.annotations) ? oldObject.metadata.annotations : {}"
     - name: annotationsAfter
       expression: "has(object.metadata.annotations) ? object.metadata.annotations : {}"
+    - name: costKeys
+      expression: "['controller.kubernetes.io/pod-deletion-cost', 'bellwether.dev/deletion-cost']"
+    # The second annotation says which deletion cost this sidecar has set.
+    - name: costWasAbsentOrOwn
+      expression: >-
+        !('controller.kubernetes.io/pod-deletion-cost' in variables.annotationsBefore)
+        || ('bellwether.dev/deletion-cost' in variables.annotationsBefore && variables.annotationsBefore['bellwether.dev/deletion-cost']
+        == variables.annotationsBefore['controller.kubernetes.io/pod-deletion-cost'] + ',bellwether.dev/role')
+    - name: costIsOfALeader
+      expression: >-
+        'bellwether.dev/role' in variables.labelsAfter && variables.labelsAfter['bellwether.dev/role'] == 'leader'
+        && variables.costKeys.all(key, key in variables.annotationsAfter)
+        && variables.annotationsAfter['controller.kubernetes.io/pod-deletion-cost'].matches('^1[0-9]{9}$')
+        && variables.annotationsAfter['bellwether.dev/deletion-cost']
+        == variables.annotationsAfter['controller.kubernetes.io/pod-deletion-cost'] + ',bellwether.dev/role'
   # The API server answers a refusal with 422 (Invalid). So the sidecar can distinguish it from missing rights, which are a 403.
   validations:
     - expression: variables.podName != '' && variables.podUid != ''
@@ -77,10 +92,17 @@ spec:
         && variables.labelsBefore.all(key, key in ['bellwether.dev/role', 'bellwether.dev/election'] || key in variables.labelsAfter)
       message: no label except bellwether.dev/role may change
     - expression: >-
-        variables.annotationsAfter.all(key, key == 'bellwether.dev/term'
+        variables.annotationsAfter.all(key, key == 'bellwether.dev/term' || key in variables.costKeys
         || (key in variables.annotationsBefore && variables.annotationsBefore[key] == variables.annotationsAfter[key]))
-        && variables.annotationsBefore.all(key, key == 'bellwether.dev/term' || key in variables.annotationsAfter)
-      message: no annotation except bellwether.dev/term may change
+        && variables.annotationsBefore.all(key, key == 'bellwether.dev/term' || key in variables.costKeys || key in variables.annotationsAfter)
+      message: no annotation except bellwether.dev/term and the deletion cost may change
+    - expression: >-
+        variables.costKeys.all(key, key in variables.annotationsAfter
+        ? key in variables.annotationsBefore && variables.annotationsBefore[key] == variables.annotationsAfter[key]
+        : !(key in variables.annotationsBefore))
+        || (variables.own && variables.costWasAbsentOrOwn
+        && (variables.costIsOfALeader || variables.costKeys.all(key, !(key in variables.annotationsAfter))))
+      message: a sidecar may only set a leader's deletion cost on its own pod, and only change or remove one that it has set
     # A value that another writer set may stay until the sidecar has a term to write.
     - expression: >-
         !('bellwether.dev/term' in variables.annotationsAfter)

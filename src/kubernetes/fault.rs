@@ -19,6 +19,8 @@ pub enum ApiOperation {
     Watch,
     /// Change the label and the annotation of a pod.
     Patch,
+    /// Change the deletion cost of this sidecar's pod.
+    DeletionCost,
     /// Create an event.
     Event,
     /// Read and watch the state of this sidecar's pod.

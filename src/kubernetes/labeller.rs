@@ -13,6 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::backoff::ApiBackoff;
 use super::changes::ObjectChange;
 use super::conflict_backoff::ConflictBackoff;
+use super::cost_keeper::LabelledPod;
 use super::events::EventRecorder;
 use super::fault::{ApiCode, ApiFault, ApiOperation};
 use super::others::OtherPods;
@@ -61,6 +62,7 @@ pub(super) struct Labeller {
     pods: Pods,
     reports: ReportSender,
     event_recorder: EventRecorder,
+    to_cost_keeper: watch::Sender<Option<LabelledPod>>,
     backoff: ApiBackoff,
     /// For watches that can be opened but end too soon to be useful.
     watch_backoff: ApiBackoff,
@@ -118,13 +120,19 @@ struct LabelResult {
 }
 
 impl Labeller {
-    pub(super) fn new(pods: Pods, reports: ReportSender, event_recorder: EventRecorder) -> Self {
+    pub(super) fn new(
+        pods: Pods,
+        reports: ReportSender,
+        event_recorder: EventRecorder,
+        to_cost_keeper: watch::Sender<Option<LabelledPod>>,
+    ) -> Self {
         let (backoff, watch_backoff) = (pods.backoff(), pods.backoff());
         Self {
             others: OtherPods::new(reports.clone()),
             pods,
             reports,
             event_recorder,
+            to_cost_keeper,
             backoff,
             watch_backoff,
             conflict_backoff: ConflictBackoff::new(),
@@ -141,6 +149,7 @@ impl Labeller {
         self.event_recorder.record_role(&publication.role);
         if self.shown.as_ref() != Some(&publication.role) {
             self.shown = None;
+            self.to_cost_keeper.send_replace(None);
             self.report_synced(false).await;
         }
     }
@@ -382,6 +391,14 @@ impl Labeller {
         self.shown = Some(publication.role.clone());
         self.send_pending_events();
         self.reports.send(KubernetesReport::Published(publication.id)).await;
+        let led = match publication.role {
+            Role::Leader { term, .. } => Some(term),
+            Role::Follower | Role::Unknown => None,
+        };
+        let labelled = self.own.as_ref().map(|own| LabelledPod { pod: own.pod.clone(), led });
+        if *self.to_cost_keeper.borrow() != labelled {
+            self.to_cost_keeper.send_replace(labelled);
+        }
     }
 
     fn send_pending_events(&mut self) {

@@ -4,14 +4,17 @@
 //! The label is for routing, and does not stop an old leader from acting. It follows the lock as closely as the API
 //! server allows. It never changes what the candidate answers. It delays only a release, by 500 ms at most.
 //!
-//! One task keeps the label, another creates the events. Every patch is only for the version of the pod that was read
-//! (`resourceVersion`), and never replaces a higher term. So a delayed patch of an old leader is refused.
+//! One task keeps the label, one the deletion cost, and one creates the events. Every patch is only for the version of
+//! the pod that was read (`resourceVersion`), and never replaces a higher term. So a delayed patch of an old leader is
+//! refused.
 
 mod access;
 mod backoff;
 mod changes;
 mod client;
 mod conflict_backoff;
+mod cost_keeper;
+mod deletion_cost;
 mod events;
 mod fault;
 mod jobs;
@@ -127,9 +130,14 @@ impl LabelTasks {
         let (wanted, publications) = watch::channel(None);
         let (to_driver, reports) = ReportSender::new();
         let (event_recorder, events) = EventRecorder::new(identity.clone());
+        let (to_cost_keeper, labelled) = watch::channel(None);
         let pods = || Pods::new(config.clone(), to_driver.clone());
         let mut tasks = JoinSet::new();
-        tasks.spawn(labeller::run(Labeller::new(pods(), to_driver.clone(), event_recorder), publications));
+        tasks.spawn(labeller::run(
+            Labeller::new(pods(), to_driver.clone(), event_recorder, to_cost_keeper),
+            publications,
+        ));
+        tasks.spawn(cost_keeper::run(pods(), labelled));
         tasks.spawn(events::post(pods(), events));
         Self { wanted, reports, tasks }
     }

@@ -3,6 +3,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Map, Value, json};
 
+use super::deletion_cost::DeletionCost;
 use crate::config::Labels;
 use crate::election::{Epoch, Revision, Role, Term};
 use crate::protections::Protection;
@@ -20,6 +21,7 @@ pub(super) struct PodMetadata {
     stamp: Option<Term>,
     /// The text of the annotation. The same term can be written in other ways than this program does.
     stamp_text: Option<String>,
+    pub(super) cost: DeletionCost,
 }
 
 /// `None` when the text is not a stamp, for example because a person wrote it.
@@ -76,6 +78,7 @@ impl PodMetadata {
             election: label(&labels.election_key),
             stamp: annotation.and_then(|text| read_stamp(text)),
             stamp_text: annotation.cloned(),
+            cost: DeletionCost::read(metadata, &labels.role_key),
         })
     }
 

@@ -123,7 +123,22 @@ impl Pods {
     /// Prepares a merge patch. It is sent when the returned future is first polled. After that it may be applied even
     /// if nothing awaits the future any more. [`finish_patch`](Self::finish_patch) handles the result.
     pub(super) async fn send_patch(&mut self, name: &str, patch: Value) -> Result<PatchFuture, ApiFault> {
-        let operation = ApiOperation::Patch;
+        self.prepare_patch(ApiOperation::Patch, name, patch).await
+    }
+
+    /// Sends a merge patch of this sidecar's pod that does not count as a patch of the label.
+    pub(super) async fn patch_deletion_cost(&mut self, patch: Value) -> Result<(), ApiFault> {
+        let (operation, name) = (ApiOperation::DeletionCost, self.own_name().to_owned());
+        let done = self.prepare_patch(operation, &name, patch).await?.await;
+        self.report_result(operation, Selection::Own, done).await.map(drop)
+    }
+
+    async fn prepare_patch(
+        &mut self,
+        operation: ApiOperation,
+        name: &str,
+        patch: Value,
+    ) -> Result<PatchFuture, ApiFault> {
         let api = self.api(operation).await?;
         let name = name.to_owned();
         let params = PatchParams { field_manager: Some(FIELD_MANAGER.into()), ..PatchParams::default() };

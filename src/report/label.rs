@@ -103,6 +103,7 @@ impl LabelReporter {
         }
         let (what, decides_who_leads) = match fault.operation {
             ApiOperation::Event => ("events are not created", false),
+            ApiOperation::DeletionCost => ("a ReplicaSet that shrinks may remove the leader's pod first", false),
             ApiOperation::Status => ("the pod's state cannot be read, and its last known state stays valid", true),
             ApiOperation::Lease => ("the lock cannot be read, renewed or claimed", true),
             ApiOperation::LeaseWatch => ("the lock cannot be watched, and its changes are noticed late", true),
@@ -114,6 +115,13 @@ impl LabelReporter {
             ApiCode::Forbidden => &format!(", because a right is missing; {}", self.grant(fault.operation)),
             ApiCode::Unusable => {
                 ", because no client for the API server can be created; its files are read again at every attempt"
+            }
+            ApiCode::Rejected if fault.operation == ApiOperation::DeletionCost => {
+                let why = "because the API server refuses to change the pod's deletion cost; if an admission policy \
+                           is the cause, update the policy: upgrade the chart, or apply manifests/policy.yaml of this \
+                           version; the label is not affected, and the next change of the role tries again";
+                warn!(operation, code, error = fault.message, "{what}, {why}");
+                return;
             }
             ApiCode::Rejected if fault.operation != ApiOperation::Patch => ", because the API server refuses the call",
             ApiCode::Rejected => {
@@ -149,7 +157,11 @@ impl LabelReporter {
             ApiOperation::Event => {
                 (r#"{apiGroups: ["events.k8s.io"], resources: ["events"], verbs: ["create"]}"#, label_off)
             }
-            ApiOperation::Get | ApiOperation::List | ApiOperation::Watch | ApiOperation::Patch => {
+            ApiOperation::Get
+            | ApiOperation::List
+            | ApiOperation::Watch
+            | ApiOperation::Patch
+            | ApiOperation::DeletionCost => {
                 (r#"{apiGroups: [""], resources: ["pods"], verbs: ["get", "list", "watch", "patch"]}"#, label_off)
             }
             ApiOperation::Status => (

@@ -32,6 +32,10 @@ pub const ROLE: &str = "bellwether.dev/role";
 pub const ELECTION: &str = "bellwether.dev/election";
 /// The annotation with the term.
 pub const TERM: &str = "bellwether.dev/term";
+/// The annotation by which a `ReplicaSet` chooses the pods that it removes.
+pub const COST: &str = "controller.kubernetes.io/pod-deletion-cost";
+/// The annotation that says which cost the sidecar has set.
+pub const COST_RECEIPT: &str = "bellwether.dev/deletion-cost";
 /// The rights that the sidecar needs, and no others.
 pub const RULES: &str = "[{apiGroups: [''], resources: [pods], verbs: [get, list, watch, patch]},
     {apiGroups: [events.k8s.io], resources: [events], verbs: [create]}]";

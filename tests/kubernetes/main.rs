@@ -5,6 +5,7 @@ mod application;
 mod chart_rendering;
 mod charts;
 mod conflicts;
+mod deletion_cost;
 mod events;
 mod failovers;
 mod fixture;

@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use support::kubernetes::{ApiAnswer, ApiClient, ApiServer, Content, PodOptions, PodSecurity};
 
-use crate::fixture::{ELECTION as ELECTION_KEY, ROLE, TERM};
+use crate::fixture::{COST, COST_RECEIPT, ELECTION as ELECTION_KEY, ROLE, TERM};
 use crate::helm::Helm;
 use crate::lease::the_policy_of_the_manifests_guards_leases;
 use crate::wait::wait_until;
@@ -20,6 +20,8 @@ const ELECTION: &str = "demo-bellwether";
 const ACCOUNT: &str = "demo-bellwether";
 /// The status of a refusal by the policy. Missing rights are a 403.
 pub const REFUSED: u16 = 422;
+/// The deletion cost that a user has given to `web-1`.
+const USERS_COST: &str = "1000000005";
 /// The server remembers for less than this time that a token was valid.
 const TOKEN_CACHE_TIME: Duration = Duration::from_secs(10);
 
@@ -93,6 +95,9 @@ impl<'a> PolicyFixture<'a> {
         if let Some(election) = election {
             options = options.labelled(ELECTION_KEY, election);
         }
+        if name == "web-1" {
+            options = options.annotated(COST, USERS_COST);
+        }
         self.server.admin().create_pod(&self.namespace, &options)?;
         Ok(())
     }
@@ -157,6 +162,12 @@ fn annotation(key: &str, value: Option<&str>) -> Value {
     json!({"metadata": {"annotations": {key: value}}})
 }
 
+/// Sets the leader's label and this deletion cost, as the sidecar with this role label would.
+fn leader_with_cost(cost: &str, role_key: &str) -> Value {
+    let annotations = json!({COST: cost, COST_RECEIPT: format!("{cost},{role_key}")});
+    json!({"metadata": {"labels": {ROLE: "leader"}, "annotations": annotations}})
+}
+
 fn image(image: &str) -> Value {
     let container = json!({
         "name": "app", "image": image,
@@ -177,6 +188,8 @@ fn forbidden() -> Vec<Case> {
     // The tolerations that every pod has, and one more.
     let every = |reason: &str| json!({"key": format!("node.kubernetes.io/{reason}"), "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 300});
     let tolerations = json!([every("not-ready"), every("unreachable"), {"operator": "Exists"}]);
+    let mut follower_with_cost = leader_with_cost("1000000007", ROLE);
+    follower_with_cost["metadata"]["labels"][ROLE] = json!("follower");
     vec![
         case("make another the leader", "web-0", "web-1", label(ROLE, Some("leader")), "sidecar's own pod"),
         case("make another a follower", "web-0", "web-1", label(ROLE, Some("follower")), "sidecar's own pod"),
@@ -188,6 +201,12 @@ fn forbidden() -> Vec<Case> {
         case("add an annotation", "web-0", "web-1", annotation("more", Some("x")), "no annotation except"),
         case("remove an annotation", "web-0", "web-0", annotation("note", None), "no annotation except"),
         case("a term that is none", "web-0", "web-0", annotation(TERM, Some("mine")), "<epoch>/<term>"),
+        case("a follower's cost", "web-0", "web-0", follower_with_cost, "deletion cost on"),
+        case("the highest cost", "web-0", "web-0", leader_with_cost("2147483647", ROLE), "deletion cost on"),
+        case("another sidecar's cost", "web-0", "web-0", leader_with_cost("1000000007", "role"), "deletion cost on"),
+        case("replace a user's cost", "web-1", "web-1", leader_with_cost("1000000007", ROLE), "deletion cost on"),
+        case("claim a user's cost", "web-1", "web-1", leader_with_cost(USERS_COST, ROLE), "deletion cost on"),
+        case("remove a user's cost", "web-1", "web-1", annotation(COST, None), "deletion cost on"),
         case("change its own image", "web-0", "web-0", image("evil:1"), "pod's spec"),
         case("change another's image", "web-0", "web-1", image("evil:1"), "pod's spec"),
         case("tolerate more", "web-0", "web-0", json!({"spec": {"tolerations": tolerations}}), "pod's spec"),
@@ -212,6 +231,7 @@ fn an_election(fixture: &PolicyFixture) -> Result<()> {
         |role: Option<&str>, term: &str| json!({"metadata": {"labels": {ROLE: role}, "annotations": {TERM: term}}});
     let take_over = [
         ("lead", &web_0, "web-0", role(Some("leader"), "0/7")),
+        ("set its cost", &web_0, "web-0", leader_with_cost("1000000007", ROLE)),
         ("stamp a pod without a role", &web_0, "web-1", annotation(TERM, Some("0/7"))),
         ("follow", &web_1, "web-1", role(Some("follower"), "0/7")),
         ("stamp a follower", &web_0, "web-1", annotation(TERM, Some("0/8"))),
@@ -232,6 +252,9 @@ fn an_election(fixture: &PolicyFixture) -> Result<()> {
         patch["metadata"]["resourceVersion"] = json!(version);
         client.patch(&fixture.path(pod, ""), Content::MergePatch, &patch)?.ok().context(what)?;
     }
+    let no_cost = json!({"metadata": {"annotations": {COST: null, COST_RECEIPT: null}}});
+    ensure!(fixture.patch(&web_1, "web-0", &no_cost)?.status == REFUSED, "another pod's cost was removed");
+    fixture.patch(&web_0, "web-0", &no_cost)?.ok().context("remove its own cost")?;
     let pods = fixture.server.admin().pods(&fixture.namespace, &format!("{ELECTION_KEY}={ELECTION}"))?;
     let roles: Vec<_> = pods.iter().map(|it| (it.name.as_str(), it.label(ROLE), it.annotation(TERM))).collect();
     let long = Some("18446744073709551615/9223372036854775807");

@@ -40,6 +40,8 @@ limits the fields. Takes a list of the arguments and the settings.
 {{- $role := printf "'%s'" $settings.key -}}
 {{- $election := printf "'%s'" $settings.electionKey -}}
 {{- $term := printf "'%s'" $settings.termKey -}}
+{{- $cost := "'controller.kubernetes.io/pod-deletion-cost'" -}}
+{{- $receipt := "'bellwether.dev/deletion-cost'" -}}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -85,6 +87,21 @@ spec:
       expression: "has(oldObject.metadata.annotations) ? oldObject.metadata.annotations : {}"
     - name: annotationsAfter
       expression: "has(object.metadata.annotations) ? object.metadata.annotations : {}"
+    - name: costKeys
+      expression: "[{{ $cost }}, {{ $receipt }}]"
+    # The second annotation says which deletion cost this sidecar has set.
+    - name: costWasAbsentOrOwn
+      expression: >-
+        !({{ $cost }} in variables.annotationsBefore)
+        || ({{ $receipt }} in variables.annotationsBefore && variables.annotationsBefore[{{ $receipt }}]
+        == variables.annotationsBefore[{{ $cost }}] + ',{{ $settings.key }}')
+    - name: costIsOfALeader
+      expression: >-
+        {{ $role }} in variables.labelsAfter && variables.labelsAfter[{{ $role }}] == '{{ $settings.leader }}'
+        && variables.costKeys.all(key, key in variables.annotationsAfter)
+        && variables.annotationsAfter[{{ $cost }}].matches('^1[0-9]{9}$')
+        && variables.annotationsAfter[{{ $receipt }}]
+        == variables.annotationsAfter[{{ $cost }}] + ',{{ $settings.key }}'
   # The API server answers a refusal with 422 (Invalid). So the sidecar can distinguish it from missing rights, which are a 403.
   validations:
     - expression: variables.podName != '' && variables.podUid != ''
@@ -113,10 +130,17 @@ spec:
         && variables.labelsBefore.all(key, key in [{{ $role }}, {{ $election }}] || key in variables.labelsAfter)
       message: no label except {{ $settings.key }} may change
     - expression: >-
-        variables.annotationsAfter.all(key, key == {{ $term }}
+        variables.annotationsAfter.all(key, key == {{ $term }} || key in variables.costKeys
         || (key in variables.annotationsBefore && variables.annotationsBefore[key] == variables.annotationsAfter[key]))
-        && variables.annotationsBefore.all(key, key == {{ $term }} || key in variables.annotationsAfter)
-      message: no annotation except {{ $settings.termKey }} may change
+        && variables.annotationsBefore.all(key, key == {{ $term }} || key in variables.costKeys || key in variables.annotationsAfter)
+      message: no annotation except {{ $settings.termKey }} and the deletion cost may change
+    - expression: >-
+        variables.costKeys.all(key, key in variables.annotationsAfter
+        ? key in variables.annotationsBefore && variables.annotationsBefore[key] == variables.annotationsAfter[key]
+        : !(key in variables.annotationsBefore))
+        || (variables.own && variables.costWasAbsentOrOwn
+        && (variables.costIsOfALeader || variables.costKeys.all(key, !(key in variables.annotationsAfter))))
+      message: a sidecar may only set a leader's deletion cost on its own pod, and only change or remove one that it has set
     # A value that another writer set may stay until the sidecar has a term to write.
     - expression: >-
         !({{ $term }} in variables.annotationsAfter)
