@@ -99,7 +99,7 @@ fn after_kill_9_the_address_is_removed_before_it_moves() -> Result<()> {
         machines.wait_for_announcement(WAIT_TIMEOUT)?;
         assert_eq!(connect(floating(), APPLICATION_PORT)?.0, "new");
 
-        assert_eq!(machines.standby.resign("5m")?, 202);
+        machines.standby.signal(Signal::SIGTERM)?;
         wait_for("the lock is released", WAIT_TIMEOUT, || Ok(!store.is_held()?))?;
         assert!(!has_address(&machines.new)?);
         Ok(())

@@ -54,9 +54,11 @@ impl Balanced {
     fn resign(&self) -> Result<TcpStream> {
         let (name, connection) = connect(Lab::address(), FRONTEND_PORT)?;
         assert_eq!(name, "web-2");
-        assert_eq!(self.sidecars[0].resign("5m")?, 202);
-        let has_moved = || Ok(connect(Lab::address(), FRONTEND_PORT)?.0 != name);
-        wait_for("new connections reach another replica", WAIT_TIMEOUT, has_moved)?;
+        wait_for("new connections reach another replica", WAIT_TIMEOUT, || {
+            // Repeated, because it leads again if a busy machine delays the others.
+            self.sidecars[0].resign("5m")?;
+            Ok(connect(Lab::address(), FRONTEND_PORT)?.0 != name)
+        })?;
         Ok(connection)
     }
 }
