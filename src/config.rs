@@ -18,6 +18,7 @@ mod endpoints;
 mod fault;
 mod kubeconfig;
 mod labels;
+mod leader_port;
 mod listen;
 mod lock;
 mod names;
@@ -26,6 +27,7 @@ mod own_pod;
 mod parse;
 mod part;
 mod pod_health;
+mod preference;
 mod sources;
 mod state_dir;
 #[cfg(test)]
@@ -43,6 +45,7 @@ pub use endpoints::ENDPOINTS_MAX;
 pub(crate) use fault::Faults;
 pub use fault::{ConfigFault, FaultPhrase};
 pub use labels::{LabelConfig, LabelOffReason, Labels, PodLabelConfig};
+pub use leader_port::LeaderPortConfig;
 pub(crate) use listen::parse_http_item;
 pub use listen::{HTTP_PORT, TELEMETRY_PORT, default_http, default_telemetry};
 pub(crate) use lock::parse_lock_and_etcd;
@@ -50,6 +53,7 @@ pub(crate) use names::{check_lock_key, check_pod_name};
 pub use once::{JobTimes, OnceConfig, OnceRun, OnceTarget, OnceTask};
 pub use own_pod::{ApiServerAccess, OwnPod};
 pub use pod_health::PodHealthConfig;
+pub use preference::Preference;
 pub use sources::{PASSWORD_VARIABLE, ProcessEnvironment, Sources, VARIABLE_PREFIX, variable};
 pub(crate) use text::{clean, password_of, redacted_path};
 pub use work::{Restart, WorkConfig};
@@ -67,12 +71,16 @@ pub struct Config {
     pub timings: Timings,
     /// Whether this sidecar is a candidate or an observer.
     pub part: Participation,
+    /// Which candidate should lead.
+    pub preference: Preference,
     /// How to check the application's health; `None`: it is not checked, and the application counts as healthy.
     pub app_health: Option<AppHealthConfig>,
     /// The local API.
     pub http: HttpConfig,
     /// Where `/livez`, `/readyz` and `/metrics` listen.
     pub telemetry: SocketAddr,
+    /// The leader port; `None`: off.
+    pub leader_port: Option<LeaderPortConfig>,
     /// The command of `bellwether exec` and the hooks; `None`: neither is set.
     pub work: Option<WorkConfig>,
     /// `--compat`: the sidecar that this one replaces.

@@ -25,7 +25,7 @@ use tracing::{info, warn};
 
 use crate::app_health::{self, AppHealthError, AppProbes, StopReason};
 use crate::clock;
-use crate::config::{AppHealthConfig, Config, HumanDuration, LockConfig};
+use crate::config::{AppHealthConfig, Config, HumanDuration, LockConfig, Preference};
 use crate::election::{
     AppHealthCheck, Candidate, Effect, Event, Holder, Inheritance, Nonce, Notice, OpId, Participation, Reading,
     Settings, View,
@@ -412,7 +412,9 @@ fn settings(config: &Config, publishes: bool) -> Result<Settings, DriverError> {
     };
     let (epoch, pod_revision) = (config.election.epoch, config.election.pod_revision.clone());
     let (part, works) = (config.part, config.work.is_some());
-    Ok(Settings { epoch, pod_revision, publishes, works, part, application, ..bare })
+    let Preference { priority, prefer_after } = config.preference;
+    let address = config.leader_port.as_ref().and_then(|port| port.advertise.clone());
+    Ok(Settings { epoch, pod_revision, priority, prefer_after, address, publishes, works, part, application, ..bare })
 }
 
 fn api_server_use(config: &Config, pod_label: &PodLabel) -> ApiServerUse {

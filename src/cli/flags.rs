@@ -10,10 +10,12 @@ use clap::{Arg, Args};
 
 mod application;
 mod compat;
+mod leader_port;
 mod once;
 
 pub use application::{AppHealthFlags, PartFlags};
 pub use compat::CompatFlags;
+pub use leader_port::LeaderPortFlags;
 pub use once::OnceFlags;
 
 /// Adds `#[arg(switch())]` to the attributes of clap.
@@ -55,6 +57,9 @@ pub struct RunFlags {
     /// The addresses to listen on.
     #[command(flatten)]
     pub http: HttpFlags,
+    /// The leader port.
+    #[command(flatten)]
+    pub leader_port: LeaderPortFlags,
     /// What runs only while this candidate leads.
     #[command(flatten)]
     pub work: WorkFlags,
@@ -133,6 +138,16 @@ pub struct CandidateFlags {
     /// rolling update changes the leader at most twice [default: unknown]
     #[arg(long, value_name = "TEXT", env = "BELLWETHER_POD_REVISION")]
     pub pod_revision: Option<String>,
+
+    /// From 0 to 1000. When the lock is free, the healthy candidate with the highest priority claims it first. A newer
+    /// --pod-revision counts more [default: 0]
+    #[arg(long, value_name = "NUMBER", env = "BELLWETHER_PRIORITY")]
+    pub priority: Option<String>,
+
+    /// A leader hands over to a candidate with a higher --priority that has been ready for this long: 1s to 24h. Set it
+    /// on all replicas [default: off, the leader stays]
+    #[arg(long, value_name = "DURATION", env = "BELLWETHER_PREFER_AFTER")]
+    pub prefer_after: Option<String>,
 }
 
 /// How to reach etcd.

@@ -12,6 +12,8 @@ use super::text::whole_number;
 pub const HTTP_PORT: u16 = 4040;
 /// The port of telemetry.
 pub const TELEMETRY_PORT: u16 = 4041;
+/// The leader port in examples.
+const LEADER_PORT: u16 = 4042;
 /// The path in a `sockaddr_un` has 108 bytes, of which the last is the terminating zero.
 const UNIX_PATH_BYTES_MAX: usize = 107;
 
@@ -33,7 +35,7 @@ pub fn parse_http_item(text: &str) -> Result<Vec<HttpListen>, FaultPhrase> {
         check_socket_path(path)?;
         return Ok(vec![HttpListen::Unix(PathBuf::from(path))]);
     }
-    Ok(match parse_tcp(text)? {
+    Ok(match parse_tcp(text, HTTP_PORT)? {
         Tcp::Localhost(port) => loopbacks(port).to_vec(),
         Tcp::Address(address) => vec![HttpListen::Tcp(address)],
     })
@@ -55,10 +57,19 @@ pub fn parse_telemetry(text: &str) -> Result<SocketAddr, FaultPhrase> {
     if text.starts_with("unix:") {
         return Err("is a unix socket; telemetry listens on TCP, for example 0.0.0.0:4041".into());
     }
-    Ok(match parse_tcp(text)? {
-        Tcp::Localhost(port) => (Ipv4Addr::LOCALHOST, port).into(),
-        Tcp::Address(address) => address,
-    })
+    parse_tcp(text, TELEMETRY_PORT).map(Tcp::one_address)
+}
+
+/// `--leader-port`: one TCP address, with a port that the other sidecars can be told.
+pub(super) fn parse_leader_port(text: &str) -> Result<SocketAddr, FaultPhrase> {
+    if text.is_empty() || text.starts_with("unix:") || whole_number::<u16>(text).is_some() {
+        return Err(format!("is not an IP address with a port; write for example 0.0.0.0:{LEADER_PORT}").into());
+    }
+    let address = parse_tcp(text, LEADER_PORT)?.one_address();
+    if address.port() == 0 {
+        return Err(format!("has port 0, but clients must know the port; write for example {LEADER_PORT}").into());
+    }
+    Ok(address)
 }
 
 enum Tcp {
@@ -66,11 +77,23 @@ enum Tcp {
     Address(SocketAddr),
 }
 
-fn parse_tcp(text: &str) -> Result<Tcp, FaultPhrase> {
-    const NOT_AN_ADDRESS: FaultPhrase = FaultPhrase::Borrowed(
-        "does not start with an IP address; write for example 127.0.0.1:4040, [::1]:4040 or localhost:4040",
-    );
-    let no_port = || FaultPhrase::Owned(format!("has no port; write for example {text}:4040"));
+impl Tcp {
+    fn one_address(self) -> SocketAddr {
+        match self {
+            Self::Localhost(port) => (Ipv4Addr::LOCALHOST, port).into(),
+            Self::Address(address) => address,
+        }
+    }
+}
+
+/// `usual` is the port for the examples in errors.
+fn parse_tcp(text: &str, usual: u16) -> Result<Tcp, FaultPhrase> {
+    let not_an_address = || {
+        FaultPhrase::Owned(format!(
+            "does not start with an IP address; write for example 127.0.0.1:{usual}, [::1]:{usual} or localhost:{usual}"
+        ))
+    };
+    let no_port = || FaultPhrase::Owned(format!("has no port; write for example {text}:{usual}"));
     if text.is_empty() {
         return Err("is empty; write for example 127.0.0.1:4040 or unix:/run/bellwether.sock".into());
     }
@@ -80,7 +103,7 @@ fn parse_tcp(text: &str) -> Result<Tcp, FaultPhrase> {
     if text.parse::<IpAddr>().is_ok_and(|ip| ip.is_ipv4()) || text == "localhost" {
         return Err(no_port());
     }
-    let (host, port) = text.rsplit_once(':').ok_or(NOT_AN_ADDRESS)?;
+    let (host, port) = text.rsplit_once(':').ok_or_else(not_an_address)?;
     if text.starts_with('[') && text.ends_with(']') {
         return Err(no_port());
     }
@@ -92,17 +115,17 @@ fn parse_tcp(text: &str) -> Result<Tcp, FaultPhrase> {
         return Ok(Tcp::Localhost(port));
     }
     if let Some(inside) = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
-        let ip: Ipv6Addr = inside.parse().map_err(|_why| NOT_AN_ADDRESS)?;
+        let ip: Ipv6Addr = inside.parse().map_err(|_why| not_an_address())?;
         return Ok(Tcp::Address((ip, port).into()));
     }
     if host.contains(':') {
-        return Err("is an IPv6 address without brackets; write for example [::1]:4040".into());
+        return Err(format!("is an IPv6 address without brackets; write for example [::1]:{usual}").into());
     }
-    let ip: Ipv4Addr = host.parse().map_err(|_why| NOT_AN_ADDRESS)?;
+    let ip: Ipv4Addr = host.parse().map_err(|_why| not_an_address())?;
     Ok(Tcp::Address((ip, port).into()))
 }
 
-fn loopbacks(port: u16) -> [HttpListen; 2] {
+pub(super) fn loopbacks(port: u16) -> [HttpListen; 2] {
     [
         HttpListen::Tcp((Ipv4Addr::LOCALHOST, port).into()),
         HttpListen::TcpIfAvailable((Ipv6Addr::LOCALHOST, port).into()),

@@ -10,10 +10,12 @@ use super::duration::HumanDuration;
 use super::fault::{AlreadyReported, Faults};
 use super::kubeconfig::LeaseByKubeconfig;
 use super::labels::parse_pod_label;
+use super::leader_port::parse_port;
 use super::listen::{default_http, default_telemetry, parse_http_item, parse_telemetry};
 use super::lock::{check_timings, parse_lock};
 use super::own_pod::PodSettings;
 use super::part::parse_part;
+use super::preference::parse_preference;
 use super::sources::ProcessEnvironment;
 use super::state_dir::parse_state_dir;
 use super::text::clean;
@@ -50,7 +52,10 @@ impl Config {
             let why = "is set, and the command of bellwether exec would never run; leave it out, or use bellwether run";
             faults.push(&["--never-lead"], format!("--never-lead: {why}"));
         }
-        let listeners = parse_listeners(&flags.http, faults);
+        let preference = parse_preference(&flags, part, faults);
+        let (listen, allow_remote_resign, telemetry) = parse_listeners(&flags.http, faults);
+        let leader_port = parse_port(&flags, part, &listen, environment, faults);
+        find_collisions(&listen, telemetry, leader_port.as_ref().map(|port| port.listen), faults);
         let election = lock.as_ref().map(|(election, _)| election.name.as_str());
         let pod_settings = PodSettings {
             flags: &flags.kubernetes,
@@ -61,7 +66,7 @@ impl Config {
         let pod_label = parse_pod_label(pod_settings, election, faults);
         let of_pod = |ready, faults: &mut Faults| {
             let pod = pod_settings.pod_for_health(pod_label.as_ref()?, faults)?;
-            let local_api_is_loopback_only = listeners.as_ref()?.0.listen.iter().all(HttpListen::is_loopback);
+            let local_api_is_loopback_only = listen.iter().all(HttpListen::is_loopback);
             Some(PodHealthConfig { pod, ready, local_api_is_loopback_only })
         };
         let app_health = parse_app_health(&flags.app_health, of_pod, faults);
@@ -70,7 +75,6 @@ impl Config {
 
         let (name, lock) = lock?;
         let candidate = candidate?;
-        let (http, telemetry) = listeners?;
         let mut config = Self {
             election: ElectionConfig {
                 name: name.name,
@@ -82,9 +86,11 @@ impl Config {
             lock,
             timings: timings?,
             part: part?,
+            preference: preference?,
             app_health,
-            http,
-            telemetry,
+            http: HttpConfig { listen, allow_remote_resign: allow_remote_resign? },
+            telemetry: telemetry?,
+            leader_port,
             work: work?.0,
             compat,
             pod_label: pod_label?,
@@ -143,23 +149,29 @@ fn flags_of(fault: &TimingFault) -> Vec<&'static str> {
     }
 }
 
-fn parse_listeners(flags: &HttpFlags, faults: &mut Faults) -> Option<(HttpConfig, SocketAddr)> {
+/// The valid addresses of `--http`, `--allow-remote-resign` and `--telemetry`.
+fn parse_listeners(flags: &HttpFlags, faults: &mut Faults) -> (Vec<HttpListen>, Option<bool>, Option<SocketAddr>) {
     let lists = faults.values("--http", &flags.http);
     let mut listen = if lists.is_empty() { default_http() } else { Vec::new() };
     for item in lists.iter().flat_map(|list| list.split(',')).map(clean) {
         listen.extend(faults.parsed("--http", item, parse_http_item).unwrap_or_default());
     }
     let telemetry = faults.parsed_or("--telemetry", flags.telemetry.as_ref(), default_telemetry(), parse_telemetry);
-    find_collisions(&listen, telemetry, faults);
     let allow_remote_resign = faults.switch("--allow-remote-resign", flags.allow_remote_resign.as_ref());
-    Some((HttpConfig { listen, allow_remote_resign: allow_remote_resign? }, telemetry?))
+    (listen, allow_remote_resign, telemetry)
 }
 
-fn find_collisions(listen: &[HttpListen], telemetry: Option<SocketAddr>, faults: &mut Faults) {
+fn find_collisions(
+    listen: &[HttpListen],
+    telemetry: Option<SocketAddr>,
+    leader_port: Option<SocketAddr>,
+    faults: &mut Faults,
+) {
     let mut seen: Vec<(&'static str, HttpListen)> = Vec::new();
     let http = listen.iter().cloned().map(|address| ("--http", address));
     let telemetry = telemetry.map(|address| ("--telemetry", HttpListen::Tcp(address)));
-    for (flag, address) in http.chain(telemetry) {
+    let leader_port = leader_port.map(|address| ("--leader-port", HttpListen::Tcp(address)));
+    for (flag, address) in http.chain(telemetry).chain(leader_port) {
         match seen.iter().find(|(_, other)| address.collides_with(other)) {
             Some((other_flag, other)) => {
                 let flags = [flag, other_flag];

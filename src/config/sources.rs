@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use super::compat::NAIS_VARIABLES;
@@ -58,6 +59,8 @@ pub struct ProcessEnvironment {
     pub token_file: PathBuf,
     /// Whether this is a container in Kubernetes.
     pub in_cluster: bool,
+    /// Reads the IP addresses of all network interfaces.
+    pub own_ips: fn() -> Vec<IpAddr>,
     /// The variables of nais' elector that are set, for example `ELECTOR_HTTP`.
     pub elector: Vec<(&'static str, String)>,
 }
@@ -71,10 +74,22 @@ impl ProcessEnvironment {
             host_name: nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned(),
             namespace_file: Path::new(NAMESPACE_FILE).to_owned(),
             token_file: Path::new(TOKEN_FILE).to_owned(),
+            own_ips,
             elector: NAIS_VARIABLES.into_iter().filter_map(|(name, _)| Some((name, text_of(name)?))).collect(),
             in_cluster: std::env::var_os(API_SERVER_VARIABLE).is_some_and(|host| !host.is_empty()),
         }
     }
+}
+
+/// Empty if the system does not tell them.
+fn own_ips() -> Vec<IpAddr> {
+    let addresses = nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|interface| interface.address);
+    addresses
+        .filter_map(|address| {
+            let v4 = address.as_sockaddr_in().map(|v4| v4.ip().into());
+            v4.or_else(|| address.as_sockaddr_in6().map(|v6| v6.ip().into()))
+        })
+        .collect()
 }
 
 /// The value of a variable that is set and not empty. A value that is not UTF-8 is ignored, because it cannot be valid.
