@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use support::sidecar::LockStore;
-use support::{Moment, PollOutcome, PollerOptions, Sample};
+use support::{Moment, PollerOptions, wait_for};
 
 use crate::group::{NEVER_EXPIRES, PATIENCE, SidecarGroup};
 
@@ -27,51 +27,51 @@ pub struct Resignation {
     pub circumstances: String,
 }
 
-/// The leader resigns `count` times while an application requests `target` of each sidecar. Fails if a sidecar leads
-/// while an answer of another is valid.
+/// The leaders of `count` elections resign, one after another, while applications request `target` of each sidecar.
+/// Fails if a sidecar leads while an answer of another is valid.
 pub fn resign(store: &LockStore, flags: &[&str], target: &'static str, count: u32) -> Result<Vec<Resignation>> {
-    // The group's pollers only measure, so no release may wait for them.
-    let mut group =
-        SidecarGroup::new(Vec::new(), &[&store.arguments(), &NEVER_EXPIRES, flags]).polled_at("/leader?valid_for=0s");
-    let polling = PollerOptions { target, interval: INTERVAL, timeout: PATIENCE, ..PollerOptions::default() };
-    let mut applications = Vec::new();
-    for name in ["a", "b"] {
-        group.join_as(name, &group.options(name))?;
-        applications.push((name, group.sidecar(name)?.poll(polling)?));
-    }
-    let mut lead = group.wait_for_lead_since(Moment::now())?;
-    let mut resignations = Vec::new();
-    for trial in 0..count {
-        // The leader's application is the last, so that its answer is new.
-        applications.sort_by_key(|(name, _)| *name == lead.name);
-        for (name, application) in &applications {
-            let is_told =
-                |sample: &Sample| matches!(sample.outcome, PollOutcome::Answered(it) if it.term == lead.term.1);
-            let told = application.wait_for(Moment::now(), Moment::now().after(PATIENCE), is_told);
-            told.with_context(|| format!("the application of {name} does not learn of {lead:?}"))?;
-        }
+    let trial = |number| {
+        // Each trial has an election of its own: a candidate that has led takes up to a lease to be in line again.
+        let group = SidecarGroup::new(Vec::new(), &[&store.arguments(), &NEVER_EXPIRES, flags]);
         // The wait depends on the age of the last answer. So the trials resign at different times of the interval.
-        thread::sleep(INTERVAL * trial / count);
-        let (asked, api) = (Moment::now(), group.sidecar(&lead.name)?.http().to_string());
-        let arguments = ["resign", "--timeout", "90s", "--cooldown", "100ms", "--api", &api];
-        let resigned = Command::new(env!("CARGO_BIN_EXE_bellwether")).args(arguments).output()?;
-        ensure!(resigned.status.success(), "{resigned:?}");
-        let next = group.wait_for_next_term(&lead)?;
-        let is_of_old_term = |sample: &&Sample| sample.leading().is_some_and(|it| it.term == lead.term.1);
-        let answers = applications[1].1.samples();
-        let last = answers.iter().rfind(is_of_old_term).context("the leader's application has got no 200")?;
-        resignations.push(Resignation {
-            without_leader: next.sample.received.since(group.last_of_reign(&lead)?.received),
-            since_last_answer: next.sample.received.since(last.sent),
-            circumstances: group.circumstances(asked, &[&lead, &next])?,
-        });
-        lead = next;
-    }
-    for (name, application) in applications {
-        group.add_samples(name, application.stop());
-    }
+        resign_once(group.in_election(&format!("trial-{number}")), target, INTERVAL * number / count)
+    };
+    (0..count).map(trial).collect()
+}
+
+/// The leader is asked to resign `delay` after its application has got an answer.
+fn resign_once(group: SidecarGroup, target: &'static str, delay: Duration) -> Result<Resignation> {
+    // The group's pollers only measure, so no release may wait for them.
+    let mut group = group.polled_at("/leader?valid_for=0s");
+    let polling = PollerOptions { target, interval: INTERVAL, timeout: PATIENCE, ..PollerOptions::default() };
+    group.join_as("old", &group.options("old"))?;
+    let old = group.wait_for_lead_of("old", Moment::now())?;
+    let old_application = group.sidecar("old")?.poll(polling)?;
+    group.join("heir")?;
+    let heir = group.sidecar("heir")?;
+    let next_application = heir.poll(polling)?;
+    wait_for("the heir is in line", PATIENCE, || Ok(heir.status()?["candidates"].to_string().contains("heir")))?;
+
+    old_application.catch_up(Moment::now())?;
+    thread::sleep(delay);
+    let (asked, api) = (Moment::now(), group.sidecar("old")?.http().to_string());
+    let mut command = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+    let resigned = command.args(["resign", "--timeout", "90s", "--api", &api]).output()?;
+    ensure!(resigned.status.success(), "{resigned:?}");
+    let next = group.wait_for_next_term(&old)?;
+    next_application.catch_up(Moment::now())?;
+
+    let answers = old_application.stop();
+    let last = answers.iter().rfind(|it| it.leading().is_some()).context("the application has got no 200")?;
+    let resignation = Resignation {
+        without_leader: next.sample.received.since(group.last_of_reign(&old)?.received),
+        since_last_answer: next.sample.received.since(last.sent),
+        circumstances: group.circumstances(asked, &[&old, &next])?,
+    };
+    group.add_samples("old", answers);
+    group.add_samples("heir", next_application.stop());
     group.end()?;
-    Ok(resignations)
+    Ok(resignation)
 }
 
 #[test]
