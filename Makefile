@@ -122,10 +122,10 @@ bench: build image-binary ## Compare with peers in 50 minutes: writes the figure
 
 # The program that measures is built like the tests, so that no further profile has to be compiled.
 .PHONY: bench-locks
-bench-locks: build ## Compare the locks and ShedLock in six minutes: writes that section of docs/benchmarks.md (ARGS=--quick: short test)
+bench-locks: build ## Compare the locks and ShedLock in six minutes: prints the figures (ARGS=--quick: short test)
 	@$(WITH) protoc -- cargo build --quiet --locked --workspace --features sabotage --bin compare
 	@$(WITH) etcd-3.6 kubernetes contestants postgres shedlock -- env BELLWETHER_BIN=target/release/bellwether \
-	  $${CARGO_TARGET_DIR:-target}/debug/compare --locks $(ARGS)
+	  $${CARGO_TARGET_DIR:-target}/debug/compare --only locks $(ARGS)
 
 .PHONY: bench-push
 bench-push: ## Measure how fast changes reach clients, and what a thousand streams cost clients that poll (ARGS=2000: changes)
