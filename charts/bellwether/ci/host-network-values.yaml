@@ -9,7 +9,11 @@ containers:
     image: busybox:1.37
     command: [sh, -c]
     args:
-      - while :; do timeout 1 wget -q -O /dev/null "http://localhost:14040/leader?identity=$POD_NAME" && echo working; sleep 1; done
+      - |
+        while :; do
+          timeout 1 wget -q -O /dev/null "http://localhost:14040/leader?identity=$POD_NAME&valid_for=100ms" && echo working
+          sleep 1
+        done
     env:
       - name: POD_NAME
         valueFrom: {fieldRef: {fieldPath: metadata.name}}

@@ -12,7 +12,7 @@ election:
 containers:
   - name: worker
     image: busybox:1.37
-    command: [sh, -c, "while :; do timeout 1 wget -q -O /dev/null localhost:4040/leader && echo working; sleep 1; done"]
+    command: [sh, -c, "while :; do timeout 1 wget -q -O /dev/null localhost:4040/leader?valid_for=100ms && echo working; sleep 1; done"]
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 1000

@@ -46,11 +46,11 @@ spec:
           command: [sh, -c]
           args:
             - |
-              # 200 means yes, for the valid_for_ms in the body, at most a second. So each entry must be short, and the worker asks
-              # again before each one.
+              # 200 means yes, for the valid_for_ms in the body. So the worker asks before each entry, for as long as one takes.
+              # A handover waits until that time is over.
               trap 'exit 0' TERM INT
               while :; do
-                if wget -q -T 1 -O /dev/null "http://localhost:4040/leader?identity=$POD_NAME" 2>/dev/null; then
+                if wget -q -T 1 -O /dev/null "http://localhost:4040/leader?identity=$POD_NAME&valid_for=100ms" 2>/dev/null; then
                   echo "$(date -u +%FT%TZ) $POD_NAME takes the next entry"
                 fi
                 sleep 1 & wait $!

@@ -48,14 +48,14 @@ spec:
             - |
               # 200 means yes, and the body has the term. Everything else means no: a 503, a refused connection, a timeout.
               term_if_leading() {
-                answer=$(wget -q -T 1 -O - "http://localhost:4040/leader?identity=$POD_NAME" 2>/dev/null) || return 1
+                answer=$(wget -q -T 1 -O - "http://localhost:4040/leader?identity=$POD_NAME&valid_for=100ms" 2>/dev/null) || return 1
                 echo "$answer" | sed 's/.*"term":\([0-9]*\).*/\1/'
               }
               trap 'exit 0' TERM INT
               while :; do
                 # Wait until the next full minute.
                 sleep $((60 - $(date +%s) % 60)) & wait $!
-                # Ask immediately before the job: a 200 is valid for its valid_for_ms, at most a second. A longer job must ask
+                # Ask immediately before the job: a 200 is valid for its valid_for_ms, at most valid_for. A longer job must ask
                 # again before each step with an external effect. Or it sends the term with each write, and the resource refuses
                 # lower terms.
                 if term=$(term_if_leading); then

@@ -44,7 +44,7 @@ spec:
           image: {{ .Values.image }}
           env:
             - name: LEADER_URL
-              value: http://localhost:4040/leader
+              value: http://localhost:4040/leader?valid_for=100ms
           ports:
             - {name: http, containerPort: 8080}
           securityContext: *restricted
