@@ -277,13 +277,16 @@ spec:
         - args:
           - |
             # Only a 200 means "leader". A 503, a timeout or a refused connection means "not the leader".
-            trap 'exit 0' TERM INT
-            cd /dev/shm && echo "$POD_NAME is starting" > index.html && httpd -p 8080
+            # A handover waits until the last 200 has run out, so `valid_for` asks for no more time than the next step takes.
+            cd /dev/shm && echo "$POD_NAME is starting" > index.html
+            httpd -f -p 8080 &
+            # Close the port first, then let the open requests finish.
+            trap "kill $!; sleep 0.2; exit 0" TERM INT
             said=
             while :; do
-              if answer=$(timeout 1 wget -q -O - "$SIDECAR/leader?identity=$POD_NAME" 2>/dev/null); then
+              if answer=$(timeout 1 wget -q -O - "$SIDECAR/leader?identity=$POD_NAME&valid_for=100ms" 2>/dev/null); then
                 now="$POD_NAME leads, term $(echo "$answer" | sed 's/.*"term":\([0-9]*\).*/\1/')"
-              elif answer=$(timeout 1 wget -q -O - "$SIDECAR/" 2>/dev/null); then
+              elif answer=$(timeout 1 wget -q -O - "$SIDECAR/?valid_for=0s" 2>/dev/null); then
                 leader=$(echo "$answer" | sed 's/.*"name":"\([^"]*\)".*/\1/')
                 now="$POD_NAME stands by, the leader is ${leader:-not known}"
               else

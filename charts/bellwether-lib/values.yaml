@@ -29,6 +29,12 @@ election:
   epoch: 0
   # -- Only observe the election and never lead, for a workload that only needs to know the leader
   neverLead: false
+  # -- Priority of this release's replicas, from 0 to 1000, for an election with several releases or clusters. Of two candidates of one
+  # revision the higher one claims the lock first. Across releases, also set `preferAfter`
+  priority: 0
+  # -- A leader hands over to a candidate with a higher priority that has been ready for this long, such as 5m. Set it in all releases
+  # of the election. If empty, a leader keeps the lock
+  preferAfter: ""
 
 lock:
   # -- What the lock is. `etcd`: a key in etcd. `lease`: a Lease object of Kubernetes, for clusters whose etcd cannot be reached. The
@@ -131,7 +137,8 @@ timings:
 
 # The label that marks the leader's pod. It only routes traffic: it does not stop a former leader from acting.
 label:
-  # -- Label the pods. If false, there is no leader Service. Without `lock.kind: lease` there is then also no token, Role or policy
+  # -- Label the pods. If false, the leader's Service needs the leader port. Without `lock.kind: lease` there is then also no token, Role
+  # or policy
   enabled: true
   # -- Use the label key and values of this tool: bellwether, leader-labeler, leader-elector, patroni, spilo or vault
   preset: bellwether
@@ -241,7 +248,7 @@ sidecar:
   extraVolumeMounts: []
 
 # -- Maximum number of seconds from the pod's deletion to its end. If null, 15 for the application + drainTimeout + 5 for the release of
-# the lock: 30
+# the lock: 30. The leader port adds 5
 terminationGracePeriodSeconds: null
 
 serviceAccount:
@@ -269,9 +276,22 @@ admissionPolicy:
   # -- Create the policies and their bindings
   enabled: true
 
+# A port of every sidecar that passes connections to the application of the leader. While no replica leads, connections wait. So the
+# leader's Service loses no request in a rollout: docs/kubernetes.md. Not with `lock.kind: queue`.
+leaderPort:
+  # -- Open the port. In a running release, upgrade with `leaderPort.service: false` first, and then again with true. In one step the
+  # leader's Service does not work until a new pod leads
+  enabled: false
+  # -- Number of the port. It listens on the address `telemetry.host`
+  port: 4042
+  # -- The application's port. If null, the target port of the leader's Service. The library needs it if that is a name
+  forward: null
+  # -- Let the leader's Service send to the leader port of all replicas. It must then have one port. If false, it selects the label
+  service: true
+
 service:
-  # A Service that selects the leader's pod by its label. This only routes traffic. The label can be out of date, for 40 to 50 s if a
-  # node is lost, and established connections are not cut. So the application must check the term.
+  # A Service that selects the leader's pod by its label, or uses the leader port. This only routes traffic. The label can be out of
+  # date, for 40 to 50 s if a node is lost, and established connections are not cut. So the application must check the term.
   leader:
     # -- Create the Service
     enabled: true

@@ -43,13 +43,16 @@ containers:
     args:
       - |
         # Only a 200 means "leader". A 503, a timeout or a refused connection means "not the leader".
-        trap 'exit 0' TERM INT
-        cd /dev/shm && echo "$POD_NAME is starting" > index.html && httpd -p 8080
+        # A handover waits until the last 200 has run out, so `valid_for` asks for no more time than the next step takes.
+        cd /dev/shm && echo "$POD_NAME is starting" > index.html
+        httpd -f -p 8080 &
+        # Close the port first, then let the open requests finish.
+        trap "kill $!; sleep 0.2; exit 0" TERM INT
         said=
         while :; do
-          if answer=$(timeout 1 wget -q -O - "$SIDECAR/leader?identity=$POD_NAME" 2>/dev/null); then
+          if answer=$(timeout 1 wget -q -O - "$SIDECAR/leader?identity=$POD_NAME&valid_for=100ms" 2>/dev/null); then
             now="$POD_NAME leads, term $(echo "$answer" | sed 's/.*"term":\([0-9]*\).*/\1/')"
-          elif answer=$(timeout 1 wget -q -O - "$SIDECAR/" 2>/dev/null); then
+          elif answer=$(timeout 1 wget -q -O - "$SIDECAR/?valid_for=0s" 2>/dev/null); then
             leader=$(echo "$answer" | sed 's/.*"name":"\([^"]*\)".*/\1/')
             now="$POD_NAME stands by, the leader is ${leader:-not known}"
           else
@@ -146,7 +149,7 @@ networkPolicy:
   enabled: false
   # -- Peers that may scrape the sidecar, as in `from`: `[{namespaceSelector: {…}}]`. If empty, none
   telemetryFrom: []
-  # -- Peers that may reach the ports of your containers, as in `from`. If empty, all
+  # -- Peers that may reach the ports of your containers and the leader port, as in `from`. If empty, all
   appFrom: []
   # -- Peers where etcd runs, as in `to`. If empty, all. Only the ports of `etcd.endpoints` are allowed, so a Service in between must
   # not translate them
@@ -196,6 +199,12 @@ election:
   epoch: 0
   # -- Only observe the election and never lead, for a workload that only needs to know the leader
   neverLead: false
+  # -- Priority of this release's replicas, from 0 to 1000, for an election with several releases or clusters. Of two candidates of one
+  # revision the higher one claims the lock first. Across releases, also set `preferAfter`
+  priority: 0
+  # -- A leader hands over to a candidate with a higher priority that has been ready for this long, such as 5m. Set it in all releases
+  # of the election. If empty, a leader keeps the lock
+  preferAfter: ""
 
 lock:
   # -- What the lock is. `etcd`: a key in etcd. `lease`: a Lease object of Kubernetes, for clusters whose etcd cannot be reached. The
@@ -336,7 +345,8 @@ timings:
 
 # The label that marks the leader's pod. It only routes traffic: it does not stop a former leader from acting.
 label:
-  # -- Label the pods. If false, there is no leader Service. Without `lock.kind: lease` there is then also no token, Role or policy
+  # -- Label the pods. If false, the leader's Service needs the leader port. Without `lock.kind: lease` there is then also no token, Role
+  # or policy
   enabled: true
   # -- Use the label key and values of this tool: bellwether, leader-labeler, leader-elector, patroni, spilo or vault
   preset: bellwether
@@ -446,7 +456,7 @@ sidecar:
   extraVolumeMounts: []
 
 # -- Maximum number of seconds from the pod's deletion to its end. If null, 15 for the application + drainTimeout + 5 for the release of
-# the lock: 30
+# the lock: 30. The leader port adds 5
 terminationGracePeriodSeconds: null
 
 serviceAccount:
@@ -474,9 +484,22 @@ admissionPolicy:
   # -- Create the policies and their bindings
   enabled: true
 
+# A port of every sidecar that passes connections to the application of the leader. While no replica leads, connections wait. So the
+# leader's Service loses no request in a rollout: docs/kubernetes.md. Not with `lock.kind: queue`.
+leaderPort:
+  # -- Open the port. In a running release, upgrade with `leaderPort.service: false` first, and then again with true. In one step the
+  # leader's Service does not work until a new pod leads
+  enabled: false
+  # -- Number of the port. It listens on the address `telemetry.host`
+  port: 4042
+  # -- The application's port. If null, the target port of the leader's Service. The library needs it if that is a name
+  forward: null
+  # -- Let the leader's Service send to the leader port of all replicas. It must then have one port. If false, it selects the label
+  service: true
+
 service:
-  # A Service that selects the leader's pod by its label. This only routes traffic. The label can be out of date, for 40 to 50 s if a
-  # node is lost, and established connections are not cut. So the application must check the term.
+  # A Service that selects the leader's pod by its label, or uses the leader port. This only routes traffic. The label can be out of
+  # date, for 40 to 50 s if a node is lost, and established connections are not cut. So the application must check the term.
   leader:
     # -- Create the Service
     enabled: true

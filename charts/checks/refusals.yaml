@@ -146,6 +146,40 @@
   message: service.leader.ports has the targetPort "web", but no container has a port with this name
 - arguments: --set workload.kind=StatefulSet --set service.headless.enabled=false
   message: service.headless.enabled is false
+- arguments: --set election.priority=1001
+  message: /election/priority
+- arguments: --set election.preferAfter=5
+  message: /election/preferAfter
+- arguments: --set election.preferAfter=25h
+  message: 'election.preferAfter is 25h: use 1s to 24h'
+- arguments: --set election.priority=1,election.neverLead=true
+  message: election.priority and election.neverLead are both set
+- arguments: --set lock.kind=queue,election.priority=1
+  message: election.priority is set, but lock.kind is queue
+- arguments: --set lock.kind=queue,election.preferAfter=5m
+  message: election.preferAfter is set, but lock.kind is queue
+- arguments: --set election.priority=1 --set 'sidecar.extraArgs={--priority=2}'
+  message: sidecar.extraArgs has --priority, which the chart sets itself
+- arguments: --set leaderPort.enabled=true,lock.kind=queue
+  message: leaderPort.enabled is true, but lock.kind is queue
+- arguments: --set leaderPort.enabled=true,leaderPort.port=4041
+  message: leaderPort.port is 4041, which http.listen or telemetry.port uses
+- arguments: --set leaderPort.enabled=true,leaderPort.port=8080
+  message: and the leader port both listen on port 8080
+- arguments: --set leaderPort.enabled=true,leaderPort.forward=4040
+  message: to port 4040, which is a port of the sidecar
+- arguments: --set leaderPort.enabled=true,leaderPort.forward=9000
+  message: leaderPort.forward is 9000, but the leader's Service is for port 8080
+- arguments: --set leaderPort.enabled=true --set 'containers[0].name=a'
+  message: set leaderPort.forward to its number
+- arguments: --set leaderPort.enabled=true --set-json 'service.leader.ports=[{"name":"a","port":80},{"name":"b","port":81}]'
+  message: the leader's Service has 2 ports
+- arguments: --set leaderPort.enabled=true --set-json 'service.leader.ports=[{"port":53,"protocol":"UDP"}]'
+  message: the leader port passes only TCP
+- arguments: --set leaderPort.enabled=true,terminationGracePeriodSeconds=17
+  message: timings.drainTimeout 10s + 5s + 5s for the leader port = 20s
+- arguments: --set leaderPort.enabled=true,leaderPort.forward=8080,election.neverLead=true
+  message: leaderPort.forward and election.neverLead are both set
 # All faults are reported at once.
 - arguments: --set podDisruptionBudget.minAvailable=3 --set sidecar.mode=native
   message: no node could be drained

@@ -61,3 +61,16 @@
 - [1.36/postgres, 'name: (BELLWETHER_POSTGRES_URL|BELLWETHER_POSTGRES_PASSWORD_FILE|PGSSLROOTCERT|PGSSLMODE)$', 8]
 - [1.36/postgres, 'name: bellwether-postgres$', 4]
 - [1.36/postgres, 'ETCD|etcd-trial|2379|leases', 0]
+# Values that ask for nothing new give a sidecar that an older image accepts.
+- [1.36/bare, '--priority|--prefer-after|leader-port|--forward|ADVERTISE', 0]
+- [1.36/everything, '^ +- --(priority=100|prefer-after=5m)$', 2]
+# Only the replicas have the leader port, not the pod for `helm test`. Their grace period has its 5 s.
+- [1.36/leader-port, '^ +- --(leader-port=\[::\]:4042|forward=8080)$|fieldPath: status.podIP', 3]
+- [1.36/leader-port, 'terminationGracePeriodSeconds: 35$', 1]
+# The NetworkPolicy allows it for clients, and between the replicas in both directions.
+- [1.36/leader-port, ' port: 4042', 3]
+# A Service finds the named port of a native sidecar from Kubernetes 1.33 on. Before, it has the number and selects a label.
+- [1.33/leader-port, 'targetPort: leader-port$', 1]
+- [1.33/leader-port, 'bellwether.dev/(role|leader-port)', 0]
+- [1.30/leader-port, 'targetPort: 4042$|bellwether.dev/leader-port: "4042"$', 3]
+- [1.28/leader-port, 'targetPort: leader-port$', 1]

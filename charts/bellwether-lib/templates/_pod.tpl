@@ -2,6 +2,9 @@
 {{- define "bellwether.podLabels" -}}
 {{- $settings := include "bellwether.settings" . | fromYaml -}}
 {{ $settings.electionKey | quote }}: {{ $settings.election | quote }}
+{{- with include "bellwether.leaderPortLabel" (list .root $settings) }}
+{{ . }}
+{{- end }}
 {{- end }}
 
 {{/* Annotations of the pod template; may be empty. */}}

@@ -3,14 +3,24 @@
 {{- end }}
 
 {{- define "bellwether.hasLeaderService" -}}
-{{- if and .config.label.enabled .config.service.leader.enabled .config.service.leader.ports }}true{{ end -}}
+{{- $routes := (include "bellwether.leaderPort" . | fromYaml).routes -}}
+{{- if and (or .config.label.enabled $routes) .config.service.leader.enabled .config.service.leader.ports }}true{{ end -}}
 {{- end }}
 
-{{/* The leader's Service. Empty if it is off or has no ports, and if pods are not labelled. */}}
+{{/* The leader's Service. Empty if it is off or has no ports, and if it can use neither the label nor the leader port. */}}
 {{- define "bellwether.leaderService" -}}
 {{- $service := .config.service.leader -}}
 {{- if include "bellwether.hasLeaderService" . -}}
 {{- $settings := include "bellwether.settings" . | fromYaml -}}
+{{- $selector := printf "%s: %s" (quote $settings.key) (quote $settings.leader) -}}
+{{- $ports := $service.ports -}}
+{{- if $settings.leaderPort.routes -}}
+{{- $selector = include "bellwether.leaderPortLabel" (list .root $settings) -}}
+{{- $target := empty $selector | ternary "leader-port" (int $settings.leaderPort.port) -}}
+{{- $ports = list (set (deepCopy (first $ports)) "targetPort" $target) -}}
+# Routes to every replica that has the leader port. Its sidecar passes the connection to the application of the leader.
+# It does not stop a former leader from acting.
+{{- else -}}
 # Routes to the pod with the leader's label. It does not stop a former leader from acting.
 #  * A lost node cannot remove the label from its pod. The next leader removes it as soon as it leads: after the lease (15 s). If it cannot,
 #    or if no replica can lead, the endpoint stays until Kubernetes marks the node as lost: 40 to 50 s.
@@ -18,6 +28,7 @@
 #  * While no replica leads, no pod has the label: connections are refused, or time out.
 #  * A leader's pod that is ending is not ready, but leads until its application has ended. publishNotReadyAddresses is not set for this,
 #    because the Service would also keep the pod of a lost node, and one that fails its probe.
+{{- end }}
 # So the application behind this Service must ask its own sidecar, and check the term where it matters.
 apiVersion: v1
 kind: Service
@@ -37,9 +48,11 @@ spec:
   type: {{ $service.type }}
   selector:
     {{ $settings.electionKey | quote }}: {{ $settings.election | quote }}
-    {{ $settings.key | quote }}: {{ $settings.leader | quote }}
+    {{- with $selector }}
+    {{ . }}
+    {{- end }}
   ports:
-    {{- toYaml $service.ports | nindent 4 }}
+    {{- toYaml $ports | nindent 4 }}
   {{- with $service.extraSpec }}
   {{- toYaml . | nindent 2 }}
   {{- end }}

@@ -14,7 +14,7 @@ several values, or a value with the cluster.
 {{- define "bellwether.faults" -}}
 {{- $both := list . (include "bellwether.uncheckedSettings" . | fromYaml) -}}
 {{- $faults := list -}}
-{{- $kinds := list "lock" "postgres" "election" "timing" "sidecar" "service" -}}
+{{- $kinds := list "lock" "postgres" "election" "timing" "sidecar" "service" "leaderPort" -}}
 {{- if (last $both).usesEtcd -}}
   {{- $kinds = append $kinds "etcd" -}}
 {{- end -}}
@@ -49,9 +49,11 @@ several values, or a value with the cluster.
   "native" (eq $config.sidecar.mode "native" | or (and (eq $config.sidecar.mode "auto") (semverCompare ">=1.29-0" $version)))
   "timings" (include "bellwether.timings" $config.timings | fromYaml)
   "apiPorts" (include "bellwether.apiPorts" . | fromYamlArray)
+  "leaderPort" (include "bellwether.leaderPort" . | fromYaml)
 -}}
 {{- $drainSeconds := div (add (int64 $settings.timings.drainTimeout) 999) 1000 -}}
-{{- $_ := set $settings "releaseSeconds" (add $drainSeconds 5) -}}
+{{- /* A stopping sidecar keeps its leader port open for 3 s, because Services still send to it. Open connections then get 2 s. */ -}}
+{{- $_ := set $settings "releaseSeconds" (add $drainSeconds 5 (empty $settings.leaderPort | ternary 0 5)) -}}
 {{- $grace := $config.terminationGracePeriodSeconds -}}
 {{- $_ := set $settings "graceSeconds" (ternary (add $settings.releaseSeconds 15) $grace (kindIs "invalid" $grace)) -}}
 {{- toYaml $settings -}}
@@ -107,6 +109,20 @@ several values, or a value with the cluster.
   {{- end -}}
   {{- if eq $settings.key $settings.electionKey -}}
     {{- $faults = append $faults (printf "label.key and label.electionKey are both %q, but the role and the election need separate labels: use two different keys" $settings.key) -}}
+  {{- end -}}
+{{- end -}}
+{{- range $value := list "priority" "preferAfter" -}}
+  {{- if and (get $config.election $value) (eq $settings.lock "queue") -}}
+    {{- $faults = append $faults (printf "election.%s is set, but lock.kind is queue, in which the oldest key leads: remove it, or use another lock" $value) -}}
+  {{- end -}}
+  {{- if and (get $config.election $value) $config.election.neverLead -}}
+    {{- $faults = append $faults (printf "election.%s and election.neverLead are both set, but a sidecar that never leads is no candidate: remove one of them" $value) -}}
+  {{- end -}}
+{{- end -}}
+{{- with $config.election.preferAfter -}}
+  {{- $after := include "bellwether.milliseconds" (dict "text" .) | int64 -}}
+  {{- if or (lt $after 1000) (gt $after 86400000) -}}
+    {{- $faults = append $faults (printf "election.preferAfter is %s: use 1s to 24h, or leave it empty" .) -}}
   {{- end -}}
 {{- end -}}
 {{- if $settings.hasToken -}}
@@ -195,8 +211,8 @@ several values, or a value with the cluster.
     (include "bellwether.span" $timings.answerValidity) (include "bellwether.span" $timings.drainTimeout)) -}}
 {{- end -}}
 {{- if lt (int64 $settings.graceSeconds) (int64 $settings.releaseSeconds) -}}
-  {{- $faults = append $faults (printf "terminationGracePeriodSeconds %d is too short to release the lock: timings.drainTimeout %s + 5s = %ds, plus the time that the application needs. Raise it, or set it to null"
-    (int64 $settings.graceSeconds) (include "bellwether.span" $timings.drainTimeout) (int64 $settings.releaseSeconds)) -}}
+  {{- $faults = append $faults (printf "terminationGracePeriodSeconds %d is too short to release the lock: timings.drainTimeout %s + 5s%s = %ds, plus the time that the application needs. Raise it, or set it to null"
+    (int64 $settings.graceSeconds) (include "bellwether.span" $timings.drainTimeout) (empty $settings.leaderPort | ternary "" " + 5s for the leader port") (int64 $settings.releaseSeconds)) -}}
 {{- end -}}
 {{- toYaml $faults -}}
 {{- end }}
@@ -229,6 +245,14 @@ several values, or a value with the cluster.
 {{- range $port := $settings.apiPorts -}}
   {{- if eq (int $port) (int $config.telemetry.port) -}}
     {{- $faults = append $faults (printf "http.listen and telemetry.port both use port %d: use two different ports" (int $port)) -}}
+  {{- end -}}
+{{- end -}}
+{{- range include "bellwether.optionalArguments" (list (index . 0) $settings) | fromYamlArray -}}
+  {{- $flag := regexFind "^[^=]*" . -}}
+  {{- range $config.sidecar.extraArgs -}}
+    {{- if eq (toString . | regexFind "^[^=]*") $flag -}}
+      {{- $faults = append $faults (printf "sidecar.extraArgs has %s, which the chart sets itself: remove it, and use the value of the chart for this setting" $flag) -}}
+    {{- end -}}
   {{- end -}}
 {{- end -}}
 {{- $own := list -}}

@@ -14,6 +14,9 @@ args:
   {{- with include "bellwether.lockArguments" . }}
   {{- . | nindent 2 }}
   {{- end }}
+  {{- with include "bellwether.optionalArguments" (list . $settings) | fromYamlArray }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
   {{- if and $settings.labelled (eq $settings.follower "") }}
   # An argument, because an empty variable counts as not set.
   - --label-follower=
@@ -30,6 +33,11 @@ ports:
   - name: telemetry
     containerPort: {{ int .config.telemetry.port }}
     protocol: TCP
+  {{- with $settings.leaderPort }}
+  - name: leader-port
+    containerPort: {{ int .port }}
+    protocol: TCP
+  {{- end }}
   {{- if .hostNetwork }}
   # On the node's network the local API uses a port of the node. Declared, so that the scheduler does not place two on one node.
   {{- range $index, $port := $settings.apiPorts }}
@@ -54,6 +62,26 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{- with $mounts }}
 volumeMounts:
   {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/*
+The arguments for priorities and the leader port, as a list. They are arguments because an older sidecar refuses an unknown argument,
+but ignores an unknown variable. Takes a list of the arguments and the settings.
+*/}}
+{{- define "bellwether.optionalArguments" -}}
+{{- $config := (index . 0).config -}}
+{{- with $config.election.priority }}
+- --priority={{ int . }}
+{{- end }}
+{{- with $config.election.preferAfter }}
+- --prefer-after={{ . }}
+{{- end }}
+{{- with (index . 1).leaderPort }}
+- --leader-port={{ $config.telemetry.host }}:{{ int .port }}
+{{- with .forward }}
+- --forward={{ int . }}
+{{- end }}
 {{- end }}
 {{- end }}
 
@@ -161,6 +189,10 @@ once. Kubernetes 1.28 sends SIGTERM to both together.
 - name: BELLWETHER_{{ $variable }}
   value: {{ $value | quote }}
 {{- end }}
+{{- end }}
+{{- if $settings.leaderPort.forward }}
+- name: BELLWETHER_ADVERTISE
+  valueFrom: {fieldRef: {fieldPath: status.podIP}}
 {{- end }}
 - name: BELLWETHER_TELEMETRY
   value: {{ printf "%s:%d" $config.telemetry.host (int $config.telemetry.port) | quote }}

@@ -90,6 +90,8 @@ image:
 election:
   name: Night.shift
   namespace: shifts
+  priority: 100
+  preferAfter: 5m
 etcd:
   endpoints: [https://etcd-0.example.com:2379, https://etcd-1.example.com:22379]
   tls:

@@ -30,6 +30,7 @@ Ends the rendering if values contradict each other. Includes the library's check
   {{- end -}}
 {{- end -}}
 {{- $apiPorts := include "bellwether.apiPorts" (dict "config" .Values) | fromYamlArray | toStrings -}}
+{{- $leaderPort := include "bellwether.leaderPort" (dict "config" .Values) | fromYaml -}}
 {{- range .Values.containers -}}
   {{- $container := .name -}}
   {{- range .ports -}}
@@ -39,7 +40,10 @@ Ends the rendering if values contradict each other. Includes the library's check
     {{- if has (int .containerPort | toString) $apiPorts -}}
       {{- $faults = append $faults (printf "container %q and the sidecar's local API both listen on port %d, but the containers of a pod share one network: change http.listen, as in [localhost:4400]" $container (int .containerPort)) -}}
     {{- end -}}
-    {{- if has .name (list "telemetry" "leader-api") -}}
+    {{- if and $leaderPort (eq (int .containerPort) (int $leaderPort.port)) -}}
+      {{- $faults = append $faults (printf "container %q and the leader port both listen on port %d, but the containers of a pod share one network: change leaderPort.port" $container (int .containerPort)) -}}
+    {{- end -}}
+    {{- if or (has .name (list "telemetry" "leader-api")) (and $leaderPort (eq (toString .name) "leader-port")) -}}
       {{- $faults = append $faults (printf "container %q has a port with the name %q, which is a port of the sidecar: rename it" $container .name) -}}
     {{- end -}}
   {{- end -}}

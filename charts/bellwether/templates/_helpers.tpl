@@ -76,7 +76,8 @@ app.kubernetes.io/component: {{ index . 1 }}
 {{/*
 The arguments for the library's templates. The caller adds the root:
   {{- $bellwether := set (include "bellwether.app.arguments" . | fromYaml) "root" $ }}
-They have the values, with the trial member's endpoint and the ports of the leader's Service filled in.
+They have the values, with the trial member's endpoint and the ports of the leader's Service filled in. For the leader port, a named
+target port is replaced by its number, because the library does not know the containers.
 */}}
 {{- define "bellwether.app.arguments" -}}
 {{- $config := deepCopy .Values.AsMap -}}
@@ -86,6 +87,17 @@ They have the values, with the trial member's endpoint and the ports of the lead
 {{- end -}}
 {{- if empty $config.service.leader.ports -}}
   {{- $_ := set $config.service.leader "ports" (include "bellwether.app.servicePorts" . | fromYamlArray) -}}
+{{- end -}}
+{{- if ($config.leaderPort | default dict).enabled -}}
+  {{- range $port := $config.service.leader.ports -}}
+    {{- range $.Values.containers -}}
+      {{- range .ports -}}
+        {{- if and .name (eq .name (toString $port.targetPort)) -}}
+          {{- $_ := set $port "targetPort" (int .containerPort) -}}
+        {{- end -}}
+      {{- end -}}
+    {{- end -}}
+  {{- end -}}
 {{- end -}}
 {{- $arguments := dict
   "config" $config

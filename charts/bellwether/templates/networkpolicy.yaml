@@ -9,6 +9,11 @@
     {{- $ports = append $ports (dict "protocol" (.protocol | default "TCP") "port" (int .containerPort)) -}}
   {{- end -}}
 {{- end -}}
+{{- $settings := include "bellwether.settings" (set (include "bellwether.app.arguments" . | fromYaml) "root" $) | fromYaml -}}
+{{- $candidates := dict "podSelector" (dict "matchLabels" (dict $settings.electionKey $settings.election)) -}}
+{{- with $settings.leaderPort -}}
+  {{- $ports = append $ports (dict "protocol" "TCP" "port" (int .port)) -}}
+{{- end -}}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -38,6 +43,13 @@ spec:
       from:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- end }}
+    {{- with $settings.leaderPort }}
+    # The other sidecars, while this one leads.
+    - ports:
+        - {protocol: TCP, port: {{ int .port }}}
+      from:
+        {{- toYaml (list $candidates) | nindent 8 }}
     {{- end }}
     {{- with $policy.extraIngress }}
     {{- toYaml . | nindent 4 }}
@@ -78,6 +90,13 @@ spec:
       to:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- end }}
+    {{- with $settings.leaderPort }}
+    # The leader's sidecar.
+    - ports:
+        - {protocol: TCP, port: {{ int .port }}}
+      to:
+        {{- toYaml (list $candidates) | nindent 8 }}
     {{- end }}
     # DNS
     - ports:

@@ -9,6 +9,8 @@
 {{- if $observes -}}
   {{- $config := deepCopy $bellwether.config -}}
   {{- $_ := set $config.election "neverLead" true -}}
+  {{- $_ := set $config "election" (omit $config.election "priority" "preferAfter") -}}
+  {{- $_ := unset $config "leaderPort" -}}
   {{- $_ := set $config.label "enabled" false -}}
   {{- range $own := list "target" "interval" "timeout" "startGrace" -}}
     {{- $_ := set $config.appHealth $own "" -}}
