@@ -52,9 +52,6 @@ pub struct Args {
     #[arg(long, value_enum, value_name = "PART")]
     #[arg(conflicts_with_all = ["only", "quick", "alone", "candidates", "report_from"])]
     pub again: Option<Part>,
-    /// Measures only the part `locks`, and writes only its tables into docs: this is `make bench-locks`
-    #[arg(long, conflicts_with_all = ["only", "trials", "alone", "candidates", "report_from", "again"])]
-    pub locks: bool,
 }
 
 /// The parts of the measurements, in the order of a run.
@@ -90,7 +87,6 @@ impl Args {
     pub fn includes(&self, part: Part) -> bool {
         match self.again {
             Some(again) => again == part,
-            None if self.locks => part == Part::Locks,
             None => self.only.is_empty() || self.only.contains(&part),
         }
     }
@@ -102,7 +98,7 @@ impl Args {
 
     /// The file for the results. Quick and partial runs do not overwrite the results of a whole run.
     pub fn results_file(&self) -> &'static Path {
-        Path::new(match (self.quick, self.is_for_docs() && !self.locks) {
+        Path::new(match (self.quick, self.is_for_docs()) {
             (true, _) => "target/bench/results-quick.json",
             (false, false) => "target/bench/results-partial.json",
             (false, true) => "target/bench/results.json",
@@ -144,13 +140,5 @@ mod tests {
             assert_eq!(args.results_file().ends_with("results.json"), is_whole, "{arguments}");
             assert_eq!(args.includes(Part::Growth), has_growth, "{arguments}");
         }
-    }
-
-    #[test]
-    fn the_locks_alone_update_the_docs_but_not_the_results_of_a_whole_run() {
-        let args = Args::parse_from(["compare", "--locks"]);
-        assert!(args.is_for_docs() && args.includes(Part::Locks) && !args.includes(Part::Growth));
-        assert!(!args.results_file().ends_with("results.json"));
-        assert!(!Args::parse_from(["compare", "--locks", "--quick"]).is_for_docs());
     }
 }

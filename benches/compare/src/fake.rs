@@ -81,7 +81,7 @@ fn locks() -> Locks {
         resident: 8 << 20,
         load,
     });
-    Locks { results: results.into(), ..Locks::default() }
+    Locks { postgres_version: "15.1".into(), results: results.into() }
 }
 
 fn polls() -> Polls {

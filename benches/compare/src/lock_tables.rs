@@ -3,19 +3,13 @@
 use crate::contestant::Contestant;
 use crate::locks::{LockResult, Locks};
 use crate::stats::{Times, mebibytes, three_digits, whole, written};
-use crate::tables::{machine, percentile, table};
+use crate::tables::{percentile, table};
 
 /// Each table, with its name in docs/benchmarks.md.
 pub fn all(locks: &Locks) -> Vec<(String, String)> {
-    let Locks { date, command, results, .. } = locks;
+    let results = &locks.results;
     let Some(etcd) = results.first() else { return Vec::new() };
-    let run = format!("`{command}` measured the tables of this section on {date}.\n\n");
-    let all = [
-        ("run", run + &machine(&locks.machine, &locks.versions)),
-        ("times", times(results, etcd)),
-        ("floors", floors(results)),
-        ("load", load(results)),
-    ];
+    let all = [("times", times(results, etcd)), ("floors", floors(results)), ("load", load(results))];
     all.map(|(name, text)| (format!("locks, {name}"), text)).into()
 }
 

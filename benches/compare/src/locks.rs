@@ -20,7 +20,6 @@ use crate::cost;
 use crate::environment::{Programs, Storage, Stores, start_etcd};
 use crate::failover::{Origin, TRIALS_IN_A_ROW, Trials, crashes_of, measure_clean_stops};
 use crate::group::{Group, SETTLE};
-use crate::machine::{self, Machine};
 use crate::postgres::{DatabaseLoad, Server};
 use crate::process_cost::held;
 use crate::stats::Times;
@@ -53,13 +52,11 @@ pub struct Amount {
     pub idle: Duration,
 }
 
-/// All results. This part can run alone, so it describes its own run.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+/// All results.
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Locks {
-    pub date: String,
-    pub command: String,
-    pub machine: Machine,
-    pub versions: Vec<(String, String)>,
+    /// Only a running server reports it.
+    pub postgres_version: String,
     pub results: Vec<LockResult>,
 }
 
@@ -87,12 +84,10 @@ pub struct LockResult {
 ///
 /// # Errors
 /// When a program does not start, or no other candidate takes over.
-pub fn measure(programs: &Programs, command: String, amount: Amount) -> Result<Locks> {
-    let (date, machine, mut versions) = (machine::today(), Machine::this()?, machine::versions_of_locks(programs)?);
+pub fn measure(programs: &Programs, amount: Amount) -> Result<Locks> {
     let api_server = ApiServer::start()?;
     let etcd = start_etcd(Storage::Disk, ClientTls::Off)?;
     let postgres = Server::start()?;
-    versions.push(("PostgreSQL".to_owned(), postgres.version()?));
     let folder = tempfile::tempdir_in(Storage::Disk.folder()?)?;
     let stores = Stores {
         postgres: Some(postgres.address()),
@@ -129,7 +124,7 @@ pub fn measure(programs: &Programs, command: String, amount: Amount) -> Result<L
     for result in &mut results {
         result.crashes = crashes[&result.contestant].times(Origin::Signal);
     }
-    Ok(Locks { date, command, machine, versions, results })
+    Ok(Locks { postgres_version: postgres.version()?, results })
 }
 
 /// Runs three candidates of each contestant at the same time. The results have no times yet.

@@ -97,7 +97,7 @@ fn append(folder: &Path) -> Result<Duration> {
     times.median().context("no appends were measured")
 }
 
-/// Names and versions of all that is measured.
+/// Names and versions of all that is measured, except PostgreSQL.
 ///
 /// # Errors
 /// When a program does not report its version.
@@ -118,6 +118,8 @@ pub fn versions(programs: &Programs) -> Result<Vec<(String, String)>> {
         ("k8s.io/client-go", word_after(&of_client_go, "\tk8s.io/client-go\t")),
         ("Node.js", version(&programs.node)?),
         ("npm etcd3", etcd3["version"].as_str().unwrap_or(UNKNOWN).to_owned()),
+        ("Java", word_after(&said(Command::new("java").arg("--version"))?, " ")),
+        ("ShedLock", shedlock_version(programs)?),
         ("wrk", word_after(&wrk, "wrk ")),
     ];
     let main_module = |info: &str| word_after(info, &format!("\tmod\t{}\t", word_after(info, "\tmod\t")));
@@ -125,19 +127,11 @@ pub fn versions(programs: &Programs) -> Result<Vec<(String, String)>> {
     Ok(versions.into_iter().chain(elector).map(written).collect())
 }
 
-/// Names and versions of what the comparison of the locks measures, except PostgreSQL.
-pub fn versions_of_locks(programs: &Programs) -> Result<Vec<(String, String)>> {
+fn shedlock_version(programs: &Programs) -> Result<String> {
     let mut jars = fs::read_dir(&programs.shedlock)?.flatten().map(|jar| jar.file_name());
-    let shedlock =
+    let version =
         jars.find_map(|jar| Some(jar.to_str()?.strip_prefix("shedlock-core-")?.strip_suffix(".jar")?.to_owned()));
-    let versions = [
-        ("Bellwether", our_version(programs)?),
-        ("ShedLock", shedlock.context("ShedLock's jar is missing")?),
-        ("Java", word_after(&said(Command::new("java").arg("--version"))?, " ")),
-        ("etcd", version(&etcd_binary()?)?),
-        ("kube-apiserver", version(&kubernetes_binary("kube-apiserver")?)?),
-    ];
-    Ok(versions.map(written).into())
+    version.context("ShedLock's jar is missing")
 }
 
 fn version(program: &Path) -> Result<String> {

@@ -58,8 +58,7 @@ fn main() -> Result<()> {
         println!("## {name}\n\n{table}");
     }
     if args.is_for_docs() {
-        let write = if args.locks { page::write_locks } else { page::write };
-        write(Path::new("docs"), &results)?;
+        page::write(Path::new("docs"), &results)?;
     }
     Ok(())
 }
@@ -84,7 +83,7 @@ fn measure(args: &Args) -> Result<Results> {
             Part::Crashes => results.failover.crash = failover::crashes(&programs, amount)?,
             Part::Growth => grow(args, &programs, &mut results)?,
             Part::ApiServer => results.api_load = api_load::measure(&programs, args.choose(api_load::AMOUNTS))?,
-            Part::Locks => results.locks = Some(locks::measure(&programs, command(args), args.choose(locks::AMOUNTS))?),
+            Part::Locks => results.locks = Some(locks::measure(&programs, args.choose(locks::AMOUNTS))?),
         }
         // A part that is measured again does not change how long the whole run took.
         if args.again.is_none() {
@@ -97,17 +96,16 @@ fn measure(args: &Args) -> Result<Results> {
 }
 
 /// The command that the user has typed.
-fn command(args: &Args) -> String {
-    let typed = std::env::args().skip(1).filter(|it| it != "--locks").collect::<Vec<_>>().join(" ");
-    let make = if args.locks { "make bench-locks" } else { "make bench" };
-    if typed.is_empty() { make.to_owned() } else { format!("{make} ARGS='{typed}'") }
+fn command() -> String {
+    let typed = std::env::args().skip(1).collect::<Vec<_>>().join(" ");
+    if typed.is_empty() { "make bench".to_owned() } else { format!("make bench ARGS='{typed}'") }
 }
 
 /// A part that is measured again goes into the results of the last whole run.
 fn earlier_or_empty_results(args: &Args, programs: &Programs) -> Result<Results> {
     let date = machine::today();
     let Some(part) = args.again else {
-        let (command, machine, versions) = (command(args), Machine::this()?, machine::versions(programs)?);
+        let (command, machine, versions) = (command(), Machine::this()?, machine::versions(programs)?);
         return Ok(Results { date, command, quick: args.quick, machine, versions, ..Results::default() });
     };
     let mut results = Results::load(args.results_file())?;

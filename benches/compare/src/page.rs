@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result, ensure};
 
 use crate::results::Results;
-use crate::{lock_tables, plot, tables};
+use crate::{plot, tables};
 
 /// The lines before and after each generated part of the page. The first one continues with the part's name.
 const BEGIN: &str = "<!-- make bench: ";
@@ -17,7 +17,10 @@ const END: &str = "<!-- end -->\n";
 /// # Errors
 /// When the results are not those of a whole run, or a file cannot be written.
 pub fn write(docs: &Path, results: &Results) -> Result<()> {
-    fill(docs, results, tables::all(results), Others::Refuse)?;
+    let page = docs.join("benchmarks.md");
+    ensure!(!results.quick, "{} needs a whole run, but this one was quick: run make bench", page.display());
+    let text = filled(&fs::read_to_string(&page).with_context(|| cannot_write(&page))?, tables::all(results))?;
+    fs::write(&page, text).with_context(|| cannot_write(&page))?;
     for (name, svg) in plot::all(results)? {
         let file = docs.join("benchmarks").join(name);
         fs::write(&file, svg).with_context(|| cannot_write(&file))?;
@@ -25,40 +28,17 @@ pub fn write(docs: &Path, results: &Results) -> Result<()> {
     Ok(())
 }
 
-/// Writes only the comparison of the locks, whose tables name their own run.
-pub fn write_locks(docs: &Path, results: &Results) -> Result<()> {
-    fill(docs, results, lock_tables::all(results.locks.as_ref().context("the locks were not measured")?), Others::Keep)
-}
-
-/// What to do if the page has other tables than those that are written.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Others {
-    Keep,
-    Refuse,
-}
-
 fn cannot_write(file: &Path) -> String {
     format!("cannot write {}", file.display())
 }
 
-fn fill(docs: &Path, results: &Results, tables: Vec<(String, String)>, others: Others) -> Result<()> {
-    let page = docs.join("benchmarks.md");
-    ensure!(!results.quick, "{} needs a whole run, but this one was quick: run make bench", page.display());
-    let text = filled(&fs::read_to_string(&page).with_context(|| cannot_write(&page))?, tables, others)?;
-    fs::write(&page, text).with_context(|| cannot_write(&page))
-}
-
-fn filled(page: &str, mut tables: Vec<(String, String)>, others: Others) -> Result<String> {
+fn filled(page: &str, mut tables: Vec<(String, String)>) -> Result<String> {
     let mut parts = page.split(BEGIN);
     let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let (name, rest) = part.split_once(" -->\n").context("a comment in the page does not end")?;
         let (_old, by_hand) = rest.split_once(END).with_context(|| format!("no {END:?} after {name:?}"))?;
         let place = tables.iter().position(|(it, _)| it == name);
-        if place.is_none() && others == Others::Keep {
-            text.extend([BEGIN, part]);
-            continue;
-        }
         let place = place.with_context(|| format!("the page needs a whole run, but this one lacks {name:?}"))?;
         text.extend([BEGIN, name, " -->\n", &tables.remove(place).1, "\n", END, by_hand]);
     }
@@ -105,23 +85,11 @@ mod tests {
             "| Bellwether on a file | 10.0 ms (0.500 ×) | 1002 ms (1.00 ×) | 2.00 ms (0.400 ×) |",
             "| Bellwether on a file | write and rename of a file | 0.500 ms | 4.00 |",
             "| ShedLock on PostgreSQL | 3 | 128 | 8 |",
+            "| PostgreSQL | 15.1 |",
             "left out: 1 × 3000: too many",
             "The part `poll` was measured again on 2026-02-01, with Bellwether 0.2.0.",
         ] {
             assert!(page.contains(part), "{part}: {page}");
-        }
-    }
-
-    #[test]
-    fn the_locks_alone_change_only_their_own_tables() {
-        let docs = tempfile::tempdir().unwrap();
-        let page = docs.path().join("benchmarks.md");
-        fs::copy(PAGE, &page).unwrap();
-        write_locks(docs.path(), &fake::results()).unwrap();
-        let (before, after) = (fs::read_to_string(PAGE).unwrap(), fs::read_to_string(page).unwrap());
-        assert_eq!(before.matches(BEGIN).count(), after.matches(BEGIN).count());
-        for (before, after) in before.split(BEGIN).zip(after.split(BEGIN)) {
-            assert_eq!(before != after, before.starts_with("locks, "), "{after}");
         }
     }
 

@@ -19,7 +19,8 @@ type Row = Vec<(&'static str, String)>;
 
 /// Each table that has figures, with its name in docs/benchmarks.md.
 pub fn all(results: &Results) -> Vec<(String, String)> {
-    let machine = machine(&results.machine, &results.versions);
+    let postgres = results.locks.as_ref().map(|locks| ("PostgreSQL".to_owned(), locks.postgres_version.clone()));
+    let machine = machine(&results.machine, results.versions.iter().cloned().chain(postgres));
     let mut all = vec![("run".to_owned(), run(results)), ("machine".to_owned(), machine)];
     all.extend(results.locks.iter().flat_map(lock_tables::all));
     let mut add = |name: &str, text: String| all.push((name.to_owned(), text));
@@ -91,7 +92,7 @@ fn run(results: &Results) -> String {
     with_notes(format!("This run began on {date}, and took {minutes} minutes:\n\n```sh\n{command}\n```\n"), again)
 }
 
-pub fn machine(machine: &Machine, versions: &[(String, String)]) -> String {
+fn machine(machine: &Machine, versions: impl Iterator<Item = (String, String)>) -> String {
     let facts = [
         ("processor", machine.processor.clone()),
         ("cores", machine.cores.to_string()),
@@ -101,7 +102,6 @@ pub fn machine(machine: &Machine, versions: &[(String, String)]) -> String {
         ("append of 4 KiB and fdatasync there, median", written(machine.append)),
     ];
     let facts = table(facts, |(name, value)| vec![("machine", name.to_owned()), ("", value)]);
-    let versions = versions.iter().cloned();
     facts + "\n" + &table(versions, |(name, version)| vec![("program or library", name), ("version", version)])
 }
 
