@@ -489,6 +489,15 @@ paths:
             type: string
             pattern: '^([0-9]+h)?([0-9]+m)?([0-9]+s)?([0-9]+ms)?$'
             default: 30s
+        - name: to
+          in: query
+          description: >-
+            The identity of the candidate that leads next. The answer comes when the leader knows whether that one can lead, after 2 s at
+            most. If it does not take over within a second of the release, any other candidate does.
+          schema:
+            type: string
+            minLength: 1
+            maxLength: 253
       responses:
         '202':
           description: It will resign.
@@ -536,8 +545,18 @@ paths:
                     error: 'web-1 does not lead: web-0 holds the lock'
         '413':
           $ref: '#/components/responses/BodyNotWanted'
+        '422':
+          description: The candidate named by `to` cannot lead next. The leader goes on leading.
+          headers: *plain_headers
+          content:
+            application/json:
+              schema: *error
+              examples:
+                queue:
+                  value:
+                    error: in a queue only the next in line can take over, and that is web-0
         '503':
-          description: The sidecar stops, or earlier requests are pending. Try again.
+          description: The sidecar stops, earlier requests are pending, or etcd has not shown the candidates. Try again.
           headers: *retry_headers
           content:
             application/json:
@@ -1252,6 +1271,10 @@ components:
         pod_revision:
           type: [string, 'null']
           description: Its `--pod-revision`, or null. Pods of the newest revision are first in line.
+        priority:
+          type: integer
+          minimum: 1
+          description: Its `--priority`. Missing if that is 0, during its cool-down, and while it cannot lead.
     RecentTerm:
       type: object
       required: [name, epoch, term, seen_at]
@@ -1304,7 +1327,9 @@ components:
           enum: [unknown, answering, failing, refused, unsupported]
         failed_operation:
           description: The operation that failed last, if its health is `failing`.
-          enum: [null, probe, grant, observe, register, unregister, claim, announce, confirm, delete_lock, revoke, keepalive, watch]
+          enum:
+            [null, probe, grant, observe, register, unregister, claim, resume, announce, name_successor, read_successor, find,
+             mark_reset, confirm, delete_lock, revoke, keepalive, watch]
         failure:
           description: How it failed, or what kind of server it is.
           enum:
@@ -1349,6 +1374,9 @@ components:
           type: integer
           minimum: 0
           maximum: 3600000
+        to:
+          type: string
+          description: The candidate that leads next, if the request named one.
     JobRunFields:
       type: object
       required: [job, every_ms, run, by, slot, taken_at, starts, state, ended_at, exit_code, last_success]

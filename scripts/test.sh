@@ -49,7 +49,7 @@ if runs kubernetes "$@" || runs lease "$@" || runs honesty "$@"; then
 fi
 # `--lib` also selects the library tests of tests/support, which need these tools.
 if runs faults "$@" || runs honesty "$@" || [[ " $* " == *" --lib "* ]]; then tools+=('faults?'); fi
-if [[ $profile == soak ]] && runs faults "$@"; then tools+=("$kubernetes?" "$postgres"); fi
+if [[ $profile != check ]] && runs faults "$@"; then tools+=("$kubernetes?" "$postgres"); fi
 if runs manifests "$@"; then tools+=('kubectl?'); fi
 if [[ $profile == release ]]; then tools+=('helm?' 'faults?' 'wheel?'); fi
 if runs peers "$@"; then tools+=('peers?' 'faults?'); fi

@@ -49,7 +49,7 @@ pub use leader_port::LeaderPortConfig;
 pub(crate) use listen::parse_http_item;
 pub use listen::{HTTP_PORT, TELEMETRY_PORT, default_http, default_telemetry};
 pub(crate) use lock::parse_lock_and_etcd;
-pub(crate) use names::{check_lock_key, check_pod_name};
+pub(crate) use names::{check_identity, check_lock_key, check_pod_name};
 pub use once::{JobTimes, OnceConfig, OnceRun, OnceTarget, OnceTask};
 pub use own_pod::{ApiServerAccess, OwnPod};
 pub use pod_health::PodHealthConfig;

@@ -179,6 +179,9 @@ impl Metrics {
                 self.etcd_errors.with_label_values(&[operation.as_str(), kind.as_str()]).inc();
             }
             Notice::LeaderChanged { .. }
+            | Notice::HandingOver(_)
+            | Notice::NotHandingOver { .. }
+            | Notice::PreferenceDelayed { .. }
             | Notice::StoreSilent
             | Notice::StoreBack
             | Notice::RecordFailed(_)
@@ -302,6 +305,7 @@ const fn states_after(reason: Reason) -> &'static [PublicState] {
         | Reason::SeveralClusters
         | Reason::OtherLayout
         | Reason::Resigned
+        | Reason::Outranked
         | Reason::WorkFailed
         | Reason::AppUnhealthy => &[PublicState::StandingDown, PublicState::Standby],
         Reason::WorkFinished => &[PublicState::StandingDown],

@@ -1,5 +1,6 @@
 //! What a store of the shared record must offer. Each store is one folder, and one entry in `src/config/lock.rs`.
 
+pub(crate) mod note;
 mod records;
 
 use std::fmt::Debug;

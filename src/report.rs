@@ -1,6 +1,7 @@
 //! Turns notices into log lines. Each transition gets one line with its reason, its term and what comes next. Other
 //! lines tell only what an operator must know. Each new leader gets one line on stdout.
 
+mod handover;
 mod label;
 mod lasting_fault;
 mod record;
@@ -146,6 +147,9 @@ impl Reporter {
             Notice::TookOver(took) => {
                 info!(took_ms = millis(*took), "claimed the lock after it became free");
             }
+            Notice::HandingOver(to) => handover::handing_over(to),
+            Notice::NotHandingOver { to, why } => handover::not_handing_over(to, why),
+            Notice::PreferenceDelayed { successor, wait } => handover::preference_delayed(successor, *wait),
             Notice::EtcdFailed { endpoint, operation, kind, message } => {
                 self.etcd_failed(*endpoint, *operation, *kind, message, now.boot);
             }
@@ -192,11 +196,7 @@ impl Reporter {
                 epoch = term.epoch.0,
                 "the term that an earlier process led has ended, or its lock is in another store; not resuming it"
             ),
-            Notice::Superseded => error!(
-                "another process with this identity has taken over this sidecar's lease, because it uses a copy of \
-                 this sidecar's --state-dir; stop one of the two, and give each sidecar its own --identity and \
-                 --state-dir"
-            ),
+            Notice::Superseded => superseded(),
             Notice::Released { confirmed: true } => info!("released the lock; another candidate can claim it now"),
             Notice::Released { confirmed: false } => {
                 warn!("could not release the lock; it expires within {:?}", self.lease_ttl);
@@ -321,6 +321,14 @@ const fn needs_operator(kind: CallErrorKind) -> bool {
         | CallErrorKind::Compacted
         | CallErrorKind::Other => false,
     }
+}
+
+fn superseded() {
+    error!(
+        "another process with this identity has taken over this sidecar's lease, because it uses a copy of \
+         this sidecar's --state-dir; stop one of the two, and give each sidecar its own --identity and \
+         --state-dir"
+    );
 }
 
 fn renewal_failed(failure: RenewalFailure) {

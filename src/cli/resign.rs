@@ -9,23 +9,32 @@ use super::ask::{HttpAnswer, ask};
 use super::client::{ApiFlags, TimeoutFlags};
 use super::exit::Exit;
 use super::output::{no_answer, print, print_error};
-use crate::config::{ApiAddress, COOLDOWN_DEFAULT, ConfigFault, Faults, HumanDuration, Sources, parse_cooldown};
+use crate::config::{
+    ApiAddress, COOLDOWN_DEFAULT, ConfigFault, Faults, HumanDuration, Sources, check_identity, parse_cooldown,
+};
+use crate::election::SUCCESSOR_CHECK_TIMEOUT;
 
 /// Examples and exit codes, below the flags.
 pub const AFTER_HELP: &str = "\
 Exit codes:
   0   the sidecar stands down
   1   the sidecar does not lead: there is nothing to resign
-  2   no answer, or the sidecar refused
+  2   no answer, or the sidecar refused, for example because the candidate of --to cannot lead
   64  the command line or the environment is wrong
 
 Examples:
   bellwether resign
+  bellwether resign --to web-2
   kubectl exec web-0 -c bellwether -- bellwether resign --cooldown 5m";
 
 /// The flags.
 #[derive(Args, Clone, Debug, Default)]
 pub struct ResignFlags {
+    /// The candidate that leads next. The sidecar refuses if that one cannot lead, which takes up to 2s more than
+    /// --timeout. If it does not take over within a second, any other candidate does
+    #[arg(long, value_name = "IDENTITY")]
+    pub to: Option<String>,
+
     /// How long the sidecar does not claim the lock afterwards, at most 1h. It claims the lock sooner if no other
     /// candidate does [default: 30s]
     #[arg(long, value_name = "DURATION", env = "BELLWETHER_COOLDOWN")]
@@ -47,25 +56,37 @@ pub struct ResignFlags {
 pub async fn run(flags: &ResignFlags, sources: &Sources) -> Result<Exit, Vec<ConfigFault>> {
     let mut faults = Faults::new(sources);
     let cooldown = faults.parsed_or("--cooldown", flags.cooldown.as_ref(), COOLDOWN_DEFAULT, parse_cooldown);
+    let to =
+        faults.parsed_or("--to", flags.to.as_ref(), None, |text| check_identity(text).map(|()| Some(text.to_owned())));
     let address = flags.api.parse(&mut faults);
     let timeout = flags.timeout.parse(&mut faults);
-    let ((address, cooldown), timeout) = faults.finish(address.zip(cooldown).zip(timeout))?;
-    let path = format!("/resign?cooldown={}ms", cooldown.as_millis());
+    let (((address, cooldown), mut timeout), to) = faults.finish(address.zip(cooldown).zip(timeout).zip(to))?;
+    let mut path = format!("/resign?cooldown={}ms", cooldown.as_millis());
+    if let Some(to) = &to {
+        path.push_str("&to=");
+        path.extend(form_urlencoded::byte_serialize(to.as_bytes()));
+        timeout += SUCCESSOR_CHECK_TIMEOUT;
+    }
     Ok(match ask(&address, Method::POST, &path, timeout).await {
-        Ok(answer) => print_result(&address, &answer, cooldown),
+        Ok(answer) => print_result(&address, &answer, cooldown, to.as_deref()),
         Err(error) => no_answer(error),
     })
 }
 
-fn print_result(address: &ApiAddress, answer: &HttpAnswer, cooldown: Duration) -> Exit {
+fn print_result(address: &ApiAddress, answer: &HttpAnswer, cooldown: Duration, to: Option<&str>) -> Exit {
     let identity = answer.field("identity").unwrap_or_else(|| address.to_string());
     let why = answer.field("error");
     match answer.status {
         StatusCode::ACCEPTED => {
+            let next = to.map_or_else(
+                || "If no other candidate takes the lock within a second, it leads again".to_owned(),
+                |to| {
+                    format!("{to} leads next. If {to} does not take the lock within a second, any other candidate does")
+                },
+            );
             print(&format!(
                 "{identity} stands down: it answers 503 from now on, and releases the lock when its earlier answers \
-                 have expired. It then does not claim the lock for {}. If no other candidate takes the lock within a \
-                 second, it leads again\n",
+                 have expired. It then does not claim the lock for {}. {next}\n",
                 HumanDuration(cooldown)
             ));
             Exit::Done
@@ -73,6 +94,11 @@ fn print_result(address: &ApiAddress, answer: &HttpAnswer, cooldown: Duration) -
         StatusCode::CONFLICT => {
             print_error(&format!("{}\n", why.unwrap_or_else(|| format!("{identity} does not lead"))));
             Exit::No
+        }
+        // The parameters were checked here, so the sidecar does not know one of them.
+        StatusCode::BAD_REQUEST if to.is_some() => {
+            print_error(&format!("the sidecar at {address} is too old for --to; update it, or resign without --to\n"));
+            Exit::NoAnswer
         }
         status => {
             let why = why.map(|why| format!(": {why}")).unwrap_or_default();

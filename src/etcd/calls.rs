@@ -9,11 +9,11 @@ use etcd_client::{
 
 use super::endpoint::{Endpoint, Session};
 use super::error::{call_error, from_client_error, is_lease_exists, missing_in_answer};
-use super::keys::{ElectionKeys, announcement_json, candidate_record_json, header};
+use super::keys::{ElectionKeys, announcement_json, candidate_record_json, header, parse_announcement};
 use super::probe::probe;
 use crate::election::{
-    Answer, Body, CANDIDATES_LISTED_MAX, Call, CallError, CallErrorKind, CandidateRecord, Epoch, Header, LeaseId,
-    LockKey, Place, Request, Revision,
+    Answer, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, CallError, CallErrorKind, CandidateRecord, Epoch,
+    Header, Identity, LeaseId, LockKey, Place, Request, Revision, WatchTarget,
 };
 
 /// How many of the candidates that registered before this one an observation reads.
@@ -46,7 +46,12 @@ async fn dispatch(
         }
         Call::Claim { lease, record } => claim(client, keys, *lease, record).await,
         Call::Resume { lease, token, record } => resume(client, keys, *lease, *token, record).await,
-        Call::Announce { lease, token } => announce(client, keys, *lease, *token).await,
+        Call::Announce { lease, token } => announce(client, keys, *lease, *token, None).await,
+        Call::NameSuccessor { lease, token, successor } => {
+            announce(client, keys, *lease, *token, Some(successor)).await
+        }
+        Call::ReadSuccessor { token } => read_successor(client, keys, *token).await,
+        Call::Find { only } => find(client, keys, only.clone()).await,
         Call::MarkReset { epoch } => mark_reset(client, keys, *epoch).await,
         Call::Confirm => confirm(client, keys, request.queued).await,
         Call::DeleteLock { create_revision, lease } => {
@@ -87,11 +92,15 @@ async fn linearizable_header(client: &mut Client, keys: &ElectionKeys) -> Result
     header(read.header())
 }
 
+/// Selects this many of the oldest keys with a prefix.
+fn oldest(limit: usize) -> GetOptions {
+    let limit = i64::try_from(limit).expect("a small constant");
+    GetOptions::new().with_prefix().with_sort(SortTarget::Create, SortOrder::Ascend).with_limit(limit)
+}
+
 /// The reads of an observation. A transaction that only reads is linearizable in etcd.
 fn observation_reads(keys: &ElectionKeys, place: Option<Place>) -> Vec<TxnOp> {
-    let listed = i64::try_from(CANDIDATES_LISTED_MAX).expect("a small constant");
-    let oldest = GetOptions::new().with_prefix().with_sort(SortTarget::Create, SortOrder::Ascend).with_limit(listed);
-    let mut reads = vec![keys.read_lock(), TxnOp::get(keys.candidates_prefix(), Some(oldest))];
+    let mut reads = vec![keys.read_lock(), TxnOp::get(keys.candidates_prefix(), Some(oldest(CANDIDATES_LISTED_MAX)))];
     if let Some(Place { at, last }) = place {
         let newest = || GetOptions::new().with_prefix().with_sort(SortTarget::Create, SortOrder::Descend);
         let ahead = newest().with_max_create_revision(at.0 - 1).with_limit(AHEAD_LISTED_MAX);
@@ -227,17 +236,37 @@ async fn announce(
     keys: &ElectionKeys,
     lease: LeaseId,
     token: Revision,
+    successor: Option<&Identity>,
 ) -> Result<Answer, CallError> {
-    let attached = Some(PutOptions::new().with_lease(lease.0));
+    let attached = || Some(PutOptions::new().with_lease(lease.0));
+    let mut puts =
+        vec![TxnOp::put(keys.announcement(), announcement_json(&keys.identity, token, successor), attached())];
+    puts.extend(successor.map(|_| TxnOp::put(keys.lock(), keys.identity.as_str(), attached())));
     let txn = Txn::new()
         .when([
             created_at(keys.lock(), token),
             Compare::mod_revision(keys.lock(), CompareOp::Equal, token.0),
             Compare::lease(keys.lock(), CompareOp::Equal, lease.0),
         ])
-        .and_then([TxnOp::put(keys.announcement(), announcement_json(&keys.identity, token), attached)]);
+        .and_then(puts);
     let response = client.txn(txn).await.map_err(|error| from_client_error(&error))?;
     Ok(Answer { header: header(response.header())?, body: Body::Announced })
+}
+
+async fn read_successor(mut client: Client, keys: &ElectionKeys, token: Revision) -> Result<Answer, CallError> {
+    let read = client.get(keys.announcement(), None).await.map_err(|error| from_client_error(&error))?;
+    let announced = read.kvs().first().and_then(parse_announcement).filter(|(lock, _)| lock.create_revision == token);
+    Ok(Answer { header: header(read.header())?, body: Body::Successor(announced.and_then(|(_, successor)| successor)) })
+}
+
+async fn find(mut client: Client, keys: &ElectionKeys, only: Option<Identity>) -> Result<Answer, CallError> {
+    let (key, options) = match only {
+        Some(identity) => (keys.watch_key(&WatchTarget::Candidate(identity)), None),
+        None => (keys.candidates_prefix(), Some(oldest(CANDIDATES_FOUND_MAX))),
+    };
+    let read = client.get(key, options).await.map_err(|error| from_client_error(&error))?;
+    let found = read.kvs().iter().map(|kv| keys.candidate_key(kv)).collect();
+    Ok(Answer { header: header(read.header())?, body: Body::Found(found) })
 }
 
 async fn mark_reset(mut client: Client, keys: &ElectionKeys, epoch: Epoch) -> Result<Answer, CallError> {

@@ -9,8 +9,8 @@ use super::names::LockKeyName;
 use super::probe::unsupported;
 use super::vetoes::VetoKeys;
 use crate::election::{
-    CallError, CandidateKey, CandidateRecord, ClusterId, Epoch, Header, Identity, Layout, LeaseId, LockKey, MemberId,
-    Nonce, PodRevision, RaftTerm, Revision, Unsupported, WatchTarget,
+    Address, CallError, CandidateKey, CandidateRecord, ClusterId, Epoch, Header, Identity, Layout, LeaseId, LockKey,
+    MemberId, Nonce, PodRevision, Priority, RaftTerm, Revision, Unsupported, WatchTarget,
 };
 use crate::timestamps::{timestamp, wall_time};
 
@@ -144,26 +144,34 @@ struct AnnouncementJson {
     version: u32,
     identity: String,
     token: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    successor: Option<String>,
 }
 
 /// The value of the announcement. It needs no more than this, because its transaction is conditional: the lock key is
 /// unchanged since it was created, and has the same lease.
-pub(super) fn announcement_json(holder: &Identity, token: Revision) -> Vec<u8> {
-    let json = AnnouncementJson { version: RECORD_VERSION, identity: holder.as_str().to_owned(), token: token.0 };
+pub(super) fn announcement_json(holder: &Identity, token: Revision, successor: Option<&Identity>) -> Vec<u8> {
+    let json = AnnouncementJson {
+        version: RECORD_VERSION,
+        identity: holder.to_string(),
+        token: token.0,
+        successor: successor.map(Identity::to_string),
+    };
     serde_json::to_vec(&json).expect("numbers and strings always serialize")
 }
 
-/// The lock key that an announcement describes. `None` for another version and for invalid values.
-pub(super) fn parse_announcement(kv: &KeyValue) -> Option<LockKey> {
+/// The lock key that an announcement describes, and the successor that it names. `None` for another version and for invalid values.
+pub(super) fn parse_announcement(kv: &KeyValue) -> Option<(LockKey, Option<Identity>)> {
     let json: AnnouncementJson = serde_json::from_slice(kv.value()).ok()?;
     (json.version == RECORD_VERSION && json.token > 0).then_some(())?;
     let token = Revision(json.token);
-    Some(LockKey {
+    let lock = LockKey {
         holder: Identity::new(&json.identity),
         lease: lease_of(kv),
         create_revision: token,
         mod_revision: token,
-    })
+    };
+    Some((lock, json.successor.as_deref().map(Identity::new)))
 }
 
 #[derive(Deserialize, Serialize)]
@@ -178,6 +186,10 @@ struct CandidateRecordJson {
     nonce: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pod_revision: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    priority: Option<u16>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    address: Option<String>,
 }
 
 /// The value of a candidate key, as JSON.
@@ -189,6 +201,8 @@ pub(super) fn candidate_record_json(record: &CandidateRecord) -> Vec<u8> {
         leading_since: record.leading_since.map(timestamp),
         nonce: record.nonce.map(|nonce| format!("{:016x}", nonce.0)),
         pod_revision: record.pod_revision.as_ref().map(|revision| revision.as_str().to_owned()),
+        priority: Some(record.priority.0).filter(|priority| *priority > 0),
+        address: record.address.as_ref().map(|address| address.as_str().to_owned()),
     };
     serde_json::to_vec(&json).expect("numbers and timestamps always serialize")
 }
@@ -209,6 +223,8 @@ fn parse_record(value: &[u8]) -> Option<CandidateRecord> {
             None => None,
         },
         pod_revision: json.pod_revision.as_deref().map(PodRevision::new),
+        priority: Priority(json.priority.unwrap_or_default()),
+        address: json.address.as_deref().map(Address::new),
     })
 }
 
@@ -224,6 +240,8 @@ mod tests {
             leading_since: leading_since.map(WallTime::from_unix_nanos),
             nonce: Some(Nonce(0xfedc_ba98_7654_3210)),
             pod_revision: Some(PodRevision::new("web-6c5b9d4f8d")),
+            priority: Priority(0),
+            address: None,
         }
     }
 
@@ -246,6 +264,15 @@ mod tests {
                 r#""pod_revision":"web-6c5b9d4f8d"}"#
             ))
         );
+    }
+
+    #[test]
+    fn a_priority_and_an_address_are_optional_fields() {
+        let record =
+            CandidateRecord { priority: Priority(7), address: Some(Address::new("[::1]:4042")), ..record(None) };
+        let json = candidate_record_json(&record);
+        assert!(json.ends_with(br#","priority":7,"address":"[::1]:4042"}"#));
+        assert_eq!(parse_record(&json), Some(record));
     }
 
     #[test]

@@ -87,7 +87,7 @@ impl WatchTask {
                 (EventType::Delete, _) => WatchedChange::Deleted(Revision(kv.mod_revision())),
                 (EventType::Put, WatchTarget::Lock) => WatchedChange::LockPut(keys.lock_key(kv)),
                 (EventType::Put, WatchTarget::Announcement) => match parse_announcement(kv) {
-                    Some(lock) => WatchedChange::Announced(Revision(kv.mod_revision()), lock),
+                    Some((lock, successor)) => WatchedChange::Announced(Revision(kv.mod_revision()), lock, successor),
                     // The value is not a valid announcement. The next read shows who leads.
                     None => continue,
                 },

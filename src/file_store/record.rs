@@ -9,6 +9,7 @@ use crate::election::{
     Epoch, Holder, Identity, NotedStandby, NotedTerm, PodRevision, RecordNote, RecordSpec, Revision, STANDBYS_MAX,
     Server, SharedRecord, Uid,
 };
+use crate::record_store::note::{LeaderJson, RankJson, SuccessorJson};
 use crate::timestamps::{timestamp, wall_time};
 
 /// It is raised whenever an older program would misread what a newer one writes, or would write the file in another way.
@@ -30,6 +31,8 @@ struct RecordJson {
     transitions: u32,
     term: Option<TermJson>,
     standbys: Vec<StandbyJson>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    successor: Option<SuccessorJson>,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -38,12 +41,16 @@ struct TermJson {
     epoch: u64,
     term: i64,
     answer_validity_ns: Option<u64>,
+    #[serde(flatten)]
+    leader: LeaderJson,
 }
 
 #[derive(Deserialize, Serialize)]
 struct StandbyJson {
     identity: String,
     pod_revision: Option<String>,
+    #[serde(flatten)]
+    rank: RankJson,
 }
 
 #[derive(Deserialize)]
@@ -57,6 +64,7 @@ pub(super) fn to_bytes(record: &SharedRecord) -> Vec<u8> {
     let standby = |standby: &NotedStandby| StandbyJson {
         identity: standby.identity.as_str().to_owned(),
         pod_revision: standby.pod_revision.as_ref().map(|revision| revision.as_str().to_owned()),
+        rank: RankJson::of(standby),
     };
     let json = RecordJson {
         version: VERSION,
@@ -72,8 +80,10 @@ pub(super) fn to_bytes(record: &SharedRecord) -> Vec<u8> {
             epoch: term.epoch.0,
             term: term.token.0,
             answer_validity_ns: term.answer_validity.map(nanos),
+            leader: LeaderJson::of(term),
         }),
         standbys: note.standbys.iter().map(standby).collect(),
+        successor: note.successor.as_ref().map(Into::into),
     };
     let mut bytes = serde_json::to_vec(&json).expect("numbers, texts and timestamps can be written");
     bytes.push(b'\n');
@@ -103,9 +113,11 @@ pub(super) fn parse(content: &[u8]) -> Result<SharedRecord, String> {
     {
         return Err(damaged("a number is out of range"));
     }
-    let standby = |standby: &StandbyJson| NotedStandby {
-        identity: Identity::new(&standby.identity),
-        pod_revision: standby.pod_revision.as_deref().map(PodRevision::new),
+    let standby = |standby: &StandbyJson| {
+        standby.rank.add_to(NotedStandby::new(
+            Identity::new(&standby.identity),
+            standby.pod_revision.as_deref().map(PodRevision::new),
+        ))
     };
     Ok(SharedRecord {
         uid: Uid(json.uid.into()),
@@ -121,12 +133,11 @@ pub(super) fn parse(content: &[u8]) -> Result<SharedRecord, String> {
         },
         note: RecordNote {
             term: json.term.map(|term| NotedTerm {
-                holder: Holder::new(&term.holder),
-                epoch: Epoch(term.epoch),
-                token: Revision(term.term),
                 answer_validity: term.answer_validity_ns.map(Duration::from_nanos),
+                ..term.leader.add_to(NotedTerm::new(Holder::new(&term.holder), Epoch(term.epoch), Revision(term.term)))
             }),
             standbys: json.standbys.iter().take(STANDBYS_MAX).map(standby).collect(),
+            successor: json.successor.map(Into::into),
             lease_change: None,
         },
     })
@@ -150,6 +161,11 @@ mod tests {
         assert_eq!(String::from_utf8_lossy(&to_bytes(&record)), HELD);
         assert_eq!(record.term().and_then(|term| term.answer_validity), Some(Duration::from_secs(1)));
         assert_eq!(parse(HELD.replace('{', r#"{"later":[1],"#).as_bytes()), Ok(record));
+        let handover = HELD.replace(r#"},"standbys""#, r#","priority":1,"address":"a:1"},"standbys""#).replace(
+            "}]}",
+            r#","priority":2,"nonce":"00000000000000cd"}],"successor":{"identity":"two","accepted":false}}"#,
+        );
+        assert_eq!(parse(handover.as_bytes()).map(|record| to_bytes(&record)), Ok(handover.into_bytes()));
     }
 
     #[test]

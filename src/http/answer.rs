@@ -246,6 +246,8 @@ struct CandidateBody<'a> {
     registered_at: Option<String>,
     leading_since: Option<String>,
     pod_revision: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    priority: Option<u16>,
 }
 
 impl<'a> CandidateBody<'a> {
@@ -257,6 +259,7 @@ impl<'a> CandidateBody<'a> {
             registered_at: record.map(|record| seconds(record.registered_at)),
             leading_since: record.and_then(|record| record.leading_since).map(seconds),
             pod_revision: record.and_then(|record| record.pod_revision.as_ref()).map(PodRevision::as_str),
+            priority: Some(candidate.priority.0).filter(|priority| *priority > 0),
         }
     }
 }

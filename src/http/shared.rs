@@ -27,6 +27,8 @@ pub struct Shared {
     clock: Clock,
     view: watch::Receiver<Arc<View>>,
     pub(super) commands: mpsc::Sender<Event>,
+    /// The number of the last request for a handover. The request holds the lock until it has its answer.
+    pub(super) last_handover: tokio::sync::Mutex<u64>,
     promises: Arc<Promises>,
     pub(super) metrics: Arc<Metrics>,
     pub(super) jobs: Jobs,
@@ -97,6 +99,7 @@ impl Shared {
             clock,
             view,
             commands,
+            last_handover: tokio::sync::Mutex::new(0),
             promises: Promises::new(clock),
             info,
             heartbeat: AtomicU64::new(clock().boot.nanos()),

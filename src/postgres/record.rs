@@ -11,6 +11,7 @@ use crate::election::{
     Epoch, Holder, Identity, LeaseChange, NotedStandby, NotedTerm, PodRevision, RecordNote, RecordSpec, Revision,
     STANDBYS_MAX, SharedRecord, Uid,
 };
+use crate::record_store::note::{LeaderJson, RankJson, SuccessorJson};
 use crate::timestamps::{millis, timestamp, wall_time};
 
 /// It is raised whenever an older program would misread what a newer one writes.
@@ -25,7 +26,11 @@ struct RecordJson {
     transitions: u32,
     /// Whose term the columns `epoch` and `term` show.
     term_holder: Option<String>,
+    #[serde(flatten)]
+    leader: LeaderJson,
     standbys: Vec<StandbyJson>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    successor: Option<SuccessorJson>,
     lease_change: Option<LeaseChangeJson>,
 }
 
@@ -33,6 +38,8 @@ struct RecordJson {
 struct StandbyJson {
     identity: String,
     pod_revision: Option<String>,
+    #[serde(flatten)]
+    rank: RankJson,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -47,6 +54,7 @@ pub(super) fn record_json(spec: &RecordSpec, note: &RecordNote) -> String {
     let standby = |standby: &NotedStandby| StandbyJson {
         identity: standby.identity.as_str().to_owned(),
         pod_revision: standby.pod_revision.as_ref().map(|revision| revision.as_str().to_owned()),
+        rank: RankJson::of(standby),
     };
     let json = RecordJson {
         version: VERSION,
@@ -55,7 +63,9 @@ pub(super) fn record_json(spec: &RecordSpec, note: &RecordNote) -> String {
         renewed_at: spec.renewed.map(timestamp),
         transitions: spec.transitions,
         term_holder: note.term.as_ref().map(|term| term.holder.as_str().to_owned()),
+        leader: note.term.as_ref().map(LeaderJson::of).unwrap_or_default(),
         standbys: note.standbys.iter().map(standby).collect(),
+        successor: note.successor.as_ref().map(Into::into),
         lease_change: note.lease_change.map(|change| LeaseChangeJson {
             shortest_ms: millis(change.shortest),
             longest_ms: millis(change.longest),
@@ -73,15 +83,14 @@ pub(super) fn read_record(row: &Row) -> Result<SharedRecord, Failure> {
         return Err(Failure::refused(why));
     }
     let json: RecordJson = serde_json::from_str(&row.record.to_string()).map_err(|error| unreadable(&error))?;
-    let term = json.term_holder.zip(row.epoch).zip(row.term).map(|((holder, epoch), term)| NotedTerm {
-        holder: Holder::new(&holder),
-        epoch: Epoch(epoch),
-        token: Revision(term),
-        answer_validity: None,
+    let term = json.term_holder.zip(row.epoch).zip(row.term).map(|((holder, epoch), term)| {
+        json.leader.add_to(NotedTerm::new(Holder::new(&holder), Epoch(epoch), Revision(term)))
     });
-    let standbys = json.standbys.iter().take(STANDBYS_MAX).map(|standby| NotedStandby {
-        identity: Identity::new(&standby.identity),
-        pod_revision: standby.pod_revision.as_deref().map(PodRevision::new),
+    let standbys = json.standbys.iter().take(STANDBYS_MAX).map(|standby| {
+        standby.rank.add_to(NotedStandby::new(
+            Identity::new(&standby.identity),
+            standby.pod_revision.as_deref().map(PodRevision::new),
+        ))
     });
     let lease_change = json.lease_change.map(|change| LeaseChange {
         shortest: Duration::from_millis(change.shortest_ms),
@@ -100,7 +109,12 @@ pub(super) fn read_record(row: &Row) -> Result<SharedRecord, Failure> {
             transitions: json.transitions,
             is_coordinated: false,
         },
-        note: RecordNote { term, standbys: standbys.collect(), lease_change },
+        note: RecordNote {
+            term,
+            standbys: standbys.collect(),
+            successor: json.successor.map(Into::into),
+            lease_change,
+        },
     })
 }
 
@@ -131,6 +145,12 @@ mod tests {
         assert_eq!(record_json(&record.spec, &record.note).parse::<Value>().ok().as_ref(), Some(&stored));
         stored["later"] = json!(true);
         assert_eq!(read(&stored).ok(), Some(record));
+        stored.as_object_mut().expect("it is an object").remove("later");
+        (stored["priority"], stored["address"]) = (json!(1), json!("a:1"));
+        (stored["standbys"][0]["priority"], stored["standbys"][0]["nonce"]) = (json!(2), json!("00000000000000cd"));
+        stored["successor"] = json!({"identity": "b", "accepted": true});
+        let handover = read(&stored).expect("the record can be read");
+        assert_eq!(record_json(&handover.spec, &handover.note).parse::<Value>().ok(), Some(stored));
         assert!(read(&json!({"version": 2})).is_err_and(|failure| failure.message.contains("a newer Bellwether")));
         assert!(read(&json!([])).is_err_and(|failure| failure.is_refused));
     }

@@ -68,6 +68,7 @@ fn why_lost(reason: Reason) -> &'static str {
         | Reason::ClockJumped
         | Reason::StreamEnded
         | Reason::Resigned
+        | Reason::Outranked
         | Reason::AppUnhealthy
         | Reason::WorkFailed
         | Reason::WorkFinished
@@ -80,6 +81,7 @@ fn why_lost(reason: Reason) -> &'static str {
 fn why_given_up(reason: Reason) -> &'static str {
     match reason {
         Reason::AppUnhealthy => ", because the application is not healthy",
+        Reason::Outranked => ", because a candidate with a higher --priority has been ready for --prefer-after",
         Reason::WorkFailed => ", because a hook failed",
         Reason::WorkFinished => ", because the command has ended",
         Reason::OtherLayout => ", because the lock key is used with both --lock etcd and --lock queue",
@@ -121,6 +123,7 @@ const fn next_of_standby(from: PublicState, reason: Reason) -> &'static str {
             _,
             Reason::Registered
             | Reason::Inherited
+            | Reason::Outranked
             | Reason::WorkFinished
             | Reason::Claimed
             | Reason::Adopted

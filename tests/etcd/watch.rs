@@ -123,7 +123,7 @@ async fn an_announcement_is_only_reported_with_the_lock_key() -> Result<()> {
     let token = lock.create_revision;
     let answer = adapter.call(Call::Announce { lease: LEASE, token }).await?;
     assert_eq!(answer.body, Body::Announced);
-    assert_eq!(change(&mut adapter, 1).await?, WatchedChange::Announced(answer.header.revision, lock));
+    assert_eq!(change(&mut adapter, 1).await?, WatchedChange::Announced(answer.header.revision, lock, None));
     server.revoke(LEASE.0).await?;
     adapter.silence(QUIET).await
 }

@@ -21,6 +21,7 @@ mod rollout;
 mod secured;
 mod stalled_disk;
 mod store;
+mod succession;
 mod thaw;
 mod two_stores;
 mod wall_clock;

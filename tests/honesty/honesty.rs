@@ -65,6 +65,7 @@ stories! {
         resumes::a_lock_that_was_put_again_with_its_lease_is_resumed_and_without_it_is_not,
         announcements::reads_and_claims_show_vetoes_and_an_announcement_replaces_the_reset_mark,
         announcements::only_the_holder_of_the_lock_can_announce,
+        announcements::a_successor_is_announced_once_and_the_lock_key_shows_it,
         announcements::the_end_of_an_announcement_is_not_reported,
         leases::a_repeated_grant_returns_the_first_ttl,
         leases::a_keep_alive_of_a_missing_lease_answers_zero,

@@ -132,8 +132,7 @@ impl Comparison {
             (6, _) => "write of the same",
             _ => {
                 let epoch = Epoch(self.random.number_below(2));
-                write.note.term =
-                    Some(NotedTerm { holder: holder.clone(), epoch, token: write.version, answer_validity: None });
+                write.note.term = Some(NotedTerm::new(holder.clone(), epoch, write.version));
                 (write.spec.holder, write.spec.duration, write.begins_term) = (Some(holder), Some(duration), true);
                 "claim"
             }

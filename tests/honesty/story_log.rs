@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use bellwether::election::{
-    Answer, Body, Call, CallError, CallErrorKind, CandidateKey, CandidateRecord, Epoch, Header, LeaseId, LockKey,
-    Named as _, Nonce, Revision, WallTime, WatchTarget, WatchedChange,
+    Address, Answer, Body, Call, CallError, CallErrorKind, CandidateKey, CandidateRecord, Epoch, Header, LeaseId,
+    LockKey, Named as _, Nonce, Priority, Revision, WallTime, WatchTarget, WatchedChange,
 };
 
 use crate::tested_etcd::{SentCall, TestedEtcd, WatchReport};
@@ -179,6 +179,8 @@ impl StoryLog {
                 format!("{lock}, {:?}, {vetoes:?}", candidate.as_ref().map(|key| self.candidate(key)))
             }
             Body::Announced => "announced".to_owned(),
+            Body::Successor(successor) => format!("successor {successor:?}"),
+            Body::Found(keys) => format!("found {:?}", keys.iter().map(|key| self.candidate(key)).collect::<Vec<_>>()),
             Body::Marked => "marked".to_owned(),
             Body::Gone => "gone".to_owned(),
         }
@@ -198,7 +200,9 @@ impl StoryLog {
     fn change(&self, change: &WatchedChange) -> String {
         match change {
             WatchedChange::LockPut(lock) => format!("put: {}", self.lock(lock)),
-            WatchedChange::Announced(at, lock) => format!("announced at {}: {}", self.revision(*at), self.lock(lock)),
+            WatchedChange::Announced(at, lock, successor) => {
+                format!("announced at {}: {}, {successor:?}", self.revision(*at), self.lock(lock))
+            }
             WatchedChange::CandidatePut(key) => format!("put: {}", self.candidate(key)),
             WatchedChange::Deleted(revision) => format!("deleted at {}", self.revision(*revision)),
         }
@@ -247,5 +251,7 @@ fn record(leads: bool) -> CandidateRecord {
         leading_since: leads.then_some(at),
         nonce: Some(Nonce(6)),
         pod_revision: None,
+        priority: Priority(3),
+        address: Some(Address::new("10.0.0.7:4042")),
     }
 }

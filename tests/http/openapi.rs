@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use bellwether::election::{HandoverAnswer, HandoverRefusal, Named as _, View};
 use bellwether::http::PUSH_PLACES_MAX;
 use bellwether::metrics::RequestPath;
 use serde_json::{Value, json};
 
 use crate::client::{Answer, Client, Events};
-use crate::sidecar::{LEAD, Options, Sidecar, advance, jeopardy, leading, standby, starting};
-use bellwether::election::Named as _;
+use crate::sidecar::{LEAD, Options, Sidecar, advance, jeopardy, leading, standby, starting, term};
 
 struct Document {
     root: Value,
@@ -180,7 +180,12 @@ impl DocumentedAnswers {
     }
 
     async fn ask_to_resign(&mut self) -> Result<()> {
-        self.sidecar.publish(leading());
+        for (request, result, status) in [(1, Err(HandoverRefusal::NotInLine), 422), (2, Ok(term(48_300)), 202)] {
+            self.sidecar.publish(View { handover: Some(HandoverAnswer { request, result }), ..leading() });
+            self.ask("POST", "/resign?to=web-2", status).await?;
+            self.sidecar.commands.try_recv()?;
+        }
+        self.ask("POST", "/resign?to=", 400).await?;
         self.ask("POST", "/resign?cooldown=5m", 202).await?;
         self.ask("POST", "/resign", 503).await?;
         self.ask("POST", "/resign?cooldown=soon", 400).await?;

@@ -10,8 +10,8 @@ use anyhow::{Context, Error, Result};
 use bellwether::config::{Compat, ElectionName, EtcdConfig, HttpConfig, HttpListen, LockConfig};
 use bellwether::election::{
     CallErrorKind, CandidateRecord, CandidateView, EndpointHealth, EndpointView, Epoch, Event, Identity, Instant,
-    KnownLeader, Lead, NotLeading, Operation, Participation, PodRevision, PublicState, Reading, RecentTerm, Revision,
-    StoreContact, Term, Timings, TimingsRequest, Until, View, WallTime,
+    KnownLeader, Lead, NotLeading, Operation, Participation, PodRevision, Priority, PublicState, Reading, RecentTerm,
+    Revision, StoreContact, Term, Timings, TimingsRequest, Until, View, WallTime,
 };
 use bellwether::http::{Limits, LocalApi, Shared, SidecarInfo, Telemetry};
 use bellwether::jobs::Jobs;
@@ -227,11 +227,9 @@ pub fn standby() -> View {
     let wall = WallTime::from_unix_nanos(WALL * 1_000_000_000 + 999_999_999);
     let leader = KnownLeader { identity: Identity::new(OTHER), term: term(48_213) };
     let record = CandidateRecord {
-        epoch: Epoch(0),
-        registered_at: wall,
         leading_since: Some(wall),
-        nonce: None,
         pod_revision: Some(PodRevision::new("web-6c5b9d4f8d")),
+        ..CandidateRecord::new(Epoch(0), wall)
     };
     let failing = EndpointHealth::Failing { operation: Operation::KeepAlive, kind: CallErrorKind::Timeout };
     View {
@@ -240,8 +238,8 @@ pub fn standby() -> View {
         contact: StoreContact::Connected,
         not_leading: Some(NotLeading::LockHeld(Identity::new(OTHER))),
         candidates: vec![
-            CandidateView { identity: Identity::new(OTHER), record: Some(record) },
-            CandidateView { identity: Identity::new(ME), record: None },
+            CandidateView { identity: Identity::new(OTHER), priority: Priority(5), record: Some(record) },
+            CandidateView { identity: Identity::new(ME), priority: Priority(0), record: None },
         ],
         candidates_total: Some(2),
         recent_terms: vec![RecentTerm { leader, seen_at: wall }],

@@ -6,12 +6,13 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::ids::Term;
+use super::ids::{Identity, Priority, Term};
 use super::instant::{Instant, Until};
 use super::notice::Reason;
+use super::succession::{HandoverRefusal, ReadyStandby, Successor};
 
 /// What leadership wants from the lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Directive {
     pub(super) task: LockTask,
     /// Clients may still rely on answers that were given as leader. If a standby still holds the lock, it must keep it.
@@ -19,6 +20,8 @@ pub(super) struct Directive {
     /// Work that was started as leader is still running. If a standby still holds the lock, it must keep it. Otherwise
     /// it must not claim it.
     pub(super) work_is_running: bool,
+    /// The candidate that is to lead after this one.
+    pub(super) successor: Option<Successor>,
 }
 
 /// What the lock must do now.
@@ -56,7 +59,7 @@ impl LockTask {
 }
 
 /// What happened to the lock.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) enum LockUpdate {
     /// The start is over: the state of the lock is known. The reason says whether this candidate waits for the lock.
     Ready(Reason),
@@ -75,6 +78,10 @@ pub(super) enum LockUpdate {
     Lost(Reason),
     /// If this candidate leads, it must resign and let others lead for a while.
     MustResign(Reason),
+    /// The standbys that can lead, in the order of their registration. Only a leader is told.
+    Standbys(Vec<ReadyStandby>),
+    /// After [`Successor::Proposed`]: whether that candidate can lead next.
+    SuccessorChecked(Result<(), HandoverRefusal>),
     /// [`LockTask::Release`] is done: the lock is released, or it will expire.
     Released,
 }
@@ -186,6 +193,20 @@ impl LeadershipLink {
             | LockTask::Keep
             | LockTask::Release { .. } => None,
         }
+    }
+
+    /// The priority that this candidate shows to the others. During a cool-down it is 0, or a leader with
+    /// `--prefer-after` would undo the resignation.
+    pub(super) const fn shown_priority(&self, configured: Priority) -> Priority {
+        if self.not_before().is_some() { Priority(0) } else { configured }
+    }
+
+    pub(super) const fn proposed_successor(&self) -> Option<&Identity> {
+        if let Some(Successor::Proposed(identity)) = &self.directive.successor { Some(identity) } else { None }
+    }
+
+    pub(super) const fn named_successor(&self) -> Option<&Identity> {
+        if let Some(Successor::Named(identity)) = &self.directive.successor { Some(identity) } else { None }
     }
 
     /// Whether the process ends.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::etcd_lock::EtcdEvent;
-use super::ids::OpId;
+use super::ids::{Identity, OpId};
 use super::record_lock::RecordEvent;
 
 /// One thing that happened.
@@ -52,6 +52,15 @@ pub enum Event {
     /// `POST /resign`: stand down, release the lock, and let other candidates claim first during the cool-down.
     Resign {
         /// Do not claim for this long, unless the lock has been free for a second: for two in a file or a row.
+        cooldown: Duration,
+    },
+    /// `POST /resign?to=`: resign if this candidate can lead, and let it claim first. The view shows the answer.
+    HandOver {
+        /// Comes back in the answer. A new request replaces one that has no answer yet.
+        request: u64,
+        /// The successor.
+        to: Identity,
+        /// As for `Resign`.
         cooldown: Duration,
     },
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::contract::{Directive, LockUpdate};
 use super::etcd_lock::{Alarms, EtcdLock};
 use super::event::Event;
+use super::ids::Address;
 use super::instant::{Instant, Reading};
 use super::not_leading::NotLeading;
 use super::outbox::Outbox;
@@ -113,6 +114,11 @@ impl Lock {
     /// The leader, if it is another candidate. Never this one: an application that sees its own name may act as leader.
     pub(super) fn other_leader(&self, now: Reading) -> Option<KnownLeader> {
         dispatch!(self, lock => lock.other_leader(now))
+    }
+
+    /// The address of that leader, as far as it is known.
+    pub(super) fn leader_address(&self) -> Option<&Address> {
+        dispatch!(self, lock => lock.leader_address())
     }
 
     /// Whether the store answers.

@@ -17,6 +17,7 @@ mod outbox;
 mod random;
 mod record_lock;
 mod settings;
+mod succession;
 mod timings;
 mod view;
 
@@ -25,9 +26,9 @@ pub use candidate::Candidate;
 pub use effect::{Effect, Publication, Role};
 pub use etcd_lock::order_of_claims;
 pub use etcd_lock::{
-    Alarms, Answer, Body, CANDIDATES_LISTED_MAX, Call, CallError, CallErrorKind, CandidateKey, CandidateRecord,
-    EtcdEffect, EtcdEvent, EtcdKeys, FRONT_SIZE, Header, Layout, LockKey, Operation, Place, Request, Unsupported,
-    Vetoes, WatchTarget, WatchedChange,
+    Alarms, Answer, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, CallError, CallErrorKind, CandidateKey,
+    CandidateRecord, EtcdEffect, EtcdEvent, EtcdKeys, FRONT_SIZE, Header, Layout, LockKey, Operation, Place, Request,
+    Unsupported, Vetoes, WatchTarget, WatchedChange,
 };
 pub use event::{AppHealth, Event};
 pub use ids::{
@@ -40,11 +41,12 @@ pub use not_leading::NotLeading;
 pub use notice::{ClaimResult, Notice, Reason, RenewalFailure};
 pub use random::Random;
 pub use record_lock::{
-    Holder, LeaseChange, NotedStandby, NotedTerm, RecordAnswer, RecordCall, RecordCreation, RecordEffect, RecordError,
-    RecordErrorKind, RecordEvent, RecordKind, RecordNote, RecordRequest, RecordSpec, RecordWrite, STANDBYS_MAX, Server,
-    SharedRecord, Uid,
+    Holder, LeaseChange, NotedStandby, NotedSuccessor, NotedTerm, RecordAnswer, RecordCall, RecordCreation,
+    RecordEffect, RecordError, RecordErrorKind, RecordEvent, RecordKind, RecordNote, RecordRequest, RecordSpec,
+    RecordWrite, STANDBYS_MAX, Server, SharedRecord, Uid,
 };
 pub use settings::{AppHealthCheck, Held, Inheritance, LockKind, Memory, Participation, Settings};
+pub use succession::{HandoverAnswer, HandoverRefusal, SUCCESSOR_CHECK_TIMEOUT};
 pub use timings::{
     ETCD_ELECTION_SAFE_TTL, LEASE_TTL_MAX, LEASE_TTL_MIN, StopTime, TimingFault, Timings, TimingsRequest,
 };

@@ -8,6 +8,7 @@ use strum::{IntoStaticStr, VariantArray};
 use super::etcd_lock::{Alarms, CallErrorKind, Operation, WatchTarget};
 use super::ids::{ClusterId, EndpointId, Epoch, Identity, LeaseId, Revision, Term};
 use super::record_lock::RecordError;
+use super::succession::HandoverRefusal;
 use super::view::PublicState;
 
 /// Something worth a log line, a metric, or both.
@@ -39,6 +40,22 @@ pub enum Notice {
     ClaimAnswered(ClaimResult),
     /// This candidate became the leader this long after it had seen the lock free.
     TookOver(Duration),
+    /// This leader stands down, and lets this candidate claim first.
+    HandingOver(Identity),
+    /// This leader does not hand over to a candidate, and goes on leading.
+    NotHandingOver {
+        /// That candidate.
+        to: Identity,
+        /// Why not.
+        why: HandoverRefusal,
+    },
+    /// A candidate with a higher priority did not keep the lock that this one had left to it.
+    PreferenceDelayed {
+        /// That candidate.
+        successor: Identity,
+        /// How long a higher candidate must be ready from now on.
+        wait: Duration,
+    },
     /// A call, stream or watch failed on an endpoint.
     EtcdFailed {
         /// The endpoint.
@@ -183,6 +200,8 @@ pub enum Reason {
     LockOverwritten,
     /// It was told to resign.
     Resigned,
+    /// A candidate with a higher priority has been ready for `--prefer-after`.
+    Outranked,
     /// It was told to stop.
     Stopped,
     /// The command ended by itself.

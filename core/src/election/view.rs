@@ -5,9 +5,10 @@ use std::time::Duration;
 use strum::{IntoStaticStr, VariantArray};
 
 use super::etcd_lock::{Alarms, CallErrorKind, CandidateRecord, Operation, Unsupported};
-use super::ids::{Address, Epoch, Identity, Term};
+use super::ids::{Address, Epoch, Identity, Priority, Term};
 use super::instant::{Reading, Until, WallTime};
 use super::not_leading::NotLeading;
+use super::succession::HandoverAnswer;
 use crate::protections::Protection;
 
 /// A snapshot of the candidate, with everything that is needed to answer a request at any later instant.
@@ -45,6 +46,8 @@ pub struct View {
     pub jeopardy_episodes: u64,
     /// The alarms that etcd has raised.
     pub alarms: Alarms,
+    /// The answer to the last request for a handover.
+    pub handover: Option<HandoverAnswer>,
 }
 
 /// How many terms `/status` shows. That is enough for a day with many failovers, and it limits the memory.
@@ -80,6 +83,7 @@ impl View {
             endpoints: Vec::new(),
             jeopardy_episodes: 0,
             alarms: Alarms::default(),
+            handover: None,
         }
     }
 
@@ -111,6 +115,7 @@ impl View {
             endpoints: _,
             jeopardy_episodes: _,
             alarms: _,
+            handover: _,
         } = self;
         (state, leader, epoch, since) == (&other.state, &other.leader, &other.epoch, &other.since)
             && (contact, not_leading) == (&other.contact, &other.not_leading)
@@ -171,6 +176,8 @@ pub enum StoreContact {
 pub struct CandidateView {
     /// Its identity.
     pub identity: Identity,
+    /// The priority that counts for it now.
+    pub priority: Priority,
     /// What it registered. `None` with a Lease, or if another version wrote it.
     pub record: Option<CandidateRecord>,
 }

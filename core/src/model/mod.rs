@@ -45,9 +45,12 @@ impl CandidateCall {
             | Call::Claim { .. }
             | Call::Resume { .. }
             | Call::Announce { .. }
+            | Call::NameSuccessor { .. }
             | Call::MarkReset { .. } => true,
             Call::Probe
             | Call::Observe { .. }
+            | Call::ReadSuccessor { .. }
+            | Call::Find { .. }
             | Call::Confirm
             | Call::Revoke { .. }
             | Call::Unregister { .. }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::queue::queue_key;
 use super::{Behaviour, CandidateCall, OperatorAction, StoreRefusal};
 use crate::election::{
-    Alarms, Body, CANDIDATES_LISTED_MAX, Call, CandidateKey, CandidateRecord, Identity, Layout, LeaseId, LockKey,
-    Place, Revision, Vetoes, WatchTarget, WatchedChange,
+    Alarms, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, CandidateKey, CandidateRecord, Identity, Layout,
+    LeaseId, LockKey, Place, Revision, Vetoes, WatchTarget, WatchedChange,
 };
 
 /// A change with its revision, because a [`WatchedChange`] of a candidate key does not carry one.
@@ -39,8 +39,8 @@ pub struct EtcdStore {
     pub vetoes: Vetoes,
     behaviour: Behaviour,
     lease_ttl_min: Duration,
-    /// The lease that the announcement is attached to, while the announcement exists.
-    announced_by: Option<LeaseId>,
+    /// The announcement, while it exists: the lock key that it describes, and the successor.
+    announcement: Option<(LockKey, Option<Identity>)>,
     history: VecDeque<RecordedChange>,
 }
 
@@ -58,7 +58,7 @@ impl EtcdStore {
             vetoes: Vetoes::default(),
             behaviour,
             lease_ttl_min,
-            announced_by: None,
+            announcement: None,
             history: VecDeque::new(),
         }
     }
@@ -81,14 +81,20 @@ impl EtcdStore {
             Call::Register { lease, record } => self.register(me, queued.map(|_| identity), *lease, record)?,
             Call::Claim { lease, record } => self.claim(me, *lease, record)?,
             Call::Resume { lease, token, record } => self.resume(me, *lease, *token, record)?,
-            Call::Announce { lease, token } => self.announce(me, *lease, *token)?,
+            Call::Announce { lease, token } => self.announce(me, *lease, *token, None)?,
+            Call::NameSuccessor { lease, token, successor } => self.announce(me, *lease, *token, Some(successor))?,
+            Call::ReadSuccessor { token } => {
+                let of_term = self.announcement.as_ref().filter(|(lock, _)| lock.create_revision == *token);
+                Body::Successor(of_term.and_then(|(_, successor)| successor.clone()))
+            }
+            Call::Find { only } => self.find(only.as_ref()),
             Call::Unregister { create_revision } => self.unregister(me, *create_revision),
             Call::DeleteLock { create_revision, lease } => self.release(*create_revision, *lease),
             Call::Revoke { lease } => self.revoke(*lease).map(|()| Body::Gone)?,
             Call::MarkReset { epoch } => {
                 self.increment_revision();
                 // The mark replaces the announcement.
-                (self.vetoes.reset_in, self.announced_by) = (Some(*epoch), None);
+                (self.vetoes.reset_in, self.announcement) = (Some(*epoch), None);
                 Body::Marked
             }
         };
@@ -122,11 +128,20 @@ impl EtcdStore {
 
     /// The changes of one key, or the puts of all candidate keys (`Line`), from a revision on.
     pub fn changes(&self, target: &WatchTarget, from: Revision) -> Vec<WatchedChange> {
+        self.changes_with_revisions(target, from).map(|(_, change)| change.clone()).collect()
+    }
+
+    /// The same, each with its revision.
+    pub fn changes_with_revisions(
+        &self,
+        target: &WatchTarget,
+        from: Revision,
+    ) -> impl Iterator<Item = (Revision, &WatchedChange)> {
         let first = self.history.partition_point(|recorded| recorded.revision < from);
         let of_line =
             |change: &WatchedChange| *target == WatchTarget::Line && matches!(change, WatchedChange::CandidatePut(_));
-        let wanted = |recorded: &&RecordedChange| recorded.target == *target || of_line(&recorded.change);
-        self.history.range(first..).filter(wanted).map(|recorded| recorded.change.clone()).collect()
+        let wanted = move |recorded: &&RecordedChange| recorded.target == *target || of_line(&recorded.change);
+        self.history.range(first..).filter(wanted).map(|recorded| (recorded.revision, &recorded.change))
     }
 
     fn probe(&self) -> Body {
@@ -151,6 +166,14 @@ impl EtcdStore {
         Body::Observed { lock: self.lock.clone(), candidates, candidates_total, around, vetoes: self.vetoes }
     }
 
+    fn find(&self, only: Option<&Identity>) -> Body {
+        let is_wanted = |key: &&CandidateKey| only.is_none_or(|only| key.identity == *only);
+        let mut keys: Vec<CandidateKey> = self.candidates.values().filter(is_wanted).cloned().collect();
+        keys.sort_by_key(|key| key.create_revision);
+        keys.truncate(CANDIDATES_FOUND_MAX);
+        Body::Found(keys)
+    }
+
     fn increment_revision(&mut self) {
         self.revision.0 += 1;
     }
@@ -170,13 +193,13 @@ impl EtcdStore {
         let holds_lock = !self.is_queue && self.lock.as_ref().is_some_and(|lock| lock.lease == Some(lease));
         let attached = self.candidates.values().filter(|key| key.lease == Some(lease));
         let candidates: Vec<Identity> = attached.map(|key| key.identity.clone()).collect();
-        let announces = self.announced_by == Some(lease);
+        let announces = self.announcement.as_ref().is_some_and(|(lock, _)| lock.lease == Some(lease));
         if holds_lock || announces || !candidates.is_empty() {
             self.increment_revision();
         }
         if announces {
             // No watch reports this: the watch of the announcement filters deletions out.
-            self.announced_by = None;
+            self.announcement = None;
         }
         if holds_lock {
             self.lock = None;
@@ -245,16 +268,26 @@ impl EtcdStore {
         Ok(Body::Resumed { candidate, lock: self.lock.clone() })
     }
 
-    fn announce(&mut self, me: &Identity, lease: LeaseId, token: Revision) -> Result<Body, StoreRefusal> {
+    fn announce(
+        &mut self,
+        me: &Identity,
+        lease: LeaseId,
+        token: Revision,
+        successor: Option<&Identity>,
+    ) -> Result<Body, StoreRefusal> {
         let guarded =
             |lock: &LockKey| [lock.create_revision, lock.mod_revision] == [token; 2] && lock.lease == Some(lease);
         if self.lock.as_ref().is_some_and(guarded) {
             self.require(lease)?;
             self.increment_revision();
-            self.announced_by = Some(lease);
             self.vetoes.reset_in = None;
             let lock = LockKey { holder: me.clone(), lease: Some(lease), create_revision: token, mod_revision: token };
-            self.record(WatchTarget::Announcement, WatchedChange::Announced(self.revision, lock));
+            self.announcement = Some((lock.clone(), successor.cloned()));
+            let change = WatchedChange::Announced(self.revision, lock.clone(), successor.cloned());
+            self.record(WatchTarget::Announcement, change);
+            if successor.is_some() {
+                self.put_lock(LockKey { mod_revision: self.revision, ..lock });
+            }
         }
         Ok(Body::Announced)
     }

@@ -19,7 +19,7 @@ fn announced(scene: &CandidateTest) -> Vec<WatchedChange> {
 
 fn token_of(change: &WatchedChange) -> Revision {
     match change {
-        WatchedChange::Announced(_, lock) => lock.create_revision,
+        WatchedChange::Announced(_, lock, None) => lock.create_revision,
         other => panic!("{other:?}"),
     }
 }
@@ -170,7 +170,7 @@ fn the_heir_watches_the_lock_wherever_it_stood_when_it_last_read_the_line() {
     scene.rival_claims(&candidate_name(FRONT_SIZE - 1), candidate_lease(FRONT_SIZE - 1));
     scene.rival_announces(&candidate_name(FRONT_SIZE - 1), candidate_lease(FRONT_SIZE - 1));
     scene.answer_all();
-    assert_eq!(scene.watched(), [WatchTarget::Lock]);
+    assert_eq!(scene.watched()[0], WatchTarget::Lock);
     scene.etcd.revoke(candidate_lease(FRONT_SIZE - 1));
     scene.catch_up();
     assert!(scene.is_pending(Operation::Claim));

@@ -315,8 +315,8 @@ fn a_standby_watches_the_lock_and_its_predecessor_only() {
     scene.answer_all();
     assert_eq!(
         scene.watched(),
-        [WatchTarget::Lock],
-        "only the leader is before it, and the watch on the lock reports its changes"
+        [WatchTarget::Lock, WatchTarget::Line],
+        "only the leader is before it, until a higher priority registers"
     );
 }
 

@@ -61,11 +61,9 @@ fn the_first_of_the_old_revision_lets_the_new_one_go_first_and_claims_if_that_do
     assert!(scene.is_pending(Operation::Claim), "the other candidate has not claimed in time");
 }
 
-/// Older programs do not know pod revisions.
 #[test]
-fn who_knows_no_revision_asks_and_watches_as_little_as_before() {
+fn who_knows_no_revision_does_not_ask_for_the_newest_candidate() {
     let mut scene = behind(0, None);
-    assert_eq!(scene.watched(), [WatchTarget::Lock]);
     scene.pass(T);
     let observed = observations(&scene);
     let asks_no_more = |call: &Call| matches!(call, Call::Observe { place: Some(place) } if !place.last);

@@ -8,7 +8,7 @@ use serde::Serialize;
 use strum::IntoStaticStr;
 
 use crate::config::HumanDuration;
-use crate::election::{Named as _, WallTime, order_of_claims};
+use crate::election::{FRONT_SIZE, Named as _, Priority, WallTime, order_of_claims};
 use crate::jobs::RunJson;
 use crate::logs::printable;
 
@@ -100,6 +100,9 @@ pub struct ListedCandidate {
     pub role: CandidateRole,
     /// When it registered, in RFC 3339, if that is known.
     pub registered_at: Option<String>,
+    /// The priority that counts for it now, unless that is 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub priority: Option<u16>,
 }
 
 /// The role of a candidate.
@@ -140,18 +143,28 @@ pub struct RegisteredCandidate {
     pub at: Option<String>,
     /// The revision of its pod's workload, if that is known.
     pub pod_revision: Option<String>,
+    /// The priority that counts for it now.
+    pub priority: u16,
 }
 
 /// Gives each candidate its role. `queue` begins with the oldest. If several have the leader's name, the oldest of them
 /// is the leader.
-pub fn with_roles(queue: &[RegisteredCandidate], leader: Option<&str>, line: ListState<'_>) -> Vec<ListedCandidate> {
+pub fn with_roles<'a>(
+    queue: &'a [RegisteredCandidate],
+    leader: Option<&str>,
+    line: ListState<'_>,
+) -> Vec<ListedCandidate> {
     let lead = queue.iter().position(|one| leader == Some(&one.identity));
     let waits = |(place, one): &(usize, &RegisteredCandidate)| {
         lead != Some(*place) && line != ListState::Without(&one.identity)
     };
-    let (waiting, revisions): (Vec<usize>, Vec<Option<&str>>) =
-        queue.iter().enumerate().filter(waits).map(|(place, one)| (place, one.pod_revision.as_deref())).unzip();
-    let heir = order_of_claims(&revisions).first().map(|first| waiting[*first]);
+    let rank = |(place, one): (usize, &'a RegisteredCandidate)| {
+        // A record has no times of registration. It lists its standbys in the order of their claims.
+        let counts = place < FRONT_SIZE && one.at.is_some();
+        (place, (one.pod_revision.as_deref(), Priority(if counts { one.priority } else { 0 })))
+    };
+    let (waiting, ranks): (Vec<usize>, Vec<_>) = queue.iter().enumerate().filter(waits).map(rank).unzip();
+    let heir = order_of_claims(&ranks).first().map(|first| waiting[*first]);
     let role = |place: usize, identity: &str| {
         if lead == Some(place) {
             CandidateRole::Leader
@@ -169,6 +182,7 @@ pub fn with_roles(queue: &[RegisteredCandidate], leader: Option<&str>, line: Lis
         identity: one.identity.clone(),
         role: role(place, &one.identity),
         registered_at: one.at.clone(),
+        priority: Some(one.priority).filter(|priority| *priority > 0),
     };
     queue.iter().enumerate().map(listed).collect()
 }
@@ -253,7 +267,11 @@ impl StatusReport {
         }
         let rows = self.candidates.iter().map(|candidate| {
             let registered = candidate.registered_at.as_deref().map_or_else(|| "-".into(), |at| with_age(at, now));
-            [printable(&candidate.identity), candidate.role.as_str().to_owned(), registered]
+            let mut role = candidate.role.as_str().to_owned();
+            if let Some(priority) = candidate.priority {
+                let _infallible = write!(role, ", priority {priority}");
+            }
+            [printable(&candidate.identity), role, registered]
         });
         let mut text = columns(["CANDIDATE", "ROLE", "REGISTERED"], rows);
         let listed = u64::try_from(self.candidates.len()).unwrap_or(u64::MAX);
@@ -304,6 +322,7 @@ mod tests {
         let queue = ["web-0", "web-1", "web-22"].map(|name| RegisteredCandidate {
             identity: name.into(),
             at: at.clone(),
+            priority: 0,
             pod_revision: None,
         });
         StatusReport {
@@ -376,6 +395,7 @@ mod tests {
             let queue = [0, 1, 2, 3].map(|place: usize| RegisteredCandidate {
                 identity: place.to_string(),
                 at: None,
+                priority: 0,
                 pod_revision: revisions[place].map(Into::into),
             });
             let given: Vec<_> = with_roles(&queue, leader, line).iter().map(|candidate| candidate.role).collect();

@@ -15,7 +15,8 @@ use crate::logs::printable;
 
 /// Requests `/status`, and then the jobs.
 pub async fn read_status(address: &ApiAddress, timeout: Duration) -> anyhow::Result<StatusReport> {
-    let answer = ask(address, Method::GET, "/status", timeout).await?;
+    // Nothing acts on this answer, so a release need not wait for it.
+    let answer = ask(address, Method::GET, "/status?valid_for=0s", timeout).await?;
     ensure!(answer.status == StatusCode::OK, "{address} answered {} to GET /status; is that a sidecar?", answer.status);
     let body: SidecarStatus = serde_json::from_str(&answer.body)
         .with_context(|| format!("{address} did not answer with a sidecar's status"))?;
@@ -86,6 +87,8 @@ struct SidecarCandidate {
     registered_at: Option<String>,
     leading_since: Option<String>,
     pod_revision: Option<String>,
+    #[serde(default)]
+    priority: u16,
 }
 
 #[derive(Deserialize)]
@@ -125,6 +128,7 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
         identity: candidate.identity,
         at: candidate.registered_at,
         pod_revision: candidate.pod_revision,
+        priority: candidate.priority,
     });
     let candidates = with_roles(&queue.collect::<Vec<_>>(), leader.as_deref(), line);
     StatusReport {

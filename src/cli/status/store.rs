@@ -37,6 +37,7 @@ fn report(election: &ElectionName, key: &str, snapshot: ElectionSnapshot) -> Sta
         identity: candidate.identity.as_str().to_owned(),
         at: candidate.record.as_ref().map(|record| seconds(record.registered_at)),
         pod_revision: candidate.pod_revision().map(|revision| revision.as_str().to_owned()),
+        priority: candidate.priority().0,
     });
     let queue: Vec<_> = queue.collect();
     StatusReport {

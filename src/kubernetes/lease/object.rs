@@ -14,6 +14,7 @@ use crate::election::{
     STANDBYS_MAX, Server, SharedRecord, Uid, WallTime,
 };
 use crate::kubernetes::fault::{ApiCode, ApiFault};
+use crate::record_store::note::{LeaderJson, RankJson, SuccessorJson};
 use crate::timestamps::timestamp;
 
 /// The annotation with the note, as JSON.
@@ -41,6 +42,8 @@ struct NoteJson {
     term: Option<TermJson>,
     #[serde(default)]
     standbys: Vec<StandbyJson>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    successor: Option<SuccessorJson>,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -48,6 +51,8 @@ struct TermJson {
     holder: String,
     epoch: u64,
     term: i64,
+    #[serde(flatten)]
+    leader: LeaderJson,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -56,6 +61,8 @@ struct StandbyJson {
     identity: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pod_revision: Option<String>,
+    #[serde(flatten)]
+    rank: RankJson,
 }
 
 /// An object without a holder. No field is null, because the C# client never takes over a Lease that has a null field.
@@ -108,30 +115,36 @@ fn read_note(text: &str) -> RecordNote {
     if note.version != VERSION {
         return RecordNote::default();
     }
-    let standbys = note.standbys.into_iter().take(STANDBYS_MAX).map(|standby| NotedStandby {
-        identity: Identity::new(&standby.identity),
-        pod_revision: standby.pod_revision.as_deref().map(PodRevision::new),
+    let standbys = note.standbys.into_iter().take(STANDBYS_MAX).map(|standby| {
+        standby.rank.add_to(NotedStandby::new(
+            Identity::new(&standby.identity),
+            standby.pod_revision.as_deref().map(PodRevision::new),
+        ))
     });
-    let term = note.term.filter(|term| term.term > 0).map(|term| NotedTerm {
-        holder: Holder::new(&term.holder),
-        epoch: Epoch(term.epoch),
-        token: Revision(term.term),
-        answer_validity: None,
+    let term = note.term.filter(|term| term.term > 0).map(|term| {
+        term.leader.add_to(NotedTerm::new(Holder::new(&term.holder), Epoch(term.epoch), Revision(term.term)))
     });
-    RecordNote { term, standbys: standbys.collect(), lease_change: None }
+    RecordNote { term, standbys: standbys.collect(), successor: note.successor.map(Into::into), lease_change: None }
 }
 
 fn write_note(note: &RecordNote) -> String {
     let standby = |standby: &NotedStandby| StandbyJson {
         identity: standby.identity.as_str().to_owned(),
         pod_revision: standby.pod_revision.as_ref().map(|revision| revision.as_str().to_owned()),
+        rank: RankJson::of(standby),
     };
     let term = note.term.as_ref().map(|term| TermJson {
         holder: term.holder.as_str().to_owned(),
         epoch: term.epoch.0,
         term: term.token.0,
+        leader: LeaderJson::of(term),
     });
-    let note = NoteJson { version: VERSION, term, standbys: note.standbys.iter().map(standby).collect() };
+    let note = NoteJson {
+        version: VERSION,
+        term,
+        standbys: note.standbys.iter().map(standby).collect(),
+        successor: note.successor.as_ref().map(Into::into),
+    };
     serde_json::to_string(&note).expect("numbers and texts can be written")
 }
 
@@ -199,13 +212,15 @@ mod tests {
         assert_eq!(before.spec.duration, Some(Duration::from_secs(15)));
         assert_eq!(before.spec.renewed.map(|at| at.unix_nanos() % 1_000_000_000), Some(123_456_000));
         let holder = Holder::new("web-1_00000000000000ab");
-        let term =
-            NotedTerm { holder: holder.clone(), epoch: Epoch(2), token: Revision(48_213), answer_validity: None };
-        let standby =
-            NotedStandby { identity: Identity::new("web-2"), pod_revision: Some(PodRevision::new("6c5b9d4f8d")) };
+        let note = concat!(
+            r#"{"version":1,"term":{"holder":"web-1_00000000000000ab","epoch":2,"term":48213,"priority":0,"#,
+            r#""address":"10.0.0.7:4042"},"standbys":[{"identity":"web-2","podRevision":"6c5b9d4f8d","priority":5,"#,
+            r#""nonce":"00000000000000cd"},{"identity":"web-3"}],"successor":{"identity":"web-2","accepted":true}}"#
+        );
+        assert_eq!(write_note(&read_note(note)), note);
         let write = RecordWrite {
             spec: RecordSpec { holder: Some(holder), transitions: 4, ..before.spec.clone() },
-            note: RecordNote { term: Some(term), standbys: vec![standby], lease_change: None },
+            note: read_note(note),
             ..write_of(&before)
         };
         let written = with(object(), &write).expect("the version has not changed");

@@ -43,6 +43,27 @@ pub async fn only_the_holder_of_the_lock_can_announce(
     Ok(())
 }
 
+/// The second call finds the lock key changed by the first.
+pub async fn a_successor_is_announced_once_and_the_lock_key_shows_it(
+    etcd: &mut impl TestedEtcd,
+    story_log: &mut StoryLog,
+) -> Result<()> {
+    let (token, watch) = led(etcd, story_log).await?;
+    let lock_watch = story_log.open_watch(etcd, "web-1", 0, WatchTarget::Lock, token).await?;
+    let name = |successor| Call::NameSuccessor { lease: LEASE, token, successor: Identity::new(successor) };
+    let find = |only: Option<&str>| Call::Find { only: only.map(Identity::new) };
+    let read = |token| Call::ReadSuccessor { token };
+    for call in [find(None), find(Some("web-1")), find(Some("web")), read(token), name("web-1"), name("web-2")] {
+        story_log.call(etcd, "web-0", 0, call).await?.ok();
+    }
+    for call in [Call::DeleteLock { create_revision: token, lease: LEASE }, read(token), read(Revision(token.0 - 1))] {
+        story_log.call(etcd, "web-0", 0, call).await?.ok();
+    }
+    story_log.log_watch(etcd, watch, QUIET).await?;
+    story_log.log_watch(etcd, lock_watch, QUIET).await?;
+    Ok(())
+}
+
 /// The end of an announcement takes a revision of its own if nothing else is attached to the lease.
 pub async fn the_end_of_an_announcement_is_not_reported(
     etcd: &mut impl TestedEtcd,

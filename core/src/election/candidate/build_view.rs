@@ -1,6 +1,7 @@
 //! Builds the view from the state of leadership and of the lock.
 
 use super::Candidate;
+use crate::election::ids::Address;
 use crate::election::instant::Reading;
 use crate::election::lock::Lock;
 use crate::election::not_leading::NotLeading;
@@ -26,6 +27,7 @@ impl Candidate {
             since = now.wall;
             if let Some(leader) = &leader {
                 add_recent_term(&mut recent_terms, leader, now);
+                self.leadership.on_new_leader(now, &leader.identity, self.lock.out());
             }
             let (identity, term) =
                 leader.as_ref().map_or((None, None), |known| (Some(known.identity.clone()), Some(known.term)));
@@ -36,7 +38,7 @@ impl Candidate {
             answer_version: self.view.answer_version,
             state: self.leadership.public_state(),
             lead: self.leadership.lead(),
-            leader_address: self.leadership.lead().and_then(|_| self.settings.address.clone()),
+            leader_address: leader.as_ref().and_then(|_| self.leader_address()).cloned(),
             leader,
             epoch: self.settings.epoch,
             since,
@@ -48,6 +50,7 @@ impl Candidate {
             endpoints: self.lock.endpoint_views(),
             jeopardy_episodes: self.leadership.jeopardy_episodes(),
             alarms: self.lock.alarms(),
+            handover: self.leadership.handover_answer().cloned(),
         };
         if view != self.view {
             let answer_version = view.answer_version + u64::from(!view.has_same_answer(&self.view));
@@ -61,6 +64,10 @@ impl Candidate {
             return Some(KnownLeader { identity: self.settings.identity.clone(), term: lead.term });
         }
         if self.leadership.has_stopped() { None } else { self.lock.other_leader(now) }
+    }
+
+    fn leader_address(&self) -> Option<&Address> {
+        if self.leadership.lead().is_some() { self.settings.address.as_ref() } else { self.lock.leader_address() }
     }
 
     fn not_leading(&self, now: Reading) -> Option<NotLeading> {

@@ -53,6 +53,7 @@ impl Candidate {
             Event::Published { id } => self.leadership.on_published(id),
             Event::Stop => self.stop(now),
             Event::Resign { cooldown } => self.leadership.on_resign(now, cooldown, Reason::Resigned, out),
+            Event::HandOver { request, to, cooldown } => self.leadership.on_hand_over(now, request, to, cooldown),
             Event::WorkFailed { id } => self.leadership.on_work_failed(now, id, out),
             Event::WorkFinished { id } => self.leadership.on_work_finished(now, id, out),
             Event::WorkStopped { id } => self.leadership.on_work_stopped(id),

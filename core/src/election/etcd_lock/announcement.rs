@@ -103,11 +103,12 @@ impl EtcdLock {
     }
 
     /// The key that shows this candidate who holds the lock. A candidate that does not know its place watches the lock
-    /// key itself. So does the heir, whatever its place was when it last read the line.
+    /// key itself. So do the heir and a named successor, whatever their places were when they last read the line.
     pub(super) fn lock_watch_target(&self) -> WatchTarget {
+        let is_next = *self.line.ahead() == Ahead::Nobody || self.successor.is(&self.settings.identity);
         if self.is_queue() {
             self.front_watch_target()
-        } else if self.link.is_follower() && *self.line.ahead() != Ahead::Nobody && self.is_behind_the_front() {
+        } else if self.link.is_follower() && !is_next && self.is_behind_the_front() {
             WatchTarget::Announcement
         } else {
             WatchTarget::Lock

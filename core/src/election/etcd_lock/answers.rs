@@ -60,7 +60,7 @@ impl EtcdLock {
                 self.on_vetoes_read(header.revision, vetoes);
                 let asked = place.filter(|place| Some(place.at) == self.place());
                 let around = asked.map(|_| around);
-                self.on_observed(now, header, lock, around, candidates, candidates_total);
+                self.on_observed(now, header, lock, around, &candidates, candidates_total);
                 self.mark_reset(now, sent.endpoint, header.revision, vetoes);
                 self.lead_if_in_front(now, &sent, header);
             }
@@ -76,6 +76,10 @@ impl EtcdLock {
                 self.on_claimed(now, lease, &sent, header, won, lock);
             }
             (Call::Announce { token, .. }, Body::Announced) => self.on_announced(token),
+            (Call::NameSuccessor { .. }, Body::Announced) => self.on_successor_written(now),
+            (Call::ReadSuccessor { token }, Body::Successor(successor)) => self.on_successor_read(token, successor),
+            (Call::Find { only: None }, Body::Found(keys)) => self.on_standbys_found(now, &keys),
+            (Call::Find { only: Some(_) }, Body::Found(keys)) => self.on_leader_found(&keys),
             (Call::DeleteLock { create_revision, .. }, Body::Gone) => self.on_lock_deleted_by_me(now, create_revision),
             (Call::Revoke { lease }, Body::Gone) => self.on_revoked(lease),
             (call, body) => unreachable!("{:?} answered with {body:?}", call.operation()),
@@ -229,6 +233,9 @@ fn linearizable_floor(call: &Call, sent: &SentRequest) -> Option<Revision> {
         | Call::Claim { .. }
         | Call::Resume { .. }
         | Call::Announce { .. }
+        | Call::NameSuccessor { .. }
+        | Call::ReadSuccessor { .. }
+        | Call::Find { .. }
         | Call::MarkReset { .. }
         | Call::Confirm
         | Call::DeleteLock { .. } => Some(sent.floor),

@@ -119,6 +119,26 @@ pub enum Call {
         /// The token of the term.
         token: Revision,
     },
+    /// The same condition, `THEN put(announcement, identity, token and successor, lease), put(lock, identity, lease)`.
+    /// The second put changes only the revision of the lock key.
+    NameSuccessor {
+        /// The lease of the lock key.
+        lease: LeaseId,
+        /// The token of the term.
+        token: Revision,
+        /// The candidate that is to claim first.
+        successor: Identity,
+    },
+    /// Read the announcement, to find out whether it names a successor.
+    ReadSuccessor {
+        /// The token of the term that is ending.
+        token: Revision,
+    },
+    /// Read the key of one candidate, or the `CANDIDATES_FOUND_MAX` oldest.
+    Find {
+        /// That one candidate.
+        only: Option<Identity>,
+    },
     /// Put the reset mark, without a lease.
     MarkReset {
         /// The epoch whose terms could repeat in this store.
@@ -154,6 +174,9 @@ impl Call {
             Self::Claim { .. } => Operation::Claim,
             Self::Resume { .. } => Operation::Resume,
             Self::Announce { .. } => Operation::Announce,
+            Self::NameSuccessor { .. } => Operation::NameSuccessor,
+            Self::ReadSuccessor { .. } => Operation::ReadSuccessor,
+            Self::Find { .. } => Operation::Find,
             Self::MarkReset { .. } => Operation::MarkReset,
             Self::Confirm => Operation::Confirm,
             Self::DeleteLock { .. } => Operation::DeleteLock,
@@ -169,11 +192,14 @@ impl Call {
             Self::Register { lease, .. }
             | Self::Claim { lease, .. }
             | Self::Resume { lease, .. }
-            | Self::Announce { lease, .. } => Some(*lease),
+            | Self::Announce { lease, .. }
+            | Self::NameSuccessor { lease, .. } => Some(*lease),
             Self::Probe
             | Self::Grant { .. }
             | Self::Observe { .. }
             | Self::Unregister { .. }
+            | Self::ReadSuccessor { .. }
+            | Self::Find { .. }
             | Self::MarkReset { .. }
             | Self::Confirm
             | Self::DeleteLock { .. }
@@ -202,6 +228,12 @@ pub enum Operation {
     Resume,
     /// [`Call::Announce`]
     Announce,
+    /// [`Call::NameSuccessor`]
+    NameSuccessor,
+    /// [`Call::ReadSuccessor`]
+    ReadSuccessor,
+    /// [`Call::Find`]
+    Find,
     /// [`Call::MarkReset`]
     MarkReset,
     /// [`Call::Confirm`]
@@ -230,6 +262,9 @@ pub struct Place {
 /// How many candidates an observation lists: enough for a person to read, and a constant cost however many candidates
 /// there are.
 pub const CANDIDATES_LISTED_MAX: usize = 32;
+
+/// Among how many candidates a leader looks for a successor. Their keys fit into gRPC's limit of 4 MiB for one answer.
+pub const CANDIDATES_FOUND_MAX: usize = 4000;
 
 /// What a watch is on.
 #[derive(Clone, Debug, PartialEq, Eq)]

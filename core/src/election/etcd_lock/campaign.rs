@@ -14,6 +14,7 @@ use super::replies::Header;
 use crate::election::ids::{LeaseId, Term};
 use crate::election::instant::{Instant, Reading};
 use crate::election::notice::{ClaimResult, Notice, Reason};
+use crate::election::succession::SUCCESSOR_TIMEOUT;
 
 /// A candidate that is not the heir lets the heir go first for a random time between these two. This is longer than a
 /// claim takes on a loaded etcd (p99 12 ms on three members). It is random so that the other candidates do not all
@@ -77,9 +78,19 @@ impl EtcdLock {
             && self.place().is_some()
             && self.held_lease().is_some_and(|lease| lease.last_keep_alive.is_some());
         let free_since = self.observed_lock.free_since().filter(|_| may)?;
+        let me = &self.settings.identity;
+        if self.successor.is(me) {
+            return Some(free_since);
+        }
+        let free_since =
+            if self.successor.may_be_other_than(me) { free_since.after(SUCCESSOR_TIMEOUT) } else { free_since };
         let in_turn = match self.line.ahead() {
             Ahead::Nobody => free_since,
-            Ahead::Unknown | Ahead::Candidate { .. } => free_since.after(self.campaign.claim_delay?),
+            Ahead::Unknown | Ahead::Candidate { .. } => {
+                // If the heir has died, each lower priority gets its turn after the one above it.
+                let turns = self.line.priorities_above(self.keys.front, self.settings.priority);
+                free_since.after(self.campaign.claim_delay? + CLAIM_DELAY_MAX.saturating_sub(CLAIM_DELAY_MIN) * turns)
+            }
         };
         let back = self.link.not_before().map(|until| until.min(free_since.after(UNCLAIMED_TIMEOUT)));
         Some(back.map_or(in_turn, |back| back.max(in_turn)))

@@ -1,6 +1,6 @@
 //! The keys of an election, as etcd shows them.
 
-use crate::election::ids::{Epoch, Identity, LeaseId, Nonce, PodRevision, Revision};
+use crate::election::ids::{Address, Epoch, Identity, LeaseId, Nonce, PodRevision, Priority, Revision};
 use crate::election::instant::WallTime;
 
 /// The lock key as etcd shows it.
@@ -25,7 +25,7 @@ pub struct CandidateKey {
     pub name: Option<Identity>,
     /// The lease it is attached to.
     pub lease: Option<LeaseId>,
-    /// The place in the line: the candidate with the lowest one claims first, unless pod revisions change the order.
+    /// The place in the line: the candidate with the lowest one claims first, unless pod revisions or priorities change the order.
     pub create_revision: Revision,
     /// The value; `None` when it cannot be read (another version wrote it).
     pub record: Option<CandidateRecord>,
@@ -38,6 +38,13 @@ impl CandidateKey {
         self.name.as_ref().unwrap_or(&self.identity)
     }
 
+    /// Whether this is the key of the lock's holder. The lease must match too, because another program may use the
+    /// same name. In a queue, the lock key and the candidate key are one key.
+    #[must_use]
+    pub fn is_of(&self, lock: &LockKey) -> bool {
+        lock.create_revision == self.create_revision || lock.holder == self.identity && lock.lease == self.lease
+    }
+
     /// The process that wrote the key last, if the value contains it.
     #[must_use]
     pub fn writer(&self) -> Option<Nonce> {
@@ -48,6 +55,12 @@ impl CandidateKey {
     #[must_use]
     pub fn pod_revision(&self) -> Option<&PodRevision> {
         self.record.as_ref().and_then(|record| record.pod_revision.as_ref())
+    }
+
+    /// The candidate's priority; 0 if the value contains none.
+    #[must_use]
+    pub fn priority(&self) -> Priority {
+        self.record.as_ref().map_or(Priority(0), |record| record.priority)
     }
 }
 
@@ -64,13 +77,25 @@ pub struct CandidateRecord {
     pub nonce: Option<Nonce>,
     /// `--pod-revision` of that candidate, if it knows it.
     pub pod_revision: Option<PodRevision>,
+    /// `--priority` of that candidate; 0 during its cool-down.
+    pub priority: Priority,
+    /// The address of its leader port.
+    pub address: Option<Address>,
 }
 
 impl CandidateRecord {
     /// A record with only the fields that every version writes.
     #[must_use]
     pub const fn new(epoch: Epoch, registered_at: WallTime) -> Self {
-        Self { epoch, registered_at, leading_since: None, nonce: None, pod_revision: None }
+        Self {
+            epoch,
+            registered_at,
+            leading_since: None,
+            nonce: None,
+            pod_revision: None,
+            priority: Priority(0),
+            address: None,
+        }
     }
 }
 

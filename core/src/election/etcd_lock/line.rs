@@ -1,5 +1,5 @@
-//! The order in which candidates claim the lock: the order of their registration, but pods of the workload's newest
-//! revision come first.
+//! The order in which candidates claim the lock: pods of the workload's newest revision first, then the higher priority,
+//! then the earlier registration.
 //!
 //! A rolling update replaces pods one after another. If only the registration counted, the next leader would always be
 //! the pod that is replaced next, and the lock would change hands with every pod. A pod of the newest revision stays.
@@ -8,52 +8,61 @@
 //! consider themselves first, or neither may. In the first case etcd lets only one claim win. In the second case all
 //! claim after their delay.
 
+use std::cmp::Reverse;
+
 use super::keys::{CandidateKey, LockKey};
 use super::observed_state::Ahead;
-use crate::election::ids::{PodRevision, Revision};
+use crate::election::ids::{PodRevision, Priority, Revision};
 use crate::protections::Protection;
 
-/// Returns the places of a line in the order in which they claim. `line` contains the pod revision of each waiting
-/// candidate, in the order of registration.
+/// Returns the places of a line in the order in which they claim. `line` contains the pod revision and the priority of
+/// each waiting candidate, in the order of registration.
 ///
 /// The newest revision is that of the last candidate to register. Only the pods that registered after the last pod of
 /// another revision count as new. After a rollback, there are also old pods of the same revision, and they are no newer
 /// than the rest.
-pub fn order_of_claims<R: PartialEq + ?Sized>(line: &[Option<&R>]) -> Vec<usize> {
+///
+/// A candidate that has registered again shows no revision. It is not known to be old, so its priority counts among the
+/// new pods.
+pub fn order_of_claims<R: PartialEq + ?Sized>(line: &[(Option<&R>, Priority)]) -> Vec<usize> {
+    let newest = line.iter().rev().find_map(|(revision, _)| *revision);
+    let newest = newest.filter(|_| !Protection::NO_REVISION_ORDER.is_off());
+    let last_other = line.iter().rposition(|(revision, _)| revision.is_some() && *revision != newest);
+    let since = last_other.map_or(0, |place| place + 1);
     let mut order: Vec<usize> = (0..line.len()).collect();
-    if let Some(newest) = line.iter().copied().flatten().next_back()
-        && !Protection::NO_REVISION_ORDER.is_off()
-    {
-        let last_other = line.iter().rposition(|revision| revision.is_some_and(|revision| revision != newest));
-        let since = last_other.map_or(0, |place| place + 1);
-        // The sort is stable: the new pods keep their order, and so do the others.
-        order.sort_by_key(|place| *place < since || line[*place] != Some(newest));
-    }
+    // The sort is stable, so the registration decides among equals.
+    order.sort_by_key(|place| {
+        let (revision, priority) = line[*place];
+        let is_new = *place >= since && revision.is_some() && revision == newest;
+        let may_be_new = is_new || (revision.is_none() && priority > Priority(0));
+        (!may_be_new, Reverse(priority), !is_new)
+    });
     order
 }
 
 /// The candidate directly ahead of the one that registered at `me`, without the leader, as far as `known` shows the
 /// line. The pod revision in that candidate's own key counts. If `known` does not contain the key, `my_revision`
-/// counts.
+/// counts. Priorities count in the first `front` places, because the candidates behind them learn late of a free lock.
 pub(super) fn ahead(
     me: Revision,
     my_revision: Option<&PodRevision>,
     known: &[CandidateKey],
     lock: Option<&LockKey>,
+    front: usize,
 ) -> Ahead {
-    // In a queue, the lock key and the candidate key are one key.
-    let is_of = |lock: &LockKey, key: &CandidateKey| {
-        lock.create_revision == key.create_revision || lock.holder == key.identity && lock.lease == key.lease
-    };
-    let leads = |key: &CandidateKey| lock.is_some_and(|lock| is_of(lock, key));
-    let mut line: Vec<&CandidateKey> = known.iter().filter(|key| key.create_revision != me && !leads(key)).collect();
+    let mut line: Vec<&CandidateKey> = known.iter().collect();
     line.sort_by_key(|key| key.create_revision);
     line.dedup_by_key(|key| key.create_revision);
-    let my_place = line.partition_point(|key| key.create_revision < me);
+    let behind_front = line.get(front).map(|key| key.create_revision);
+    let rank = |key: &CandidateKey| {
+        if behind_front.is_none_or(|behind| key.create_revision < behind) { key.priority() } else { Priority(0) }
+    };
     let registered = known.iter().find(|key| key.create_revision == me);
-    let mut revisions: Vec<Option<&PodRevision>> = line.iter().map(|key| key.pod_revision()).collect();
-    revisions.insert(my_place, registered.map_or(my_revision, CandidateKey::pod_revision));
-    let order = order_of_claims(&revisions);
+    line.retain(|key| key.create_revision != me && !lock.is_some_and(|lock| key.is_of(lock)));
+    let my_place = line.partition_point(|key| key.create_revision < me);
+    let mut ranks: Vec<_> = line.iter().map(|key| (key.pod_revision(), rank(key))).collect();
+    ranks.insert(my_place, registered.map_or((my_revision, Priority(0)), |key| (key.pod_revision(), rank(key))));
+    let order = order_of_claims(&ranks);
     let before_me = order.iter().take_while(|place| **place != my_place).last();
     before_me.map_or(Ahead::Nobody, |place| {
         let key = line[if *place < my_place { *place } else { *place - 1 }];
@@ -69,12 +78,13 @@ mod tests {
     use crate::election::instant::WallTime;
 
     /// A candidate key. `a7` registered at revision 7 of the store, with the pod revision `a`. `-7` has no pod
-    /// revision.
+    /// revision. Each `!` at the end raises the priority by one.
     fn key(name: &str) -> CandidateKey {
         let (revision, at) = name.split_at(1);
-        let at = at.parse().expect("a number");
+        let at = at.trim_end_matches('!').parse().expect("a number");
         let record = CandidateRecord {
             pod_revision: (revision != "-").then(|| PodRevision::new(revision)),
+            priority: Priority(name.matches('!').count().try_into().expect("a small number")),
             ..CandidateRecord::new(Epoch(0), WallTime::from_unix_nanos(0))
         };
         CandidateKey {
@@ -95,7 +105,7 @@ mod tests {
             create_revision: Revision(99),
             mod_revision: Revision(99),
         });
-        let before = |me: &CandidateKey| match ahead(me.create_revision, me.pod_revision(), &known, lock.as_ref()) {
+        let before = |me: &CandidateKey| match ahead(me.create_revision, me.pod_revision(), &known, lock.as_ref(), 5) {
             Ahead::Candidate { identity, .. } => identity.as_str().to_owned(),
             Ahead::Nobody => String::new(),
             Ahead::Unknown => unreachable!("the order is known"),
@@ -133,13 +143,21 @@ mod tests {
         assert_eq!(order(&["a1", "-2", "b3", "-4", "b5"], ""), ["b3", "b5", "a1", "-2", "-4"]);
     }
 
+    #[test]
+    fn priorities_count_after_the_revision_and_only_in_the_front() {
+        assert_eq!(order(&["-1", "-2!", "-3!!", "-4!"], ""), ["-3!!", "-2!", "-4!", "-1"]);
+        assert_eq!(order(&["a1", "a2!!", "b3", "b4!"], ""), ["b4!", "b3", "a2!!", "a1"]);
+        assert_eq!(order(&["a1", "a2!", "-3!!", "-4!"], ""), ["-3!!", "a2!", "-4!", "a1"], "two have registered again");
+        assert_eq!(order(&["-1", "-2", "-3", "-4", "-5!", "-6!!"], "-1"), ["-5!", "-2", "-3", "-4", "-6!!"]);
+    }
+
     /// What each candidate reads of a line that is too long to be read completely.
     #[test]
     fn the_neighbours_are_enough_for_the_first_new_one_and_for_the_first_old_one() {
         let oldest: Vec<CandidateKey> = ["a1", "a2"].map(key).into();
         let of = |me: &str, around: &[&str]| {
             let known: Vec<CandidateKey> = oldest.iter().cloned().chain(around.iter().map(|name| key(name))).collect();
-            ahead(key(me).create_revision, key(me).pod_revision(), &known, None)
+            ahead(key(me).create_revision, key(me).pod_revision(), &known, None, 5)
         };
         assert_eq!(of("b50", &["a49", "a48", "b90"]), Ahead::Nobody);
         assert!(of("b51", &["b50", "a49", "b90"]).is(&Identity::new("b50")));

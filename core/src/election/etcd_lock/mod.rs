@@ -14,6 +14,7 @@ mod endpoints;
 mod errors;
 mod history;
 mod keys;
+mod leader_address;
 mod lease;
 mod line;
 mod memory;
@@ -33,6 +34,7 @@ mod resume;
 mod settings;
 mod status;
 mod stores;
+mod successor;
 mod veto;
 mod watches;
 
@@ -47,7 +49,9 @@ use super::outbox::Outbox;
 use super::settings::{LockKind, Settings};
 use super::view::{CandidateView, EndpointView};
 use announcement::AnnouncementState;
-pub use calls::{CANDIDATES_LISTED_MAX, Call, EtcdEffect, Operation, Place, Request, WatchTarget};
+pub use calls::{
+    CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, EtcdEffect, Operation, Place, Request, WatchTarget,
+};
 use campaign::Campaign;
 use contact::Contact;
 use direct_requests::DirectRequests;
@@ -55,6 +59,7 @@ use endpoints::EndpointPool;
 pub use errors::{CallError, CallErrorKind, Unsupported};
 use history::History;
 pub use keys::{CandidateKey, CandidateRecord, LockKey, Vetoes};
+use leader_address::LeaderAddress;
 use lease::{Lease, LeaseState};
 pub use line::order_of_claims;
 use observed_state::{ObservedLine, ObservedLock};
@@ -66,6 +71,7 @@ pub use replies::{Alarms, Answer, Body, EtcdEvent, Header, WatchedChange};
 use resume::Inherited;
 pub use settings::{EtcdKeys, FRONT_SIZE, Layout};
 use stores::StoreComparison;
+use successor::KnownSuccessor;
 use veto::KnownVeto;
 use watches::Watches;
 
@@ -85,10 +91,14 @@ pub(super) struct EtcdLock {
     campaign: Campaign,
     announcement: AnnouncementState,
     release_state: ReleaseState,
+    /// When to look for a standby with a higher priority.
+    survey_at: Instant,
 
     // What it knows of the store.
     observed_lock: ObservedLock,
     line: ObservedLine,
+    successor: KnownSuccessor,
+    leader_address: Option<LeaderAddress>,
     veto: KnownVeto,
     alarms: Alarms,
     history: History,
@@ -119,8 +129,11 @@ impl EtcdLock {
             campaign: Campaign::default(),
             announcement: AnnouncementState::None,
             release_state: ReleaseState::None,
+            survey_at: now.boot,
             observed_lock: ObservedLock::unknown(),
             line: ObservedLine::UNKNOWN,
+            successor: KnownSuccessor::None,
+            leader_address: None,
             veto: KnownVeto::default(),
             alarms: Alarms::default(),
             history: History::EMPTY,
@@ -155,15 +168,16 @@ impl EtcdLock {
 
     /// Stores what leadership wants from now on. Returns whether that has changed.
     pub(super) fn set_directive(&mut self, now: Reading, directive: Directive) -> bool {
+        let task = directive.task;
         let before = std::mem::replace(&mut self.link.directive, directive);
-        if directive.task != before.task {
-            match directive.task {
+        if task != before.task {
+            match task {
                 LockTask::Regain => self.renew_by(now.boot),
                 LockTask::Release { leave } => self.release(now, leave),
                 LockTask::Watch | LockTask::Resume | LockTask::Contend { .. } | LockTask::Lead | LockTask::Keep => {}
             }
         }
-        directive != before
+        self.link.directive != before
     }
 
     /// The next report for leadership.
@@ -192,6 +206,7 @@ impl EtcdLock {
         self.advance_announcement(now);
         self.advance_observation(now);
         self.advance_campaign(now);
+        self.advance_successor(now);
         self.advance_probes(now);
         self.send_due(now);
         self.advance_contact(now);
@@ -208,6 +223,7 @@ impl EtcdLock {
             self.observation_deadline(),
             self.campaign_deadline(),
             self.announcement_deadline(),
+            self.survey_deadline(),
             self.release_state.deadline(),
             self.contact.deadline(attempt_timeout),
             self.inheritance_deadline(),

@@ -50,7 +50,7 @@ impl EtcdLock {
         header: Header,
         lock: Option<LockKey>,
         around: Option<Vec<CandidateKey>>,
-        candidates: Vec<CandidateKey>,
+        candidates: &[CandidateKey],
         total: u64,
     ) {
         let (is_known, is_same) = (self.observed_lock.is_known(), self.observed_lock.lock() == lock.as_ref());
@@ -59,18 +59,19 @@ impl EtcdLock {
             self.watches.close(Watched::Lock, &mut self.out);
         }
         self.reads.on_read(is_known && is_same, now.boot.after(self.lease_ttl()));
-        self.check_registration(header.revision, &candidates, total);
-        let known = around.map(|around| [candidates.clone(), around].concat());
+        self.check_registration(header.revision, candidates, total);
+        let known = around.map(|around| [candidates, &around].concat());
         self.line.on_read(candidates, total);
         self.on_candidates_counted();
         self.on_lock_observed(now, header.revision, lock);
+        self.note_leader_address(candidates);
         if !self.observed_lock.is_known() {
             // The read is older than the last release, so it was ignored.
             self.reads.back_off(now.boot, &mut self.out.random);
         }
         // After `on_lock_observed`, which forgets the candidate ahead if that one leads now. The read shows the new one.
         if let Some((known, place)) = known.zip(self.place()) {
-            let ahead = line::ahead(place, self.pod_revision(), &known, self.observed_lock.lock());
+            let ahead = line::ahead(place, self.pod_revision(), &known, self.observed_lock.lock(), self.keys.front);
             self.set_ahead(ahead, header.revision);
         }
     }
@@ -108,6 +109,7 @@ impl EtcdLock {
                 self.pending.give_up(Operation::Claim);
             }
         }
+        self.note_lock_for_successor();
         self.react_as_holder();
         self.note_idle_lock(now);
     }
@@ -159,13 +161,18 @@ impl EtcdLock {
     }
 
     /// What to watch to notice that another candidate is directly ahead of this one. The heir watches all
-    /// registrations, because the first pod of a newer revision gets ahead of it.
+    /// registrations, because the first pod of a newer revision gets ahead of it, and so does a higher priority.
     fn ahead_watch_target(&self) -> Option<WatchTarget> {
         match self.line.ahead() {
             Ahead::Unknown => None,
-            Ahead::Nobody => self.pod_revision().map(|_| WatchTarget::Line),
+            Ahead::Nobody => (self.pod_revision().is_some() || self.has_room_in_front()).then_some(WatchTarget::Line),
             Ahead::Candidate { identity, .. } => Some(WatchTarget::Candidate(identity.clone())),
         }
+    }
+
+    /// Whether the priority of the next candidate to register may count.
+    fn has_room_in_front(&self) -> bool {
+        !self.is_queue() && !self.line.is_longer_than(self.keys.front)
     }
 
     pub(super) fn on_watch_created(&mut self, now: Reading, watch: WatchId, header: Header) {
@@ -197,7 +204,14 @@ impl EtcdLock {
             }
             let lock = match change {
                 WatchedChange::LockPut(lock) => return self.on_lock_observed(now, lock.mod_revision, Some(lock)),
-                WatchedChange::Announced(at, lock) => return self.on_lock_observed(now, at, Some(lock)),
+                WatchedChange::Announced(at, lock, successor) => {
+                    let token = lock.create_revision;
+                    self.on_lock_observed(now, at, Some(lock));
+                    if successor.is_some() && self.observed_lock.at() == Some(at) {
+                        self.on_successor_read(token, successor);
+                    }
+                    return;
+                }
                 WatchedChange::Deleted(revision) => revision,
                 WatchedChange::CandidatePut(_) => unreachable!("the lock watch is not on a candidate key"),
             };
@@ -208,12 +222,15 @@ impl EtcdLock {
     }
 
     /// Finds the place again if the candidate ahead was deleted or has registered again, or if a pod of another
-    /// revision has registered.
+    /// revision or with a higher priority has registered.
     fn on_ahead_changed(&mut self, change: &WatchedChange) {
         let still_ahead = match (change, self.line.ahead()) {
             (WatchedChange::CandidatePut(key), Ahead::Nobody) => {
                 let is_later = self.place().is_none_or(|place| key.create_revision > place);
-                !is_later || key.pod_revision().is_none() || key.pod_revision() == self.pod_revision()
+                let is_other_revision =
+                    key.pod_revision().zip(self.pod_revision()).is_some_and(|(new, own)| new != own);
+                let may_be_higher = key.priority() > self.own_key.priority() && self.has_room_in_front();
+                !(is_later && (is_other_revision || may_be_higher))
             }
             (WatchedChange::CandidatePut(key), Ahead::Candidate { create_revision, .. }) => {
                 key.create_revision == *create_revision

@@ -1,7 +1,9 @@
 //! What a candidate knows about the lock key and its place in the line, and since when.
 
+use std::collections::BTreeSet;
+
 use super::keys::{CandidateKey, LockKey};
-use crate::election::ids::{Identity, LeaseId, Revision};
+use crate::election::ids::{Identity, LeaseId, Priority, Revision};
 use crate::election::instant::Instant;
 use crate::election::view::CandidateView;
 use crate::protections::Protection;
@@ -134,10 +136,14 @@ impl ObservedLine {
     pub(super) const UNKNOWN: Self =
         Self { candidates: Vec::new(), total: 0, oldest_key: None, ahead: Ahead::Unknown, ahead_revision: Revision(0) };
 
-    pub(super) fn on_read(&mut self, oldest: Vec<CandidateKey>, total: u64) {
+    pub(super) fn on_read(&mut self, oldest: &[CandidateKey], total: u64) {
         self.oldest_key = oldest.first().map(|first| first.identity.clone());
-        let view = |key: CandidateKey| CandidateView { identity: key.owner().clone(), record: key.record };
-        self.candidates = oldest.into_iter().map(view).collect();
+        let view = |key: &CandidateKey| CandidateView {
+            identity: key.owner().clone(),
+            priority: key.priority(),
+            record: key.record.clone(),
+        };
+        self.candidates = oldest.iter().map(view).collect();
         self.total = total;
     }
 
@@ -170,6 +176,13 @@ impl ObservedLine {
 
     pub(super) const fn is_longer_than(&self, front: usize) -> bool {
         self.total > front as u64
+    }
+
+    /// How many different priorities above `own` the first `front` places have.
+    pub(super) fn priorities_above(&self, front: usize, own: Priority) -> u32 {
+        let front = self.candidates.iter().take(front).map(|candidate| candidate.priority);
+        let above: BTreeSet<Priority> = front.filter(|priority| *priority > own).collect();
+        u32::try_from(above.len()).unwrap_or(u32::MAX)
     }
 
     /// Whether other candidates than `me` fill the first `front` places.

@@ -1,6 +1,6 @@
 //! This candidate's own key, which is its place in the line.
 
-use crate::election::ids::{LeaseId, Revision};
+use crate::election::ids::{LeaseId, Priority, Revision};
 use crate::election::instant::Instant;
 
 /// The state of the key.
@@ -22,6 +22,8 @@ pub(super) enum Registration {
 pub(super) struct OwnKey {
     state: Registration,
     was_in_line: bool,
+    /// The priority with which it was last registered.
+    priority: Priority,
     /// The lease of another process that has registered this identity, and when this candidate first noticed it.
     taken_by: Option<(Option<LeaseId>, Instant)>,
 }
@@ -43,12 +45,17 @@ impl OwnKey {
         self.was_in_line
     }
 
+    pub(super) const fn priority(&self) -> Priority {
+        self.priority
+    }
+
     pub(super) const fn retry_at(&self) -> Option<Instant> {
         if let Registration::Taken { retry_at } = self.state { Some(retry_at) } else { None }
     }
 
-    pub(super) const fn on_registered(&mut self, create_revision: Revision) {
-        *self = Self { state: Registration::Registered { create_revision }, was_in_line: true, taken_by: None };
+    pub(super) const fn on_registered(&mut self, create_revision: Revision, priority: Priority) {
+        *self =
+            Self { state: Registration::Registered { create_revision }, was_in_line: true, priority, taken_by: None };
     }
 
     /// This process has taken over the key of an earlier one.

@@ -70,15 +70,19 @@ impl RequestSender<'_> {
     fn hedge_delay_of(&self, operation: Operation) -> Duration {
         match operation {
             // A handover waits for these calls.
-            Operation::Claim | Operation::DeleteLock | Operation::Revoke | Operation::Resume => {
-                self.hedge_delay.min(HANDOVER_HEDGE_DELAY)
-            }
+            Operation::Claim
+            | Operation::DeleteLock
+            | Operation::Revoke
+            | Operation::Resume
+            | Operation::NameSuccessor
+            | Operation::ReadSuccessor => self.hedge_delay.min(HANDOVER_HEDGE_DELAY),
             Operation::Probe
             | Operation::Grant
             | Operation::Observe
             | Operation::Register
             | Operation::Unregister
             | Operation::Announce
+            | Operation::Find
             | Operation::MarkReset
             | Operation::Confirm
             | Operation::KeepAlive

@@ -51,13 +51,27 @@ impl EtcdLock {
             {
                 let record = self.record(now, None);
                 let pod_revision = record.pod_revision.filter(|_| !self.own_key.was_in_line());
-                self.request(now, Call::Register { lease, record: CandidateRecord { pod_revision, ..record } });
+                let priority = self.link.shown_priority(record.priority);
+                self.request(
+                    now,
+                    Call::Register { lease, record: CandidateRecord { pod_revision, priority, ..record } },
+                );
+            }
+            Registration::Registered { create_revision } if self.has_outdated_priority() => {
+                self.own_key.leave(create_revision);
+                self.request(now, Call::Unregister { create_revision });
             }
             Registration::Leaving { create_revision } => {
                 self.request(now, Call::Unregister { create_revision });
             }
             Registration::None | Registration::Registered { .. } | Registration::Taken { .. } => {}
         }
+    }
+
+    /// Whether it must register again, because its cool-down has ended. It does not while it may be about to claim.
+    fn has_outdated_priority(&self) -> bool {
+        let is_led = self.link.is_standing_by() && self.observed_lock.lock().is_some() && !self.is_held();
+        is_led && !self.is_queue() && self.own_key.priority() < self.link.shown_priority(self.settings.priority)
     }
 
     /// Whether this candidate belongs in the line: it leads, or it may lead.
@@ -140,8 +154,15 @@ impl EtcdLock {
     }
 
     pub(super) fn record(&self, now: Reading, leading_since: Option<WallTime>) -> CandidateRecord {
-        let (nonce, pod_revision) = (Some(self.settings.nonce), self.settings.pod_revision.clone());
-        CandidateRecord { epoch: self.settings.epoch, registered_at: now.wall, leading_since, nonce, pod_revision }
+        CandidateRecord {
+            epoch: self.settings.epoch,
+            registered_at: now.wall,
+            leading_since,
+            nonce: Some(self.settings.nonce),
+            pod_revision: self.settings.pod_revision.clone(),
+            priority: self.settings.priority,
+            address: self.settings.address.clone(),
+        }
     }
 
     /// The key is deleted. A late answer to its registration would show it as this candidate's place again.
@@ -167,7 +188,7 @@ impl EtcdLock {
                 self.pending.give_up(Operation::Observe);
                 self.history.note_revision(header.revision);
             }
-            self.own_key.on_registered(key.create_revision);
+            self.own_key.on_registered(key.create_revision, key.priority());
             self.on_new_place(sent.endpoint);
             self.check_refused_endpoints(now);
             self.forget_ahead();

@@ -6,7 +6,7 @@ use super::EtcdLock;
 use super::calls::{Call, Operation};
 use super::lease::LeaseState;
 use crate::election::contract::LockStatus;
-use crate::election::ids::Revision;
+use crate::election::ids::{Revision, Term};
 use crate::election::instant::{Instant, Reading};
 use crate::election::notice::Notice;
 use crate::protections::Protection;
@@ -22,6 +22,8 @@ const REVOKE_DELAY: Duration = Duration::from_millis(20);
 pub(super) enum ReleaseState {
     /// No release is in progress.
     None,
+    /// The successor is being written. At the deadline the lock is released without one.
+    Naming { deadline: Instant },
     /// The lock is being released. At each deadline the next method follows: delete the key, revoke the lease, let it
     /// expire.
     Lock { deadline: Instant },
@@ -34,13 +36,34 @@ impl ReleaseState {
     pub(super) const fn deadline(self) -> Option<Instant> {
         match self {
             Self::None => None,
-            Self::Lock { deadline: at } | Self::Lease { at } => Some(at),
+            Self::Naming { deadline: at } | Self::Lock { deadline: at } | Self::Lease { at } => Some(at),
         }
     }
 }
 
 impl EtcdLock {
     pub(super) fn release(&mut self, now: Reading, leave: bool) {
+        let successor = self.link.named_successor().filter(|_| !self.is_queue()).cloned();
+        match (self.release_state, self.link.status, self.held_lease().map(|lease| lease.id), successor) {
+            // The process was told to stop meanwhile. The next step takes that into account.
+            (ReleaseState::Naming { .. }, ..) => {}
+            (ReleaseState::None, LockStatus::Holding(Term { token, .. }), Some(id), Some(successor)) => {
+                self.release_state = ReleaseState::Naming { deadline: now.boot.after(self.attempt_timeout()) };
+                self.on_successor_read(token, Some(successor.clone()));
+                self.request(now, Call::NameSuccessor { lease: id, token, successor });
+            }
+            _ => self.free_lock(now, leave),
+        }
+    }
+
+    pub(super) fn on_successor_written(&mut self, now: Reading) {
+        self.pending.give_up(Operation::NameSuccessor);
+        if let ReleaseState::Naming { .. } = self.release_state {
+            self.free_lock(now, self.link.is_leaving());
+        }
+    }
+
+    fn free_lock(&mut self, now: Reading, leave: bool) {
         if let Some(not_before) = self.give_up_inheritance(now) {
             self.release_state = ReleaseState::Lock { deadline: not_before.after(self.attempt_timeout()) };
             return;
@@ -74,6 +97,7 @@ impl EtcdLock {
     /// Continues a release when its deadline has passed.
     pub(in crate::election) fn advance_release(&mut self, now: Reading) {
         match (self.release_state, &self.lease) {
+            (ReleaseState::Naming { deadline }, _) if now.boot >= deadline => self.on_successor_written(now),
             (ReleaseState::Lock { deadline }, lease) if now.boot >= deadline => match lease {
                 // The result of the delete is not known. Revoke the lease instead: that cannot be ambiguous.
                 LeaseState::Held(_) if self.link.is_leaving() => self.release_with_lease(now),
@@ -92,7 +116,13 @@ impl EtcdLock {
                 // No candidate waits for anything that is attached to the lease: it expires by itself.
                 LeaseState::None | LeaseState::Granting(_) | LeaseState::Revoking(_) => self.leave(),
             },
-            (ReleaseState::None | ReleaseState::Lock { .. } | ReleaseState::Lease { .. }, _) => {}
+            (
+                ReleaseState::None
+                | ReleaseState::Naming { .. }
+                | ReleaseState::Lock { .. }
+                | ReleaseState::Lease { .. },
+                _,
+            ) => {}
         }
     }
 
@@ -126,7 +156,7 @@ impl EtcdLock {
     pub(super) fn on_nothing_held(&mut self) {
         match self.release_state {
             ReleaseState::None => {}
-            ReleaseState::Lock { .. } => self.finish_release(true),
+            ReleaseState::Naming { .. } | ReleaseState::Lock { .. } => self.finish_release(true),
             ReleaseState::Lease { .. } => self.leave(),
         }
     }
@@ -156,6 +186,7 @@ impl EtcdLock {
 
     fn report_released(&mut self) {
         self.release_state = ReleaseState::None;
+        self.pending.give_up(Operation::NameSuccessor);
         self.link.report_released();
     }
 }

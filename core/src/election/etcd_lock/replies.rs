@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::errors::CallError;
 use super::keys::{CandidateKey, LockKey, Vetoes};
-use crate::election::ids::{ClusterId, EndpointId, MemberId, OpId, RaftTerm, Revision, StreamId, WatchId};
+use crate::election::ids::{ClusterId, EndpointId, Identity, MemberId, OpId, RaftTerm, Revision, StreamId, WatchId};
 
 /// One event between this process and etcd.
 #[derive(Clone, Debug, PartialEq)]
@@ -159,8 +159,12 @@ pub enum Body {
         /// The lock key as it is now.
         lock: Option<LockKey>,
     },
-    /// To `Announce`.
+    /// To `Announce` and `NameSuccessor`.
     Announced,
+    /// To `ReadSuccessor`: the successor that the announcement names for that term.
+    Successor(Option<Identity>),
+    /// To `Find`: the keys, oldest first.
+    Found(Vec<CandidateKey>),
     /// To `MarkReset`.
     Marked,
     /// To `Confirm`.
@@ -181,8 +185,8 @@ pub enum Body {
 pub enum WatchedChange {
     /// The lock key was put.
     LockPut(LockKey),
-    /// An announcement was written at this revision. It describes this lock key.
-    Announced(Revision, LockKey),
+    /// An announcement was written at this revision. It describes this lock key, and may name a successor.
+    Announced(Revision, LockKey, Option<Identity>),
     /// A candidate key was put.
     CandidatePut(CandidateKey),
     /// The watched key was deleted, or expired, at this revision.
@@ -195,7 +199,7 @@ impl WatchedChange {
     pub const fn revision(&self) -> Revision {
         match self {
             Self::LockPut(lock) => lock.mod_revision,
-            Self::Announced(revision, _) => *revision,
+            Self::Announced(revision, ..) => *revision,
             Self::CandidatePut(candidate) => candidate.create_revision,
             Self::Deleted(revision) => *revision,
         }

@@ -2,6 +2,8 @@
 //! label and health checks that depend on them.
 
 mod application;
+mod handover;
+mod preference;
 mod publication;
 mod standing_down;
 mod state;
@@ -15,8 +17,11 @@ use super::instant::{Instant, Reading};
 use super::notice::{Notice, Reason};
 use super::outbox::Outbox;
 use super::settings::Settings;
+use super::succession::HandoverAnswer;
 use super::view::{Lead, PublicState};
 use application::AppStatus;
+use handover::Handover;
+use preference::Preference;
 use publication::PublishedRole;
 use state::{CandidateState, Goal, StandDownStep, StandingDown};
 use work::WorkState;
@@ -40,6 +45,10 @@ pub(super) struct Leadership {
     application_cause: Option<Arc<str>>,
     work: WorkState,
     published: PublishedRole,
+    handover: Handover,
+    handover_answer: Option<HandoverAnswer>,
+    /// Present with `--prefer-after`.
+    preference: Option<Preference>,
 }
 
 /// A time in which other candidates may claim the lock first. It ends early if no other candidate wants the lock.
@@ -62,6 +71,9 @@ impl Leadership {
             application_cause: None,
             work: WorkState::of(settings.works),
             published: PublishedRole::default(),
+            handover: Handover::None,
+            handover_answer: None,
+            preference: settings.prefer_after.map(|after| Preference::new(settings.priority, after)),
             settings,
         }
     }
@@ -79,7 +91,12 @@ impl Leadership {
             CandidateState::Stopped => LockTask::Release { leave: true },
         };
         let answers_are_valid = self.answers_valid_until.is_some() || self.inherited_answers_until.is_some();
-        Directive { task, answers_are_valid, work_is_running: self.work.is_running() }
+        Directive {
+            task,
+            answers_are_valid,
+            work_is_running: self.work.is_running(),
+            successor: self.handover.successor(),
+        }
     }
 
     /// Handles an update from the lock.
@@ -104,6 +121,12 @@ impl Leadership {
             }
             LockUpdate::Lost(reason) => self.lose(now, reason, out),
             LockUpdate::MustResign(reason) => self.on_resign(now, self.settings.timings.lease_ttl(), reason, out),
+            LockUpdate::Standbys(standbys) => {
+                if let Some(preference) = &mut self.preference {
+                    preference.on_standbys(now.boot, standbys);
+                }
+            }
+            LockUpdate::SuccessorChecked(result) => self.on_successor_checked(now, result, out),
             LockUpdate::Released => self.on_released(now, out),
         }
     }
@@ -142,6 +165,7 @@ impl Leadership {
     pub(super) fn advance(&mut self, now: Reading, out: &mut Outbox) {
         self.inherited_answers_until = self.inherited_answers_until.filter(|until| now.boot < *until);
         self.resign_if_unhealthy(now, out);
+        self.advance_handover(now, out);
         self.advance_standing_down(now);
         self.answers_valid_until = self.answers_valid_until.filter(|until| now.boot < *until);
         self.cool_down = self.cool_down.filter(|cool_down| now.boot < cool_down.until);
@@ -160,7 +184,7 @@ impl Leadership {
         };
         let cool_down = self.cool_down.map(|cool_down| cool_down.until);
         let deadlines = [right_or_answers, cool_down, self.inherited_answers_until, self.standing_down_deadline()];
-        deadlines.into_iter().flatten().min()
+        deadlines.into_iter().flatten().chain(self.handover_deadline()).min()
     }
 
     pub(super) const fn public_state(&self) -> PublicState {

@@ -9,6 +9,7 @@ use super::{Purpose, RecordLock};
 use crate::election::contract::LockTask;
 use crate::election::ids::Revision;
 use crate::election::instant::{Instant, Reading};
+use crate::election::succession::SUCCESSOR_TIMEOUT;
 
 /// The listed standbys claim one after another, with this time between them. It is longer than a write takes, so
 /// usually only one of them writes.
@@ -29,7 +30,7 @@ impl RecordLock {
             return;
         }
         self.read_at = None;
-        self.is_settled |= self.standby_position().is_some() || self.is_held();
+        self.update_seniority();
         if self.observed.holder() != holder.as_ref() {
             self.claim_delay = None;
         }
@@ -93,7 +94,7 @@ impl RecordLock {
             } else if self.release_by.is_some() {
                 Some((Purpose::Release, at_once))
             } else if self.has_term() {
-                Some((Purpose::Renew, self.renew_at))
+                Some((Purpose::Renew, if self.has_outdated_note() { at_once } else { self.renew_at }))
             } else if self.wants_to_claim() && self.link.not_before().is_none() && self.timeliness != Timeliness::GaveUp
             {
                 // An earlier claim was confirmed too late, or a release failed: claim the lock again.
@@ -107,7 +108,7 @@ impl RecordLock {
         }
         let purpose = if self.observed.record().is_some() { Purpose::Acquire } else { Purpose::Create };
         let claim = self.claim_at().map(|at| (purpose, at));
-        let enter = self.enter_at.map(|at| (Purpose::UpdateStandbys, at));
+        let enter = self.is_invited().then_some(at_once).or(self.enter_at).map(|at| (Purpose::UpdateStandbys, at));
         claim.into_iter().chain(enter).min_by_key(|(_, at)| *at)
     }
 
@@ -125,6 +126,11 @@ impl RecordLock {
     /// When to claim the lock, if the record does not change until then.
     fn claim_at(&self) -> Option<Instant> {
         let free_from = self.observed.free_from().filter(|_| self.wants_to_claim())?;
+        let free_from = match self.released_to() {
+            Some(successor) if *successor == self.settings.identity => return Some(free_from),
+            Some(_) => free_from.after(SUCCESSOR_TIMEOUT),
+            None => free_from,
+        };
         let in_turn = match self.standby_position() {
             Some(place) => free_from.after(CLAIM_INTERVAL * place),
             None if self.standbys().is_empty() => free_from.after(self.claim_delay?),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::RecordLock;
 use super::calls::{RecordError, RecordErrorKind};
-use crate::election::ids::{Revision, Term};
+use crate::election::ids::{Address, Revision, Term};
 use crate::election::instant::{Instant, Reading};
 use crate::election::not_leading::NotLeading;
 use crate::election::notice::Notice;
@@ -86,6 +86,10 @@ impl RecordLock {
         Some(KnownLeader { identity: holder.identity(), term: Term { epoch: self.settings.epoch, token } })
     }
 
+    pub(in crate::election) fn leader_address(&self) -> Option<&Address> {
+        self.observed.record()?.term()?.address.as_ref()
+    }
+
     pub(in crate::election) const fn contact(&self) -> StoreContact {
         match (self.is_silent, self.answered_at) {
             (true, _) => StoreContact::Unreachable,
@@ -145,8 +149,10 @@ impl RecordLock {
     /// The leader, if it is a Bellwether sidecar, and the listed standbys. The record names no other candidates.
     pub(in crate::election) fn candidates(&self) -> Vec<CandidateView> {
         let Some(record) = self.observed.record() else { return Vec::new() };
-        let leader = record.term().filter(|_| !self.observed.is_old()).map(|term| term.holder.identity());
-        let standbys = record.note.standbys.iter().map(|standby| standby.identity.clone());
-        leader.into_iter().chain(standbys).map(|identity| CandidateView { identity, record: None }).collect()
+        let leader = record.term().filter(|_| !self.observed.is_old());
+        let leader = leader.map(|term| (term.holder.identity(), term.priority.unwrap_or_default()));
+        let standbys = record.note.standbys.iter().map(|standby| (standby.identity.clone(), standby.priority));
+        let view = |(identity, priority)| CandidateView { identity, priority, record: None };
+        leader.into_iter().chain(standbys).map(view).collect()
     }
 }

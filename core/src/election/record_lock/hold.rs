@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::calls::RecordWrite;
-use super::record::{NotedTerm, RecordSpec, SharedRecord};
+use super::record::{NotedTerm, RecordNote, RecordSpec, SharedRecord};
 use super::{Purpose, RecordKind, RecordLock, WonClaim};
 use crate::election::contract::RightToLead;
 use crate::election::ids::{Revision, Term};
@@ -27,7 +27,7 @@ impl RecordLock {
 
     /// Whether this candidate holds the lock without leading, and clients or work may still depend on that.
     pub(in crate::election) fn is_in_use(&self) -> bool {
-        let directive = self.link.directive;
+        let directive = &self.link.directive;
         self.is_held() && (directive.answers_are_valid || directive.work_is_running)
     }
 
@@ -51,6 +51,7 @@ impl RecordLock {
         write.spec.duration = Some(duration);
         write.spec.renewed = Some(self.next_timestamp(now));
         write.note.lease_change = self.lease_change(now, record, duration);
+        self.write_successor(&mut write.note);
         write
     }
 
@@ -59,7 +60,12 @@ impl RecordLock {
     pub(super) fn noted_term(&self, now: Reading, token: Revision) -> NotedTerm {
         let validity = self.settings.timings.answer_validity().max(self.inherited_answers_until.since(now.boot));
         let answer_validity = (self.kind == RecordKind::Plain).then_some(validity);
-        NotedTerm { holder: self.me.clone(), epoch: self.settings.epoch, token, answer_validity }
+        NotedTerm {
+            answer_validity,
+            priority: Some(self.settings.priority),
+            address: self.settings.address.clone(),
+            ..NotedTerm::new(self.me.clone(), self.settings.epoch, token)
+        }
     }
 
     pub(super) fn acquire(&mut self, now: Reading, record: &SharedRecord) {
@@ -81,6 +87,9 @@ impl RecordLock {
             write.spec.acquired = won.acquired;
             write.note.term = Some(self.noted_term(now, won.token));
             write.note.standbys.retain(|standby| standby.identity != self.settings.identity);
+        } else if let Some(term) = write.note.term.as_mut().filter(|term| term.holder == self.me) {
+            // A standby of an older version drops these.
+            (term.priority, term.address) = (Some(self.settings.priority), self.settings.address.clone());
         }
         self.write(now, Purpose::Renew, write);
     }
@@ -93,7 +102,8 @@ impl RecordLock {
         if let Some(won) = &mut self.won {
             won.released_on.get_or_insert(self.observed.server());
         }
-        self.write(now, Purpose::Release, RecordWrite { spec, ..self.write_over(record) });
+        let note = RecordNote { successor: self.successor_to_write(), ..record.note.clone() };
+        self.write(now, Purpose::Release, RecordWrite { spec, note, ..self.write_over(record) });
     }
 
     /// A write that was sent at `sent` made this process the holder. Sets until when it may lead, and when to renew.

@@ -24,6 +24,7 @@ mod requests;
 mod restore;
 mod resume;
 mod standbys;
+mod successor;
 mod watch;
 
 use std::collections::VecDeque;
@@ -36,7 +37,8 @@ pub use calls::{
 };
 pub use kind::RecordKind;
 pub use record::{
-    Holder, LeaseChange, NotedStandby, NotedTerm, RecordNote, RecordSpec, STANDBYS_MAX, Server, SharedRecord, Uid,
+    Holder, LeaseChange, NotedStandby, NotedSuccessor, NotedTerm, RecordNote, RecordSpec, STANDBYS_MAX, Server,
+    SharedRecord, Uid,
 };
 
 use super::backoff::Backoff;
@@ -51,6 +53,7 @@ use confirmation::{Timeliness, UnconfirmedWrite};
 use observed::{ObservedRecord, Source};
 use requests::{InFlight, WriteInFlight};
 use restore::Floor;
+use standbys::Seniority;
 use watch::{RecordWatch, WATCH_BACKOFF};
 
 /// How long a process that ends may take to remove itself from the list of standbys. If it stays listed, the next
@@ -142,8 +145,7 @@ pub(super) struct RecordLock {
     claim_delay: Option<Duration>,
     /// When to enter the list of standbys.
     enter_at: Option<Instant>,
-    /// It has held the lock, been a listed standby or found the list full, so its pod does not count as a new one.
-    is_settled: bool,
+    seniority: Seniority,
     /// When it last could not lead for a reason of its own, such as an unhealthy application.
     ineligible_at: Option<Instant>,
 
@@ -198,7 +200,7 @@ impl RecordLock {
             backoff: Backoff::STORE,
             claim_delay: None,
             enter_at: None,
-            is_settled: false,
+            seniority: Seniority::New,
             ineligible_at: None,
             answered_at: None,
             failing_since: None,
@@ -233,15 +235,16 @@ impl RecordLock {
 
     /// Sets what leadership wants from now on. Returns whether that has changed.
     pub(super) fn set_directive(&mut self, now: Reading, directive: Directive) -> bool {
+        let task = directive.task;
         let before = std::mem::replace(&mut self.link.directive, directive);
-        if directive.task != before.task {
-            match directive.task {
+        if task != before.task {
+            match task {
                 LockTask::Regain => self.renew_at = now.boot,
                 LockTask::Release { leave } => self.release(now, leave),
                 LockTask::Watch | LockTask::Resume | LockTask::Contend { .. } | LockTask::Lead | LockTask::Keep => {}
             }
         }
-        directive != before
+        self.link.directive != before
     }
 
     /// The next update for leadership.
@@ -268,6 +271,7 @@ impl RecordLock {
                 Reason::LooksOn
             });
         }
+        self.advance_successor();
         self.advance_watch(now);
         self.advance_writes(now);
         self.advance_contact(now);

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::election::ids::{Epoch, Identity, Nonce, PodRevision, Revision};
+use crate::election::ids::{Address, Epoch, Identity, Nonce, PodRevision, Priority, Revision};
 use crate::election::instant::WallTime;
 use crate::protections::Protection;
 
@@ -115,6 +115,8 @@ pub struct RecordNote {
     pub term: Option<NotedTerm>,
     /// The standbys that claim first when the lock is free, in this order. At most [`STANDBYS_MAX`].
     pub standbys: Vec<NotedStandby>,
+    /// The candidate that the holder wants to lead next. After a release, it claims first.
+    pub successor: Option<NotedSuccessor>,
     /// Only in a [`Replicated`](super::RecordKind::Replicated) store.
     pub lease_change: Option<LeaseChange>,
 }
@@ -141,6 +143,27 @@ pub struct NotedTerm {
     pub token: Revision,
     /// How long an answer of that sidecar is valid at most. Only in a [`Plain`](super::RecordKind::Plain) store.
     pub answer_validity: Option<Duration>,
+    /// `--priority` of that sidecar. `None` if an older version wrote the record last: it drops what it does not know.
+    pub priority: Option<Priority>,
+    /// The address of its leader port.
+    pub address: Option<Address>,
+}
+
+impl NotedTerm {
+    /// A term with only the fields that every version writes into every store.
+    #[must_use]
+    pub const fn new(holder: Holder, epoch: Epoch, token: Revision) -> Self {
+        Self { holder, epoch, token, answer_validity: None, priority: None, address: None }
+    }
+}
+
+/// The candidate that is to lead next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NotedSuccessor {
+    /// Its name.
+    pub identity: Identity,
+    /// It has shown that it can lead.
+    pub has_accepted: bool,
 }
 
 /// A standby that claims before all candidates that are not listed.
@@ -150,6 +173,18 @@ pub struct NotedStandby {
     pub identity: Identity,
     /// `--pod-revision` of that candidate, if it is set.
     pub pod_revision: Option<PodRevision>,
+    /// `--priority` of that candidate; 0 while it cannot lead, and during its cool-down.
+    pub priority: Priority,
+    /// Its process. `None` if an older version wrote the record last.
+    pub nonce: Option<Nonce>,
+}
+
+impl NotedStandby {
+    /// A standby with only the fields that every version writes.
+    #[must_use]
+    pub const fn new(identity: Identity, pod_revision: Option<PodRevision>) -> Self {
+        Self { identity, pod_revision, priority: Priority(0), nonce: None }
+    }
 }
 
 /// The longest list of standbys. If the first one has died, there is still a next one. And a thousand standbys cost the

@@ -20,6 +20,8 @@ pub(super) const WATCH_BACKOFF: Backoff = Backoff::new(Duration::from_millis(500
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// How often a standby without a watch reads. A handover takes this much longer.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the leader and its successor read without a watch, so that the successor claims before the others do.
+const HANDOVER_READ_INTERVAL: Duration = Duration::from_millis(100);
 /// The unlisted standbys of a Lease read once per renewal, because there may be a thousand, but at least this often.
 const UNLISTED_READ_INTERVAL_MAX: Duration = Duration::from_secs(5);
 
@@ -162,6 +164,9 @@ impl RecordLock {
 
     /// When to read while no watch works. A leader learns enough from the answers to its renewals, if they arrive.
     fn poll_at(&self) -> Option<Instant> {
+        if self.takes_part_in_handover() {
+            return Some(self.last_read.after(HANDOVER_READ_INTERVAL));
+        }
         let lacks_answer = self.writing.is_none() && !self.unconfirmed.is_empty();
         let interval = if self.standby_position().is_some() || lacks_answer || !self.kind.is_lease() {
             READ_INTERVAL

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, Identity, NotedStandby, PodRevision, Settings};
+use bellwether_core::election::{Event, Identity, Nonce, NotedStandby, PodRevision, Settings};
 
 use super::api_server::ApiServerModel;
 use super::stage::{CLAIM_DELAY_MAX, LeaseCandidateTest, ME, MILLI, QUEUED_CLAIM_DELAY_MAX, RIVAL, T, settings};
 
 fn standby(name: &str) -> NotedStandby {
-    NotedStandby { identity: Identity::new(name), pod_revision: None }
+    NotedStandby { nonce: Some(Nonce(7)), ..NotedStandby::new(Identity::new(name), None) }
 }
 
 fn of(name: &str, revision: &str) -> NotedStandby {
@@ -80,6 +80,17 @@ fn who_never_had_a_place_is_no_newer_than_the_pods_of_a_later_update() {
         stage.live(T - MILLI);
     }
     assert_eq!(stage.api.object().note.standbys, [of("d", "new"), of(ME, "old")]);
+}
+
+#[test]
+fn a_former_leader_enters_the_list_as_soon_as_its_cool_down_is_over() {
+    let mut stage = LeaseCandidateTest::leader();
+    stage.event(Event::Resign { cooldown: MILLI });
+    stage.settle_answers();
+    stage.catch_up();
+    stage.api.rival_writes(RIVAL, T, 1);
+    stage.live(Duration::from_millis(101));
+    assert_eq!(stage.api.object().note.standbys, [standby(ME)]);
 }
 
 #[test]

@@ -166,9 +166,9 @@ impl CandidateTest {
                 open.created = true;
                 return Some(EtcdEvent::WatchCreated { watch: open.id, header });
             }
-            if let Some(change) = etcd.changes(&open.target, open.from).into_iter().next() {
-                open.from = Revision(change.revision().0 + 1);
-                return Some(EtcdEvent::WatchChanged { watch: open.id, header, change });
+            if let Some((at, change)) = etcd.changes_with_revisions(&open.target, open.from).next() {
+                open.from = Revision(at.0 + 1);
+                return Some(EtcdEvent::WatchChanged { watch: open.id, header, change: change.clone() });
             }
         }
         None

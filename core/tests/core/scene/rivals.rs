@@ -13,12 +13,14 @@ impl CandidateTest {
 
     /// Registers a rival whose pod has this revision.
     pub fn rival_registers_with_revision(&mut self, pod_revision: Option<&str>, name: &str, lease: LeaseId) {
+        self.rival_registers_with(name, lease, |record| record.pod_revision = pod_revision.map(PodRevision::new));
+    }
+
+    pub fn rival_registers_with(&mut self, name: &str, lease: LeaseId, edit: impl FnOnce(&mut CandidateRecord)) {
         // The lease does not expire: a rival lives until its test ends it.
         self.etcd.grant(self.boot, lease, Duration::from_hours(10_000));
-        let record = CandidateRecord {
-            pod_revision: pod_revision.map(PodRevision::new),
-            ..CandidateRecord::new(Epoch(0), self.now().wall)
-        };
+        let mut record = CandidateRecord::new(Epoch(0), self.now().wall);
+        edit(&mut record);
         self.rival_calls(name, &Call::Register { lease, record });
     }
 
@@ -33,7 +35,7 @@ impl CandidateTest {
         self.rival_calls(name, &Call::Claim { lease, record });
     }
 
-    fn rival_calls(&mut self, name: &str, call: &Call) {
+    pub fn rival_calls(&mut self, name: &str, call: &Call) {
         self.etcd.call(self.boot, &Identity::new(name), EndpointId(0), call).expect("the rival's lease exists");
     }
 

@@ -306,6 +306,9 @@ impl Judge {
             | Call::Claim { .. }
             | Call::Resume { .. }
             | Call::Announce { .. }
+            | Call::NameSuccessor { .. }
+            | Call::ReadSuccessor { .. }
+            | Call::Find { .. }
             | Call::MarkReset { .. }
             | Call::Confirm => {}
         }

@@ -325,6 +325,7 @@ impl NodeProcess {
             | Event::WorkFailed { .. }
             | Event::WorkStopped { .. }
             | Event::Resign { .. }
+            | Event::HandOver { .. }
             | Event::Record(_) => {}
         }
     }

@@ -81,6 +81,9 @@ impl Judge {
             | Call::Claim { .. }
             | Call::Resume { .. }
             | Call::Announce { .. }
+            | Call::NameSuccessor { .. }
+            | Call::ReadSuccessor { .. }
+            | Call::Find { .. }
             | Call::MarkReset { .. }
             | Call::Confirm => None,
         };
@@ -162,13 +165,15 @@ fn lock_is_held_until_the_application_has_gone(it: &Node, node: usize, now: u64)
 /// An observer sends only reads to etcd, and no candidate waits for it.
 fn observers_only_look_on(node: usize, call: &Call) -> InvariantResult {
     match call {
-        Call::Probe | Call::Observe { .. } => Ok(()),
+        Call::Probe | Call::Observe { .. } | Call::Find { .. } => Ok(()),
         Call::Grant { .. }
+        | Call::ReadSuccessor { .. }
         | Call::Register { .. }
         | Call::Unregister { .. }
         | Call::Claim { .. }
         | Call::Resume { .. }
         | Call::Announce { .. }
+        | Call::NameSuccessor { .. }
         | Call::MarkReset { .. }
         | Call::Confirm
         | Call::DeleteLock { .. }

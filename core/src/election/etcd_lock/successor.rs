@@ -1,0 +1,114 @@
+//! A handover to a named successor, in etcd.
+//!
+//! The leader reads the candidates' keys to see who can lead. Before it deletes the lock key, it writes the successor
+//! into the announcement, and writes the lock key once more with the same value. The back of the line watches the
+//! announcement. The front watches the lock key, and reads the announcement when that key was written again. So each
+//! candidate knows of the successor before it sees the lock free, and an ordinary failover costs nothing more.
+
+use super::EtcdLock;
+use super::calls::{Call, Operation};
+use super::keys::CandidateKey;
+use crate::election::contract::LockUpdate;
+use crate::election::ids::{Identity, Revision};
+use crate::election::instant::{Instant, Reading};
+use crate::election::succession::{HandoverRefusal, ReadyStandby};
+
+/// A leader with `--prefer-after` reads the line this many times during that wait, and at least once per lease TTL.
+const SURVEYS_PER_WAIT: u32 = 4;
+
+/// What is known about the successor of the last term that this candidate has seen.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum KnownSuccessor {
+    /// Nothing suggests that there is one.
+    None,
+    /// The lock key of this term was written again, so the announcement may name one.
+    Unread { token: Revision },
+    /// The announcement is known.
+    Read { token: Revision, successor: Option<Identity> },
+}
+
+impl KnownSuccessor {
+    /// Whether `me` leaves a free lock to another candidate at first.
+    pub(super) fn may_be_other_than(&self, me: &Identity) -> bool {
+        match self {
+            Self::None => false,
+            Self::Unread { .. } => true,
+            Self::Read { successor, .. } => successor.as_ref().is_some_and(|successor| successor != me),
+        }
+    }
+
+    pub(super) fn is(&self, me: &Identity) -> bool {
+        matches!(self, Self::Read { successor: Some(successor), .. } if successor == me)
+    }
+
+    const fn token(&self) -> Option<Revision> {
+        match self {
+            Self::None => None,
+            Self::Unread { token } | Self::Read { token, .. } => Some(*token),
+        }
+    }
+}
+
+impl EtcdLock {
+    /// The lock key was seen. The successor of an earlier term does not count any more.
+    pub(super) fn note_lock_for_successor(&mut self) {
+        let Some(lock) = self.observed_lock.lock() else { return };
+        let token = lock.create_revision;
+        if self.successor.token() != Some(token) {
+            // A leader that names a successor keeps the key attached to its lease.
+            let is_signal = !lock.is_unmodified() && lock.lease.is_some() && !self.is_held() && !self.is_queue();
+            self.successor = if is_signal { KnownSuccessor::Unread { token } } else { KnownSuccessor::None };
+        }
+    }
+
+    pub(super) fn on_successor_read(&mut self, token: Revision, successor: Option<Identity>) {
+        self.successor = KnownSuccessor::Read { token, successor };
+    }
+
+    pub(super) fn advance_successor(&mut self, now: Reading) {
+        match self.successor {
+            KnownSuccessor::Unread { token } if self.place().is_some() => {
+                self.request(now, Call::ReadSuccessor { token });
+            }
+            KnownSuccessor::None | KnownSuccessor::Unread { .. } | KnownSuccessor::Read { .. } => {
+                self.pending.give_up(Operation::ReadSuccessor);
+            }
+        }
+        if self.link.leading_term().is_none() {
+            self.survey_at = now.boot;
+            self.find_leader_address(now);
+        } else if self.link.proposed_successor().is_some() || self.survey_deadline().is_some_and(|at| now.boot >= at) {
+            self.request(now, Call::Find { only: None });
+        }
+    }
+
+    /// When a leader with `--prefer-after` reads the line next.
+    pub(super) fn survey_deadline(&self) -> Option<Instant> {
+        let is_needed = self.settings.prefer_after.is_some() && self.link.leading_term().is_some();
+        (is_needed && !self.pending.is_pending(Operation::Find)).then_some(self.survey_at)
+    }
+
+    /// Only a candidate that can lead has a key.
+    pub(super) fn on_standbys_found(&mut self, now: Reading, keys: &[CandidateKey]) {
+        let interval = self.settings.prefer_after.unwrap_or_default() / SURVEYS_PER_WAIT;
+        self.survey_at = now.boot.after(interval.min(self.lease_ttl()));
+        let own = self.key_name();
+        let ready = |key: &CandidateKey| ReadyStandby {
+            identity: key.owner().clone(),
+            priority: key.priority(),
+            registration: key.create_revision.0.cast_unsigned(),
+        };
+        let standbys: Vec<ReadyStandby> = keys.iter().filter(|key| key.identity != own).map(ready).collect();
+        let checked = self.link.proposed_successor().map(|to| {
+            match standbys.iter().position(|standby| standby.identity == *to) {
+                None => Err(HandoverRefusal::NotInLine),
+                Some(1..) if self.is_queue() => Err(HandoverRefusal::NotNext(standbys[0].identity.clone())),
+                Some(_) => Ok(()),
+            }
+        });
+        self.link.notify(LockUpdate::Standbys(standbys));
+        if let Some(result) = checked {
+            self.link.notify(LockUpdate::SuccessorChecked(result));
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! The steps of a handover: propose a successor, wait for the lock to check it, and stand down.
+
+use std::time::Duration;
+
+use super::Leadership;
+use super::state::CandidateState;
+use crate::election::ids::{Identity, Term};
+use crate::election::instant::{Instant, Reading};
+use crate::election::notice::{Notice, Reason};
+use crate::election::outbox::Outbox;
+use crate::election::settings::LockKind;
+use crate::election::succession::{HandoverAnswer, HandoverRefusal, SUCCESSOR_CHECK_TIMEOUT, Successor};
+
+/// The progress of a handover.
+#[derive(Debug, Default)]
+pub(super) enum Handover {
+    #[default]
+    None,
+    /// This candidate still leads, and the lock checks the successor.
+    Checking(Proposal),
+    /// This candidate stands down for this successor.
+    Decided(Identity),
+}
+
+#[derive(Debug)]
+pub(super) struct Proposal {
+    to: Identity,
+    cause: Cause,
+    deadline: Instant,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Cause {
+    Request { request: u64, cooldown: Duration },
+    Priority,
+}
+
+impl Handover {
+    fn propose(now: Reading, to: Identity, cause: Cause) -> Self {
+        Self::Checking(Proposal { to, cause, deadline: now.boot.after(SUCCESSOR_CHECK_TIMEOUT) })
+    }
+
+    pub(super) fn successor(&self) -> Option<Successor> {
+        match self {
+            Self::None => None,
+            Self::Checking(proposal) => Some(Successor::Proposed(proposal.to.clone())),
+            Self::Decided(to) => Some(Successor::Named(to.clone())),
+        }
+    }
+}
+
+impl Leadership {
+    pub(in crate::election) fn on_hand_over(&mut self, now: Reading, request: u64, to: Identity, cooldown: Duration) {
+        let cause = Cause::Request { request, cooldown };
+        if self.lead().is_none() {
+            self.answer(cause, Err(HandoverRefusal::NotLeading));
+        } else if to == self.settings.identity {
+            self.answer(cause, Err(HandoverRefusal::IsLeader));
+        } else {
+            self.handover = Handover::propose(now, to, cause);
+        }
+    }
+
+    pub(in crate::election) const fn handover_answer(&self) -> Option<&HandoverAnswer> {
+        self.handover_answer.as_ref()
+    }
+
+    pub(in crate::election) fn on_new_leader(&mut self, now: Reading, leader: &Identity, out: &mut Outbox) {
+        if let Some(preference) = &mut self.preference {
+            preference.on_new_leader(now.boot, leader, out);
+        }
+    }
+
+    /// Ends the check. The leader stands down if the successor can lead.
+    pub(super) fn on_successor_checked(&mut self, now: Reading, result: Result<(), HandoverRefusal>, out: &mut Outbox) {
+        let Proposal { to, cause, .. } = match std::mem::take(&mut self.handover) {
+            Handover::Checking(proposal) => proposal,
+            other @ (Handover::None | Handover::Decided(_)) => return self.handover = other,
+        };
+        let result = self.lead().ok_or(HandoverRefusal::NotLeading).and_then(|lead| result.map(|()| lead.term));
+        self.answer(cause, result.clone());
+        if let Err(why) = result {
+            if let Some(preference) = &mut self.preference {
+                preference.forget(&to);
+            }
+            return out.report(Notice::NotHandingOver { to, why });
+        }
+        let is_due = self.preference.as_ref().is_some_and(|it| it.due(now.boot).any(|standby| *standby == to));
+        let (cooldown, reason) = match (cause, &mut self.preference) {
+            (Cause::Request { cooldown, .. }, _) => (cooldown, Reason::Resigned),
+            // The check may have shown that the standby was restarted meanwhile.
+            (Cause::Priority, Some(preference)) if is_due => {
+                preference.on_handover(to.clone());
+                (Duration::ZERO, Reason::Outranked)
+            }
+            (Cause::Priority, _) => return,
+        };
+        out.report(Notice::HandingOver(to.clone()));
+        self.handover = Handover::Decided(to);
+        self.on_resign(now, cooldown, reason, out);
+    }
+
+    fn answer(&mut self, cause: Cause, result: Result<Term, HandoverRefusal>) {
+        if let Cause::Request { request, .. } = cause {
+            self.handover_answer = Some(HandoverAnswer { request, result });
+        }
+    }
+
+    pub(super) fn advance_handover(&mut self, now: Reading, out: &mut Outbox) {
+        let leads = self.lead().is_some();
+        if let Some(preference) = self.preference.as_mut().filter(|_| !leads) {
+            preference.on_standbys(now.boot, Vec::new());
+        }
+        match &self.handover {
+            Handover::Checking(proposal) if !leads || now.boot >= proposal.deadline => {
+                let why = match self.settings.lock {
+                    LockKind::Etcd(_) => HandoverRefusal::NoAnswer,
+                    LockKind::Record(_) => HandoverRefusal::NotAccepted,
+                };
+                self.on_successor_checked(now, Err(why), out);
+            }
+            Handover::Decided(_) if !matches!(self.state, CandidateState::StandingDown(_)) => {
+                self.handover = Handover::None;
+            }
+            Handover::None | Handover::Checking(_) | Handover::Decided(_) => {}
+        }
+        if let (Handover::None, Some(preference)) = (&self.handover, &self.preference)
+            && let Some(to) = preference.due(now.boot).next()
+        {
+            self.handover = Handover::propose(now, to.clone(), Cause::Priority);
+        }
+    }
+
+    pub(super) fn handover_deadline(&self) -> Option<Instant> {
+        match &self.handover {
+            Handover::None => self.preference.as_ref()?.deadline().filter(|_| self.lead().is_some()),
+            Handover::Checking(proposal) => Some(proposal.deadline),
+            Handover::Decided(_) => None,
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! A handover to a named successor, in a record.
+//!
+//! The list of standbys does not show who can lead: it has room for three, and a standby that has died stays in it. So
+//! the leader writes the name of the successor into the record, and that candidate writes that it accepts. Only then
+//! does the leader stand down. Its release keeps the name.
+
+use super::RecordLock;
+use super::record::{NotedStandby, NotedSuccessor, RecordNote};
+use crate::election::contract::LockUpdate;
+use crate::election::ids::Identity;
+use crate::election::succession::{ReadyStandby, Successor};
+
+impl RecordLock {
+    fn noted_successor(&self) -> Option<&NotedSuccessor> {
+        self.observed.record()?.note.successor.as_ref()
+    }
+
+    /// Tells leadership who can lead next.
+    pub(super) fn advance_successor(&mut self) {
+        if self.link.leading_term().is_none() || self.observed.is_old() {
+            return;
+        }
+        if self.settings.prefer_after.is_some() {
+            let ready = |standby: &NotedStandby| {
+                let (identity, priority) = (standby.identity.clone(), standby.priority);
+                Some(ReadyStandby { identity, priority, registration: standby.nonce?.0 })
+            };
+            self.link.notify(LockUpdate::Standbys(self.standbys().iter().filter_map(ready).collect()));
+        }
+        let Some(to) = self.link.proposed_successor() else { return };
+        let has_accepted = self.noted_successor().is_some_and(|noted| noted.identity == *to && noted.has_accepted);
+        // An older version cannot accept, so its place in the list must do.
+        let is_older = self.standbys().iter().any(|standby| standby.identity == *to && standby.nonce.is_none());
+        if has_accepted || is_older {
+            self.link.notify(LockUpdate::SuccessorChecked(Ok(())));
+        }
+    }
+
+    /// The successor that a holder's next write names.
+    pub(super) fn successor_to_write(&self) -> Option<NotedSuccessor> {
+        let (Successor::Proposed(to) | Successor::Named(to)) = self.link.directive.successor.as_ref()?;
+        let noted = self.noted_successor().filter(|noted| noted.identity == *to).cloned();
+        Some(noted.unwrap_or_else(|| NotedSuccessor { identity: to.clone(), has_accepted: false }))
+    }
+
+    /// Puts that successor into the note. An earlier one that has not accepted may be dead, so it leaves the list.
+    pub(super) fn write_successor(&self, note: &mut RecordNote) {
+        let before = std::mem::replace(&mut note.successor, self.successor_to_write());
+        if let Some(silent) = before.filter(|before| !before.has_accepted && Some(before) != note.successor.as_ref()) {
+            note.standbys.retain(|standby| standby.identity != silent.identity);
+        }
+    }
+
+    /// Whether a leader must renew at once, because the record does not say what it wants the standbys to know.
+    pub(super) fn has_outdated_note(&self) -> bool {
+        let term = self.observed.record().and_then(|record| record.term());
+        let lacks_fields = term.is_some_and(|term| term.priority.is_none());
+        self.link.leading_term().is_some()
+            && (lacks_fields || self.noted_successor() != self.successor_to_write().as_ref())
+    }
+
+    /// Whether the leader waits for this candidate to accept.
+    pub(super) fn is_invited(&self) -> bool {
+        let is_asked = |noted: &NotedSuccessor| noted.identity == self.settings.identity && !noted.has_accepted;
+        self.noted_successor().is_some_and(is_asked) && self.is_led() && self.wants_to_claim()
+    }
+
+    /// The candidate for which the lock was released.
+    pub(super) fn released_to(&self) -> Option<&Identity> {
+        self.noted_successor().filter(|_| self.observed.holder().is_none()).map(|noted| &noted.identity)
+    }
+
+    /// Whether this candidate waits for the next step of a handover.
+    pub(super) fn takes_part_in_handover(&self) -> bool {
+        let has_accepted = |noted: &NotedSuccessor| noted.identity == self.settings.identity && noted.has_accepted;
+        self.link.proposed_successor().is_some()
+            || (self.noted_successor().is_some_and(has_accepted) && self.wants_to_claim())
+    }
+}

@@ -1,0 +1,71 @@
+//! The parts of a record's note that all stores write alike as JSON. Every later version must be able to read them.
+//! Older versions ignore the fields that they do not know, and drop them when they write.
+
+use serde::{Deserialize, Serialize};
+
+use crate::election::{Address, Identity, Nonce, NotedStandby, NotedSuccessor, NotedTerm, Priority};
+
+/// The fields of a term that concern the other sidecars.
+#[derive(Default, Deserialize, Serialize)]
+pub struct LeaderJson {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    priority: Option<u16>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    address: Option<String>,
+}
+
+impl LeaderJson {
+    /// Takes the fields from a term.
+    pub fn of(term: &NotedTerm) -> Self {
+        let address = term.address.as_ref().map(|address| address.as_str().to_owned());
+        Self { priority: term.priority.map(|priority| priority.0), address }
+    }
+
+    /// Puts the fields into a term.
+    pub fn add_to(&self, term: NotedTerm) -> NotedTerm {
+        NotedTerm { priority: self.priority.map(Priority), address: self.address.as_deref().map(Address::new), ..term }
+    }
+}
+
+/// The fields of a standby that concern a handover.
+#[derive(Deserialize, Serialize)]
+pub struct RankJson {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    priority: Option<u16>,
+    /// In hexadecimal, because not every JSON parser can read a number of 64 bits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    nonce: Option<String>,
+}
+
+impl RankJson {
+    /// Takes the fields from a standby.
+    pub fn of(standby: &NotedStandby) -> Self {
+        let nonce = standby.nonce.map(|nonce| format!("{:016x}", nonce.0));
+        Self { priority: Some(standby.priority.0).filter(|priority| *priority > 0), nonce }
+    }
+
+    /// Puts the fields into a standby.
+    pub fn add_to(&self, standby: NotedStandby) -> NotedStandby {
+        let nonce = self.nonce.as_ref().and_then(|nonce| u64::from_str_radix(nonce, 16).ok()).map(Nonce);
+        NotedStandby { priority: Priority(self.priority.unwrap_or_default()), nonce, ..standby }
+    }
+}
+
+/// A successor.
+#[derive(Deserialize, Serialize)]
+pub struct SuccessorJson {
+    identity: String,
+    accepted: bool,
+}
+
+impl From<&NotedSuccessor> for SuccessorJson {
+    fn from(successor: &NotedSuccessor) -> Self {
+        Self { identity: successor.identity.to_string(), accepted: successor.has_accepted }
+    }
+}
+
+impl From<SuccessorJson> for NotedSuccessor {
+    fn from(json: SuccessorJson) -> Self {
+        Self { identity: Identity::new(&json.identity), has_accepted: json.accepted }
+    }
+}
