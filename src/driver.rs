@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use futures_util::future::OptionFuture;
 use rustls::crypto::GetRandomFailed;
 use rustls::crypto::ring::default_provider;
 use thiserror::Error;
@@ -25,10 +26,10 @@ use tracing::{info, warn};
 
 use crate::app_health::{self, AppHealthError, AppProbes, StopReason};
 use crate::clock;
-use crate::config::{AppHealthConfig, Config, HumanDuration, LockConfig, Preference};
+use crate::config::{AppHealthConfig, Config, HumanDuration, LeaderPortConfig, LockConfig, Preference};
 use crate::election::{
-    AppHealthCheck, Candidate, Effect, Event, Holder, Inheritance, Nonce, Notice, OpId, Participation, Reading,
-    Settings, View,
+    Address, AppHealthCheck, Candidate, Effect, Event, Holder, Inheritance, Nonce, Notice, OpId, Participation,
+    Reading, Settings, View,
 };
 use crate::http::{
     BoundServer, HttpError, LocalApi, Shared, SidecarInfo, Telemetry, follow_jobs, install_sigcont_handler,
@@ -36,6 +37,7 @@ use crate::http::{
 };
 use crate::jobs::Jobs;
 use crate::kubernetes::{KubernetesError, KubernetesReport, PodLabel};
+use crate::leader_port::{self, BoundPort, LeaderPort, LeaderPortError, Observer};
 use crate::metrics::{ApiServerUse, Metrics};
 use crate::report::Reporter;
 use crate::signals::{Signal, Signals, restore_default_sigchld};
@@ -58,6 +60,9 @@ pub enum DriverError {
     /// A listener cannot be opened, or has ended.
     #[error(transparent)]
     Http(#[from] HttpError),
+    /// The leader port cannot start, or has ended.
+    #[error(transparent)]
+    LeaderPort(#[from] LeaderPortError),
     /// The process cannot listen for signals.
     #[error("cannot listen for signals: {0}")]
     Signals(#[source] io::Error),
@@ -89,7 +94,7 @@ pub enum DriverError {
 /// # Errors
 /// When it cannot start, or one of its tasks has ended: see [`DriverError`].
 pub async fn run(config: Config) -> Result<Option<u8>, DriverError> {
-    Driver::start(&config).await?.run().await
+    Driver::start(&config).await?.run(&config).await
 }
 
 /// What can wake the loop.
@@ -119,6 +124,7 @@ struct Driver {
     commands: mpsc::Receiver<Event>,
     /// The listeners. They end only with an error.
     listeners: JoinSet<HttpError>,
+    leader_port: Option<LeaderPort>,
     /// Tasks that wait until the answers given out have been sent and have expired.
     settlements: JoinSet<OpId>,
     /// The id of a `SettleAnswers` effect that had no answer to wait for.
@@ -132,12 +138,11 @@ impl Driver {
         restore_default_sigchld().map_err(DriverError::Signals)?;
         let signals = Signals::listen(config.runs_a_command()).map_err(DriverError::Signals)?;
         install_sigcont_handler().map_err(DriverError::Signals)?;
-        if let Err(error) = raise_open_file_limit(0) {
-            warn!(%error, "cannot raise the limit of open files: fewer event streams and waiting polls are possible");
-        }
+        let port_files = raise_file_limit(config);
         let mut state_dir = StateDir::of(config).await?;
         let local_api = LocalApi::bind(&config.http).await?;
         let telemetry = Telemetry::bind(config.telemetry).await?;
+        let bound_port = OptionFuture::from(config.leader_port.as_ref().map(BoundPort::bind)).await.transpose()?;
         let nonce = Nonce(random()?);
         let store = Store::new(config, &Holder::of(&config.election.identity, nonce))?;
         let pod_label = PodLabel::start(&config.pod_label, &config.election.identity);
@@ -167,8 +172,8 @@ impl Driver {
         listeners.spawn(local_api.serve(Arc::clone(&shared)));
         listeners.spawn(telemetry.serve(Arc::clone(&shared)));
         listeners.spawn(follow_jobs(Arc::clone(&shared)));
-        let reporter = Reporter::to_stdout(config);
-        let settlements = JoinSet::new();
+        let first_view = Arc::clone(&view.borrow());
+        let leader_port = bound_port.map(|port| port.serve(Arc::clone(&shared), &metrics, first_view, port_files));
         Ok(Self {
             candidate,
             store,
@@ -179,18 +184,19 @@ impl Driver {
             shared,
             view,
             metrics,
-            reporter,
+            reporter: Reporter::to_stdout(config),
             unlogged: Vec::new(),
             signals,
             commands,
             listeners,
-            settlements,
+            leader_port,
+            settlements: JoinSet::new(),
             settled: None,
             state_dir,
         })
     }
 
-    async fn run(mut self) -> Result<Option<u8>, DriverError> {
+    async fn run(mut self, config: &Config) -> Result<Option<u8>, DriverError> {
         self.shared.ready();
         let mut next_step = self.run_effects(clock::now());
         self.write_log().await;
@@ -204,10 +210,20 @@ impl Driver {
             }
             self.write_log().await;
         }
-        self.pod_label.finish().await;
-        if let Some(state_dir) = self.state_dir {
-            state_dir.finish().await;
-        }
+        let Self { store, app_probes, pod_label, state_dir, leader_port, .. } = self;
+        let leave = async {
+            pod_label.finish().await;
+            if let Some(state_dir) = state_dir {
+                state_dir.finish().await;
+            }
+            // They must not last as long as the leader port: a store's open files can show that the process lives.
+            drop((store, app_probes));
+        };
+        let close_port = async {
+            let Some(port) = leader_port else { return Ok::<_, DriverError>(()) };
+            Ok(Box::pin(port.finish(Observer::new(config, random()?))).await?)
+        };
+        tokio::join!(leave, close_port).1?;
         Ok(self.work.ending()?)
     }
 
@@ -235,6 +251,7 @@ impl Driver {
             Some(command) = self.commands.recv() => Ok(DriverInput::Event(command)),
             Some(settled) = self.settlements.join_next() => Ok(DriverInput::Event(Event::AnswersSettled { id: settled? })),
             Some(ended) = self.listeners.join_next() => Err(ended?.into()),
+            Some(failed) = OptionFuture::from(self.leader_port.as_mut().map(LeaderPort::failed)) => Err(failed.into()),
             died = state_dir_task_died(&mut self.state_dir) => Err(died.into()),
             () = tokio::time::sleep(max_wait) => Ok(DriverInput::Tick),
         }
@@ -283,7 +300,11 @@ impl Driver {
     fn publish(&mut self) {
         let drawn = self.candidate.view();
         if self.view.borrow().version != drawn.version {
-            self.view.send_replace(Arc::new(drawn.clone()));
+            let view = Arc::new(drawn.clone());
+            self.view.send_replace(Arc::clone(&view));
+            if let Some(port) = &self.leader_port {
+                port.publish(view);
+            }
         }
     }
 
@@ -361,6 +382,15 @@ impl Driver {
     }
 }
 
+/// Returns how many files the leader port may open.
+fn raise_file_limit(config: &Config) -> u64 {
+    let for_port = if config.leader_port.is_some() { leader_port::FILES_WANTED } else { 0 };
+    raise_open_file_limit(for_port).unwrap_or_else(|error| {
+        warn!(%error, "cannot raise the limit of open files: fewer event streams and waiting polls are possible");
+        0
+    })
+}
+
 /// Completes only when the task that saves the state has panicked.
 async fn state_dir_task_died(state_dir: &mut Option<StateDir>) -> JoinError {
     match state_dir {
@@ -392,6 +422,8 @@ fn log_start(config: &Config, local_api: &BoundServer, telemetry: &BoundServer) 
         etcd_endpoints = config.lock.etcd().map(|etcd| etcd.endpoints.join(" ")),
         local_api = local_api.addresses().join(" "),
         telemetry = telemetry.addresses().join(" "),
+        leader_port = config.leader_port.as_ref().map(|port| port.listen.to_string()),
+        advertise = config.leader_port.as_ref().and_then(|port| port.advertise.as_ref()).map(Address::as_str),
         app_health = config.app_health.as_ref().map(ToString::to_string),
         "{begins}"
     );
@@ -413,7 +445,7 @@ fn settings(config: &Config, publishes: bool) -> Result<Settings, DriverError> {
     let (epoch, pod_revision) = (config.election.epoch, config.election.pod_revision.clone());
     let (part, works) = (config.part, config.work.is_some());
     let Preference { priority, prefer_after } = config.preference;
-    let address = config.leader_port.as_ref().and_then(|port| port.advertise.clone());
+    let address = config.leader_port.as_ref().map(LeaderPortConfig::address);
     Ok(Settings { epoch, pod_revision, priority, prefer_after, address, publishes, works, part, application, ..bare })
 }
 

@@ -26,6 +26,7 @@ pub mod http;
 mod http_client;
 pub mod jobs;
 pub mod kubernetes;
+pub mod leader_port;
 pub mod logs;
 pub mod metrics;
 mod pem;

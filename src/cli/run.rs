@@ -8,6 +8,7 @@ use crate::config::{Config, ConfigFault, Faults, ProcessEnvironment, Sources};
 use crate::driver::{self, DriverError};
 use crate::etcd::EtcdError;
 use crate::http::HttpError;
+use crate::leader_port::LeaderPortError;
 use crate::logs;
 #[cfg(feature = "sabotage")]
 use crate::protections::Protection;
@@ -103,6 +104,7 @@ fn exit_of(error: &DriverError) -> Exit {
         | DriverError::Kubernetes(_)
         | DriverError::Work(WorkError::GuardianDied)
         | DriverError::AppHealth(_)
+        | DriverError::LeaderPort(LeaderPortError::Task(_))
         | DriverError::Task(_) => Exit::Internal,
         DriverError::Store(
             StoreError::Etcd(EtcdError::File { .. } | EtcdError::Endpoint { .. } | EtcdError::NoAnswer(_))
@@ -112,6 +114,7 @@ fn exit_of(error: &DriverError) -> Exit {
             HttpError::Bind { .. } | HttpError::SocketInUse(_) | HttpError::NotASocket(_) | HttpError::NoAddress,
         )
         | DriverError::Work(WorkError::NoSubreaper(_) | WorkError::NoProc)
+        | DriverError::LeaderPort(LeaderPortError::Start(_))
         | DriverError::Signals(_)
         | DriverError::StateDir(_)
         | DriverError::Descriptors(_)

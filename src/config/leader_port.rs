@@ -29,6 +29,15 @@ pub struct LeaderPortConfig {
     pub advertise: Option<Address>,
 }
 
+impl LeaderPortConfig {
+    /// The address for the core, which looks up the leader's address only if it has one itself. An observer never stores
+    /// its address, so any will do for it.
+    #[must_use]
+    pub fn address(&self) -> Address {
+        self.advertise.clone().unwrap_or_else(|| Address::new(&self.listen.to_string()))
+    }
+}
+
 /// `None`: the port is off, or a fault was added. `http` are the addresses of the local API.
 pub(super) fn parse_port(
     all: &RunFlags,

@@ -23,10 +23,11 @@ fn first_column(heading: &str) -> BTreeSet<&'static str> {
     rows(section).skip(1).flat_map(|row| row[0].split(", ")).collect()
 }
 
-/// A sidecar with the label and one job, after a scrape.
+/// A sidecar with the label, the leader port and one job, after a scrape.
 fn all_metrics() -> Metrics {
     let timings = Timings::new(TimingsRequest::default()).expect("the defaults are valid");
     let metrics = Metrics::new("web", &timings, ApiServerUse::Label).expect("the names differ");
+    metrics.add_leader_port().expect("the names differ");
     let now = crate::clock::now();
     let record = JobRecord {
         run: RunId::random(1),

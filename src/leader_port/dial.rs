@@ -1,0 +1,156 @@
+//! Connects to the next hop: the application, or the leader port of the leader.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio::sync::Mutex;
+use tokio::task::JoinSet;
+
+use super::route::{Obstacle, Peer};
+use crate::clock;
+use crate::election::Instant;
+
+/// How long one address may take to accept. After that time the kernel would send its first packet again, too.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// After a failure, a name is looked up again at most this often. A new container's name appears within a second.
+const LOOKUP_INTERVAL: Duration = Duration::from_millis(500);
+/// Lookups at a time. One that hangs blocks a thread, and must not delay the lookup of the next leader.
+const LOOKUPS_MAX: usize = 4;
+
+/// Connects to leaders. It looks a name up once in each term, and again after a failure.
+pub(super) struct Dialer {
+    /// `--leader-port`
+    listen: SocketAddr,
+    lookups: Mutex<Lookups>,
+}
+
+#[derive(Default)]
+struct Lookups {
+    running: JoinSet<Lookup>,
+    /// Whom the newest running lookup is for.
+    awaited: Option<Peer>,
+    last: Option<Lookup>,
+}
+
+struct Lookup {
+    peer: Peer,
+    addresses: Result<Vec<SocketAddr>, Obstacle>,
+    at: Instant,
+    /// Whether a connection to these addresses has failed.
+    has_failed: bool,
+}
+
+impl Dialer {
+    pub(super) fn new(listen: SocketAddr) -> Self {
+        Self { listen, lookups: Mutex::default() }
+    }
+
+    pub(super) async fn dial(&self, peer: &Peer) -> Result<TcpStream, Obstacle> {
+        let connected = connect(&self.addresses_of(peer).await?).await;
+        if connected.is_err()
+            && let Some(last) = self.lookups.lock().await.last.as_mut().filter(|last| last.peer == *peer)
+        {
+            last.has_failed = true;
+        }
+        connected.map_err(|error| Obstacle::Unreachable(peer.clone(), error.to_string()))
+    }
+
+    /// Cancel-safe: the next caller gets the result of a lookup that is running.
+    async fn addresses_of(&self, peer: &Peer) -> Result<Vec<SocketAddr>, Obstacle> {
+        let mut lookups = self.lookups.lock().await;
+        loop {
+            if let Some(last) = lookups.last.as_ref().filter(|last| last.peer == *peer)
+                && (!last.has_failed || clock::now().boot.since(last.at) < LOOKUP_INTERVAL)
+            {
+                return last.addresses.clone();
+            }
+            if lookups.awaited.as_ref() != Some(peer) && lookups.running.len() < LOOKUPS_MAX {
+                lookups.awaited = Some(peer.clone());
+                let (peer, listen) = (peer.clone(), self.listen);
+                lookups.running.spawn_blocking(move || look_up(peer, listen));
+            }
+            let done = lookups.running.join_next().await.expect("a lookup is running");
+            let done = done.expect("a panic ends the process, and no lookup is aborted");
+            lookups.awaited.take_if(|awaited| *awaited == done.peer);
+            lookups.last = Some(done);
+        }
+    }
+}
+
+fn look_up(peer: Peer, listen: SocketAddr) -> Lookup {
+    let addresses = match peer.address.as_str().to_socket_addrs() {
+        Ok(found) => {
+            let others: Vec<_> = found.filter(|address| !is_own(*address, listen)).collect();
+            if others.is_empty() { Err(Obstacle::OwnAddress(peer.clone())) } else { Ok(others) }
+        }
+        Err(error) => Err(Obstacle::Unreachable(peer.clone(), error.to_string())),
+    };
+    Lookup { peer, has_failed: addresses.is_err(), addresses, at: clock::now().boot }
+}
+
+/// Whether a connection to `target` would arrive at the listener on `listen`.
+fn is_own(target: SocketAddr, listen: SocketAddr) -> bool {
+    let ip = target.ip().to_canonical();
+    if target.port() != listen.port() {
+        return false;
+    }
+    if !listen.ip().is_unspecified() {
+        return ip == listen.ip().to_canonical();
+    }
+    (ip.is_ipv4() || listen.is_ipv6()) && (ip.is_loopback() || source_for(target).is_ok_and(|source| source == ip))
+}
+
+/// The address from which this machine would send to `target`. To connect a UDP socket sends nothing. The list of
+/// interfaces is no alternative: the packaged service may not read it.
+fn source_for(target: SocketAddr) -> io::Result<IpAddr> {
+    let any = if target.is_ipv4() { IpAddr::from(Ipv4Addr::UNSPECIFIED) } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0))?;
+    socket.connect(target)?;
+    Ok(socket.local_addr()?.ip().to_canonical())
+}
+
+pub(super) async fn dial_application(port: u16) -> Result<TcpStream, Obstacle> {
+    let loopbacks = [(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()];
+    connect(&loopbacks).await.map_err(|error| Obstacle::NoApplication(port, error.to_string()))
+}
+
+/// Connects to the first address that accepts. The error is that of the first address.
+async fn connect(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
+    let mut first = None;
+    for address in addresses {
+        let error = match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
+            // If nothing listens on a local port, the kernel can choose it as the source, and connect it to itself.
+            Ok(Ok(stream)) if stream.local_addr().is_ok_and(|source| source == *address) => {
+                stream.set_zero_linger().ok();
+                io::ErrorKind::ConnectionRefused.into()
+            }
+            Ok(Ok(stream)) => return Ok(stream),
+            Ok(Err(error)) => error,
+            Err(_elapsed) => io::ErrorKind::TimedOut.into(),
+        };
+        first.get_or_insert(error);
+    }
+    Err(first.expect("there is at least one address"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_is_the_own_one_if_the_listener_would_accept_it() {
+        for (target, listen, own) in [
+            ("127.0.0.1:1", "127.0.0.1:1", true),
+            ("127.0.0.2:1", "0.0.0.0:1", true),
+            ("127.0.0.1:1", "[::]:1", true),
+            ("[::1]:1", "[::]:1", true),
+            ("127.0.0.1:2", "0.0.0.0:1", false),
+            ("127.0.0.2:1", "127.0.0.1:1", false),
+            ("[::1]:1", "0.0.0.0:1", false),
+        ] {
+            assert_eq!(is_own(target.parse().unwrap(), listen.parse().unwrap()), own, "{target} {listen}");
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Where a connection goes, and how long it may stay there. No IO.
+
+use crate::election::{Address, Identity, Lead, PublicState, Reading, Term, View};
+use crate::logs::printable;
+
+/// Where a new connection goes.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Route {
+    /// This candidate leads: to its application.
+    Application(Lead),
+    /// To the leader port of another candidate.
+    Leader(Peer),
+    /// Nowhere yet.
+    Wait(Obstacle),
+}
+
+/// Another candidate that leads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Peer {
+    pub(super) identity: Identity,
+    pub(super) term: Term,
+    pub(super) address: Address,
+}
+
+/// Why a connection is not passed on. Each text names the fix.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Obstacle {
+    #[error("no leader is known; bellwether status says why")]
+    NoLeader,
+    #[error(
+        "the leader {} has no leader port; set --leader-port on all replicas, and update older sidecars",
+        printable(.0.as_str())
+    )]
+    NoAddress(Identity),
+    #[error(
+        "the leader {} advertises {}, which leads to this sidecar; give each replica its own --advertise",
+        printable(.0.identity.as_str()), printable(.0.address.as_str())
+    )]
+    OwnAddress(Peer),
+    #[error(
+        "cannot connect to the leader {} at {}: {}; check its --advertise and the network",
+        printable(.0.identity.as_str()), printable(.0.address.as_str()), .1
+    )]
+    Unreachable(Peer, String),
+    #[error("cannot connect to the application on localhost:{0}: {1}; check --forward, and that it listens there")]
+    NoApplication(u16, String),
+    #[error("the limit of {0} connections is reached; close idle connections, or check --advertise for a loop")]
+    Full(usize),
+}
+
+/// The route at `now`. `own` is the address that this sidecar advertises.
+pub(super) fn route(view: &View, own: Option<&Address>, now: Reading) -> Route {
+    match (view.lead, &view.leader, &view.leader_address) {
+        (Some(lead), _, _) if view.leads(now) => Route::Application(lead),
+        (Some(_), _, _) | (None, None, _) => Route::Wait(Obstacle::NoLeader),
+        (None, Some(leader), None) => Route::Wait(Obstacle::NoAddress(leader.identity.clone())),
+        (None, Some(leader), Some(address)) => {
+            let peer = Peer { identity: leader.identity.clone(), term: leader.term, address: address.clone() };
+            if own == Some(address) { Route::Wait(Obstacle::OwnAddress(peer)) } else { Route::Leader(peer) }
+        }
+    }
+}
+
+/// The lead under which a connection to the application may stay open; `None`: it must be closed. `last` is the
+/// previous result. A leader that stands down keeps its connections until it has released the lock.
+pub(super) fn may_stay(view: &View, last: Lead, now: Reading) -> Option<Lead> {
+    let lead = view.lead.or((view.state == PublicState::StandingDown).then_some(last));
+    lead.filter(|lead| lead.term == last.term && !lead.until.passed(now))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::election::{Epoch, Instant, KnownLeader, Revision, Until, WallTime};
+
+    fn at(seconds: u64) -> Reading {
+        let passed = Duration::from_secs(seconds);
+        Reading { boot: Instant::from_nanos(0).after(passed), wall: WallTime::from_unix_nanos(0).after(passed) }
+    }
+
+    /// It ends 10 s after its renewal.
+    fn lead(token: i64, renewed_at: u64) -> Lead {
+        let until = Until::from_renewal(at(renewed_at), Duration::from_secs(12), Duration::from_secs(2));
+        Lead { term: Term { epoch: Epoch(0), token: Revision(token) }, until }
+    }
+
+    fn view(state: PublicState) -> View {
+        View { state, ..View::starting(Epoch(0), at(0).wall) }
+    }
+
+    fn peer(name: &str) -> Peer {
+        Peer { identity: Identity::new(name), term: lead(7, 0).term, address: Address::new(&format!("{name}:4042")) }
+    }
+
+    fn following(state: PublicState, peer: Peer) -> View {
+        let leader = Some(KnownLeader { identity: peer.identity, term: peer.term });
+        View { leader, leader_address: Some(peer.address), ..view(state) }
+    }
+
+    fn leading(lead: Lead) -> View {
+        View { lead: Some(lead), ..following(PublicState::Leading, peer("me")) }
+    }
+
+    #[test]
+    fn only_a_leader_whose_right_has_not_ended_routes_to_its_application() {
+        let own = peer("me").address;
+        assert_eq!(route(&leading(lead(7, 0)), Some(&own), at(9)), Route::Application(lead(7, 0)));
+        assert_eq!(route(&leading(lead(7, 0)), Some(&own), at(10)), Route::Wait(Obstacle::NoLeader));
+    }
+
+    #[test]
+    fn any_other_sidecar_routes_to_the_leader_that_it_knows_or_waits() {
+        for state in [PublicState::Standby, PublicState::Jeopardy, PublicState::StandingDown, PublicState::Stopped] {
+            assert_eq!(route(&view(state), None, at(0)), Route::Wait(Obstacle::NoLeader));
+            assert_eq!(route(&following(state, peer("web-1")), None, at(0)), Route::Leader(peer("web-1")));
+        }
+    }
+
+    #[test]
+    fn a_leader_without_an_address_of_its_own_gets_no_connection() {
+        let (known, own) = (following(PublicState::Standby, peer("web-1")), peer("web-1").address);
+        assert_eq!(route(&known, Some(&own), at(0)), Route::Wait(Obstacle::OwnAddress(peer("web-1"))));
+        let without = View { leader_address: None, ..known };
+        assert_eq!(route(&without, None, at(0)), Route::Wait(Obstacle::NoAddress(Identity::new("web-1"))));
+    }
+
+    #[test]
+    fn a_connection_stays_until_the_lock_is_released_or_the_right_ends() {
+        let first = lead(7, 0);
+        assert_eq!(may_stay(&leading(lead(7, 5)), first, at(11)), Some(lead(7, 5)), "a renewal");
+        assert_eq!(may_stay(&leading(first), first, at(10)), None, "no renewal");
+        assert_eq!(may_stay(&leading(lead(8, 5)), first, at(6)), None, "another term");
+        assert_eq!(may_stay(&view(PublicState::StandingDown), first, at(9)), Some(first));
+        assert_eq!(may_stay(&view(PublicState::StandingDown), first, at(10)), None);
+        for state in [PublicState::Jeopardy, PublicState::Standby, PublicState::Stopped] {
+            assert_eq!(may_stay(&view(state), first, at(1)), None, "{state:?}");
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! Replicas with a leader port, their application, and a client.
+
+use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::thread;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use support::ports::free_loopback_address;
+use support::sidecar::LockStore;
+use support::{Moment, Sidecar, SidecarOptions, wait_for};
+
+pub const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
+pub const PATIENCE: Duration = Duration::from_secs(90);
+/// How long the leader port lets a connection wait.
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the application works on each line.
+const WORK_TIME: Duration = Duration::from_millis(50);
+
+/// Answers each line with its name, until the test's process ends.
+pub fn start_application(name: &str, address: SocketAddr) -> io::Result<()> {
+    let (listener, answer) = (TcpListener::bind(address)?, format!("{name}\n"));
+    thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let answer = answer.clone();
+            thread::spawn(move || {
+                for _line in BufReader::new(&stream).lines().map_while(Result::ok) {
+                    thread::sleep(WORK_TIME);
+                    (&stream).write_all(answer.as_bytes()).ok();
+                }
+            });
+        }
+    });
+    Ok(())
+}
+
+/// A sidecar with a leader port.
+pub struct Replica {
+    pub sidecar: Sidecar,
+    pub port: SocketAddr,
+    pub application: SocketAddr,
+}
+
+impl Replica {
+    pub fn start(store: &LockStore, name: &str, flags: &[&str]) -> Result<Self> {
+        let replica = Self::without_application(store.sidecar(BINARY, name).with(flags))?;
+        start_application(name, replica.application)?;
+        Ok(replica)
+    }
+
+    pub fn without_application(options: SidecarOptions) -> Result<Self> {
+        let (port, application) = (free_loopback_address()?, free_loopback_address()?);
+        let mut options = options.with(&["--leader-port", &port.to_string()]);
+        if !options.arguments.iter().any(|flag| flag == "--never-lead") {
+            options = options.with(&["--forward", &application.port().to_string()]);
+            options = options.with_env("BELLWETHER_ADVERTISE", "127.0.0.1");
+        }
+        let sidecar = Sidecar::start(&options)?;
+        // The first line of the log comes when all its listeners are open.
+        sidecar.wait_for_log("\"leader_port\":", PATIENCE)?;
+        Ok(Self { sidecar, port, application })
+    }
+
+    /// Starts `web-0`, which leads, and `web-1`, which routes to it.
+    pub fn pair(store: &LockStore, flags: &[&str]) -> Result<(Self, Self)> {
+        let leader = Self::start(store, "web-0", flags)?;
+        leader.wait_until("leading")?;
+        let standby = Self::start(store, "web-1", flags)?;
+        standby.wait_until("standby")?;
+        ensure!(standby.ask()? == "web-0");
+        Ok((leader, standby))
+    }
+
+    /// Reads the metrics, because an answer of `/leader` would delay the next release.
+    pub fn is(&self, state: &str) -> Result<bool> {
+        Ok(self.sidecar.metric(&format!("bellwether_state{{state=\"{state}\"}}"))? == Some(1.0))
+    }
+
+    pub fn wait_until(&self, state: &str) -> Result<()> {
+        wait_for(state, PATIENCE, || self.is(state)).with_context(|| self.sidecar.log_tail())
+    }
+
+    /// Waits until `bellwether_leader_port_<series>` has this value.
+    pub fn wait_for_metric(&self, series: &str, value: u8) -> Result<()> {
+        let series = format!("bellwether_leader_port_{series}");
+        wait_for(&series, PATIENCE, || Ok(self.sidecar.metric(&series)? == Some(value.into())))
+    }
+
+    /// A connection that an application has answered, and that application's name. On a busy machine a connection may
+    /// wait in vain, so that is tried again. Any earlier failure is an error.
+    pub fn open(&self) -> Result<(Client, String)> {
+        let deadline = Moment::now().after(PATIENCE);
+        loop {
+            let (began, mut client) = (Moment::now(), Client::connect(self.port)?);
+            match client.ask() {
+                Err(_) if began.after(WAIT_TIMEOUT).passed() && !deadline.passed() => {}
+                answer => return Ok((client, answer.with_context(|| self.sidecar.log_tail())?)),
+            }
+        }
+    }
+
+    pub fn ask(&self) -> Result<String> {
+        Ok(self.open()?.1)
+    }
+
+    /// Checks that a connection waits, is closed, and causes a warning with this text.
+    pub fn closes_after_the_wait(&self, warning: &str) -> Result<()> {
+        let began = Moment::now();
+        ensure!(Client::connect(self.port)?.is_closed());
+        ensure!(began.after(WAIT_TIMEOUT).passed(), "it did not wait");
+        self.sidecar.wait_for_log(warning, PATIENCE).map(drop)
+    }
+}
+
+/// One connection to a leader port.
+pub struct Client(BufReader<TcpStream>);
+
+impl Client {
+    pub fn connect(port: SocketAddr) -> io::Result<Self> {
+        let stream = TcpStream::connect(port)?;
+        stream.set_read_timeout(Some(PATIENCE))?;
+        Ok(Self(BufReader::new(stream)))
+    }
+
+    pub fn send(&mut self) -> io::Result<()> {
+        self.0.get_mut().write_all(b"who leads?\n")
+    }
+
+    /// The name of the application that answers.
+    pub fn receive(&mut self) -> io::Result<String> {
+        let mut line = String::new();
+        self.0.read_line(&mut line)?;
+        line.strip_suffix('\n').map(str::to_owned).ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+    }
+
+    pub fn ask(&mut self) -> io::Result<String> {
+        self.send()?;
+        self.receive()
+    }
+
+    /// Whether the other side closes it without sending anything more.
+    pub fn is_closed(&mut self) -> bool {
+        self.receive().is_err_and(|error| error.kind() != io::ErrorKind::WouldBlock)
+    }
+}
