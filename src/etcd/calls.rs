@@ -13,11 +13,8 @@ use super::keys::{ElectionKeys, announcement_json, candidate_record_json, header
 use super::probe::probe;
 use crate::election::{
     Answer, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, CallError, CallErrorKind, CandidateRecord, Epoch,
-    Header, Identity, LeaseId, LockKey, Place, Request, Revision, WatchTarget,
+    FRONT_SIZE, Header, Identity, LeaseId, LockKey, Place, Request, Revision, WatchTarget,
 };
-
-/// How many of the candidates that registered before this one an observation reads.
-const AHEAD_LISTED_MAX: i64 = 2;
 
 pub(super) async fn execute(endpoint: &Endpoint, keys: &ElectionKeys, request: &Request) -> Result<Answer, CallError> {
     // Boxed, because the largest call makes this future 18 KiB, which is too much for the stack.
@@ -37,7 +34,7 @@ async fn dispatch(
     match &request.call {
         Call::Probe => unreachable!("a probe takes more than a client"),
         Call::Grant { lease, ttl } => grant(client, keys, *lease, *ttl).await,
-        Call::Observe { place } => observe(client, keys, *place).await,
+        Call::Observe { place } => observe(client, keys, place.as_ref()).await,
         Call::Register { lease, record } => register(client, keys, *lease, record).await,
         Call::Unregister { create_revision } => {
             let key = keys.my_candidate(request.queued);
@@ -99,13 +96,14 @@ fn oldest(limit: usize) -> GetOptions {
 }
 
 /// The reads of an observation. A transaction that only reads is linearizable in etcd.
-fn observation_reads(keys: &ElectionKeys, place: Option<Place>) -> Vec<TxnOp> {
+fn observation_reads(keys: &ElectionKeys, place: Option<&Place>) -> Vec<TxnOp> {
     let mut reads = vec![keys.read_lock(), TxnOp::get(keys.candidates_prefix(), Some(oldest(CANDIDATES_LISTED_MAX)))];
-    if let Some(Place { at, last }) = place {
+    if let Some(Place { at, last, .. }) = place {
+        let front = i64::try_from(FRONT_SIZE).expect("a small constant");
         let newest = || GetOptions::new().with_prefix().with_sort(SortTarget::Create, SortOrder::Descend);
-        let ahead = newest().with_max_create_revision(at.0 - 1).with_limit(AHEAD_LISTED_MAX);
+        let ahead = newest().with_max_create_revision(at.0 - 1).with_limit(front);
         reads.push(TxnOp::get(keys.candidates_prefix(), Some(ahead)));
-        if last {
+        if *last {
             reads.push(TxnOp::get(keys.candidates_prefix(), Some(newest().with_limit(1))));
         }
     }
@@ -115,23 +113,37 @@ fn observation_reads(keys: &ElectionKeys, place: Option<Place>) -> Vec<TxnOp> {
 pub(super) async fn observe(
     mut client: Client,
     keys: &ElectionKeys,
-    place: Option<Place>,
+    place: Option<&Place>,
 ) -> Result<Answer, CallError> {
     let asked = observation_reads(keys, place);
-    let txn = |vetoes| Txn::new().and_then([asked.clone(), vetoes].concat());
+    let unless = place.iter().flat_map(|place| &place.unless);
+    let unless: Vec<Compare> =
+        unless.map(|(name, at)| created_at(&keys.watch_key(&WatchTarget::Candidate(name.clone())), *at)).collect();
+    let txn = |vetoes: Vec<TxnOp>| {
+        let all = [asked.clone(), vetoes.clone()].concat();
+        if unless.is_empty() {
+            return Txn::new().and_then(all);
+        }
+        Txn::new().when(unless.clone()).and_then([vec![keys.read_lock()], vetoes].concat()).or_else(all)
+    };
     let (response, vetoes) = keys.vetoes.read_with(&mut client, txn).await?;
+    let header = header(response.header())?;
     let mut reads = response.op_responses().into_iter().take(asked.len()).map(|read| match read {
         TxnOpResponse::Get(read) => Ok(read),
         TxnOpResponse::Put(_) | TxnOpResponse::Delete(_) | TxnOpResponse::Txn(_) => Err(missing_in_answer("a read")),
     });
     let lock = reads.next().ok_or_else(|| missing_in_answer("the lock key"))??;
+    let lock = lock.kvs().first().map(|kv| keys.lock_key(kv));
+    if !unless.is_empty() && response.succeeded() {
+        return Ok(Answer { header, body: Body::PlaceKept { lock, vetoes } });
+    }
     let oldest = reads.next().ok_or_else(|| missing_in_answer("the candidates"))??;
     let around = reads.collect::<Result<Vec<_>, _>>()?;
     let candidates = |kvs: &[etcd_client::KeyValue]| kvs.iter().map(|kv| keys.candidate_key(kv)).collect::<Vec<_>>();
     Ok(Answer {
-        header: header(response.header())?,
+        header,
         body: Body::Observed {
-            lock: lock.kvs().first().map(|kv| keys.lock_key(kv)),
+            lock,
             candidates: candidates(oldest.kvs()),
             candidates_total: u64::try_from(oldest.count()).unwrap_or(0),
             around: around.iter().flat_map(|read| candidates(read.kvs())).collect(),

@@ -2,7 +2,8 @@
 
 use anyhow::{Result, bail, ensure};
 use bellwether::election::{
-    Alarms, Body, CANDIDATES_LISTED_MAX, Call, CallErrorKind, CandidateKey, Identity, LeaseId, Place, Revision,
+    Alarms, Body, CANDIDATES_LISTED_MAX, Call, CallErrorKind, CandidateKey, FRONT_SIZE, Identity, LeaseId, Place,
+    Revision,
 };
 use support::etcd::{EtcdOptions, EtcdServer};
 
@@ -86,7 +87,7 @@ async fn a_revoked_lease_deletes_its_keys_and_may_be_revoked_again() -> Result<(
 }
 
 #[tokio::test]
-async fn an_observation_returns_the_oldest_candidates_the_count_and_the_two_ahead() -> Result<()> {
+async fn an_observation_returns_the_oldest_candidates_the_count_and_those_ahead() -> Result<()> {
     let server = server().await?;
     let mut adapter = Adapter::of(&server)?;
     let mut revisions = Vec::new();
@@ -97,8 +98,8 @@ async fn an_observation_returns_the_oldest_candidates_the_count_and_the_two_ahea
     }
     server.put(&format!("{LOCK}/candidatesX"), "not one of them", 0).await?;
     server.put(LOCK, "web-99", 0).await?;
-    let place = Place { at: Revision(revisions[35]), last: false };
-    let answer = adapter.call(Call::Observe { place: Some(place) }).await?;
+    let place = Place { at: Revision(revisions[35]), last: false, unless: Vec::new() };
+    let answer = adapter.call(Call::Observe { place: Some(place.clone()) }).await?;
     let Body::Observed { lock, candidates, candidates_total, around, .. } = answer.body else { bail!("{answer:?}") };
     ensure!(lock.is_some_and(|lock| lock.holder == Identity::new("web-99")));
     assert_eq!((candidates.len(), candidates_total), (CANDIDATES_LISTED_MAX, 40));
@@ -106,10 +107,11 @@ async fn an_observation_returns_the_oldest_candidates_the_count_and_the_two_ahea
     assert_eq!(listed, revisions[..CANDIDATES_LISTED_MAX]);
     assert_eq!(candidates[0].identity, Identity::new("web-99"));
     let places = |keys: &[CandidateKey]| keys.iter().map(|key| key.create_revision.0).collect::<Vec<_>>();
-    assert_eq!(places(&around), [revisions[34], revisions[33]]);
+    let ahead: Vec<i64> = revisions[35 - FRONT_SIZE..35].iter().rev().copied().collect();
+    assert_eq!(places(&around), ahead);
     let answer = adapter.call(Call::Observe { place: Some(Place { last: true, ..place }) }).await?;
     let Body::Observed { around, .. } = answer.body else { bail!("{answer:?}") };
-    assert_eq!(places(&around), [revisions[34], revisions[33], revisions[39]]);
+    assert_eq!(places(&around), [ahead, vec![revisions[39]]].concat());
     Ok(())
 }
 

@@ -168,6 +168,9 @@ impl StoryLog {
                 let (candidates, around) = (list(candidates), list(around));
                 format!("{lock:?}, {candidates_total}: {candidates:?}, around {around:?}, {vetoes:?}")
             }
+            Body::PlaceKept { lock, vetoes } => {
+                format!("kept: {:?}, {vetoes:?}", lock.as_ref().map(|lock| self.lock(lock)))
+            }
             Body::Registered(key) => format!("registered {}", self.candidate(key)),
             Body::Claimed { won, lock, vetoes } => format!("won {won}: {}, {vetoes:?}", self.lock(lock)),
             Body::Resumed { candidate, lock } => {

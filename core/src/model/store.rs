@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::queue::queue_key;
 use super::{Behaviour, CandidateCall, OperatorAction, StoreRefusal};
 use crate::election::{
-    Alarms, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, CandidateKey, CandidateRecord, Identity, Layout,
-    LeaseId, LockKey, Place, Revision, Vetoes, WatchTarget, WatchedChange,
+    Alarms, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, CandidateKey, CandidateRecord, FRONT_SIZE,
+    Identity, Layout, LeaseId, LockKey, Place, Revision, Vetoes, WatchTarget, WatchedChange,
 };
 
 /// A change with its revision, because a [`WatchedChange`] of a candidate key does not carry one.
@@ -75,7 +75,7 @@ impl EtcdStore {
         let me = &queued.map_or_else(|| identity.clone(), queue_key);
         let body = match call {
             Call::Probe => self.probe(),
-            Call::Observe { place } => self.observe(*place),
+            Call::Observe { place } => self.observe(place.as_ref()),
             Call::Confirm => self.confirm(me),
             Call::Grant { lease, ttl } => self.grant(*lease, *ttl)?,
             Call::Register { lease, record } => self.register(me, queued.map(|_| identity), *lease, record)?,
@@ -152,13 +152,18 @@ impl EtcdStore {
         Body::Probed { version: Some(version.to_owned()), alarms: self.alarms }
     }
 
-    fn observe(&self, place: Option<Place>) -> Body {
+    fn observe(&self, place: Option<&Place>) -> Body {
+        let exists =
+            |(name, at): &(Identity, Revision)| self.candidates.get(name).is_some_and(|key| key.create_revision == *at);
+        if place.is_some_and(|place| !place.unless.is_empty() && place.unless.iter().all(exists)) {
+            return Body::PlaceKept { lock: self.lock.clone(), vetoes: self.vetoes };
+        }
         let mut candidates: Vec<CandidateKey> = self.candidates.values().cloned().collect();
         candidates.sort_by_key(|key| key.create_revision);
         let mut around = place.map_or_else(Vec::new, |place| {
             // The newest create revision to return. etcd takes 0 for no limit.
             let newest = if place.at.0 > 1 { place.at.0 - 1 } else { i64::MAX };
-            candidates.iter().rev().filter(|key| key.create_revision.0 <= newest).take(2).cloned().collect()
+            candidates.iter().rev().filter(|key| key.create_revision.0 <= newest).take(FRONT_SIZE).cloned().collect()
         });
         around.extend(candidates.last().filter(|_| place.is_some_and(|place| place.last)).cloned());
         let candidates_total = u64::try_from(candidates.len()).expect("the number of candidates fits");

@@ -14,6 +14,7 @@ mod late;
 mod late_answers;
 mod lease;
 mod line;
+mod line_check;
 mod lost_answers;
 mod observation;
 mod once;

@@ -60,15 +60,21 @@ pub async fn registrations_are_kept_guarded_and_counted(
     // A duplicate process with another lease gets the key of the first one.
     story_log.call(etcd, "web-0", 0, register(OTHER)).await?.ok();
     for at in [None, Some(last), Some(Revision(last.0 + 1)), Some(Revision(1))] {
-        let place = at.map(|at| Place { at, last: at != last });
+        let place = at.map(|at| Place { at, last: at != last, unless: Vec::new() });
         story_log.call(etcd, "web-0", 0, Call::Observe { place }).await?.ok();
     }
     let wrong = Revision(last.0 - 1);
+    // The line is left out only if each key exists with its revision.
+    for (name, at) in [("web-0", wrong), ("web-0", last), ("web-9", wrong)] {
+        let unless = vec![(Identity::new(name), at), (Identity::new("web-2"), last)];
+        let place = Some(Place { at: last, last: false, unless });
+        story_log.call(etcd, "web-2", 0, Call::Observe { place }).await?.ok();
+    }
     for create_revision in [wrong, last, last] {
         story_log.call(etcd, "web-2", 0, Call::Unregister { create_revision }).await?.ok();
     }
     etcd.operate(OperatorAction::DeleteCandidate(Identity::new("web-3"))).await?;
-    let place = Some(Place { at: last, last: true });
+    let place = Some(Place { at: last, last: true, unless: Vec::new() });
     story_log.call(etcd, "web-0", 0, Call::Observe { place }).await?.ok();
     Ok(())
 }

@@ -28,7 +28,7 @@ fn key_of(lease: LeaseId) -> Identity {
 async fn all_look(etcd: &mut impl TestedEtcd, story_log: &mut StoryLog, place: Option<Revision>) -> Result<()> {
     for who in ["web-0", "web-1"] {
         story_log.call(etcd, who, 0, Call::Confirm).await?.ok();
-        let place = place.map(|at| Place { at, last: true });
+        let place = place.map(|at| Place { at, last: true, unless: Vec::new() });
         story_log.call(etcd, who, 0, Call::Observe { place }).await?.ok();
     }
     Ok(())

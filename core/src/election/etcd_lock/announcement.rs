@@ -4,7 +4,7 @@
 //! time just when the next leader waits for etcd's answer.
 //!
 //! For the candidates at the back, the only cost is this delay. Before such a candidate may claim, it must learn that
-//! the candidate directly ahead of it was deleted or leads. Its watch shows this, or its read of the line, which every
+//! the candidate directly ahead of it was deleted or leads. Its watch shows this, or its read, which every
 //! candidate repeats at least every TTL. By then the candidate is at the front.
 
 use std::time::Duration;

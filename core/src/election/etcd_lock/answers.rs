@@ -64,6 +64,10 @@ impl EtcdLock {
                 self.mark_reset(now, sent.endpoint, header.revision, vetoes);
                 self.lead_if_in_front(now, &sent, header);
             }
+            (Call::Observe { .. }, Body::PlaceKept { lock, vetoes }) => {
+                self.on_vetoes_read(header.revision, vetoes);
+                self.on_place_kept(now, header, lock);
+            }
             (Call::Register { lease, .. }, Body::Registered(key)) => {
                 self.on_registered(now, &sent, header, lease, &key);
             }

@@ -250,17 +250,19 @@ pub enum Operation {
 }
 
 /// A place in the line, and which other candidates to read to find out who claims directly before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place {
-    /// The `create_revision` of my candidate key. The two candidates that registered directly before it are read
-    /// (`max_create_revision = at − 1`, newest first).
+    /// The `create_revision` of my candidate key. The [`FRONT_SIZE`](super::FRONT_SIZE) candidates that registered
+    /// directly before it are read (`max_create_revision = at − 1`, newest first).
     pub at: Revision,
     /// Whether to read the newest of all candidates too.
     pub last: bool,
+    /// Candidate keys, each with a `create_revision`. If there are any, and all exist, no candidates are read.
+    pub unless: Vec<(Identity, Revision)>,
 }
 
-/// How many candidates an observation lists: enough for a person to read, and a constant cost however many candidates
-/// there are.
+/// How many candidates an observation lists: enough for a person to read, and an answer of constant size however many
+/// candidates there are.
 pub const CANDIDATES_LISTED_MAX: usize = 32;
 
 /// Among how many candidates a leader looks for a successor. Their keys fit into gRPC's limit of 4 MiB for one answer.

@@ -17,6 +17,7 @@ mod keys;
 mod leader_address;
 mod lease;
 mod line;
+mod line_check;
 mod memory;
 mod observation;
 mod observed_state;
@@ -62,6 +63,7 @@ pub use keys::{CandidateKey, CandidateRecord, LockKey, Vetoes};
 use leader_address::LeaderAddress;
 use lease::{Lease, LeaseState};
 pub use line::order_of_claims;
+use line_check::LineCheck;
 use observed_state::{ObservedLine, ObservedLock};
 use own_key::OwnKey;
 use pending_requests::{PendingRequests, RequestSender};
@@ -100,6 +102,7 @@ pub(super) struct EtcdLock {
     successor: KnownSuccessor,
     leader_address: Option<LeaderAddress>,
     veto: KnownVeto,
+    line_check: LineCheck,
     alarms: Alarms,
     history: History,
 
@@ -135,6 +138,7 @@ impl EtcdLock {
             successor: KnownSuccessor::None,
             leader_address: None,
             veto: KnownVeto::default(),
+            line_check: LineCheck::default(),
             alarms: Alarms::default(),
             history: History::EMPTY,
             endpoints,

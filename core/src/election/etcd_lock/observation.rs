@@ -5,6 +5,7 @@ use super::calls::{Call, EtcdEffect, Operation, Place, WatchTarget};
 use super::errors::CallError;
 use super::keys::{CandidateKey, LockKey};
 use super::line;
+use super::line_check::LineCheck;
 use super::observed_state::Ahead;
 use super::replies::{Header, WatchedChange};
 use super::watches::Watched;
@@ -19,7 +20,8 @@ impl EtcdLock {
     pub(super) fn advance_observation(&mut self, now: Reading) {
         let is_needed = !self.observed_lock.is_known() || self.must_find_ahead();
         if self.reads.is_due(now.boot, is_needed) && !self.pending.is_pending(Operation::Observe) {
-            let place = self.place().map(|at| Place { at, last: self.must_know_last(at) });
+            let place =
+                self.place().map(|at| Place { at, last: self.must_know_last(at), unless: self.keys_to_check(at) });
             self.request(now, Call::Observe { place });
         }
         if !self.reads.is_backing_off() {
@@ -53,26 +55,38 @@ impl EtcdLock {
         candidates: &[CandidateKey],
         total: u64,
     ) {
-        let (is_known, is_same) = (self.observed_lock.is_known(), self.observed_lock.lock() == lock.as_ref());
+        self.plan_next_read(now, lock.as_ref());
+        self.check_registration(header.revision, candidates, total);
+        self.line_check = around.as_ref().zip(self.place()).map_or_else(LineCheck::default, |(around, place)| {
+            LineCheck::after_read(around, place, self.keys.front, total)
+        });
+        let known = around.map(|around| [candidates, &around].concat());
+        self.line.on_read(candidates, total);
+        self.on_candidates_counted();
+        self.on_lock_read(now, header, lock);
+        self.note_leader_address(candidates);
+        // After `on_lock_read`, which forgets the candidate ahead if that one leads now. The read shows the new one.
+        if let Some((known, place)) = known.zip(self.place()) {
+            let ahead = line::ahead(place, self.pod_revision(), &known, self.observed_lock.lock(), self.keys.front);
+            self.set_ahead(ahead, header.revision);
+        }
+    }
+
+    /// `lock` is what a read has just shown.
+    pub(super) fn plan_next_read(&mut self, now: Reading, lock: Option<&LockKey>) {
+        let (is_known, is_same) = (self.observed_lock.is_known(), self.observed_lock.lock() == lock);
         if is_known && !is_same {
             // The watch has missed a change.
             self.watches.close(Watched::Lock, &mut self.out);
         }
         self.reads.on_read(is_known && is_same, now.boot.after(self.lease_ttl()));
-        self.check_registration(header.revision, candidates, total);
-        let known = around.map(|around| [candidates, &around].concat());
-        self.line.on_read(candidates, total);
-        self.on_candidates_counted();
+    }
+
+    pub(super) fn on_lock_read(&mut self, now: Reading, header: Header, lock: Option<LockKey>) {
         self.on_lock_observed(now, header.revision, lock);
-        self.note_leader_address(candidates);
         if !self.observed_lock.is_known() {
             // The read is older than the last release, so it was ignored.
             self.reads.back_off(now.boot, &mut self.out.random);
-        }
-        // After `on_lock_observed`, which forgets the candidate ahead if that one leads now. The read shows the new one.
-        if let Some((known, place)) = known.zip(self.place()) {
-            let ahead = line::ahead(place, self.pod_revision(), &known, self.observed_lock.lock(), self.keys.front);
-            self.set_ahead(ahead, header.revision);
         }
     }
 

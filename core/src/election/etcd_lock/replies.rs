@@ -134,9 +134,16 @@ pub enum Body {
         candidates: Vec<CandidateKey>,
         /// How many candidates there are in all.
         candidates_total: u64,
-        /// The candidates that `Observe` asked for with `place`: at most two that registered directly before that
+        /// The candidates that `Observe` asked for with `place`: those that registered directly before that
         /// place, newest first, then the newest of all, if it was requested.
         around: Vec<CandidateKey>,
+        /// What forbids leading.
+        vetoes: Vetoes,
+    },
+    /// To `Observe`, if the keys of [`Place::unless`](super::Place::unless) exist.
+    PlaceKept {
+        /// The lock key, if it exists.
+        lock: Option<LockKey>,
         /// What forbids leading.
         vetoes: Vetoes,
     },
