@@ -11,14 +11,14 @@
 //!
 //! So clients get 503 before the lock is released.
 
+mod start;
+
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::OptionFuture;
-use rustls::crypto::GetRandomFailed;
-use rustls::crypto::ring::default_provider;
 use thiserror::Error;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinError, JoinSet};
@@ -26,24 +26,19 @@ use tracing::{info, warn};
 
 use crate::app_health::{self, AppHealthError, AppProbes, StopReason};
 use crate::clock;
-use crate::config::{AppHealthConfig, Config, HumanDuration, LeaderPortConfig, LockConfig, Preference};
-use crate::election::{
-    Address, AppHealthCheck, Candidate, Effect, Event, Holder, Inheritance, Nonce, Notice, OpId, Participation,
-    Reading, Settings, View,
-};
-use crate::http::{
-    BoundServer, HttpError, LocalApi, Shared, SidecarInfo, Telemetry, follow_jobs, install_sigcont_handler,
-    raise_open_file_limit,
-};
+use crate::config::Config;
+use crate::election::{Candidate, Effect, Event, Holder, Inheritance, Nonce, Notice, OpId, Reading, Settings, View};
+use crate::http::{HttpError, LocalApi, Shared, SidecarInfo, Telemetry, follow_jobs, install_sigcont_handler};
 use crate::jobs::Jobs;
 use crate::kubernetes::{KubernetesError, KubernetesReport, PodLabel};
-use crate::leader_port::{self, BoundPort, LeaderPort, LeaderPortError, Observer};
-use crate::metrics::{ApiServerUse, Metrics};
+use crate::leader_port::{BoundPort, LeaderPort, LeaderPortError, Observer};
+use crate::metrics::Metrics;
 use crate::report::Reporter;
 use crate::signals::{Signal, Signals, restore_default_sigchld};
 use crate::state_dir::{StateDir, StateDirError};
 use crate::store::{Store, StoreError, StoreOutput};
 use crate::work::{OrphanReaper, Work, WorkError};
+use start::{api_server_use, log_start, raise_file_limit, random, settings};
 
 /// The loop turns at least this often. Timers do not run while the machine sleeps, so a deadline can pass before its
 /// timer fires. `/livez` also needs a recent turn.
@@ -382,15 +377,6 @@ impl Driver {
     }
 }
 
-/// Returns how many files the leader port may open.
-fn raise_file_limit(config: &Config) -> u64 {
-    let for_port = if config.leader_port.is_some() { leader_port::FILES_WANTED } else { 0 };
-    raise_open_file_limit(for_port).unwrap_or_else(|error| {
-        warn!(%error, "cannot raise the limit of open files: fewer event streams and waiting polls are possible");
-        0
-    })
-}
-
 /// Completes only when the task that saves the state has panicked.
 async fn state_dir_task_died(state_dir: &mut Option<StateDir>) -> JoinError {
     match state_dir {
@@ -399,68 +385,8 @@ async fn state_dir_task_died(state_dir: &mut Option<StateDir>) -> JoinError {
     }
 }
 
-/// Writes the first line of the log: the version, the election, the addresses of the listeners and of the store.
-fn log_start(config: &Config, local_api: &BoundServer, telemetry: &BoundServer) {
-    let begins = match config.part {
-        Participation::Candidate => "campaigning",
-        Participation::Observer => "observing (--never-lead)",
-    };
-    let lease = match &config.lock {
-        LockConfig::Etcd { .. } | LockConfig::Record(_) => None,
-        LockConfig::Lease(lease) => Some(lease),
-    };
-    info!(
-        version = env!("CARGO_PKG_VERSION"),
-        election = %format!("{}/{}", config.election.namespace, config.election.name),
-        identity = %config.election.identity,
-        epoch = config.election.epoch.0,
-        lock_key = config.lock.etcd().map(|_| config.lock.name()),
-        lease = lease.map(|lease| format!("{}/{}", lease.namespace, lease.name)),
-        lock = config.lock.record_store().map(|store| store.lock),
-        record = config.lock.record_store().map(|store| store.place.as_str()),
-        lease_ttl = %HumanDuration(config.timings.lease_ttl()),
-        etcd_endpoints = config.lock.etcd().map(|etcd| etcd.endpoints.join(" ")),
-        local_api = local_api.addresses().join(" "),
-        telemetry = telemetry.addresses().join(" "),
-        leader_port = config.leader_port.as_ref().map(|port| port.listen.to_string()),
-        advertise = config.leader_port.as_ref().and_then(|port| port.advertise.as_ref()).map(Address::as_str),
-        app_health = config.app_health.as_ref().map(ToString::to_string),
-        "{begins}"
-    );
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum NextStep {
     Continue,
     Exit,
-}
-
-fn settings(config: &Config, publishes: bool) -> Result<Settings, DriverError> {
-    let bare = Settings::bare(config.election.identity.clone(), config.timings, Store::kind(config), random()?);
-    let application = match &config.app_health {
-        None => AppHealthCheck::NotChecked,
-        Some(AppHealthConfig::Probed(_)) => AppHealthCheck::Checked,
-        Some(AppHealthConfig::Pod(_)) => AppHealthCheck::Watched,
-    };
-    let (epoch, pod_revision) = (config.election.epoch, config.election.pod_revision.clone());
-    let (part, works) = (config.part, config.work.is_some());
-    let Preference { priority, prefer_after } = config.preference;
-    let address = config.leader_port.as_ref().map(LeaderPortConfig::address);
-    Ok(Settings { epoch, pod_revision, priority, prefer_after, address, publishes, works, part, application, ..bare })
-}
-
-fn api_server_use(config: &Config, pod_label: &PodLabel) -> ApiServerUse {
-    match (&config.app_health, &config.lock) {
-        _ if pod_label.is_on() => ApiServerUse::Label,
-        (Some(AppHealthConfig::Pod(_)), _) | (_, LockConfig::Lease(_)) => ApiServerUse::Calls,
-        (Some(AppHealthConfig::Probed(_)) | None, LockConfig::Etcd { .. } | LockConfig::Record(_)) => {
-            ApiServerUse::Nothing
-        }
-    }
-}
-
-fn random() -> Result<u64, DriverError> {
-    let mut bytes = [0; 8];
-    default_provider().secure_random.fill(&mut bytes).map_err(|GetRandomFailed| DriverError::NoRandomness)?;
-    Ok(u64::from_ne_bytes(bytes))
 }
