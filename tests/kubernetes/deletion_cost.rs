@@ -1,7 +1,6 @@
 //! The leader's pod has a deletion cost, so the real controller of a `ReplicaSet` removes it last.
 
 use std::fs;
-use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::json;
@@ -15,8 +14,8 @@ use crate::policy::REFUSED;
 use crate::wait::wait_until;
 
 const PODS: [&str; 3] = ["web-0", "web-1", "web-2"];
-/// The last release whose policies do not know the cost.
-const RELEASE: &str = "75e2f1f";
+/// Without this text, the rule for annotations is that of version 0.2.0.
+const ALLOWS_COST: &str = " || key in variables.costKeys";
 /// A label of the pod template. The controller counts the pods that have it.
 const SIGN: &str = "sign";
 const REFUSAL: &str = "update the policy";
@@ -126,10 +125,8 @@ async fn a_replica_set_that_shrinks_keeps_the_leader_also_beside_a_former_leader
 /// This is also the control of the test above.
 #[tokio::test]
 async fn a_released_policy_refuses_the_cost_once_and_the_label_works_as_before() -> Result<()> {
-    let file = format!("{RELEASE}:manifests/policy.yaml");
-    let shown = Command::new("git").args(["-C", env!("CARGO_MANIFEST_DIR"), "show", &file]).output()?;
-    ensure!(shown.status.success(), "fetch the whole history: {}", String::from_utf8_lossy(&shown.stderr));
-    let mut fixture = replica_set_under(&String::from_utf8(shown.stdout)?).await?;
+    let policies = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/manifests/policy.yaml"))?;
+    let mut fixture = replica_set_under(&policies.replace(ALLOWS_COST, "")).await?;
     fixture.sidecar("web-0")?.wait_for_log(REFUSAL, WAIT_TIMEOUT)?;
     // Each repair gives the pod new versions, and the second one waits for half a second.
     for _ in 0..2 {
