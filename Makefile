@@ -47,6 +47,8 @@ ARCH ?= $(patsubst x86_64,amd64,$(patsubst aarch64,arm64,$(shell uname -m)))
 
 WITH := scripts/tools.sh with
 VERSION = $(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
+# The program that the image, the packages and the wheel contain.
+STATIC_PROGRAM = target/image/$(ARCH)/root/bellwether
 IMAGE_ARGS = --tag '$(IMAGE)' --build-arg VERSION=$(VERSION) --build-arg REVISION=$$(git rev-parse HEAD) \
   --build-arg CREATED=$$(git log -1 --format=%cI)
 
@@ -116,15 +118,15 @@ generate: ## Update the generated files that `make lint` compares: the charts' v
 	@$(WITH) helm kubectl lint -- scripts/lint-charts.sh --write
 
 .PHONY: bench
-bench: build image-binary ## Compare with peers in 50 minutes: writes the figures of docs/benchmarks.md (ARGS=--quick: short test; ARGS=--help)
-	@$(WITH) protoc etcd-3.6 kubernetes contestants postgres shedlock faults -- env BELLWETHER_BIN=target/release/bellwether \
+bench: image-binary ## Compare with peers in 50 minutes: writes the figures of docs/benchmarks.md (ARGS=--quick: short test; ARGS=--help)
+	@$(WITH) protoc etcd-3.6 kubernetes contestants postgres shedlock faults -- env BELLWETHER_BIN=$(STATIC_PROGRAM) \
 	  cargo run --quiet --locked --profile measure --package compare -- $(ARGS)
 
 # The program that measures is built like the tests, so that no further profile has to be compiled.
 .PHONY: bench-locks
-bench-locks: build ## Compare the locks and ShedLock in six minutes: prints the figures (ARGS=--quick: short test)
+bench-locks: image-binary ## Compare the locks and ShedLock in six minutes: prints the figures (ARGS=--quick: short test)
 	@$(WITH) protoc -- cargo build --quiet --locked --workspace --features sabotage --bin compare
-	@$(WITH) etcd-3.6 kubernetes contestants postgres shedlock -- env BELLWETHER_BIN=target/release/bellwether \
+	@$(WITH) etcd-3.6 kubernetes contestants postgres shedlock -- env BELLWETHER_BIN=$(STATIC_PROGRAM) \
 	  $${CARGO_TARGET_DIR:-target}/debug/compare --only locks $(ARGS)
 
 .PHONY: bench-push

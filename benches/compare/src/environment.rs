@@ -11,7 +11,7 @@ use tokio::runtime::Runtime;
 /// The programs, as `scripts/tools.sh` has found or built them.
 #[derive(Clone, Debug)]
 pub struct Programs {
-    /// The release binary.
+    /// The program that is released.
     pub bellwether: PathBuf,
     /// A folder with the Go contestants of `benches/contestants/go`.
     pub go: PathBuf,
