@@ -485,7 +485,7 @@ admissionPolicy:
   enabled: true
 
 # A port of every sidecar that passes connections to the application of the leader. While no replica leads, connections wait. So the
-# leader's Service loses no request in a rollout: docs/kubernetes.md. Not with `lock.kind: queue`.
+# leader's Service keeps working in a rollout: docs/kubernetes.md. Not with `lock.kind: queue`.
 leaderPort:
   # -- Open the port. In a running release, upgrade with `leaderPort.service: false` first, and then again with true. In one step the
   # leader's Service does not work until a new pod leads
