@@ -1,9 +1,12 @@
 //! The life of a release: `helm install`, `helm test`, an eviction, a rolling update and `helm uninstall`.
 
+use std::net::SocketAddr;
+
 use anyhow::{Context as _, Result, ensure};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
+use crate::requests::NodeClient;
 use crate::rollouts::replace_all_pods;
 use crate::scenario::{POLL_INTERVAL, Scenario};
 
@@ -12,7 +15,8 @@ use crate::scenario::{POLL_INTERVAL, Scenario};
 fn a_release_with_a_lease_has_one_leader_in_its_test_an_eviction_a_rolling_update_and_its_end() -> Result<()> {
     let mut scenario = Scenario::begin("install with lock.kind=lease, then `helm test`")?.with_a_lease();
     let watching = scenario.watch(POLL_INTERVAL)?;
-    let said = scenario.install(&[])?;
+    let values = ["--set", "leaderPort.enabled=true"];
+    let said = scenario.install(&values)?;
     ensure!(said.warnings().is_empty(), "{:?}", said.warnings());
     let leader = scenario.wait_for_leader(|_| true)?;
     let time = time_to_first_leader(&scenario, &leader)?;
@@ -23,7 +27,8 @@ fn a_release_with_a_lease_has_one_leader_in_its_test_an_eviction_a_rolling_updat
     scenario.title = "eviction of the leader's pod";
     after_an_eviction_of_the_leader_another_leads(&scenario)?;
     scenario.title = "rolling update of a Deployment";
-    replace_all_pods(&scenario, "deployment", &[])?;
+    replace_all_pods(&scenario, "deployment", &values)?;
+    every_replica_behind_the_service_reaches_the_leader(&scenario)?;
     scenario.title = "uninstall";
     after_an_uninstall_nothing_is_left(&scenario)
 }
@@ -37,6 +42,23 @@ fn after_an_eviction_of_the_leader_another_leads(scenario: &Scenario) -> Result<
     scenario.client().post(&path, &eviction)?.ok()?;
     scenario.wait_for_leader(|pod| pod["metadata"]["name"] != name)?;
     ensure!(scenario.judge(watching)?.takeovers.len() == 1);
+    Ok(())
+}
+
+/// The chart's demo application says on its page whether it leads.
+fn every_replica_behind_the_service_reaches_the_leader(scenario: &Scenario) -> Result<()> {
+    let ready = "-o=jsonpath={.items[?(@.ports[0].port==4042)].endpoints[?(@.conditions.ready==true)].addresses[0]}";
+    let slices = ["get", "endpointslices", "-l", "kubernetes.io/service-name=demo-bellwether-leader", ready];
+    let all_three = |addresses: &String| addresses.split(' ').count() == 3;
+    let replicas = scenario.wait_for("three endpoints", || Ok(Some(scenario.kubectl(&slices)?).filter(all_three)))?;
+    let mut clients = vec![NodeClient::of_the_service(scenario, "/")?];
+    for address in replicas.split(' ') {
+        clients.push(NodeClient { server: SocketAddr::new(address.parse()?, 4042), path: "/" });
+    }
+    for client in clients {
+        let what = format!("the leader's page at {}", client.server);
+        scenario.wait_for(&what, || Ok(client.get()?.filter(|page| page.text().contains(" leads, term "))))?;
+    }
     Ok(())
 }
 

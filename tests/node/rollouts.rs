@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use crate::scenario::Scenario;
 
 /// The usual interval of an application: it sends a request before each piece of work.
-const APPLICATION_POLL_INTERVAL: Duration = Duration::from_millis(100);
+pub const APPLICATION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The first leader may be replaced before a new pod exists that could take over. Then another old pod leads in
 /// between.
 const HANDOVERS_MAX: usize = 2;

@@ -12,7 +12,7 @@ use support::audit::Reign;
 use support::cluster::Cluster;
 use support::kubernetes::helm::{Helm, HelmOutput, chart};
 use support::kubernetes::{ApiClient, ApiServer, PodSecurity, kubernetes_binary};
-use support::{Audit, Moment};
+use support::{Audit, Moment, PollerOptions};
 
 use crate::watching::{PodWatcher, leader, name_of, pods_with_a_sidecar};
 
@@ -96,7 +96,13 @@ impl Scenario {
 
     /// Starts to poll `/leader` in every pod.
     pub fn watch(&self, interval: Duration) -> Result<PodWatcher> {
-        PodWatcher::start(self.client().clone(), self.namespace.clone(), interval)
+        self.watch_with(interval, "/leader")
+    }
+
+    /// Like [`watch`](Self::watch), with this path and query.
+    pub fn watch_with(&self, interval: Duration, target: &'static str) -> Result<PodWatcher> {
+        let options = PollerOptions { target, interval, ..PollerOptions::default() };
+        PodWatcher::start(self.client().clone(), self.namespace.clone(), options)
     }
 
     /// The pods with a sidecar.

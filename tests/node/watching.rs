@@ -14,6 +14,8 @@ use support::{Audit, Moment, Poller, PollerOptions, Sample, audit};
 
 /// Where the chart's sidecar answers.
 const LEADER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 4040);
+/// A request whose answer is valid for no time, and so delays no release.
+pub const ONLY_LOOKS: &str = "/leader?valid_for=0s";
 /// The pause between two looks for new pods. A container takes longer to start.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -29,9 +31,9 @@ pub struct PodWatcher {
 }
 
 impl PodWatcher {
-    /// Polls every pod that has a sidecar once in `interval`, also pods that are created later. Returns when all
-    /// existing pods have been polled.
-    pub fn start(client: ApiClient, namespace: String, interval: Duration) -> Result<Self> {
+    /// Polls every pod that has a sidecar, also pods that are created later. Returns when all existing pods have been
+    /// polled.
+    pub fn start(client: ApiClient, namespace: String, options: PollerOptions) -> Result<Self> {
         let (requests, requested) = channel::<Sender<()>>();
         let follow = move || {
             let mut pollers = Pollers::new();
@@ -41,7 +43,7 @@ impl PodWatcher {
                     return Ok(pollers.into_iter().map(|(who, poller)| (who, poller.stop())).collect());
                 }
                 let now = Moment::now();
-                poll_new_pods(&client, &namespace, interval, &mut pollers)?;
+                poll_new_pods(&client, &namespace, options, &mut pollers)?;
                 if let Ok(answer) = request {
                     pollers.values().try_for_each(|poller| poller.catch_up(now))?;
                     answer.send(()).ok();
@@ -76,8 +78,7 @@ impl PodWatcher {
 /// The pollers, by name and uid of the pod.
 type Pollers = BTreeMap<String, Poller>;
 
-fn poll_new_pods(client: &ApiClient, namespace: &str, interval: Duration, pollers: &mut Pollers) -> Result<()> {
-    let options = PollerOptions { interval, ..PollerOptions::default() };
+fn poll_new_pods(client: &ApiClient, namespace: &str, options: PollerOptions, pollers: &mut Pollers) -> Result<()> {
     for pod in pods_with_a_sidecar(client, namespace)? {
         let who = name_of(&pod);
         if !pollers.contains_key(&who)
@@ -115,7 +116,8 @@ pub fn leader(client: &ApiClient, namespace: &str) -> Result<Option<Value>> {
     for pod in pods_with_a_sidecar(client, namespace)? {
         let Some(network) = network_of(&pod)? else { continue };
         let began = Moment::now();
-        let poller = Poller::start_on(Some(network), LEADER, PollerOptions::default())?;
+        let only_looks = PollerOptions { target: ONLY_LOOKS, ..PollerOptions::default() };
+        let poller = Poller::start_on(Some(network), LEADER, only_looks)?;
         let answer = poller.wait_for(began, began.after(Duration::from_secs(2)), |_| true);
         if answer.is_some_and(|sample| sample.leading().is_some()) {
             return Ok(Some(pod));
