@@ -252,10 +252,12 @@ impl RecordLock {
         self.link.poll(self.right)
     }
 
-    /// Gives up everything that has timed out. Must run before anything new is decided.
+    /// Gives up everything that has timed out, and says who can lead next. Must run before anything new is decided.
     pub(super) fn expire(&mut self, now: Reading) {
         self.expire_requests(now);
         self.check_old_record(now);
+        // Leadership may stand down because of this, and must take its next step in the same turn.
+        self.report_successors();
     }
 
     /// Starts everything that the directive needs and that is not running yet.
@@ -271,7 +273,6 @@ impl RecordLock {
                 Reason::LooksOn
             });
         }
-        self.advance_successor();
         self.advance_watch(now);
         self.advance_writes(now);
         self.advance_contact(now);

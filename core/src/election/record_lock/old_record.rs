@@ -5,6 +5,7 @@
 //! to lead lasts, it has not released the lock on another server, and the record names no later term.
 
 use super::RecordLock;
+use super::standbys::Seniority;
 use crate::election::instant::{Instant, Reading};
 use crate::election::notice::{Notice, Reason};
 use crate::protections::Protection;
@@ -17,6 +18,8 @@ impl RecordLock {
         self.unconfirmed.clear();
         self.conflict_backoff = None;
         self.renew_at = now.boot;
+        // The list may show the entry of an earlier process again, and that is no twin.
+        self.seniority = self.seniority.min(Seniority::Settled);
         self.replace_watch(now);
         self.out.report(Notice::ServerChanged);
     }

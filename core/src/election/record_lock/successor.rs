@@ -16,7 +16,7 @@ impl RecordLock {
     }
 
     /// Tells leadership who can lead next.
-    pub(super) fn advance_successor(&mut self) {
+    pub(super) fn report_successors(&mut self) {
         if self.link.leading_term().is_none() || self.observed.is_old() {
             return;
         }
@@ -70,10 +70,12 @@ impl RecordLock {
         self.noted_successor().filter(|_| self.observed.holder().is_none()).map(|noted| &noted.identity)
     }
 
-    /// Whether this candidate waits for the next step of a handover.
+    /// Whether this candidate waits for the next step of a handover. A holder that is no sidecar takes no such step, but
+    /// keeps the note for as long as it leads.
     pub(super) fn takes_part_in_handover(&self) -> bool {
         let has_accepted = |noted: &NotedSuccessor| noted.identity == self.settings.identity && noted.has_accepted;
+        let is_sidecar = self.observed.record().is_some_and(|record| record.term().is_some());
         self.link.proposed_successor().is_some()
-            || (self.noted_successor().is_some_and(has_accepted) && self.wants_to_claim())
+            || (self.noted_successor().is_some_and(has_accepted) && is_sidecar && self.wants_to_claim())
     }
 }

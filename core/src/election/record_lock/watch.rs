@@ -20,7 +20,8 @@ pub(super) const WATCH_BACKOFF: Backoff = Backoff::new(Duration::from_millis(500
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// How often a standby without a watch reads. A handover takes this much longer.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
-/// How often the leader and its successor read without a watch, so that the successor claims before the others do.
+/// How often the leader and its successor read, so that the successor claims before the others do. They do so without a
+/// watch, and on a Lease also with one, because an API server's watch may be seconds late.
 const HANDOVER_READ_INTERVAL: Duration = Duration::from_millis(100);
 /// The unlisted standbys of a Lease read once per renewal, because there may be a thousand, but at least this often.
 const UNLISTED_READ_INTERVAL_MAX: Duration = Duration::from_secs(5);
@@ -157,23 +158,26 @@ impl RecordLock {
                 [self.read_at, self.poll_at(), needs_read.then_some(open_at)]
             }
             RecordWatch::Open { works: false, .. } => [self.read_at, self.poll_at(), None],
-            RecordWatch::Open { works: true, .. } => [self.read_at, self.check_at(), None],
+            RecordWatch::Open { works: true, .. } => {
+                [self.read_at, self.check_at(), self.handover_read_at().filter(|_| self.kind.is_lease())]
+            }
         };
         reasons.into_iter().flatten().chain(self.notified_at).min().filter(|_| self.reading.is_none())
     }
 
+    fn handover_read_at(&self) -> Option<Instant> {
+        self.takes_part_in_handover().then(|| self.last_read.after(HANDOVER_READ_INTERVAL))
+    }
+
     /// When to read while no watch works. A leader learns enough from the answers to its renewals, if they arrive.
     fn poll_at(&self) -> Option<Instant> {
-        if self.takes_part_in_handover() {
-            return Some(self.last_read.after(HANDOVER_READ_INTERVAL));
-        }
         let lacks_answer = self.writing.is_none() && !self.unconfirmed.is_empty();
         let interval = if self.standby_position().is_some() || lacks_answer || !self.kind.is_lease() {
             READ_INTERVAL
         } else {
             self.settings.timings.keepalive_interval().min(UNLISTED_READ_INTERVAL_MAX)
         };
-        (!self.has_term() || lacks_answer).then(|| self.last_read.after(interval))
+        self.handover_read_at().or((!self.has_term() || lacks_answer).then(|| self.last_read.after(interval)))
     }
 
     /// When to read once, to find out whether the holder has stopped renewing or the watch has stopped reporting. A

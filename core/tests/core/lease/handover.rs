@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use bellwether_core::election::{
     Address, AppHealth, AppHealthCheck, Epoch, Event, HandoverRefusal, Holder, Identity, Nonce, NotedStandby,
-    NotedSuccessor, NotedTerm, PodRevision, Priority, Reason, Revision, SUCCESSOR_CHECK_TIMEOUT, Settings,
+    NotedSuccessor, NotedTerm, PodRevision, Priority, Reason, Revision, SUCCESSOR_CHECK_TIMEOUT, Settings, Timings,
+    TimingsRequest,
 };
 
 use super::api_server::ApiServerModel;
@@ -64,6 +65,38 @@ fn the_leader_stands_down_when_the_successor_has_accepted_and_its_release_names_
     stage.settle_answers();
     stage.catch_up();
     assert_eq!((stage.api.holder(), &stage.api.object().note.successor), (None, &Some(successor("a", true))));
+}
+
+#[test]
+fn a_leader_that_need_not_drain_releases_in_the_turn_in_which_the_successor_accepts() {
+    let none = Some(Duration::ZERO);
+    let request = TimingsRequest { answer_validity: none, drain_timeout: none, ..TimingsRequest::default() };
+    let mut stage = leader(Settings { timings: Timings::new(request).expect("they are valid"), ..settings() }, &[]);
+    ask(&mut stage, "a");
+    note_successor(&mut stage, "a", true);
+    assert_eq!(stage.api.holder(), None);
+}
+
+#[test]
+fn the_successor_claims_in_time_although_its_watch_is_late() {
+    let mut stage = standby(settings(), &[entry("a", 0)]);
+    note_successor(&mut stage, ME, false);
+    stage.silence_watch();
+    stage.api.edit(|object| object.spec.holder = None);
+    stage.live(SECOND / 10);
+    assert!(stage.leads());
+}
+
+#[test]
+fn the_successor_stops_its_frequent_reads_when_another_program_has_taken_the_lock() {
+    let mut stage = standby(settings(), &[]);
+    note_successor(&mut stage, ME, false);
+    stage.api.rival_writes("client-go", T, 2);
+    stage.catch_up();
+    stage.end_watch(None);
+    let before = stage.sent;
+    stage.live(2 * SECOND);
+    assert!(stage.sent - before <= 3, "{} requests", stage.sent - before);
 }
 
 #[test]

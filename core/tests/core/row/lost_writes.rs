@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, Inheritance, NotLeading, Reason, RecordCall, RecordKind, Settings};
+use bellwether_core::election::{
+    Event, Identity, Inheritance, NotLeading, Priority, Reason, RecordCall, RecordKind, Settings,
+};
 use bellwether_core::model::RowStore;
 
 use super::{MOMENT, RowTest, server};
@@ -176,4 +178,24 @@ fn terms_grow_although_an_upgrade_sets_the_timeline_back() {
         }
         assert!(stage.term() > term, "timeline {timeline}");
     }
+}
+
+#[test]
+fn a_standby_corrects_its_entry_again_if_a_failover_brings_back_that_of_its_earlier_process() {
+    let standby =
+        |seed, priority| Settings { identity: Identity::new("b"), priority: Priority(priority), ..settings(seed) };
+    let mut leader = RowTest::alone(settings(1));
+    let mut earlier = leader.next(standby(2, 0));
+    earlier.live(READ);
+    let mut stage = earlier.next(standby(3, 5));
+    stage.live(READ);
+    assert_eq!(stage.record().note.standbys[0].priority, Priority(5));
+    stage.fail_over(server(2, 2), 1);
+    leader.api = stage.api.clone();
+    leader.end_watch(None);
+    leader.live(T / 2);
+    assert_eq!(leader.record().note.standbys[0].priority, Priority(0));
+    stage.api = leader.api;
+    stage.live(2 * READ);
+    assert_eq!(stage.record().note.standbys[0].priority, Priority(5));
 }
