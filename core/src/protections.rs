@@ -99,6 +99,15 @@ impl Protection {
     /// A leader writes its claim over an old record that names a later term.
     pub const REWRITE_OVER_LATER_TERM: Self = Self { code: 93, name: "rewrite-over-later-term" };
 
+    /// With `--prefer-after`, a leader also hands over to a standby of its own priority.
+    pub const HANDOVER_TO_EQUAL: Self = Self { code: 94, name: "handover-to-equal" };
+    /// A leader hands over to a higher priority as soon as it knows of one.
+    pub const NO_PREFERENCE_WAIT: Self = Self { code: 95, name: "no-preference-wait" };
+    /// The other candidates do not leave a free lock to the named successor.
+    pub const NO_SUCCESSOR_WAIT: Self = Self { code: 96, name: "no-successor-wait" };
+    /// In etcd, the address that was read last counts for every later leader.
+    pub const ADDRESS_OF_EARLIER_LEADER: Self = Self { code: 97, name: "address-of-earlier-leader" };
+
     /// A patch of a pod applies to any version of the pod.
     pub const NO_RESOURCE_VERSION: Self = Self { code: 5, name: "no-resource-version" };
     /// A pod is patched although it has seen a higher term.
@@ -136,7 +145,7 @@ impl Protection {
     pub const NO_ASKER_CHECK: Self = Self { code: 23, name: "no-asker-check" };
 
     /// Every protection.
-    pub const ALL: [Self; 52] = [
+    pub const ALL: [Self; 56] = [
         Self::NO_RUN_WAIT,
         Self::NO_RUN_COMPARE,
         Self::NO_RUN_REPORT,
@@ -176,6 +185,10 @@ impl Protection {
         Self::NO_WAIT_AFTER_DEATH,
         Self::NO_STOP_WITHOUT_CLAIM,
         Self::REWRITE_OVER_LATER_TERM,
+        Self::HANDOVER_TO_EQUAL,
+        Self::NO_PREFERENCE_WAIT,
+        Self::NO_SUCCESSOR_WAIT,
+        Self::ADDRESS_OF_EARLIER_LEADER,
         Self::NO_RESOURCE_VERSION,
         Self::NO_TERM_CHECK,
         Self::NO_LABEL_WAIT,

@@ -7,10 +7,13 @@
 use std::time::Duration;
 
 use super::ids::{Identity, Priority, Term};
+use crate::protections::Protection;
 
 /// How long the other candidates leave a free lock to the successor. A claim takes milliseconds, so after this time the
 /// successor has most likely died.
-pub(super) const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) fn successor_timeout() -> Duration {
+    if Protection::NO_SUCCESSOR_WAIT.is_off() { Duration::ZERO } else { Duration::from_secs(1) }
+}
 
 /// How long a leader tries to find out whether a candidate can lead. A standby without a watch reads once a second.
 pub const SUCCESSOR_CHECK_TIMEOUT: Duration = Duration::from_secs(2);

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Address, Call, CandidateRecord, Epoch, Event, FRONT_SIZE, HandoverRefusal, Identity, Operation, PublicState,
-    Revision, SUCCESSOR_CHECK_TIMEOUT, Settings, WatchTarget, WatchedChange,
+    Address, Call, CandidateRecord, Epoch, Event, FRONT_SIZE, HandoverRefusal, Identity, LeaseId, Operation,
+    PublicState, Revision, SUCCESSOR_CHECK_TIMEOUT, Settings, WatchTarget, WatchedChange,
 };
 
 use crate::scene::{
@@ -134,6 +134,44 @@ fn the_heir_leaves_the_lock_to_the_successor_for_one_second_and_only_once() {
     scene.etcd.revoke(candidate_lease(9));
     scene.answer_all();
     assert!(scene.leads(), "the next release names no successor");
+}
+
+/// The rival claims the lock with this lease and a leader port.
+fn rival_claims_with_address(scene: &mut CandidateTest, lease: LeaseId) {
+    scene.rival_registers(RIVAL, lease);
+    let record =
+        CandidateRecord { address: Some(Address::new("rival:1")), ..CandidateRecord::new(Epoch(0), scene.now().wall) };
+    scene.rival_calls(RIVAL, &Call::Claim { lease, record });
+}
+
+#[test]
+fn the_address_is_not_that_of_a_holder_whose_key_was_overwritten() {
+    let mut scene = CandidateTest::of(Settings { address: Some(Address::new("me:1")), ..bare() });
+    rival_claims_with_address(&mut scene, RIVAL_LEASE);
+    scene.answer_all();
+    assert_eq!(scene.view().leader_address, Some(Address::new("rival:1")));
+    scene.etcd.overwrite_lock("operator", Some(RIVAL_LEASE));
+    scene.catch_up();
+    assert_eq!((scene.named_leader(), &scene.view().leader_address), (Some("operator"), &None));
+}
+
+#[test]
+fn a_late_answer_for_the_earlier_term_of_a_leader_does_not_hide_its_address() {
+    let settings = Settings { address: Some(Address::new("me:1")), ..bare() };
+    let mut scene = CandidateTest::of(settings).behind(FRONT_SIZE + 2);
+    let leads_again = |scene: &mut CandidateTest, before, lease| {
+        scene.etcd.revoke(before);
+        rival_claims_with_address(scene, lease);
+        scene.rival_announces(RIVAL, lease);
+        scene.catch_up();
+    };
+    leads_again(&mut scene, RIVAL_LEASE, candidate_lease(50));
+    let read = scene.take(Operation::Find);
+    let late = scene.apply(&read);
+    leads_again(&mut scene, candidate_lease(50), candidate_lease(51));
+    scene.event(late);
+    scene.answer_all();
+    assert_eq!(scene.view().leader_address, Some(Address::new("rival:1")));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, Identity, LeaseId, Notice, Priority, PublicState, Reason, Settings};
+use bellwether_core::election::{Event, Identity, LeaseId, Notice, Operation, Priority, PublicState, Reason, Settings};
 
 use crate::scene::{
     CLAIM_DELAY_MAX, COOLDOWN, CandidateTest, ME, MILLI, RIVAL, RIVAL_LEASE, T, bare, candidate_lease, candidate_name,
@@ -75,6 +75,17 @@ fn a_leader_hands_over_only_to_a_higher_priority_that_has_been_ready_all_the_tim
     register(&mut scene, RIVAL, RIVAL_LEASE, 2);
     assert_hands_over_after(&mut scene, WAIT);
     assert_eq!(scene.told(|notice| *notice == Notice::HandingOver(Identity::new(RIVAL))), 1);
+}
+
+#[test]
+fn a_leader_with_a_short_wait_reads_the_line_only_once_a_second() {
+    let wait = Duration::from_secs(1);
+    let mut scene = CandidateTest::of(Settings { prefer_after: Some(wait), ..bare() }).leader();
+    scene.answer_all();
+    scene.pass(wait - MILLI);
+    assert!(!scene.is_pending(Operation::Find));
+    scene.pass(MILLI);
+    assert!(scene.is_pending(Operation::Find));
 }
 
 #[test]

@@ -14,7 +14,7 @@ use super::replies::Header;
 use crate::election::ids::{LeaseId, Term};
 use crate::election::instant::{Instant, Reading};
 use crate::election::notice::{ClaimResult, Notice, Reason};
-use crate::election::succession::SUCCESSOR_TIMEOUT;
+use crate::election::succession::successor_timeout;
 
 /// A candidate that is not the heir lets the heir go first for a random time between these two. This is longer than a
 /// claim takes on a loaded etcd (p99 12 ms on three members). It is random so that the other candidates do not all
@@ -83,7 +83,7 @@ impl EtcdLock {
             return Some(free_since);
         }
         let free_since =
-            if self.successor.may_be_other_than(me) { free_since.after(SUCCESSOR_TIMEOUT) } else { free_since };
+            if self.successor.may_be_other_than(me) { free_since.after(successor_timeout()) } else { free_since };
         let in_turn = match self.line.ahead() {
             Ahead::Nobody => free_since,
             Ahead::Unknown | Ahead::Candidate { .. } => {

@@ -3,48 +3,64 @@
 use super::EtcdLock;
 use super::calls::{Call, Operation};
 use super::keys::{CandidateKey, LockKey};
-use crate::election::ids::{Address, Revision};
+use crate::election::ids::Address;
 use crate::election::instant::Reading;
+use crate::protections::Protection;
 
-/// What the candidate key of the leader of one term has shown.
+/// What is known about the candidate key of the holder of one lock key.
 #[derive(Clone, Debug)]
-pub(super) struct LeaderAddress {
-    token: Revision,
-    address: Option<Address>,
+pub(super) enum LeaderAddress {
+    Asked(LockKey),
+    Read(LockKey, Option<Address>),
+}
+
+/// The token is not enough: another writer can overwrite the key, and a restored store gives out tokens again.
+fn has_same_holder(one: &LockKey, other: &LockKey) -> bool {
+    (one.create_revision, &one.holder, one.lease) == (other.create_revision, &other.holder, other.lease)
 }
 
 impl EtcdLock {
     pub(in crate::election) fn leader_address(&self) -> Option<&Address> {
-        self.read_address()?.address.as_ref()
-    }
-
-    fn read_address(&self) -> Option<&LeaderAddress> {
-        let lock = self.observed_lock.lock()?;
-        self.leader_address.as_ref().filter(|known| known.token == lock.create_revision)
+        match (&self.leader_address, self.observed_lock.lock()?) {
+            (Some(LeaderAddress::Read(of, address)), lock)
+                if has_same_holder(of, lock) || Protection::ADDRESS_OF_EARLIER_LEADER.is_off() =>
+            {
+                address.as_ref()
+            }
+            _ => None,
+        }
     }
 
     /// Reads the leader's key once per term, if this candidate has a leader port.
     pub(super) fn find_leader_address(&mut self, now: Reading) {
-        let is_needed = self.settings.address.is_some() && !self.is_held() && self.read_address().is_none();
-        let Some(lock) = self.observed_lock.lock().filter(|_| is_needed) else {
+        let is_needed = self.settings.address.is_some() && !self.is_held();
+        let Some(lock) = self.observed_lock.lock().filter(|_| is_needed).cloned() else {
             return self.pending.give_up(Operation::Find);
         };
+        match &self.leader_address {
+            Some(LeaderAddress::Read(of, _)) if has_same_holder(of, &lock) => {
+                return self.pending.give_up(Operation::Find);
+            }
+            Some(LeaderAddress::Asked(of)) if has_same_holder(of, &lock) => {}
+            // A read for an earlier term of the same candidate may not show its key of this term.
+            _ => self.pending.give_up(Operation::Find),
+        }
         self.request(now, Call::Find { only: Some(lock.holder.clone()) });
+        self.leader_address = Some(LeaderAddress::Asked(lock));
     }
 
     /// Takes the address from keys that were read, if the leader's is among them.
     pub(super) fn note_leader_address(&mut self, keys: &[CandidateKey]) {
         let Some(lock) = self.observed_lock.lock() else { return };
-        if let Some(key) = keys.iter().find(|key| key.is_of(lock)) {
+        if let Some(key) = keys.iter().find(|key| key.identity == lock.holder && key.lease == lock.lease) {
             let address = key.record.as_ref().and_then(|record| record.address.clone());
-            self.leader_address = Some(LeaderAddress { token: lock.create_revision, address });
+            self.leader_address = Some(LeaderAddress::Read(lock.clone(), address));
         }
     }
 
     /// A leader without a candidate key is another program, and has no address.
     pub(super) fn on_leader_found(&mut self, keys: &[CandidateKey]) {
-        let without_address = |lock: &LockKey| LeaderAddress { token: lock.create_revision, address: None };
-        self.leader_address = self.observed_lock.lock().map(without_address);
+        self.leader_address = self.observed_lock.lock().map(|lock| LeaderAddress::Read(lock.clone(), None));
         self.note_leader_address(keys);
     }
 }

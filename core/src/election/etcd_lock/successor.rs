@@ -5,6 +5,8 @@
 //! announcement. The front watches the lock key, and reads the announcement when that key was written again. So each
 //! candidate knows of the successor before it sees the lock free, and an ordinary failover costs nothing more.
 
+use std::time::Duration;
+
 use super::EtcdLock;
 use super::calls::{Call, Operation};
 use super::keys::CandidateKey;
@@ -15,6 +17,8 @@ use crate::election::succession::{HandoverRefusal, ReadyStandby};
 
 /// A leader with `--prefer-after` reads the line this many times during that wait, and at least once per lease TTL.
 const SURVEYS_PER_WAIT: u32 = 4;
+/// But it reads no more often than this, because etcd loads and sorts all candidate keys for each read.
+const SURVEY_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// What is known about the successor of the last term that this candidate has seen.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,7 +95,7 @@ impl EtcdLock {
     /// Only a candidate that can lead has a key.
     pub(super) fn on_standbys_found(&mut self, now: Reading, keys: &[CandidateKey]) {
         let interval = self.settings.prefer_after.unwrap_or_default() / SURVEYS_PER_WAIT;
-        self.survey_at = now.boot.after(interval.min(self.lease_ttl()));
+        self.survey_at = now.boot.after(interval.min(self.lease_ttl()).max(SURVEY_INTERVAL_MIN));
         let own = self.key_name();
         let ready = |key: &CandidateKey| ReadyStandby {
             identity: key.owner().clone(),

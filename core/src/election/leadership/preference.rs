@@ -11,6 +11,7 @@ use crate::election::instant::Instant;
 use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
 use crate::election::succession::ReadyStandby;
+use crate::protections::Protection;
 
 /// How many of the higher standbys are followed. One is enough, unless it fails again and again.
 const FOLLOWED_MAX: usize = 8;
@@ -36,7 +37,8 @@ impl Preference {
     }
 
     pub(super) fn on_standbys(&mut self, now: Instant, mut standbys: Vec<ReadyStandby>) {
-        standbys.retain(|standby| standby.priority > self.own);
+        let equal_counts = Protection::HANDOVER_TO_EQUAL.is_off();
+        standbys.retain(|standby| standby.priority > self.own || (equal_counts && standby.priority == self.own));
         standbys.sort_by_key(|standby| Reverse(standby.priority));
         let with_time = |standby: ReadyStandby| {
             let since = self.higher.iter().find(|(known, _)| *known == standby).map_or(now, |(_, since)| *since);
@@ -54,7 +56,7 @@ impl Preference {
     pub(super) fn due(&self, now: Instant) -> impl Iterator<Item = &Identity> {
         self.higher
             .iter()
-            .filter(move |(_, since)| now >= since.after(self.wait()))
+            .filter(move |(_, since)| now >= since.after(self.wait()) || Protection::NO_PREFERENCE_WAIT.is_off())
             .map(|(standby, _)| &standby.identity)
     }
 

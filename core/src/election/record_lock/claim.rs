@@ -9,7 +9,7 @@ use super::{Purpose, RecordLock};
 use crate::election::contract::LockTask;
 use crate::election::ids::Revision;
 use crate::election::instant::{Instant, Reading};
-use crate::election::succession::SUCCESSOR_TIMEOUT;
+use crate::election::succession::successor_timeout;
 
 /// The listed standbys claim one after another, with this time between them. It is longer than a write takes, so
 /// usually only one of them writes.
@@ -128,7 +128,7 @@ impl RecordLock {
         let free_from = self.observed.free_from().filter(|_| self.wants_to_claim())?;
         let free_from = match self.released_to() {
             Some(successor) if *successor == self.settings.identity => return Some(free_from),
-            Some(_) => free_from.after(SUCCESSOR_TIMEOUT),
+            Some(_) => free_from.after(successor_timeout()),
             None => free_from,
         };
         let in_turn = match self.standby_position() {
