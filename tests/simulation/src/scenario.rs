@@ -12,8 +12,9 @@ use clap::ValueEnum;
 use crate::digest::EffectsDigest;
 use crate::etcd_lock::Etcd;
 use crate::lease::Kubernetes;
+use crate::random::SeededRandom;
 use crate::row::Rows;
-use crate::world::Store as _;
+use crate::world::Store;
 
 /// The lock of an election, and its store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -83,6 +84,8 @@ pub enum Weather {
     Overload,
     /// Only with PostgreSQL: failovers in quick succession, also to a second replica server with the same timeline.
     Failovers,
+    /// The faults of another weather, and candidates with priorities and addresses that hand over to a named successor.
+    Successors,
 }
 
 /// One whole run: the same scenario gives the same outcome.
@@ -218,12 +221,26 @@ pub struct RunTally {
 pub fn run(scenario: &Scenario) -> RunOutcome {
     turn_off(if let Some(Control::Candidate(protection)) = scenario.control { Some(protection) } else { None });
     let outcome = match scenario.lock {
-        Lock::Etcd | Lock::Queue => Etcd::world(scenario).play(),
-        Lock::Lease => Kubernetes::world(scenario).play(),
-        Lock::Postgres | Lock::File => Rows::world(scenario).play(),
+        Lock::Etcd | Lock::Queue => play::<Etcd>(scenario),
+        Lock::Lease => play::<Kubernetes>(scenario),
+        Lock::Postgres | Lock::File => play::<Rows>(scenario),
     };
     turn_off(None);
     outcome
+}
+
+fn play<S: Store>(scenario: &Scenario) -> RunOutcome {
+    if scenario.weather != Weather::Successors {
+        return S::world(scenario).play();
+    }
+    // `updates` and `overload` limit the number of handovers, or the time without a leader.
+    let mut others = scenario.lock.weathers();
+    others.retain(|weather| !matches!(weather, Weather::Successors | Weather::Updates | Weather::Overload));
+    let weather = others[SeededRandom::of(scenario.seed, "other weather").below(others.len())];
+    let mut world = S::world(&Scenario { weather, ..scenario.clone() });
+    world.note(format!("the other faults are those of {}", name_of(&weather)));
+    world.add_succession(scenario);
+    world.play()
 }
 
 /// Turns one protection of the core off on this thread. `None` turns all of them on again.

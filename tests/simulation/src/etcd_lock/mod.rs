@@ -189,6 +189,10 @@ impl Store for Etcd {
         world.count_leaderless();
     }
 
+    fn faults_end(&self) -> u64 {
+        nanos(self.setup.storm)
+    }
+
     fn next_at(&self) -> Option<u64> {
         self.cluster.next_at()
     }

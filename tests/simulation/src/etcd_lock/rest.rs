@@ -32,6 +32,7 @@ impl EtcdWorld {
         let within =
             timings.lease_ttl() + timings.drain_timeout() + stopping + timings.attempt_timeout() * 2 + HEALED_WITHIN;
         self.run_until(self.now + nanos(within));
+        self.let_priorities_settle();
         self.someone_leads();
         let transitions = self.transitions();
         let before = self.store.requests.clone();

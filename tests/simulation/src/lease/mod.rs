@@ -20,8 +20,9 @@ use bellwether_core::election::{
 use bellwether_core::model::LeaseStore;
 
 use crate::Control;
+use crate::clock::nanos;
 use crate::random::SeededRandom;
-use crate::record::{Delay, RecordAdapter, RecordStore, SentRequest, Sidecars, draw_machines, timings_request};
+use crate::record::{Delay, LAST, RecordAdapter, RecordStore, SentRequest, Sidecars, draw_machines, timings_request};
 use crate::world::{Store, World};
 use crate::{Scenario, Weather};
 use bellwether_core::model::StoredChange;
@@ -134,6 +135,11 @@ impl Store for Kubernetes {
     }
 
     fn play(world: &mut LeaseWorld) {
+        if world.has_succession() {
+            // The lag of a cache has no end of its own. A successor that learns late of the request is refused.
+            world.run_until(nanos(LAST));
+            world.store.servers.iter_mut().for_each(|server| server.lag = 0);
+        }
         world.run_until_settled(LeaseWorld::leaders);
     }
 
@@ -160,6 +166,18 @@ impl Store for Kubernetes {
         world.check_progress();
         world.check_sidecars();
         world.check_clients();
+    }
+
+    fn faults_end(&self) -> u64 {
+        nanos(LAST)
+    }
+
+    fn has_other_programs(&self) -> bool {
+        !self.clients.is_empty()
+    }
+
+    fn other_program_leads(&self, now: u64) -> bool {
+        self.clients.iter().any(|client| client.leads(now))
     }
 
     fn process_starts(world: &mut LeaseWorld, node: usize, timings: Timings, seed: u64) -> Settings {

@@ -18,9 +18,9 @@ use bellwether_core::election::{
 };
 use bellwether_core::model::RowStore;
 
-use crate::clock::{MachineClock, draw_drift};
+use crate::clock::{MachineClock, draw_drift, nanos};
 use crate::random::SeededRandom;
-use crate::record::{RecordAdapter, RecordStore, SentRequest, Sidecars, draw_machines, timings_request};
+use crate::record::{LAST, RecordAdapter, RecordStore, SentRequest, Sidecars, draw_machines, timings_request};
 use crate::world::{Node, Store, World};
 use crate::{Control, Lock, Scenario, Weather};
 use failovers::{Failover, Replication};
@@ -166,6 +166,10 @@ impl Store for Rows {
         if world.store.is_file() {
             world.check_signs_of_life();
         }
+    }
+
+    fn faults_end(&self) -> u64 {
+        nanos(LAST)
     }
 
     fn process_starts(world: &mut RowWorld, node: usize, timings: Timings, seed: u64) -> Settings {

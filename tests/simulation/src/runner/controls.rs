@@ -10,7 +10,7 @@ use crate::Control::{self, Candidate, VersionWithout};
 use crate::Lock::{self, Etcd, File, Lease, Postgres, Queue};
 use crate::Scenario;
 use crate::Weather::{
-    self, Copies, Fading, Failovers, Handovers, OldRevokes, Operators, Overload, Restarts, Storm, Updates,
+    self, Copies, Fading, Failovers, Handovers, OldRevokes, Operators, Overload, Restarts, Storm, Successors, Updates,
 };
 
 /// A control, and when it must be detected.
@@ -28,7 +28,7 @@ pub struct ControlTrial {
 }
 
 /// Every protection that an election depends on.
-pub const TRIALS: [ControlTrial; 60] = [
+pub const TRIALS: [ControlTrial; 65] = [
     trial(Etcd, Candidate(Protection::NO_REQUEST_CHECK), Storm, 0..200),
     trial(Etcd, Candidate(Protection::NO_MARGIN), Fading, 0..200),
     trial(Etcd, Candidate(Protection::NO_CONFIRM), Storm, 0..200),
@@ -43,6 +43,10 @@ pub const TRIALS: [ControlTrial; 60] = [
     trial(Etcd, Candidate(Protection::NO_LAYOUT_CHECK), Operators, 0..200),
     trial(Etcd, Candidate(Protection::NO_RESET_MARK), Operators, 0..200),
     trial(Etcd, Candidate(Protection::NO_REVISION_ORDER), Updates, 0..50),
+    trial(Etcd, Candidate(Protection::HANDOVER_TO_EQUAL), Successors, 0..200),
+    trial(Etcd, Candidate(Protection::NO_PREFERENCE_WAIT), Successors, 0..200),
+    trial(Etcd, Candidate(Protection::NO_SUCCESSOR_WAIT), Successors, 0..200),
+    trial(Etcd, Candidate(Protection::ADDRESS_OF_EARLIER_LEADER), Successors, 0..200),
     trial(Queue, Candidate(Protection::NO_PLACE_CHECK), Storm, 140..1000),
     trial(Lease, Control::NoVersionGuard, Storm, 0..200),
     trial(Lease, Control::ViewAfterEffects, Handovers, 0..400),
@@ -62,6 +66,7 @@ pub const TRIALS: [ControlTrial; 60] = [
     trial(Lease, Candidate(Protection::NO_RETRY_LIMIT), Overload, 0..200),
     trial(Lease, Candidate(Protection::NO_WATCH_PAUSE), Overload, 0..200),
     trial(Lease, Candidate(Protection::NO_WATCH_CHECK), Overload, 0..200),
+    trial(Lease, Candidate(Protection::NO_SUCCESSOR_WAIT), Successors, 0..200),
     trial(Postgres, Candidate(Protection::NO_OLD_RECORDS), Handovers, 0..400),
     trial(Postgres, Candidate(Protection::OWN_OLD_RECORD_COUNTS), Handovers, 0..400),
     trial(Postgres, Candidate(Protection::ONE_WAIT_FOR_ALL_SERVERS), Failovers, 0..400),
@@ -130,6 +135,10 @@ impl FailedRun {
             // These protections are there for progress. They do not prevent two leaders.
             (Overload, _) => &["the_election_goes_on", "requests_are_paced"],
             (Updates, _) => &["an_update_hands_over_twice_at_most"],
+            (_, Some(Candidate(Protection::HANDOVER_TO_EQUAL))) => &["priority_hands_over_only_upwards"],
+            (_, Some(Candidate(Protection::NO_PREFERENCE_WAIT))) => &["priority_ends_no_term_early"],
+            (_, Some(Candidate(Protection::NO_SUCCESSOR_WAIT))) => &["the_successor_leads_next"],
+            (_, Some(Candidate(Protection::ADDRESS_OF_EARLIER_LEADER))) => &["an_address_is_that_of_the_leader"],
             (_, Some(Control::ReplicaIsUsed)) => &["somebody_leads_after_the_heal"],
             (_, Some(Control::NoSignOfLife)) => &["a_dead_holder_is_replaced_soon"],
             _ => &SAFETY,

@@ -13,7 +13,7 @@ use super::Summary;
 use crate::{Lock, Weather};
 
 use PublicState::{Jeopardy, Leading, Standby, StandingDown, Starting, Stopped};
-use Weather::{Copies, Fading, Handovers, LongLines, OldRevokes, Operators, Restarts, Storm};
+use Weather::{Copies, Fading, Handovers, LongLines, OldRevokes, Operators, Restarts, Storm, Successors};
 
 /// From this number of seeds on, every edge must be taken in each of its weathers.
 pub const SEEDS_FOR_ALL: u64 = 1000;
@@ -39,7 +39,7 @@ const ROUGH: &[Weather] = &[Storm, Operators, OldRevokes];
 const RELEASING: &[Weather] = &[Storm, Operators, OldRevokes, Handovers, Restarts, Copies, LongLines];
 
 /// All edges.
-pub const EDGES: [Edge; 38] = [
+pub const EDGES: [Edge; 40] = [
     edge(Starting, Standby, Reason::Registered, EVERY, "advance_registration: registered, lock read, endpoints heard"),
     edge(Starting, Standby, Reason::LooksOn, EVERY, "enter: an observer, or its application has not been healthy yet"),
     edge(Starting, Leading, Reason::Inherited, EVERY, "enter: continues the term of an earlier process"),
@@ -83,6 +83,8 @@ pub const EDGES: [Edge; 38] = [
     edge(StandingDown, Standby, Reason::OtherLayout, &[Operators], "finish_release, after that veto"),
     edge(Leading, StandingDown, Reason::StoreReset, &[], "obey_veto: it claimed before the reset was marked"),
     edge(StandingDown, Standby, Reason::StoreReset, &[], "finish_release, after that veto"),
+    edge(Leading, StandingDown, Reason::Outranked, &[Successors], "on_successor_checked, after --prefer-after"),
+    edge(StandingDown, Standby, Reason::Outranked, &[Successors], "finish_release, for a higher priority"),
     edge(StandingDown, Stopped, Reason::Stopped, RELEASING, "finish_release on the way out"),
 ];
 
@@ -97,9 +99,9 @@ const fn edge(
 }
 
 impl Edge {
-    /// In a queue candidates save no state, so none resumes the term of an earlier process.
+    /// In a queue candidates save no state, so none resumes the term of an earlier process. Nor do they have priorities.
     fn is_in(&self, lock: Lock) -> bool {
-        lock != Lock::Queue || !matches!(self.key.2, Reason::Inherited | Reason::Superseded)
+        lock != Lock::Queue || !matches!(self.key.2, Reason::Inherited | Reason::Superseded | Reason::Outranked)
     }
 }
 

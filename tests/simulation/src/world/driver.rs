@@ -45,7 +45,7 @@ impl<S: Store> World<S> {
         let timings = self.nodes[node].timings;
         let timings = if self.control == Some(Control::StopTimeKept) { without_stop_time(timings) } else { timings };
         let features = self.nodes[node].features;
-        let settings = Settings {
+        let mut settings = Settings {
             epoch,
             works: features.works,
             remembers: features.remembers,
@@ -54,6 +54,9 @@ impl<S: Store> World<S> {
             inheritance,
             ..S::process_starts(self, node, timings, seed)
         };
+        if let Some(succession) = &mut self.succession {
+            settings = succession.add_to(node, self.now, settings);
+        }
         self.nodes[node].start(self.now, settings);
         self.schedule_first_app_check(node);
         self.begin_turn(node);
@@ -136,7 +139,11 @@ impl<S: Store> World<S> {
         let event = self.next_event(node);
         S::turn_begins(self, node, event.as_ref());
         self.tally.turns += 1;
+        if let Some(succession) = &mut self.succession {
+            succession.on_event(node, self.nodes[node].clock.reading(self.now).boot, event.as_ref());
+        }
         self.nodes[node].handle(self.now, event);
+        self.check_succession(node);
         let process = self.nodes[node].running();
         self.record_result(no_hot_loop(node, process.turn_began, process.candidate.poll_timeout()));
         self.begin_turn(node);
@@ -242,8 +249,11 @@ impl<S: Store> World<S> {
         self.record_result(effects_per_input_are_bounded(node, count, S::EFFECTS_MAX));
     }
 
-    fn carry_out_one(&mut self, node: usize, effect: Effect) {
+    fn carry_out_one(&mut self, node: usize, mut effect: Effect) {
         let life = self.nodes[node].life;
+        if let Some(succession) = &mut self.succession {
+            succession.on_effect(node, self.now, &self.nodes[node].identity, &mut effect);
+        }
         match effect {
             Effect::Etcd(_) | Effect::Record(_) | Effect::Publish(_) => S::carry_out(self, node, effect),
             Effect::SettleAnswers(op) => {
@@ -266,6 +276,7 @@ impl<S: Store> World<S> {
     }
 
     fn record_notice(&mut self, node: usize, notice: &Notice) {
+        self.check_succession_notice(node, notice);
         if let Notice::StoreReset { seen, now } = notice {
             self.note(format!("{node} notices that the store was restored: {now} after {seen}"));
         }

@@ -8,6 +8,7 @@ mod guardian;
 mod invariants;
 mod node;
 mod store;
+mod succession;
 mod work;
 
 use std::time::Duration;
@@ -26,6 +27,7 @@ pub(crate) use store::Store;
 use crate::agenda::Agenda;
 use crate::random::SeededRandom;
 use crate::{Control, RunOutcome, RunTally, Scenario, Violation, panics};
+use succession::{HandoverFault, Succession};
 
 /// An event that happens at its time.
 #[derive(Debug)]
@@ -34,6 +36,11 @@ pub(crate) enum WorldEvent<E> {
     Store(E),
     /// The fault with this number happens.
     Fault(usize),
+    /// The fault with this number is a handover.
+    HandsOver {
+        number: usize,
+        fault: HandoverFault,
+    },
     /// The second part of a fault hits this machine.
     Strikes {
         node: usize,
@@ -125,6 +132,8 @@ pub(crate) struct World<S: Store> {
     pub(crate) random: SeededRandom,
     /// Random numbers for what candidates have besides their election.
     pub(crate) feature_random: SeededRandom,
+    /// Present in the weather `successors`.
+    succession: Option<Succession>,
     seeds: SeededRandom,
     plan: Vec<PlannedFault<S::Fault>>,
     agenda: Agenda<WorldEvent<S::Event>>,
@@ -144,6 +153,7 @@ impl<S: Store> World<S> {
             broken: None,
             random: SeededRandom::of(scenario.seed, "machines"),
             feature_random: SeededRandom::of(scenario.seed, "company in the world"),
+            succession: None,
             seeds: SeededRandom::of(scenario.seed, "candidates"),
             plan: Vec::new(),
             agenda: Agenda::new(),
@@ -162,7 +172,10 @@ impl<S: Store> World<S> {
 
     /// Plays until an invariant breaks, or until the end of the run.
     pub(crate) fn play(mut self) -> RunOutcome {
-        let played = panics::catch(|| S::play(&mut self));
+        let played = panics::catch(|| {
+            S::play(&mut self);
+            self.play_calm_handovers();
+        });
         self.record_result(played);
         self.tally.simulated = Duration::from_nanos(self.now);
         RunOutcome { verdict: self.broken.map_or(Ok(()), Err), story: self.story, tally: self.tally }
@@ -216,6 +229,7 @@ impl<S: Store> World<S> {
         match event {
             WorldEvent::Store(event) => S::handle_event(self, event),
             WorldEvent::Fault(number) => self.fault_happens(number),
+            WorldEvent::HandsOver { number, fault } => self.hands_over(number, fault),
             WorldEvent::Strikes { node, fault } => {
                 self.strike(node, fault);
             }

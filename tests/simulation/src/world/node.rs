@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, Candidate, Epoch, Event, Identity, Inheritance, Instant, Named as _, Nonce, PublicState,
-    Revision, Settings, Term, Timings, View,
+    AppHealth, AppHealthCheck, Candidate, Epoch, Event, Identity, Inheritance, Instant, Named as _, Nonce, NotLeading,
+    PublicState, Revision, Settings, Term, Timings, View,
 };
 
 use super::folder::SavedState;
@@ -259,6 +259,12 @@ impl Node {
         let process = self.process.as_ref().filter(|_| !self.is_stopped())?;
         let lead = process.published.lead?;
         process.published.leads(self.clock.reading(now)).then_some(lead.term)
+    }
+
+    /// Whether its process runs and may lead.
+    pub(crate) fn can_lead(&self) -> bool {
+        let fits_lease = |it: &NodeProcess| !matches!(it.published.not_leading, Some(NotLeading::LeaseRaised { .. }));
+        self.process.as_ref().is_some_and(fits_lease) && !self.features.observes && self.ills == 0
     }
 
     /// Whether a command exists, or a part of it, of this life or an earlier one.

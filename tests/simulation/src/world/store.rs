@@ -32,6 +32,18 @@ pub(crate) trait Store: Sized {
     /// Checks the invariants. This happens right before and right after each event.
     fn look(world: &mut World<Self>);
 
+    /// No fault begins after this time.
+    fn faults_end(&self) -> u64;
+
+    /// Whether programs take part that are not sidecars. They do not wait for a successor.
+    fn has_other_programs(&self) -> bool {
+        false
+    }
+
+    fn other_program_leads(&self, _now: u64) -> bool {
+        false
+    }
+
     /// When the servers next do something by themselves, if they have an agenda of their own.
     fn next_at(&self) -> Option<u64> {
         None

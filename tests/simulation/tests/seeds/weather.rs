@@ -43,8 +43,10 @@ fn no_weather_breaks_an_invariant_of_the_key_in_etcd() -> Result<()> {
 }
 
 #[test]
-fn no_storm_or_operator_breaks_an_invariant_of_the_queue() -> Result<()> {
-    [Weather::Storm, Weather::Operators].into_iter().try_for_each(|weather| holds(Lock::Queue, weather))
+fn no_storm_operator_or_handover_breaks_an_invariant_of_the_queue() -> Result<()> {
+    [Weather::Storm, Weather::Operators, Weather::Successors]
+        .into_iter()
+        .try_for_each(|weather| holds(Lock::Queue, weather))
 }
 
 #[test]

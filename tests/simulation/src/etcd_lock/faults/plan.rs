@@ -156,7 +156,9 @@ impl Planner {
             // Only the term of a process that has lived for longer than a lease can be resumed.
             Weather::Restarts | Weather::Copies if self.random.once_in(3) => (ttl, ttl * 2),
             Weather::Restarts | Weather::Copies => (ttl / 20, ttl / 2),
-            Weather::Overload | Weather::Failovers => unreachable!("etcd does not have this weather"),
+            Weather::Overload | Weather::Failovers | Weather::Successors => {
+                unreachable!("etcd has no plan for this weather")
+            }
             Weather::Updates => (UPDATE_INTERVAL_MIN, UPDATE_INTERVAL_MAX),
         };
         self.random.nanos(least.max(FAULT_INTERVAL_MIN), most.max(FAULT_INTERVAL_MIN))
@@ -171,7 +173,9 @@ impl Planner {
             Weather::Handovers => self.drawn_from(&HANDOVERS),
             Weather::Restarts => self.drawn_from(&RESTARTS),
             Weather::Copies => self.drawn_from(&COPIES),
-            Weather::Overload | Weather::Failovers => unreachable!("etcd does not have this weather"),
+            Weather::Overload | Weather::Failovers | Weather::Successors => {
+                unreachable!("etcd has no plan for this weather")
+            }
             Weather::Updates => SimulatedFault::Update,
             Weather::Operators if self.random.once_in(4) => self.operator(),
             Weather::OldRevokes if self.random.once_in(3) => self.stall_disk(),

@@ -22,7 +22,12 @@ pub(super) fn plan_feature_faults(scenario: &Scenario, setup: &Setup) -> Vec<Pla
         Weather::Handovers => (ttl / 2, ttl * 2),
         Weather::Fading => (ttl * 2, ttl * 4),
         // These have a mix of faults of their own.
-        Weather::Restarts | Weather::Copies | Weather::Updates | Weather::Overload | Weather::Failovers => {
+        Weather::Restarts
+        | Weather::Copies
+        | Weather::Updates
+        | Weather::Overload
+        | Weather::Failovers
+        | Weather::Successors => {
             return Vec::new();
         }
     };

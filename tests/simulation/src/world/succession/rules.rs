@@ -1,0 +1,83 @@
+//! The invariants of handovers, priorities and addresses, each with the reason for it.
+
+use std::time::Duration;
+
+use bellwether_core::election::{Address, Identity, Instant, Priority, Term, View};
+
+use crate::world::{InvariantResult, broken};
+
+fn check(invariant: &'static str, holds: bool, what: impl FnOnce() -> String) -> InvariantResult {
+    if holds { Ok(()) } else { broken(invariant, what()) }
+}
+
+/// Otherwise two candidates hand over to each other for ever.
+pub(super) fn priority_hands_over_only_upwards(
+    node: usize,
+    own: Priority,
+    to: usize,
+    its: Priority,
+) -> InvariantResult {
+    check("priority_hands_over_only_upwards", its > own, || format!("{node} with {own:?} names {to} with {its:?}"))
+}
+
+/// A candidate with a high priority that restarts again and again must not end each term at once.
+pub(super) fn priority_ends_no_term_early(node: usize, led: Duration, wait: Option<Duration>) -> InvariantResult {
+    let what = || format!("{node} hands over after {led:?}, with --prefer-after {wait:?}");
+    check("priority_ends_no_term_early", wait.is_some_and(|wait| led >= wait), what)
+}
+
+/// Whatever the faults have left in the store, each leader finds the next higher candidate.
+pub(super) fn the_highest_priority_leads_at_rest(
+    leader: Option<usize>,
+    higher: Option<usize>,
+    waited: Duration,
+) -> InvariantResult {
+    let what = || format!("after {waited:?} the leader is {leader:?}, and {higher:?} is higher");
+    check("the_highest_priority_leads_at_rest", higher.is_none(), what)
+}
+
+/// An operator waits for the answer. While it is missing, the candidate must wake at the end of its check at the latest.
+pub(super) fn each_request_gets_an_answer(
+    node: usize,
+    asked: Option<(u64, Instant)>,
+    wakes: Option<Instant>,
+) -> InvariantResult {
+    let is_in_time = asked.is_none_or(|(_, due)| wakes.is_some_and(|wakes| wakes <= due));
+    check("each_request_gets_an_answer", is_in_time, || format!("{node} owes {asked:?}, and wakes at {wakes:?}"))
+}
+
+/// Without faults the successor learns of the release in time, and all others wait for it.
+pub(super) fn the_successor_leads_next(successor: &Identity, next: Option<&Identity>) -> InvariantResult {
+    check("the_successor_leads_next", next == Some(successor), || format!("{successor} was named, and {next:?} leads"))
+}
+
+/// A typing error, or a candidate that cannot lead, must not cost a term.
+pub(super) fn a_wrong_name_ends_no_term(node: usize, before: Option<Term>, after: Option<Term>) -> InvariantResult {
+    check("a_wrong_name_ends_no_term", before == after, || format!("{node} led {before:?}, and now {after:?}"))
+}
+
+/// The leader port passes connections to this address. `own` is that of the leader that the view names.
+pub(super) fn an_address_is_that_of_the_leader(node: usize, view: &View, own: Option<&Address>) -> InvariantResult {
+    let is_right = view.leader_address.as_ref().is_none_or(|shown| Some(shown) == own);
+    let what = || format!("{node} names {:?} with {:?}", view.leader, view.leader_address);
+    check("an_address_is_that_of_the_leader", is_right, what)
+}
+
+/// A leader port without the leader's address serves no connection.
+pub(super) fn the_address_becomes_known(node: usize, view: &View, wanted: Option<&Address>) -> InvariantResult {
+    let is_known = wanted.is_none() || view.leader_address.as_ref() == wanted;
+    check("the_address_becomes_known", is_known, || format!("{node} has {:?}, not {wanted:?}", view.leader_address))
+}
+
+/// Priorities and addresses cost the store no writes at rest. `interval` is that of the renewals, if they are writes.
+pub(super) fn only_renewals_are_written_at_rest(
+    node: usize,
+    writes: u64,
+    span: Duration,
+    interval: Option<Duration>,
+) -> InvariantResult {
+    // A clock may be a tenth fast. A standby may still enter a record's list, and its write may cross a renewal.
+    let renewals = interval.map_or(0, |interval| (span * 11 / 10).as_nanos() / interval.as_nanos());
+    let what = || format!("{node} has written {writes} times in {span:?}, with {renewals} renewals");
+    check("only_renewals_are_written_at_rest", u128::from(writes) <= renewals + 2, what)
+}
