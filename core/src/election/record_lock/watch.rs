@@ -22,7 +22,7 @@ pub(super) const SILENCE_MAX: Duration = Duration::from_secs(60);
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the leader and its successor read, so that the successor claims before the others do. They do so without a
 /// watch, and on a Lease also with one, because an API server's watch may be seconds late.
-const HANDOVER_READ_INTERVAL: Duration = Duration::from_millis(100);
+const HANDOVER_READ_INTERVAL: Duration = Duration::from_millis(200);
 /// The unlisted standbys of a Lease read once per renewal, because there may be a thousand, but at least this often.
 const UNLISTED_READ_INTERVAL_MAX: Duration = Duration::from_secs(5);
 

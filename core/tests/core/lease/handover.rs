@@ -83,7 +83,7 @@ fn the_successor_claims_in_time_although_its_watch_is_late() {
     note_successor(&mut stage, ME, false);
     stage.silence_watch();
     stage.api.edit(|object| object.spec.holder = None);
-    stage.live(SECOND / 10);
+    stage.live(SECOND / 5);
     assert!(stage.leads());
 }
 
@@ -128,7 +128,7 @@ fn a_standby_accepts_only_while_it_can_lead_and_then_claims_before_the_listed_on
     // Without a watch it must still be faster than the others.
     stage.end_watch(None);
     stage.api.edit(|object| object.spec.holder = None);
-    stage.live(SECOND / 10);
+    stage.live(SECOND / 5);
     assert_eq!((stage.leads(), names(&stage), &stage.api.object().note.successor), (true, vec!["a", "b", "c"], &None));
 }
 
