@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::dial::{Dialer, dial_application};
+use super::dial::Dialer;
 use super::relay::relay;
 use super::route::{Obstacle, Route, may_stay, route};
 use crate::clock;
@@ -105,8 +105,12 @@ impl Router {
 
     async fn keep_trying(&self, route: &Route, obstacle: &mut Obstacle) -> (TcpStream, Hop) {
         // For the log, if the first attempt never ends.
-        if let Route::Leader(peer) = route {
-            *obstacle = Obstacle::Unreachable(peer.clone(), "no answer".into());
+        match (route, self.config.forward) {
+            (Route::Leader(peer), _) => *obstacle = Obstacle::Unreachable(peer.clone(), "no answer".into()),
+            (Route::Application(_), Some(port)) => {
+                *obstacle = Obstacle::NoApplication(port, "its backlog is full".into())
+            }
+            (Route::Application(_), None) | (Route::Wait(_), _) => {}
         }
         let mut pause = RETRY_PAUSE_MIN;
         loop {
@@ -124,7 +128,7 @@ impl Router {
             Route::Application(lead) => {
                 let hold = self.shared.hold_release().ok_or(Obstacle::NoLeader)?;
                 let port = self.config.forward.expect("a sidecar that may lead has --forward");
-                Ok((dial_application(port).await?, Hop::Application(*lead, hold)))
+                Ok((self.dialer.dial_application(port).await?, Hop::Application(*lead, hold)))
             }
             Route::Leader(peer) => Ok((self.dialer.dial(peer).await?, Hop::Leader(peer.address.clone()))),
             Route::Wait(obstacle) => Err(obstacle.clone()),

@@ -10,10 +10,13 @@ use tokio::task::JoinSet;
 
 use super::route::{Obstacle, Peer};
 use crate::clock;
-use crate::election::Instant;
+use crate::election::{Backoff, Instant};
 
 /// How long one address may take to accept. After that time the kernel would send its first packet again, too.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// On loopback a connection is made at once, unless the listener's backlog is full. The kernel would then try again only
+/// after a second, so the sidecar does it sooner. The time doubles, for an application that accepts nothing.
+const BACKLOG_WAITS: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(250));
 /// After a failure, a name is looked up again at most this often. A new container's name appears within a second.
 const LOOKUP_INTERVAL: Duration = Duration::from_millis(500);
 /// Lookups at a time. One that hangs blocks a thread, and must not delay the lookup of the next leader.
@@ -24,6 +27,8 @@ pub(super) struct Dialer {
     /// `--leader-port`
     listen: SocketAddr,
     lookups: Mutex<Lookups>,
+    /// Connections to the application are made one after another, in the order of their arrival.
+    turn: Mutex<()>,
 }
 
 #[derive(Default)]
@@ -44,17 +49,30 @@ struct Lookup {
 
 impl Dialer {
     pub(super) fn new(listen: SocketAddr) -> Self {
-        Self { listen, lookups: Mutex::default() }
+        Self { listen, lookups: Mutex::default(), turn: Mutex::default() }
     }
 
     pub(super) async fn dial(&self, peer: &Peer) -> Result<TcpStream, Obstacle> {
-        let connected = connect(&self.addresses_of(peer).await?).await;
+        let connected = connect(&self.addresses_of(peer).await?, CONNECT_TIMEOUT).await;
         if connected.is_err()
             && let Some(last) = self.lookups.lock().await.last.as_mut().filter(|last| last.peer == *peer)
         {
             last.has_failed = true;
         }
         connected.map_err(|error| Obstacle::Unreachable(peer.clone(), error.to_string()))
+    }
+
+    /// Waits while the application's backlog is full. After a handover all waiting connections arrive together, and
+    /// many servers have a backlog of less than ten.
+    pub(super) async fn dial_application(&self, port: u16) -> Result<TcpStream, Obstacle> {
+        let loopbacks = [(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()];
+        let (_turn, mut waits) = (self.turn.lock().await, BACKLOG_WAITS);
+        loop {
+            match connect(&loopbacks, waits.next_wait()).await {
+                Err(error) if error.kind() == io::ErrorKind::TimedOut => {}
+                connected => return connected.map_err(|error| Obstacle::NoApplication(port, error.to_string())),
+            }
+        }
     }
 
     /// Cancel-safe: the next caller gets the result of a lookup that is running.
@@ -111,16 +129,11 @@ fn source_for(target: SocketAddr) -> io::Result<IpAddr> {
     Ok(socket.local_addr()?.ip().to_canonical())
 }
 
-pub(super) async fn dial_application(port: u16) -> Result<TcpStream, Obstacle> {
-    let loopbacks = [(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()];
-    connect(&loopbacks).await.map_err(|error| Obstacle::NoApplication(port, error.to_string()))
-}
-
-/// Connects to the first address that accepts. The error is that of the first address.
-async fn connect(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
+/// Connects to the first address that accepts. The error is a timeout if there was one, or else that of the first address.
+async fn connect(addresses: &[SocketAddr], timeout: Duration) -> io::Result<TcpStream> {
     let mut first = None;
     for address in addresses {
-        let error = match tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
+        let error = match tokio::time::timeout(timeout, TcpStream::connect(address)).await {
             // If nothing listens on a local port, the kernel can choose it as the source, and connect it to itself.
             Ok(Ok(stream)) if stream.local_addr().is_ok_and(|source| source == *address) => {
                 stream.set_zero_linger().ok();
@@ -130,7 +143,9 @@ async fn connect(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
             Ok(Err(error)) => error,
             Err(_elapsed) => io::ErrorKind::TimedOut.into(),
         };
-        first.get_or_insert(error);
+        if first.is_none() || error.kind() == io::ErrorKind::TimedOut {
+            first = Some(error);
+        }
     }
     Err(first.expect("there is at least one address"))
 }
@@ -138,6 +153,23 @@ async fn connect(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn more_connections_than_the_backlog_holds_all_reach_the_application() {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+        let (address, listener) = (socket.local_addr().unwrap(), socket.listen(1).unwrap());
+        let (dialer, count) = (Dialer::new(address), 20);
+        let dial_all = futures_util::future::try_join_all((0..count).map(|_| dialer.dial_application(address.port())));
+        let accept_all = async {
+            for _ in 0..count {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+                listener.accept().await.unwrap();
+            }
+            Ok(())
+        };
+        assert_eq!(tokio::try_join!(dial_all, accept_all).map(|(connected, ())| connected.len()), Ok(count));
+    }
 
     #[test]
     fn an_address_is_the_own_one_if_the_listener_would_accept_it() {
