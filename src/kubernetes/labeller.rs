@@ -224,6 +224,11 @@ impl Labeller {
             }
             Role::Follower | Role::Unknown => {
                 self.others.forget();
+                // Services do not send to a pod that is being deleted, so the release need not wait for its label. The
+                // next leader removes that label before it sets its own.
+                if self.shown.is_none() && self.own.as_ref().is_some_and(|own| own.pod.is_terminating) {
+                    self.reports.send(KubernetesReport::Published(publication.id)).await;
+                }
                 Some(false)
             }
         };

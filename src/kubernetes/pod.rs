@@ -22,6 +22,8 @@ pub(super) struct PodMetadata {
     /// The text of the annotation. The same term can be written in other ways than this program does.
     stamp_text: Option<String>,
     pub(super) cost: DeletionCost,
+    /// The pod is being deleted.
+    pub(super) is_terminating: bool,
 }
 
 /// `None` when the text is not a stamp, for example because a person wrote it.
@@ -79,6 +81,7 @@ impl PodMetadata {
             stamp: annotation.and_then(|text| read_stamp(text)),
             stamp_text: annotation.cloned(),
             cost: DeletionCost::read(metadata, &labels.role_key),
+            is_terminating: metadata.deletion_timestamp.is_some(),
         })
     }
 

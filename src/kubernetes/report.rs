@@ -12,7 +12,7 @@ pub(super) const REPORTS_MAX: usize = 32;
 /// One thing that happened to the pod's label or at the API server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KubernetesReport {
-    /// The pod shows the role of this publication.
+    /// The pod shows the role of this publication, or is being deleted and gets no more traffic by its label.
     Published(OpId),
     /// Whether the pod shows what it should. Sent when that changes.
     Synced(bool),
