@@ -6,8 +6,9 @@ use bellwether_core::election::{Holder, SharedRecord, Term, WallTime};
 
 use crate::world::{InvariantResult, broken};
 
-/// A handover takes a handful of requests, and some more with conflicts and retries.
-const REQUESTS_PER_SECOND_MAX: usize = 20;
+/// A handover takes a handful of requests, and some more with conflicts and retries. A start, the entries of three
+/// standbys and a failover in one second take 21.
+const REQUESTS_PER_SECOND_MAX: usize = 25;
 
 /// A sidecar that answers 200 at this instant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
