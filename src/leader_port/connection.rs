@@ -108,7 +108,7 @@ impl Router {
         match (route, self.config.forward) {
             (Route::Leader(peer), _) => *obstacle = Obstacle::Unreachable(peer.clone(), "no answer".into()),
             (Route::Application(_), Some(port)) => {
-                *obstacle = Obstacle::NoApplication(port, "its backlog is full".into())
+                *obstacle = Obstacle::NoApplication(port, "its backlog is full".into());
             }
             (Route::Application(_), None) | (Route::Wait(_), _) => {}
         }
