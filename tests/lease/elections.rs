@@ -41,7 +41,8 @@ fn the_lease_names_the_leader_its_term_and_the_next_candidate() -> Result<()> {
     let object = election.object()?;
     let note = object["metadata"]["annotations"]["bellwether.dev/election"].as_str().unwrap_or_default();
     let note: Value = serde_json::from_str(note)?;
-    ensure!(note["standbys"] == json!([{"identity": "web-1", "podRevision": "new"}]), "{note}");
+    let nonce = note["standbys"][0]["nonce"].as_str();
+    ensure!(note["standbys"] == json!([{"identity": "web-1", "podRevision": "new", "nonce": nonce}]), "{note}");
     ensure!(note["term"]["term"] == term, "{note}");
     ensure!(object["spec"]["holderIdentity"].as_str().is_some_and(|holder| holder.starts_with("web-0_")));
     Ok(())

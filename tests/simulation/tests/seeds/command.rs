@@ -37,8 +37,8 @@ fn bad_input_to_simulate_is_reported_with_a_hint() {
 #[test]
 fn a_batch_prints_its_figures_and_a_single_seed_its_story() {
     for (arguments, says) in [
-        ("--seeds 1", ["1 seeds in 9 weathers", "Edges", "violations: 0 in 9 runs"]),
-        ("--seeds 1 --lock lease", ["digest of all effects", "Faults by kind", "violations: 0 in 7 runs"]),
+        ("--seeds 1", ["1 seeds in 10 weathers", "Edges", "violations: 0 in 10 runs"]),
+        ("--seeds 1 --lock lease", ["digest of all effects", "Faults by kind", "violations: 0 in 8 runs"]),
         ("--seed 3 --weather storm --whole-story", ["Seed 3 in storm:\n    ", "0 starts", "violations: 0 in 1 runs"]),
     ] {
         let output = simulate(arguments);

@@ -27,7 +27,7 @@ fn every_seed_is_played_once_in_every_weather() {
         outcome(None)
     };
     let summary = Batch { weathers: Lock::Etcd.weathers(), ..Batch::of(OPERATORS, 100..200) }.play(&run);
-    assert_eq!(summary.runs(), 900);
+    assert_eq!(summary.runs(), 1000);
 }
 
 #[test]
