@@ -17,6 +17,35 @@ macro_rules! number {
     };
 }
 
+macro_rules! text {
+    ($(#[$doc:meta])* $name:ident) => {
+        $(#[$doc])*
+        #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub struct $name(Arc<str>);
+
+        impl $name {
+            /// Accepts any text, because another program may have written it into the store. This process's own
+            /// settings are checked when they are parsed.
+            #[must_use]
+            pub fn new(text: &str) -> Self {
+                Self(text.into())
+            }
+
+            /// The text.
+            #[must_use]
+            pub fn as_str(&self) -> &str {
+                &self.0
+            }
+        }
+
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(&self.0)
+            }
+        }
+    };
+}
+
 number!(
     /// A revision of etcd's store, a `resourceVersion` of Kubernetes, or the version of a file or a row.
     Revision(i64)
@@ -62,72 +91,24 @@ number!(
     /// `--epoch`. The operator raises it after the store was restored, so that terms continue to grow.
     Epoch(u64)
 );
-
 number!(
     /// `--priority`. A candidate with a higher one claims first.
     #[derive(Default)]
     Priority(u16)
 );
 
-/// The name of a candidate. It is the value of the lock key and the last part of the candidate key.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Identity(Arc<str>);
-
-impl Identity {
-    /// Accepts any text, because another program may hold the lock. `config.rs` checks the identity of this process.
-    #[must_use]
-    pub fn new(name: &str) -> Self {
-        Self(name.into())
-    }
-
-    /// The text.
-    #[must_use]
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
-impl fmt::Display for Identity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-/// `--pod-revision`: the revision of the workload that a pod belongs to. Pods of the same revision have the same text.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct PodRevision(Arc<str>);
-
-impl PodRevision {
-    /// Accepts any text. It is only compared with others.
-    #[must_use]
-    pub fn new(text: &str) -> Self {
-        Self(text.into())
-    }
-
-    /// The text.
-    #[must_use]
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
-/// Where other sidecars reach the leader port of a candidate: `host:port`.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Address(Arc<str>);
-
-impl Address {
-    /// Accepts any text, because it may come from the store. The election only passes it on.
-    #[must_use]
-    pub fn new(text: &str) -> Self {
-        Self(text.into())
-    }
-
-    /// The text.
-    #[must_use]
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-}
+text!(
+    /// The name of a candidate. It is the value of the lock key and the last part of the candidate key.
+    Identity
+);
+text!(
+    /// `--pod-revision`: the revision of the workload that a pod belongs to. Pods of one revision have the same text.
+    PodRevision
+);
+text!(
+    /// Where other sidecars reach the leader port of a candidate: `host:port`. The election only passes it on.
+    Address
+);
 
 /// The number of one leadership. It grows from leader to leader: compare the epoch first, then the token.
 ///
