@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    CallErrorKind, EtcdEvent, FRONT_SIZE, Identity, LeaseId, Notice, Operation, PublicState, RECENT_TERMS_MAX,
+    CallErrorKind, EtcdEvent, Event, FRONT_SIZE, Identity, LeaseId, Notice, Operation, PublicState, RECENT_TERMS_MAX,
     StoreContact, WatchId, WatchTarget, WatchedChange,
 };
 
@@ -103,6 +103,20 @@ fn an_endpoint_that_times_out_is_not_trusted_with_a_watch() {
     scene.pass(R);
     let new = scene.watch_on(&WatchTarget::Lock).expect("the candidate watches the lock");
     assert!(new.id != old.id && new.from >= old.from);
+}
+
+#[test]
+fn a_watch_that_has_missed_the_own_release_is_rebuilt() {
+    let mut scene = CandidateTest::new().leader();
+    scene.silence_watches();
+    scene.event(Event::Resign { cooldown: T });
+    scene.settle_answers();
+    scene.answer(Operation::DeleteLock);
+    scene.rival_claims(RIVAL, RIVAL_LEASE);
+    scene.live(T * 2);
+    assert_eq!(scene.named_leader(), Some(RIVAL));
+    scene.rival_dies();
+    assert!(scene.is_pending(Operation::Claim), "the watch reports the deletion");
 }
 
 #[test]

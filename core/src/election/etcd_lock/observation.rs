@@ -190,9 +190,7 @@ impl EtcdLock {
     }
 
     pub(super) fn on_watch_created(&mut self, now: Reading, watch: WatchId, header: Header) {
-        if self.accept_watch_header(now, watch, header).is_some() {
-            self.watches.acknowledge(watch);
-        }
+        self.accept_watch_header(now, watch, header);
     }
 
     /// Returns what the watch is for, if its answer may be used.
@@ -202,6 +200,7 @@ impl EtcdLock {
             self.give_up_watch(now, watch);
             return None;
         }
+        self.watches.note_answer(watch);
         Some(purpose)
     }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::EtcdLock;
 use super::calls::{Call, Operation};
 use super::lease::LeaseState;
+use super::watches::Watched;
 use crate::election::contract::LockStatus;
 use crate::election::ids::{Revision, Term};
 use crate::election::instant::{Instant, Reading};
@@ -138,6 +139,8 @@ impl EtcdLock {
         if self.observed_lock.lock().is_some_and(|lock| lock.create_revision == deleted) {
             self.observed_lock.forget(self.history.revision());
             self.campaign.end_idle_time();
+            // That read has nothing to compare with, so it cannot show that the watch has missed the deletion.
+            self.watches.expect_answer(Watched::Lock, now.boot.after(self.attempt_timeout()));
         }
         if !self.link.is_leaving() && self.release_state != ReleaseState::None {
             self.finish_release(true);

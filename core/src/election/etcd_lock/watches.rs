@@ -21,8 +21,8 @@ struct Watch {
     purpose: Watched,
     endpoint: EndpointId,
     target: WatchTarget,
-    /// The deadline for etcd's acknowledgement; `None` after it has arrived.
-    acknowledge_by: Option<Instant>,
+    /// The deadline for etcd's acknowledgement, or for a change that is known to have happened.
+    answer_by: Option<Instant>,
 }
 
 /// The lock's watch comes first, so that its effects do.
@@ -45,13 +45,20 @@ impl Watches {
         }
         let (id, from) = (out.next_watch(), Revision(known.0 + 1));
         out.push(Effect::Etcd(EtcdEffect::Watch { watch: id, endpoint, target: target.clone(), from }));
-        self.0.push(Watch { id, purpose, endpoint, target, acknowledge_by: Some(acknowledge_by) });
+        self.0.push(Watch { id, purpose, endpoint, target, answer_by: Some(acknowledge_by) });
         self.0.sort_by_key(|watch| watch.purpose != Watched::Lock);
     }
 
-    pub(super) fn acknowledge(&mut self, id: WatchId) {
+    /// The watch for this purpose counts as silent if it reports nothing until `deadline`.
+    pub(super) fn expect_answer(&mut self, purpose: Watched, deadline: Instant) {
+        if let Some(watch) = self.0.iter_mut().find(|watch| watch.purpose == purpose) {
+            watch.answer_by.get_or_insert(deadline);
+        }
+    }
+
+    pub(super) fn note_answer(&mut self, id: WatchId) {
         if let Some(watch) = self.0.iter_mut().find(|watch| watch.id == id) {
-            watch.acknowledge_by = None;
+            watch.answer_by = None;
         }
     }
 
@@ -90,13 +97,13 @@ impl Watches {
         }
     }
 
-    /// The watches that etcd has not acknowledged in time.
+    /// The watches that have not answered in time.
     pub(super) fn overdue(&self, now: Instant) -> Vec<(WatchId, EndpointId)> {
-        let late = self.0.iter().filter(|watch| watch.acknowledge_by.is_some_and(|by| now >= by));
+        let late = self.0.iter().filter(|watch| watch.answer_by.is_some_and(|by| now >= by));
         late.map(|watch| (watch.id, watch.endpoint)).collect()
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.0.iter().filter_map(|watch| watch.acknowledge_by).min()
+        self.0.iter().filter_map(|watch| watch.answer_by).min()
     }
 }
