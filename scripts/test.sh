@@ -113,6 +113,11 @@ nodes() {
     echo "${why%%$'\n'*}" >"$work/skipped"
     return
   fi
+  # The bounds of `make soak` are those of the shipped program. A debug build can take 50 ms more for a handover.
+  if [[ $profile == soak && -z ${BELLWETHER_IMAGE:-} ]]; then
+    BELLWETHER_IMAGE=$(scripts/tools.sh with protoc -- scripts/image-stages.sh)
+    export BELLWETHER_IMAGE
+  fi
   # The nodes' files are in the folder that this script removes, also when it is interrupted.
   beside=(env TMPDIR="$work" "$programs/cluster" "$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)")
   nextest "$node_profile" "$@"

@@ -82,7 +82,7 @@ fn gaps_in_classic_rollouts(title: &'static str, target: &'static str) -> Result
     let scenario = Scenario::begin(title)?;
     scenario.install(&["--set", "sidecar.mode=classic"])?;
     let mut gaps = Vec::new();
-    for _ in 0..trials(1, 5)? {
+    for _ in 0..trials(1, 10)? {
         scenario.wait_for_leader(|_| true)?;
         let application = scenario.watch_with(APPLICATION_POLL_INTERVAL, target)?;
         let observer = scenario.watch_with(OBSERVER_INTERVAL, ONLY_LOOKS)?;
