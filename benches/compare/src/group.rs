@@ -141,6 +141,7 @@ impl<'a> Group<'a> {
     pub fn wait_until_settled(&mut self) -> Result<usize> {
         let deadline = Moment::now().after(WAIT_TIMEOUT);
         loop {
+            self.restart_ended_peers()?;
             let answers: Vec<Option<bool>> = self.members.iter().map(Member::leads).collect();
             let leaders: Vec<usize> = (0..answers.len()).filter(|&it| answers[it] == Some(true)).collect();
             if let [leader] = leaders[..]
@@ -157,6 +158,17 @@ impl<'a> Group<'a> {
             }
             std::thread::sleep(CHECK_INTERVAL);
         }
+    }
+
+    /// client-go with a lease of one second exits when a single renewal is late. In a pod it would be restarted, too.
+    fn restart_ended_peers(&mut self) -> Result<()> {
+        for member in self.members.iter_mut().filter(|it| it.contestant.is_busy()) {
+            if member.process.exited()?.is_some() {
+                eprintln!("{} has ended by itself, and is started again", member.identity);
+                member.restart(self.programs, self.stores)?;
+            }
+        }
+        Ok(())
     }
 
     /// Restarts a process that has ended, with the same name, behind the others.
