@@ -118,7 +118,7 @@ generate: ## Update the generated files that `make lint` compares: the charts' v
 	@$(WITH) helm kubectl lint -- scripts/lint-charts.sh --write
 
 .PHONY: bench
-bench: image-binary ## Compare with peers in 50 minutes: writes the figures of docs/benchmarks.md (ARGS=--quick: short test; ARGS=--help)
+bench: image-binary ## Compare with peers in an hour: writes the figures of docs/benchmarks.md (ARGS=--quick: short test; ARGS=--help)
 	@$(WITH) protoc etcd-3.6 kubernetes contestants postgres shedlock faults -- env BELLWETHER_BIN=$(STATIC_PROGRAM) \
 	  cargo run --quiet --locked --profile measure --package compare -- $(ARGS)
 
