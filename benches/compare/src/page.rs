@@ -73,7 +73,7 @@ mod tests {
     fn saved_results_of_a_whole_run_fill_the_page() {
         let page = written(&fake::results()).unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
         for part in [
-            "<!-- end --> ## Contestants",
+            "<!-- end --> ## Time without a leader",
             "22 of 23 requirements hold.",
             "| ≤ 3.00 × | 3.50 × | **NO** |",
             "| Bellwether | 3 | 1006 ms | 2012 ms | 2012 ms | 2012 ms | 252 |",
