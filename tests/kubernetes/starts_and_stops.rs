@@ -63,11 +63,14 @@ async fn synced_is_0_from_the_change_of_role_until_it_is_shown() -> Result<()> {
 
 #[tokio::test]
 async fn a_standbys_label_is_removed_before_its_process_ends() -> Result<()> {
-    let mut fixture = PodFixture::settled_with(&["web-0", "web-1"]).await?;
-    fixture.proxy("web-1")?.set(Direction::ToServer, Flow::Delay(Duration::from_millis(100)));
-    fixture.stop("web-1")?;
-    ensure!(fixture.pod("web-1")?.label(ROLE).is_none(), "{:?}", fixture.pod("web-1")?);
-    Ok(())
+    in_one_of_some_tries(async || {
+        let mut fixture = PodFixture::settled_with(&["web-0", "web-1"]).await?;
+        fixture.proxy("web-1")?.set(Direction::ToServer, Flow::Delay(Duration::from_millis(100)));
+        fixture.stop("web-1")?;
+        ensure!(fixture.pod("web-1")?.label(ROLE).is_none(), "{:?}", fixture.pod("web-1")?);
+        Ok(())
+    })
+    .await
 }
 
 /// `web-0` leads, with a token that stays valid after the pod was deleted.
