@@ -25,6 +25,10 @@ pub const REPAIR_TIMEOUT: Duration = Duration::from_secs(25);
 const REPAIR_PROMISE: Duration = Duration::from_secs(5);
 /// The pause between two checks of a condition.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// For how long a release waits for the label.
+pub const RELEASE_WAITS: Duration = Duration::from_millis(500);
+/// For how long a new leader may delay its own label to remove the label from other pods.
+pub const STRIP_FIRST: Duration = Duration::from_millis(500);
 
 /// The label with the role.
 pub const ROLE: &str = "bellwether.dev/role";

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
+use support::judged::{Trial, until_judged};
 use support::kubernetes::{PodOptions, PodView};
 use support::{Moment, Sidecar, SidecarOptions};
 
 use crate::fixture::{
-    ACCOUNT, ELECTION, LOCK, LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, TERM, WAIT_TIMEOUT, figure, judge_repair,
-    pod_options,
+    ACCOUNT, ELECTION, LOCK, LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, STRIP_FIRST, TERM, WAIT_TIMEOUT, figure,
+    judge_repair, pod_options,
 };
-use crate::judged::{STRIP_FIRST, Trial, until_judged};
 
 #[tokio::test]
 async fn in_the_cluster_the_service_account_and_the_environment_suffice() -> Result<()> {

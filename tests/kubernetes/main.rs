@@ -11,7 +11,6 @@ mod failovers;
 mod fixture;
 mod former_leaders;
 mod gate;
-mod judged;
 mod label;
 mod last_container;
 mod lease;

@@ -7,12 +7,15 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use support::judged::{Trial, until_judged};
 use support::kubernetes::{LabelChange, PodView};
 use support::{Direction, Flow, Moment};
 
-use crate::fixture::{LONG_LEASE, NO_VALIDITY, PodFixture, ROLE, SHORT_VALIDITY, STOPS, Stop, TERM, WAIT_TIMEOUT};
+use crate::fixture::{
+    LONG_LEASE, NO_VALIDITY, PodFixture, RELEASE_WAITS, ROLE, SHORT_VALIDITY, STOPS, STRIP_FIRST, Stop, TERM,
+    WAIT_TIMEOUT,
+};
 use crate::gate::{Gate, GateAction};
-use crate::judged::{RELEASE_WAITS, STRIP_FIRST, Trial, until_judged};
 
 /// How much later a patch and its answer arrive. Together this is less than the 500 ms for which a release waits for
 /// the label. Each is far more than the delay of any timeline.

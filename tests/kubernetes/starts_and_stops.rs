@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::json;
+use support::judged::{Trial, until_judged};
 use support::{Direction, Flow, Moment};
 
 use crate::fixture::{
-    ACCOUNT, LONG_LEASE, NO_VALIDITY, OFTEN_RENEWED, PodFixture, ROLE, SHORT_VALIDITY, STOPS, TERM, WAIT_TIMEOUT,
-    figure, pod_options, wait_for,
+    ACCOUNT, LONG_LEASE, NO_VALIDITY, OFTEN_RENEWED, PodFixture, RELEASE_WAITS, ROLE, SHORT_VALIDITY, STOPS, TERM,
+    WAIT_TIMEOUT, figure, pod_options, wait_for,
 };
 use crate::gate::{Gate, GateAction, GateRequest, hold_the_label};
-use crate::judged::{RELEASE_WAITS, Trial, until_judged};
 
 /// For how long a process that ends waits until its pod has lost the label.
 const EXIT_WAITS: Duration = Duration::from_millis(400);

@@ -11,6 +11,7 @@ pub mod cluster;
 pub mod etcd;
 mod figure;
 pub mod http;
+pub mod judged;
 #[cfg(feature = "kubernetes")]
 pub mod kubernetes;
 pub mod lab;

@@ -1,16 +1,12 @@
 //! Trials of an order of events that the product keeps only within a time limit. For example, a release waits half a
 //! second for the label. On a busy machine a call can take longer, and then another order is right.
 
-use std::cell::Cell;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use support::figure;
 
-/// For how long a release waits for the label.
-pub const RELEASE_WAITS: Duration = Duration::from_millis(500);
-/// For how long a new leader may delay its own label to remove the label from other pods.
-pub const STRIP_FIRST: Duration = Duration::from_millis(500);
+use crate::figure;
+
 /// A product that misses its limit this often is wrong, whatever the machine does.
 const TRIALS_MAX: usize = 5;
 
@@ -24,6 +20,9 @@ pub enum Trial {
 
 impl Trial {
     /// The order was wrong, at most `took` after its cause.
+    ///
+    /// # Errors
+    /// If that was within the product's limit.
     pub fn out_of_order(what: &str, took: Duration, limit: Duration) -> Result<Self> {
         ensure!(took >= limit, "{what}, after {took:?}, although the product must wait for {limit:?}");
         Ok(Self::Undecided(format!("{what}, after {took:?}")))
@@ -31,6 +30,9 @@ impl Trial {
 }
 
 /// Repeats a trial only while it cannot judge. The first error fails the test.
+///
+/// # Errors
+/// Also if no trial could judge.
 pub async fn until_judged(trial: impl AsyncFn() -> Result<Trial>) -> Result<()> {
     let mut reasons = Vec::new();
     for _ in 0..TRIALS_MAX {
@@ -43,16 +45,17 @@ pub async fn until_judged(trial: impl AsyncFn() -> Result<Trial>) -> Result<()> 
 
 #[tokio::test]
 async fn only_a_trial_that_could_not_judge_is_repeated() -> Result<()> {
+    const LIMIT: Duration = Duration::from_millis(500);
     let outcome = async |wrong_trials: usize, took: Duration| {
-        let trials = Cell::new(0);
+        let trials = std::cell::Cell::new(0);
         let trial = async || {
             let is_wrong = trials.replace(trials.get() + 1) < wrong_trials;
-            if is_wrong { Trial::out_of_order("wrong", took, RELEASE_WAITS) } else { Ok(Trial::Shown) }
+            if is_wrong { Trial::out_of_order("wrong", took, LIMIT) } else { Ok(Trial::Shown) }
         };
         (until_judged(trial).await.is_ok(), trials.get())
     };
-    ensure!(outcome(1, RELEASE_WAITS / 2).await == (false, 1));
-    ensure!(outcome(1, RELEASE_WAITS).await == (true, 2));
-    ensure!(outcome(TRIALS_MAX, RELEASE_WAITS).await == (false, TRIALS_MAX));
+    ensure!(outcome(1, LIMIT / 2).await == (false, 1));
+    ensure!(outcome(1, LIMIT).await == (true, 2));
+    ensure!(outcome(TRIALS_MAX, LIMIT).await == (false, TRIALS_MAX));
     Ok(())
 }
