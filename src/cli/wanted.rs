@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 
+use super::ask::AskError;
 use super::flags::LockFlags;
 use crate::config::{ApiAddress, Faults};
 use crate::logs::printable;
@@ -14,6 +15,8 @@ pub struct WantedSidecar {
     identity: Option<String>,
     /// `BELLWETHER_ELECTION`, until it was compared.
     variable: RefCell<Option<String>>,
+    /// A variable that names a store, and so suggests that no sidecar was meant.
+    pub(crate) store_variable: Option<String>,
 }
 
 impl WantedSidecar {
@@ -28,6 +31,7 @@ impl WantedSidecar {
                 .and(faults.value("--election", flags.election.as_ref()))
                 .map(str::to_owned)
                 .into(),
+            store_variable: None,
         }
     }
 
@@ -37,6 +41,14 @@ impl WantedSidecar {
 
     pub(super) fn has_variable(&self) -> bool {
         self.variable.borrow().is_some()
+    }
+
+    /// Why the sidecar has not answered, in words.
+    pub(super) fn explain(&self, error: &AskError) -> String {
+        match (error, &self.store_variable) {
+            (AskError::Connect { .. }, Some(variable)) => format!("{error} {variable} is used only with --from store"),
+            _ => error.to_string(),
+        }
     }
 
     /// Says once that the variable names another election than the sidecar has.

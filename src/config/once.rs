@@ -7,7 +7,7 @@ use super::candidate::parse_identity;
 use super::fault::{FaultPhrase, Faults};
 use super::lock::{NAMING_FLAGS, parse_lock, settings_of_etcd, settings_of_kind};
 use super::parse::parse_timings;
-use super::{ApiAddress, ConfigFault, ElectionName, LockConfig, ProcessEnvironment, Sources, parse_duration};
+use super::{ApiAddress, ConfigFault, ElectionName, LockConfig, ProcessEnvironment, Sources, parse_duration, variable};
 use crate::cli::client::{Source, StoreFlags};
 use crate::cli::flags::{OnceFlags, TimingFlags};
 use crate::cli::wanted::WantedSidecar;
@@ -115,7 +115,10 @@ fn parse_target(flags: &OnceFlags, environment: &ProcessEnvironment, faults: &mu
     };
     match flags.api.source(flags.from.as_ref(), &store, faults)? {
         Source::Api => {
-            let wanted = WantedSidecar::of(&flags.lock, flags.identity.as_ref(), faults);
+            let mut wanted = WantedSidecar::of(&flags.lock, flags.identity.as_ref(), faults);
+            let mut set = store.all.iter().filter(|(flag, given)| faults.value(flag, *given).is_some());
+            wanted.store_variable =
+                set.find(|(flag, _)| store.selecting.contains(flag)).map(|(flag, _)| variable(flag));
             Some(OnceTarget::Sidecar(flags.api.parse(faults)?, wanted))
         }
         Source::Store => {

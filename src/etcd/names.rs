@@ -91,7 +91,8 @@ impl LockKeyName {
         let job = key.strip_prefix(&self.clone().with(Layout::Key).jobs_prefix())?;
         Some(format!(
             "the job {job} has run without --lock queue, and its record blocks the queue; add that flag to the job on \
-             all machines, then remove the record"
+             all machines, then remove the record: etcdctl del {}",
+            crate::logs::shell_word(key)
         ))
     }
 

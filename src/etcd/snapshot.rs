@@ -27,6 +27,8 @@ pub struct ElectionSnapshot {
     /// How long the lock stays without another keep-alive, in whole seconds. `None` if there is no lock, if it has no
     /// lease, or if the lease has just expired.
     pub lock_lease_remaining: Option<Duration>,
+    /// One sentence for each record of a job that is in the queue. Such a key is neither a candidate nor the lock.
+    pub jobs_in_queue: Vec<String>,
 }
 
 /// Reads the state of an election from the first endpoint that answers. Each endpoint has at most `timeout`.
@@ -43,7 +45,7 @@ pub async fn read_election(
     let endpoints = Endpoint::all(config, &Credentials::read(config)?, timeout.min(CONNECT_TIMEOUT_MAX), None)?;
     let mut failures = Vec::new();
     for (url, endpoint) in config.endpoints.iter().zip(endpoints) {
-        let failure = match tokio::time::timeout(timeout, read_from(&endpoint, &keys)).await {
+        let failure = match tokio::time::timeout(timeout, read_from(&endpoint, lock_key, &keys)).await {
             Ok(Ok(snapshot)) => return Ok(snapshot),
             Ok(Err(error)) => error,
             Err(_) => call_error(CallErrorKind::Timeout, format!("no answer within {timeout:?}")),
@@ -53,12 +55,16 @@ pub async fn read_election(
     Err(EtcdError::NoAnswer(failures))
 }
 
-async fn read_from(endpoint: &Endpoint, keys: &ElectionKeys) -> Result<ElectionSnapshot, CallError> {
+async fn read_from(
+    endpoint: &Endpoint,
+    name: &LockKeyName,
+    keys: &ElectionKeys,
+) -> Result<ElectionSnapshot, CallError> {
     let session = endpoint.session().await?;
-    read_over(&session, keys).await.map_err(|error| session.explain(error))
+    read_over(&session, name, keys).await.map_err(|error| session.explain(error))
 }
 
-async fn read_over(session: &Session, keys: &ElectionKeys) -> Result<ElectionSnapshot, CallError> {
+async fn read_over(session: &Session, name: &LockKeyName, keys: &ElectionKeys) -> Result<ElectionSnapshot, CallError> {
     let mut client = session.client().await?;
     let answer = Box::pin(observe(client.clone(), keys, None)).await?;
     let Body::Observed { lock, candidates, candidates_total, vetoes, .. } = answer.body else {
@@ -77,8 +83,13 @@ async fn read_over(session: &Session, keys: &ElectionKeys) -> Result<ElectionSna
         None => None,
     };
     let (lock_key, revision) = (keys.lock_name(&candidates), answer.header.revision);
-    let candidates = candidates.into_iter().map(|key| CandidateKey { identity: key.owner().clone(), ..key }).collect();
-    Ok(ElectionSnapshot { lock_key, lock, candidates, candidates_total, revision, lock_lease_remaining })
+    let as_job = |key: &CandidateKey| name.job_in_queue(&name.candidate(&key.identity)).filter(|_| key.lease.is_none());
+    let jobs_in_queue: Vec<_> = candidates.iter().filter_map(as_job).collect();
+    let lock = lock.filter(|_| candidates.first().and_then(as_job).is_none());
+    let candidates_total = candidates_total.saturating_sub(jobs_in_queue.len() as u64);
+    let candidates = candidates.into_iter().filter(|key| as_job(key).is_none());
+    let candidates = candidates.map(|key| CandidateKey { identity: key.owner().clone(), ..key }).collect();
+    Ok(ElectionSnapshot { lock_key, lock, candidates, candidates_total, revision, lock_lease_remaining, jobs_in_queue })
 }
 
 async fn remaining_ttl(client: &mut etcd_client::Client, lease: LeaseId) -> Result<Option<Duration>, CallError> {

@@ -5,7 +5,7 @@ use tracing::{error, info, warn};
 use super::{FAULT_LOG_INTERVAL, Reporter};
 use crate::election::{Alarms, ClusterId, EndpointId, Epoch, Identity, Instant, LeaseId, Revision, WatchTarget};
 use crate::etcd::LockKeyName;
-use crate::logs::printable;
+use crate::logs::{printable, shell_word};
 
 /// Faults that last until a person acts, and that happen again at every retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -94,7 +94,7 @@ impl Reporter {
             return;
         }
         if let Some(why) = self.lock_key.as_ref().and_then(|lock| lock.job_in_queue(&key)) {
-            error!("{}: etcdctl del {}", printable(&why), shell_word(&key));
+            error!("{}", printable(&why));
         } else {
             error!(
                 key,
@@ -172,14 +172,4 @@ fn same_id(pinned: ClusterId, found: ClusterId) -> &'static str {
 
 fn hex(cluster: ClusterId) -> String {
     format!("{:x}", cluster.0)
-}
-
-/// The text as one word of a shell command.
-pub(super) fn shell_word(text: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '/' | '-' | '_' | '.' | ':' | ',' | '@' | '%' | '+');
-    if !text.is_empty() && text.chars().all(plain) {
-        text.to_owned()
-    } else {
-        format!("'{}'", text.replace('\'', "'\\''"))
-    }
 }

@@ -1,7 +1,7 @@
-use super::lasting_fault::shell_word;
 use super::*;
 use crate::config::testing::config;
 use crate::election::{Epoch, PublicState, Reason, Revision, WallTime, WatchTarget};
+use crate::logs::shell_word;
 use crate::logs::tests::Written;
 
 const FLAGS: &str = "--identity web-1 --epoch 4 --lock-key /it's/mine --etcd-endpoints http://b:2379";

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 use support::sidecar::Lock;
 
-use crate::fixture::{OnceFixture, WAIT_TIMEOUT, expect, finish, once_at};
+use crate::fixture::{BINARY, OnceFixture, WAIT_TIMEOUT, expect, finish, once_at};
 
 fn line(fixture: &OnceFixture, job: &str, lock: &str, more: &[&str]) -> Result<Command> {
     let mut line = once_at("cron", &fixture.store.etcd()?.endpoint(), &[job, "--lock", lock, "--every", "24h"]);
@@ -34,7 +34,13 @@ async fn a_queue_that_the_record_of_a_job_blocks_names_that_job() -> Result<()> 
     let fixture = OnceFixture::on(Lock::Queue).await?;
     expect(line(&fixture, "report", "etcd", &["--", "true"])?, 0, "")?;
     let sidecar = fixture.sidecar("web-0", &["--namespace", "default"])?;
-    sidecar.wait_for_log("the job report has run without --lock queue", WAIT_TIMEOUT)?;
+    let cause = "the job report has run without --lock queue";
+    sidecar.wait_for_log(cause, WAIT_TIMEOUT)?;
+    let mut status = Command::new(BINARY);
+    status.env_clear().args(["status", "--election", "test", "--namespace", "default", "--lock", "queue"]);
+    status.args(["--require-leader", "--etcd-endpoints", &fixture.store.etcd()?.endpoint()]);
+    let (code, table, _) = finish(status)?;
+    ensure!(code == 1 && table.contains(cause) && !table.contains("taken_at"), "{code}: {table}");
     expect(line(&fixture, "report", "etcd", &["--forget"])?, 0, "")?;
     sidecar.wait_until_leading(WAIT_TIMEOUT).map(drop)
 }

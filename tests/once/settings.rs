@@ -59,7 +59,8 @@ fn a_typed_folder_or_url_names_the_kind_of_lock_and_a_variable_does_not() -> Res
     let has_record = |election| fixture.path(&format!("default.{election}@report.json")).exists();
     expect(line(&format!("{election} a --lock-dir {folder}"), &[api]), 0, "")?;
     expect(line(&format!("{election} b --lock-dir {folder}"), &[api, ("BELLWETHER_FROM", "api")]), 0, "")?;
-    expect(line(&format!("{election} c"), &[api, ("BELLWETHER_LOCK_DIR", &folder)]), 75, "no-sidecar")?;
+    let advice = "running there? BELLWETHER_LOCK_DIR is used only with --from store";
+    expect(line(&format!("{election} c"), &[api, ("BELLWETHER_LOCK_DIR", &folder)]), 75, advice)?;
     assert_eq!(["a", "b", "c"].map(has_record), [true, true, false]);
     let url = format!("--postgres-url postgresql://app@/shop?host={folder}");
     expect(line(&format!("{election} d {url}"), &[api]), 75, "PostgreSQL")

@@ -65,7 +65,7 @@ impl JobClient {
                 {
                     return failed(fault);
                 }
-                self.ask_sidecar(address, &question).await
+                self.ask_sidecar(address, wanted, &question).await
             }
             JobBackend::Store(jobs) => match jobs.ask(&self.job, &question, None).await {
                 Ok(job_answer) => {
@@ -77,7 +77,7 @@ impl JobClient {
         }
     }
 
-    async fn ask_sidecar(&self, address: &ApiAddress, question: &StartRequest) -> JobReply {
+    async fn ask_sidecar(&self, address: &ApiAddress, wanted: &WantedSidecar, question: &StartRequest) -> JobReply {
         let path = path(&self.job, question);
         let mut answer = post(address, &format!("{path}&{}", newer_parameters(question))).await;
         let is_old = is_of_an_old_sidecar(&answer);
@@ -89,7 +89,7 @@ impl JobClient {
         }
         let answer = match answer {
             Ok(answer) => answer,
-            Err(error) => return unknown(error.to_string()),
+            Err(error) => return unknown(wanted.explain(&error)),
         };
         match (answer.status, serde_json::from_str::<AnswerJson>(&answer.body)) {
             (StatusCode::CONFLICT, Ok(body)) if is_old => reply(question, true, with_own_report(body)),
@@ -132,7 +132,7 @@ impl JobClient {
         match &self.backend {
             JobBackend::Sidecar(address, wanted) => {
                 check_sidecar(address, wanted).await?;
-                let answer = request(address, Method::DELETE, &format!("/once/{}", self.job)).await?;
+                let answer = request(address, wanted, Method::DELETE, &format!("/once/{}", self.job)).await?;
                 match answer.status {
                     StatusCode::OK => Ok(true),
                     StatusCode::NOT_FOUND if answer.body.contains("forgotten") => Ok(false),
@@ -150,7 +150,7 @@ async fn check_sidecar(address: &ApiAddress, wanted: &WantedSidecar) -> Result<(
         return Ok(());
     }
     // Nothing acts on the role in this answer, so a release need not wait for it.
-    let answer = request(address, Method::GET, "/status?valid_for=0s").await?;
+    let answer = request(address, wanted, Method::GET, "/status?valid_for=0s").await?;
     let found = answer.field("election").zip(answer.field("identity"));
     let (election, identity) = found.ok_or_else(|| AskFault::NotKnown(refusal(address, &answer)))?;
     if let Some(warning) = wanted.warning(address, &election) {
@@ -163,8 +163,13 @@ async fn check_sidecar(address: &ApiAddress, wanted: &WantedSidecar) -> Result<(
     })
 }
 
-async fn request(address: &ApiAddress, method: Method, path: &str) -> Result<HttpAnswer, AskFault> {
-    ask(address, method, path, SIDECAR_TIMEOUT).await.map_err(|error| AskFault::NotKnown(error.to_string()))
+async fn request(
+    address: &ApiAddress,
+    wanted: &WantedSidecar,
+    method: Method,
+    path: &str,
+) -> Result<HttpAnswer, AskFault> {
+    ask(address, method, path, SIDECAR_TIMEOUT).await.map_err(|error| AskFault::NotKnown(wanted.explain(&error)))
 }
 
 async fn post(address: &ApiAddress, path: &str) -> Result<HttpAnswer, AskError> {

@@ -7,6 +7,7 @@ use super::report::{ListState, RegisteredCandidate, ReportSource, ReportedLeader
 use crate::config::{ElectionName, EtcdConfig, LockKeyName};
 use crate::election::{CandidateKey, LockKey};
 use crate::etcd::{ElectionSnapshot, read_election};
+use crate::logs::shell_word;
 use crate::timestamps::seconds;
 
 /// Reads the lock key and the candidates, at one revision, and then the jobs.
@@ -21,7 +22,15 @@ pub async fn read_status(
 }
 
 fn report(election: &ElectionName, key: &str, snapshot: ElectionSnapshot) -> StatusReport {
-    let ElectionSnapshot { lock_key, lock, candidates, candidates_total, revision, lock_lease_remaining } = snapshot;
+    let ElectionSnapshot {
+        lock_key,
+        lock,
+        candidates,
+        candidates_total,
+        revision,
+        lock_lease_remaining,
+        jobs_in_queue,
+    } = snapshot;
     let holder = lock.as_ref().and_then(|lock| registered(lock, &candidates));
     let record = holder.and_then(|holder| holder.record.as_ref());
     let complete = u64::try_from(candidates.len()).is_ok_and(|listed| listed >= candidates_total);
@@ -50,7 +59,7 @@ fn report(election: &ElectionName, key: &str, snapshot: ElectionSnapshot) -> Sta
         candidates_total: Some(candidates_total),
         leader,
         told_by: ReportSource::Etcd { lock_key: key.to_owned(), revision: revision.0 },
-        notes,
+        notes: [notes, jobs_in_queue].concat(),
         jobs: Vec::new(),
     }
 }
@@ -66,7 +75,8 @@ fn notes(key: &str, lock: &LockKey, holder_unknown: bool) -> Vec<String> {
     if lock.lease.is_none() {
         notes.push(format!(
             "the lock key has no lease, so it never expires and blocks every candidate; if its holder has ended, \
-             delete it: etcdctl del {key}"
+             delete it: etcdctl del {}",
+            shell_word(key)
         ));
     }
     if holder_unknown {
@@ -118,6 +128,7 @@ mod tests {
             candidates_total: 3,
             revision: Revision(20),
             lock_lease_remaining: Some(Duration::from_secs(9)),
+            jobs_in_queue: Vec::new(),
         }
     }
 
