@@ -58,9 +58,9 @@ impl RecordLock {
         self.timeliness = self.timeliness_after(now, sent);
         if self.timeliness == Timeliness::GaveUp {
             self.out.report(Notice::RenewalsTooLate);
-            return self.give_up();
+            return self.give_up(now);
         }
-        let Ok(timings) = self.timings_for(&record) else { return self.give_up() };
+        let Ok(timings) = self.timings_for(&record) else { return self.give_up(now) };
         self.held_timings = timings;
         let sent = if Protection::LATEST_SEND.is_off() { now } else { sent };
         match purpose {
@@ -86,8 +86,10 @@ impl RecordLock {
         }
     }
 
-    fn give_up(&mut self) {
+    fn give_up(&mut self, now: Reading) {
         self.won = None;
+        // A holder that stands down still keeps the lock for its answers and its work.
+        self.renew_at = now.boot.after(self.held_timings.keepalive_interval());
         if self.link.term().is_some() {
             self.lose(Reason::LeaseLost);
         }

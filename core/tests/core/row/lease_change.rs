@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{NotLeading, RecordKind, Settings, StopTime, Timings, TimingsRequest};
+use bellwether_core::election::{Event, NotLeading, RecordKind, Settings, StopTime, Timings, TimingsRequest};
 
 use super::{MOMENT, RowTest, server};
 use crate::lease::stage::{MILLI, T};
@@ -52,4 +52,19 @@ fn a_candidate_whose_work_cannot_stop_within_the_earlier_lease_says_so() {
     next.live(T * 8);
     assert_eq!(next.holder(), first.holder());
     assert_eq!(next.view().not_leading, Some(NotLeading::LeaseRaised { from: short }));
+}
+
+#[test]
+fn a_holder_that_stands_down_does_not_renew_without_a_pause_if_a_failover_brings_back_a_short_lease() {
+    let short = T / 3;
+    let mut stage = RowTest::alone(settings(T * 4, StopTime::Given(short), 1));
+    stage.event(Event::Resign { cooldown: Duration::ZERO });
+    stage.api = RowTest::alone(settings(short, StopTime::NoWork, 2)).api;
+    stage.fail_over(server(2, 2), 0);
+    stage.pass(Duration::from_secs(1));
+    // The read, and the write of its claim.
+    stage.answer();
+    stage.answer();
+    assert!(stage.record().note.lease_change.is_some());
+    assert_eq!(stage.requests(), []);
 }
