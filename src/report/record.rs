@@ -33,8 +33,8 @@ impl Reporter {
 
     pub(super) fn server_changed(&self) {
         warn!(
-            "{} was restarted or has failed over; unless the leader writes its claim again, the lock stays held for one \
-             lease",
+            "{} was restarted, has failed over or was restored; unless the leader writes its claim again, the lock stays \
+             held for one lease",
             self.store
         );
     }

@@ -84,7 +84,7 @@ pub enum NotLeading {
         /// How long this candidate waits, from when it learned of the deletion.
         wait: Duration,
     },
-    /// The database was restarted or has failed over, so the claim of a leader may have been lost.
+    /// The database was restarted, has failed over or was restored, so the claim of a leader may have been lost.
     ServerChanged {
         /// How long this candidate waits, from the first answer of the new server.
         wait: Duration,
@@ -197,7 +197,7 @@ impl NotLeading {
             Self::StoreRefuses(words) => format!("the store of the lock cannot be used: {words}"),
             Self::RecordDeleted { holder, wait } => deleted("the record of the lock", holder, *wait),
             Self::ServerChanged { wait } => format!(
-                "a failover or a restart of the database may have lost the claim of a leader; it waits until {} s after this server's first answer",
+                "a failover, a restart or a restore may have lost the claim of a leader; it waits for {} s from when it noticed that",
                 wait.as_secs()
             ),
             Self::LeaseRaised { from } => format!(

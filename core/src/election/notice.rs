@@ -75,7 +75,7 @@ pub enum Notice {
     RecordFailed(RecordError),
     /// The watch of such a record failed, for this reason. Until it works again, standbys read every second.
     WatchFailed(Arc<str>),
-    /// Another server of the store answers, or the same one after a restart.
+    /// Another server of the store answers, or the same one after a restart or a restore.
     ServerChanged,
     /// The server has had fewer failovers than one that answered before: it is a former primary, or another cluster.
     ServerBehind {

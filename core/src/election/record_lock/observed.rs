@@ -23,6 +23,8 @@ pub(super) struct ObservedRecord {
     since: Instant,
     /// The server that answered the last read, and when it first answered.
     server: Option<(Server, Instant)>,
+    /// An earlier version that the same server has shown again, and when.
+    restored: Option<(Revision, Instant)>,
     /// A holder whose process has ended, and when this process learned that.
     gone: Option<(Holder, Instant)>,
     /// `--lease-ttl`
@@ -59,6 +61,7 @@ impl ObservedRecord {
             record: None,
             since: Instant::from_nanos(0),
             server: None,
+            restored: None,
             gone: None,
             ttl,
             deleted_holds: Vec::new(),
@@ -86,7 +89,17 @@ impl ObservedRecord {
     pub(super) fn is_old(&self) -> bool {
         let server = self.server();
         let written_on = self.record.as_ref().map_or(server.of_new_record(), |record| record.written_on);
-        written_on != server && !Protection::NO_OLD_RECORDS.is_off()
+        (written_on != server || self.restored_at().is_some()) && !Protection::NO_OLD_RECORDS.is_off()
+    }
+
+    pub(super) const fn note_restore(&mut self, now: Instant, version: Revision) {
+        self.restored = Some((version, now));
+    }
+
+    /// When the record was found restored, unless it was written since.
+    pub(super) fn restored_at(&self) -> Option<Instant> {
+        let (version, noticed) = self.restored?;
+        (self.record.as_ref()?.version == version).then_some(noticed)
     }
 
     pub(super) fn note_gone(&mut self, now: Instant, holder: Holder) {
@@ -148,7 +161,7 @@ impl ObservedRecord {
         Some((hold.holder.identity(), hold.until.since(hold.noticed)))
     }
 
-    /// How long an old record counts as held, from the first answer of its new server.
+    /// How long an old record counts as held, from the first answer of its new server or from its restore.
     pub(super) fn wait_for_old_record(&self) -> Duration {
         let named = self.record.iter().flat_map(|it| [it.spec.duration, it.note.lease_change.map(|it| it.longest)]);
         named.flatten().fold(self.ttl, Duration::max).min(LEASE_TTL_MAX)
@@ -156,7 +169,7 @@ impl ObservedRecord {
 
     /// When the last answer of the holder expires, if its process has ended.
     fn end_of_dead_holder(&self) -> Option<Instant> {
-        let (gone, noticed) = self.gone.as_ref()?;
+        let (gone, noticed) = self.gone.as_ref().filter(|_| !self.is_old())?;
         let validity = self.record.as_ref()?.term().filter(|term| term.holder == *gone)?.answer_validity?;
         Some(if Protection::NO_WAIT_AFTER_DEATH.is_off() { *noticed } else { noticed.after(validity) })
     }
@@ -197,7 +210,9 @@ impl ObservedRecord {
     pub(super) fn free_from(&self) -> Option<Instant> {
         self.at?;
         let expires = match self.server {
-            Some((_, first_answer)) if self.is_old() => first_answer.after(self.wait_for_old_record()),
+            Some((_, first_answer)) if self.is_old() => {
+                self.restored_at().unwrap_or(first_answer).max(first_answer).after(self.wait_for_old_record())
+            }
             Some(_) | None => self.since.after(self.duration()),
         };
         Some(self.end_of_dead_holder().map_or(expires, |end| end.min(expires)))

@@ -1,8 +1,10 @@
-//! A record is *old* if another server wrote it. The writes after it may be lost, and a claim may be among them whose
-//! holder still leads. So an old record counts as held, whatever it says: see `ObservedRecord::free_from`.
+//! A record is *old* if another server wrote it, or if it was restored from a backup. The writes after it may be lost, and
+//! a claim may be among them whose holder still leads. So an old record counts as held, whatever it says: see
+//! `ObservedRecord::free_from`.
 //!
 //! Only a candidate that can rule out such a claim writes over it without waiting. That is the leader, while its right
-//! to lead lasts, it has not released the lock on another server, and the record names no later term.
+//! to lead lasts, it has not released the lock on another server, and the record names no later term. A restored
+//! record must still show its claim.
 
 use super::RecordLock;
 use super::standbys::Seniority;
@@ -11,7 +13,7 @@ use crate::election::notice::{Notice, Reason};
 use crate::protections::Protection;
 
 impl RecordLock {
-    /// A read was answered by another server than the one before.
+    /// A read was answered by another server than the one before, or shows a restored record.
     pub(super) fn on_server_changed(&mut self, now: Reading) {
         // It was decided for the other server, so it cannot succeed on this one.
         self.writing = None;
@@ -29,6 +31,8 @@ impl RecordLock {
         let Some(won) = self.won.filter(|_| self.observed.is_old() && self.has_term()) else { return };
         let has_right = self.right.is_some_and(|right| !right.end().passed(now));
         let is_released = won.released_on.is_some_and(|server| server != self.observed.server());
+        // Not every candidate notices a restore, so another one may have claimed since, or may do so at once.
+        let is_undone = self.observed.restored_at().is_some() && (won.released_on.is_some() || !self.shows_own_claim());
         let has_nothing_to_release = self.release_by.is_some() && !self.shows_own_claim();
         // After an operator has deleted the record, another candidate may have claimed although this one has its right.
         let noted = self.observed.record().and_then(|record| record.note.term.as_ref());
@@ -37,6 +41,7 @@ impl RecordLock {
             || (is_released && !Protection::SECOND_RELEASE.is_off())
             || (is_superseded && !Protection::REWRITE_OVER_LATER_TERM.is_off())
             || has_nothing_to_release
+            || is_undone
         {
             self.lose_claim(Reason::LeaseLost);
             self.finish_release_if_done();

@@ -75,6 +75,10 @@ impl RecordLock {
             self.floor = Floor::ZERO;
             self.observed.forget();
             self.replace_watch(now);
+            if let Some(record) = record.filter(|_| !self.kind.is_lease()) {
+                self.observed.note_restore(now.boot, record.version);
+                self.on_server_changed(now);
+            }
             if !Protection::NO_READ_FLOOR.is_off() {
                 self.bar(seen, shown);
             }

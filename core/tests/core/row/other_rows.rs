@@ -1,10 +1,10 @@
-//! The candidate could get another row than before: in another table, on a former primary, or in a new cluster.
+//! The candidate could get another row than before: in another table, on a former primary, in a new cluster, or from a dump.
 
-use bellwether_core::election::{FoundTable, NotLeading, Notice, RecordKind, Revision, TableChoice};
+use bellwether_core::election::{Event, FoundTable, NotLeading, Notice, RecordKind, Revision, TableChoice};
 use bellwether_core::model::RowStore;
 
 use super::{MOMENT, RowTest, server, settings};
-use crate::lease::stage::T;
+use crate::lease::stage::{MILLI, T};
 
 #[test]
 fn a_candidate_writes_nothing_on_a_server_with_fewer_failovers_and_goes_on_with_the_primary() {
@@ -25,6 +25,42 @@ fn a_candidate_writes_nothing_on_a_server_with_fewer_failovers_and_goes_on_with_
         assert!(stage.term() > term);
     }
     assert_eq!(stage.notices.iter().filter(|it| **it == Notice::ServerBehind { seen: 1, now: 0 }).count(), 2);
+}
+
+#[test]
+fn a_restored_record_counts_as_held_for_a_lease_also_if_it_names_this_candidate() {
+    for kind in [RecordKind::Replicated, RecordKind::Plain] {
+        let mut first = RowTest::alone(settings(kind, 1));
+        let dump = first.record().clone();
+        first.event(Event::Resign { cooldown: MOMENT });
+        first.settle_answers();
+        first.catch_up();
+        let mut second = first.next(settings(kind, 2));
+        second.live(MOMENT * 10);
+        let term = second.term();
+        first.api = second.api.clone();
+        first.live(MOMENT * 2);
+
+        for stage in [&mut first, &mut second] {
+            stage.api.put(Some(dump.clone()));
+        }
+        first.live(T - MILLI);
+        assert_eq!((first.leads(), first.record()), (false, &dump), "{kind:?}");
+        first.live(MOMENT * 10);
+        assert!(first.term() > term);
+        second.live(MOMENT);
+        assert_eq!((second.leads(), second.record()), (false, &dump));
+    }
+}
+
+#[test]
+fn a_leader_keeps_its_term_if_a_restored_record_shows_its_claim() {
+    let mut stage = RowTest::alone(settings(RecordKind::Replicated, 1));
+    let (dump, term) = (stage.record().clone(), stage.term());
+    stage.live(T);
+    stage.api.put(Some(dump));
+    stage.live(T * 2);
+    assert_eq!((stage.term(), stage.view().jeopardy_episodes), (term, 0));
 }
 
 #[test]
