@@ -31,7 +31,7 @@ Examples:
 #[derive(Args, Clone, Debug, Default)]
 pub struct ResignFlags {
     /// The candidate that leads next. The sidecar refuses if that one cannot lead, which takes up to 2s more than
-    /// --timeout. If it does not take over within a second, any other candidate does
+    /// --timeout. If it does not take over within a second, any other candidate does; in a queue, only after its lease
     #[arg(long, value_name = "IDENTITY")]
     pub to: Option<String>,
 
@@ -89,7 +89,9 @@ fn print_result(address: &ApiAddress, answer: &HttpAnswer, cooldown: Duration, t
             let next = to.map_or_else(
                 || "If no other candidate takes the lock within a second, it leads again".to_owned(),
                 |to| {
-                    format!("{to} leads next. If {to} does not take the lock within a second, any other candidate does")
+                    format!(
+                        "{to} leads next. If it has died, another one does after a second; in a queue, after a lease"
+                    )
                 },
             );
             print(&format!(

@@ -27,8 +27,8 @@ pub struct ElectionSnapshot {
     /// How long the lock stays without another keep-alive, in whole seconds. `None` if there is no lock, if it has no
     /// lease, or if the lease has just expired.
     pub lock_lease_remaining: Option<Duration>,
-    /// One sentence for each record of a job that is in the queue. Such a key is neither a candidate nor the lock.
-    pub jobs_in_queue: Vec<String>,
+    /// One sentence for each sign that the lock key is also used with the other `--lock`.
+    pub warnings: Vec<String>,
 }
 
 /// Reads the state of an election from the first endpoint that answers. Each endpoint has at most `timeout`.
@@ -72,8 +72,8 @@ async fn read_over(session: &Session, name: &LockKeyName, keys: &ElectionKeys) -
     };
     if vetoes.other_layout && keys.layout() == Layout::Queue {
         let message = format!(
-            "--lock: queue cannot be used for {}, which is the key of an election with --lock etcd; choose another --lock-key, or \
-             stop all its sidecars first",
+            "--lock: queue cannot be used for {}, which is the key of an election with --lock etcd; to see that one, \
+             set --lock etcd. For a queue, choose another --lock-key, or stop all its sidecars first",
             keys.lock()
         );
         return Err(call_error(CallErrorKind::Other, message));
@@ -83,13 +83,17 @@ async fn read_over(session: &Session, name: &LockKeyName, keys: &ElectionKeys) -
         None => None,
     };
     let (lock_key, revision) = (keys.lock_name(&candidates), answer.header.revision);
+    // The record of a job is neither a candidate nor the lock.
     let as_job = |key: &CandidateKey| name.job_in_queue(&name.candidate(&key.identity)).filter(|_| key.lease.is_none());
-    let jobs_in_queue: Vec<_> = candidates.iter().filter_map(as_job).collect();
+    let mut warnings: Vec<_> = candidates.iter().filter_map(as_job).collect();
     let lock = lock.filter(|_| candidates.first().and_then(as_job).is_none());
-    let candidates_total = candidates_total.saturating_sub(jobs_in_queue.len() as u64);
+    let candidates_total = candidates_total.saturating_sub(warnings.len() as u64);
+    if vetoes.other_layout {
+        warnings.push("the lock key has the candidates of a queue; to see them, set --lock queue".into());
+    }
     let candidates = candidates.into_iter().filter(|key| as_job(key).is_none());
     let candidates = candidates.map(|key| CandidateKey { identity: key.owner().clone(), ..key }).collect();
-    Ok(ElectionSnapshot { lock_key, lock, candidates, candidates_total, revision, lock_lease_remaining, jobs_in_queue })
+    Ok(ElectionSnapshot { lock_key, lock, candidates, candidates_total, revision, lock_lease_remaining, warnings })
 }
 
 async fn remaining_ttl(client: &mut etcd_client::Client, lease: LeaseId) -> Result<Option<Duration>, CallError> {

@@ -63,6 +63,11 @@ impl Failure {
             "22003" => "--epoch must be at most 9223372036854775807",
             _ => "",
         };
+        if fix.is_empty() && says("server_login_retry") {
+            return Self::passing(format!(
+                "{text}; set PgBouncer's server_login_retry to 1, or it can outlast a lease"
+            ));
+        }
         // The classes of unsupported features, wrong data, constraints and wrong statements.
         let is_lasting = !fix.is_empty() || ["0A", "22", "23", "42"].iter().any(|class| code.starts_with(class));
         Self {

@@ -15,6 +15,13 @@ fn line(fixture: &OnceFixture, job: &str, lock: &str, more: &[&str]) -> Result<C
     Ok(line)
 }
 
+fn status(fixture: &OnceFixture, lock: &str) -> Result<Command> {
+    let mut status = Command::new(BINARY);
+    status.env_clear().args(["status", "--election", "test", "--namespace", "default", "--lock", lock]);
+    status.args(["--require-leader", "--etcd-endpoints", &fixture.store.etcd()?.endpoint()]);
+    Ok(status)
+}
+
 #[tokio::test]
 async fn a_job_with_another_lock_than_the_candidates_is_refused_and_writes_nothing() -> Result<()> {
     for (lock, wrong, key) in [(Lock::Queue, "etcd", "test/once/report"), (Lock::Etcd, "queue", "test:once/report")] {
@@ -25,6 +32,8 @@ async fn a_job_with_another_lock_than_the_candidates_is_refused_and_writes_nothi
         expect(start(wrong)?, 64, &format!("has candidates with --lock {lock}"))?;
         assert_eq!(fixture.store.etcd()?.get(&format!("/bellwether/default/{key}")).await?, None);
         expect(start(&lock.to_string())?, 0, "")?;
+        let (_, table, error) = finish(status(&fixture, wrong)?)?;
+        ensure!(format!("{table}{error}").contains(&format!("set --lock {lock}")), "{table}{error}");
     }
     Ok(())
 }
@@ -36,10 +45,7 @@ async fn a_queue_that_the_record_of_a_job_blocks_names_that_job() -> Result<()> 
     let sidecar = fixture.sidecar("web-0", &["--namespace", "default"])?;
     let cause = "the job report has run without --lock queue";
     sidecar.wait_for_log(cause, WAIT_TIMEOUT)?;
-    let mut status = Command::new(BINARY);
-    status.env_clear().args(["status", "--election", "test", "--namespace", "default", "--lock", "queue"]);
-    status.args(["--require-leader", "--etcd-endpoints", &fixture.store.etcd()?.endpoint()]);
-    let (code, table, _) = finish(status)?;
+    let (code, table, _) = finish(status(&fixture, "queue")?)?;
     ensure!(code == 1 && table.contains(cause) && !table.contains("taken_at"), "{code}: {table}");
     expect(line(&fixture, "report", "etcd", &["--forget"])?, 0, "")?;
     sidecar.wait_until_leading(WAIT_TIMEOUT).map(drop)

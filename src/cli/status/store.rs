@@ -22,15 +22,8 @@ pub async fn read_status(
 }
 
 fn report(election: &ElectionName, key: &str, snapshot: ElectionSnapshot) -> StatusReport {
-    let ElectionSnapshot {
-        lock_key,
-        lock,
-        candidates,
-        candidates_total,
-        revision,
-        lock_lease_remaining,
-        jobs_in_queue,
-    } = snapshot;
+    let ElectionSnapshot { lock_key, lock, candidates, candidates_total, revision, lock_lease_remaining, warnings } =
+        snapshot;
     let holder = lock.as_ref().and_then(|lock| registered(lock, &candidates));
     let record = holder.and_then(|holder| holder.record.as_ref());
     let complete = u64::try_from(candidates.len()).is_ok_and(|listed| listed >= candidates_total);
@@ -59,7 +52,7 @@ fn report(election: &ElectionName, key: &str, snapshot: ElectionSnapshot) -> Sta
         candidates_total: Some(candidates_total),
         leader,
         told_by: ReportSource::Etcd { lock_key: key.to_owned(), revision: revision.0 },
-        notes: [notes, jobs_in_queue].concat(),
+        notes: [notes, warnings].concat(),
         jobs: Vec::new(),
     }
 }
@@ -128,7 +121,7 @@ mod tests {
             candidates_total: 3,
             revision: Revision(20),
             lock_lease_remaining: Some(Duration::from_secs(9)),
-            jobs_in_queue: Vec::new(),
+            warnings: Vec::new(),
         }
     }
 
