@@ -23,8 +23,8 @@ pub(super) struct ObservedRecord {
     since: Instant,
     /// The server that answered the last read, and when it first answered.
     server: Option<(Server, Instant)>,
-    /// An earlier version that the same server has shown again, and when.
-    restored: Option<(Revision, Instant)>,
+    /// An earlier record that the same server shows again, and since when.
+    restored: Option<(SharedRecord, Instant)>,
     /// A holder whose process has ended, and when this process learned that.
     gone: Option<(Holder, Instant)>,
     /// `--lease-ttl`
@@ -92,14 +92,13 @@ impl ObservedRecord {
         (written_on != server || self.restored_at().is_some()) && !Protection::NO_OLD_RECORDS.is_off()
     }
 
-    pub(super) const fn note_restore(&mut self, now: Instant, version: Revision) {
-        self.restored = Some((version, now));
+    pub(super) fn note_restore(&mut self, now: Instant, record: &SharedRecord) {
+        self.restored = Some((record.clone(), now));
     }
 
     /// When the record was found restored, unless it was written since.
     pub(super) fn restored_at(&self) -> Option<Instant> {
-        let (version, noticed) = self.restored?;
-        (self.record.as_ref()?.version == version).then_some(noticed)
+        self.restored.as_ref().map(|(_, noticed)| *noticed)
     }
 
     pub(super) fn note_gone(&mut self, now: Instant, holder: Holder) {
@@ -137,6 +136,7 @@ impl ObservedRecord {
         if !is_same {
             self.since = held_since(now, record.as_ref());
         }
+        self.restored.take_if(|(restored, _)| Some(&*restored) != record.as_ref());
         self.at = Some(at);
         self.record = record;
         true

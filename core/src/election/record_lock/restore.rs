@@ -76,7 +76,7 @@ impl RecordLock {
             self.observed.forget();
             self.replace_watch(now);
             if let Some(record) = record.filter(|_| !self.kind.is_lease()) {
-                self.observed.note_restore(now.boot, record.version);
+                self.observed.note_restore(now.boot, record);
                 self.on_server_changed(now);
             }
             if !Protection::NO_READ_FLOOR.is_off() {
