@@ -49,10 +49,15 @@ impl<S: Store> World<S> {
 
     pub(crate) fn report_health(&mut self, node: usize) {
         let it = &self.nodes[node];
-        let health = if it.ills == 0 { AppHealth::Healthy } else { AppHealth::Unhealthy };
         if it.process.as_ref().is_some_and(|process| process.looks_at_app) {
-            self.deliver_event_soon(node, it.life, Event::AppHealth(health));
+            self.soon(WorldEvent::HealthArrives { node, life: it.life });
         }
+    }
+
+    /// It is read only now, because reports could overtake each other. Those of a real check cannot.
+    pub(super) fn health_arrives(&mut self, node: usize, life: u64) {
+        let health = if self.nodes[node].ills == 0 { AppHealth::Healthy } else { AppHealth::Unhealthy };
+        self.deliver_event(node, life, Event::AppHealth(health));
     }
 
     /// The candidate is asked to stop, and so is its application, which ends some time later, or never.

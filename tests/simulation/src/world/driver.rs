@@ -117,8 +117,12 @@ impl<S: Store> World<S> {
     }
 
     pub(crate) fn deliver_event_soon(&mut self, node: usize, life: u64, event: impl Into<Event>) {
+        self.soon(WorldEvent::Tells { node, life, event: event.into() });
+    }
+
+    pub(super) fn soon(&mut self, event: WorldEvent<S::Event>) {
         let soon = self.random.nanos(Duration::from_micros(10), LOCAL_DELAY_MAX);
-        self.after(soon, WorldEvent::Tells { node, life, event: event.into() });
+        self.after(soon, event);
     }
 
     pub(super) fn timer_rings(&mut self, node: usize, life: u64, number: u64) {

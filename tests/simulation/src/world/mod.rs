@@ -103,6 +103,11 @@ pub(crate) enum WorldEvent<E> {
         node: usize,
         life: u64,
     },
+    /// The result of a check reaches the candidate.
+    HealthArrives {
+        node: usize,
+        life: u64,
+    },
     /// An application is unhealthy for one reason less.
     AppRecovers {
         node: usize,
@@ -251,6 +256,7 @@ impl<S: Store> World<S> {
             WorldEvent::Crashes { node } => self.crashes(node),
             WorldEvent::Guards { node } => self.guards(node),
             WorldEvent::AppChecked { node, life } => self.application_is_checked(node, life),
+            WorldEvent::HealthArrives { node, life } => self.health_arrives(node, life),
             WorldEvent::AppRecovers { node } => self.application_recovers(node),
             WorldEvent::Look => {}
         }
