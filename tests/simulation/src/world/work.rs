@@ -97,7 +97,7 @@ impl<S: Store> World<S> {
             GuardianOutcome::Lives => {
                 let (true_time, boot) = guardian.wakes_at();
                 let boot = boot.map(|boot| self.nodes[node].clock.true_time(boot));
-                if let Some(next) = true_time.into_iter().chain(boot).min().filter(|next| *next > self.now) {
+                if let Some(next) = true_time.into_iter().chain(boot).min().map(|next| next.max(self.now + 1)) {
                     let late = self.feature_random.nanos(Duration::ZERO, TIMER_DELAY_MAX);
                     self.at(next + late, WorldEvent::Guards { node });
                 }
