@@ -31,7 +31,8 @@ pub struct ClusterOptions {
 pub enum LeaseExtension {
     /// All leases start again with their whole TTL plus one election timeout: etcd's default.
     Full,
-    /// Leases continue from their last renewal, as with lease checkpoints. The protocol must not need more than this.
+    /// Leases continue from their last renewal, which is stricter than real lease checkpoints. Only the lease of a claim
+    /// that the new leader commits for its predecessor starts again.
     Checkpointed,
 }
 

@@ -124,6 +124,12 @@ impl ModelledCluster {
                 self.stale_revokes.push(StaleRevoke { at: self.now, lease });
             }
         }
+        // Every real leader starts a renewed lease again, and a claim of an earlier raft term relies on that.
+        if let LogCommand::Call(CandidateCall { call: Call::Claim { lease, .. }, .. }) = command
+            && entry.term < self.term
+        {
+            self.checkpoints.entry(*lease).and_modify(|renewed| *renewed = self.now);
+        }
         if self.truth.lock != before {
             let is_by_operator = matches!(command, LogCommand::Operator(_));
             self.lock_changes.push_back(LockChange { lock: self.truth.lock.clone(), is_by_operator });
