@@ -33,8 +33,8 @@ impl Reporter {
 
     pub(super) fn server_changed(&self) {
         warn!(
-            "{} was restarted, has failed over or was restored; unless the leader writes its claim again, the lock stays \
-             held for one lease",
+            "{} may have lost writes, by a restart, a failover or a restore; unless the leader writes its claim again, the \
+             lock stays held for one lease",
             self.store
         );
     }

@@ -43,7 +43,11 @@ impl RecordLock {
             || has_nothing_to_release
             || is_undone
         {
-            self.lose_claim(Reason::LeaseLost);
+            self.lose_claim(if is_undone && self.link.leading_term().is_some() {
+                Reason::LockOverwritten
+            } else {
+                Reason::LeaseLost
+            });
             self.finish_release_if_done();
         }
     }

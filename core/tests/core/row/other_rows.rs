@@ -1,6 +1,6 @@
 //! The candidate could get another row than before: in another table, on a former primary, in a new cluster, or from a dump.
 
-use bellwether_core::election::{Event, FoundTable, NotLeading, Notice, RecordKind, Revision, TableChoice};
+use bellwether_core::election::{Event, FoundTable, NotLeading, Notice, Reason, RecordKind, Revision, TableChoice};
 use bellwether_core::model::RowStore;
 
 use super::{MOMENT, RowTest, server, settings};
@@ -49,7 +49,7 @@ fn a_restored_record_counts_as_held_for_a_lease_also_if_it_names_this_candidate(
         first.live(MOMENT * 10);
         assert!(first.term() > term);
         second.live(MOMENT);
-        assert_eq!((second.leads(), second.record()), (false, &dump));
+        assert_eq!((second.last_reason(), second.record()), (Some(Reason::LockOverwritten), &dump));
     }
 }
 
