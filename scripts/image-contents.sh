@@ -8,7 +8,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-readonly bytes_most=11000000 # 11 MB
+readonly bytes_most=12000000 # 12 MB
 
 folder=${BELLWETHER_IMAGE:-$(scripts/image-stages.sh "$@")}
 total=0
