@@ -34,8 +34,8 @@ check_rust() {
 
 check_go() {
   local folder unformatted
-  unformatted=$(gofmt -l examples) && [[ -z $unformatted ]] || { printf 'run gofmt -w %s\n' "$unformatted"; return 1; }
-  for folder in examples/leader examples/once; do
+  unformatted=$(gofmt -l examples tests/leader_port) && [[ -z $unformatted ]] || { printf 'run gofmt -w %s\n' "$unformatted"; return 1; }
+  for folder in examples/leader examples/once tests/leader_port/clients; do
     # With the flags of scripts/tools.sh, the standard library is in Go's cache already.
     CGO_ENABLED=0 go vet -trimpath -gcflags 'all=-N -l -dwarf=false' "$folder"/*.go || return
   done
@@ -43,7 +43,7 @@ check_go() {
 
 check_texts() {
   check "shell scripts" shellcheck --severity=style "${scripts[@]}"
-  check "Python" ruff check --no-cache scripts/*.py examples/leader/*.py examples/once/*.py
+  check "Python" ruff check --no-cache scripts/*.py examples/leader/*.py examples/once/*.py tests/leader_port/clients/*.py
   check "types of Python" lint-python -m mypy --cache-dir "$work/mypy" --disallow-untyped-defs --ignore-missing-imports \
     --no-error-summary scripts/*.py examples/leader/*.py examples/once/*.py
   check "Go" check_go

@@ -168,7 +168,8 @@ impl Driver {
         listeners.spawn(telemetry.serve(Arc::clone(&shared)));
         listeners.spawn(follow_jobs(Arc::clone(&shared)));
         let first_view = Arc::clone(&view.borrow());
-        let leader_port = bound_port.map(|port| port.serve(Arc::clone(&shared), &metrics, first_view, port_files));
+        let leader_port =
+            bound_port.map(|port| port.serve(&config.election, Arc::clone(&shared), &metrics, first_view, port_files));
         Ok(Self {
             candidate,
             store,

@@ -26,7 +26,7 @@ use api_server::ApiServerMetrics;
 pub use api_server::ApiServerUse;
 use jobs::JobMetrics;
 pub use labels::{PushKind, RequestPath};
-pub use leader_port::{PortMetrics, PortResult};
+pub use leader_port::{PortMetrics, PortResult, RequestResult};
 
 /// A confirmed renewal takes half a millisecond on loopback and ends with the attempt timeout, 3 s at most.
 const RENEWAL_BUCKETS: [f64; 13] = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.0, 3.0];

@@ -1,4 +1,4 @@
-//! `--leader-port`, `--forward` and `--advertise`.
+//! `--leader-port`, `--forward`, `--forward-protocol` and `--advertise`.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -9,7 +9,7 @@ use super::sources::ProcessEnvironment;
 use super::text::whole_number;
 use super::{HostPort, HttpListen};
 use crate::cli::flags::RunFlags;
-use crate::election::{Address, Participation};
+use crate::election::{Address, Participation, Protocol};
 
 /// The longest name that DNS allows.
 const NAME_BYTES_MAX: usize = 253;
@@ -17,12 +17,15 @@ const NAME_BYTES_MAX: usize = 253;
 const LABEL_BYTES_MAX: usize = 63;
 
 const FLAG: &str = "--leader-port";
+const PROTOCOL: &str = "--forward-protocol";
 
 /// The leader port of this sidecar.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderPortConfig {
     /// `--leader-port`
     pub listen: SocketAddr,
+    /// `--forward-protocol`
+    pub protocol: Protocol,
     /// `--forward`; `None`: this sidecar never leads.
     pub forward: Option<u16>,
     /// `--advertise`, with the port; `None`: this sidecar never leads.
@@ -34,7 +37,7 @@ impl LeaderPortConfig {
     /// its address, so any will do for it.
     #[must_use]
     pub fn address(&self) -> Address {
-        self.advertise.clone().unwrap_or_else(|| Address::new(&self.listen.to_string()))
+        self.advertise.clone().unwrap_or_else(|| Address::new(&self.listen.to_string(), self.protocol))
     }
 }
 
@@ -52,7 +55,7 @@ pub(super) fn parse_port(
     let given = faults.value(FLAG, flags.leader_port.as_ref());
     let Some(given) = given.filter(|text| !(is_from_variable && environment.in_cluster && is_of_a_service(text)))
     else {
-        for (flag, given) in of_candidates {
+        for (flag, given) in of_candidates.into_iter().chain([(PROTOCOL, flags.forward_protocol.as_ref())]) {
             let why =
                 "has no effect without --leader-port; add for example --leader-port 0.0.0.0:4042, or leave it out";
             faults.refuse_if_set(&[flag], given, why);
@@ -65,16 +68,28 @@ pub(super) fn parse_port(
         return None;
     }
     let listen = faults.parsed(FLAG, given, parse_leader_port);
+    let protocols = [("tcp", Protocol::Tcp), ("http", Protocol::Http)];
+    let protocol = faults.choice(PROTOCOL, flags.forward_protocol.as_ref(), &protocols, Protocol::Tcp);
     if part == Some(Participation::Observer) {
         for (flag, given) in of_candidates {
             let why = "has no effect with --never-lead, which needs only --leader-port; leave it out";
             faults.refuse_if_set(&[flag, "--never-lead"], given, why);
         }
-        return Some(LeaderPortConfig { listen: listen?, forward: None, advertise: None });
+        return Some(LeaderPortConfig { listen: listen?, protocol: protocol?, forward: None, advertise: None });
     }
     let forward = parse_forward(flags.forward.as_ref(), listen, http, faults);
     let advertise = parse_advertise(flags.advertise.as_ref(), listen, environment, faults);
-    Some(LeaderPortConfig { listen: listen?, forward: Some(forward?), advertise: Some(advertise?) })
+    let (listen, protocol, forward, advertise) = (listen?, protocol?, forward?, advertise?);
+    // It is no fault, because a container's leader port can be published under that number.
+    if advertise.port == forward && forward != listen.port() {
+        faults.warn(format!(
+            "--advertise: has the application's port {forward}, so other sidecars would reach this application also \
+             while it does not lead. Leave the port out, unless it is mapped to {FLAG} {}",
+            listen.port()
+        ));
+    }
+    let advertise = Address::new(&advertise.to_string(), protocol);
+    Some(LeaderPortConfig { listen, protocol, forward: Some(forward), advertise: Some(advertise) })
 }
 
 /// If a namespace has a Service `bellwether-leader`, Kubernetes sets `BELLWETHER_LEADER_PORT=tcp://10.0.0.1:80` in all
@@ -114,7 +129,7 @@ fn parse_advertise(
     listen: Option<SocketAddr>,
     environment: &ProcessEnvironment,
     faults: &mut Faults,
-) -> Option<Address> {
+) -> Option<HostPort> {
     let (host, port) = match faults.value("--advertise", given) {
         Some(text) => faults.parsed("--advertise", text, parse_host)?,
         None if environment.in_cluster => {
@@ -139,7 +154,7 @@ fn parse_advertise(
         faults.push(&["--advertise", FLAG], format!("--advertise: {host} {why}"));
         return None;
     }
-    Some(Address::new(&HostPort { host, port: port.unwrap_or(listen.port()) }.to_string()))
+    Some(HostPort { host, port: port.unwrap_or(listen.port()) })
 }
 
 /// The only address at which other pods can reach the listener. IPv4 comes first. With several, as on the node's
@@ -218,8 +233,15 @@ mod tests {
             ("[2001:db8::7]:1", "[2001:db8::7]:1"),
         ] {
             let port = config(&format!("{ON} --advertise {host}")).leader_port.expect("it is on");
-            assert_eq!((port.forward, port.advertise), (Some(8080), Some(Address::new(address))));
+            assert_eq!((port.forward, port.advertise), (Some(8080), Some(Address::new(address, Protocol::Tcp))));
         }
+    }
+
+    #[test]
+    fn advertising_the_port_of_the_application_gets_a_warning() {
+        let warnings = |host| config(&format!("{ON} --advertise {host}")).warnings.concat();
+        assert!(warnings("web-1:8080").contains("--advertise: has the application's port 8080"));
+        assert!(!warnings("web-1:14042").contains("--advertise"));
     }
 
     #[test]
@@ -231,7 +253,7 @@ mod tests {
     #[test]
     fn a_pod_advertises_its_address_if_it_has_only_one() {
         let port = config(ON).leader_port.expect("it is on");
-        assert_eq!(port.advertise, Some(Address::new("10.1.0.7:4042")));
+        assert_eq!(port.advertise, Some(Address::new("10.1.0.7:4042", Protocol::Tcp)));
         let ip = |text: &str| text.parse::<IpAddr>().expect("the test passes a valid address");
         for (listener, own, found) in [
             ("::", "127.0.0.1 ::1 fe80::1 169.254.0.1 fd00::7", Some("fd00::7")),
@@ -263,6 +285,7 @@ mod tests {
         let refused = |flags: &str, why: &str| assert!(fault(flags).contains(why), "{flags}: {}", fault(flags));
         refused("--forward 8080", "--forward: has no effect without --leader-port");
         refused("--advertise web-1", "--advertise: has no effect without --leader-port");
+        refused("--forward-protocol http", "--forward-protocol: has no effect without --leader-port");
         refused("--leader-port :4042", "--forward: is missing");
         for (more, why) in [
             ("--lock queue", "cannot store the leader's address"),
@@ -275,6 +298,7 @@ mod tests {
             ("--leader-port :4042 --advertise fd00::7", "write --leader-port [::]:4042"),
             ("--forward 4042", "is the leader port itself"),
             ("--forward 4040", "is the local API"),
+            ("--forward-protocol grpc", "choose one of tcp, http"),
             ("--forward 0", "is not a port"),
             ("--forward localhost:8080", "write only the number"),
             ("--advertise 0.0.0.0", "is not the address of one machine"),

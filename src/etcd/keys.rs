@@ -9,9 +9,10 @@ use super::names::LockKeyName;
 use super::probe::unsupported;
 use super::vetoes::VetoKeys;
 use crate::election::{
-    Address, CallError, CandidateKey, CandidateRecord, ClusterId, Epoch, Header, Identity, Layout, LeaseId, LockKey,
-    MemberId, Nonce, PodRevision, Priority, RaftTerm, Readiness, Revision, Unsupported, WatchTarget,
+    CallError, CandidateKey, CandidateRecord, ClusterId, Epoch, Header, Identity, Layout, LeaseId, LockKey, MemberId,
+    Nonce, PodRevision, Priority, RaftTerm, Readiness, Revision, Unsupported, WatchTarget,
 };
+use crate::record_store::note::AddressJson;
 use crate::timestamps::{timestamp, wall_time};
 
 /// The version of the record, the announcement and the reset mark. There is only this one.
@@ -191,8 +192,8 @@ struct CandidateRecordJson {
     priority: Option<u16>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ready: Option<bool>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    address: Option<String>,
+    #[serde(flatten)]
+    address: AddressJson,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     invited: Option<bool>,
 }
@@ -208,7 +209,7 @@ pub(super) fn candidate_record_json(record: &CandidateRecord) -> Vec<u8> {
         pod_revision: record.pod_revision.as_ref().map(|revision| revision.as_str().to_owned()),
         priority: Some(record.priority.0).filter(|priority| *priority > 0),
         ready: record.readiness.field(),
-        address: record.address.as_ref().map(|address| address.as_str().to_owned()),
+        address: AddressJson::of(record.address.as_ref()),
         invited: record.invited,
     };
     serde_json::to_vec(&json).expect("numbers and timestamps always serialize")
@@ -232,7 +233,7 @@ fn parse_record(value: &[u8]) -> Option<CandidateRecord> {
         pod_revision: json.pod_revision.as_deref().map(PodRevision::new),
         priority: Priority(json.priority.unwrap_or_default()),
         readiness: Readiness::from_field(json.ready),
-        address: json.address.as_deref().map(Address::new),
+        address: json.address.read(),
         invited: json.invited,
     })
 }
@@ -241,6 +242,7 @@ fn parse_record(value: &[u8]) -> Option<CandidateRecord> {
 mod tests {
     use super::*;
     use crate::election::WallTime;
+    use crate::election::{Address, Protocol};
 
     fn record(leading_since: Option<i64>) -> CandidateRecord {
         CandidateRecord {
@@ -282,12 +284,14 @@ mod tests {
         let record = CandidateRecord {
             priority: Priority(7),
             readiness: Readiness::NotReady,
-            address: Some(Address::new("[::1]:4042")),
+            address: Some(Address::new("[::1]:4042", Protocol::Http)),
             invited: Some(false),
             ..record(None)
         };
         let json = candidate_record_json(&record);
-        assert!(json.ends_with(br#","priority":7,"ready":false,"address":"[::1]:4042","invited":false}"#));
+        assert!(
+            json.ends_with(br#","priority":7,"ready":false,"address":"[::1]:4042","protocol":"http","invited":false}"#)
+        );
         assert_eq!(parse_record(&json), Some(record));
     }
 

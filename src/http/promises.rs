@@ -191,7 +191,7 @@ impl AnswerGuard {
 
 /// Delays a voluntary release of the lock until it is dropped, by `--answer-validity` at most. See
 /// [`Shared::hold_release`](super::Shared::hold_release).
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct ReleaseHold {
     _counted: watch::Receiver<()>,
 }

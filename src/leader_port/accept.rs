@@ -1,121 +1,139 @@
-//! Accepts connections up to a limit, and logs why some were closed.
+//! Accepts connections. Those over the limit wait in the backlog.
 
-use std::collections::HashMap;
 use std::io;
-use std::mem::{Discriminant, discriminant};
-use std::sync::Arc;
+use std::net::IpAddr;
+use std::rc::Rc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use nix::sys::socket::{Backlog, listen};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
-use tokio::task::{JoinError, JoinSet};
-use tracing::warn;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tracing::info;
 
-use super::connection::Router;
+use super::buffers::{Buffer, prepare_sending};
+use super::places::Place;
 use super::route::Obstacle;
-use crate::clock;
-use crate::election::Instant;
+use super::router::{Phase, Router, WAIT_TIMEOUT};
+use super::socket::{Socket, set_reset_on_close};
+use super::{http, tcp};
+use crate::election::Protocol;
 use crate::metrics::PortResult;
 
+/// How long the port stays open after the candidate has stopped. A Service of Kubernetes sends to a stopping pod for up
+/// to 2 s.
+pub(super) const STAY_OPEN_TIME: Duration = Duration::from_secs(3);
 /// How long open connections may go on after the port has closed. A usual request ends in that time, and the sidecar
 /// still stops well within a grace period.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait after the system has refused to accept, so that the loop does not spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-/// The shortest time between two warnings with the same cause. The metrics count every connection.
-const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Serves until the sender of `closed` is dropped, and then lets the open connections finish.
+/// Serves until some seconds after the sender of `stopped` is dropped, and then lets the open connections finish.
 pub(super) async fn serve(
     listener: std::net::TcpListener,
-    router: Arc<Router>,
-    limit: usize,
-    mut closed: oneshot::Receiver<()>,
+    router: Rc<Router>,
+    stopped: oneshot::Receiver<()>,
 ) -> io::Result<()> {
+    router.buffers.prepare(&listener, false)?;
+    prepare_sending(&listener)?;
+    set_reset_on_close(&listener, true);
     // All connections that have waited at the other sidecars arrive at a new leader together.
     listen(&listener, Backlog::MAXCONN)?;
     let listener = TcpListener::from_std(listener)?;
-    let mut port = Port { router, limit, connections: JoinSet::new(), warned_at: HashMap::new() };
-    loop {
-        tokio::select! {
-            biased;
-            _ = &mut closed => break,
-            Some(ended) = port.connections.join_next() => port.ended(ended),
-            accepted = listener.accept() => match accepted {
-                Ok((client, _)) => port.admit(client),
-                Err(error) => {
-                    if error.kind() != io::ErrorKind::ConnectionAborted && port.may_warn(None) {
-                        warn!(%error, "the leader port cannot accept a connection");
-                    }
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                }
-            },
-        }
+    let mut port = Port { router: Rc::clone(&router), connections: JoinSet::new(), is_jammed: false };
+    let stay_open = async {
+        stopped.await.ok();
+        router.phase.set(Phase::Stopping);
+        sleep(STAY_OPEN_TIME).await;
+        router.phase.set(Phase::Closed);
+    };
+    tokio::select! {
+        () = stay_open => {}
+        () = router.acceptances.expire() => {}
+        () = port.accept_all(&listener) => {}
     }
     // Closing the listener resets the connections that the kernel has completed already.
     let listener = listener.into_std()?;
-    for client in listener.incoming().take(limit).map_while(Result::ok) {
+    while let Some((place, (client, address))) = router.places.take().zip(listener.accept().ok()) {
         if let Ok(client) = client.set_nonblocking(true).and_then(|()| TcpStream::from_std(client)) {
-            port.admit(client);
+            port.admit(client, address.ip(), place);
         }
     }
     drop(listener);
-    port.finish().await;
+    if timeout(FINISH_TIMEOUT, async { while port.next_end().await {} }).await.is_err() {
+        info!(connections = port.connections.len(), "the leader port closes its last connections");
+    }
     Ok(())
 }
 
 struct Port {
-    router: Arc<Router>,
-    limit: usize,
-    connections: JoinSet<Result<(), Obstacle>>,
-    /// By the cause of the warning. `None` stands for failures to accept.
-    warned_at: HashMap<Option<Discriminant<Obstacle>>, Instant>,
+    router: Rc<Router>,
+    connections: JoinSet<()>,
+    /// The last connection has waited in vain for a place.
+    is_jammed: bool,
 }
 
 impl Port {
-    /// A connection over the limit is closed, and not left to wait. That also ends a connection that wrong addresses
-    /// send round in a loop.
-    fn admit(&mut self, client: TcpStream) {
-        if self.connections.len() < self.limit {
-            self.connections.spawn(Arc::clone(&self.router).pass(client));
-            self.router.metrics.set_open(self.connections.len());
-        } else {
-            self.router.metrics.count(PortResult::OverLimit);
-            self.warn(&Obstacle::Full(self.limit));
+    /// It never completes.
+    async fn accept_all(&mut self, listener: &TcpListener) {
+        loop {
+            let accepted = tokio::select! {
+                biased;
+                true = self.next_end() => continue,
+                accepted = listener.accept() => accepted,
+            };
+            match accepted {
+                Ok((client, address)) => {
+                    if let Some(place) = self.place().await {
+                        self.admit(client, address.ip(), place);
+                    } else {
+                        self.router.metrics.count(PortResult::OverLimit);
+                        self.router.warn_of(&Obstacle::Full(self.router.places.limit));
+                    }
+                }
+                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
+                Err(error) => {
+                    self.router.warn("cannot accept a connection", &error);
+                    sleep(ACCEPT_PAUSE).await;
+                }
+            }
         }
     }
 
-    fn ended(&mut self, ended: Result<Result<(), Obstacle>, JoinError>) {
-        self.router.metrics.set_open(self.connections.len());
-        if let Err(obstacle) = ended.expect("a panic ends the process, and no connection is aborted") {
-            self.warn(&obstacle);
-        }
-    }
-
-    async fn finish(mut self) {
-        let all = async {
-            while let Some(ended) = self.connections.join_next().await {
-                self.ended(ended);
+    /// If no place becomes free for a while, connections are refused at once until one does. That also ends a connection
+    /// that wrong addresses send round in a loop.
+    async fn place(&mut self) -> Option<Place> {
+        let Router { places, is_crowded, .. } = &*self.router;
+        let wait = async {
+            loop {
+                match places.take() {
+                    Some(place) => return place,
+                    None => is_crowded.set(true),
+                }
+                places.freed.notified().await;
             }
         };
-        if tokio::time::timeout(FINISH_TIMEOUT, all).await.is_err() {
-            tracing::info!(connections = self.connections.len(), "the leader port closes its last connections");
-        }
+        let place = if self.is_jammed { wait.now_or_never() } else { timeout(WAIT_TIMEOUT, wait).await.ok() };
+        self.is_jammed = place.is_none();
+        is_crowded.set(self.is_jammed);
+        place
     }
 
-    fn warn(&mut self, obstacle: &Obstacle) {
-        if self.may_warn(Some(discriminant(obstacle))) {
-            warn!("the leader port closed a connection that it could not pass on: {obstacle}");
-        }
+    fn admit(&mut self, client: TcpStream, address: IpAddr, place: Place) {
+        let (router, client) = (Rc::clone(&self.router), Socket::new(client, Buffer::accepted(&self.router.buffers)));
+        match router.config.protocol {
+            Protocol::Tcp => self.connections.spawn_local(tcp::pass(router, client, place)),
+            Protocol::Http => self.connections.spawn_local(http::serve(router, client, address, place)),
+        };
     }
 
-    fn may_warn(&mut self, cause: Option<Discriminant<Obstacle>>) -> bool {
-        let now = clock::now().boot;
-        let is_due = self.warned_at.get(&cause).is_none_or(|at| now.since(*at) >= WARNING_INTERVAL);
-        if is_due {
-            self.warned_at.insert(cause, now);
-        }
-        is_due
+    /// Waits until a connection has ended. `false`: there is none. Cancel-safe.
+    async fn next_end(&mut self) -> bool {
+        let Some(ended) = self.connections.join_next().await else { return false };
+        ended.expect("a panic ends the process, and no connection is aborted");
+        true
     }
 }

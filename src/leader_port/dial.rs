@@ -2,12 +2,17 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _, UdpSocket};
+use std::os::fd::AsRawFd as _;
+use std::rc::Rc;
 use std::time::Duration;
 
+use nix::errno::Errno;
+use nix::sys::socket::{self, AddressFamily, SockFlag, SockType, SockaddrStorage};
 use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
+use super::buffers::Buffers;
 use super::route::{Obstacle, Peer};
 use crate::clock;
 use crate::election::{Backoff, Instant};
@@ -26,8 +31,9 @@ const LOOKUPS_MAX: usize = 4;
 pub(super) struct Dialer {
     /// `--leader-port`
     listen: SocketAddr,
+    buffers: Rc<Buffers>,
     lookups: Mutex<Lookups>,
-    /// Connections to the application are made one after another, in the order of their arrival.
+    /// While the application's backlog is full, connections to it are made one after another.
     turn: Mutex<()>,
 }
 
@@ -48,12 +54,12 @@ struct Lookup {
 }
 
 impl Dialer {
-    pub(super) fn new(listen: SocketAddr) -> Self {
-        Self { listen, lookups: Mutex::default(), turn: Mutex::default() }
+    pub(super) fn new(listen: SocketAddr, buffers: Rc<Buffers>) -> Self {
+        Self { listen, buffers, lookups: Mutex::default(), turn: Mutex::default() }
     }
 
     pub(super) async fn dial(&self, peer: &Peer) -> Result<TcpStream, Obstacle> {
-        let connected = connect(&self.addresses_of(peer).await?, CONNECT_TIMEOUT).await;
+        let connected = connect(&self.addresses_of(peer).await?, &self.buffers, CONNECT_TIMEOUT).await;
         if connected.is_err()
             && let Some(last) = self.lookups.lock().await.last.as_mut().filter(|last| last.peer == *peer)
         {
@@ -66,10 +72,14 @@ impl Dialer {
     /// many servers have a backlog of less than ten.
     pub(super) async fn dial_application(&self, port: u16) -> Result<TcpStream, Obstacle> {
         let loopbacks = [(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()];
-        let (_turn, mut waits) = (self.turn.lock().await, BACKLOG_WAITS);
+        let (mut turn, mut waits) = (None, BACKLOG_WAITS);
+        let mut is_full = self.turn.try_lock().is_err();
         loop {
-            match connect(&loopbacks, waits.next_wait()).await {
-                Err(error) if error.kind() == io::ErrorKind::TimedOut => {}
+            if is_full && turn.is_none() {
+                turn = Some(self.turn.lock().await);
+            }
+            match connect(&loopbacks, &self.buffers, waits.next_wait()).await {
+                Err(error) if error.kind() == io::ErrorKind::TimedOut => is_full = true,
                 connected => return connected.map_err(|error| Obstacle::NoApplication(port, error.to_string())),
             }
         }
@@ -130,24 +140,40 @@ fn source_for(target: SocketAddr) -> io::Result<IpAddr> {
 }
 
 /// Connects to the first address that accepts. The error is a timeout if there was one, or else that of the first address.
-async fn connect(addresses: &[SocketAddr], timeout: Duration) -> io::Result<TcpStream> {
+async fn connect(addresses: &[SocketAddr], buffers: &Buffers, timeout: Duration) -> io::Result<TcpStream> {
     let mut first = None;
     for address in addresses {
-        let error = match tokio::time::timeout(timeout, TcpStream::connect(address)).await {
+        let error = match connect_one(*address, buffers, timeout).await {
             // If nothing listens on a local port, the kernel can choose it as the source, and connect it to itself.
-            Ok(Ok(stream)) if stream.local_addr().is_ok_and(|source| source == *address) => {
+            Ok(stream) if stream.local_addr().is_ok_and(|source| source == *address) => {
                 stream.set_zero_linger().ok();
                 io::ErrorKind::ConnectionRefused.into()
             }
-            Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(error)) => error,
-            Err(_elapsed) => io::ErrorKind::TimedOut.into(),
+            Ok(stream) => return Ok(stream),
+            Err(error) => error,
         };
         if first.is_none() || error.kind() == io::ErrorKind::TimedOut {
             first = Some(error);
         }
     }
     Err(first.expect("there is at least one address"))
+}
+
+async fn connect_one(address: SocketAddr, buffers: &Buffers, timeout: Duration) -> io::Result<TcpStream> {
+    let family = if address.is_ipv4() { AddressFamily::Inet } else { AddressFamily::Inet6 };
+    let fd = socket::socket(family, SockType::Stream, SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC, None)?;
+    buffers.prepare(&fd, address.ip().is_loopback())?;
+    match socket::connect(fd.as_raw_fd(), &SockaddrStorage::from(address)) {
+        Ok(()) | Err(Errno::EINPROGRESS) => {}
+        Err(error) => return Err(error.into()),
+    }
+    let stream = TcpStream::from_std(fd.into())?;
+    // On loopback it is connected already. tokio's own `connect` would wait, and the timer costs a system call.
+    if stream.peer_addr().is_ok() {
+        return Ok(stream);
+    }
+    tokio::time::timeout(timeout, stream.writable()).await??;
+    stream.take_error()?.map_or(Ok(stream), Err)
 }
 
 #[cfg(test)]
@@ -159,7 +185,7 @@ mod tests {
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
         socket.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
         let (address, listener) = (socket.local_addr().unwrap(), socket.listen(1).unwrap());
-        let (dialer, count) = (Dialer::new(address), 20);
+        let (dialer, count) = (Dialer::new(address, Buffers::of(crate::election::Protocol::Tcp)), 20);
         let dial_all = futures_util::future::try_join_all((0..count).map(|_| dialer.dial_application(address.port())));
         let accept_all = async {
             for _ in 0..count {

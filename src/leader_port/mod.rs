@@ -1,4 +1,4 @@
-//! The leader port: accepts TCP connections and passes them to the application of the leader.
+//! The leader port: accepts TCP connections and passes them, or their HTTP requests, to the application of the leader.
 //!
 //! A connection takes two hops. A standby passes it to the leader port of the leader, and only the leader passes it to
 //! its application. The standbys learn of a handover only when the lock is released. The leader knows it first, so it
@@ -7,37 +7,40 @@
 //! The port has its own thread. So no amount of traffic delays a renewal or an answer of the local API.
 
 mod accept;
-mod connection;
+mod buffers;
 mod dial;
+mod http;
 mod observer;
+mod places;
 mod relay;
 mod route;
+mod router;
+mod socket;
+mod tcp;
 
 use std::io;
+use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
+use tokio::runtime::{self, LocalOptions};
 use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinError, JoinSet};
 use tracing::{info, warn};
 
-use crate::config::{HumanDuration, LeaderPortConfig};
+use crate::config::{ElectionConfig, HumanDuration, LeaderPortConfig};
 use crate::election::{PublicState, View};
 use crate::http::{HttpError, Shared, listen_on};
 use crate::metrics::Metrics;
-use connection::Router;
 pub use observer::Observer;
+use router::Router;
 
 /// The maximum number of connections at a time. All connections pass the leader's sidecar, so it is also the limit for
-/// the whole election. A thousand connections fit into the memory that the chart gives a sidecar.
+/// the whole election. A thousand connections fit into the memory that the chart gives a sidecar: see `socket.rs`.
 const CONNECTIONS_MAX: u64 = 1024;
 /// The limit is never lower, however few files the process may open. The files in reserve cover these connections.
 const CONNECTIONS_MIN: u64 = 16;
 /// The open files that the port needs: two for each connection.
 pub const FILES_WANTED: u64 = 2 * CONNECTIONS_MAX;
-/// How long the port stays open after the candidate has stopped. A Service of Kubernetes sends to a stopping pod for up
-/// to 2 s.
-const STAY_OPEN_TIME: Duration = Duration::from_secs(3);
 
 /// Why the port has ended.
 #[derive(Debug, thiserror::Error)]
@@ -62,7 +65,7 @@ pub struct BoundPort {
 pub struct LeaderPort {
     /// The views by which the port routes. They are the candidate's until it stops, and then those of an observer.
     views: watch::Sender<Arc<View>>,
-    close: oneshot::Sender<()>,
+    stop: oneshot::Sender<()>,
     thread: JoinSet<io::Result<()>>,
 }
 
@@ -77,7 +80,14 @@ impl BoundPort {
 
     /// Starts the port's thread. `files` is how many of [`FILES_WANTED`] it may open.
     #[must_use]
-    pub fn serve(self, shared: Arc<Shared>, metrics: &Metrics, view: Arc<View>, files: u64) -> LeaderPort {
+    pub fn serve(
+        self,
+        election: &ElectionConfig,
+        shared: Arc<Shared>,
+        metrics: &Metrics,
+        view: Arc<View>,
+        files: u64,
+    ) -> LeaderPort {
         let limit = (files / 2).clamp(CONNECTIONS_MIN, CONNECTIONS_MAX);
         if limit < CONNECTIONS_MAX {
             warn!("--leader-port takes only {limit} connections; raise the limit of open files (ulimit -n) to 4096");
@@ -85,18 +95,19 @@ impl BoundPort {
         let limit = usize::try_from(limit).expect("the limit is small");
         let views = watch::Sender::new(view);
         let metrics = metrics.add_leader_port().expect("each metric has a name of its own");
-        let router = Arc::new(Router::new(self.config, shared, views.clone(), metrics));
-        let (close, closed) = oneshot::channel();
+        let (election, for_router) = (format!("{}/{}", election.namespace, election.name), views.clone());
+        let (stop, stopped) = oneshot::channel();
         let listener = self.listener.into_std();
         let mut thread = JoinSet::new();
         thread.spawn_blocking(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            let served = runtime.block_on(accept::serve(listener?, router, limit, closed));
+            let runtime = runtime::Builder::new_current_thread().enable_all().build_local(LocalOptions::default())?;
+            let router = Rc::new(Router::new(self.config, election, limit, shared, for_router, metrics));
+            let served = runtime.block_on(accept::serve(listener?, router, stopped));
             // Dropping the runtime would wait for a name server that does not answer.
             runtime.shutdown_background();
             served
         });
-        LeaderPort { views, close, thread }
+        LeaderPort { views, stop, thread }
     }
 }
 
@@ -124,20 +135,16 @@ impl LeaderPort {
     /// # Errors
     /// When the port has failed.
     pub async fn finish(self, observer: Observer<'_>) -> Result<(), LeaderPortError> {
-        let Self { views, close, mut thread } = self;
-        info!("the leader port stays open for {}; a second signal ends it", HumanDuration(STAY_OPEN_TIME));
-        let stay_open = async {
-            tokio::time::sleep(STAY_OPEN_TIME).await;
-            drop(close);
-            ended(&mut thread).await
-        };
+        let Self { views, stop, mut thread } = self;
+        info!("the leader port stays open for {}; a second signal ends it", HumanDuration(accept::STAY_OPEN_TIME));
+        drop(stop);
         let follow = async {
             let Err(error) = observer.follow(&views).await;
             warn!(%error, "the leader port cannot learn of another leader while this sidecar stops");
             std::future::pending().await
         };
         tokio::select! {
-            result = stay_open => result,
+            result = ended(&mut thread) => result,
             never = follow => never,
         }
     }

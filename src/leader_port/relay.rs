@@ -1,108 +1,114 @@
-//! Copies bytes between two sockets, in both directions. A connection has no buffer in this process: bytes are taken
-//! from one socket only when the other one has accepted them.
+//! Copies bytes between two sockets, in both directions. A connection has a buffer in this process only while a socket
+//! does not take what was read for it.
 
+use std::cell::RefCell;
+use std::future::poll_fn;
 use std::io;
-use std::os::fd::AsRawFd as _;
-use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::pin::{Pin, pin};
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
 
-use nix::sys::socket::{MsgFlags, Shutdown, recv, setsockopt, shutdown, sockopt};
-use tokio::io::Interest;
-use tokio::net::TcpStream;
+use hyper::body::Bytes;
+use tokio::io::{AsyncRead as _, AsyncWrite as _, Interest, ReadBuf};
 
-/// The most that one connection copies before the others get their turn. It is on the stack.
-const CHUNK_BYTES: usize = 16 * 1024;
-/// The kernel asks a silent peer after 30 s, then three times every 10 s. So a machine that has vanished frees its
-/// connections in a minute.
-const KEEPALIVE_IDLE_SECONDS: u32 = 30;
-const KEEPALIVE_INTERVAL_SECONDS: u32 = 10;
-const KEEPALIVE_PROBES: u32 = 3;
+use super::buffers::LARGE_CHUNK_BYTES;
+use super::socket::{Socket, set_reset_on_close};
 
-/// Copies until both directions have ended, or a socket has failed. It sets `heard` when bytes go to the client.
-pub(super) async fn relay(client: &TcpStream, server: &TcpStream, heard: &AtomicBool) {
-    for socket in [client, server] {
-        // It fails only on a broken socket, which the first read reports.
-        set_options(socket).ok();
-    }
-    let (mut request, mut answer) = (pin!(copy(client, server, None)), pin!(copy(server, client, Some(heard))));
-    let (first, finished, rest) = tokio::select! {
-        first = &mut request => (first, client, answer),
-        first = &mut answer => (first, server, request),
+thread_local! {
+    static CHUNK: RefCell<Vec<u8>> = RefCell::new(vec![0; LARGE_CHUNK_BYTES]);
+}
+
+/// Copies until both directions have ended. If a socket fails or `server` is cut, a direction that has not ended gets a
+/// reset.
+pub(super) async fn relay(mut client: Socket, mut server: Socket) {
+    set_reset_on_close(server.stream(), true);
+    let (mut request, mut answer) = (Direction::Reading, Direction::Reading);
+    // Nothing reads a socket after its end, so nothing else would notice that its peer has gone.
+    let failure = |socket: &Socket| {
+        let stream = Rc::clone(socket.stream());
+        async move { stream.ready(Interest::ERROR).await }
     };
-    let is_complete = first.is_ok()
-        && tokio::select! {
-            biased;
-            rest = rest => rest.is_ok(),
-            // Nothing reads this socket any more, so nothing else would notice that its peer has gone.
-            _ = finished.ready(Interest::ERROR) => false,
+    let (mut client_fails, mut server_fails) = (pin!(failure(&client)), pin!(failure(&server)));
+    let mut cut = server.take_cut();
+    let mut copy_both = |context: &mut Context<'_>, chunk: &mut [u8]| {
+        cut.check(context)?;
+        let request_ended = request.poll_copy(context, chunk, &mut client, &mut server)?.is_ready();
+        let answer_ended = answer.poll_copy(context, chunk, &mut server, &mut client)?.is_ready();
+        let failed = match (request_ended, answer_ended) {
+            (true, true) => return Poll::Ready(Ok(())),
+            (true, false) => client_fails.as_mut().poll(context),
+            (false, true) => server_fails.as_mut().poll(context),
+            (false, false) => Poll::Pending,
         };
-    if !is_complete {
-        // A reset is passed on as a reset. Otherwise a part of a message would look like all of it.
-        client.set_zero_linger().ok();
-        server.set_zero_linger().ok();
-    }
+        failed.map(|_| Err(io::Error::from(io::ErrorKind::ConnectionReset)))
+    };
+    poll_fn(|context| CHUNK.with_borrow_mut(|chunk| copy_both(context, chunk))).await.ok();
 }
 
-fn set_options(socket: &TcpStream) -> io::Result<()> {
-    // The sender has decided already when to send.
-    socket.set_nodelay(true)?;
-    setsockopt(socket, sockopt::TcpKeepIdle, &KEEPALIVE_IDLE_SECONDS)?;
-    setsockopt(socket, sockopt::TcpKeepInterval, &KEEPALIVE_INTERVAL_SECONDS)?;
-    setsockopt(socket, sockopt::TcpKeepCount, &KEEPALIVE_PROBES)?;
-    Ok(setsockopt(socket, sockopt::KeepAlive, &true)?)
-}
-
-/// Copies one direction to its end, and passes the end on. It fails only if `from` has failed. If `to` has failed, its
-/// last bytes may still be unread: the other direction copies them, and then ends.
-async fn copy(from: &TcpStream, to: &TcpStream, moved: Option<&AtomicBool>) -> io::Result<()> {
-    loop {
-        from.readable().await?;
-        match copy_chunk(from, to)? {
-            Step::Copied => {
-                moved.inspect(|moved| moved.store(true, Ordering::Relaxed));
-                tokio::task::yield_now().await;
-            }
-            Step::NothingToRead => {}
-            Step::NoRoom => to.writable().await?,
-            Step::Ended => {
-                shutdown(to.as_raw_fd(), Shutdown::Write).ok();
-                return Ok(());
-            }
-        }
-    }
-}
-
-enum Step {
-    Copied,
-    NothingToRead,
-    NoRoom,
-    /// `from` sends no more, or `to` takes no more.
+enum Direction {
+    Reading,
+    /// The other socket has not taken these yet.
+    Writing(Bytes),
     Ended,
 }
 
-fn copy_chunk(from: &TcpStream, to: &TcpStream) -> io::Result<Step> {
-    let mut chunk = [0; CHUNK_BYTES];
-    let peek = || Ok(recv(from.as_raw_fd(), &mut chunk, MsgFlags::MSG_PEEK)?);
-    let available = match from.try_io(Interest::READABLE, peek) {
-        Ok(0) => return Ok(Step::Ended),
-        Ok(available) => available,
-        Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(Step::NothingToRead),
-        Err(error) => return Err(error),
-    };
-    let written = match to.try_write(&chunk[..available]) {
-        Ok(written) => written,
-        Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(Step::NoRoom),
-        Err(_) => return Ok(Step::Ended),
-    };
-    if from.try_read(&mut chunk[..written])? == written { Ok(Step::Copied) } else { Err(io::ErrorKind::Other.into()) }
+impl Direction {
+    /// Copies one chunk, and then lets other connections have their turn. It fails only if `from` has failed. If `to`
+    /// has failed, its last bytes may still be unread: the other direction copies them, and then ends.
+    fn poll_copy(
+        &mut self,
+        context: &mut Context<'_>,
+        chunk: &mut [u8],
+        from: &mut Socket,
+        to: &mut Socket,
+    ) -> Poll<io::Result<()>> {
+        let (mut chunk, mut is_last) = (ReadBuf::new(chunk), false);
+        let bytes = match &*self {
+            Self::Reading => {
+                ready!(Pin::new(&mut *from).poll_read(context, &mut chunk))?;
+                is_last = chunk.filled().is_empty() || from.is_at_end(context);
+                chunk.filled()
+            }
+            Self::Writing(rest) => &rest[..],
+            Self::Ended => return Poll::Ready(Ok(())),
+        };
+        if is_last {
+            to.announce_end();
+        }
+        let written = if bytes.is_empty() { Poll::Ready(Ok(0)) } else { Pin::new(&mut *to).poll_write(context, bytes) };
+        *self = match written {
+            Poll::Ready(Err(_)) => Self::Ended,
+            Poll::Ready(Ok(length)) if length < bytes.len() => Self::Writing(Bytes::copy_from_slice(&bytes[length..])),
+            Poll::Ready(Ok(_)) if is_last => {
+                ready!(Pin::new(to).poll_shutdown(context)).ok();
+                Self::Ended
+            }
+            Poll::Ready(Ok(_)) => Self::Reading,
+            Poll::Pending if matches!(self, Self::Writing(_)) => return Poll::Pending,
+            Poll::Pending => Self::Writing(Bytes::copy_from_slice(bytes)),
+        };
+        if matches!(self, Self::Ended) {
+            return Poll::Ready(Ok(()));
+        }
+        if !matches!(self, Self::Reading) || !from.read_again.is_empty() || from.poll_readable(context).is_ready() {
+            context.waker().wake_by_ref();
+        }
+        Poll::Pending
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-    use tokio::net::TcpListener;
+    use tokio::net::{TcpListener, TcpStream};
 
     use super::*;
+    use crate::election::Protocol;
+    use crate::leader_port::buffers::{Buffer, Buffers};
+
+    fn socket(stream: TcpStream) -> Socket {
+        Socket::new(stream, Buffer::accepted(&Buffers::of(Protocol::Tcp)))
+    }
 
     async fn pair() -> (TcpStream, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -113,7 +119,7 @@ mod tests {
     /// Runs `script` with a client and a server between which the relay runs. The relay must end too.
     async fn relayed(script: impl AsyncFnOnce(TcpStream, TcpStream)) {
         let ((client, front), (back, server)) = (pair().await, pair().await);
-        let relay = async move { relay(&front, &back, &AtomicBool::new(false)).await };
+        let relay = async move { relay(socket(front), socket(back)).await };
         tokio::join!(relay, script(client, server));
     }
 
@@ -146,13 +152,13 @@ mod tests {
 
     #[tokio::test]
     async fn it_ends_when_a_half_closed_client_goes_although_the_server_is_silent() {
-        let ((mut client, front), (back, mut server), heard) = (pair().await, pair().await, AtomicBool::new(false));
+        let ((mut client, front), (back, mut server)) = (pair().await, pair().await);
         let leave = async {
             client.shutdown().await.unwrap();
             assert_eq!(server.read(&mut [0]).await.unwrap(), 0);
             client.set_zero_linger().unwrap();
             drop(client);
         };
-        tokio::join!(relay(&front, &back, &heard), leave);
+        tokio::join!(relay(socket(front), socket(back)), leave);
     }
 }

@@ -14,6 +14,16 @@ pub(super) enum Route {
     Wait(Obstacle),
 }
 
+impl Route {
+    /// Whether both lead to the same next hop. A renewal changes nothing.
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Application(one), Self::Application(other)) => one.term == other.term,
+            _ => self == other,
+        }
+    }
+}
+
 /// Another candidate that leads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Peer {
@@ -27,6 +37,8 @@ pub(super) struct Peer {
 pub(super) enum Obstacle {
     #[error("no leader is known; bellwether status says why")]
     NoLeader,
+    #[error("the leader stands down, and has not released the lock yet; lower its --drain-timeout and --stop-timeout")]
+    Handover,
     #[error(
         "the leader {} has no leader port; set --leader-port on all replicas, and update older sidecars",
         printable(.0.as_str())
@@ -42,9 +54,16 @@ pub(super) enum Obstacle {
         printable(.0.identity.as_str()), printable(.0.address.as_str()), .1
     )]
     Unreachable(Peer, String),
+    #[error(
+        "the leader {} does not take requests at {}: {}",
+        printable(.0.identity.as_str()), printable(.0.address.as_str()), .1
+    )]
+    Refused(Peer, &'static str),
     #[error("cannot connect to the application on localhost:{0}: {1}; check --forward, and that it listens there")]
     NoApplication(u16, String),
-    #[error("the limit of {0} connections is reached; close idle connections, or check --advertise for a loop")]
+    #[error(
+        "the limit of {0} connections and streams is reached; close idle connections, or check --advertise for a loop"
+    )]
     Full(usize),
 }
 
@@ -52,11 +71,13 @@ pub(super) enum Obstacle {
 pub(super) fn route(view: &View, own: Option<&Address>, now: Reading) -> Route {
     match (view.lead, &view.leader, &view.leader_address) {
         (Some(lead), _, _) if view.leads(now) => Route::Application(lead),
+        (None, None, _) if view.state == PublicState::StandingDown => Route::Wait(Obstacle::Handover),
         (Some(_), _, _) | (None, None, _) => Route::Wait(Obstacle::NoLeader),
         (None, Some(leader), None) => Route::Wait(Obstacle::NoAddress(leader.identity.clone())),
         (None, Some(leader), Some(address)) => {
             let peer = Peer { identity: leader.identity.clone(), term: leader.term, address: address.clone() };
-            if own == Some(address) { Route::Wait(Obstacle::OwnAddress(peer)) } else { Route::Leader(peer) }
+            let is_own = own.is_some_and(|own| own.as_str() == address.as_str());
+            if is_own { Route::Wait(Obstacle::OwnAddress(peer)) } else { Route::Leader(peer) }
         }
     }
 }
@@ -73,7 +94,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::election::{Epoch, Instant, KnownLeader, Revision, Until, WallTime};
+    use crate::election::{Epoch, Instant, KnownLeader, Protocol, Revision, Until, WallTime};
 
     fn at(seconds: u64) -> Reading {
         let passed = Duration::from_secs(seconds);
@@ -91,7 +112,11 @@ mod tests {
     }
 
     fn peer(name: &str) -> Peer {
-        Peer { identity: Identity::new(name), term: lead(7, 0).term, address: Address::new(&format!("{name}:4042")) }
+        Peer {
+            identity: Identity::new(name),
+            term: lead(7, 0).term,
+            address: Address::new(&format!("{name}:4042"), Protocol::Tcp),
+        }
     }
 
     fn following(state: PublicState, peer: Peer) -> View {
@@ -113,7 +138,8 @@ mod tests {
     #[test]
     fn any_other_sidecar_routes_to_the_leader_that_it_knows_or_waits() {
         for state in [PublicState::Standby, PublicState::Jeopardy, PublicState::StandingDown, PublicState::Stopped] {
-            assert_eq!(route(&view(state), None, at(0)), Route::Wait(Obstacle::NoLeader));
+            let obstacle = if state == PublicState::StandingDown { Obstacle::Handover } else { Obstacle::NoLeader };
+            assert_eq!(route(&view(state), None, at(0)), Route::Wait(obstacle));
             assert_eq!(route(&following(state, peer("web-1")), None, at(0)), Route::Leader(peer("web-1")));
         }
     }

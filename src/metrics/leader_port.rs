@@ -24,10 +24,29 @@ pub enum PortResult {
     OverLimit,
 }
 
+/// What became of a request.
+#[derive(Clone, Copy, Debug, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
+pub enum RequestResult {
+    /// The application of this replica has answered.
+    Application,
+    /// The sidecar of the leader has answered.
+    Leader,
+    /// It was not passed on, and got 503.
+    Unavailable,
+    /// It was passed on without an answer, and got 502.
+    Unanswered,
+    /// It was too large, too slow or not valid.
+    Refused,
+}
+
 /// The metrics of the leader port.
 #[derive(Debug)]
 pub struct PortMetrics {
-    connections: IntCounterVec,
+    /// In the order of [`PortResult`].
+    connections: Vec<IntCounter>,
+    /// In the order of [`RequestResult`].
+    requests: Vec<IntCounter>,
     cut: IntCounter,
     open: IntGauge,
     wait: Histogram,
@@ -45,11 +64,15 @@ impl Metrics {
             "Connections to the leader port, by what became of them.",
             &["result"],
         )?;
-        for result in PortResult::VARIANTS {
-            connections.with_label_values(&[<&str>::from(result)]);
-        }
+        let requests = factory.counters(
+            "bellwether_leader_port_requests_total",
+            "Requests to a leader port that speaks HTTP, by what became of them.",
+            &["result"],
+        )?;
+        let series = |all: &IntCounterVec, result: &str| all.with_label_values(&[result]);
         Ok(PortMetrics {
-            connections,
+            connections: PortResult::VARIANTS.iter().map(|result| series(&connections, result.into())).collect(),
+            requests: RequestResult::VARIANTS.iter().map(|result| series(&requests, result.into())).collect(),
             cut: factory.counter(
                 "bellwether_leader_port_cut_connections_total",
                 "Connections that this sidecar closed because their leader did not lead any more.",
@@ -68,7 +91,12 @@ impl Metrics {
 impl PortMetrics {
     /// Counts a new connection.
     pub fn count(&self, result: PortResult) {
-        self.connections.with_label_values(&[<&str>::from(result)]).inc();
+        self.connections[result as usize].inc();
+    }
+
+    /// Counts a request.
+    pub fn count_request(&self, result: RequestResult) {
+        self.requests[result as usize].inc();
     }
 
     /// Counts a connection that was closed because its leader did not lead any more.
@@ -76,9 +104,10 @@ impl PortMetrics {
         self.cut.inc();
     }
 
-    /// Sets the number of open connections.
-    pub fn set_open(&self, open: usize) {
-        self.open.set(i64::try_from(open).unwrap_or(i64::MAX));
+    /// The gauge of the connections and streams that count against the limit.
+    #[must_use]
+    pub fn open_gauge(&self) -> IntGauge {
+        self.open.clone()
     }
 
     /// Records how long a connection waited until it was passed on.

@@ -3,7 +3,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::election::{Address, Identity, Nonce, NotedStandby, NotedSuccessor, NotedTerm, Priority, Readiness};
+use crate::election::{
+    Address, Identity, Nonce, NotedStandby, NotedSuccessor, NotedTerm, Priority, Protocol, Readiness,
+};
+
+const HTTP: &str = "http";
 
 /// The fields of a term that concern the other sidecars.
 #[derive(Default, Deserialize, Serialize)]
@@ -12,14 +16,37 @@ pub struct LeaderJson {
     priority: Option<u16>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ready: Option<bool>,
+    #[serde(flatten)]
+    address: AddressJson,
+}
+
+/// The address of a leader port. A candidate's key in etcd has the same fields.
+#[derive(Default, Deserialize, Serialize)]
+pub struct AddressJson {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     address: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    protocol: Option<String>,
+}
+
+impl AddressJson {
+    /// Leaves out the protocol TCP, as the versions do that have no other.
+    pub fn of(address: Option<&Address>) -> Self {
+        let protocol = address.filter(|address| address.protocol == Protocol::Http).map(|_| HTTP.to_owned());
+        Self { address: address.map(|address| address.as_str().to_owned()), protocol }
+    }
+
+    /// Each port takes what a client sends, so a protocol of a later version counts as TCP.
+    pub fn read(&self) -> Option<Address> {
+        let protocol = if self.protocol.as_deref() == Some(HTTP) { Protocol::Http } else { Protocol::Tcp };
+        Some(Address::new(self.address.as_ref()?, protocol))
+    }
 }
 
 impl LeaderJson {
     /// Takes the fields from a term.
     pub fn of(term: &NotedTerm) -> Self {
-        let address = term.address.as_ref().map(|address| address.as_str().to_owned());
+        let address = AddressJson::of(term.address.as_ref());
         Self { priority: term.priority.map(|priority| priority.0), ready: term.readiness.field(), address }
     }
 
@@ -28,7 +55,7 @@ impl LeaderJson {
         NotedTerm {
             priority: self.priority.map(Priority),
             readiness: Readiness::from_field(self.ready),
-            address: self.address.as_deref().map(Address::new),
+            address: self.address.read(),
             ..term
         }
     }

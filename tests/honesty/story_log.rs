@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, ensure};
 use bellwether::election::{
     Address, Answer, Body, Call, CallError, CallErrorKind, CandidateKey, CandidateRecord, Epoch, Header, Identity,
-    LeaseId, LockKey, Named as _, Nonce, Priority, Readiness, Revision, WallTime, WatchTarget, WatchedChange,
+    LeaseId, LockKey, Named as _, Nonce, Priority, Protocol, Readiness, Revision, WallTime, WatchTarget, WatchedChange,
 };
 
 use crate::tested_etcd::{SentCall, TestedEtcd, WatchReport};
@@ -267,7 +267,7 @@ fn record(leads: bool) -> CandidateRecord {
         pod_revision: None,
         priority: Priority(3),
         readiness: Readiness::NotReady,
-        address: Some(Address::new("10.0.0.7:4042")),
+        address: Some(Address::new("10.0.0.7:4042", Protocol::Http)),
         invited: Some(false),
     }
 }

@@ -14,6 +14,8 @@ pub const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 pub const PATIENCE: Duration = Duration::from_secs(90);
 /// How long the leader port lets a connection wait.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
+pub const TCP: [&str; 2] = ["--forward-protocol", "tcp"];
+pub const HTTP: [&str; 2] = ["--forward-protocol", "http"];
 /// How long the application works on each line.
 const WORK_TIME: Duration = Duration::from_millis(50);
 
@@ -71,6 +73,21 @@ impl Replica {
         Ok((leader, standby))
     }
 
+    /// The same without applications.
+    pub fn bare_pair(options: impl Fn(&str) -> SidecarOptions) -> Result<(Self, Self)> {
+        let leader = Self::without_application(options("web-0"))?;
+        leader.wait_until("leading")?;
+        let standby = Self::without_application(options("web-1"))?;
+        standby.sidecar.wait_for(PATIENCE, |_, answer| answer["name"] == "web-0")?;
+        Ok((leader, standby))
+    }
+
+    /// Returns when it has begun to stand down.
+    pub fn resign(&self) -> Result<()> {
+        self.sidecar.resign("1h")?;
+        wait_for("the resignation", PATIENCE, || Ok(!self.is("leading")?))
+    }
+
     /// Reads the metrics, because an answer of `/leader` would delay the next release.
     pub fn is(&self, state: &str) -> Result<bool> {
         Ok(self.sidecar.metric(&format!("bellwether_state{{state=\"{state}\"}}"))? == Some(1.0))
@@ -81,7 +98,7 @@ impl Replica {
     }
 
     /// Waits until `bellwether_leader_port_<series>` has this value.
-    pub fn wait_for_metric(&self, series: &str, value: u8) -> Result<()> {
+    pub fn wait_for_metric(&self, series: &str, value: u16) -> Result<()> {
         let series = format!("bellwether_leader_port_{series}");
         wait_for(&series, PATIENCE, || Ok(self.sidecar.metric(&series)? == Some(value.into())))
     }
@@ -110,6 +127,16 @@ impl Replica {
         ensure!(began.after(WAIT_TIMEOUT).passed(), "it did not wait");
         self.sidecar.wait_for_log(warning, PATIENCE).map(drop)
     }
+}
+
+/// The position of the leader, when there is one.
+pub fn leader_among(replicas: &[Replica]) -> Result<usize> {
+    let mut leader = None;
+    wait_for("a leader", PATIENCE, || {
+        leader = replicas.iter().position(|replica| replica.is("leading").unwrap_or(false));
+        Ok(leader.is_some())
+    })?;
+    Ok(leader.expect("it was waited for"))
 }
 
 /// One connection to a leader port.

@@ -12,7 +12,7 @@ use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
 use support::{Moment, Sidecar, amount, figure, skip, wait_for, wait_until};
 
-use crate::fixture::{BINARY, Client, PATIENCE, Replica, start_application};
+use crate::fixture::{BINARY, Client, PATIENCE, Replica, leader_among, start_application};
 
 /// 50 requests a second.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(20);
@@ -80,15 +80,6 @@ fn requests_during_handovers(flags: &[&str], is_enough: impl Fn(usize, &Outcomes
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().expect("no thread panics while it has the lock")
-}
-
-fn leader_among(replicas: &[Replica]) -> Result<usize> {
-    let mut leader = None;
-    wait_for("a leader", PATIENCE, || {
-        leader = replicas.iter().position(|replica| replica.is("leading").unwrap_or(false));
-        Ok(leader.is_some())
-    })?;
-    Ok(leader.expect("it was waited for"))
 }
 
 #[test]

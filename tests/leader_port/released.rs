@@ -12,7 +12,8 @@ use support::state_dir::{backdate, state};
 use support::{Sidecar, SidecarOptions, skip, wait_for};
 use tempfile::TempDir;
 
-use crate::fixture::{BINARY, PATIENCE, Replica, start_application};
+use crate::fixture::{BINARY, HTTP, PATIENCE, Replica, start_application};
+use crate::script::{Application, End, GET};
 
 async fn update(lock: Lock) -> Result<()> {
     let Some(folder) = env::var_os("BELLWETHER_RELEASED") else {
@@ -21,6 +22,7 @@ async fn update(lock: Lock) -> Result<()> {
     let released = PathBuf::from(folder).join("bellwether");
     let store = LockStore::start(lock, EtcdOptions::fast()).await?;
     the_lead_and_the_connections_go_to_the_new_version_and_back(&store, &released)?;
+    a_kept_connection_of_http_reaches_both_versions(&store, &released)?;
     each_version_resumes_the_term_of_the_other(&store, &released)?;
     neither_version_repeats_a_run_of_the_other(&store, &released)
 }
@@ -44,6 +46,33 @@ fn the_lead_and_the_connections_go_to_the_new_version_and_back(store: &LockStore
         let next = to.sidecar.wait_until_leading(PATIENCE)?;
         ensure!(next > term, "term {next} after {term}");
         term = next;
+    }
+    Ok(())
+}
+
+fn a_kept_connection_of_http_reaches_both_versions(store: &LockStore, released: &Path) -> Result<()> {
+    let (old, new) = Replica::bare_pair(|name| {
+        let options =
+            if name == "web-0" { store.sidecar(released, name) } else { store.sidecar(BINARY, name).with(&HTTP) };
+        SidecarOptions { election: "http".into(), ..options }
+    })?;
+    let mut kept = End::sending(new.port, "")?;
+    for (leader, other, has_term) in [(&old, &new, false), (&new, &old, true), (&old, &new, false)] {
+        wait_for("the handover", PATIENCE, || {
+            if other.is("leading")? {
+                other.sidecar.resign("1h")?;
+            }
+            leader.is("leading")
+        })?;
+        let application = Application::of(leader)?;
+        let ask = |client: &mut End| {
+            client.send(GET)?;
+            let head = application.answer()?;
+            ensure!(head.contains("bellwether-term") == has_term && !head.contains("bellwether-election"), "{head}");
+            client.expect(200)
+        };
+        ask(&mut kept)?;
+        ask(&mut End::sending(old.port, "")?)?;
     }
     Ok(())
 }

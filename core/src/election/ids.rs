@@ -105,10 +105,37 @@ text!(
     /// `--pod-revision`: the revision of the workload that a pod belongs to. Pods of one revision have the same text.
     PodRevision
 );
-text!(
-    /// Where other sidecars reach the leader port of a candidate: `host:port`. The election only passes it on.
-    Address
-);
+
+/// Where other sidecars reach the leader port of a candidate. The election only passes it on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Address {
+    host_and_port: Arc<str>,
+    /// What that port speaks.
+    pub protocol: Protocol,
+}
+
+impl Address {
+    /// Accepts any text, because another program may have written it into the store.
+    #[must_use]
+    pub fn new(host_and_port: &str, protocol: Protocol) -> Self {
+        Self { host_and_port: host_and_port.into(), protocol }
+    }
+
+    /// `host:port`
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.host_and_port
+    }
+}
+
+/// `--forward-protocol`
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    /// The port routes each connection.
+    Tcp,
+    /// The port routes each request.
+    Http,
+}
 
 /// The number of one leadership. It grows from leader to leader: compare the epoch first, then the token.
 ///

@@ -33,8 +33,8 @@ pub use etcd_lock::{
 pub use etcd_lock::{Rank, order_of_claims};
 pub use event::{AppHealth, Event, LockCheck, PodCondition};
 pub use ids::{
-    Address, ClusterId, EndpointId, Epoch, Identity, LeaseId, MemberId, Nonce, OpId, PodRevision, Priority, RaftTerm,
-    Revision, StreamId, Term, WatchId,
+    Address, ClusterId, EndpointId, Epoch, Identity, LeaseId, MemberId, Nonce, OpId, PodRevision, Priority, Protocol,
+    RaftTerm, Revision, StreamId, Term, WatchId,
 };
 pub use instant::{Instant, Reading, Until, WallTime};
 pub use leadership::SILENT_KUBELET_TIMEOUT;

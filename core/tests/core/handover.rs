@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Address, Call, CandidateRecord, Epoch, Event, FRONT_SIZE, HandoverRefusal, Identity, LeaseId, Operation,
+    Address, Call, CandidateRecord, Epoch, Event, FRONT_SIZE, HandoverRefusal, Identity, LeaseId, Operation, Protocol,
     PublicState, Revision, SUCCESSOR_CHECK_TIMEOUT, Settings, WatchTarget, WatchedChange,
 };
 
@@ -154,17 +154,19 @@ fn a_read_that_shows_the_free_lock_before_the_watch_does_not_hide_the_successor(
 /// The rival claims the lock with this lease and a leader port.
 fn rival_claims_with_address(scene: &mut CandidateTest, lease: LeaseId) {
     scene.rival_registers(RIVAL, lease);
-    let record =
-        CandidateRecord { address: Some(Address::new("rival:1")), ..CandidateRecord::new(Epoch(0), scene.now().wall) };
+    let record = CandidateRecord {
+        address: Some(Address::new("rival:1", Protocol::Http)),
+        ..CandidateRecord::new(Epoch(0), scene.now().wall)
+    };
     scene.rival_calls(RIVAL, &Call::Claim { lease, record });
 }
 
 #[test]
 fn the_address_is_not_that_of_a_holder_whose_key_was_overwritten() {
-    let mut scene = CandidateTest::of(Settings { address: Some(Address::new("me:1")), ..bare() });
+    let mut scene = CandidateTest::of(Settings { address: Some(Address::new("me:1", Protocol::Http)), ..bare() });
     rival_claims_with_address(&mut scene, RIVAL_LEASE);
     scene.answer_all();
-    assert_eq!(scene.view().leader_address, Some(Address::new("rival:1")));
+    assert_eq!(scene.view().leader_address, Some(Address::new("rival:1", Protocol::Http)));
     scene.etcd.overwrite_lock("operator", Some(RIVAL_LEASE));
     scene.catch_up();
     assert_eq!((scene.named_leader(), &scene.view().leader_address), (Some("operator"), &None));
@@ -172,7 +174,7 @@ fn the_address_is_not_that_of_a_holder_whose_key_was_overwritten() {
 
 #[test]
 fn a_late_answer_for_the_earlier_term_of_a_leader_does_not_hide_its_address() {
-    let settings = Settings { address: Some(Address::new("me:1")), ..bare() };
+    let settings = Settings { address: Some(Address::new("me:1", Protocol::Http)), ..bare() };
     let mut scene = CandidateTest::of(settings).behind(FRONT_SIZE + 2);
     let leads_again = |scene: &mut CandidateTest, before, lease| {
         scene.etcd.revoke(before);
@@ -186,21 +188,24 @@ fn a_late_answer_for_the_earlier_term_of_a_leader_does_not_hide_its_address() {
     leads_again(&mut scene, candidate_lease(50), candidate_lease(51));
     scene.event(late);
     scene.answer_all();
-    assert_eq!(scene.view().leader_address, Some(Address::new("rival:1")));
+    assert_eq!(scene.view().leader_address, Some(Address::new("rival:1", Protocol::Http)));
 }
 
 #[test]
 fn a_candidate_with_a_leader_port_learns_the_address_of_each_leader() {
-    let mut scene = CandidateTest::of(Settings { address: Some(Address::new("me:1")), ..bare() }).behind(3);
+    let mut scene =
+        CandidateTest::of(Settings { address: Some(Address::new("me:1", Protocol::Http)), ..bare() }).behind(3);
     assert_eq!(scene.view().leader_address, None, "this leader has no leader port");
     scene.etcd.revoke(RIVAL_LEASE);
-    let record =
-        CandidateRecord { address: Some(Address::new("next:1")), ..CandidateRecord::new(Epoch(0), scene.now().wall) };
+    let record = CandidateRecord {
+        address: Some(Address::new("next:1", Protocol::Http)),
+        ..CandidateRecord::new(Epoch(0), scene.now().wall)
+    };
     scene.rival_calls(&candidate_name(1), &Call::Claim { lease: candidate_lease(1), record });
     scene.catch_up();
     scene.answer(Operation::Find);
-    assert_eq!(scene.view().leader_address, Some(Address::new("next:1")));
+    assert_eq!(scene.view().leader_address, Some(Address::new("next:1", Protocol::Http)));
     scene.all_predecessors_die(3);
     scene.live(CLAIM_DELAY_MAX);
-    assert_eq!(scene.view().leader_address, Some(Address::new("me:1")));
+    assert_eq!(scene.view().leader_address, Some(Address::new("me:1", Protocol::Http)));
 }

@@ -16,6 +16,12 @@ pub struct LeaderPortFlags {
     #[arg(long, value_name = "PORT", env = "BELLWETHER_FORWARD")]
     pub forward: Option<String>,
 
+    /// What the application speaks. http: the port routes each request, so clients keep their connections when the
+    /// leader changes; for HTTP/1.1, WebSocket, and HTTP/2 and gRPC, all without TLS. tcp: it routes each connection
+    /// [default: tcp]
+    #[arg(long, value_name = "PROTOCOL", env = "BELLWETHER_FORWARD_PROTOCOL")]
+    pub forward_protocol: Option<String>,
+
     /// The name or IP address at which the other sidecars reach this leader port. Add :<port> if they reach it on
     /// another port [default: in a pod, its IP address; required elsewhere]
     #[arg(long, value_name = "HOST", env = "BELLWETHER_ADVERTISE")]

@@ -17,6 +17,7 @@ pub mod kubernetes;
 pub mod lab;
 pub mod moment;
 mod name_server;
+pub mod nginx;
 pub mod poller;
 pub mod ports;
 pub mod postgres;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bellwether_core::election::{
     Address, AppHealth, AppHealthCheck, Epoch, Event, HandoverRefusal, Holder, Identity, Nonce, NotedStandby,
-    NotedSuccessor, NotedTerm, PodRevision, Priority, Reason, Revision, SUCCESSOR_CHECK_TIMEOUT, Settings, Timings,
-    TimingsRequest,
+    NotedSuccessor, NotedTerm, PodRevision, Priority, Protocol, Reason, Revision, SUCCESSOR_CHECK_TIMEOUT, Settings,
+    Timings, TimingsRequest,
 };
 
 use super::api_server::ApiServerModel;
@@ -199,7 +199,7 @@ fn the_leader_asks_a_higher_standby_after_the_wait_which_a_restart_begins_again(
 
 #[test]
 fn the_leader_writes_its_address_again_when_an_older_standby_has_dropped_it() {
-    let address = Some(Address::new("me:1"));
+    let address = Some(Address::new("me:1", Protocol::Http));
     let mut stage = leader(Settings { address: address.clone(), ..settings() }, &[]);
     stage.api.edit(|object| {
         object.note.term = object.note.term.take().map(|it| NotedTerm::new(it.holder, it.epoch, it.token));

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bellwether_core::election::{
     Address, Call, Effect, EtcdEffect, Event, HandoverRefusal, Identity, Instant, LockCheck, LockKind, NotedStandby,
-    Notice, PodRevision, Priority, PublicState, Readiness, Reason, RecordCall, RecordEffect, SUCCESSOR_CHECK_TIMEOUT,
-    Settings,
+    Notice, PodRevision, Priority, Protocol, PublicState, Readiness, Reason, RecordCall, RecordEffect,
+    SUCCESSOR_CHECK_TIMEOUT, Settings,
 };
 
 pub(crate) use pods::PodFault;
@@ -167,7 +167,8 @@ impl<S: Store> World<S> {
             // Two processes with one name have the same settings.
             let mut random = SeededRandom::of(scenario.seed, node.identity.as_str());
             let priority = (0..PRIORITIES).nth(random.below(PRIORITIES.into())).filter(|_| has_ranks);
-            let address = (has_ranks && !random.once_in(5)).then(|| Address::new(&format!("{}:4042", node.identity)));
+            let address = (has_ranks && !random.once_in(5))
+                .then(|| Address::new(&format!("{}:4042", node.identity), Protocol::Http));
             Member { priority: Priority(priority.unwrap_or_default()), address, ..Member::default() }
         };
         let members: Vec<Member> = self.nodes.iter().map(member).collect();

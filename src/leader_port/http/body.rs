@@ -1,0 +1,106 @@
+//! The body of a request or an answer on its way through the port.
+
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+
+use hyper::body::{Body, Bytes, Frame, Incoming, SizeHint};
+
+use super::headers::{grpc_unavailable, remove_own};
+use super::upload::{BodyError, Upload};
+use super::upstream::{Upstream, error_of_http_2};
+use super::usage::Use;
+use crate::http::ReleaseHold;
+use crate::leader_port::places::Place;
+use crate::leader_port::socket::Traffic;
+
+pub(super) struct PassedBody {
+    source: Source,
+    pub(super) holdings: Holdings,
+    /// The socket of HTTP/1 to which it goes. hyper would queue up to 16 chunks for one that is stalled.
+    pub(super) destination: Option<Rc<Traffic>>,
+}
+
+enum Source {
+    Text(Option<Bytes>),
+    Request { upload: Rc<Upload>, attempt: u32 },
+    Answer { body: Incoming, is_grpc: bool },
+}
+
+/// What a request keeps until both its bodies have been read.
+#[derive(Clone, Default)]
+pub(super) struct Holdings {
+    pub(super) client: Option<(Use, Option<Rc<Place>>)>,
+    #[expect(dead_code, reason = "it acts when it is dropped")]
+    pub(super) next_hop: Option<(Use, Option<ReleaseHold>)>,
+    /// Only the answer has it, because it owns the body of the request.
+    pub(super) upstream: Option<Rc<Upstream>>,
+}
+
+impl PassedBody {
+    pub(super) fn text(text: &'static str) -> Self {
+        Self {
+            source: Source::Text((!text.is_empty()).then(|| text.into())),
+            holdings: Holdings::default(),
+            destination: None,
+        }
+    }
+
+    pub(super) fn of_request(upload: &Rc<Upload>, holdings: Holdings) -> Self {
+        Self {
+            source: Source::Request { upload: Rc::clone(upload), attempt: upload.begin_attempt() },
+            holdings,
+            destination: None,
+        }
+    }
+
+    pub(super) const fn of_answer(body: Incoming, is_grpc: bool, holdings: Holdings) -> Self {
+        Self { source: Source::Answer { body, is_grpc }, holdings, destination: None }
+    }
+}
+
+impl Body for PassedBody {
+    type Data = Bytes;
+    type Error = BodyError;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+        if let Some(destination) = &self.destination {
+            ready!(destination.poll_flushed(context));
+        }
+        let frame = match &mut self.source {
+            Source::Text(text) => text.take().map(Frame::data).map(Ok),
+            Source::Request { upload, attempt } => ready!(upload.poll_frame(*attempt, context)),
+            Source::Answer { body, is_grpc } => match ready!(Pin::new(body).poll_frame(context)) {
+                // Clients take a reset stream for a bug, and a lost connection for a reason to call again.
+                Some(Err(error)) if *is_grpc && !error_of_http_2(&error).is_some_and(h2::Error::is_reset) => {
+                    self.source = Source::Text(None);
+                    Some(Ok(Frame::trailers(grpc_unavailable())))
+                }
+                frame => frame.map(|frame| Ok(frame?)),
+            },
+        };
+        Poll::Ready(frame).map_ok(|mut frame| {
+            frame.trailers_mut().map(remove_own);
+            frame
+        })
+    }
+
+    fn is_end_stream(&self) -> bool {
+        match &self.source {
+            Source::Text(text) => text.is_none(),
+            Source::Request { upload, .. } => upload.has_ended(),
+            Source::Answer { body, .. } => body.is_end_stream(),
+        }
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match &self.source {
+            Source::Text(text) => SizeHint::with_exact(text.as_ref().map_or(0, |text| text.len() as u64)),
+            // The headers say it.
+            Source::Request { .. } | Source::Answer { .. } => SizeHint::new(),
+        }
+    }
+}

@@ -1,0 +1,255 @@
+//! A socket of the port: how it reads and writes, and how it ends.
+
+use std::cell::Cell;
+use std::io::{self, ErrorKind, IoSlice};
+use std::os::fd::{AsFd, AsRawFd as _};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker, ready};
+
+use bytes::{Buf as _, BufMut as _, Bytes};
+use futures_util::FutureExt as _;
+use futures_util::future::LocalBoxFuture;
+use nix::libc;
+use nix::sys::socket::{MsgFlags, Shutdown, send, sendmsg, setsockopt, shutdown, sockopt};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
+use tokio::net::TcpStream;
+
+use super::buffers::Buffer;
+
+/// Makes a close a reset, also when this process is killed. Otherwise a part of a message would look like all of it.
+/// [`end_writing`] undoes it.
+pub(super) fn set_reset_on_close(socket: &impl AsFd, resets: bool) {
+    // It fails only on a broken socket, which the next read reports.
+    setsockopt(socket, sockopt::Linger, &libc::linger { l_onoff: resets.into(), l_linger: 0 }).ok();
+}
+
+/// Ends the writing in order.
+pub(super) fn end_writing(stream: &TcpStream) {
+    // A reset would discard what the kernel has not sent yet.
+    set_reset_on_close(stream, false);
+    shutdown(stream.as_raw_fd(), Shutdown::Write).ok();
+}
+
+#[derive(Default)]
+pub(super) struct Traffic {
+    /// This and the next: since somebody has last cleared them.
+    pub(super) has_read: Cell<bool>,
+    pub(super) has_written: Cell<bool>,
+    /// Its owner has bytes that the kernel has not taken. A flush clears it.
+    pub(super) is_behind: Cell<bool>,
+    waits_for_flush: Cell<Option<Waker>>,
+}
+
+impl Traffic {
+    pub(super) fn poll_flushed(&self, context: &Context<'_>) -> Poll<()> {
+        if self.is_behind.get() {
+            self.waits_for_flush.set(Some(context.waker().clone()));
+            return Poll::Pending;
+        }
+        Poll::Ready(())
+    }
+}
+
+/// What ends a socket from this side.
+pub(super) enum Cut {
+    /// It is a client's.
+    Never,
+    /// It leads to the next hop, until this completes.
+    When(LocalBoxFuture<'static, ()>),
+    Done,
+}
+
+impl Cut {
+    /// Each call of a socket begins with this. So a process that continues after a pause checks its term before it
+    /// passes any byte.
+    pub(super) fn check(&mut self, context: &mut Context<'_>) -> io::Result<()> {
+        if let Self::When(cut) = self
+            && cut.poll_unpin(context).is_ready()
+        {
+            *self = Self::Done;
+        }
+        if matches!(self, Self::Done) { Err(ErrorKind::ConnectionAborted.into()) } else { Ok(()) }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Writing {
+    Open,
+    /// The kernel keeps the next write, and sends it in one packet with the end.
+    EndsNext,
+    Ended,
+    /// A write has got the error of a reset, so a read would show an orderly end.
+    Reset,
+}
+
+pub(super) struct Socket {
+    stream: Rc<TcpStream>,
+    buffer: Buffer,
+    cut: Cut,
+    writing: Writing,
+    /// The last read has got all that the kernel had.
+    was_emptied: bool,
+    /// The next reads return this.
+    pub(super) read_again: Bytes,
+    pub(super) traffic: Rc<Traffic>,
+}
+
+impl Socket {
+    pub(super) fn new(stream: TcpStream, buffer: Buffer) -> Self {
+        Self {
+            stream: Rc::new(stream),
+            buffer,
+            cut: Cut::Never,
+            writing: Writing::Open,
+            was_emptied: false,
+            read_again: Bytes::new(),
+            traffic: Rc::default(),
+        }
+    }
+
+    /// All calls fail from the moment in which `cut` completes.
+    pub(super) fn cut_when(self, cut: impl Future<Output = ()> + 'static) -> Self {
+        Self { cut: Cut::When(cut.boxed_local()), ..self }
+    }
+
+    pub(super) const fn stream(&self) -> &Rc<TcpStream> {
+        &self.stream
+    }
+
+    /// Makes the next reads return these bytes first.
+    pub(super) fn unread(&mut self, bytes: &[u8]) {
+        (self.read_again, self.was_emptied) = ([bytes, &self.read_again].concat().into(), false);
+    }
+
+    /// The caller checks the cut from now on.
+    pub(super) fn take_cut(&mut self) -> Cut {
+        std::mem::replace(&mut self.cut, Cut::Never)
+    }
+
+    /// Whether the next read returns an orderly end.
+    pub(super) fn is_at_end(&self, context: &mut Context<'_>) -> bool {
+        let state = || self.stream.ready(Interest::READABLE | Interest::ERROR).now_or_never();
+        self.was_emptied
+            && self.writing != Writing::Reset
+            && self.stream.poll_read_ready(context).is_ready()
+            && matches!(state(), Some(Ok(state)) if state.is_read_closed() && !state.is_error())
+    }
+
+    /// Call this only if a shutdown follows the next write at once.
+    pub(super) fn announce_end(&mut self) {
+        if self.writing == Writing::Open {
+            self.writing = Writing::EndsNext;
+        }
+    }
+
+    pub(super) fn poll_readable(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let readable = self.stream.poll_read_ready(context);
+        self.buffer.note_empty(readable.is_pending());
+        readable
+    }
+
+    fn poll_receive(&mut self, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<usize>> {
+        let mut into = into.limit(self.buffer.chunk());
+        loop {
+            ready!(self.poll_readable(context))?;
+            match self.stream.try_read_buf(&mut into) {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                result => {
+                    self.was_emptied = into.has_remaining_mut();
+                    if self.was_emptied {
+                        // This tells tokio so, and saves the system call that would show it.
+                        self.stream.try_io(Interest::READABLE, || Err::<(), _>(ErrorKind::WouldBlock.into())).ok();
+                    }
+                    return Poll::Ready(result);
+                }
+            }
+        }
+    }
+
+    fn poll_send(&self, context: &mut Context<'_>, parts: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
+        // Without the first flag, the kernel would append to an unsent packet until that has 64 KiB.
+        let (fd, flags) = (self.stream.as_raw_fd(), MsgFlags::MSG_EOR | MsgFlags::MSG_NOSIGNAL);
+        let flags =
+            if self.writing == Writing::EndsNext { flags | MsgFlags::from_bits_retain(libc::MSG_MORE) } else { flags };
+        let send_all = || match parts {
+            [only] => Ok(send(fd, only, flags)?),
+            _ => Ok(sendmsg::<()>(fd, parts, &[], flags, None)?),
+        };
+        loop {
+            ready!(self.stream.poll_write_ready(context))?;
+            match self.stream.try_io(Interest::WRITABLE, send_all) {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                result => return Poll::Ready(result),
+            }
+        }
+    }
+}
+
+impl AsyncRead for Socket {
+    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        this.cut.check(context)?;
+        if !this.read_again.is_empty() {
+            let length = this.read_again.len().min(into.remaining());
+            into.put_slice(&this.read_again[..length]);
+            this.read_again.advance(length);
+            if this.read_again.is_empty() {
+                this.read_again = Bytes::new();
+            }
+            return Poll::Ready(Ok(()));
+        }
+        let length = ready!(this.poll_receive(context, into))?;
+        if length == 0 && this.writing == Writing::Reset {
+            return Poll::Ready(Err(ErrorKind::ConnectionReset.into()));
+        }
+        this.traffic.has_read.set(true);
+        this.buffer.note_read(&this.stream, length);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for Socket {
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(context, &[IoSlice::new(bytes)])
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let this = self.get_mut();
+        this.cut.check(context)?;
+        this.buffer.before_write(&this.stream);
+        let sent = this.poll_send(context, parts);
+        this.traffic.is_behind.set(sent.is_pending());
+        let sent = ready!(sent);
+        match &sent {
+            Ok(_) => this.traffic.has_written.set(true),
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => {}
+            Err(_) => this.writing = Writing::Reset,
+        }
+        Poll::Ready(sent)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.traffic.is_behind.set(false);
+        if let Some(body) = self.traffic.waits_for_flush.take() {
+            body.wake();
+        }
+        Poll::Ready(self.get_mut().cut.check(context))
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if matches!(self.writing, Writing::Open | Writing::EndsNext) {
+            self.writing = Writing::Ended;
+            end_writing(&self.stream);
+        }
+        Poll::Ready(Ok(()))
+    }
+}
