@@ -291,6 +291,10 @@ leaderPort:
   # -- Open the port. In a running release, upgrade with `leaderPort.service: false` first, and then again with true. In one step the
   # leader's Service does not work until a new pod leads
   enabled: false
+  # -- What the application speaks. With http the port routes each request, so clients keep their connections when the leader changes:
+  # for HTTP/1.1, WebSocket, HTTP/2 and gRPC, all without TLS. It raises the sidecar's default memory limit to 384Mi. With tcp the port
+  # routes each connection
+  protocol: tcp
   # -- Number of the port. It listens on the address `telemetry.host`
   port: 4042
   # -- The application's port. If null, the target port of the leader's Service. The library needs it if that is a name

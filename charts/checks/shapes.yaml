@@ -67,6 +67,9 @@
 # Only the replicas have the leader port, not the pod for `helm test`. Their grace period has its 5 s.
 - [1.36/leader-port, '^ +- --(leader-port=\[::\]:4042|forward=8080)$|fieldPath: status.podIP', 3]
 - [1.36/leader-port, 'terminationGracePeriodSeconds: 35$', 1]
+# HTTP raises the default limit of memory.
+- [1.36/leader-port, '--forward-protocol=http$|memory: 384Mi$', 2]
+- [1.36/bare, '384Mi', 0]
 # The NetworkPolicy allows it for clients, and between the replicas in both directions.
 - [1.36/leader-port, ' port: 4042', 3]
 # A Service finds the named port of a native sidecar from Kubernetes 1.33 on. Before, it has the number and selects a label.

@@ -53,7 +53,7 @@ fn every_replica_behind_the_service_reaches_the_leader(scenario: &Scenario) -> R
     let replicas = scenario.wait_for("three endpoints", || Ok(Some(scenario.kubectl(&slices)?).filter(all_three)))?;
     let mut clients = vec![NodeClient::of_the_service(scenario, "/")?];
     for address in replicas.split(' ') {
-        clients.push(NodeClient { server: SocketAddr::new(address.parse()?, 4042), path: "/" });
+        clients.push(NodeClient::at(SocketAddr::new(address.parse()?, 4042), "/"));
     }
     for client in clients {
         let what = format!("the leader's page at {}", client.server);

@@ -1,8 +1,9 @@
-//! An HTTP client on a node, behind its kube-proxy, with a new connection for each request.
+//! An HTTP client on a node, behind its kube-proxy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::net::SocketAddr;
+use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
@@ -21,6 +22,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub struct NodeClient {
     pub server: SocketAddr,
     pub path: &'static str,
+    /// The idle connections, if it keeps them. Otherwise each request has a new one.
+    pool: Option<Mutex<VecDeque<HttpClient>>>,
 }
 
 /// What became of many requests.
@@ -40,7 +43,15 @@ impl NodeClient {
 
     pub fn of_service(scenario: &Scenario, name: &str, path: &'static str) -> Result<Self> {
         let address = scenario.kubectl(&["get", "service", name, "-o=jsonpath={.spec.clusterIP}"])?;
-        Ok(Self { server: SocketAddr::new(address.parse()?, 8080), path })
+        Ok(Self::at(SocketAddr::new(address.parse()?, 8080), path))
+    }
+
+    pub const fn at(server: SocketAddr, path: &'static str) -> Self {
+        Self { server, path, pool: None }
+    }
+
+    pub fn keeping_connections(self) -> Self {
+        Self { pool: Some(Mutex::default()), ..self }
     }
 
     /// One request. `None` unless the answer is 200.
@@ -84,7 +95,14 @@ impl NodeClient {
     }
 
     fn request(&self) -> Result<HttpResponse, String> {
-        match HttpClient::new(self.server, TIMEOUT).get(self.path) {
+        let pool = || self.pool.as_ref().map(|pool| pool.lock().expect("no holder panics"));
+        let mut client =
+            pool().and_then(|mut pool| pool.pop_front()).unwrap_or_else(|| HttpClient::new(self.server, TIMEOUT));
+        let answer = client.get(self.path);
+        if let Some(mut pool) = pool() {
+            pool.push_back(client);
+        }
+        match answer {
             Ok(answer) if answer.status == 200 => Ok(answer),
             Ok(answer) => Err(format!("status {}", answer.status)),
             Err(error) => Err(error.kind().to_string()),

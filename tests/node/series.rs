@@ -29,6 +29,14 @@ fn no_request_through_the_leader_port_fails_in_rollouts() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn no_request_on_a_kept_connection_fails_in_rollouts() -> Result<()> {
+    let values = "leaderPort.enabled=true,leaderPort.protocol=http";
+    let tally = requests_in_rollouts("requests on kept connections, with HTTP", values, trials(1, 10)?)?;
+    ensure!(tally.sent > 0 && tally.failed() == 0, "{tally}");
+    Ok(())
+}
+
 /// When a port closes, the kernel resets the connections that the application has not accepted yet. The leader port
 /// cannot repeat them. All later ones must wait for the next leader.
 #[test]
@@ -51,6 +59,7 @@ fn requests_in_rollouts(title: &'static str, value: &str, rollouts: usize) -> Re
     let scenario = Scenario::begin(title)?;
     scenario.install(&["--values", SERVER_VALUES, "--set", value])?;
     let client = NodeClient::of_the_service(&scenario, "/cgi-bin/work")?;
+    let client = if value.contains("protocol=http") { client.keeping_connections() } else { client };
     scenario.wait_for("an answer through the Service", || client.get())?;
     let tally = client.during(|| {
         for _ in 0..rollouts {

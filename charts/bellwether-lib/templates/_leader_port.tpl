@@ -14,6 +14,7 @@ election.neverLead. `resigns` is whether a leader resigns when its pod's end beg
   {{- $target = (first $service.ports).targetPort | default (first $service.ports).port -}}
 {{- end -}}
 port: {{ $values.port | default 4042 | int }}
+protocol: {{ $values.protocol | default "tcp" }}
 forward: {{ .config.election.neverLead | ternary 0 ($values.forward | default (kindIs "string" $target | ternary 0 $target)) | int }}
 resigns: {{ and (ne (toString $values.resignOnStop) "false") (not .config.election.neverLead) }}
 routes: {{ and (dig "service" true $values) $service.enabled (not (empty $service.ports)) }}

@@ -65,8 +65,14 @@ livenessProbe:
   {{- toYaml $sidecar.livenessProbe | nindent 2 }}
 # There is no readinessProbe, on purpose. If only the leader were ready, every rollout would wait for ever. If readiness depended on the
 # lock, an outage there would remove the application from all its Services. The label shows which pod leads.
+{{- $resources := deepCopy ($sidecar.resources | default dict) }}
+{{- $limit := toString ($resources.limits | default dict).memory }}
+{{- /* With HTTP, all connections of the leader port need this much if they stall. A limit that equals the request keeps the pod Guaranteed. */}}
+{{- if and (eq (toString $settings.leaderPort.protocol) "http") (eq $limit "64Mi") (ne (toString ($resources.requests | default dict).memory) $limit) }}
+  {{- $_ := set $resources.limits "memory" "384Mi" }}
+{{- end }}
 resources:
-  {{- toYaml $sidecar.resources | nindent 2 }}
+  {{- toYaml $resources | nindent 2 }}
 securityContext:
   {{- include "bellwether.sidecarSecurityContext" . | nindent 2 }}
 # `kubectl describe pod` then shows why the sidecar refused its configuration.
@@ -104,6 +110,9 @@ but ignores an unknown variable. Takes a list of the arguments and the settings.
 - --leader-port={{ $config.telemetry.host }}:{{ int .port }}
 {{- with .forward }}
 - --forward={{ int . }}
+{{- end }}
+{{- if ne .protocol "tcp" }}
+- --forward-protocol={{ .protocol }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -5,6 +5,7 @@ label:
   enabled: false
 leaderPort:
   enabled: true
+  protocol: http
 containers:
   - name: web
     image: busybox:1.37
