@@ -119,7 +119,7 @@ generate: ## Update the generated files that `make lint` compares: the charts' v
 
 .PHONY: bench
 bench: image-binary ## Compare with peers in an hour: writes the figures of docs/benchmarks.md (ARGS=--quick: short test; ARGS=--help)
-	@$(WITH) protoc etcd-3.6 kubernetes contestants postgres shedlock faults -- env BELLWETHER_BIN=$(STATIC_PROGRAM) \
+	@$(WITH) protoc etcd-3.6 kubernetes contestants postgres shedlock faults peers clients -- env BELLWETHER_BIN=$(STATIC_PROGRAM) \
 	  cargo run --quiet --locked --profile measure --package compare -- $(ARGS)
 
 # The program that measures is built like the tests, so that no further profile has to be compiled.

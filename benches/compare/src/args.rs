@@ -71,6 +71,8 @@ pub enum Part {
     ApiServer,
     /// etcd, a Lease, a file and PostgreSQL side by side
     Locks,
+    /// The leader port and HAProxy
+    Port,
 }
 
 /// The commands that only this program itself uses.

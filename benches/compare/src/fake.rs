@@ -16,6 +16,7 @@ use crate::growth::{GrowthResult, Size};
 use crate::load::Connections;
 use crate::locks::{LockResult, Locks};
 use crate::poll::{HighestRate, Polls, RateLatencies, Server};
+use crate::port::PortResult;
 use crate::postgres::DatabaseLoad;
 use crate::process_cost::HeldResources;
 use crate::results::{RemeasuredPart, Results};
@@ -33,6 +34,11 @@ pub fn results() -> Results {
         growth: vec![growth(1, 3, 4.0), growth(1, 1000, 14.0), growth(1000, 3, 9.0)],
         api_load: vec![on_a_lease(3, 700.0), on_a_lease(1000, 770.0)],
         locks: Some(locks()),
+        port: vec![PortResult {
+            protocol: "tcp".into(),
+            rates: vec![("load".into(), [2.0, 1.0])],
+            newcomers: Default::default(),
+        }],
         left_out: vec!["1 × 3000: too many".into()],
         again: vec![RemeasuredPart { part: "poll".into(), date: "2026-02-01".into(), version: "0.2.0".into() }],
         ..Results::default()

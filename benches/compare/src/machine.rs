@@ -121,6 +121,7 @@ pub fn versions(programs: &Programs) -> Result<Vec<(String, String)>> {
         ("Java", word_after(&said(Command::new("java").arg("--version"))?, " ")),
         ("ShedLock", shedlock_version(programs)?),
         ("wrk", word_after(&wrk, "wrk ")),
+        ("HAProxy", word_after(&said(Command::new("haproxy").arg("-v"))?, "version ")),
     ];
     let main_module = |info: &str| word_after(info, &format!("\tmod\t{}\t", word_after(info, "\tmod\t")));
     let elector = elector.map(|info| ("nais/elector", main_module(&info)));

@@ -23,6 +23,7 @@ mod machine;
 mod page;
 mod plot;
 mod poll;
+mod port;
 mod postgres;
 mod process_cost;
 mod requirements;
@@ -83,6 +84,7 @@ fn measure(args: &Args) -> Result<Results> {
             Part::Crashes => results.failover.crash = failover::crashes(&programs, amount)?,
             Part::Growth => grow(args, &programs, &mut results)?,
             Part::ApiServer => results.api_load = api_load::measure(&programs, args.choose(api_load::AMOUNTS))?,
+            Part::Port => results.port = port::measure(&programs, args.choose(port::AMOUNTS))?,
             Part::Locks => results.locks = Some(locks::measure(&programs, args.choose(locks::AMOUNTS))?),
         }
         // A part that is measured again does not change how long the whole run took.

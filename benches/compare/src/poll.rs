@@ -23,10 +23,10 @@ use crate::process_cost::used;
 use crate::stats::{Times, median};
 
 /// The server's core, and the core of the clients.
-const SERVER_CORE: &str = "0";
-const CLIENT_CORE: &str = "1";
+pub const SERVER_CORE: &str = "0";
+pub const CLIENT_CORE: &str = "1";
 /// Connections of `wrk`. They keep a server busy all the time, and are far fewer than a sidecar's limit of 128.
-const WRK_CONNECTIONS: u32 = 32;
+const WRK_CONNECTIONS: &str = "32";
 /// The length of a round at the highest rate.
 const WRK_ROUND: &str = "1s";
 /// The length of a round at a fixed rate. It is shorter than the time between two moments at which the machine does
@@ -189,7 +189,7 @@ impl RunningServer {
 }
 
 /// The same command, only on this core.
-fn pinned(core: &str, command: &Command) -> Command {
+pub fn pinned(core: &str, command: &Command) -> Command {
     let mut pinned = Command::new("taskset");
     pinned.args(["--cpu-list", core]).arg(command.get_program()).args(command.get_args());
     for (name, value) in command.get_envs() {
@@ -203,11 +203,15 @@ fn pinned(core: &str, command: &Command) -> Command {
 }
 
 fn most(servers: &[RunningServer], connections: Connections, amount: Amount) -> Result<Vec<HighestRate>> {
+    let mut arguments = vec!["--connections", WRK_CONNECTIONS];
+    if connections == Connections::Fresh {
+        arguments.extend(["--header", "Connection: close"]);
+    }
     let mut rounds: Vec<Vec<(f64, f64)>> = vec![Vec::new(); servers.len()];
     for _ in 0..amount.rounds {
         for (server, rounds) in servers.iter().zip(&mut rounds) {
             let before = used(server.process.pid())?;
-            let (answers, per_second) = wrk(server.address, connections)?;
+            let (answers, per_second) = wrk(&format!("http://{}/leader", server.address), &arguments)?;
             let spent = used(server.process.pid())?.since(before).cpu;
             rounds.push((per_second, answers / spent.as_secs_f64()));
         }
@@ -221,13 +225,9 @@ fn most(servers: &[RunningServer], connections: Connections, amount: Amount) -> 
 }
 
 /// Runs `wrk`. Returns the number of answers, and the answers per second.
-fn wrk(address: SocketAddr, connections: Connections) -> Result<(f64, f64)> {
+pub fn wrk(url: &str, arguments: &[&str]) -> Result<(f64, f64)> {
     let mut wrk = Command::new("wrk");
-    wrk.args(["--threads", "1", "--connections", &WRK_CONNECTIONS.to_string(), "--duration", WRK_ROUND]);
-    if connections == Connections::Fresh {
-        wrk.args(["--header", "Connection: close"]);
-    }
-    wrk.arg(format!("http://{address}/leader"));
+    wrk.args(["--threads", "1", "--duration", WRK_ROUND]).args(arguments).arg(url);
     let output = pinned(CLIENT_CORE, &wrk).stdout(Stdio::piped()).output().context("wrk")?;
     let text = String::from_utf8_lossy(&output.stdout);
     ensure!(output.status.success() && !text.contains("Non-2xx"), "wrk: {text}");

@@ -85,6 +85,12 @@ pub fn of(results: &Results) -> Vec<Requirement> {
         all.costs(costs);
     }
     all.growth(results);
+    for it in &results.port {
+        for (load, [ours, haproxy]) in &it.rates {
+            let what = format!("leader port, {}, {load}, answers per CPU second: Bellwether ÷ HAProxy", it.protocol);
+            all.ratio(&what, AtLeast(if it.protocol == "tcp" { 1.0 } else { 0.8 }), Some(*ours), Some(*haproxy));
+        }
+    }
     all.0
 }
 

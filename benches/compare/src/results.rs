@@ -15,6 +15,7 @@ use crate::growth::GrowthResult;
 use crate::locks::Locks;
 use crate::machine::Machine;
 use crate::poll::Polls;
+use crate::port::PortResult;
 use crate::stats::Times;
 
 /// The results of one run. Parts that it left out are empty.
@@ -48,6 +49,9 @@ pub struct Results {
     pub api_load: Vec<ApiLoad>,
     /// The comparison of the locks.
     pub locks: Option<Locks>,
+    /// The leader port, by protocol.
+    #[serde(default)]
+    pub port: Vec<PortResult>,
     /// The sizes that the machine could not handle, and why.
     pub left_out: Vec<String>,
     /// The parts that were measured again later.

@@ -23,6 +23,7 @@ pub fn all(results: &Results) -> Vec<(String, String)> {
     let machine = machine(&results.machine, results.versions.iter().cloned().chain(postgres));
     let mut all = vec![("run".to_owned(), run(results)), ("machine".to_owned(), machine)];
     all.extend(results.locks.iter().flat_map(lock_tables::all));
+    all.extend(crate::port::tables(&results.port).into_iter().filter(|_| !results.port.is_empty()));
     let mut add = |name: &str, text: String| all.push((name.to_owned(), text));
     for clean in &results.failover.clean {
         for origin in [Origin::Signal, Origin::Release] {
