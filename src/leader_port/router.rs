@@ -14,7 +14,7 @@ use tracing::warn;
 
 use super::buffers::{Buffer, Buffers};
 use super::dial::Dialer;
-use super::http::Acceptances;
+use super::http::{Acceptances, Tasks};
 use super::places::Places;
 use super::route::{Obstacle, Route, may_stay, route};
 use super::socket::{Socket, Traffic};
@@ -59,6 +59,7 @@ pub(super) struct Router {
     pub(super) is_crowded: Cell<bool>,
     pub(super) phase: Cell<Phase>,
     pub(super) acceptances: Acceptances,
+    pub(super) tasks: Tasks,
     pub(super) metrics: PortMetrics,
     shared: Arc<Shared>,
     /// The sender, so that the channel never closes under a connection.
@@ -104,6 +105,7 @@ impl Router {
             is_crowded: Cell::new(false),
             phase: Cell::new(Phase::Open),
             acceptances: Acceptances::default(),
+            tasks: Tasks::default(),
             metrics,
             shared,
             views,

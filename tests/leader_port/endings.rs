@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use support::Moment;
+use support::ports::free_loopback_address;
 use support::sidecar::LockStore;
 
+use crate::fixture::{BINARY, HTTP, Replica};
 use crate::http_1::{pair, post};
 use crate::script::{Application, End, GET, OK, header};
 
@@ -90,4 +92,41 @@ fn a_broken_upload_is_the_fault_of_its_client_and_never_looks_complete() -> Resu
     }
     leader.wait_for_metric("open_connections", 0)?;
     [leader, standby].iter().try_for_each(|it| it.wait_for_metric("requests_total{result=\"unanswered\"}", 0))
+}
+
+/// The test takes the place of the leader's sidecar, and leaves the connection open after its refusal.
+#[test]
+fn a_body_that_arrives_after_a_refusal_goes_whole_to_the_next_attempt() -> Result<()> {
+    let (store, address) = (LockStore::file()?, free_loopback_address()?);
+    let (_leader, standby) = Replica::bare_pair(|name| {
+        let options = store.sidecar(BINARY, name).with(&HTTP);
+        if name == "web-0" { options.with(&["--advertise", &address.to_string()]) } else { options }
+    })?;
+    let step = |step| format!("HTTP/1.1 204 None\r\nbellwether-step: {step}\r\n\r\n");
+    let (leader, mut client) = (Application::at(address)?, End::sending(standby.port, &post(5))?);
+    let (mut first, _) = leader.request()?;
+    // Each refusal makes the pause before the next attempt longer.
+    for _ in 0..3 {
+        first.send(&step("not-leading"))?;
+        first.head()?;
+    }
+    first.send(&step("accept"))?;
+    first.head()?;
+    first.send(&step("not-leading"))?;
+    thread::sleep(Duration::from_millis(30));
+    client.send("whole")?;
+    // On a busy machine the body can overtake the refusal.
+    if first.text(5).is_ok() {
+        client.expect(503)?;
+        ensure!(
+            !first.head().is_ok_and(|head| head.contains("options")) && leader.try_accept().is_none(),
+            "it was sent again without its body"
+        );
+        return Ok(());
+    }
+    let (mut second, _) = leader.request()?;
+    second.send(&step("accept"))?;
+    second.head()?;
+    ensure!(second.text(5)? == "whole");
+    Ok(())
 }

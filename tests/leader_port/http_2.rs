@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use h2::client::{ResponseFuture, SendRequest};
-use h2::{Reason, SendStream};
+use h2::server::SendResponse;
+use h2::{Reason, RecvStream, SendStream};
 use hyper::body::Bytes;
 use hyper::{Request, Response};
 use nix::sys::signal::Signal;
 use support::sidecar::LockStore;
 use tempfile::TempDir;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use crate::fixture::{BINARY, HTTP, PATIENCE, Replica};
 use crate::limits::with_16_places;
@@ -133,4 +135,67 @@ async fn a_burst_of_cancelled_streams_does_not_end_their_connection() -> Result<
     tokio::time::sleep(Duration::from_millis(100)).await;
     leader.sidecar.signal(Signal::SIGCONT)?;
     finish(begin(&client).await?, b"").await.map(drop)
+}
+
+type Call = (Request<RecvStream>, SendResponse<Bytes>);
+
+/// A leader whose application has a window of 1,000 bytes, and the streams that the application gets.
+async fn scripted(store: &LockStore) -> Result<(Replica, UnboundedReceiver<Call>)> {
+    let leader = Replica::without_application(store.sidecar(BINARY, "web-0").with(&HTTP))?;
+    let (listener, (sender, calls)) = (TcpListener::bind(leader.application).await?, unbounded_channel());
+    tokio::spawn(async move {
+        let socket = listener.accept().await?.0;
+        let mut connection = h2::server::Builder::new().initial_window_size(1000).handshake(socket).await?;
+        while let Some(call) = connection.accept().await {
+            sender.send(call?).ok();
+        }
+        anyhow::Ok(())
+    });
+    leader.wait_until("leading")?;
+    Ok((leader, calls))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_answer_that_is_reset_without_an_error_does_not_look_complete() -> Result<()> {
+    let store = LockStore::file()?;
+    let (leader, mut calls) = scripted(&store).await?;
+    let client = connect(leader.port).await?;
+    let without_authority = Request::get("/").header("host", "web").body(())?;
+    let answer = client.ready().await?.send_request(without_authority, true)?.0;
+    let mut sent = calls.recv().await.context("a call")?.1.send_response(Response::new(()), false)?;
+    let mut answer = answer.await?.into_body();
+    sent.send_reset(Reason::NO_ERROR);
+    ensure!(answer.data().await.is_some_and(|data| data.is_err_and(|it| it.reason() != Some(Reason::NO_ERROR))));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cancelled_upload_frees_its_place_and_an_answered_one_arrives_whole_although_neither_is_read_at_first()
+-> Result<()> {
+    let store = LockStore::file()?;
+    let (leader, mut calls) = scripted(&store).await?;
+    let (client, mut open) = (connect(leader.port).await?, Vec::new());
+    for is_answered in [false, false, false, true] {
+        let (answer, mut request) = begin(&client).await?;
+        let (received, mut respond) = calls.recv().await.context("a call")?;
+        let sent = respond.send_response(Response::new(()), is_answered)?;
+        answer.await?;
+        request.send_data(vec![0; if is_answered { 10_000 } else { 30_000 }].into(), is_answered)?;
+        open.push((received, sent, request));
+    }
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    let (mut received, _sent, _request) = open.pop().context("the answered one")?;
+    for (_, _, request) in &mut open {
+        request.send_reset(Reason::CANCEL);
+    }
+    leader.wait_for_metric("open_connections", 1)?;
+    // Longer than an idle connection to the next hop is kept.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let mut length = 0;
+    while let Some(data) = received.body_mut().data().await.transpose()? {
+        received.body_mut().flow_control().release_capacity(data.len())?;
+        length += data.len();
+    }
+    ensure!(length == 10_000);
+    Ok(())
 }

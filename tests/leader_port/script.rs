@@ -16,7 +16,11 @@ pub struct Application(TcpListener);
 
 impl Application {
     pub fn of(replica: &Replica) -> Result<Self> {
-        let listener = TcpListener::bind(replica.application)?;
+        Self::at(replica.application)
+    }
+
+    pub fn at(address: SocketAddr) -> Result<Self> {
+        let listener = TcpListener::bind(address)?;
         listener.set_nonblocking(true)?;
         nix::sys::socket::listen(&listener, nix::sys::socket::Backlog::MAXCONN)?;
         Ok(Self(listener))

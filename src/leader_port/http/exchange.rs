@@ -75,6 +75,14 @@ fn clean(head: &mut Parts, is_upgrade: bool) {
         head.version = Version::HTTP_11;
         head.headers.entry(header::HOST).or_insert(HeaderValue::from_static("localhost"));
     }
+    // HTTP/2 allows `host` in its place, but hyper does not send that.
+    if head.version == Version::HTTP_2 && head.uri.authority().is_none() {
+        let host = head.headers.get(header::HOST).map_or(&b"localhost"[..], HeaderValue::as_bytes);
+        let path = head.uri.path_and_query().map_or("/", |path| path.as_str());
+        if let Ok(uri) = Uri::builder().scheme("http").authority(host).path_and_query(path).build() {
+            head.uri = uri;
+        }
+    }
 }
 
 impl Exchange {
@@ -96,7 +104,7 @@ impl Exchange {
                 Err(_) if !router.route().is_same(&route) => Obstacle::Handover,
                 Err(error) => router.failure_of(&route, &error.to_string()),
             };
-            if !self.can_go_again() {
+            if !self.end_attempt() {
                 return Err(obstacle);
             }
             router.pause(&mut wait, &route, obstacle).await?;
@@ -132,15 +140,16 @@ impl Exchange {
             match self.send(upstream, None, Some(release.clone())).await {
                 Ok(answer) => return Ok(answer),
                 Err(_) if !router.route().is_same(&route) => return Err(Step::Handover),
-                Err(_) if self.can_go_again() => {}
+                Err(_) if self.end_attempt() => {}
                 Err(_) => break,
             }
         }
         Err(Step::NoApplication)
     }
 
-    fn can_go_again(&self) -> bool {
-        self.body.as_deref().is_none_or(Upload::can_go_again)
+    /// Returns whether the request can go again.
+    fn end_attempt(&self) -> bool {
+        self.body.as_deref().is_none_or(Upload::end_attempt)
     }
 
     /// Returns when the next hop will take the request. Nothing of the request is sent yet, so it is cancel-safe.
@@ -238,7 +247,8 @@ impl Exchange {
             }
         }
         holdings.upstream = Some(upstream);
-        let body = PassedBody::of_answer(body, is_http_2 && headers::is_grpc(&head.headers), holdings);
+        let body =
+            PassedBody::of_answer(&head, body, self.body.as_ref().map(Rc::downgrade).unwrap_or_default(), holdings);
         Ok(Answer::from_parts(head, body))
     }
 

@@ -35,7 +35,7 @@ pub(super) use self::acceptances::Acceptances;
 use self::answers::{Flaw, refused};
 use self::body::PassedBody;
 use self::headers::HEAD_BYTES_MAX;
-use self::tasks::Tasks;
+pub(super) use self::tasks::Tasks;
 use self::upload::Upload;
 use self::upstream::Upstream;
 use self::usage::Usage;

@@ -1,4 +1,4 @@
-//! The tasks of one connection. They end with it.
+//! Tasks that end with their owner.
 
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
@@ -8,7 +8,7 @@ use hyper::rt::Executor;
 use tokio::task::JoinSet;
 
 #[derive(Default)]
-pub(super) struct Tasks(Rc<RefCell<JoinSet<()>>>);
+pub struct Tasks(Rc<RefCell<JoinSet<()>>>);
 
 #[derive(Clone)]
 pub(super) struct Spawner(Weak<RefCell<JoinSet<()>>>);

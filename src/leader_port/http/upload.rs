@@ -2,19 +2,18 @@
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use hyper::Version;
 use hyper::body::{Body as _, Bytes, Frame, Incoming};
 
+use super::body::{BodyError, Holdings, next_frame};
+
 /// A server of HTTP/2 can refuse a stream that has begun. Until it answers, its window usually takes 64 KiB.
 const KEPT_BYTES_MAX: usize = 128 * 1024;
 /// What a kept frame needs besides its bytes.
 const FRAME_BYTES: usize = 128;
-
-pub(super) type BodyError = Box<dyn std::error::Error + Send + Sync>;
 
 pub(super) struct Upload(RefCell<State>);
 
@@ -29,6 +28,8 @@ struct State {
     unread: VecDeque<Frame<Bytes>>,
     /// How much more of `rest` may be kept.
     room: usize,
+    is_http_2: bool,
+    holdings: Holdings,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,22 +42,35 @@ enum Progress {
 impl Upload {
     /// `None`: it is empty.
     pub(super) fn of(rest: Incoming, version: Version) -> Option<Rc<Self>> {
-        let room = if version == Version::HTTP_2 { KEPT_BYTES_MAX } else { 0 };
-        let (progress, read, unread) = (Progress::Arriving, Some(VecDeque::new()), VecDeque::new());
-        (!rest.is_end_stream()).then(|| Rc::new(Self(State { rest, progress, attempt: 0, read, unread, room }.into())))
+        let is_http_2 = version == Version::HTTP_2;
+        (!rest.is_end_stream()).then(|| {
+            Rc::new(Self(RefCell::new(State {
+                rest,
+                progress: Progress::Arriving,
+                attempt: 0,
+                read: Some(VecDeque::new()),
+                unread: VecDeque::new(),
+                room: if is_http_2 { KEPT_BYTES_MAX } else { 0 },
+                is_http_2,
+                holdings: Holdings::default(),
+            })))
+        })
     }
 
-    pub(super) fn can_go_again(&self) -> bool {
-        self.0.borrow().read.is_some()
+    /// The attempt can read no more. Returns whether another one would get the whole body.
+    pub(super) fn end_attempt(&self) -> bool {
+        let state = &mut *self.0.borrow_mut();
+        (state.attempt, state.holdings) = (state.attempt + 1, Holdings::default());
+        state.read.is_some()
     }
 
     /// Goes back to its start, and returns the number of the new attempt.
-    pub(super) fn begin_attempt(&self) -> u32 {
+    pub(super) fn begin_attempt(&self, holdings: Holdings) -> u32 {
         let state = &mut *self.0.borrow_mut();
         while let Some(frame) = state.read.as_mut().and_then(VecDeque::pop_back) {
             state.unread.push_front(frame);
         }
-        state.attempt += 1;
+        state.holdings = holdings;
         state.attempt
     }
 
@@ -97,11 +111,11 @@ impl Upload {
 }
 
 impl State {
-    fn poll_rest(&mut self, context: &mut Context<'_>) -> Poll<hyper::Result<Option<Frame<Bytes>>>> {
+    fn poll_rest(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<Frame<Bytes>>, BodyError>> {
         if self.progress == Progress::Complete {
             return Poll::Ready(Ok(None));
         }
-        let frame = ready!(Pin::new(&mut self.rest).poll_frame(context)).transpose();
+        let frame = ready!(next_frame(&mut self.rest, self.is_http_2, context)).transpose();
         let frame = frame.inspect_err(|_| self.progress = Progress::Broken)?;
         if self.rest.is_end_stream() || frame.as_ref().is_none_or(Frame::is_trailers) {
             self.progress = Progress::Complete;

@@ -1,7 +1,7 @@
 //! A connection to the next hop, in the version of HTTP that the client speaks.
 
 use std::cell::{Cell, RefCell};
-use std::error::Error as _;
+use std::error::Error;
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;
@@ -19,14 +19,16 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
+use tokio::time::sleep;
 
 use super::body::PassedBody;
 use super::headers::{ELECTION, EPOCH, TERM};
 use super::tasks::Tasks;
 use super::upload::Upload;
 use super::usage::Usage;
-use super::{CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES};
+use super::{CHECK_INTERVAL, CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES, UPLOAD_TIMEOUT};
 use crate::election::Protocol;
+use crate::leader_port::places::Places;
 use crate::leader_port::route::{Obstacle, Route};
 use crate::leader_port::router::Router;
 use crate::leader_port::socket::{Socket, Traffic, end_writing, set_reset_on_close};
@@ -50,7 +52,9 @@ pub(super) struct Upstream {
     traffic: Rc<Traffic>,
     /// Gets the socket when HTTP/1 has ended on it.
     socket: Cell<Option<oneshot::Receiver<Socket>>>,
-    _tasks: Tasks,
+    /// Only HTTP/1 keeps them here: see [`outlive`].
+    _tasks: Option<Tasks>,
+    _dropped: oneshot::Sender<()>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -101,6 +105,11 @@ impl Upstream {
         let (io, (ended, socket)) = (TokioIo::new(Patient(socket)), oneshot::channel());
         let sender = if is_http_2 { start_http_2(io, &tasks).await } else { start_http_1(io, &tasks, ended).await };
         let sender = sender.map_err(|error| router.failure_of(route, &error.to_string()))?;
+        let (mut tasks, (dropped, is_dropped)) = (Some(tasks), oneshot::channel());
+        if let Some(tasks) = tasks.take_if(|_| is_http_2) {
+            let (usage, places) = (Rc::clone(&usage), Rc::clone(&router.places));
+            router.tasks.spawner().execute(outlive(tasks, is_dropped, Weak::clone(&stream), usage, places));
+        }
         Ok(Rc::new(Self {
             route: route.clone(),
             headers,
@@ -112,6 +121,7 @@ impl Upstream {
             traffic,
             socket: Cell::new(Some(socket)),
             _tasks: tasks,
+            _dropped: dropped,
         }))
     }
 
@@ -188,7 +198,27 @@ impl Upstream {
     }
 }
 
-pub(super) fn error_of_http_2(error: &hyper::Error) -> Option<&h2::Error> {
+/// HTTP/2 does not say when it has sent the end of an upload. So its tasks go on until they close the connection.
+async fn outlive(
+    _tasks: Tasks,
+    is_dropped: oneshot::Receiver<()>,
+    stream: Weak<TcpStream>,
+    usage: Rc<Usage>,
+    places: Rc<Places>,
+) {
+    is_dropped.await.ok();
+    let mut place = None;
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        let is_over = stream.strong_count() == 0 || usage.idle_time() >= Some(UPLOAD_TIMEOUT);
+        place = if is_over { None } else { place.or_else(|| places.take()) };
+        if place.is_none() {
+            return;
+        }
+    }
+}
+
+pub(super) fn error_of_http_2(error: &dyn Error) -> Option<&h2::Error> {
     error.source()?.downcast_ref()
 }
 
