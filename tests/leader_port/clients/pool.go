@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"time"
 )
 
 const workers = 4
@@ -44,7 +45,10 @@ func main() {
 	for worker := 0; worker < workers; worker++ {
 		go func(worker int) {
 			for number := 0; ; number++ {
+				// A request that fails takes as long as one that is answered.
+				next := time.After(20 * time.Millisecond)
 				fmt.Println(post(client, fmt.Sprint(os.Args[1], " ", worker, " ", number)))
+				<-next
 			}
 		}(worker)
 	}
