@@ -238,6 +238,8 @@ async fn start_http_1(io: TokioIo<Patient>, tasks: &Tasks, ended: oneshot::Sende
 
 async fn start_http_2(io: TokioIo<Patient>, tasks: &Tasks) -> hyper::Result<Sender> {
     let (sender, connection) = http2::Builder::new(tasks.spawner())
+        // Some servers punish streams over their limit, which is not known until their settings arrive.
+        .initial_max_send_streams(1)
         .max_header_list_size(ANSWER_HEAD_BYTES_MAX)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
