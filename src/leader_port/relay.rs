@@ -107,6 +107,8 @@ mod tests {
     use crate::leader_port::buffers::{Buffer, Buffers};
 
     fn socket(stream: TcpStream) -> Socket {
+        // A client's socket has this from the listener.
+        set_reset_on_close(&stream, true);
         Socket::new(stream, Buffer::accepted(&Buffers::of(Protocol::Tcp)))
     }
 

@@ -74,7 +74,8 @@ mod tests {
         let page = written(&fake::results()).unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
         for part in [
             "<!-- end --> ## Time without a leader",
-            "22 of 23 requirements hold.",
+            "23 of 24 requirements hold.",
+            "| tcp | load | 2 | 1 | 2.00 |",
             "| ≤ 3.00 × | 3.50 × | **NO** |",
             "| Bellwether | 3 | 1006 ms | 2012 ms | 2012 ms | 2012 ms | 252 |",
             "| Bellwether | leader | 6.00 | 2.00 | 0.020 | 0.720 | 3.25 | 8 | 2 |",

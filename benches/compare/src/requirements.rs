@@ -212,7 +212,8 @@ mod tests {
         assert_eq!(measured[7..10], ["0.750", "0.750", "0.988"], "crashes");
         assert_eq!(measured[10..14], ["2.00", "1.60", "0.500", "0.900"], "polls");
         assert_eq!(measured[14..19], ["0.333", "6.00", "0.294", "5.00", "0.020"], "costs");
-        assert_eq!(measured[19..], ["3.50", "8.00", "5.00", "1.10"], "growth");
+        assert_eq!(measured[19..23], ["3.50", "8.00", "5.00", "1.10"], "growth");
+        assert_eq!(measured[23..], ["2.00"], "leader port");
         assert!(of(&Results::default()).is_empty());
     }
 
