@@ -134,7 +134,7 @@ async fn a_burst_of_cancelled_streams_does_not_end_their_connection() -> Result<
     drop(burst);
     tokio::time::sleep(Duration::from_millis(100)).await;
     leader.sidecar.signal(Signal::SIGCONT)?;
-    finish(begin(&client).await?, b"").await.map(drop)
+    finish(begin(&client).await?, b"").await.map(drop).with_context(|| leader.sidecar.log_tail())
 }
 
 type Call = (Request<RecvStream>, SendResponse<Bytes>);

@@ -50,7 +50,10 @@ async fn serve(stream: TcpStream, seen: Seen) -> Result<()> {
     stream.set_nodelay(true)?;
     stream.peek(&mut start).await?;
     if &start == b"PR" {
-        Ok(http2::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await?)
+        let mut server = http2::Builder::new(TokioExecutor::new());
+        // The port passes on a burst of cancelled streams, and hyper would end the connection after 20.
+        server.max_pending_accept_reset_streams(1024);
+        Ok(server.serve_connection(TokioIo::new(stream), service).await?)
     } else {
         Ok(http1::Builder::new().serve_connection(TokioIo::new(stream), service).await?)
     }
