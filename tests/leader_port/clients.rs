@@ -11,7 +11,7 @@ use nix::sys::signal::Signal;
 use support::etcd::EtcdOptions;
 use support::ports::free_loopback_address;
 use support::sidecar::{Lock, LockStore};
-use support::{Moment, Process, amount, figure, wait_for, wait_until};
+use support::{Moment, Process, amount, figure, skip, wait_for, wait_until};
 use tempfile::TempDir;
 
 use crate::fixture::{BINARY, HTTP, PATIENCE, Replica, TCP, leader_among};
@@ -126,14 +126,26 @@ async fn failures(protocol: [&str; 2], resignations: usize, stops: usize) -> Res
     clients.iter().map(failures_of).collect()
 }
 
+fn missing_program() -> Option<&'static str> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let is_missing = |name: &&str| !std::env::split_paths(&path).any(|folder| folder.join(name).is_file());
+    ["go", "nginx", "clients-python"].into_iter().find(is_missing)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn no_request_of_a_client_that_keeps_its_connections_fails() -> Result<()> {
+    if let Some(name) = missing_program() {
+        return skip(&format!("it needs the program {name}"));
+    }
     ensure!(failures(HTTP, amount::trials(5, 20)?, amount::trials(1, 20)?).await? == [0; 4]);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn control_with_tcp_their_requests_fail() -> Result<()> {
+    if let Some(name) = missing_program() {
+        return skip(&format!("it needs the program {name}"));
+    }
     let failed = failures(TCP, amount::trials(1, 20)?, amount::trials(0, 20)?).await?;
     ensure!(failed.iter().any(|failed| *failed > 0));
     Ok(())
