@@ -35,7 +35,7 @@ pub use observer::Observer;
 use router::Router;
 
 /// The maximum number of connections at a time. All connections pass the leader's sidecar, so it is also the limit for
-/// the whole election. A thousand connections fit into the memory that the chart gives a sidecar: see `socket.rs`.
+/// the whole election. A thousand connections fit into the memory that the chart gives a sidecar: see `buffers.rs`.
 const CONNECTIONS_MAX: u64 = 1024;
 /// The limit is never lower, however few files the process may open. The files in reserve cover these connections.
 const CONNECTIONS_MIN: u64 = 16;
