@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use support::ports::free_loopback_address;
-use support::{HttpClient, Process, wait_for};
+use support::{Process, wait_for};
 use tempfile::TempDir;
 
 use super::{FencedWrite, fencing, run};
@@ -41,10 +41,11 @@ impl Storage {
             .stderr(Stdio::null());
         let process =
             Process::spawn(command).context("cannot start minio: run this with `scripts/tools.sh with peers -- …`")?;
-        let mut client = HttpClient::new(address, WAIT_TIMEOUT);
-        let is_ready = || Ok(client.get("/minio/health/ready").is_ok_and(|answer| answer.status == 200));
-        wait_for("the storage is ready", WAIT_TIMEOUT, is_ready)?;
-        Ok(Self { address, _process: process, _folder: folder })
+        let storage = Self { address, _process: process, _folder: folder };
+        // MinIO's readiness route answers 200 while requests for objects still get 503.
+        let takes_a_write = || Ok(storage.say("echo >first; s3 -f -T first $BUCKET/first").is_ok());
+        wait_for("the storage takes a write", WAIT_TIMEOUT, takes_a_write)?;
+        Ok(storage)
     }
 
     fn environment(&self) -> Vec<(String, String)> {
