@@ -28,7 +28,7 @@ COPY benches/compare/Cargo.toml benches/compare/
 COPY core/Cargo.toml core/
 COPY examples/demo/Cargo.toml examples/demo/
 COPY packaging/Cargo.toml packaging/
-COPY tests/honesty/Cargo.toml tests/honesty/
+COPY tests/conformance/Cargo.toml tests/conformance/
 COPY tests/simulation/Cargo.toml tests/simulation/
 COPY tests/support/Cargo.toml tests/support/
 RUN scripts/static-build.sh dependencies "$TARGETARCH"

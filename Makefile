@@ -31,9 +31,10 @@ ONLY ?=
 # More arguments for the demo: `make demo ARGS='--ttl 15s --trials 20' SCENARIO=term`.
 
 # The simulation. SEEDS: how many seeds (10000) or which ones (100..200). SEED: play this one seed and print its story. LEAVE_OUT:
-# the numbers of faults to leave out of that seed (3,7-9). WEATHER: what goes wrong. CONTROL: the protection to turn off.
+# the numbers of faults to leave out of that seed (3,7-9). FAULT_PROFILE: what goes wrong. CONTROL: the protection to turn off.
 SEEDS ?= 1000
-WEATHER ?=
+# WEATHER is another name for it.
+FAULT_PROFILE ?= $(WEATHER)
 LEAVE_OUT ?=
 CONTROL ?=
 
@@ -61,7 +62,7 @@ help: ## Show this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@printf '\nVariables: SCENARIO=kill|pause|resign|term|etcd-restart (demo)  ETCD=etcd|etcd-3.6 (demo, test, faults)  KUBERNETES=kubernetes|kubernetes-newest (demo, test)  DURATION=… SEED=… ONLY=… (faults, soak)\n'
 	@printf '           LOCK=file|postgres|lease|queue (demo, simulate)  POSTGRES=postgres|postgres-13…17 (demo, test, soak)\n'
-	@printf '           SEEDS=… SEED=… WEATHER=storm|operators|old-revokes|fading|handovers|restarts|copies|long-lines|updates|overload|failovers|successors LEAVE_OUT=… CONTROL=… (simulate)\n'
+	@printf '           SEEDS=… SEED=… FAULT_PROFILE=storm|operators|old-revokes|fading|handovers|restarts|copies|long-lines|updates|overload|failovers|successors LEAVE_OUT=… CONTROL=… (simulate)\n'
 	@printf '           ARGS=… (demo, check, test, bench, bench-locks, bench-push, bench-once, simulate, mutants)  SHARD=0/40 (mutants)  IMAGE=name:tag ARCH=amd64|arm64 (image, image-archive)\n'
 	@printf '\nMissing tools are fetched, and kept in ~/.cache/bellwether.\n'
 
@@ -87,10 +88,10 @@ soak: ## Repeat the long tests with many trials and new seeds for DURATION (10m)
 	@ETCD='$(ETCD)' KUBERNETES='$(KUBERNETES)' POSTGRES='$(POSTGRES)' scripts/soak.sh '$(DURATION)' $(ONLY)
 
 .PHONY: simulate
-simulate: ## Simulate elections on all cores, for example SEEDS=10000 (SEED=17 WEATHER=storm: one, with its story; ARGS=--help)
+simulate: ## Simulate elections on all cores, for example SEEDS=10000 (SEED=17 FAULT_PROFILE=storm: one, with its story; ARGS=--help)
 	@$(WITH) protoc -- cargo run --quiet --locked --profile simulate --package simulation --bin simulate \
 	  $(if $(CONTROL),--features sabotage) -- $(if $(SEED),--seed '$(SEED)',--seeds '$(SEEDS)') \
-	  $(if $(LOCK),--lock '$(LOCK)') $(if $(WEATHER),--weather '$(WEATHER)') $(if $(LEAVE_OUT),--leave-out '$(LEAVE_OUT)') \
+	  $(if $(LOCK),--lock '$(LOCK)') $(if $(FAULT_PROFILE),--profile '$(FAULT_PROFILE)') $(if $(LEAVE_OUT),--leave-out '$(LEAVE_OUT)') \
 	  $(if $(CONTROL),--control '$(CONTROL)') $(ARGS)
 
 .PHONY: simulate-once

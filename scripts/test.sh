@@ -44,17 +44,17 @@ postgres=${POSTGRES:-postgres}
 if [[ $postgres == postgres ]]; then postgres='postgres?'; fi
 tools=("${ETCD:-etcd}")
 servers=no
-if runs kubernetes "$@" || runs lease "$@" || runs honesty "$@"; then
+if runs kubernetes "$@" || runs lease "$@" || runs conformance "$@"; then
   servers=yes
   tools+=("$kubernetes?" 'helm?')
 fi
 # `--lib` also selects the library tests of tests/support, which need these tools.
-if runs faults "$@" || runs honesty "$@" || [[ " $* " == *" --lib "* ]]; then tools+=('faults?'); fi
+if runs faults "$@" || runs conformance "$@" || [[ " $* " == *" --lib "* ]]; then tools+=('faults?'); fi
 if [[ $profile != check ]] && runs faults "$@"; then tools+=("$kubernetes?" "$postgres"); fi
 if runs manifests "$@"; then tools+=('kubectl?'); fi
 if [[ $profile == release ]]; then tools+=('helm?' 'faults?' 'wheel?'); fi
 if runs peers "$@"; then tools+=('peers?' 'faults?'); fi
-if runs postgres "$@" || runs peers "$@" || runs honesty "$@" || runs once "$@" || runs work "$@"; then tools+=("$postgres"); fi
+if runs postgres "$@" || runs peers "$@" || runs conformance "$@" || runs once "$@" || runs work "$@"; then tools+=("$postgres"); fi
 if runs leader_port "$@"; then tools+=('released?' 'clients?' "$postgres"); fi
 if runs once "$@"; then tools+=("$kubernetes?"); fi
 if runs postgres "$@"; then tools+=('pgbouncer?'); fi

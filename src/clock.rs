@@ -5,15 +5,15 @@
 
 use nix::time::{ClockId, clock_gettime};
 
-use crate::election::{Instant, Reading, WallTime};
+use crate::election::{ClockReading, Instant, WallTime};
 
 /// Reads both clocks.
 ///
 /// # Panics
 /// Never on Linux, which has both clocks.
 #[must_use]
-pub fn now() -> Reading {
-    Reading {
+pub fn now() -> ClockReading {
+    ClockReading {
         boot: Instant::from_nanos(
             u64::try_from(nanos(ClockId::CLOCK_BOOTTIME)).expect("the boot clock starts at 0 and only grows"),
         ),

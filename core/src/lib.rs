@@ -17,7 +17,7 @@
 //! ```
 //! use bellwether_core::election::*;
 //!
-//! let at = |boot| Reading { boot, wall: WallTime::from_unix_nanos(0) };
+//! let at = |boot| ClockReading { boot, wall: WallTime::from_unix_nanos(0) };
 //! let mut now = at(Instant::from_nanos(0));
 //! let timings = Timings::new(TimingsRequest::default()).expect("the defaults are valid");
 //! let settings = Settings::bare(Identity::new("web-0"), timings, LockKind::Record(RecordKind::Plain), 1);

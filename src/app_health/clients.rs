@@ -16,7 +16,7 @@ const CLOCK_DIFFERENCE_MAX: Duration = Duration::from_secs(5);
 /// this period must not be over. If the pod is not being deleted, for example after a failed liveness probe, only the
 /// sidecar is stopped. Other native sidecars may end later than this one, and debug containers at any time.
 pub(super) fn all_clients_have_ended(pod: &PodState, own: Option<&str>, now: WallTime) -> bool {
-    if Protection::NO_ASKER_CHECK.is_off() {
+    if Protection::NoAskerCheck.is_off() {
         return true;
     }
     let room = i64::try_from(CLOCK_DIFFERENCE_MAX.as_nanos()).expect("a few seconds");

@@ -6,7 +6,7 @@ use tracing::{info, warn};
 
 use super::AppHealthReport;
 use crate::election::{Instant, PodCondition, SILENT_KUBELET_TIMEOUT};
-use crate::kubernetes::{KubernetesReport, PodNews};
+use crate::kubernetes::{KubernetesReport, PodUpdate};
 
 /// What was reported about the pod.
 pub(super) struct ConditionTracker {
@@ -25,14 +25,16 @@ impl ConditionTracker {
     }
 
     /// The reports that follow from this news: only what has changed.
-    pub(super) fn take(&mut self, news: &PodNews, now: Instant) -> Vec<AppHealthReport> {
+    pub(super) fn take(&mut self, news: &PodUpdate, now: Instant) -> Vec<AppHealthReport> {
         let (condition, grace_period) = match news {
-            PodNews::Pod(pod) if *self.uid.get_or_insert_with(|| pod.uid.clone()) == pod.uid => {
+            PodUpdate::Pod(pod) if *self.uid.get_or_insert_with(|| pod.uid.clone()) == pod.uid => {
                 (pod.condition, pod.grace_period)
             }
-            PodNews::Pod(_) | PodNews::Missing if self.uid.is_some() => (PodCondition::NotReady, Some(Duration::ZERO)),
-            PodNews::Unreadable => (outdated(self.condition), None),
-            PodNews::Pod(_) | PodNews::Missing | PodNews::ApiServer(_) => return Vec::new(),
+            PodUpdate::Pod(_) | PodUpdate::Missing if self.uid.is_some() => {
+                (PodCondition::NotReady, Some(Duration::ZERO))
+            }
+            PodUpdate::Unreadable => (outdated(self.condition), None),
+            PodUpdate::Pod(_) | PodUpdate::Missing | PodUpdate::ApiServer(_) => return Vec::new(),
         };
         let mut reports = Vec::new();
         if let Some(grace_period) = grace_period.filter(|new| self.deletion.is_none_or(|(known, _)| *new < known)) {
@@ -88,13 +90,13 @@ mod tests {
         Instant::from_nanos(second * 1_000_000_000)
     }
 
-    fn pod(condition: PodCondition, grace_seconds: Option<u64>) -> PodNews {
+    fn pod(condition: PodCondition, grace_seconds: Option<u64>) -> PodUpdate {
         let grace_period = grace_seconds.map(Duration::from_secs);
-        PodNews::Pod(PodState { grace_period, condition, ..pod_for_tests(&["app"], &Value::Null) })
+        PodUpdate::Pod(PodState { grace_period, condition, ..pod_for_tests(&["app"], &Value::Null) })
     }
 
     /// The reports for the candidate, if one piece of news arrives each second.
-    fn reports(prefers_ready: bool, news: &[PodNews]) -> Vec<AppHealthReport> {
+    fn reports(prefers_ready: bool, news: &[PodUpdate]) -> Vec<AppHealthReport> {
         let mut tracker = ConditionTracker::new(prefers_ready);
         let reports = (0..).zip(news).flat_map(|(second, news)| tracker.take(news, at(second)));
         reports.filter(|report| !matches!(report, AppHealthReport::ApiServer(_))).collect()
@@ -102,7 +104,7 @@ mod tests {
 
     #[test]
     fn an_unreadable_pod_is_neither_ready_nor_has_a_silent_kubelet() {
-        let news = [pod(Ready, None), PodNews::Unreadable, pod(KubeletSilent, None), PodNews::Unreadable];
+        let news = [pod(Ready, None), PodUpdate::Unreadable, pod(KubeletSilent, None), PodUpdate::Unreadable];
         assert_eq!(reports(true, &news), [Ready, Unknown, KubeletSilent, NotReady].map(AppHealthReport::PodCondition));
         assert_eq!(reports(false, &news), []);
     }
@@ -115,10 +117,10 @@ mod tests {
 
     #[test]
     fn a_pod_that_is_gone_or_replaced_is_beyond_its_deadline() {
-        let another = PodNews::Pod(PodState { uid: "other".into(), ..pod_for_tests(&["app"], &Value::Null) });
-        for end in [PodNews::Missing, another] {
+        let another = PodUpdate::Pod(PodState { uid: "other".into(), ..pod_for_tests(&["app"], &Value::Null) });
+        for end in [PodUpdate::Missing, another] {
             assert_eq!(reports(true, &[pod(NotReady, None), end])[1..], [AppHealthReport::PodDeleted(at(1))]);
         }
-        assert_eq!(reports(true, &[PodNews::Missing]), [], "--pod-name may be wrong");
+        assert_eq!(reports(true, &[PodUpdate::Missing]), [], "--pod-name may be wrong");
     }
 }

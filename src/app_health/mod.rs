@@ -165,7 +165,7 @@ async fn judge(config: &ProbeConfig, prober: &mut Prober, reports: &mpsc::Sender
             debug!(probe = %config.target, "a probe of the application failed: {failure}");
         }
         if let Some(judgement) =
-            health_tracker.record_answer(ended, answer.is_ok() || Protection::NO_HEALTH_GATE.is_off())
+            health_tracker.record_answer(ended, answer.is_ok() || Protection::NoHealthGate.is_off())
         {
             if let (AppHealth::Unhealthy, Err(failure)) = (judgement, &answer) {
                 warn!(probe = %config.target, "the application is unhealthy: {failure}");
@@ -184,7 +184,7 @@ async fn wait_for_absence(prober: &mut Prober) {
     loop {
         let begun = clock::now().boot;
         match prober.probe().await {
-            Ok(()) | Err(_) if Protection::NO_APP_WAIT.is_off() => return,
+            Ok(()) | Err(_) if Protection::NoAppWait.is_off() => return,
             Err(failure) if failure.is_not_running() => return,
             Ok(()) | Err(_) => {}
         }

@@ -13,7 +13,7 @@ use super::{AppHealthReport, StopReason};
 use crate::clock;
 use crate::config::PodHealthConfig;
 use crate::election::{AppHealth, Instant};
-use crate::kubernetes::{PodNews, PodState, PodStateWatcher};
+use crate::kubernetes::{PodState, PodStateWatcher, PodUpdate};
 use crate::protections::Protection;
 
 /// How long the sidecar waits at its start for the API server to report the pod. After that, the application counts as
@@ -62,7 +62,7 @@ pub(super) async fn check_health(
 async fn judge_news(
     tracker: &mut PodHealthTracker,
     mut conditions: ConditionTracker,
-    mut news: mpsc::Receiver<PodNews>,
+    mut news: mpsc::Receiver<PodUpdate>,
     reports: &mpsc::Sender<AppHealthReport>,
 ) {
     // The pod's condition comes before its health, so that the candidate registers with it.
@@ -79,9 +79,9 @@ async fn judge_news(
             Some(news) = news.recv() => {
                 first = conditions.take(&news, clock::now().boot);
                 match news {
-                    PodNews::Pod(pod) => tracker.update_pod(pod, clock::now().boot),
-                    PodNews::ApiServer(report) => first.push(AppHealthReport::ApiServer(report)),
-                    PodNews::Missing | PodNews::Unreadable => {}
+                    PodUpdate::Pod(pod) => tracker.update_pod(pod, clock::now().boot),
+                    PodUpdate::ApiServer(report) => first.push(AppHealthReport::ApiServer(report)),
+                    PodUpdate::Missing | PodUpdate::Unreadable => {}
                 }
             }
             () = sleep_if(due) => {}
@@ -151,7 +151,7 @@ impl PodHealthTracker {
     /// The reports for this moment: only what has changed.
     fn new_reports(&mut self, now: Instant) -> Vec<AppHealthReport> {
         let judgement = match &self.pod {
-            _ if Protection::NO_HEALTH_GATE.is_off() => PodJudgement::Healthy,
+            _ if Protection::NoHealthGate.is_off() => PodJudgement::Healthy,
             Some(pod) => judge(pod, &self.runs, &self.rules, now),
             None if self.uid.is_some() => PodJudgement::Undecided("the pod is being deleted".to_owned()),
             None if now < self.first_report_deadline => {

@@ -137,8 +137,11 @@ fn exit_on_panic() {
 #[cfg(feature = "sabotage")]
 pub(super) fn sabotage() -> Result<(), String> {
     let Some(value) = sabotage_asked_for() else { return Ok(()) };
-    let Some(protection) = Protection::ALL.into_iter().find(|protection| protection.name() == value) else {
-        let known: Vec<&str> = Protection::ALL.iter().map(|protection| protection.name()).collect();
+    let Some(protection) =
+        <Protection as strum::VariantArray>::VARIANTS.iter().copied().find(|protection| protection.name() == value)
+    else {
+        let known: Vec<&str> =
+            <Protection as strum::VariantArray>::VARIANTS.iter().map(|protection| protection.name()).collect();
         return Err(cannot_be_taken_away(&value, &format!("choose one of {}", known.join(", "))));
     };
     super::output::print_error(&format!("BELLWETHER_SABOTAGE={value}: this process is unsafe on purpose\n"));

@@ -13,7 +13,7 @@ use futures_util::future::BoxFuture;
 use tracing::warn;
 
 use super::folder::{Folder, FolderFault};
-use super::place::Place;
+use super::location::Location;
 use super::replace::{Survives, replace};
 use super::threads::Threads;
 use super::watch::Watcher;
@@ -36,18 +36,18 @@ pub(super) struct FileAccess {
 }
 
 impl FileAccess {
-    pub(super) fn open(place: Arc<Place>, me: &Holder) -> Result<Self, FolderFault> {
-        let folder = place.open()?;
-        let name = place.names.sign_of_life(me).expect("the holder of a sidecar ends with its nonce");
+    pub(super) fn open(location: Arc<Location>, me: &Holder) -> Result<Self, FolderFault> {
+        let folder = location.open()?;
+        let name = location.names.sign_of_life(me).expect("the holder of a sidecar ends with its nonce");
         // This comes first, because it makes room on a full disk. If it fails, elections work all the same.
-        life::remove_dead(&folder, &place.names).ok();
+        life::remove_dead(&folder, &location.names).ok();
         let sign_of_life = life::show(&folder, &name)?;
         let in_use = folder.into_file();
         // Elections also work without this lock.
         in_use.try_lock_shared().ok();
-        let watcher = Watcher::new(Arc::clone(&place));
+        let watcher = Watcher::new(Arc::clone(&location));
         let file =
-            Arc::new(RecordFile { place, sign_of_life, sign_is_missed: Once::new(), blank_since: Mutex::default() });
+            Arc::new(RecordFile { location, sign_of_life, sign_is_missed: Once::new(), blank_since: Mutex::default() });
         Ok(Self { file, threads: Threads::new(), watcher, _in_use: in_use })
     }
 }
@@ -87,7 +87,7 @@ impl From<FolderFault> for RecordError {
 
 /// The part that runs in other threads.
 struct RecordFile {
-    place: Arc<Place>,
+    location: Arc<Location>,
     sign_of_life: File,
     sign_is_missed: Once,
     /// Since when every read has found the file blank.
@@ -97,7 +97,7 @@ struct RecordFile {
 impl RecordFile {
     /// The answer to a read comes with the holder, if that has gone. So this also works without a watch.
     fn carry_out(&self, call: &RecordCall) -> Result<(RecordAnswer, Option<Holder>), RecordError> {
-        let (folder, names) = (self.place.open()?, &self.place.names);
+        let (folder, names) = (self.location.open()?, &self.location.names);
         let name = names.record();
         let content = folder.read(&name)?;
         let blank_for = self.note_blank(content.as_deref().is_some_and(record::is_blank));
@@ -139,7 +139,7 @@ impl RecordFile {
 
     fn answer_read(&self, folder: &Folder<'_>, record: Option<SharedRecord>) -> (RecordAnswer, Option<Holder>) {
         let holder = record.as_ref().and_then(|record| record.spec.holder.clone());
-        let gone = holder.filter(|holder| life::has_gone(folder, &self.place.names, holder));
+        let gone = holder.filter(|holder| life::has_gone(folder, &self.location.names, holder));
         let at = record.as_ref().map_or(Revision(0), |record| record.version);
         (RecordAnswer::Read { record, at, server: Server::ONLY }, gone)
     }
@@ -149,7 +149,7 @@ impl RecordFile {
         if self.sign_of_life.metadata().is_ok_and(|about| about.nlink() == 0) {
             self.sign_is_missed.call_once(|| {
                 warn!(
-                    lock_dir = %self.place.path.display(),
+                    lock_dir = %self.location.path.display(),
                     "the file that shows that this sidecar is alive was removed; if it is killed, the others wait for its \
                      lease; restart it to create the file again"
                 );

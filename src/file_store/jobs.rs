@@ -5,8 +5,8 @@ use std::sync::Arc;
 use serde::Deserialize;
 
 use super::folder::{Folder, FolderFault};
+use super::location::Location;
 use super::names::Names;
-use super::place::Place;
 use super::replace::{Survives, remove, replace};
 use super::threads::Threads;
 use crate::election::Revision;
@@ -16,7 +16,7 @@ use crate::once::{JOBS_MAX, JobName, JobRecord};
 /// The jobs of one election. They have threads of their own, so that they cannot delay a renewal of the lock.
 #[derive(Debug)]
 pub(super) struct JobFiles {
-    place: Arc<Place>,
+    location: Arc<Location>,
     threads: Threads,
 }
 
@@ -30,22 +30,22 @@ struct WriteId {
 }
 
 impl JobFiles {
-    pub(super) fn new(place: Arc<Place>) -> Self {
-        Self { place, threads: Threads::new() }
+    pub(super) fn new(location: Arc<Location>) -> Self {
+        Self { location, threads: Threads::new() }
     }
 
     fn in_folder<T: Send + 'static>(
         &self,
         operation: impl FnOnce(&Folder<'_>, &Names) -> Result<T, JobsFault> + Send + 'static,
     ) -> JobCall<'_, T> {
-        let place = Arc::clone(&self.place);
-        Box::pin(self.threads.run(move || operation(&place.open()?, &place.names)))
+        let location = Arc::clone(&self.location);
+        Box::pin(self.threads.run(move || operation(&location.open()?, &location.names)))
     }
 }
 
 impl JobRecords for JobFiles {
     fn read<'a>(&'a self, job: &'a JobName) -> JobCall<'a, Option<StoredRecord<Revision>>> {
-        let name = self.place.names.job(job);
+        let name = self.location.names.job(job);
         self.in_folder(move |folder, _| {
             let Some(content) = folder.read(&name)? else { return Ok(None) };
             Ok(Some(StoredRecord { record: Some(read_record(&content)?), version: version_of(&content) }))
@@ -53,7 +53,7 @@ impl JobRecords for JobFiles {
     }
 
     fn write<'a>(&'a self, job: &'a JobName, last: Option<Revision>, record: &'a JobRecord) -> JobCall<'a, bool> {
-        let (name, new) = (self.place.names.job(job), content_of(record, super::random()));
+        let (name, new) = (self.location.names.job(job), content_of(record, super::random()));
         self.in_folder(move |folder, _| {
             let old = folder.read(&name)?;
             Ok(old.as_deref().map(version_of) == last
@@ -62,7 +62,7 @@ impl JobRecords for JobFiles {
     }
 
     fn forget<'a>(&'a self, job: &'a JobName) -> JobCall<'a, bool> {
-        let name = self.place.names.job(job);
+        let name = self.location.names.job(job);
         self.in_folder(move |folder, _| Ok(remove(folder, &name)?))
     }
 
@@ -111,7 +111,7 @@ mod tests {
     #[tokio::test]
     async fn a_write_replaces_only_the_version_that_was_read() -> Result<(), JobsFault> {
         let tmp = tempfile::tempdir().expect("a temporary folder");
-        let files = JobFiles::new(Arc::new(Place::given(tmp.path().into(), names("default", "web"))));
+        let files = JobFiles::new(Arc::new(Location::given(tmp.path().into(), names("default", "web"))));
         let (job, record) = (JobName::parse("report").expect("the name is valid"), read_record(TAKEN.as_bytes())?);
         assert!(files.write(&job, None, &record).await? && !files.write(&job, None, &record).await?);
         let first = files.read(&job).await?.map(|stored| stored.version);

@@ -4,9 +4,9 @@ mod access;
 mod folder;
 mod jobs;
 mod life;
+mod location;
 mod mounts;
 mod names;
-mod place;
 mod record;
 mod replace;
 mod threads;
@@ -20,9 +20,9 @@ use clap::Args;
 
 use self::access::FileAccess;
 use self::jobs::JobFiles;
+use self::location::Location;
 use self::mounts::Mounts;
 use self::names::Names;
-use self::place::Place;
 use crate::cli::flags::KindFlags;
 use crate::config::{ElectionName, FaultPhrase, Faults, ProcessEnvironment};
 use crate::election::{Holder, RecordKind};
@@ -51,21 +51,21 @@ fn parse(
 ) -> Option<Arc<dyn RecordStore>> {
     let given = faults.name_of_lock(FLAG, flags.file.lock_dir.as_ref(), check_folder).ok()?;
     let names = Names::of(election?);
-    let place = match given {
+    let location = match given {
         // Each spelling of a path must give the same text, because the state folder compares it.
-        Some(path) => Place::given(Path::new(&path).components().collect::<PathBuf>(), names),
-        None => Place::default_for(names),
+        Some(path) => Location::given(Path::new(&path).components().collect::<PathBuf>(), names),
+        None => Location::default_for(names),
     };
-    warn_of_container(&place.path, faults);
+    warn_of_container(&location.path, faults);
     let description = StoreDescription {
         lock: CHOICE.name,
         title: "the folder of the lock",
         kind: RecordKind::Plain,
-        place: place.path.join(place.names.record()).display().to_string(),
-        scope: place.path.display().to_string(),
-        folder: Some(place.path.clone()),
+        place: location.path.join(location.names.record()).display().to_string(),
+        scope: location.path.display().to_string(),
+        folder: Some(location.path.clone()),
     };
-    Some(Arc::new(FileStore { place: Arc::new(place), description }))
+    Some(Arc::new(FileStore { location: Arc::new(location), description }))
 }
 
 /// This is no fault, because all replicas may run in this one container.
@@ -103,7 +103,7 @@ fn check_folder(text: &str) -> Result<(), FaultPhrase> {
 
 #[derive(Debug)]
 struct FileStore {
-    place: Arc<Place>,
+    location: Arc<Location>,
     description: StoreDescription,
 }
 
@@ -113,11 +113,11 @@ impl RecordStore for FileStore {
     }
 
     fn open(&self, me: &Holder) -> Result<Box<dyn RecordAccess>, String> {
-        Ok(Box::new(FileAccess::open(Arc::clone(&self.place), me).map_err(|fault| fault.to_string())?))
+        Ok(Box::new(FileAccess::open(Arc::clone(&self.location), me).map_err(|fault| fault.to_string())?))
     }
 
     fn jobs(&self) -> Box<dyn JobRecords> {
-        Box::new(JobFiles::new(Arc::clone(&self.place)))
+        Box::new(JobFiles::new(Arc::clone(&self.location)))
     }
 }
 

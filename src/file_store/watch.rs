@@ -13,7 +13,7 @@ use tokio::sync::OnceCell;
 use tokio::time::sleep;
 
 use super::folder::FolderFault;
-use super::place::Place;
+use super::location::Location;
 use super::threads::Threads;
 use crate::election::{RecordEvent, WatchId};
 use crate::record_store::News;
@@ -25,7 +25,7 @@ const REREAD_PAUSES: [Duration; 4] =
 
 /// Watches the folder.
 pub(super) struct Watcher {
-    place: Arc<Place>,
+    location: Arc<Location>,
     /// All watches of the process use the same instance, because closing one blocks for milliseconds.
     instance: OnceCell<AsyncFd<Instance>>,
     watched: Mutex<Option<WatchDescriptor>>,
@@ -49,8 +49,8 @@ enum Change {
 }
 
 impl Watcher {
-    pub(super) fn new(place: Arc<Place>) -> Self {
-        Self { place, instance: OnceCell::new(), watched: Mutex::default() }
+    pub(super) fn new(location: Arc<Location>) -> Self {
+        Self { location, instance: OnceCell::new(), watched: Mutex::default() }
     }
 
     /// Ends only with an error.
@@ -88,8 +88,9 @@ impl Watcher {
             | AddWatchFlags::IN_CLOSE_WRITE
             | AddWatchFlags::IN_DELETE
             | AddWatchFlags::IN_MOVE_SELF;
-        let (place, shared) = (Arc::clone(&self.place), Arc::clone(inotify));
-        let added = threads.run(move || place.open().map(|_created| shared.add_watch(&place.path, events))).await?;
+        let (location, shared) = (Arc::clone(&self.location), Arc::clone(inotify));
+        let added =
+            threads.run(move || location.open().map(|_created| shared.add_watch(&location.path, events))).await?;
         let added = added.map_err(|errno| self.fault(&errno.into()))?;
         let before = self.watched.lock().unwrap_or_else(PoisonError::into_inner).replace(added);
         if let Some(before) = before.filter(|before| *before != added) {
@@ -101,7 +102,7 @@ impl Watcher {
 
     /// Cancel-safe.
     async fn next_change(&self, instance: &AsyncFd<Instance>) -> io::Result<Change> {
-        let record = self.place.names.record();
+        let record = self.location.names.record();
         loop {
             let events = instance.async_io(Interest::READABLE, |instance| Ok(instance.0.read_events()?)).await?;
             if let Some(change) = events.iter().filter_map(|event| self.meaning(event, &record)).max() {
@@ -122,7 +123,7 @@ impl Watcher {
             });
         }
         let is_closed = event.mask.contains(AddWatchFlags::IN_CLOSE_WRITE);
-        (is_closed && self.place.names.is_sign_of_life(name)).then_some(Change::UnderWay)
+        (is_closed && self.location.names.is_sign_of_life(name)).then_some(Change::UnderWay)
     }
 
     fn fault(&self, error: &io::Error) -> FolderFault {
@@ -131,8 +132,8 @@ impl Watcher {
                 "no inotify instance is left; raise the sysctl fs.inotify.max_user_instances, or ulimit -n"
             }
             Some(Errno::ENOSPC) => "no inotify watch is left; raise the sysctl fs.inotify.max_user_watches",
-            Some(_) | None => return FolderFault::of_system(&self.place.path, "cannot be watched", error),
+            Some(_) | None => return FolderFault::of_system(&self.location.path, "cannot be watched", error),
         };
-        FolderFault::new(&self.place.path, &format!("cannot be watched: {why}"))
+        FolderFault::new(&self.location.path, &format!("cannot be watched: {why}"))
     }
 }

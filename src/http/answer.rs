@@ -9,8 +9,8 @@ use super::validity::AskedValidity;
 use super::version::{AnswerVersion, ProcessNonce};
 use crate::config::Compat;
 use crate::election::{
-    CandidateView, EndpointHealth, EndpointView, Instant, KnownLeader, Named as _, NotLeading, Participation,
-    PodRevision, PublicState, Reading, RecentTerm, Term, Timings, View, WallTime,
+    CandidateView, ClockReading, EndpointHealth, EndpointView, Instant, KnownLeader, Named as _, NotLeading,
+    Participation, PodRevision, PublicState, RecentTerm, Term, Timings, View, WallTime,
 };
 use crate::timestamps::{millis, seconds};
 
@@ -20,7 +20,7 @@ use crate::timestamps::{millis, seconds};
 pub(super) struct ViewSnapshot<'a> {
     view: &'a View,
     info: &'a SidecarInfo,
-    now: Reading,
+    now: ClockReading,
     version: AnswerVersion,
     /// How long the answer is valid. Present only while this candidate leads.
     leading: Option<Leading>,
@@ -40,7 +40,7 @@ pub(super) struct Leading {
 }
 
 impl<'a> ViewSnapshot<'a> {
-    pub(super) fn new(view: &'a View, info: &'a SidecarInfo, nonce: ProcessNonce, now: Reading) -> Self {
+    pub(super) fn new(view: &'a View, info: &'a SidecarInfo, nonce: ProcessNonce, now: ClockReading) -> Self {
         let leading = view.lead.filter(|_| view.leads(now)).map(|lead| {
             let valid_for = view.valid_for(now, info.timings.answer_validity());
             Leading { valid_for, promised: now.boot.after(valid_for), term: lead.term }
@@ -117,7 +117,7 @@ impl<'a> ViewSnapshot<'a> {
     }
 }
 
-fn ago(now: Reading, by: Duration) -> WallTime {
+fn ago(now: ClockReading, by: Duration) -> WallTime {
     let by = i64::try_from(by.as_nanos()).unwrap_or(i64::MAX);
     WallTime::from_unix_nanos(now.wall.unix_nanos().saturating_sub(by))
 }
@@ -232,7 +232,7 @@ impl<'a> StatusBody<'a> {
                 .endpoints
                 .iter()
                 .enumerate()
-                .map(|(place, url)| EndpointBody::of(url, view.endpoints.get(place)))
+                .map(|(index, url)| EndpointBody::of(url, view.endpoints.get(index)))
                 .collect(),
         }
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tokio::time::Instant as TimerInstant;
 
-use super::handover::{Handover, PushPlace, ResumedPoll};
+use super::detached::{Detached, PushSlot, ResumedPoll};
 use super::promises::{AnswerGuard, Promises};
 use super::{Limits, Shared};
 use crate::election::{Instant, Term};
@@ -63,9 +63,9 @@ struct ConnectionProgress {
     /// Of the answers that are not sent yet and say "I lead": the term of the oldest.
     leading_term: Option<Term>,
     /// What takes the connection over from HTTP.
-    handover: Option<Handover>,
-    /// Whether the socket has taken every answer from before the handover.
-    handover_ready: bool,
+    detached: Option<Detached>,
+    /// Whether the socket has taken every answer from before it was detached.
+    can_detach: bool,
     budget: Budget,
     /// Set when the next request has already been read once, and has waited since.
     waited: Option<ResumedPoll>,
@@ -75,9 +75,9 @@ struct ConnectionProgress {
 #[derive(Debug)]
 enum Budget {
     /// The listener's limit.
-    Ordinary { _place: OrdinaryPlace },
+    Ordinary { _slot: OrdinarySlot },
     /// The limit of the process for event streams and waiting polls.
-    Push { _place: PushPlace },
+    Push { _slot: PushSlot },
 }
 
 /// The number of ordinary connections of a listener.
@@ -86,12 +86,12 @@ pub(super) struct OrdinaryConnections(Arc<AtomicUsize>);
 
 /// Counts as one ordinary connection until it is dropped.
 #[derive(Debug)]
-pub(super) struct OrdinaryPlace(OrdinaryConnections);
+pub(super) struct OrdinarySlot(OrdinaryConnections);
 
 impl OrdinaryConnections {
-    pub(super) fn take(&self) -> OrdinaryPlace {
+    pub(super) fn take(&self) -> OrdinarySlot {
         self.0.fetch_add(1, Ordering::Relaxed);
-        OrdinaryPlace(self.clone())
+        OrdinarySlot(self.clone())
     }
 
     fn count(&self) -> usize {
@@ -99,7 +99,7 @@ impl OrdinaryConnections {
     }
 }
 
-impl Drop for OrdinaryPlace {
+impl Drop for OrdinarySlot {
     fn drop(&mut self) {
         self.0.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -117,7 +117,7 @@ enum ConnectionPhase {
 }
 
 impl Connection {
-    pub(super) fn new(peer: Peer, shared: Arc<Shared>, limits: Limits, place: OrdinaryPlace) -> Arc<Self> {
+    pub(super) fn new(peer: Peer, shared: Arc<Shared>, limits: Limits, slot: OrdinarySlot) -> Arc<Self> {
         let now = timer_now();
         let progress = ConnectionProgress {
             phase: ConnectionPhase::Head { since: now },
@@ -125,9 +125,9 @@ impl Connection {
             open: 0,
             unsent: Vec::new(),
             leading_term: None,
-            handover: None,
-            handover_ready: false,
-            budget: Budget::Ordinary { _place: place },
+            detached: None,
+            can_detach: false,
+            budget: Budget::Ordinary { _slot: slot },
             waited: None,
         };
         Arc::new(Self { peer, shared, limits, progress: Mutex::new(progress) })
@@ -190,22 +190,22 @@ impl Connection {
     }
 
     /// What takes the connection over, once the socket has taken all earlier answers.
-    pub(super) fn take_handover(&self) -> Option<Handover> {
+    pub(super) fn take_detached(&self) -> Option<Detached> {
         let mut progress = self.progress();
-        if !std::mem::take(&mut progress.handover_ready) {
+        if !std::mem::take(&mut progress.can_detach) {
             return None;
         }
-        progress.handover.take()
+        progress.detached.take()
     }
 
-    /// HTTP has handed the connection over. From now on it has a place among the event streams and waiting polls.
-    pub(super) fn handed_over(&self, place: PushPlace) {
+    /// The connection is detached from HTTP. From now on it has a slot among the event streams and waiting polls.
+    pub(super) fn on_detach(&self, slot: PushSlot) {
         self.flushed();
-        self.progress().budget = Budget::Push { _place: place };
+        self.progress().budget = Budget::Push { _slot: slot };
     }
 
     /// The connection returns to HTTP, which reads its request again. If the listener's limit allows it, the connection
-    /// is an ordinary one again. Otherwise it does not push out another connection: it keeps its place and must close
+    /// is an ordinary one again. Otherwise it does not push out another connection: it keeps its slot and must close
     /// after its answer. Returns whether it is an ordinary one.
     pub(super) fn resume(&self, waited: ResumedPoll, ordinary_connections: &OrdinaryConnections) -> bool {
         let mut progress = self.progress();
@@ -213,7 +213,7 @@ impl Connection {
         progress.waited = Some(waited);
         let has_room = ordinary_connections.count() < self.limits.connections;
         if has_room {
-            progress.budget = Budget::Ordinary { _place: ordinary_connections.take() };
+            progress.budget = Budget::Ordinary { _slot: ordinary_connections.take() };
         }
         has_room
     }
@@ -250,7 +250,7 @@ impl Connection {
     pub(super) fn flushed(&self) {
         let mut progress = self.progress();
         let sent = std::mem::take(&mut progress.unsent);
-        progress.handover_ready = progress.handover.is_some();
+        progress.can_detach = progress.detached.is_some();
         if progress.open == 0 {
             progress.leading_term = None;
             if let ConnectionPhase::Answer { .. } = progress.phase {
@@ -285,10 +285,10 @@ impl AnswerInProgress {
         self.connection.progress().leading_term.get_or_insert(term);
     }
 
-    /// `handover` takes the connection over as soon as the socket has taken all earlier answers. This never completes:
+    /// `detached` takes the connection over as soon as the socket has taken all earlier answers. This never completes:
     /// the caller is dropped with the rest of HTTP, and its guard with it.
-    pub(super) async fn hand_over(&self, handover: Handover) -> Infallible {
-        self.connection.progress().handover = Some(handover);
+    pub(super) async fn detach(&self, detached: Detached) -> Infallible {
+        self.connection.progress().detached = Some(detached);
         pending().await
     }
 }

@@ -11,7 +11,7 @@ use axum::http::{HeaderValue, Method, Request, Response, StatusCode, Uri, header
 use super::Shared;
 use super::cached_answer::CachedAnswer;
 use super::connection::AnswerInProgress;
-use super::handover::{Handover, ResumedPoll, WaitingPoll};
+use super::detached::{Detached, ResumedPoll, WaitingPoll};
 use super::local_api::{AnswerExtension, record_promise};
 use super::query::{bad_request, query_pairs, truncated};
 use super::refusal::Refusal;
@@ -52,7 +52,7 @@ pub(super) async fn leader(
     let Some(seen) = seen else {
         return Ok(current_answer(&shared, &answer, query.is_addressed, asked));
     };
-    let Some(place) = shared.push_places.take(PushKind::Polls) else {
+    let Some(slot) = shared.push_slots.take(PushKind::Polls) else {
         // The current answer, at once: a refusal would tell a leader that it does not lead.
         let mut response = current_answer(&shared, &answer, query.is_addressed, asked);
         response.headers_mut().insert(header::RETRY_AFTER, RETRY_AFTER);
@@ -60,7 +60,7 @@ pub(super) async fn leader(
     };
     let resumed = ResumedPoll { is_addressed: query.is_addressed, asked };
     let wait = WaitingPoll::new(&shared, &request, resumed, seen, query.wait);
-    match answer.hand_over(Handover::WaitingPoll(wait, place)).await {}
+    match answer.detach(Detached::WaitingPoll(wait, slot)).await {}
 }
 
 /// `Some` if a request is `GET /leader` with no parameter but `valid_for`, as applications send it all the time. It is

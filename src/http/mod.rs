@@ -11,8 +11,8 @@ mod change_notifier;
 mod check;
 mod compat;
 mod connection;
+mod detached;
 mod events;
-mod handover;
 mod leader;
 mod listener;
 mod local_api;
@@ -37,7 +37,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-pub use self::handover::{PUSH_PLACES_MAX, raise_open_file_limit};
+pub use self::detached::{PUSH_SLOTS_MAX, raise_open_file_limit};
 use self::listener::Listener;
 pub use self::listener::listen_on;
 pub use self::once::follow_jobs;
@@ -46,10 +46,10 @@ pub use self::server::{BoundServer, Limits, REQUEST_HEAD_BYTES_MAX};
 pub use self::shared::{Shared, SidecarInfo};
 pub use self::stopped_write::{block_sigcont, install_sigcont_handler};
 use crate::config::HttpConfig;
-use crate::election::Reading;
+use crate::election::ClockReading;
 
 /// Reads both clocks: [`crate::clock::now`] outside of tests.
-pub type Clock = fn() -> Reading;
+pub type Clock = fn() -> ClockReading;
 
 /// The local API, for the application next to this sidecar. `docs/openapi.yaml` describes it.
 #[derive(Debug)]

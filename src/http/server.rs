@@ -21,7 +21,7 @@ use tower::Service;
 
 use super::change_notifier::notify_of_changes;
 use super::connection::{AnswerInProgress, Connection, OrdinaryConnections};
-use super::handover::Handover;
+use super::detached::Detached;
 use super::leader::{current_answer, plain_poll};
 use super::listener::{Listener, Stream};
 use super::refusal::Refusal;
@@ -167,7 +167,7 @@ impl Server {
                         tokio::time::sleep(ACCEPT_PAUSE).await;
                     }
                 },
-                Some(_) = tasks.join_next() => connections.retain(|place| !place.task.is_finished()),
+                Some(_) = tasks.join_next() => connections.retain(|served| !served.task.is_finished()),
             }
         }
     }
@@ -180,15 +180,15 @@ async fn serve_connection(stream: Stream, handler: Arc<RequestHandler>, ordinary
     loop {
         // Boxed, so that a waiting poll or an event stream does not hold the memory that HTTP needs.
         let Some(left) = Box::pin(serve_http(io, Arc::clone(&handler))).await else { return };
-        match left.handover {
-            Handover::Events(events, place) => {
-                connection.handed_over(place);
+        match left.detached {
+            Detached::Events(events, slot) => {
+                connection.on_detach(slot);
                 let end = events.run(left.io).await;
                 tracing::debug!(peer = %connection.peer(), %end, "an event stream ended");
                 return;
             }
-            Handover::WaitingPoll(wait, place) => {
-                connection.handed_over(place);
+            Detached::WaitingPoll(wait, slot) => {
+                connection.on_detach(slot);
                 io = left.io;
                 let Some(over) = wait.run(&mut io, left.read).await else { return };
                 let has_room = connection.resume(over.waited, &ordinary_connections);
@@ -198,16 +198,16 @@ async fn serve_connection(stream: Stream, handler: Arc<RequestHandler>, ordinary
     }
 }
 
-/// A connection that HTTP has handed over.
-struct HandedOver {
-    handover: Handover,
+/// A connection that is detached from HTTP.
+struct DetachedConnection {
+    detached: Detached,
     io: WatchedStream,
     /// Bytes that were read after the request.
     read: Bytes,
 }
 
-/// Serves HTTP on a connection until the connection ends or is handed over.
-async fn serve_http(io: WatchedStream, handler: Arc<RequestHandler>) -> Option<HandedOver> {
+/// Serves HTTP on a connection until the connection ends or is detached.
+async fn serve_http(io: WatchedStream, handler: Arc<RequestHandler>) -> Option<DetachedConnection> {
     let connection = Arc::clone(&handler.connection);
     let mut http = http1::Builder::new()
         .max_buf_size(REQUEST_HEAD_BYTES_MAX)
@@ -219,13 +219,13 @@ async fn serve_http(io: WatchedStream, handler: Arc<RequestHandler>) -> Option<H
         .serve_connection(TokioIo::new(io), service_fn(move |request| handler.answer(request)));
     let served = poll_fn(|cx| match Pin::new(&mut http).poll(cx) {
         Poll::Ready(ended) => Poll::Ready(Err(ended)),
-        Poll::Pending => connection.take_handover().map_or(Poll::Pending, |handover| Poll::Ready(Ok(handover))),
+        Poll::Pending => connection.take_detached().map_or(Poll::Pending, |detached| Poll::Ready(Ok(detached))),
     });
     tokio::select! {
         served = served => match served {
-            Ok(handover) => {
+            Ok(detached) => {
                 let parts = http.into_parts();
-                Some(HandedOver { handover, io: parts.io.into_inner(), read: parts.read_buf })
+                Some(DetachedConnection { detached, io: parts.io.into_inner(), read: parts.read_buf })
             }
             Err(Ok(())) => None,
             Err(Err(error)) => {
@@ -244,7 +244,8 @@ async fn serve_http(io: WatchedStream, handler: Arc<RequestHandler>) -> Option<H
 /// closes one connection.
 fn close_least_recently_used(connections: &mut Vec<ServedConnection>, limit: usize) {
     loop {
-        let silent = |(index, place): (usize, &ServedConnection)| place.connection.last_request().map(|at| (at, index));
+        let silent =
+            |(index, served): (usize, &ServedConnection)| served.connection.last_request().map(|at| (at, index));
         let mut ordinary: usize = 0;
         let longest = connections.iter().enumerate().filter_map(silent).inspect(|_| ordinary += 1).min();
         let Some((_, index)) = longest.filter(|_| ordinary >= limit) else { return };

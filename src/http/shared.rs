@@ -9,11 +9,11 @@ use tokio::sync::{mpsc, watch};
 use super::Clock;
 use super::answer::ViewSnapshot;
 use super::cached_answer::CachedAnswer;
-use super::handover::PushPlaces;
+use super::detached::PushSlots;
 use super::promises::{Promises, ReleaseHold};
 use super::version::{AnswerVersion, ProcessNonce};
 use crate::config::{Compat, Config};
-use crate::election::{Event, Identity, Instant, Participation, Reading, Timings, View};
+use crate::election::{ClockReading, Event, Identity, Instant, Participation, Timings, View};
 use crate::jobs::Jobs;
 use crate::metrics::Metrics;
 use crate::record_store::StoreDescription;
@@ -39,8 +39,8 @@ pub struct Shared {
     nonce: ProcessNonce,
     /// Notifies when the version changes. It carries no value, so that no receiver uses an outdated one.
     changes: watch::Sender<()>,
-    /// The places for event streams and waiting polls.
-    pub(super) push_places: PushPlaces,
+    /// The slots for event streams and waiting polls.
+    pub(super) push_slots: PushSlots,
     /// The last answer of `/leader`, for reuse.
     cached_answer: Mutex<Option<Arc<CachedAnswer>>>,
 }
@@ -106,7 +106,7 @@ impl Shared {
             ready: AtomicBool::new(false),
             nonce: ProcessNonce::random(),
             changes: watch::Sender::new(()),
-            push_places: PushPlaces::new(Arc::clone(&metrics)),
+            push_slots: PushSlots::new(Arc::clone(&metrics)),
             cached_answer: Mutex::new(None),
             metrics,
             jobs,
@@ -192,7 +192,7 @@ impl Shared {
 
     /// Reads the clock with which answers are computed.
     #[must_use]
-    pub fn now(&self) -> Reading {
+    pub fn now(&self) -> ClockReading {
         (self.clock)()
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 
-use crate::election::{Reading, View};
+use crate::election::{ClockReading, View};
 
 /// A random number per process. A restarted sidecar counts its versions from the beginning again. So without this
 /// number, a client could show a version of the earlier process that looks like one of this process.
@@ -28,7 +28,7 @@ pub(super) struct AnswerVersion {
 }
 
 impl AnswerVersion {
-    pub(super) fn of(nonce: ProcessNonce, view: &View, now: Reading) -> Self {
+    pub(super) fn of(nonce: ProcessNonce, view: &View, now: ClockReading) -> Self {
         Self { nonce, news: view.answer_version, expired: view.lead.is_some() && !view.leads(now) }
     }
 

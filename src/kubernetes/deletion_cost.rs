@@ -19,7 +19,7 @@ const COST_BASE: i64 = 1_000_000_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct DeletionCost {
     value: CostValue,
-    place: Place,
+    kind: PodKind,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ enum CostValue {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Place {
+enum PodKind {
     InReplicaSet,
     /// Other controllers, such as that of a `StatefulSet`, ignore the cost.
     Elsewhere,
@@ -70,23 +70,23 @@ impl DeletionCost {
             Some(cost) => CostValue::Foreign(cost.clone()),
         };
         let mut owners = metadata.owner_references.iter().flatten();
-        let place = if metadata.deletion_timestamp.is_some() {
-            Place::Terminating
+        let kind = if metadata.deletion_timestamp.is_some() {
+            PodKind::Terminating
         } else if owners.any(|owner| owner.controller == Some(true) && owner.kind == "ReplicaSet") {
-            Place::InReplicaSet
+            PodKind::InReplicaSet
         } else {
-            Place::Elsewhere
+            PodKind::Elsewhere
         };
-        Self { value, place }
+        Self { value, kind }
     }
 
     /// What to change while the candidate leads this term, or none. The patch is only for this version of the pod, so
     /// it cannot replace a value that another writer has set since.
     pub(super) fn plan(&self, led: Option<Term>, resource_version: &str, role_key: &str) -> CostPlan<'_> {
-        let wanted = match self.place {
-            Place::InReplicaSet => led.map(cost_of),
-            Place::Elsewhere => None,
-            Place::Terminating => return CostPlan::Leave,
+        let wanted = match self.kind {
+            PodKind::InReplicaSet => led.map(cost_of),
+            PodKind::Elsewhere => None,
+            PodKind::Terminating => return CostPlan::Leave,
         };
         match (&self.value, &wanted) {
             (CostValue::Absent | CostValue::Foreign(_), None) => CostPlan::Leave,

@@ -67,7 +67,7 @@ impl JobLeases {
     ) -> Result<bool, JobsFault> {
         let (api, name, params) = (self.api().await?, self.name(job), PostParams::default());
         let written = if let Some(JobObject(mut object)) = last {
-            if Protection::NO_RUN_COMPARE.is_off() {
+            if Protection::NoRunCompare.is_off() {
                 object.metadata.resource_version = None;
             }
             self.fill(&mut object, job, record);

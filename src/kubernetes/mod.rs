@@ -53,7 +53,7 @@ use report::ReportSender;
 pub(crate) use status::InitContainer;
 #[cfg(test)]
 pub(crate) use status::tests::pod as pod_for_tests;
-pub(crate) use status::{Container, ContainerState, PodNews, PodState, PodStateWatcher};
+pub(crate) use status::{Container, ContainerState, PodState, PodStateWatcher, PodUpdate};
 
 /// How long the ending process waits for the last event. The lock is already released then.
 const FINISH_TIMEOUT: Duration = Duration::from_millis(500);

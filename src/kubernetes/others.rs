@@ -91,7 +91,7 @@ impl OtherPods {
     /// Removes the leader's label from all other pods, and makes late patches of an earlier leader fail. Returns
     /// whether a pod had the label again that had lost it in this term.
     pub(super) async fn strip(&mut self, pods: &mut Pods, term: Term) -> Result<bool, ApiFault> {
-        if Protection::NO_STRIPPING.is_off() {
+        if Protection::NoStripping.is_off() {
             return Ok(false);
         }
         // The predecessor's pod comes first: when calls take long, there may be no time for the others. But only once,
@@ -279,7 +279,7 @@ impl OtherPods {
     pub(super) async fn wait_for_change(&mut self, me: &str) -> bool {
         loop {
             let Some(WatchState::Open(watch)) = &mut self.watch_state else {
-                if self.term.is_some() && !Protection::NO_STRIPPING.is_off() {
+                if self.term.is_some() && !Protection::NoStripping.is_off() {
                     return false;
                 }
                 return std::future::pending().await;

@@ -182,7 +182,7 @@ impl PodMetadata {
     }
 
     fn newer_than(&self, term: Term) -> Option<Term> {
-        self.stamp.filter(|seen| *seen > term && !Protection::NO_TERM_CHECK.is_off())
+        self.stamp.filter(|seen| *seen > term && !Protection::NoTermCheck.is_off())
     }
 
     /// Whether it carries the leader's label.
@@ -195,7 +195,7 @@ impl PodMetadata {
             return LabelPlan::Leave;
         }
         let mut metadata = Map::new();
-        if !Protection::NO_RESOURCE_VERSION.is_off() {
+        if !Protection::NoResourceVersion.is_off() {
             metadata.insert("resourceVersion".into(), json!(self.resource_version));
         }
         if !changes.is_empty() {

@@ -29,7 +29,7 @@ const REASON_CHARS_MAX: usize = 64;
 
 /// News about the pod.
 #[derive(Debug)]
-pub(crate) enum PodNews {
+pub(crate) enum PodUpdate {
     /// The current state of the pod.
     Pod(PodState),
     /// There is no pod of this name.
@@ -237,7 +237,7 @@ fn printable(reason: &str) -> String {
 /// Follows the state of this sidecar's pod.
 pub(crate) struct PodStateWatcher {
     access: Access,
-    news: mpsc::Sender<PodNews>,
+    news: mpsc::Sender<PodUpdate>,
     backoff: ApiBackoff,
     /// For watches that can be opened but end too soon to be useful.
     watch_backoff: ApiBackoff,
@@ -248,7 +248,7 @@ pub(crate) struct PodStateWatcher {
 struct Useful(bool);
 
 impl PodStateWatcher {
-    pub(crate) fn new(pod: OwnPod, news: mpsc::Sender<PodNews>) -> Self {
+    pub(crate) fn new(pod: OwnPod, news: mpsc::Sender<PodUpdate>) -> Self {
         // The right to read the pod may be missing on purpose. So a refused call is tried again only twice a minute.
         let backoff = || ApiBackoff::of(&pod, false);
         let (backoff, watch_backoff) = (backoff(), backoff());
@@ -265,7 +265,7 @@ impl PodStateWatcher {
                     self.access.drop_failed_clients(&fault);
                     let wait = self.backoff.after(&fault);
                     self.is_failing = true;
-                    self.send(PodNews::ApiServer(KubernetesReport::Failed(fault))).await;
+                    self.send(PodUpdate::ApiServer(KubernetesReport::Failed(fault))).await;
                     sleep(wait).await;
                 }
             }
@@ -296,15 +296,15 @@ impl PodStateWatcher {
         let (pod, version) = match self.read().await {
             Ok(Some(read)) => read,
             Ok(None) => {
-                self.send(PodNews::Missing).await;
+                self.send(PodUpdate::Missing).await;
                 return Err(self.access.no_such_pod(OPERATION));
             }
             Err(fault) => {
-                self.send(PodNews::Unreadable).await;
+                self.send(PodUpdate::Unreadable).await;
                 return Err(fault);
             }
         };
-        self.send(PodNews::Pod(pod)).await;
+        self.send(PodUpdate::Pod(pod)).await;
         let duration = WatchDuration::choose(&mut self.backoff);
         let api = self.api(|clients| clients.watches).await?;
         let params = duration.params().fields(&self.access.own_selector());
@@ -312,19 +312,19 @@ impl PodStateWatcher {
         let mut watch = ObjectWatch::new(changes, duration);
         self.backoff.reset();
         if std::mem::take(&mut self.is_failing) {
-            self.send(PodNews::ApiServer(KubernetesReport::Recovered(OPERATION))).await;
+            self.send(PodUpdate::ApiServer(KubernetesReport::Recovered(OPERATION))).await;
         }
         while let Some(change) = watch.next().await {
             match change {
-                ObjectChange::Updated(pod) => self.send(PodNews::Pod(PodState::read(pod))).await,
-                ObjectChange::Gone(_) => self.send(PodNews::Missing).await,
+                ObjectChange::Updated(pod) => self.send(PodUpdate::Pod(PodState::read(pod))).await,
+                ObjectChange::Gone(_) => self.send(PodUpdate::Missing).await,
             }
         }
         Ok(Useful(!watch.was_short()))
     }
 
     /// If the receiver was dropped, this watcher is about to be dropped too.
-    async fn send(&self, news: PodNews) {
+    async fn send(&self, news: PodUpdate) {
         self.news.send(news).await.ok();
     }
 }

@@ -14,9 +14,9 @@ use tokio::time::{sleep, timeout};
 use tracing::info;
 
 use super::buffers::{Buffer, prepare_sending};
-use super::places::Place;
 use super::route::Obstacle;
 use super::router::{Phase, Router, WAIT_TIMEOUT};
+use super::slots::Slot;
 use super::socket::{Socket, set_reset_on_close};
 use super::{http, tcp};
 use crate::election::Protocol;
@@ -57,9 +57,9 @@ pub(super) async fn serve(
     }
     // Closing the listener resets the connections that the kernel has completed already.
     let listener = listener.into_std()?;
-    while let Some((place, (client, address))) = router.places.take().zip(listener.accept().ok()) {
+    while let Some((slot, (client, address))) = router.slots.take().zip(listener.accept().ok()) {
         if let Ok(client) = client.set_nonblocking(true).and_then(|()| TcpStream::from_std(client)) {
-            port.admit(client, address.ip(), place);
+            port.admit(client, address.ip(), slot);
         }
     }
     drop(listener);
@@ -72,7 +72,7 @@ pub(super) async fn serve(
 struct Port {
     router: Rc<Router>,
     connections: JoinSet<()>,
-    /// The last connection has waited in vain for a place.
+    /// The last connection has waited in vain for a slot.
     is_jammed: bool,
 }
 
@@ -87,11 +87,11 @@ impl Port {
             };
             match accepted {
                 Ok((client, address)) => {
-                    if let Some(place) = self.place().await {
-                        self.admit(client, address.ip(), place);
+                    if let Some(slot) = self.slot().await {
+                        self.admit(client, address.ip(), slot);
                     } else {
                         self.router.metrics.count(PortResult::OverLimit);
-                        self.router.warn_of(&Obstacle::Full(self.router.places.limit));
+                        self.router.warn_of(&Obstacle::Full(self.router.slots.limit));
                     }
                 }
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
@@ -103,30 +103,30 @@ impl Port {
         }
     }
 
-    /// If no place becomes free for a while, connections are refused at once until one does. That also ends a connection
+    /// If no slot becomes free for a while, connections are refused at once until one does. That also ends a connection
     /// that wrong addresses send round in a loop.
-    async fn place(&mut self) -> Option<Place> {
-        let Router { places, is_crowded, .. } = &*self.router;
+    async fn slot(&mut self) -> Option<Slot> {
+        let Router { slots, is_crowded, .. } = &*self.router;
         let wait = async {
             loop {
-                match places.take() {
-                    Some(place) => return place,
+                match slots.take() {
+                    Some(slot) => return slot,
                     None => is_crowded.set(true),
                 }
-                places.freed.notified().await;
+                slots.freed.notified().await;
             }
         };
-        let place = if self.is_jammed { wait.now_or_never() } else { timeout(WAIT_TIMEOUT, wait).await.ok() };
-        self.is_jammed = place.is_none();
+        let slot = if self.is_jammed { wait.now_or_never() } else { timeout(WAIT_TIMEOUT, wait).await.ok() };
+        self.is_jammed = slot.is_none();
         is_crowded.set(self.is_jammed);
-        place
+        slot
     }
 
-    fn admit(&mut self, client: TcpStream, address: IpAddr, place: Place) {
+    fn admit(&mut self, client: TcpStream, address: IpAddr, slot: Slot) {
         let (router, client) = (Rc::clone(&self.router), Socket::new(client, Buffer::accepted(&self.router.buffers)));
         match router.config.protocol {
-            Protocol::Tcp => self.connections.spawn_local(tcp::pass(router, client, place)),
-            Protocol::Http => self.connections.spawn_local(http::serve(router, client, address, place)),
+            Protocol::Tcp => self.connections.spawn_local(tcp::pass(router, client, slot)),
+            Protocol::Http => self.connections.spawn_local(http::serve(router, client, address, slot)),
         };
     }
 

@@ -11,10 +11,10 @@ mod buffers;
 mod dial;
 mod http;
 mod observer;
-mod places;
 mod relay;
 mod route;
 mod router;
+mod slots;
 mod socket;
 mod tcp;
 

@@ -22,7 +22,7 @@ thread_local! {
 /// reset.
 pub(super) async fn relay(mut client: Socket, mut server: Socket) {
     set_reset_on_close(server.stream(), true);
-    let (mut request, mut answer) = (Direction::Reading, Direction::Reading);
+    let (mut request, mut answer) = (Direction::ClockReading, Direction::ClockReading);
     // Nothing reads a socket after its end, so nothing else would notice that its peer has gone.
     let failure = |socket: &Socket| {
         let stream = Rc::clone(socket.stream());
@@ -46,7 +46,7 @@ pub(super) async fn relay(mut client: Socket, mut server: Socket) {
 }
 
 enum Direction {
-    Reading,
+    ClockReading,
     /// The other socket has not taken these yet.
     Writing(Bytes),
     Ended,
@@ -64,7 +64,7 @@ impl Direction {
     ) -> Poll<io::Result<()>> {
         let (mut chunk, mut is_last) = (ReadBuf::new(chunk), false);
         let bytes = match &*self {
-            Self::Reading => {
+            Self::ClockReading => {
                 ready!(Pin::new(&mut *from).poll_read(context, &mut chunk))?;
                 is_last = chunk.filled().is_empty() || from.is_at_end(context);
                 chunk.filled()
@@ -83,14 +83,15 @@ impl Direction {
                 ready!(Pin::new(to).poll_shutdown(context)).ok();
                 Self::Ended
             }
-            Poll::Ready(Ok(_)) => Self::Reading,
+            Poll::Ready(Ok(_)) => Self::ClockReading,
             Poll::Pending if matches!(self, Self::Writing(_)) => return Poll::Pending,
             Poll::Pending => Self::Writing(Bytes::copy_from_slice(bytes)),
         };
         if matches!(self, Self::Ended) {
             return Poll::Ready(Ok(()));
         }
-        if !matches!(self, Self::Reading) || !from.read_again.is_empty() || from.poll_readable(context).is_ready() {
+        if !matches!(self, Self::ClockReading) || !from.read_again.is_empty() || from.poll_readable(context).is_ready()
+        {
             context.waker().wake_by_ref();
         }
         Poll::Pending

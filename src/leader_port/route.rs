@@ -1,6 +1,6 @@
 //! Where a connection goes, and how long it may stay there. No IO.
 
-use crate::election::{Address, Identity, Lead, PublicState, Reading, Term, View};
+use crate::election::{Address, ClockReading, Identity, Lead, PublicState, Term, View};
 use crate::logs::printable;
 
 /// Where a new connection goes.
@@ -68,7 +68,7 @@ pub(super) enum Obstacle {
 }
 
 /// The route at `now`. `own` is the address that this sidecar advertises.
-pub(super) fn route(view: &View, own: Option<&Address>, now: Reading) -> Route {
+pub(super) fn route(view: &View, own: Option<&Address>, now: ClockReading) -> Route {
     match (view.lead, &view.leader, &view.leader_address) {
         (Some(lead), _, _) if view.leads(now) => Route::Application(lead),
         (None, None, _) if view.state == PublicState::StandingDown => Route::Wait(Obstacle::Handover),
@@ -84,7 +84,7 @@ pub(super) fn route(view: &View, own: Option<&Address>, now: Reading) -> Route {
 
 /// The lead under which a connection to the application may stay open; `None`: it must be closed. `last` is the
 /// previous result. A leader that stands down keeps its connections until it has released the lock.
-pub(super) fn may_stay(view: &View, last: Lead, now: Reading) -> Option<Lead> {
+pub(super) fn may_stay(view: &View, last: Lead, now: ClockReading) -> Option<Lead> {
     let lead = view.lead.or((view.state == PublicState::StandingDown).then_some(last));
     lead.filter(|lead| lead.term == last.term && !lead.until.passed(now))
 }
@@ -96,9 +96,9 @@ mod tests {
     use super::*;
     use crate::election::{Epoch, Instant, KnownLeader, Protocol, Revision, Until, WallTime};
 
-    fn at(seconds: u64) -> Reading {
+    fn at(seconds: u64) -> ClockReading {
         let passed = Duration::from_secs(seconds);
-        Reading { boot: Instant::from_nanos(0).after(passed), wall: WallTime::from_unix_nanos(0).after(passed) }
+        ClockReading { boot: Instant::from_nanos(0).after(passed), wall: WallTime::from_unix_nanos(0).after(passed) }
     }
 
     /// It ends 10 s after its renewal.

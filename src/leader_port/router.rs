@@ -15,8 +15,8 @@ use tracing::warn;
 use super::buffers::{Buffer, Buffers};
 use super::dial::Dialer;
 use super::http::{Acceptances, Tasks};
-use super::places::Places;
 use super::route::{Obstacle, Route, may_stay, route};
+use super::slots::Slots;
 use super::socket::{Socket, Traffic};
 use crate::clock;
 use crate::config::LeaderPortConfig;
@@ -54,8 +54,8 @@ pub(super) struct Router {
     /// `<namespace>/<election>`
     pub(super) election: String,
     pub(super) buffers: Rc<Buffers>,
-    pub(super) places: Rc<Places>,
-    /// A new connection waits for a place.
+    pub(super) slots: Rc<Slots>,
+    /// A new connection waits for a slot.
     pub(super) is_crowded: Cell<bool>,
     pub(super) phase: Cell<Phase>,
     pub(super) acceptances: Acceptances,
@@ -101,7 +101,7 @@ impl Router {
             config,
             election,
             buffers,
-            places: Places::new(limit, metrics.open_gauge()),
+            slots: Slots::new(limit, metrics.open_gauge()),
             is_crowded: Cell::new(false),
             phase: Cell::new(Phase::Open),
             acceptances: Acceptances::default(),

@@ -4,15 +4,15 @@
 use std::future::pending;
 use std::rc::Rc;
 
-use super::places::Place;
 use super::relay::relay;
 use super::route::Route;
 use super::router::{Router, Wait};
+use super::slots::Slot;
 use super::socket::Socket;
 use crate::clock;
 use crate::metrics::PortResult;
 
-pub(super) async fn pass(router: Rc<Router>, client: Socket, place: Place) {
+pub(super) async fn pass(router: Rc<Router>, client: Socket, slot: Slot) {
     let mut wait = Wait::begin();
     let connect = async |route: &Route| {
         let counting = Rc::clone(&router);
@@ -31,7 +31,7 @@ pub(super) async fn pass(router: Rc<Router>, client: Socket, place: Place) {
     let note_detour = async {
         if hold.is_none() {
             router.leads().await;
-            place.detour();
+            slot.detour();
         }
         pending::<()>().await;
     };

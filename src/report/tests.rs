@@ -20,7 +20,7 @@ fn reported(notices: &[Notice]) -> (Vec<String>, String) {
         let mut reporter = Reporter::new(&config(FLAGS), Box::new(stdout.clone()));
         for (second, notice) in (0..).zip(notices) {
             let boot = Instant::from_nanos(0).after(Duration::from_secs(second));
-            reporter.report(notice, Reading { boot, wall: WallTime::from_unix_nanos(0) });
+            reporter.report(notice, ClockReading { boot, wall: WallTime::from_unix_nanos(0) });
         }
     });
     (log.text().lines().map(str::to_owned).collect(), stdout.text())

@@ -59,7 +59,7 @@ fn why_lost(reason: Reason) -> &'static str {
         Reason::SeveralClusters => "--etcd-endpoints names more than one cluster",
         Reason::Superseded => "another process with this identity has taken over its lease",
         Reason::Registered
-        | Reason::LooksOn
+        | Reason::NotEligible
         | Reason::Inherited
         | Reason::Claimed
         | Reason::Adopted
@@ -96,7 +96,7 @@ fn why_given_up(reason: Reason) -> &'static str {
             ", because --etcd-endpoints names two etcd clusters, and another leads in the other one"
         }
         Reason::Registered
-        | Reason::LooksOn
+        | Reason::NotEligible
         | Reason::Inherited
         | Reason::Claimed
         | Reason::Adopted
@@ -125,7 +125,7 @@ const fn next_of_standby(from: PublicState, reason: Reason) -> &'static str {
         (_, Reason::AppUnhealthy) => "not in line until its application is healthy",
         (_, Reason::PodDeleted) => "does not claim the lock again",
         (_, Reason::OtherLock) => "not in line while a pod with another lock runs",
-        (_, Reason::LooksOn) => "observes, and claims the lock only when it may lead",
+        (_, Reason::NotEligible) => "observes, and claims the lock only when it may lead",
         (_, Reason::Superseded) => "registers again when that process has ended",
         (
             _,

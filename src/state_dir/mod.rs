@@ -6,7 +6,7 @@
 //! * The folder is locked (`flock`) while the process lives, and while the guardian of its command lives.
 //! * A state is ignored if it was written in another boot or in another copy of the folder, or for another election,
 //!   lock key, identity or epoch.
-//! * The core only tries to use the state: see [`Inheritance`](crate::election::Inheritance).
+//! * The core only tries to use the state: see [`Recovery`](crate::election::Recovery).
 //!
 //! `docs/state-dir.md` has the whole argument and its limits.
 
@@ -23,7 +23,7 @@ use tracing::{info, warn};
 
 use crate::clock;
 use crate::config::{Config, HumanDuration};
-use crate::election::{Inheritance, Memory, Participation, Term};
+use crate::election::{Memory, Participation, Recovery, Term};
 use crate::protections::Protection;
 
 mod decision;
@@ -201,9 +201,9 @@ impl StateDir {
 
     /// Decides what this process does with the saved state. Call this once, before anything is sent to the lock's
     /// store: it also writes into the file that this process has begun.
-    pub fn inherit(&mut self) -> Inheritance {
+    pub fn inherit(&mut self) -> Recovery {
         let found = match self.folder.read() {
-            Ok(None) => return Inheritance::Nothing,
+            Ok(None) => return Recovery::Nothing,
             Ok(Some(bytes)) => SavedTerm::parse(&bytes),
             Err(error) => Err(error.to_string()),
         };
@@ -215,7 +215,7 @@ impl StateDir {
             ResumeDecision::Ignore(reason) => self.ignore(&reason),
             ResumeDecision::Resume => {
                 self.take_over(&saved);
-                Inheritance::Resume(saved.memory)
+                Recovery::Resume(saved.memory)
             }
             ResumeDecision::Release(why) => {
                 self.take_over(&saved);
@@ -226,7 +226,7 @@ impl StateDir {
                     "releasing the lock of an earlier process: {why}"
                 );
                 let not_before = self.process.began.after(saved.memory.validity);
-                Inheritance::Release { memory: saved.memory, not_before }
+                Recovery::Release { memory: saved.memory, not_before }
             }
         }
     }
@@ -268,11 +268,11 @@ impl StateDir {
         self.writer.finish().await;
     }
 
-    fn ignore(&self, reason: &IgnoreReason) -> Inheritance {
+    fn ignore(&self, reason: &IgnoreReason) -> Recovery {
         warn!(state_dir = %self.folder.path().display(), "the saved state of an earlier process is not used: {reason}");
         // Otherwise each later process would log this again.
         WriteErrorLog::default().take(&self.folder, self.folder.remove());
-        Inheritance::Nothing
+        Recovery::Nothing
     }
 
     /// Writes into the file that this process has begun. If that fails, the file stays as it is, and it can be used
@@ -292,7 +292,7 @@ async fn take_lock(folder: &OpenFolder, patience: Duration) -> Result<LockFile, 
         let taken =
             lock.try_take().map_err(|error| StateDirError::NoLocks { folder: folder.path().to_owned(), error })?;
         // If the lock file was replaced in the folder, a lock on the old file locks nothing.
-        if (taken && folder.still_has(&lock)) || Protection::NO_STATE_LOCK.is_off() {
+        if (taken && folder.still_has(&lock)) || Protection::NoStateLock.is_off() {
             return Ok(lock);
         }
         if clock::now().boot >= deadline {

@@ -66,12 +66,12 @@ fn state_file(there: &TempDir) -> PathBuf {
     there.path().join(folder::STATE_FILE)
 }
 
-fn is_resumed(inheritance: &Inheritance) -> bool {
-    matches!(inheritance, Inheritance::Resume(memory) if *memory == self::memory(memory.sent))
+fn is_resumed(recovery: &Recovery) -> bool {
+    matches!(recovery, Recovery::Resume(memory) if *memory == self::memory(memory.sent))
 }
 
 /// What a process inherits from the folder after this change of its settings.
-async fn inherited_by(there: &TempDir, change: impl FnOnce(&mut SidecarSettings)) -> Inheritance {
+async fn inherited_by(there: &TempDir, change: impl FnOnce(&mut SidecarSettings)) -> Recovery {
     let mut settings = settings();
     change(&mut settings);
     open(there.path(), settings).await.inherit()
@@ -93,7 +93,7 @@ async fn the_state_of_a_long_lived_process_is_resumed_exactly() {
 
 #[tokio::test]
 async fn an_empty_folder_has_no_saved_state() {
-    assert_eq!(inherited_by(&folder(), |_| {}).await, Inheritance::Nothing);
+    assert_eq!(inherited_by(&folder(), |_| {}).await, Recovery::Nothing);
 }
 
 #[tokio::test]
@@ -102,7 +102,7 @@ async fn a_removed_state_is_not_resumed() {
     let dir = open(there.path(), settings()).await;
     dir.forget();
     dir.finish().await;
-    assert_eq!(inherited_by(&there, |_| {}).await, Inheritance::Nothing);
+    assert_eq!(inherited_by(&there, |_| {}).await, Recovery::Nothing);
     assert!(!state_file(&there).exists());
 }
 
@@ -156,8 +156,8 @@ async fn a_state_from_the_future_is_damaged() {
 async fn the_lock_of_a_short_lived_process_is_released_after_its_answers_expire() {
     let there = left_behind(TTL, Duration::from_millis(100)).await;
     let mut dir = open(there.path(), settings()).await;
-    let inheritance = dir.inherit();
-    let Inheritance::Release { not_before, .. } = inheritance else { panic!("{inheritance:?}") };
+    let recovery = dir.inherit();
+    let Recovery::Release { not_before, .. } = recovery else { panic!("{recovery:?}") };
     assert_eq!(not_before, dir.process.began.after(VALIDITY));
 }
 
@@ -166,20 +166,20 @@ async fn a_process_that_dies_before_its_first_renewal_counts_as_short_lived() {
     let there = long_lived().await;
     assert!(is_resumed(&inherited_by(&there, |_| {}).await));
     let second = inherited_by(&there, |_| {}).await;
-    assert!(matches!(second, Inheritance::Release { .. }), "{second:?}");
+    assert!(matches!(second, Recovery::Release { .. }), "{second:?}");
     let third = inherited_by(&there, |_| {}).await;
-    assert!(matches!(third, Inheritance::Release { .. }), "{third:?}");
+    assert!(matches!(third, Recovery::Release { .. }), "{third:?}");
 }
 
 #[tokio::test]
 async fn an_observer_releases_the_lock_with_any_ttl() {
     let there = long_lived().await;
-    let inheritance = inherited_by(&there, |settings| {
+    let recovery = inherited_by(&there, |settings| {
         settings.part = Participation::Observer;
         settings.lease_ttl = TTL * 2;
     });
-    let inheritance = inheritance.await;
-    assert!(matches!(inheritance, Inheritance::Release { .. }), "{inheritance:?}");
+    let recovery = recovery.await;
+    assert!(matches!(recovery, Recovery::Release { .. }), "{recovery:?}");
 }
 
 #[tokio::test]
@@ -192,14 +192,14 @@ async fn a_release_waits_for_the_longest_answer_validity() {
     dir.finish().await;
     // The answers of the next process are valid for only a second. It dies after its first renewal.
     let mut dir = open(there.path(), settings()).await;
-    let inheritance = dir.inherit();
-    assert!(matches!(&inheritance, Inheritance::Resume(memory) if memory.validity == long), "{inheritance:?}");
+    let recovery = dir.inherit();
+    assert!(matches!(&recovery, Recovery::Resume(memory) if memory.validity == long), "{recovery:?}");
     dir.remember(memory(clock::now().boot));
     dir.finish().await;
     for _life in 0..2 {
         let mut dir = open(there.path(), settings()).await;
-        let inheritance = dir.inherit();
-        let Inheritance::Release { not_before, .. } = inheritance else { panic!("{inheritance:?}") };
+        let recovery = dir.inherit();
+        let Recovery::Release { not_before, .. } = recovery else { panic!("{recovery:?}") };
         assert_eq!(not_before, dir.process.began.after(long));
     }
 }
@@ -226,7 +226,7 @@ async fn a_damaged_file_is_ignored_and_removed() {
     ] {
         assert!(text.contains(what), "{text}");
         fs::write(state_file(&there), text.replace(what, with)).expect("the file can be written");
-        assert_eq!(inherited_by(&there, |_| {}).await, Inheritance::Nothing, "{with}");
+        assert_eq!(inherited_by(&there, |_| {}).await, Recovery::Nothing, "{with}");
         assert!(!state_file(&there).exists(), "an invalid file is removed, so that it is reported only once");
     }
 }
@@ -249,7 +249,7 @@ async fn a_file_that_this_program_cannot_have_written_is_ignored_unread() {
         let good = there.path().join("good");
         fs::rename(state_file(&there), &good).expect("the file exists");
         make(&state_file(&there), &good);
-        assert_eq!(inherited_by(&there, |_| {}).await, Inheritance::Nothing);
+        assert_eq!(inherited_by(&there, |_| {}).await, Recovery::Nothing);
         assert!(good.exists(), "the target of a link is not removed");
     }
 }
@@ -359,8 +359,8 @@ async fn a_replaced_lock_file_makes_the_old_state_foreign() {
     let there = long_lived().await;
     let old = open(there.path(), settings()).await;
     fs::remove_file(there.path().join(folder::LOCK_FILE)).expect("the file exists");
-    let inheritance = inherited_by(&there, |_| {}).await;
-    assert_eq!(inheritance, Inheritance::Nothing);
+    let recovery = inherited_by(&there, |_| {}).await;
+    assert_eq!(recovery, Recovery::Nothing);
     drop(old);
 }
 

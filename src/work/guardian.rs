@@ -33,7 +33,7 @@ use super::processes::{
 };
 use super::protocol::{GuardianMessage, GuardianOrder, LineBuffer, ProcessExit};
 use crate::clock;
-use crate::election::{Instant, Reading};
+use crate::election::{ClockReading, Instant};
 
 /// The most digits that a process id can have: 2^31 has ten.
 const PID_DIGITS_MAX: usize = 10;
@@ -341,7 +341,7 @@ impl Guardian {
         }
     }
 
-    fn next_action(&mut self, now: Reading) -> Option<StopAction> {
+    fn next_action(&mut self, now: ClockReading) -> Option<StopAction> {
         match self.phase {
             CommandPhase::Running(_) | CommandPhase::Leftovers(_) | CommandPhase::Strays => {
                 self.plan.as_mut()?.next_action(now)

@@ -5,7 +5,7 @@ use std::time::Duration;
 use signal_hook::consts::SIGTERM;
 
 use super::protocol::Deadline;
-use crate::election::{Instant, Reading};
+use crate::election::{ClockReading, Instant};
 use crate::protections::Protection;
 
 /// The wall clock is read at least this often, because no timer reports its jumps.
@@ -56,13 +56,13 @@ impl StopPlan {
     }
 
     /// The run starts before this time, or not at all.
-    pub(super) fn start_before(&self, now: Reading) -> Instant {
+    pub(super) fn start_before(&self, now: ClockReading) -> Instant {
         self.deadline.corrected(now).stop_at
     }
 
     /// Whether the run must be stopped because its deadline has passed, even without an order.
-    pub(super) fn has_expired(&self, now: Reading) -> bool {
-        !Protection::NO_GUARDIAN_DEADLINE.is_off() && self.deadline.corrected(now).passed(now)
+    pub(super) fn has_expired(&self, now: ClockReading) -> bool {
+        !Protection::NoGuardianDeadline.is_off() && self.deadline.corrected(now).passed(now)
     }
 
     /// Moves the deadline. A stop that has begun is not taken back.
@@ -73,7 +73,7 @@ impl StopPlan {
     }
 
     /// Begins the stop. If it has already begun, this can only make it shorter.
-    pub(super) fn stop(&mut self, now: Reading, first: i32, kill_at: Instant) {
+    pub(super) fn stop(&mut self, now: ClockReading, first: i32, kill_at: Instant) {
         let kill_at = kill_at.min(self.deadline.kill_at);
         match &mut self.stop {
             Some(stop) => {
@@ -93,7 +93,7 @@ impl StopPlan {
 
     /// Stops a run that is not needed any more: bellwether has died, or the command has ended and left processes
     /// behind.
-    pub(super) fn abandon(&mut self, now: Reading) {
+    pub(super) fn abandon(&mut self, now: ClockReading) {
         self.stop(now, SIGTERM, now.boot.after(self.stop_time()));
     }
 
@@ -101,14 +101,14 @@ impl StopPlan {
         self.deadline.kill_at.since(self.deadline.stop_at)
     }
 
-    fn begin(&mut self, now: Reading, first: i32, kill_at: Instant) {
+    fn begin(&mut self, now: ClockReading, first: i32, kill_at: Instant) {
         let half = kill_at.since(now.boot) / 2;
         let second_at = (first != SIGTERM).then(|| now.boot.after(half));
         self.stop = Some(StopProgress { first: Some(first), second_at, kill_at, is_grace: false });
     }
 
     /// The next action that is due; `None`: there is no more for now.
-    pub(super) fn next_action(&mut self, now: Reading) -> Option<StopAction> {
+    pub(super) fn next_action(&mut self, now: ClockReading) -> Option<StopAction> {
         if self.stop.is_none() && self.has_expired(now) {
             self.begin(now, SIGTERM, self.deadline.corrected(now).kill_at.min(now.boot.after(self.stop_time())));
             return Some(StopAction::Expire);
@@ -128,13 +128,13 @@ impl StopPlan {
 
     /// Whether all processes must be dead by now. This includes the time in which the boot clock stood still while the
     /// lease went on expiring.
-    fn must_be_dead(&self, now: Reading) -> bool {
+    fn must_be_dead(&self, now: ClockReading) -> bool {
         let deadline = self.deadline.corrected(now);
-        !Protection::NO_GUARDIAN_DEADLINE.is_off() && deadline.true_time(now) >= deadline.kill_at
+        !Protection::NoGuardianDeadline.is_off() && deadline.true_time(now) >= deadline.kill_at
     }
 
     /// When to check the clocks again.
-    pub(super) fn wake_at(&self, now: Reading) -> Instant {
+    pub(super) fn wake_at(&self, now: ClockReading) -> Instant {
         let deadline = self.deadline.corrected(now);
         let next = match self.stop {
             None => deadline.stop_at,
@@ -169,16 +169,16 @@ mod tests {
         Deadline::of(&until, 2 * SECOND)
     }
 
-    fn at(seconds: u32) -> Reading {
+    fn at(seconds: u32) -> ClockReading {
         reading(BEGIN.after(seconds * SECOND), 0)
     }
 
     /// The same moment, after the wall clock has jumped by `step` seconds.
-    fn stepped(seconds: u32, step: i64) -> Reading {
+    fn stepped(seconds: u32, step: i64) -> ClockReading {
         reading(at(seconds).boot, step * 1_000_000_000)
     }
 
-    fn acts(plan: &mut StopPlan, now: Reading) -> Vec<StopAction> {
+    fn acts(plan: &mut StopPlan, now: ClockReading) -> Vec<StopAction> {
         let mut acts = Vec::new();
         while let Some(act) = plan.next_action(now) {
             acts.push(act);
@@ -271,7 +271,7 @@ mod tests {
     }
 
     /// The times of `plan`, from a renewal at `sent`.
-    fn counting(sent: Reading) -> Deadline {
+    fn counting(sent: ClockReading) -> Deadline {
         Deadline::counting_jumps(&Until::from_renewal(sent, 13 * SECOND, 3 * SECOND), 2 * SECOND)
     }
 

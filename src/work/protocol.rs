@@ -6,7 +6,7 @@ use std::time::Duration;
 
 #[cfg(test)]
 use crate::election::WallTime;
-use crate::election::{Instant, Reading, Until};
+use crate::election::{ClockReading, Instant, Until};
 
 /// Twice the length of the longest line, which is a [`GuardianOrder::Until`] with four long numbers.
 const LINE_BYTES_MAX: usize = 256;
@@ -44,7 +44,7 @@ impl Deadline {
     }
 
     /// The deadline as it stands at `now`. One that counts jumps moves as [`Until::corrected_for_jump`] does.
-    pub(crate) fn corrected(self, now: Reading) -> Self {
+    pub(crate) fn corrected(self, now: ClockReading) -> Self {
         let Some(tolerance) = self.wall_tolerance.filter(|_| now.wall_lead() > self.wall_bound) else { return self };
         let gain = self.true_time(now).after(Duration::from_nanos(tolerance)).since(now.boot);
         Self { stop_at: self.stop_at.before(gain), kill_at: self.kill_at.before(gain), wall_bound: i128::MAX, ..self }
@@ -62,13 +62,13 @@ impl Deadline {
     }
 
     /// What the boot clock would show at least, if it had not stood still.
-    pub(crate) fn true_time(&self, now: Reading) -> Instant {
+    pub(crate) fn true_time(&self, now: ClockReading) -> Instant {
         let ahead = now.wall_lead().saturating_sub(self.wall_bound).clamp(0, u64::MAX.into());
         now.boot.after(Duration::from_nanos(u64::try_from(ahead).unwrap_or(u64::MAX)))
     }
 
     /// Whether the deadline has passed, so that the run must be stopped.
-    pub(crate) fn passed(&self, now: Reading) -> bool {
+    pub(crate) fn passed(&self, now: ClockReading) -> bool {
         now.boot >= self.stop_at || now.wall_lead() > self.wall_bound
     }
 }
@@ -270,9 +270,9 @@ impl LineBuffer {
 
 /// Both clocks at this point on the boot clock, with the wall clock ahead by `wall_lead` nanoseconds.
 #[cfg(test)]
-pub(crate) fn reading(boot: Instant, wall_lead: i64) -> Reading {
+pub(crate) fn reading(boot: Instant, wall_lead: i64) -> ClockReading {
     let boot_nanos = i64::try_from(boot.nanos()).expect("a test's time");
-    Reading { boot, wall: WallTime::from_unix_nanos(boot_nanos + wall_lead) }
+    ClockReading { boot, wall: WallTime::from_unix_nanos(boot_nanos + wall_lead) }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What calls write and read. `tests/honesty` checks their conditions and that they are safe to repeat.
+//! What calls write and read. `tests/conformance` checks their conditions and that they are safe to repeat.
 
 use anyhow::{Result, bail, ensure};
 use bellwether::election::{

@@ -212,7 +212,7 @@ async fn no_event_of_a_leader_is_sent_after_the_release() -> Result<()> {
 #[cfg(feature = "sabotage")]
 #[tokio::test]
 async fn control_an_event_composed_too_early_is_sent_after_the_release() -> Result<()> {
-    Protection::turn_off(Some(Protection::STALE_EVENTS));
+    Protection::turn_off(Some(Protection::StaleEvents));
     let left = sent_after_the_release().await;
     Protection::turn_off(None);
     let left = left?;
@@ -248,7 +248,7 @@ async fn an_event_that_expired_before_it_was_written_is_composed_anew() -> Resul
 #[cfg(feature = "sabotage")]
 #[tokio::test]
 async fn control_without_the_check_an_expired_event_would_be_written() -> Result<()> {
-    Protection::turn_off(Some(Protection::NO_REQUEST_CHECK));
+    Protection::turn_off(Some(Protection::NoRequestCheck));
     let told = first_event_after_a_pause(2).await;
     Protection::turn_off(None);
     assert_eq!(told?.json()["leading"], true);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bellwether::election::{HandoverAnswer, HandoverRefusal, Named as _, View};
-use bellwether::http::PUSH_PLACES_MAX;
+use bellwether::http::PUSH_SLOTS_MAX;
 use bellwether::metrics::RequestPath;
 use serde_json::{Value, json};
 
@@ -168,7 +168,7 @@ impl DocumentedAnswers {
         self.ask_both("/check", 400).await?;
         self.ask("HEAD", "/events", 200).await?;
         let mut open = Vec::new();
-        for _ in 0..PUSH_PLACES_MAX {
+        for _ in 0..PUSH_SLOTS_MAX {
             let mut events = Events::open(self.sidecar.api, &[]).await?;
             events.next().await?;
             open.push(events);

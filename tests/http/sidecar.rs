@@ -9,8 +9,8 @@ use std::time::Duration;
 use anyhow::{Context, Error, Result};
 use bellwether::config::{Compat, ElectionName, EtcdConfig, HttpConfig, HttpListen, LockConfig};
 use bellwether::election::{
-    CallErrorKind, CandidateRecord, CandidateView, EndpointHealth, EndpointView, Epoch, Event, Identity, Instant,
-    KnownLeader, Lead, NotLeading, Operation, Participation, PodRevision, Priority, PublicState, Readiness, Reading,
+    CallErrorKind, CandidateRecord, CandidateView, ClockReading, EndpointHealth, EndpointView, Epoch, Event, Identity,
+    Instant, KnownLeader, Lead, NotLeading, Operation, Participation, PodRevision, Priority, PublicState, Readiness,
     RecentTerm, Revision, StoreContact, Term, Timings, TimingsRequest, Until, View, WallTime,
 };
 use bellwether::http::{Limits, LocalApi, Shared, SidecarInfo, Telemetry};
@@ -38,7 +38,7 @@ thread_local! {
 }
 
 /// The clock of this test.
-pub fn clock() -> Reading {
+pub fn clock() -> ClockReading {
     let passed = ELAPSED.get();
     match PAUSE.get() {
         (0, _) => {}
@@ -50,7 +50,7 @@ pub fn clock() -> Reading {
     }
     let nanos = |duration: Duration| u64::try_from(duration.as_nanos()).expect("the clock of a test does not overflow");
     let wall = i64::try_from(nanos(passed)).expect("the clock of a test does not overflow");
-    Reading {
+    ClockReading {
         boot: Instant::from_nanos(nanos(BOOT + passed)),
         wall: WallTime::from_unix_nanos(WALL * 1_000_000_000 + wall),
     }

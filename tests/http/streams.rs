@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use bellwether::http::{Limits, LocalApi, PUSH_PLACES_MAX};
+use bellwether::http::{Limits, LocalApi, PUSH_SLOTS_MAX};
 use bellwether::metrics::PushKind;
 
 use crate::client::{Client, Events, get};
@@ -27,12 +27,12 @@ async fn open_all_streams(sidecar: &Sidecar) -> Result<(Vec<Client>, Vec<Events>
         never_reading.push(client);
     }
     let mut reading = Vec::new();
-    for _ in 100..PUSH_PLACES_MAX {
+    for _ in 100..PUSH_SLOTS_MAX {
         let mut events = Events::open(sidecar.api, &[]).await?;
         events.next_event().await?;
         reading.push(events);
     }
-    wait_for_streams(sidecar, PUSH_PLACES_MAX).await?;
+    wait_for_streams(sidecar, PUSH_SLOTS_MAX).await?;
     Ok((never_reading, reading))
 }
 
@@ -66,7 +66,7 @@ async fn a_thousand_streams_delay_no_poll_and_one_more_is_refused_until_another_
     let at_once = polling.get(&format!("/leader?wait=1m&seen={version}")).await?;
     assert_eq!((at_once.status, at_once.header("retry-after")), (200, Some("1")));
     reading.pop();
-    wait_for_streams(&sidecar, PUSH_PLACES_MAX - 1).await?;
+    wait_for_streams(&sidecar, PUSH_SLOTS_MAX - 1).await?;
     Events::on(polling, "/events", &[]).await?.next_event().await.map(drop)
 }
 

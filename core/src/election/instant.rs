@@ -84,14 +84,14 @@ impl WallTime {
 
 /// Both clocks, read at the same moment by `clock.rs` and passed to the core with every input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Reading {
+pub struct ClockReading {
     /// The boot clock. Every deadline is measured on it.
     pub boot: Instant,
     /// The wall clock at the same moment.
     pub wall: WallTime,
 }
 
-impl Reading {
+impl ClockReading {
     /// The wall clock minus the boot clock, in nanoseconds. Only a change of this number has a meaning: if it grows,
     /// the wall clock was set forward or the boot clock stood still.
     #[must_use]
@@ -115,7 +115,7 @@ pub struct Until {
 impl Until {
     /// `sent` is the reading taken *before* the renewal was sent, `ttl` the lifetime that it gives.
     #[must_use]
-    pub fn from_renewal(sent: Reading, ttl: Duration, margin: Duration) -> Self {
+    pub fn from_renewal(sent: ClockReading, ttl: Duration, margin: Duration) -> Self {
         Self { boot: sent.boot.after(ttl).before(margin), wall_lead: sent.wall_lead(), wall_tolerance: margin }
     }
 
@@ -131,7 +131,7 @@ impl Until {
         Self { boot: self.boot.before(by), ..self }
     }
 
-    /// The largest [`Reading::wall_lead`] at which it has not passed, in nanoseconds. The guardian needs it to check
+    /// The largest [`ClockReading::wall_lead`] at which it has not passed, in nanoseconds. The guardian needs it to check
     /// the same instant in its own process.
     #[must_use]
     pub const fn wall_bound(&self) -> i128 {
@@ -153,20 +153,20 @@ impl Until {
 
     /// Whether the candidate must have stopped acting by `now`.
     #[must_use]
-    pub fn passed(&self, now: Reading) -> bool {
+    pub fn passed(&self, now: ClockReading) -> bool {
         now.boot >= self.boot || self.clock_jumped(now)
     }
 
     /// Whether the wall clock has gained more than the margin on the boot clock.
     #[must_use]
-    pub fn clock_jumped(&self, now: Reading) -> bool {
+    pub fn clock_jumped(&self, now: ClockReading) -> bool {
         now.wall_lead() - self.wall_lead > i128::from(nanos_of(self.wall_tolerance))
     }
 
     /// The same instant, corrected for a boot clock that stood still. If the wall clock has gained more than the
     /// margin, the instant is earlier by the whole gain.
     #[must_use]
-    pub fn corrected_for_jump(&self, now: Reading) -> Instant {
+    pub fn corrected_for_jump(&self, now: ClockReading) -> Instant {
         if !self.clock_jumped(now) {
             return self.boot;
         }
@@ -176,7 +176,7 @@ impl Until {
 
     /// The time left, or zero if it has passed.
     #[must_use]
-    pub fn remaining(&self, now: Reading) -> Duration {
+    pub fn remaining(&self, now: ClockReading) -> Duration {
         if self.passed(now) { Duration::ZERO } else { self.boot.since(now.boot) }
     }
 }
@@ -196,8 +196,8 @@ mod tests {
     const TTL: Duration = Duration::from_secs(15);
     const MARGIN: Duration = Duration::from_secs(3);
 
-    fn reading(boot: u64, wall: i64) -> Reading {
-        Reading { boot: Instant::from_nanos(boot), wall: WallTime::from_unix_nanos(wall) }
+    fn reading(boot: u64, wall: i64) -> ClockReading {
+        ClockReading { boot: Instant::from_nanos(boot), wall: WallTime::from_unix_nanos(wall) }
     }
 
     fn until() -> Until {
@@ -205,7 +205,7 @@ mod tests {
     }
 
     /// The reading `by` after the renewal was sent, with the wall clock ahead by `wall_ahead` nanoseconds.
-    fn later(by: Duration, wall_ahead: i64) -> Reading {
+    fn later(by: Duration, wall_ahead: i64) -> ClockReading {
         let by = i64::try_from(by.as_nanos()).expect("a test does not last 292 years");
         reading(1_000_000_000 + by.cast_unsigned(), 5_000_000_000 + by + wall_ahead)
     }

@@ -7,7 +7,7 @@ use super::contract::{Directive, LockUpdate};
 use super::etcd_lock::{Alarms, EtcdLock};
 use super::event::Event;
 use super::ids::Address;
-use super::instant::{Instant, Reading};
+use super::instant::{ClockReading, Instant};
 use super::not_leading::NotLeading;
 use super::outbox::Outbox;
 use super::record_lock::RecordLock;
@@ -34,7 +34,7 @@ macro_rules! dispatch {
 }
 
 impl Lock {
-    pub(super) fn new(settings: Arc<Settings>, directive: Directive, now: Reading, out: Outbox) -> Self {
+    pub(super) fn new(settings: Arc<Settings>, directive: Directive, now: ClockReading, out: Outbox) -> Self {
         match settings.lock {
             LockKind::Etcd(_) => Self::Etcd(EtcdLock::new(settings, directive, now, out)),
             LockKind::Record(kind) => Self::Record(RecordLock::new(settings, kind, directive, now, out)),
@@ -47,7 +47,7 @@ impl Lock {
     }
 
     /// Handles an event from the lock's store.
-    pub(super) fn handle_event(&mut self, now: Reading, event: Event) {
+    pub(super) fn handle_event(&mut self, now: ClockReading, event: Event) {
         match (self, event) {
             (Self::Etcd(lock), Event::Etcd(event)) => lock.handle_event(now, event),
             (Self::Record(lock), Event::Record(event)) => lock.handle_event(now, event),
@@ -56,7 +56,7 @@ impl Lock {
     }
 
     /// Sets what leadership wants from now on. Returns whether that has changed.
-    pub(super) fn set_directive(&mut self, now: Reading, directive: Directive) -> bool {
+    pub(super) fn set_directive(&mut self, now: ClockReading, directive: Directive) -> bool {
         dispatch!(self, lock => lock.set_directive(now, directive))
     }
 
@@ -66,17 +66,17 @@ impl Lock {
     }
 
     /// Gives up everything that has timed out. Must run before anything new is decided.
-    pub(super) fn expire(&mut self, now: Reading) {
+    pub(super) fn expire(&mut self, now: ClockReading) {
         dispatch!(self, lock => lock.expire(now));
     }
 
     /// If a release has timed out, tries a stronger way to release the lock, or lets the lock expire.
-    pub(super) fn advance_release(&mut self, now: Reading) {
+    pub(super) fn advance_release(&mut self, now: ClockReading) {
         dispatch!(self, lock => lock.advance_release(now));
     }
 
     /// Starts everything that the directive needs and that is not running yet.
-    pub(super) fn advance(&mut self, now: Reading) {
+    pub(super) fn advance(&mut self, now: ClockReading) {
         dispatch!(self, lock => lock.advance(now));
     }
 
@@ -112,7 +112,7 @@ impl Lock {
     }
 
     /// The leader, if it is another candidate. Never this one: an application that sees its own name may act as leader.
-    pub(super) fn other_leader(&self, now: Reading) -> Option<KnownLeader> {
+    pub(super) fn other_leader(&self, now: ClockReading) -> Option<KnownLeader> {
         dispatch!(self, lock => lock.other_leader(now))
     }
 
@@ -132,7 +132,7 @@ impl Lock {
     }
 
     /// Why a candidate that wants to lead does not.
-    pub(super) fn why_not_leading(&self, now: Reading) -> NotLeading {
+    pub(super) fn why_not_leading(&self, now: ClockReading) -> NotLeading {
         match self {
             Self::Etcd(lock) => lock.why_not_leading(),
             Self::Record(lock) => lock.why_not_leading(now),

@@ -36,7 +36,7 @@ pub use ids::{
     Address, ClusterId, EndpointId, Epoch, Identity, LeaseId, MemberId, Nonce, OpId, PodRevision, Priority, Protocol,
     RaftTerm, Revision, StreamId, Term, WatchId,
 };
-pub use instant::{Instant, Reading, Until, WallTime};
+pub use instant::{ClockReading, Instant, Until, WallTime};
 pub use leadership::SILENT_KUBELET_TIMEOUT;
 pub use named::Named;
 pub use not_leading::NotLeading;
@@ -48,7 +48,7 @@ pub use record_lock::{
     RecordEffect, RecordError, RecordErrorKind, RecordEvent, RecordKind, RecordNote, RecordRequest, RecordSpec,
     RecordWrite, STANDBYS_MAX, Server, SharedRecord, TableChoice, Uid,
 };
-pub use settings::{AppHealthCheck, Held, Inheritance, LockKind, Memory, Participation, Settings};
+pub use settings::{AppHealthCheck, Held, LockKind, Memory, Participation, Recovery, Settings};
 pub use succession::{HandoverAnswer, HandoverRefusal, SUCCESSOR_CHECK_TIMEOUT};
 pub use timings::{
     ETCD_ELECTION_SAFE_TTL, LEASE_TTL_MAX, LEASE_TTL_MIN, StopTime, TimingFault, Timings, TimingsRequest,

@@ -184,7 +184,8 @@ pub enum Reason {
     /// The start is over, and the candidate waits for the lock.
     Registered,
     /// The start is over, but it does not wait for the lock: it never leads, or may not lead yet.
-    LooksOn,
+    #[strum(serialize = "looks_on")]
+    NotEligible,
     /// It resumed the term of an earlier process.
     Inherited,
     /// It claimed the lock. In etcd, the claim also confirmed the last keep-alive.

@@ -44,7 +44,7 @@ impl Readiness {
 
     /// A candidate that says nothing counts as ready, so that it keeps its turn.
     pub(super) fn counts_as_ready(self) -> bool {
-        self != Self::NotReady || Protection::NO_READY_ORDER.is_off()
+        self != Self::NotReady || Protection::NoReadyOrder.is_off()
     }
 
     /// How much longer this candidate waits if another one may claim before it.

@@ -45,7 +45,7 @@ pub struct Settings {
     /// What holds until the first `Event::LockChecked`.
     pub lock_check: LockCheck,
     /// What an earlier process of the same candidate left.
-    pub inheritance: Inheritance,
+    pub recovery: Recovery,
 }
 
 impl Settings {
@@ -69,7 +69,7 @@ impl Settings {
             part: Participation::Candidate,
             application: AppHealthCheck::NotChecked,
             lock_check: LockCheck::Passed,
-            inheritance: Inheritance::Nothing,
+            recovery: Recovery::Nothing,
         }
     }
 }
@@ -113,7 +113,7 @@ pub enum AppHealthCheck {
 
 /// What an earlier process of the same candidate left.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Inheritance {
+pub enum Recovery {
     /// Nothing that can be used.
     Nothing,
     /// A term to resume. The caller must make sure that no other process uses it any more.
@@ -127,7 +127,7 @@ pub enum Inheritance {
     },
 }
 
-impl Inheritance {
+impl Recovery {
     /// The state that the earlier process saved.
     #[must_use]
     pub const fn memory(&self) -> Option<&Memory> {

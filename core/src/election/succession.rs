@@ -14,7 +14,7 @@ use crate::protections::Protection;
 /// How long the other candidates leave a free lock to the successor. A claim takes milliseconds, so after this time the
 /// successor has most likely died.
 pub(super) fn successor_timeout() -> Duration {
-    if Protection::NO_SUCCESSOR_WAIT.is_off() { Duration::ZERO } else { Duration::from_secs(1) }
+    if Protection::NoSuccessorWait.is_off() { Duration::ZERO } else { Duration::from_secs(1) }
 }
 
 /// How long a leader tries to find out whether a candidate can lead. A standby without a watch reads once a second.

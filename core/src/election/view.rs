@@ -6,7 +6,7 @@ use strum::{IntoStaticStr, VariantArray};
 
 use super::etcd_lock::{Alarms, CallErrorKind, CandidateRecord, Operation, Unsupported};
 use super::ids::{Address, Epoch, Identity, Priority, Term};
-use super::instant::{Reading, Until, WallTime};
+use super::instant::{ClockReading, Until, WallTime};
 use super::not_leading::NotLeading;
 use super::readiness::Readiness;
 use super::succession::HandoverAnswer;
@@ -91,8 +91,8 @@ impl View {
     /// Whether this candidate leads at `now`. Every request checks the clock, so the answer is right even if a timer
     /// was late or the process was frozen.
     #[must_use]
-    pub fn leads(&self, now: Reading) -> bool {
-        self.lead.is_some_and(|lead| Protection::NO_REQUEST_CHECK.is_off() || !lead.until.passed(now))
+    pub fn leads(&self, now: ClockReading) -> bool {
+        self.lead.is_some_and(|lead| Protection::NoRequestCheck.is_off() || !lead.until.passed(now))
     }
 
     /// Whether `/leader` gives the same answer for both views, apart from the time left.
@@ -125,7 +125,7 @@ impl View {
 
     /// How long clients may rely on an answer given at `now`: `min(until − now, validity)`. Zero if it does not lead.
     #[must_use]
-    pub fn valid_for(&self, now: Reading, validity: Duration) -> Duration {
+    pub fn valid_for(&self, now: ClockReading, validity: Duration) -> Duration {
         match self.lead {
             Some(lead) if self.leads(now) => lead.until.remaining(now).min(validity),
             Some(_) | None => Duration::ZERO,

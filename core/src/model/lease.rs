@@ -33,7 +33,7 @@ impl StoredChange {
     }
 }
 
-/// One object. Other objects only raise the version. `tests/honesty` compares it with a real API server.
+/// One object. Other objects only raise the version. `tests/conformance` compares it with a real API server.
 #[derive(Clone, Debug)]
 pub struct LeaseStore {
     version: i64,

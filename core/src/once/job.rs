@@ -221,7 +221,7 @@ impl StartRequest {
     pub fn scheduled(run: RunId, [previous, slot, next]: [WallTime; 3]) -> Self {
         let gap = slot.since(previous).min(next.since(slot));
         let start = Self::every(run, JobInterval(gap.clamp(INTERVAL_MIN, INTERVAL_MAX)));
-        if Protection::NO_SCHEDULE.is_off() {
+        if Protection::NoSchedule.is_off() {
             return start;
         }
         Self { slot: Some(slot), neighbours: Some(Neighbours { previous, next }), ..start }

@@ -257,7 +257,7 @@ impl Question<'_> {
         // Both schedules must have a time in between, or a change of the schedule would look like a missed run.
         let is_missed = ask.neighbours.is_some_and(|mine| mine.previous.since(settled) >= SAME_TIME_WITHIN)
             && last.neighbours.is_some_and(|its| its.next < slot);
-        ((trouble.is_some() || is_missed) && !Protection::NO_RUN_REPORT.is_off()).then(|| Report {
+        ((trouble.is_some() || is_missed) && !Protection::NoRunReport.is_off()).then(|| Report {
             to: ask.run,
             at: self.now,
             slot: last.slot,
@@ -271,7 +271,7 @@ impl Question<'_> {
     /// Whether the run is lost. Its machine stops the command when it could not renew the run for the TTL, counted from
     /// the sending of the last renewal. That was before this process first read the record.
     fn is_lost(&self, keep_alive: KeepAlive) -> bool {
-        Protection::NO_RUN_WAIT.is_off() || self.seen.unchanged_for >= keep_alive.ttl()
+        Protection::NoRunWait.is_off() || self.seen.unchanged_for >= keep_alive.ttl()
     }
 
     /// This is enough to refuse a start without waiting for the next renewal.

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, Event, Identity, Inheritance, Memory, NotLeading, Notice, Operation, Participation,
-    PublicState, Reason, Role, Settings,
+    AppHealth, AppHealthCheck, Event, Identity, Memory, NotLeading, Notice, Operation, Participation, PublicState,
+    Reason, Recovery, Role, Settings,
 };
 
 use crate::scene::{CandidateTest, DRAIN, K, ME, NANO, RIVAL, RIVAL_LEASE, T, bare};
@@ -32,7 +32,7 @@ fn a_candidate_whose_application_has_not_been_healthy_is_not_in_line() {
     let mut scene = CandidateTest::of(Settings { application: AppHealthCheck::Checked, ..bare() });
     scene.live(T * 2);
     assert_eq!(scene.state(), PublicState::Standby);
-    assert_eq!(scene.transitions(), [(PublicState::Standby, Reason::LooksOn)]);
+    assert_eq!(scene.transitions(), [(PublicState::Standby, Reason::NotEligible)]);
     assert!(scene.etcd.lock().is_none() && !is_registered(&scene));
     assert_eq!(scene.view().not_leading, Some(NotLeading::AppStarting(None)));
     is(&mut scene, AppHealth::Healthy);
@@ -204,9 +204,9 @@ fn an_observer_releases_the_lock_of_its_earlier_process_after_the_answers_have_e
     let mut led = CandidateTest::of(Settings { remembers: true, ..bare() }).leader();
     let memory: Memory = led.memory.take().expect("a leader remembers its term");
     let not_before = led.now().boot.after(K);
-    let inheritance = Inheritance::Release { memory, not_before };
+    let recovery = Recovery::Release { memory, not_before };
     let mut scene =
-        led.restarted(NANO, Settings { part: Participation::Observer, remembers: true, inheritance, ..bare() });
+        led.restarted(NANO, Settings { part: Participation::Observer, remembers: true, recovery, ..bare() });
     scene.answer_all();
     scene.live(K - NANO * 2);
     assert!(scene.etcd.lock().is_some());

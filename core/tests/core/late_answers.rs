@@ -4,13 +4,13 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, CallErrorKind, Event, Identity, Inheritance, LockKind, Memory, Notice, Operation,
-    PublicState, Reason, Settings,
+    AppHealth, AppHealthCheck, CallErrorKind, Event, Identity, LockKind, Memory, Notice, Operation, PublicState,
+    Reason, Recovery, Settings,
 };
 use strum::VariantArray as _;
 
 use crate::application::healthy;
-use crate::inheritance::{SOON, another_process_resumes, leader, life};
+use crate::recovery::{SOON, another_process_resumes, leader, life};
 use crate::scene::{CandidateTest, K, M, ME, MILLI, R, T, lease_of};
 use crate::work::{self, G, started, stopped};
 
@@ -18,7 +18,7 @@ use crate::work::{self, G, started, stopped};
 const GIVEN_UP_BY: Duration = Duration::from_secs(15 + 15 + 1);
 
 fn next_life(nonce: u64, memory: Memory) -> Settings {
-    Settings { inheritance: Inheritance::Resume(memory), ..life(nonce) }
+    Settings { recovery: Recovery::Resume(memory), ..life(nonce) }
 }
 
 /// Lets this time pass. etcd answers everything except requests of these operations, which fail.
@@ -90,10 +90,8 @@ fn the_resume_of_a_life_that_is_over_costs_the_one_after_it_a_failover_and_makes
 #[test]
 fn what_is_lost_at_the_instant_it_is_first_led_is_not_remembered() {
     let (scene, memory) = leader();
-    let mut scene = scene.restarted(
-        SOON,
-        Settings { inheritance: Inheritance::Resume(memory.clone()), lock: LockKind::etcd(2), ..life(2) },
-    );
+    let mut scene = scene
+        .restarted(SOON, Settings { recovery: Recovery::Resume(memory.clone()), lock: LockKind::etcd(2), ..life(2) });
     // One endpoint answers everything. The other one does not answer until its probe has timed out.
     let (first, second) = (scene.take(Operation::Probe), scene.take(Operation::Probe));
     scene.deliver(&first);

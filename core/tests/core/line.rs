@@ -143,7 +143,7 @@ fn a_candidate_that_rejoins_the_line_is_not_taken_for_a_new_pod() {
 #[cfg(feature = "sabotage")]
 #[test]
 fn without_the_order_of_revisions_the_first_to_register_claims_first() {
-    Protection::turn_off(Some(Protection::NO_REVISION_ORDER));
+    Protection::turn_off(Some(Protection::NoRevisionOrder));
     let mut scene = behind(1, NEW);
     scene.rival_dies();
     assert!(!scene.is_pending(Operation::Claim));

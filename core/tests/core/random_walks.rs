@@ -6,8 +6,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, CallErrorKind, Effect, EtcdEvent, Event, Identity, Inheritance, Instant, LockKind,
-    Nonce, Notice, OpId, PublicState, Random, Reason, Revision, Settings, StopTime, Timings, TimingsRequest,
+    AppHealth, AppHealthCheck, CallErrorKind, Effect, EtcdEvent, Event, Identity, Instant, LockKind, Nonce, Notice,
+    OpId, PublicState, Random, Reason, Recovery, Revision, Settings, StopTime, Timings, TimingsRequest,
 };
 
 #[cfg(feature = "sabotage")]
@@ -51,18 +51,18 @@ struct Walk {
     inherited: usize,
 }
 
-fn settings(works: bool, nonce: u64, inheritance: Inheritance) -> Settings {
+fn settings(works: bool, nonce: u64, recovery: Recovery) -> Settings {
     let stop_time = if works { StopTime::Default } else { StopTime::NoWork };
     let timings =
         Timings::new(TimingsRequest { stop_time, ..TimingsRequest::default() }).expect("the timings are valid");
     let bare = Settings::bare(Identity::new(ME), timings, LockKind::etcd(2), nonce);
-    Settings { works, remembers: true, nonce: Nonce(nonce), application: AppHealthCheck::Checked, inheritance, ..bare }
+    Settings { works, remembers: true, nonce: Nonce(nonce), application: AppHealthCheck::Checked, recovery, ..bare }
 }
 
 impl Walk {
     fn new(seed: u64) -> Self {
         let works = !seed.is_multiple_of(3);
-        let scene = CandidateTest::of(settings(works, seed * 1000 + 1, Inheritance::Nothing));
+        let scene = CandidateTest::of(settings(works, seed * 1000 + 1, Recovery::Nothing));
         let dice = Random::from_seed(seed);
         Self {
             scene,
@@ -259,16 +259,16 @@ impl Walk {
         let after = Duration::from_millis([1, 50, 300, 2000, 8000, 20_000][self.index_below(6)]);
         let memory = self.scene.memory.clone();
         let now = self.scene.now().boot.after(after);
-        let inheritance = match memory.clone() {
+        let recovery = match memory.clone() {
             Some(memory) if self.dice.below(4) == 0 => {
-                Inheritance::Release { not_before: now.after(memory.validity), memory }
+                Recovery::Release { not_before: now.after(memory.validity), memory }
             }
-            Some(memory) => Inheritance::Resume(memory),
-            None => Inheritance::Nothing,
+            Some(memory) => Recovery::Resume(memory),
+            None => Recovery::Nothing,
         };
         let scene = std::mem::replace(&mut self.scene, CandidateTest::new());
         let nonce = scene.now().boot.nanos() + self.lives;
-        self.scene = scene.restarted(after, settings(self.works, nonce, inheritance));
+        self.scene = scene.restarted(after, settings(self.works, nonce, recovery));
         self.scene.memory = memory;
         self.promised.work = None;
         self.look();
@@ -394,7 +394,7 @@ fn operators_clocks_and_restores_leave_nobody_stuck_or_in_a_hot_loop() {
 #[cfg(feature = "sabotage")]
 #[test]
 fn without_waiting_for_the_work_some_process_releases_the_lock_while_it_runs() {
-    Protection::turn_off(Some(Protection::NO_WORK_WAIT));
+    Protection::turn_off(Some(Protection::NoWorkWait));
     let broken = broken(1..WALKS, false);
     Protection::turn_off(None);
     assert!(broken.iter().any(|(_, words)| words.contains("under work")), "{broken:#?}");

@@ -140,7 +140,7 @@ fn the_lock_is_released_only_after_the_work_has_ended() {
 fn without_waiting_for_the_work_the_lock_would_be_free_while_it_runs() {
     let mut scene = leader();
     started(&mut scene);
-    Protection::turn_off(Some(Protection::NO_WORK_WAIT));
+    Protection::turn_off(Some(Protection::NoWorkWait));
     scene.event(Event::Stop);
     scene.settle_answers();
     let left = scene.leaves();

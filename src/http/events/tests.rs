@@ -72,8 +72,8 @@ impl PartlySentEvent {
         }
         let socket = UnixStream::from_std(socket).expect("the test runs in a runtime");
         socket.writable().await.expect("an empty socket has room");
-        let place = OrdinaryConnections::default().take();
-        let connection = Connection::new(Peer::Unix, Arc::clone(&shared), LocalApi::LIMITS, place);
+        let slot = OrdinaryConnections::default().take();
+        let connection = Connection::new(Peer::Unix, Arc::clone(&shared), LocalApi::LIMITS, slot);
         let events = Events {
             shared,
             // More than any socket takes at a time.
@@ -141,7 +141,7 @@ async fn control_without_the_check_the_rest_is_sent() {
     let mut half = PartlySentEvent::new().await;
     half.view.send_replace(test_view(false));
     half.read().await;
-    Protection::turn_off(Some(Protection::STALE_EVENTS));
+    Protection::turn_off(Some(Protection::StaleEvents));
     let written = half.write();
     Protection::turn_off(None);
     assert!(!matches!(written, Poll::Ready(Err(_))), "the stream is still open");

@@ -4,15 +4,15 @@ use std::time::Duration;
 use futures_util::FutureExt;
 
 use super::*;
-use crate::election::{Reading, WallTime};
+use crate::election::{ClockReading, WallTime};
 
 thread_local! {
     static BOOT: Cell<u64> = const { Cell::new(0) };
 }
 
-fn clock() -> Reading {
+fn clock() -> ClockReading {
     let nanos = BOOT.get();
-    Reading { boot: Instant::from_nanos(nanos), wall: WallTime::from_unix_nanos(0) }
+    ClockReading { boot: Instant::from_nanos(nanos), wall: WallTime::from_unix_nanos(0) }
 }
 
 fn set_clock(at: Duration) {

@@ -14,7 +14,7 @@ use crate::leader_port::router::WAIT_TIMEOUT;
 pub struct Acceptances(RefCell<VecDeque<(Instant, Lead, ReleaseHold)>>);
 
 impl Acceptances {
-    /// Each of the other sidecar's requests has a place here, so more than `limit` are never used.
+    /// Each of the other sidecar's requests has a slot here, so more than `limit` are never used.
     pub(super) fn add(&self, lead: Lead, hold: ReleaseHold, limit: usize) {
         let mut all = self.0.borrow_mut();
         if all.len() >= limit {

@@ -13,7 +13,7 @@ use super::upload::Upload;
 use super::upstream::{Upstream, error_of_http_2};
 use super::usage::Use;
 use crate::http::ReleaseHold;
-use crate::leader_port::places::Place;
+use crate::leader_port::slots::Slot;
 use crate::leader_port::socket::Traffic;
 
 pub(super) type BodyError = Box<dyn std::error::Error + Send + Sync>;
@@ -50,7 +50,7 @@ impl Drop for AnswerBody {
 /// What a request keeps until both its bodies have been read.
 #[derive(Clone, Default)]
 pub(super) struct Holdings {
-    pub(super) client: Option<(Use, Option<Rc<Place>>)>,
+    pub(super) client: Option<(Use, Option<Rc<Slot>>)>,
     #[expect(dead_code, reason = "it acts when it is dropped")]
     pub(super) next_hop: Option<(Use, Option<ReleaseHold>)>,
     /// Only the answer has it, because it owns the body of the request.

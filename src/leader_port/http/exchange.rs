@@ -31,10 +31,10 @@ struct Exchange {
 
 pub(super) async fn answer(connection: Rc<Connection>, request: Request<Incoming>) -> Answer {
     let ((mut head, body), router) = (request.into_parts(), Rc::clone(&connection.router));
-    let is_first = Rc::strong_count(&connection.place) == 1;
-    let place = if is_first { Some(Rc::clone(&connection.place)) } else { router.places.take().map(Rc::new) };
-    let has_place = place.is_some();
-    let holdings = Holdings { client: Some((connection.usage.begin(), place)), ..Holdings::default() };
+    let is_first = Rc::strong_count(&connection.slot) == 1;
+    let slot = if is_first { Some(Rc::clone(&connection.slot)) } else { router.slots.take().map(Rc::new) };
+    let has_slot = slot.is_some();
+    let holdings = Holdings { client: Some((connection.usage.begin(), slot)), ..Holdings::default() };
     let (election, step) = (head.headers.get(ELECTION).cloned(), Step::of(&head.headers));
     let is_upgrade = head.version == Version::HTTP_11 && headers::offers_upgrade(&head.headers);
     let (version, is_too_large) = (head.version, election.is_none() && headers::is_too_large(&head));
@@ -46,9 +46,9 @@ pub(super) async fn answer(connection: Rc<Connection>, request: Request<Incoming
     let mut answer = match election {
         _ if is_too_large => refused(&router, Flaw::LargeHead),
         _ if exchange.head.method == Method::CONNECT => refused(&router, Flaw::Connect),
-        Some(_) if !has_place => step_answer(Step::Full),
+        Some(_) if !has_slot => step_answer(Step::Full),
         Some(election) => exchange.for_sidecar(&election, step).await.unwrap_or_else(step_answer),
-        None if !has_place => unavailable(&router, &Obstacle::Full(router.places.limit)),
+        None if !has_slot => unavailable(&router, &Obstacle::Full(router.slots.limit)),
         None => exchange.for_client().await.unwrap_or_else(|obstacle| unavailable(&router, &obstacle)),
     };
     // A connection that the port closed later could be closed just when the client uses it. That includes one whose
@@ -134,7 +134,7 @@ impl Exchange {
             if step == Some(Step::Ask) {
                 // It must still be fresh when the request comes.
                 drop(upstream.usage.begin());
-                router.acceptances.add(lead, release, router.places.limit);
+                router.acceptances.add(lead, release, router.slots.limit);
                 return Ok(step_answer(Step::Accept));
             }
             match self.send(upstream, None, Some(release.clone())).await {

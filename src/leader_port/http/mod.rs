@@ -39,9 +39,9 @@ pub(super) use self::tasks::Tasks;
 use self::upload::Upload;
 use self::upstream::Upstream;
 use self::usage::Usage;
-use super::places::Place;
 use super::relay::relay;
 use super::router::{Phase, Router};
+use super::slots::Slot;
 use super::socket::{Socket, Traffic, set_reset_on_close};
 
 /// hyper's limit for a head. It has room for what a standby adds.
@@ -57,7 +57,7 @@ const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
 const HTTP_2_START: &[u8] = b"PRI ";
 /// How often a connection checks its time limits. A timer for each request would cost more.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// After this time an idle connection gives way to a new one that has no place. No sidecar uses it again by then.
+/// After this time an idle connection gives way to a new one that has no slot. No sidecar uses it again by then.
 const GIVE_WAY_AFTER: Duration = upstream::IDLE_MAX.saturating_mul(2);
 /// How long the rest of a request is read after the last answer. Unread bytes would reset the connection, and the client
 /// could lose that answer.
@@ -73,7 +73,7 @@ struct Connection {
     /// Only with HTTP/1.
     traffic: Option<Rc<Traffic>>,
     /// One request or stream at a time shares it.
-    place: Rc<Place>,
+    slot: Rc<Slot>,
     /// No other client's requests use it: some applications authenticate a connection, not a request.
     upstream: Mutex<Option<Rc<Upstream>>>,
     passed_on: RefCell<Option<PassedOn>>,
@@ -96,7 +96,7 @@ enum Closing {
     Graceful,
 }
 
-pub(super) async fn serve(router: Rc<Router>, mut socket: Socket, client: IpAddr, place: Place) {
+pub(super) async fn serve(router: Rc<Router>, mut socket: Socket, client: IpAddr, slot: Slot) {
     let Ok(Ok(is_http_2)) = timeout(HEAD_TIMEOUT, is_http_2(&mut socket)).await else { return close(socket).await };
     // HTTP/2 also sends frames that begin no request, and limits each stream by itself.
     let traffic = (!is_http_2).then(|| Rc::clone(&socket.traffic));
@@ -105,7 +105,7 @@ pub(super) async fn serve(router: Rc<Router>, mut socket: Socket, client: IpAddr
         client: HeaderValue::try_from(client.to_canonical().to_string()).expect("an IP address is plain text"),
         usage: Usage::new(traffic.clone().unwrap_or_default()),
         traffic,
-        place: Rc::new(place),
+        slot: Rc::new(slot),
         upstream: Mutex::default(),
         passed_on: RefCell::default(),
         sequel: RefCell::default(),
@@ -187,9 +187,9 @@ async fn serve_http_2(connection: Rc<Connection>, socket: Socket) {
     let tasks = Tasks::default();
     let server = http2::Builder::new(tasks.spawner())
         .auto_date_header(false)
-        .max_concurrent_streams(u32::try_from(connection.router.places.limit).ok())
+        .max_concurrent_streams(u32::try_from(connection.router.slots.limit).ok())
         // A client may cancel all its streams at once.
-        .max_pending_accept_reset_streams(connection.router.places.limit)
+        .max_pending_accept_reset_streams(connection.router.slots.limit)
         .max_header_list_size(READ_BYTES_MAX)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)

@@ -28,9 +28,9 @@ use super::upload::Upload;
 use super::usage::Usage;
 use super::{CHECK_INTERVAL, CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES, UPLOAD_TIMEOUT};
 use crate::election::Protocol;
-use crate::leader_port::places::Places;
 use crate::leader_port::route::{Obstacle, Route};
 use crate::leader_port::router::Router;
+use crate::leader_port::slots::Slots;
 use crate::leader_port::socket::{Socket, Traffic, end_writing, set_reset_on_close};
 
 /// A connection that was idle for longer is not used again. A request would be lost if the application closed the
@@ -107,8 +107,8 @@ impl Upstream {
         let sender = sender.map_err(|error| router.failure_of(route, &error.to_string()))?;
         let (mut tasks, (dropped, is_dropped)) = (Some(tasks), oneshot::channel());
         if let Some(tasks) = tasks.take_if(|_| is_http_2) {
-            let (usage, places) = (Rc::clone(&usage), Rc::clone(&router.places));
-            router.tasks.spawner().execute(outlive(tasks, is_dropped, Weak::clone(&stream), usage, places));
+            let (usage, slots) = (Rc::clone(&usage), Rc::clone(&router.slots));
+            router.tasks.spawner().execute(outlive(tasks, is_dropped, Weak::clone(&stream), usage, slots));
         }
         Ok(Rc::new(Self {
             route: route.clone(),
@@ -204,15 +204,15 @@ async fn outlive(
     is_dropped: oneshot::Receiver<()>,
     stream: Weak<TcpStream>,
     usage: Rc<Usage>,
-    places: Rc<Places>,
+    slots: Rc<Slots>,
 ) {
     is_dropped.await.ok();
-    let mut place = None;
+    let mut slot = None;
     loop {
         sleep(CHECK_INTERVAL).await;
         let is_over = stream.strong_count() == 0 || usage.idle_time() >= Some(UPLOAD_TIMEOUT);
-        place = if is_over { None } else { place.or_else(|| places.take()) };
-        if place.is_none() {
+        slot = if is_over { None } else { slot.or_else(|| slots.take()) };
+        if slot.is_none() {
             return;
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Instant, Reading, Timings, WallTime};
+use bellwether_core::election::{ClockReading, Instant, Timings, WallTime};
 
 use crate::random::SeededRandom;
 
@@ -53,9 +53,9 @@ impl MachineClock {
         self.boot_at_start + self.run(self.stopped_at.unwrap_or(now)) - self.stood_still
     }
 
-    pub(crate) fn reading(&self, now: u64) -> Reading {
+    pub(crate) fn reading(&self, now: u64) -> ClockReading {
         let boot = self.boot(now);
-        Reading {
+        ClockReading {
             boot: Instant::from_nanos(u64::try_from(boot).expect("boot clocks start at 0")),
             wall: WallTime::from_unix_nanos(i64::try_from(boot + self.wall_lead).expect("the time is in this century")),
         }

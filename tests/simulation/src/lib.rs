@@ -24,4 +24,4 @@ mod scenario;
 mod world;
 
 pub use digest::EffectsDigest;
-pub use scenario::{Control, Lock, RunOutcome, RunTally, Scenario, Violation, Weather, run, turn_off};
+pub use scenario::{Control, FaultProfile, Lock, RunOutcome, RunTally, Scenario, Violation, run, turn_off};

@@ -37,27 +37,27 @@ impl Lock {
         matches!(self, Self::Etcd | Self::Queue)
     }
 
-    /// The weathers in which this lock is played.
-    pub fn weathers(self) -> Vec<Weather> {
-        use Weather::{Copies, Fading, Failovers, LongLines, OldRevokes, Overload, Updates};
-        let of_others: &[Weather] = match self {
+    /// The profiles in which this lock is played.
+    pub fn profiles(self) -> Vec<FaultProfile> {
+        use FaultProfile::{Copies, Fading, Failovers, LongLines, OldRevokes, Overload, Updates};
+        let of_others: &[FaultProfile] = match self {
             Self::Etcd | Self::Queue => &[Overload, Failovers],
             Self::Lease => &[OldRevokes, LongLines, Updates, Failovers],
             Self::Postgres => &[OldRevokes, LongLines, Updates, Overload],
             Self::File => &[OldRevokes, LongLines, Updates, Copies, Overload, Failovers, Fading],
         };
-        Weather::value_variants().iter().copied().filter(|weather| !of_others.contains(weather)).collect()
+        FaultProfile::value_variants().iter().copied().filter(|profile| !of_others.contains(profile)).collect()
     }
 }
 
-/// The name of a lock or a weather, on the command line and in files.
+/// The name of a lock or a profile, on the command line and in files.
 pub(crate) fn name_of(value: &impl ValueEnum) -> String {
     value.to_possible_value().expect("no value is hidden").get_name().to_owned()
 }
 
 /// What goes wrong in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
-pub enum Weather {
+pub enum FaultProfile {
     /// Faults of networks, processes, machines, clocks and the store. The promises must hold at every instant.
     Storm,
     /// The same, and operators who delete, overwrite and revoke the lock. Two leaders may overlap by the delay of a
@@ -84,7 +84,7 @@ pub enum Weather {
     Overload,
     /// Only with PostgreSQL: failovers in quick succession, also to a second replica server with the same timeline.
     Failovers,
-    /// The faults of another weather, and candidates with priorities and addresses that hand over to a named successor.
+    /// The faults of another profile, and candidates with priorities and addresses that hand over to a named successor.
     Successors,
 }
 
@@ -96,7 +96,7 @@ pub struct Scenario {
     /// Everything else follows from it, including the random numbers of the network.
     pub seed: u64,
     /// What goes wrong.
-    pub weather: Weather,
+    pub profile: FaultProfile,
     /// The faults that are left out, by their number in the seed's plan. This is how a failing seed is shrunk.
     pub left_out: Vec<usize>,
     /// Candidates have nothing besides their election, whatever the seed decides: no work, no saved state, no
@@ -108,8 +108,8 @@ pub struct Scenario {
 
 impl Scenario {
     /// A scenario with the whole plan of a seed.
-    pub const fn of_seed(lock: Lock, seed: u64, weather: Weather) -> Self {
-        Self { lock, seed, weather, left_out: Vec::new(), bare: false, control: None }
+    pub const fn of_seed(lock: Lock, seed: u64, profile: FaultProfile) -> Self {
+        Self { lock, seed, profile, left_out: Vec::new(), bare: false, control: None }
     }
 }
 
@@ -142,7 +142,7 @@ pub enum Control {
 
 impl Control {
     /// Its name on the command line.
-    pub const fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Candidate(protection) => protection.name(),
             Self::ViewAfterEffects => "view-after-effects",
@@ -230,15 +230,17 @@ pub fn run(scenario: &Scenario) -> RunOutcome {
 }
 
 fn play<S: Store>(scenario: &Scenario) -> RunOutcome {
-    if scenario.weather != Weather::Successors {
+    if scenario.profile != FaultProfile::Successors {
         return S::world(scenario).play();
     }
     // `updates` and `overload` limit the number of handovers, or the time without a leader.
-    let mut others = scenario.lock.weathers();
-    others.retain(|weather| !matches!(weather, Weather::Successors | Weather::Updates | Weather::Overload));
-    let weather = others[SeededRandom::of(scenario.seed, "other weather").below(others.len())];
-    let mut world = S::world(&Scenario { weather, ..scenario.clone() });
-    world.note(format!("the other faults are those of {}", name_of(&weather)));
+    let mut others = scenario.lock.profiles();
+    others.retain(|profile| {
+        !matches!(profile, FaultProfile::Successors | FaultProfile::Updates | FaultProfile::Overload)
+    });
+    let profile = others[SeededRandom::of(scenario.seed, "other profile").below(others.len())];
+    let mut world = S::world(&Scenario { profile, ..scenario.clone() });
+    world.note(format!("the other faults are those of {}", name_of(&profile)));
     world.add_succession(scenario);
     world.play()
 }

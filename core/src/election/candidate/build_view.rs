@@ -2,7 +2,7 @@
 
 use super::Candidate;
 use crate::election::ids::Address;
-use crate::election::instant::Reading;
+use crate::election::instant::ClockReading;
 use crate::election::lock::Lock;
 use crate::election::not_leading::NotLeading;
 use crate::election::notice::Notice;
@@ -10,7 +10,7 @@ use crate::election::settings::Settings;
 use crate::election::view::{KnownLeader, PublicState, RECENT_TERMS_MAX, RecentTerm, View};
 
 /// The view before anything is known.
-pub(super) fn initial_view(settings: &Settings, lock: &Lock, now: Reading) -> View {
+pub(super) fn initial_view(settings: &Settings, lock: &Lock, now: ClockReading) -> View {
     View {
         candidates_total: lock.candidates_total(),
         endpoints: lock.endpoint_views(),
@@ -20,7 +20,7 @@ pub(super) fn initial_view(settings: &Settings, lock: &Lock, now: Reading) -> Vi
 
 impl Candidate {
     /// Builds the view again, and reports a change of leader.
-    pub(super) fn update_view(&mut self, now: Reading) {
+    pub(super) fn update_view(&mut self, now: ClockReading) {
         let leader = self.known_leader(now);
         let (mut since, mut recent_terms) = (self.view.since, self.view.recent_terms.clone());
         if leader != self.view.leader {
@@ -59,7 +59,7 @@ impl Candidate {
     }
 
     /// The leader, if it is known. This candidate names itself only while it leads.
-    fn known_leader(&self, now: Reading) -> Option<KnownLeader> {
+    fn known_leader(&self, now: ClockReading) -> Option<KnownLeader> {
         if let Some(lead) = self.leadership.lead() {
             return Some(KnownLeader { identity: self.settings.identity.clone(), term: lead.term });
         }
@@ -70,7 +70,7 @@ impl Candidate {
         if self.leadership.lead().is_some() { self.settings.address.as_ref() } else { self.lock.leader_address() }
     }
 
-    fn not_leading(&self, now: Reading) -> Option<NotLeading> {
+    fn not_leading(&self, now: ClockReading) -> Option<NotLeading> {
         match self.leadership.public_state() {
             PublicState::Leading => return None,
             PublicState::Jeopardy => return Some(NotLeading::Jeopardy),
@@ -94,7 +94,7 @@ impl Candidate {
 }
 
 /// Adds a term at the front of the list, unless it is already there.
-fn add_recent_term(recent: &mut Vec<RecentTerm>, leader: &KnownLeader, now: Reading) {
+fn add_recent_term(recent: &mut Vec<RecentTerm>, leader: &KnownLeader, now: ClockReading) {
     if recent.first().is_some_and(|last| last.leader == *leader) {
         return;
     }

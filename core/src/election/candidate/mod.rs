@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::effect::Effect;
 use super::event::Event;
-use super::instant::{Instant, Reading};
+use super::instant::{ClockReading, Instant};
 use super::leadership::Leadership;
 use super::lock::Lock;
 use super::notice::Reason;
@@ -30,8 +30,8 @@ pub struct Candidate {
 impl Candidate {
     /// A new candidate. Its first effects are available at once.
     #[must_use]
-    pub fn new(settings: Settings, now: Reading) -> Self {
-        let out = Outbox::new(Random::from_seed(settings.seed), settings.inheritance.memory().cloned());
+    pub fn new(settings: Settings, now: ClockReading) -> Self {
+        let out = Outbox::new(Random::from_seed(settings.seed), settings.recovery.memory().cloned());
         let settings = Arc::new(settings);
         let leadership = Leadership::new(Arc::clone(&settings));
         let lock = Lock::new(Arc::clone(&settings), leadership.directive(), now, out);
@@ -42,7 +42,7 @@ impl Candidate {
     }
 
     /// Handles one event.
-    pub fn handle_event(&mut self, now: Reading, event: Event) {
+    pub fn handle_event(&mut self, now: ClockReading, event: Event) {
         if self.leadership.has_stopped() {
             return;
         }
@@ -71,7 +71,7 @@ impl Candidate {
     }
 
     /// Does what is due by the clock.
-    pub fn handle_timeout(&mut self, now: Reading) {
+    pub fn handle_timeout(&mut self, now: ClockReading) {
         if !self.leadership.has_stopped() {
             self.turn(now);
         }
@@ -110,7 +110,7 @@ impl Candidate {
     /// 6. The state for the next process is saved after everything that can change it. If it must be deleted, that
     ///    happens before any request is sent.
     /// 7. The label and the view show the state after this turn.
-    fn turn(&mut self, now: Reading) {
+    fn turn(&mut self, now: ClockReading) {
         self.expire_right(now);
         self.lock.expire(now);
         self.exchange(now);
@@ -138,18 +138,18 @@ impl Candidate {
         }
     }
 
-    fn expire_right(&mut self, now: Reading) {
+    fn expire_right(&mut self, now: ClockReading) {
         self.leadership.expire_right(now, self.lock.out());
         self.exchange(now);
     }
 
-    fn stop(&mut self, now: Reading) {
+    fn stop(&mut self, now: ClockReading) {
         let is_in_use = self.lock.is_in_use();
         self.leadership.on_stop(now, Reason::Stopped, is_in_use, self.lock.out());
     }
 
     /// Passes the lock's updates to leadership, and leadership's directive to the lock, until neither has anything new.
-    fn exchange(&mut self, now: Reading) {
+    fn exchange(&mut self, now: ClockReading) {
         loop {
             while let Some(update) = self.lock.poll_update() {
                 self.leadership.on_update(now, update, self.lock.out());

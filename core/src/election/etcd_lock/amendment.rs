@@ -6,10 +6,10 @@ use super::EtcdLock;
 use super::calls::{Call, Operation};
 use super::keys::{CandidateKey, CandidateRecord};
 use crate::election::ids::LeaseId;
-use crate::election::instant::Reading;
+use crate::election::instant::ClockReading;
 
 impl EtcdLock {
-    pub(super) fn advance_amendment(&mut self, now: Reading) {
+    pub(super) fn advance_amendment(&mut self, now: ClockReading) {
         match self.amendment() {
             // One that is given up may still be applied, and then the key would differ from what is known of it.
             _ if self.pending.is_pending(Operation::Amend) && self.place().is_some() => {}

@@ -13,7 +13,7 @@ use super::EtcdLock;
 use super::calls::{Call, Operation, WatchTarget};
 use super::observed_state::Ahead;
 use crate::election::ids::Revision;
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 
 /// The time from the start of a term to its announcement. It is at least as long as the other candidates at the front
 /// wait for the heir, and much shorter than any lease.
@@ -47,7 +47,7 @@ impl AnnouncementState {
 
 impl EtcdLock {
     /// Announces each term once. Runs before `advance_observation`, because it may request a read.
-    pub(super) fn advance_announcement(&mut self, now: Reading) {
+    pub(super) fn advance_announcement(&mut self, now: ClockReading) {
         let Some(term) = self.link.leading_term().filter(|_| !self.is_queue()) else {
             self.pending.give_up(Operation::Announce);
             return;

@@ -9,11 +9,11 @@ use super::replies::{Answer, Body, EtcdEvent, Header};
 use super::{EtcdLock, failure, timeout_error};
 use crate::election::contract::LockTask;
 use crate::election::ids::{EndpointId, LeaseId, OpId, Revision};
-use crate::election::instant::Reading;
+use crate::election::instant::ClockReading;
 use crate::election::notice::{ClaimResult, Notice, Reason};
 
 impl EtcdLock {
-    pub(super) fn on_answered(&mut self, now: Reading, id: OpId, result: Result<Answer, CallError>) {
+    pub(super) fn on_answered(&mut self, now: ClockReading, id: OpId, result: Result<Answer, CallError>) {
         if let Some((purpose, sent)) = self.direct.finish(id) {
             self.on_direct_answer(now, purpose, &sent, result);
         } else if self.is_awaiting_confirm(id) {
@@ -33,7 +33,7 @@ impl EtcdLock {
 
     pub(super) fn on_direct_answer(
         &mut self,
-        now: Reading,
+        now: ClockReading,
         purpose: Direct,
         sent: &SentRequest,
         result: Result<Answer, CallError>,
@@ -45,7 +45,7 @@ impl EtcdLock {
         }
     }
 
-    fn on_request_answered(&mut self, now: Reading, id: OpId, answer: Answer) {
+    fn on_request_answered(&mut self, now: ClockReading, id: OpId, answer: Answer) {
         let Some((call, sent)) = self.pending.finish(id) else { return };
         if !self.accept_header(now, sent.endpoint, answer.header, linearizable_floor(&call, &sent)) {
             if !self.is_barred() {
@@ -92,7 +92,7 @@ impl EtcdLock {
         }
     }
 
-    fn on_request_failed(&mut self, now: Reading, id: OpId, error: CallError) {
+    fn on_request_failed(&mut self, now: ClockReading, id: OpId, error: CallError) {
         if let Some((endpoint, operation)) = self.pending.note_failure(now, &mut self.out.random, id) {
             self.note_failure(now, endpoint, operation, error);
         }
@@ -110,7 +110,13 @@ impl EtcdLock {
     }
 
     /// Notes a failure of something that is repeated until it works. These failures show whether etcd answers.
-    pub(super) fn note_failure(&mut self, now: Reading, endpoint: EndpointId, operation: Operation, error: CallError) {
+    pub(super) fn note_failure(
+        &mut self,
+        now: ClockReading,
+        endpoint: EndpointId,
+        operation: Operation,
+        error: CallError,
+    ) {
         // "Out of space" is an answer: reads and renewals still work.
         if error.kind != CallErrorKind::NoSpace {
             self.contact.note_failure(now.boot);
@@ -123,7 +129,7 @@ impl EtcdLock {
     }
 
     /// Updates whether etcd is reachable, and reports each change.
-    pub(super) fn advance_contact(&mut self, now: Reading) {
+    pub(super) fn advance_contact(&mut self, now: ClockReading) {
         if let Some(change) = self.contact.advance(now.boot, self.attempt_timeout()) {
             self.report(change);
         }
@@ -135,7 +141,7 @@ impl EtcdLock {
         }
     }
 
-    pub(super) fn expire_requests(&mut self, now: Reading) {
+    pub(super) fn expire_requests(&mut self, now: ClockReading) {
         for id in self.pending.overdue(now.boot, self.attempt_timeout()) {
             self.on_request_failed(now, id, timeout_error());
         }
@@ -145,7 +151,7 @@ impl EtcdLock {
     /// shows that the store was reset. Only linearizable answers have a `floor`.
     pub(super) fn accept_header(
         &mut self,
-        now: Reading,
+        now: ClockReading,
         endpoint: EndpointId,
         header: Header,
         floor: Option<Revision>,
@@ -175,7 +181,7 @@ impl EtcdLock {
     /// Handles a linearizable answer with a lower revision than was known before its request: the store was reset.
     /// Returns whether the answer may be used. Only a candidate that is already barred may use it, because it cannot
     /// lead.
-    pub(super) fn on_store_reset(&mut self, now: Reading, seen: Revision, shows: Revision) -> bool {
+    pub(super) fn on_store_reset(&mut self, now: ClockReading, seen: Revision, shows: Revision) -> bool {
         let was_barred = self.is_barred();
         if was_barred {
             self.observed_lock.forget(Revision(0));
@@ -206,7 +212,7 @@ impl EtcdLock {
 
     /// Bars this candidate from leading until its process is restarted. It releases everything and only follows the
     /// leader. If clients may still rely on its answers, it lets the lease expire instead of revoking it.
-    pub(super) fn bar(&mut self, now: Reading) {
+    pub(super) fn bar(&mut self, now: ClockReading) {
         self.history.lose(&self.endpoints);
         self.veto.lift();
         let must_keep_lock = self.link.is_follower() && (self.must_keep_lock() || self.is_resuming());

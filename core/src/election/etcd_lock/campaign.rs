@@ -12,7 +12,7 @@ use super::observed_state::Ahead;
 use super::pending_requests::SentRequest;
 use super::replies::Header;
 use crate::election::ids::{LeaseId, Term};
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::{ClaimResult, Notice, Reason};
 use crate::election::succession::successor_timeout;
 
@@ -56,7 +56,7 @@ impl Campaign {
 }
 
 impl EtcdLock {
-    pub(super) fn advance_campaign(&mut self, now: Reading) {
+    pub(super) fn advance_campaign(&mut self, now: ClockReading) {
         self.resolve_idle_lock(now);
         if self.claim_at().is_some_and(|at| now.boot >= at) && !self.pending.is_pending(Operation::Claim) {
             let lease = self.held_lease().expect("only a holder of a lease may claim").id;
@@ -101,7 +101,7 @@ impl EtcdLock {
 
     pub(super) fn on_claimed(
         &mut self,
-        now: Reading,
+        now: ClockReading,
         lease: LeaseId,
         sent: &SentRequest,
         header: Header,
@@ -145,7 +145,7 @@ impl EtcdLock {
     }
 
     /// Makes this candidate the leader.
-    pub(super) fn win(&mut self, now: Reading, term: Term, reason: Reason) {
+    pub(super) fn win(&mut self, now: ClockReading, term: Term, reason: Reason) {
         // If this candidate was not allowed to lead after the lock became free, the time until now does not measure a
         // failover.
         let freed_at = self
@@ -182,7 +182,7 @@ impl EtcdLock {
 
     /// Notes since when the lock is held without leading. Runs at every `advance`, because if etcd answers nothing but
     /// keep-alives, no read triggers it.
-    pub(super) fn note_idle_lock(&mut self, now: Reading) {
+    pub(super) fn note_idle_lock(&mut self, now: ClockReading) {
         if !self.is_held() || !(self.link.is_standing_by() || self.link.is_in_jeopardy()) {
             self.campaign.idle_since = None;
         } else if self.campaign.idle_since.is_none() && !self.contact.is_unreachable() {
@@ -199,7 +199,7 @@ impl EtcdLock {
     /// happened after one lease TTL, the lease is revoked, because otherwise no candidate could ever lead again. The
     /// key is not deleted while clients may still rely on earlier answers: it protects them even if another writer has
     /// overwritten it.
-    fn resolve_idle_lock(&mut self, now: Reading) {
+    fn resolve_idle_lock(&mut self, now: ClockReading) {
         let Some(since) = self.campaign.idle_since else { return };
         if now.boot >= since.after(self.lease_ttl()) {
             if self.link.is_in_jeopardy() {
@@ -223,7 +223,7 @@ impl EtcdLock {
 
     /// Revokes the lease, or lets it expire if the lock must be kept. An inherited lease can be longer than this
     /// process's lease TTL, and so can the answers of the earlier process.
-    fn abandon_lease(&mut self, now: Reading) {
+    fn abandon_lease(&mut self, now: ClockReading) {
         if self.link.directive.work_is_running || self.must_keep_lock() {
             self.drop_lease();
         } else {

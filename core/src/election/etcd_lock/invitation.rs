@@ -10,7 +10,7 @@ use super::keys::{CandidateKey, CandidateRecord};
 use crate::election::backoff::Backoff;
 use crate::election::contract::LockUpdate;
 use crate::election::ids::{Identity, LeaseId, Revision};
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::protections::Protection;
 
 /// The successor that a leader waits for, with its key as the leader has found it.
@@ -29,7 +29,7 @@ impl Invitation {
     /// `None` if the owner of the key cannot accept: it is of an older version, or in a queue.
     pub(super) fn of(key: &CandidateKey, now: Instant) -> Option<Self> {
         let record =
-            key.record.clone().filter(|record| record.invited.is_some() && !Protection::NO_ACCEPTANCE.is_off())?;
+            key.record.clone().filter(|record| record.invited.is_some() && !Protection::NoAcceptance.is_off())?;
         Some(Self {
             to: key.identity.clone(),
             lease: key.lease?,
@@ -43,7 +43,7 @@ impl Invitation {
 }
 
 impl EtcdLock {
-    pub(super) fn advance_invitation(&mut self, now: Reading) {
+    pub(super) fn advance_invitation(&mut self, now: ClockReading) {
         self.invitation.take_if(|invitation| self.link.proposed_successor() != Some(&invitation.to));
         match &self.invitation {
             None => self.pending.give_up(Operation::Invite),
@@ -60,7 +60,7 @@ impl EtcdLock {
     }
 
     /// `key` is that of the successor, after the call.
-    pub(super) fn on_invited(&mut self, now: Reading, key: Option<CandidateKey>) {
+    pub(super) fn on_invited(&mut self, now: ClockReading, key: Option<CandidateKey>) {
         let Some(mut invitation) = self.invitation.take() else { return };
         // If the candidate has left the line or has registered again, the check begins again with a read of the line.
         let Some(key) = key.filter(|key| key.create_revision == invitation.place) else { return };

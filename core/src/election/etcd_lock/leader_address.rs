@@ -4,7 +4,7 @@ use super::EtcdLock;
 use super::calls::{Call, Operation};
 use super::keys::{CandidateKey, LockKey};
 use crate::election::ids::Address;
-use crate::election::instant::Reading;
+use crate::election::instant::ClockReading;
 use crate::protections::Protection;
 
 /// What is known about the candidate key of the holder of one lock key.
@@ -23,7 +23,7 @@ impl EtcdLock {
     pub(in crate::election) fn leader_address(&self) -> Option<&Address> {
         match (&self.leader_address, self.observed_lock.lock()?) {
             (Some(LeaderAddress::Read(of, address)), lock)
-                if has_same_holder(of, lock) || Protection::ADDRESS_OF_EARLIER_LEADER.is_off() =>
+                if has_same_holder(of, lock) || Protection::AddressOfEarlierLeader.is_off() =>
             {
                 address.as_ref()
             }
@@ -32,7 +32,7 @@ impl EtcdLock {
     }
 
     /// Reads the leader's key once per term, if this candidate has a leader port.
-    pub(super) fn find_leader_address(&mut self, now: Reading) {
+    pub(super) fn find_leader_address(&mut self, now: ClockReading) {
         let is_needed = self.settings.address.is_some() && !self.is_held();
         let Some(lock) = self.observed_lock.lock().filter(|_| is_needed).cloned() else {
             return self.pending.give_up(Operation::Find);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::election::backoff::Backoff;
 use crate::election::contract::RightToLead;
 use crate::election::ids::{EndpointId, LeaseId, OpId, RaftTerm, Revision, StreamId};
-use crate::election::instant::{Instant, Reading, Until};
+use crate::election::instant::{ClockReading, Instant, Until};
 use crate::protections::Protection;
 
 /// The state of the lease.
@@ -62,7 +62,7 @@ pub(super) struct KeepAliveStream {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct AnsweredKeepAlive {
     /// Read before the request was sent.
-    pub(super) sent: Reading,
+    pub(super) sent: ClockReading,
     /// When the answer arrived.
     pub(super) arrived: Instant,
     /// The TTL in the answer.
@@ -80,7 +80,7 @@ impl AnsweredKeepAlive {
     /// Whether the answer that confirms this keep-alive has the same raft term. If not, an etcd leader that was already
     /// replaced may have answered the keep-alive.
     pub(super) fn has_raft_term(&self, confirming: RaftTerm) -> bool {
-        self.raft_term == confirming || Protection::NO_RAFT_TERM_CHECK.is_off()
+        self.raft_term == confirming || Protection::NoRaftTermCheck.is_off()
     }
 }
 
@@ -88,7 +88,7 @@ impl AnsweredKeepAlive {
 #[derive(Clone, Debug)]
 pub(super) struct RenewalAttempt {
     pub(super) stream: KeepAliveStream,
-    pub(super) sent: Reading,
+    pub(super) sent: ClockReading,
     pub(super) stage: AttemptStage,
 }
 
@@ -203,10 +203,10 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(2);
 
-    fn reading(seconds: u64) -> Reading {
+    fn reading(seconds: u64) -> ClockReading {
         let nanos = seconds * 1_000_000_000;
         let wall = WallTime::from_unix_nanos(i64::try_from(nanos).expect("a test does not last 292 years"));
-        Reading { boot: Instant::from_nanos(nanos), wall }
+        ClockReading { boot: Instant::from_nanos(nanos), wall }
     }
 
     fn lease() -> Lease {

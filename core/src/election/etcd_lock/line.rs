@@ -38,7 +38,7 @@ pub struct Rank<'a, R: ?Sized> {
 /// new pods.
 pub fn order_of_claims<R: PartialEq + ?Sized>(line: &[Rank<'_, R>]) -> Vec<usize> {
     let newest = line.iter().rev().find_map(|rank| rank.revision);
-    let newest = newest.filter(|_| !Protection::NO_REVISION_ORDER.is_off());
+    let newest = newest.filter(|_| !Protection::NoRevisionOrder.is_off());
     let last_other = line.iter().rposition(|rank| rank.revision.is_some() && rank.revision != newest);
     let since = last_other.map_or(0, |place| place + 1);
     let mut order: Vec<usize> = (0..line.len()).collect();

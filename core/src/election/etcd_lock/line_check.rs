@@ -12,7 +12,7 @@ use super::keys::{CandidateKey, LockKey};
 use super::observed_state::Ahead;
 use super::replies::Header;
 use crate::election::ids::{Identity, Revision};
-use crate::election::instant::Reading;
+use crate::election::instant::ClockReading;
 
 /// The list of candidates in the view needs a read of the line too. Together, the candidates at the back make about
 /// this many such reads per TTL for each place of the front. In a line of up to 32 candidates, no read is left out.
@@ -53,7 +53,7 @@ impl EtcdLock {
     }
 
     /// The keys exist, so the read shows only the lock.
-    pub(super) fn on_place_kept(&mut self, now: Reading, header: Header, lock: Option<LockKey>) {
+    pub(super) fn on_place_kept(&mut self, now: ClockReading, header: Header, lock: Option<LockKey>) {
         self.line_check.left = self.line_check.left.saturating_sub(1);
         self.plan_next_read(now, lock.as_ref());
         // A watch that is opened again starts at this revision. An older one may have been compacted.

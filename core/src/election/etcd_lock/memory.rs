@@ -10,7 +10,7 @@ impl EtcdLock {
             // While this process is starting, the state that an earlier process saved still applies. It also
             // applies while this process stops and has not touched that lease.
             (LockStatus::Unknown, task) if !task.is_standing_down() || self.waits_for_inheritance() => {
-                return self.inherited.memory().cloned();
+                return self.recovering.memory().cloned();
             }
             (LockStatus::Unknown | LockStatus::NoTerm, _) | (LockStatus::Holding(_), LockTask::Release { .. }) => {
                 return None;

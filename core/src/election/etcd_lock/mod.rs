@@ -46,7 +46,7 @@ use std::time::Duration;
 
 use super::contract::{Directive, LeadershipLink, LockTask, LockUpdate};
 use super::ids::EndpointId;
-use super::instant::{Instant, Reading};
+use super::instant::{ClockReading, Instant};
 use super::notice::Notice;
 use super::outbox::Outbox;
 use super::settings::{LockKind, Settings};
@@ -73,7 +73,7 @@ use pending_requests::{PendingRequests, RequestSender};
 use read_schedule::ReadSchedule;
 use release::ReleaseState;
 pub use replies::{Alarms, Answer, Body, EtcdEvent, Header, WatchedChange};
-use resume::Inherited;
+use resume::Recovering;
 pub use settings::{EtcdKeys, FRONT_SIZE, Layout};
 use stores::StoreComparison;
 use successor::KnownSuccessor;
@@ -92,7 +92,7 @@ pub(super) struct EtcdLock {
     // What this candidate holds, and what it does with it.
     lease: LeaseState,
     own_key: OwnKey,
-    inherited: Inherited,
+    recovering: Recovering,
     campaign: Campaign,
     announcement: AnnouncementState,
     release_state: ReleaseState,
@@ -121,10 +121,10 @@ pub(super) struct EtcdLock {
 }
 
 impl EtcdLock {
-    pub(super) fn new(settings: Arc<Settings>, directive: Directive, now: Reading, mut out: Outbox) -> Self {
+    pub(super) fn new(settings: Arc<Settings>, directive: Directive, now: ClockReading, mut out: Outbox) -> Self {
         let LockKind::Etcd(keys) = settings.lock else { unreachable!("the settings are of another lock") };
         let endpoints = EndpointPool::new(now.boot, keys.endpoints, &mut out.random);
-        let inherited = Inherited::of(settings.inheritance.clone());
+        let recovering = Recovering::of(settings.recovery.clone());
         Self {
             settings,
             keys,
@@ -132,7 +132,7 @@ impl EtcdLock {
             link: LeadershipLink::new(directive),
             lease: LeaseState::None,
             own_key: OwnKey::default(),
-            inherited,
+            recovering,
             campaign: Campaign::default(),
             announcement: AnnouncementState::None,
             release_state: ReleaseState::None,
@@ -157,7 +157,7 @@ impl EtcdLock {
     }
 
     /// Handles an answer of etcd, or an event of a connection to it.
-    pub(super) fn handle_event(&mut self, now: Reading, event: EtcdEvent) {
+    pub(super) fn handle_event(&mut self, now: ClockReading, event: EtcdEvent) {
         if let Some(header) = event.header() {
             self.note_revision(&event, header);
         }
@@ -176,7 +176,7 @@ impl EtcdLock {
     }
 
     /// Stores what leadership wants from now on. Returns whether that has changed.
-    pub(super) fn set_directive(&mut self, now: Reading, directive: Directive) -> bool {
+    pub(super) fn set_directive(&mut self, now: ClockReading, directive: Directive) -> bool {
         let task = directive.task;
         let before = std::mem::replace(&mut self.link.directive, directive);
         if task != before.task {
@@ -196,7 +196,7 @@ impl EtcdLock {
     }
 
     /// Gives up everything that has timed out or is vetoed. Runs before anything new is decided.
-    pub(super) fn expire(&mut self, now: Reading) {
+    pub(super) fn expire(&mut self, now: ClockReading) {
         self.expire_requests(now);
         self.expire_probes(now);
         self.expire_attempts(now);
@@ -206,7 +206,7 @@ impl EtcdLock {
     }
 
     /// Starts everything that the directive needs and that is not in place yet.
-    pub(super) fn advance(&mut self, now: Reading) {
+    pub(super) fn advance(&mut self, now: ClockReading) {
         self.withdraw_if_ineligible(now);
         self.advance_stores(now);
         self.note_idle_lock(now);
@@ -283,17 +283,17 @@ impl EtcdLock {
         self.out.report(notice);
     }
 
-    fn request(&mut self, now: Reading, call: Call) {
+    fn request(&mut self, now: ClockReading, call: Call) {
         let (pending, mut sender) = self.sender(now);
         pending.request(&mut sender, call);
     }
 
-    fn send_due(&mut self, now: Reading) {
+    fn send_due(&mut self, now: ClockReading) {
         let (pending, mut sender) = self.sender(now);
         pending.send_due(&mut sender);
     }
 
-    fn sender(&mut self, now: Reading) -> (&mut PendingRequests, RequestSender<'_>) {
+    fn sender(&mut self, now: ClockReading) -> (&mut PendingRequests, RequestSender<'_>) {
         let sender = RequestSender {
             now,
             floor: self.history.revision(),

@@ -12,13 +12,13 @@ use super::watches::Watched;
 use super::{EtcdLock, failure, timeout_error};
 use crate::election::effect::Effect;
 use crate::election::ids::{Priority, Revision, WatchId};
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::{Notice, Reason};
 use crate::election::readiness::Readiness;
 use crate::election::settings::Participation;
 
 impl EtcdLock {
-    pub(super) fn advance_observation(&mut self, now: Reading) {
+    pub(super) fn advance_observation(&mut self, now: ClockReading) {
         let is_needed = !self.observed_lock.is_known() || self.must_find_ahead();
         if self.reads.is_due(now.boot, is_needed) && !self.pending.is_pending(Operation::Observe) {
             let place =
@@ -31,7 +31,7 @@ impl EtcdLock {
     }
 
     /// Reads again within one keep-alive interval.
-    pub(super) fn observe_soon(&mut self, now: Reading) {
+    pub(super) fn observe_soon(&mut self, now: ClockReading) {
         self.reads.read_by(now.boot.after(self.settings.timings.keepalive_interval()));
     }
 
@@ -49,7 +49,7 @@ impl EtcdLock {
     /// `around` contains the candidates next to this one in the line, if they were requested.
     pub(super) fn on_observed(
         &mut self,
-        now: Reading,
+        now: ClockReading,
         header: Header,
         lock: Option<LockKey>,
         around: Option<Vec<CandidateKey>>,
@@ -76,7 +76,7 @@ impl EtcdLock {
     }
 
     /// `lock` is what a read has just shown.
-    pub(super) fn plan_next_read(&mut self, now: Reading, lock: Option<&LockKey>) {
+    pub(super) fn plan_next_read(&mut self, now: ClockReading, lock: Option<&LockKey>) {
         let (is_known, is_same) = (self.observed_lock.is_known(), self.observed_lock.lock() == lock);
         if is_known && !is_same {
             // The watch has missed a change.
@@ -85,7 +85,7 @@ impl EtcdLock {
         self.reads.on_read(is_known && is_same, now.boot.after(self.lease_ttl()));
     }
 
-    pub(super) fn on_lock_read(&mut self, now: Reading, header: Header, lock: Option<LockKey>) {
+    pub(super) fn on_lock_read(&mut self, now: ClockReading, header: Header, lock: Option<LockKey>) {
         if lock.is_none() {
             self.note_free_lock_for_successor(header.revision);
         }
@@ -108,7 +108,7 @@ impl EtcdLock {
     }
 
     /// Stores the state of the lock key at a revision, and reacts to it if this candidate holds the lock.
-    pub(super) fn on_lock_observed(&mut self, now: Reading, at: Revision, lock: Option<LockKey>) {
+    pub(super) fn on_lock_observed(&mut self, now: ClockReading, at: Revision, lock: Option<LockKey>) {
         if !self.observed_lock.update(now.boot, at, lock) || self.detect_store_restore(now, at) {
             return;
         }
@@ -137,7 +137,7 @@ impl EtcdLock {
     /// Detects a restored store by the token of its lock key. Each new lock key has a higher token than the one before.
     /// Any other token shows that the store was restored and has since reached every revision that this candidate knew.
     /// Nothing else shows this.
-    fn detect_store_restore(&mut self, now: Reading, at: Revision) -> bool {
+    fn detect_store_restore(&mut self, now: ClockReading, at: Revision) -> bool {
         let Some(lock) = self.observed_lock.lock() else { return false };
         let Err(newest) = self.history.note_lock(at, lock) else { return false };
         self.report(Notice::StoreReset { seen: newest, now: lock.create_revision });
@@ -164,7 +164,7 @@ impl EtcdLock {
         self.link.lose(reason);
     }
 
-    fn start_watches(&mut self, now: Reading) {
+    fn start_watches(&mut self, now: ClockReading) {
         let Some(endpoint) = self.endpoints.preferred() else { return };
         let acknowledge_by = now.boot.after(self.attempt_timeout());
         let target = self.lock_watch_target();
@@ -203,12 +203,12 @@ impl EtcdLock {
         !self.is_queue() && !self.line.is_longer_than(self.keys.front)
     }
 
-    pub(super) fn on_watch_created(&mut self, now: Reading, watch: WatchId, header: Header) {
+    pub(super) fn on_watch_created(&mut self, now: ClockReading, watch: WatchId, header: Header) {
         self.accept_watch_header(now, watch, header);
     }
 
     /// Returns what the watch is for, if its answer may be used.
-    fn accept_watch_header(&mut self, now: Reading, watch: WatchId, header: Header) -> Option<Watched> {
+    fn accept_watch_header(&mut self, now: ClockReading, watch: WatchId, header: Header) -> Option<Watched> {
         let (purpose, endpoint) = self.watches.find(watch)?;
         if !self.accept_header(now, endpoint, header, None) {
             self.give_up_watch(now, watch);
@@ -218,7 +218,13 @@ impl EtcdLock {
         Some(purpose)
     }
 
-    pub(super) fn on_watch_changed(&mut self, now: Reading, watch: WatchId, header: Header, change: WatchedChange) {
+    pub(super) fn on_watch_changed(
+        &mut self,
+        now: ClockReading,
+        watch: WatchId,
+        header: Header,
+        change: WatchedChange,
+    ) {
         let Some(purpose) = self.accept_watch_header(now, watch, header) else { return };
         let is_of_lock = purpose == Watched::Lock;
         if is_of_lock && self.is_queue() {
@@ -279,7 +285,7 @@ impl EtcdLock {
         }
     }
 
-    pub(super) fn on_watch_ended(&mut self, now: Reading, watch: WatchId, error: CallError) {
+    pub(super) fn on_watch_ended(&mut self, now: ClockReading, watch: WatchId, error: CallError) {
         if let Some((_, endpoint)) = self.watches.find(watch) {
             self.report(failure(endpoint, Operation::Watch, error));
             self.on_watch_gone(now, watch);
@@ -287,20 +293,20 @@ impl EtcdLock {
     }
 
     /// Cancels a watch that cannot be trusted.
-    fn give_up_watch(&mut self, now: Reading, watch: WatchId) {
+    fn give_up_watch(&mut self, now: ClockReading, watch: WatchId) {
         self.out.push(Effect::Etcd(EtcdEffect::Unwatch(watch)));
         self.on_watch_gone(now, watch);
     }
 
     /// After a watch has ended: read again, then watch from that revision on.
-    fn on_watch_gone(&mut self, now: Reading, gone: WatchId) {
+    fn on_watch_gone(&mut self, now: ClockReading, gone: WatchId) {
         if self.watches.forget(gone) == Some(Watched::Ahead) {
             self.forget_ahead();
         }
         self.reads.back_off(now.boot, &mut self.out.random);
     }
 
-    pub(super) fn expire_watches(&mut self, now: Reading) {
+    pub(super) fn expire_watches(&mut self, now: ClockReading) {
         for (watch, endpoint) in self.watches.overdue(now.boot) {
             self.note_failure(now, endpoint, Operation::Watch, timeout_error());
             self.give_up_watch(now, watch);

@@ -47,7 +47,7 @@ impl ObservedLock {
     /// Forgets the lock key, and ignores its states before this revision. An answer that was in flight during a release
     /// would show the lock as still held.
     pub(super) fn forget(&mut self, before: Revision) {
-        let floor = if Protection::NO_RELEASE_FLOOR.is_off() { Revision(0) } else { before };
+        let floor = if Protection::NoReleaseFloor.is_off() { Revision(0) } else { before };
         *self = Self { known: None, floor };
     }
 

@@ -13,7 +13,7 @@ use super::endpoints::EndpointPool;
 use crate::election::backoff::Backoff;
 use crate::election::effect::Effect;
 use crate::election::ids::{EndpointId, LeaseId, OpId, Revision};
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::outbox::Outbox;
 use crate::election::random::Random;
 
@@ -27,7 +27,7 @@ pub(super) struct SentRequest {
     pub(super) id: OpId,
     pub(super) endpoint: EndpointId,
     /// Read before the request was sent.
-    pub(super) at: Reading,
+    pub(super) at: ClockReading,
     /// The highest revision received before the request was sent. A linearizable answer below it means that the store
     /// was wiped or restored.
     pub(super) floor: Revision,
@@ -47,7 +47,7 @@ struct PendingRequest {
 
 /// Everything that is needed to send a request.
 pub(super) struct RequestSender<'a> {
-    pub(super) now: Reading,
+    pub(super) now: ClockReading,
     pub(super) floor: Revision,
     pub(super) attempt_timeout: Duration,
     pub(super) hedge_delay: Duration,
@@ -150,7 +150,7 @@ impl PendingRequests {
     /// Notes that the request `id` failed. Its call is sent again. Returns the endpoint and the operation.
     pub(super) fn note_failure(
         &mut self,
-        now: Reading,
+        now: ClockReading,
         random: &mut Random,
         id: OpId,
     ) -> Option<(EndpointId, Operation)> {
@@ -250,8 +250,8 @@ mod tests {
             }
         }
 
-        fn now(&self) -> Reading {
-            Reading { boot: Instant::from_nanos(self.now), wall: WallTime::from_unix_nanos(0) }
+        fn now(&self) -> ClockReading {
+            ClockReading { boot: Instant::from_nanos(self.now), wall: WallTime::from_unix_nanos(0) }
         }
 
         fn pass(&mut self, duration: Duration) {

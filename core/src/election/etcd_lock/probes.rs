@@ -10,7 +10,7 @@ use super::replies::{Answer, Body, Header};
 use super::{EtcdLock, failure, timeout_error};
 use crate::election::effect::Effect;
 use crate::election::ids::EndpointId;
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::Notice;
 
 /// The shortest timeout of a probe, however short the lease is: `etcd grpc-proxy` takes half a second to answer.
@@ -21,7 +21,7 @@ impl EtcdLock {
         self.attempt_timeout().max(PROBE_TIMEOUT_MIN)
     }
 
-    pub(super) fn advance_probes(&mut self, now: Reading) {
+    pub(super) fn advance_probes(&mut self, now: ClockReading) {
         for endpoint in self.endpoints.take_due(now.boot) {
             if !self.direct.is_probing(endpoint) {
                 let sent = self.send_once(now, endpoint, Call::Probe);
@@ -31,7 +31,7 @@ impl EtcdLock {
     }
 
     /// Sends a request to this endpoint only. It is not repeated on another endpoint.
-    pub(super) fn send_once(&mut self, now: Reading, endpoint: EndpointId, call: Call) -> SentRequest {
+    pub(super) fn send_once(&mut self, now: ClockReading, endpoint: EndpointId, call: Call) -> SentRequest {
         let id = self.out.next_op();
         let timeout = self.probe_timeout();
         let queued = self.queue_lease();
@@ -39,7 +39,7 @@ impl EtcdLock {
         SentRequest { id, endpoint, at: now, floor: self.endpoints.revision(endpoint), call }
     }
 
-    pub(super) fn on_probed(&mut self, now: Reading, sent: &SentRequest, result: Result<Answer, CallError>) {
+    pub(super) fn on_probed(&mut self, now: ClockReading, sent: &SentRequest, result: Result<Answer, CallError>) {
         let endpoint = sent.endpoint;
         let answer = match result {
             Ok(answer) => answer,
@@ -68,7 +68,7 @@ impl EtcdLock {
 
     pub(super) fn on_probe_failed(
         &mut self,
-        now: Reading,
+        now: ClockReading,
         endpoint: EndpointId,
         operation: Operation,
         error: CallError,
@@ -84,7 +84,7 @@ impl EtcdLock {
     /// Handles an answer of an endpoint that belonged to another store. Returns whether the endpoint may be used again.
     /// This candidate's key shows to which store the endpoint belongs now. If the candidate has no key, the cluster id
     /// must be enough. Otherwise a new connection is made, because the open one may reach the other store for ever.
-    fn may_readmit(&mut self, now: Reading, endpoint: EndpointId, header: Header) -> bool {
+    fn may_readmit(&mut self, now: ClockReading, endpoint: EndpointId, header: Header) -> bool {
         self.endpoints.end_silence(endpoint);
         // A candidate that has left a queue gets a key again, as long as its own store answers.
         let compares_later =
@@ -101,7 +101,7 @@ impl EtcdLock {
         false
     }
 
-    pub(super) fn expire_probes(&mut self, now: Reading) {
+    pub(super) fn expire_probes(&mut self, now: ClockReading) {
         for (purpose, sent) in self.direct.take_overdue(now.boot, self.probe_timeout()) {
             self.on_direct_answer(now, purpose, &sent, Err(timeout_error()));
         }

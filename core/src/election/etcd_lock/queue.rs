@@ -18,7 +18,7 @@ use super::pending_requests::SentRequest;
 use super::replies::{Header, WatchedChange};
 use super::settings::Layout;
 use crate::election::ids::{Identity, LeaseId, PodRevision, Term};
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::Reason;
 use crate::protections::Protection;
 
@@ -56,7 +56,7 @@ impl EtcdLock {
         Some(free.map_or(until, |free| until.min(free)))
     }
 
-    pub(super) fn end_absence(&mut self, now: Reading) {
+    pub(super) fn end_absence(&mut self, now: ClockReading) {
         if self.absent_until().is_some_and(|until| now.boot >= until) {
             self.link.end_cool_down();
         }
@@ -80,7 +80,7 @@ impl EtcdLock {
     }
 
     /// In a queue, a new key may be gone again before the next probe of a refused endpoint.
-    pub(super) fn check_refused_endpoints(&mut self, now: Reading) {
+    pub(super) fn check_refused_endpoints(&mut self, now: ClockReading) {
         for endpoint in self.endpoints.ids() {
             if self.is_queue() && self.endpoints.is_refused(endpoint) {
                 self.check_store(now, endpoint);
@@ -92,7 +92,7 @@ impl EtcdLock {
     /// the key, and the candidate must not lead with a key that is being deleted.
     pub(super) fn is_own_place(&self, lock: &LockKey) -> bool {
         let stays = self.place() == Some(lock.create_revision) && !self.pending.is_pending(Operation::Unregister);
-        !self.is_queue() || Protection::NO_PLACE_CHECK.is_off() || stays
+        !self.is_queue() || Protection::NoPlaceCheck.is_off() || stays
     }
 
     /// Whether the candidate ahead holds the lock now.
@@ -115,7 +115,7 @@ impl EtcdLock {
     }
 
     /// The key in front has changed. Only a read shows which key is in front now.
-    pub(super) fn on_front_changed(&mut self, now: Reading, change: &WatchedChange) {
+    pub(super) fn on_front_changed(&mut self, now: ClockReading, change: &WatchedChange) {
         let is_next = *self.line.ahead() == Ahead::Nobody;
         if let WatchedChange::Deleted(at) = change {
             self.on_lock_observed(now, *at, None);
@@ -132,7 +132,7 @@ impl EtcdLock {
 
     /// Leads if an observation shows this candidate's key in front. Like a claim, the observation confirms the
     /// keep-alive before it.
-    pub(super) fn lead_if_in_front(&mut self, now: Reading, sent: &SentRequest, header: Header) {
+    pub(super) fn lead_if_in_front(&mut self, now: ClockReading, sent: &SentRequest, header: Header) {
         if !self.is_queue() || !self.link.is_standing_by() || !self.may_take_front() {
             return;
         }

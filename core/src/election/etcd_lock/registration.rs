@@ -12,7 +12,7 @@ use super::replies::Header;
 use super::watches::Watched;
 use crate::election::contract::LockTask;
 use crate::election::ids::{LeaseId, Revision};
-use crate::election::instant::{Reading, WallTime};
+use crate::election::instant::{ClockReading, WallTime};
 use crate::election::notice::Notice;
 
 /// How long etcd may take to remove an expired lease. It checks every half second.
@@ -24,7 +24,7 @@ impl EtcdLock {
         self.own_key.place()
     }
 
-    pub(super) fn advance_registration(&mut self, now: Reading) {
+    pub(super) fn advance_registration(&mut self, now: ClockReading) {
         if self.own_key.retry_at().is_some_and(|at| now.boot >= at) {
             self.own_key.forget();
         }
@@ -39,7 +39,7 @@ impl EtcdLock {
         }
     }
 
-    fn update_registration(&mut self, now: Reading, lease: LeaseId) {
+    fn update_registration(&mut self, now: ClockReading, lease: LeaseId) {
         match self.own_key.state() {
             Registration::None if self.is_resuming() => {
                 if let Some(call) = self.resume_call(now, lease).filter(|_| !self.pending.is_pending(Operation::Resume))
@@ -90,7 +90,7 @@ impl EtcdLock {
     }
 
     /// Withdraws the claim and the registration of a candidate that may not lead.
-    pub(super) fn withdraw_if_ineligible(&mut self, now: Reading) {
+    pub(super) fn withdraw_if_ineligible(&mut self, now: ClockReading) {
         self.end_absence(now);
         if self.link.is_follower() && (!self.may_lead() || self.must_stay_out()) {
             self.campaign.note_ineligible(now.boot);
@@ -171,7 +171,7 @@ impl EtcdLock {
         placed && !self.waits_for_inheritance() && self.observed_lock.is_known() && self.endpoints.are_all_tried()
     }
 
-    pub(super) fn record(&self, now: Reading, leading_since: Option<WallTime>) -> CandidateRecord {
+    pub(super) fn record(&self, now: ClockReading, leading_since: Option<WallTime>) -> CandidateRecord {
         CandidateRecord {
             epoch: self.settings.epoch,
             registered_at: now.wall,
@@ -193,7 +193,7 @@ impl EtcdLock {
 
     pub(super) fn on_registered(
         &mut self,
-        now: Reading,
+        now: ClockReading,
         sent: &SentRequest,
         header: Header,
         lease: LeaseId,

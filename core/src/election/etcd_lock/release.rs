@@ -8,7 +8,7 @@ use super::lease::LeaseState;
 use super::watches::Watched;
 use crate::election::contract::LockStatus;
 use crate::election::ids::{Revision, Term};
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::Notice;
 use crate::protections::Protection;
 
@@ -43,7 +43,7 @@ impl ReleaseState {
 }
 
 impl EtcdLock {
-    pub(super) fn release(&mut self, now: Reading, leave: bool) {
+    pub(super) fn release(&mut self, now: ClockReading, leave: bool) {
         let successor = self.link.named_successor().filter(|_| !self.is_queue()).cloned();
         match (self.release_state, self.link.status, self.held_lease().map(|lease| lease.id), successor) {
             // The process was told to stop meanwhile. The next step takes that into account.
@@ -57,14 +57,14 @@ impl EtcdLock {
         }
     }
 
-    pub(super) fn on_successor_written(&mut self, now: Reading) {
+    pub(super) fn on_successor_written(&mut self, now: ClockReading) {
         self.pending.give_up(Operation::NameSuccessor);
         if let ReleaseState::Naming { .. } = self.release_state {
             self.free_lock(now, self.link.is_leaving());
         }
     }
 
-    fn free_lock(&mut self, now: Reading, leave: bool) {
+    fn free_lock(&mut self, now: ClockReading, leave: bool) {
         if let Some(not_before) = self.give_up_inheritance(now) {
             self.release_state = ReleaseState::Lock { deadline: not_before.after(self.attempt_timeout()) };
             return;
@@ -83,7 +83,7 @@ impl EtcdLock {
     }
 
     /// Revokes the lease, which releases everything attached to it.
-    fn release_with_lease(&mut self, now: Reading) {
+    fn release_with_lease(&mut self, now: ClockReading) {
         self.release_state = ReleaseState::Lock { deadline: now.boot.after(self.attempt_timeout()) };
         if let LeaseState::Granting(_) = self.lease {
             // No key is attached to it yet. If etcd still grants the lease, it expires by itself.
@@ -96,7 +96,7 @@ impl EtcdLock {
     }
 
     /// Continues a release when its deadline has passed.
-    pub(in crate::election) fn advance_release(&mut self, now: Reading) {
+    pub(in crate::election) fn advance_release(&mut self, now: ClockReading) {
         match (self.release_state, &self.lease) {
             (ReleaseState::Naming { deadline }, _) if now.boot >= deadline => self.on_successor_written(now),
             (ReleaseState::Lock { deadline }, lease) if now.boot >= deadline => match lease {
@@ -128,7 +128,7 @@ impl EtcdLock {
     }
 
     /// The conditional delete has a definite answer: the key of that claim does not exist any more.
-    pub(super) fn on_lock_deleted_by_me(&mut self, now: Reading, deleted: Revision) {
+    pub(super) fn on_lock_deleted_by_me(&mut self, now: ClockReading, deleted: Revision) {
         if self.link.is_leaving() && matches!(self.release_state, ReleaseState::Lock { .. }) {
             self.report(Notice::Released { confirmed: true });
             self.release_state = ReleaseState::Lease { at: now.boot.after(REVOKE_DELAY) };
@@ -149,7 +149,7 @@ impl EtcdLock {
 
     /// A request that was sent before the delete may be answered after it, and would show the lock as still held.
     fn disregard_earlier_requests(&mut self) {
-        if !Protection::NO_RELEASE_FLOOR.is_off() {
+        if !Protection::NoReleaseFloor.is_off() {
             self.pending.give_up(Operation::Claim);
             self.give_up_confirms();
         }

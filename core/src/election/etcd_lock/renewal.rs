@@ -12,12 +12,12 @@ use super::errors::CallError;
 use super::keys::{CandidateKey, LockKey};
 use super::lease::{AnsweredKeepAlive, AttemptStage, KeepAliveStream, Lease, LeaseState, RenewalAttempt};
 use super::replies::{Answer, Body, Header};
-use super::resume::Inherited;
+use super::resume::Recovering;
 use super::{EtcdLock, timeout_error};
 use crate::election::contract::LockStatus;
 use crate::election::effect::Effect;
 use crate::election::ids::{EndpointId, LeaseId, OpId, StreamId, Term};
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::{Notice, Reason, RenewalFailure};
 use crate::election::settings::Participation;
 use crate::protections::Protection;
@@ -45,7 +45,7 @@ impl EtcdLock {
     }
 
     /// Requests the lease, renews it or hedges the renewal, whatever is due.
-    pub(super) fn advance_lease(&mut self, now: Reading) {
+    pub(super) fn advance_lease(&mut self, now: ClockReading) {
         match &self.lease {
             LeaseState::None => {
                 if self.wants_lease() {
@@ -74,7 +74,7 @@ impl EtcdLock {
         }
     }
 
-    fn renew(&mut self, now: Reading) {
+    fn renew(&mut self, now: ClockReading) {
         let timeout = self.attempt_timeout();
         if let Some(endpoint) = self.endpoints.preferred().filter(|_| !self.has_no_recent_answer(now)) {
             self.start_attempt(now, endpoint);
@@ -88,7 +88,7 @@ impl EtcdLock {
     /// it keeps the lease until it is back. Or etcd has expired the lease. Or etcd receives this candidate's requests
     /// but its answers are lost: then each keep-alive would hold the lock although no candidate leads. So no keep-alive
     /// is sent until a read is answered.
-    pub(super) fn has_no_recent_answer(&self, now: Reading) -> bool {
+    pub(super) fn has_no_recent_answer(&self, now: ClockReading) -> bool {
         self.contact.is_silent_for(now.boot, self.lease_ttl())
     }
 
@@ -100,13 +100,13 @@ impl EtcdLock {
         candidate && !self.link.directive.task.is_standing_down() && !self.is_barred() && !self.waits_for_inheritance()
     }
 
-    pub(super) fn on_granted(&mut self, now: Reading, granted: LeaseId) {
+    pub(super) fn on_granted(&mut self, now: ClockReading, granted: LeaseId) {
         if matches!(self.lease, LeaseState::Granting(_)) {
             self.lease = LeaseState::Held(Lease::granted(granted, now.boot));
         }
     }
 
-    fn start_attempt(&mut self, now: Reading, endpoint: EndpointId) {
+    fn start_attempt(&mut self, now: ClockReading, endpoint: EndpointId) {
         let fresh = self.out.next_stream();
         let hedge_delay = self.settings.timings.hedge_delay();
         let Some(lease) = self.held_lease_mut() else { return };
@@ -120,7 +120,13 @@ impl EtcdLock {
         self.out.push(Effect::Etcd(EtcdEffect::KeepAlive { stream: stream.id, endpoint, lease: id }));
     }
 
-    pub(super) fn on_keep_alive_answered(&mut self, now: Reading, stream: StreamId, header: Header, ttl_seconds: i64) {
+    pub(super) fn on_keep_alive_answered(
+        &mut self,
+        now: ClockReading,
+        stream: StreamId,
+        header: Header,
+        ttl_seconds: i64,
+    ) {
         let Some(lease) = self.held_lease_mut() else { return };
         let Some(attempt) = lease.take_awaiting_keep_alive(stream) else { return };
         if !self.accept_header(now, attempt.stream.endpoint, header, None) {
@@ -132,14 +138,14 @@ impl EtcdLock {
             self.on_lease_gone(&attempt);
             return;
         };
-        let sent = if Protection::LATEST_SEND.is_off() { now } else { attempt.sent };
+        let sent = if Protection::LatestSend.is_off() { now } else { attempt.sent };
         let keep_alive = AnsweredKeepAlive { sent, arrived: now.boot, ttl, raft_term: header.raft_term };
         if let Some(lease) = self.held_lease_mut() {
             lease.record_keep_alive(keep_alive);
         }
         if !self.must_confirm() {
             self.finish_attempt(now, &attempt);
-        } else if Protection::NO_CONFIRM.is_off() {
+        } else if Protection::NoConfirm.is_off() {
             self.on_renewal_confirmed(now, &attempt, keep_alive);
         } else {
             self.send_confirm(now, &attempt, keep_alive);
@@ -170,7 +176,7 @@ impl EtcdLock {
         self.link.term().is_some() || ((self.link.is_standing_by() || resumes()) && self.adoptable_lock().is_some())
     }
 
-    fn send_confirm(&mut self, now: Reading, attempt: &RenewalAttempt, keep_alive: AnsweredKeepAlive) {
+    fn send_confirm(&mut self, now: ClockReading, attempt: &RenewalAttempt, keep_alive: AnsweredKeepAlive) {
         let id = self.out.next_op();
         let endpoint = attempt.stream.endpoint;
         let timeout = self.attempt_timeout();
@@ -204,7 +210,7 @@ impl EtcdLock {
         self.held_lease().is_some_and(|lease| lease.attempts.iter().any(confirms))
     }
 
-    pub(super) fn on_confirm_answered(&mut self, now: Reading, op: OpId, result: Result<Answer, CallError>) {
+    pub(super) fn on_confirm_answered(&mut self, now: ClockReading, op: OpId, result: Result<Answer, CallError>) {
         let Some(lease) = self.held_lease_mut() else { return };
         let Some((attempt, keep_alive, floor)) = lease.take_awaiting_confirm(op) else { return };
         let endpoint = attempt.stream.endpoint;
@@ -232,7 +238,7 @@ impl EtcdLock {
 
     fn on_confirmed(
         &mut self,
-        now: Reading,
+        now: ClockReading,
         attempt: &RenewalAttempt,
         keep_alive: AnsweredKeepAlive,
         header: Header,
@@ -260,7 +266,7 @@ impl EtcdLock {
     }
 
     /// Handles a confirmed renewal: extends `until`, and makes this candidate the leader if it holds the lock.
-    fn on_renewal_confirmed(&mut self, now: Reading, attempt: &RenewalAttempt, keep_alive: AnsweredKeepAlive) {
+    fn on_renewal_confirmed(&mut self, now: ClockReading, attempt: &RenewalAttempt, keep_alive: AnsweredKeepAlive) {
         self.extend_until(keep_alive);
         self.finish_attempt(now, attempt);
         let usable = self.held_lease().and_then(Lease::right).is_some_and(|right| !right.end().passed(now));
@@ -285,8 +291,7 @@ impl EtcdLock {
     }
 
     pub(super) fn extend_until(&mut self, keep_alive: AnsweredKeepAlive) {
-        let margin =
-            if Protection::NO_MARGIN.is_off() { Duration::ZERO } else { self.settings.timings.safety_margin() };
+        let margin = if Protection::NoMargin.is_off() { Duration::ZERO } else { self.settings.timings.safety_margin() };
         let stop_time = self.settings.timings.stop_time();
         if let Some(lease) = self.held_lease_mut() {
             lease.extend(keep_alive, keep_alive.until(margin, stop_time));
@@ -294,7 +299,7 @@ impl EtcdLock {
     }
 
     /// Handles a successful attempt. From now on, renewals use its stream.
-    fn finish_attempt(&mut self, now: Reading, attempt: &RenewalAttempt) {
+    fn finish_attempt(&mut self, now: ClockReading, attempt: &RenewalAttempt) {
         let next = attempt.sent.boot.after(self.settings.timings.keepalive_interval());
         let Some(lease) = self.held_lease_mut() else { return };
         let superfluous: Vec<KeepAliveStream> =
@@ -312,7 +317,7 @@ impl EtcdLock {
 
     /// Handles a failed attempt that was already removed from `attempts`. The next one starts after a short backoff, on
     /// the endpoint that is preferred then.
-    fn fail_attempt(&mut self, now: Reading, attempt: &RenewalAttempt, why: RenewalFailure) {
+    fn fail_attempt(&mut self, now: ClockReading, attempt: &RenewalAttempt, why: RenewalFailure) {
         self.report(Notice::RenewalFailed(why));
         let LeaseState::Held(lease) = &mut self.lease else { return };
         let wait = lease.backoff.next_random(&mut self.out.random);
@@ -327,7 +332,7 @@ impl EtcdLock {
     }
 
     /// Fails the attempts that have timed out. Their streams are closed, so that no late answer is matched.
-    pub(super) fn expire_attempts(&mut self, now: Reading) {
+    pub(super) fn expire_attempts(&mut self, now: ClockReading) {
         let timeout = self.attempt_timeout();
         let Some(lease) = self.held_lease_mut() else { return };
         for attempt in lease.take_overdue(now.boot, timeout) {
@@ -345,7 +350,7 @@ impl EtcdLock {
         }
     }
 
-    pub(super) fn on_stream_ended(&mut self, now: Reading, ended: StreamId, error: CallError) {
+    pub(super) fn on_stream_ended(&mut self, now: ClockReading, ended: StreamId, error: CallError) {
         let Some(lease) = self.held_lease_mut() else { return };
         let Some(stream) = lease.streams().into_iter().find(|stream| stream.id == ended) else { return };
         let was_in_use = lease.stream == Some(stream);
@@ -369,7 +374,7 @@ impl EtcdLock {
     }
 
     /// The keep-alive stream has ended. From now on the right to lead lasts at most for the reconnect window.
-    fn open_reconnect_window(&mut self, now: Reading) {
+    fn open_reconnect_window(&mut self, now: ClockReading) {
         let window = self.settings.timings.reconnect_window();
         let is_leading = self.link.leading_term().is_some();
         let Some(lease) = self.held_lease_mut().filter(|_| is_leading) else { return };
@@ -410,7 +415,7 @@ impl EtcdLock {
         self.own_key.forget();
         self.campaign.end_idle_time();
         if self.is_resuming() {
-            self.inherited = Inherited::Nothing;
+            self.recovering = Recovering::Nothing;
         }
         let attaching = [
             Operation::Grant,
@@ -427,7 +432,7 @@ impl EtcdLock {
     }
 
     /// Revokes the lease, which deletes every key attached to it.
-    pub(super) fn revoke_lease(&mut self, now: Reading) {
+    pub(super) fn revoke_lease(&mut self, now: ClockReading) {
         let id = match &self.lease {
             LeaseState::None => return,
             LeaseState::Granting(id) | LeaseState::Revoking(id) => *id,
@@ -451,7 +456,7 @@ impl EtcdLock {
 
     /// The certificates or the password have changed. The next keep-alive uses a new stream, and the old stream is
     /// closed when the renewal on the new one has succeeded.
-    pub(super) fn on_credentials_renewed(&mut self, now: Reading) {
+    pub(super) fn on_credentials_renewed(&mut self, now: ClockReading) {
         let oldest_stream = self.out.next_stream();
         if let Some(lease) = self.held_lease_mut() {
             lease.oldest_stream = oldest_stream;

@@ -13,7 +13,7 @@ use super::pending_requests::SentRequest;
 use super::replies::Answer;
 use super::{EtcdLock, failure};
 use crate::election::ids::{EndpointId, Revision};
-use crate::election::instant::Reading;
+use crate::election::instant::ClockReading;
 use crate::election::settings::Participation;
 
 impl EtcdLock {
@@ -23,7 +23,7 @@ impl EtcdLock {
     }
 
     /// Writes the mark if this observation proves the reset and shows no mark. The next one shows whether that worked.
-    pub(super) fn mark_reset(&mut self, now: Reading, endpoint: EndpointId, at: Revision, vetoes: Vetoes) {
+    pub(super) fn mark_reset(&mut self, now: ClockReading, endpoint: EndpointId, at: Revision, vetoes: Vetoes) {
         // With several endpoints, the known lock key may come from another one.
         let lock = self.observed_lock.lock().filter(|_| self.keys.endpoints == 1);
         let is_proven = self.history.is_loss_proven(endpoint, at, lock);

@@ -4,7 +4,7 @@
 //! its own nonce into the candidate key. This transaction succeeds only if the lock key and the candidate key are still
 //! attached to that lease. Then a confirmed renewal makes the new process the leader of the same term. A process that was
 //! replaced sees the nonce with its watch, its next confirm or its next read, also when it does not lead any more. The
-//! core cannot know whether the earlier process is dead: its caller passes [`Inheritance::Resume`] only then.
+//! core cannot know whether the earlier process is dead: its caller passes [`Recovery::Resume`] only then.
 
 use super::EtcdLock;
 use super::calls::{Call, Operation};
@@ -14,68 +14,68 @@ use super::pending_requests::SentRequest;
 use super::replies::Header;
 use crate::election::contract::LockUpdate;
 use crate::election::ids::{LeaseId, Nonce, Term};
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::{Notice, Reason};
-use crate::election::settings::{Held, Inheritance, Memory};
+use crate::election::settings::{Held, Memory, Recovery};
 use crate::protections::Protection;
 
 /// The state that an earlier process left.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Inherited {
+pub(super) enum Recovering {
     /// Nothing, or nothing that is still needed.
     Nothing,
     /// It is not known yet which cluster answers.
-    Waiting(Inheritance),
+    Waiting(Recovery),
     /// This process has taken over the earlier lease. It does not know yet whether the lock key is still attached to
     /// it. Its keep-alives hold the lock, so from the first one on it has a deadline for leading.
     Resuming { memory: Memory, lead_by: Option<Instant> },
 }
 
-impl Inherited {
-    pub(super) fn of(inheritance: Inheritance) -> Self {
-        match inheritance {
-            Inheritance::Nothing => Self::Nothing,
-            Inheritance::Resume(_) | Inheritance::Release { .. } => Self::Waiting(inheritance),
+impl Recovering {
+    pub(super) fn of(recovery: Recovery) -> Self {
+        match recovery {
+            Recovery::Nothing => Self::Nothing,
+            Recovery::Resume(_) | Recovery::Release { .. } => Self::Waiting(recovery),
         }
     }
 
     /// The saved state of the earlier process, while it is still of use.
     pub(super) const fn memory(&self) -> Option<&Memory> {
         match self {
-            Self::Waiting(Inheritance::Resume(memory) | Inheritance::Release { memory, .. })
+            Self::Waiting(Recovery::Resume(memory) | Recovery::Release { memory, .. })
             | Self::Resuming { memory, .. } => Some(memory),
-            Self::Waiting(Inheritance::Nothing) | Self::Nothing => None,
+            Self::Waiting(Recovery::Nothing) | Self::Nothing => None,
         }
     }
 }
 
 impl EtcdLock {
     /// Takes over the earlier process's lease, or revokes it, once the cluster is known.
-    pub(super) fn advance_inheritance(&mut self, now: Reading) {
+    pub(super) fn advance_inheritance(&mut self, now: ClockReading) {
         self.expire_resuming(now);
-        let Inherited::Waiting(inheritance) = &self.inherited else { return };
+        let Recovering::Waiting(recovery) = &self.recovering else { return };
         if !self.link.is_starting() && !self.link.is_leaving() {
             return;
         }
         let Some(cluster) = self.endpoints.cluster() else { return };
-        let (memory, not_before) = match inheritance {
-            Inheritance::Nothing => unreachable!("nothing is not waited for"),
-            Inheritance::Resume(memory) => (memory.clone(), None),
-            Inheritance::Release { memory, not_before } => (memory.clone(), Some(*not_before)),
+        let (memory, not_before) = match recovery {
+            Recovery::Nothing => unreachable!("nothing is not waited for"),
+            Recovery::Resume(memory) => (memory.clone(), None),
+            Recovery::Release { memory, not_before } => (memory.clone(), Some(*not_before)),
         };
         let of_this_cluster = match memory.held {
             Held::EtcdLease { cluster: held_in, lease } => (held_in == cluster && !self.is_barred()).then_some(lease),
             Held::Record { .. } => None,
         };
         let Some(lease) = of_this_cluster else {
-            self.inherited = Inherited::Nothing;
+            self.recovering = Recovering::Nothing;
             self.report(Notice::NotResumed { term: memory.term });
             self.on_nothing_held();
             return;
         };
         if let Some(not_before) = not_before {
             if now.boot >= not_before {
-                self.inherited = Inherited::Nothing;
+                self.recovering = Recovering::Nothing;
                 self.lease = LeaseState::Revoking(lease);
                 self.request(now, Call::Revoke { lease });
             }
@@ -83,31 +83,31 @@ impl EtcdLock {
             let term = memory.term;
             self.link.notify(LockUpdate::Resuming { validity: memory.validity });
             self.lease = LeaseState::Held(Lease::granted(lease, now.boot));
-            self.inherited = Inherited::Resuming { memory, lead_by: None };
+            self.recovering = Recovering::Resuming { memory, lead_by: None };
             self.report(Notice::Resuming { term });
         }
     }
 
     /// Plans the release of the earlier process's lock, if this process stops before it has handled that lock. Returns
     /// when the answers of the earlier process have expired. None of them is valid for longer than its lease.
-    pub(super) fn give_up_inheritance(&mut self, now: Reading) -> Option<Instant> {
-        let Inherited::Waiting(inheritance) = &mut self.inherited else { return None };
-        let (memory, not_before) = match inheritance {
-            Inheritance::Nothing => return None,
-            Inheritance::Resume(memory) => (memory.clone(), now.boot.after(memory.validity)),
-            Inheritance::Release { memory, not_before } => (memory.clone(), *not_before),
+    pub(super) fn give_up_inheritance(&mut self, now: ClockReading) -> Option<Instant> {
+        let Recovering::Waiting(recovery) = &mut self.recovering else { return None };
+        let (memory, not_before) = match recovery {
+            Recovery::Nothing => return None,
+            Recovery::Resume(memory) => (memory.clone(), now.boot.after(memory.validity)),
+            Recovery::Release { memory, not_before } => (memory.clone(), *not_before),
         };
         let not_before = not_before.clamp(now.boot, now.boot.after(memory.ttl));
-        *inheritance = Inheritance::Release { memory, not_before };
+        *recovery = Recovery::Release { memory, not_before };
         Some(not_before)
     }
 
     /// Ends an attempt to resume after one lease TTL. Until this process leads, its keep-alives hold the lock although
     /// no process leads.
-    fn expire_resuming(&mut self, now: Reading) {
+    fn expire_resuming(&mut self, now: ClockReading) {
         let has_renewed = self.held_lease().is_some_and(|lease| lease.last_keep_alive.is_some());
         let after_ttl = now.boot.after(self.lease_ttl());
-        let Inherited::Resuming { memory: Memory { term, .. }, ref mut lead_by } = self.inherited else { return };
+        let Recovering::Resuming { memory: Memory { term, .. }, ref mut lead_by } = self.recovering else { return };
         *lead_by = lead_by.or(has_renewed.then_some(after_ttl));
         if self.link.is_starting() && lead_by.is_some_and(|by| now.boot >= by) {
             self.report(Notice::NotResumed { term });
@@ -118,29 +118,29 @@ impl EtcdLock {
     /// Whether the earlier process's state must still be handled. Until then this candidate gets no lease of its own
     /// and no place in the line.
     pub(super) const fn waits_for_inheritance(&self) -> bool {
-        matches!(self.inherited, Inherited::Waiting(_))
+        matches!(self.recovering, Recovering::Waiting(_))
     }
 
     pub(super) const fn is_resuming(&self) -> bool {
-        matches!(self.inherited, Inherited::Resuming { .. })
+        matches!(self.recovering, Recovering::Resuming { .. })
     }
 
     /// The call that replaces the earlier process with this one, if there is a term to resume.
-    pub(super) fn resume_call(&self, now: Reading, lease: LeaseId) -> Option<Call> {
-        let Inherited::Resuming { memory: Memory { term, .. }, .. } = self.inherited else { return None };
+    pub(super) fn resume_call(&self, now: ClockReading, lease: LeaseId) -> Option<Call> {
+        let Recovering::Resuming { memory: Memory { term, .. }, .. } = self.recovering else { return None };
         Some(Call::Resume { lease, token: term.token, record: self.record(now, Some(now.wall)) })
     }
 
     pub(super) fn on_resumed(
         &mut self,
-        now: Reading,
+        now: ClockReading,
         sent: &SentRequest,
         header: Header,
         lease: LeaseId,
         candidate: Option<CandidateKey>,
         lock: Option<LockKey>,
     ) {
-        let Inherited::Resuming { memory: Memory { term, .. }, .. } = self.inherited else { return };
+        let Recovering::Resuming { memory: Memory { term, .. }, .. } = self.recovering else { return };
         if self.held_lease().is_none_or(|held| held.id != lease) {
             return;
         }
@@ -165,28 +165,28 @@ impl EtcdLock {
 
     /// Ends the start of this candidate. It resumes the earlier process's term as soon as a renewal is confirmed. If
     /// there is no such term, or it is over, the candidate stands by.
-    pub(super) fn enter(&mut self, now: Reading) {
+    pub(super) fn enter(&mut self, now: ClockReading) {
         if !self.is_resuming() {
-            let reason = if self.may_lead() { Reason::Registered } else { Reason::LooksOn };
+            let reason = if self.may_lead() { Reason::Registered } else { Reason::NotEligible };
             self.link.report_ready(reason);
             return;
         }
         let Some(token) = self.adoptable_lock().map(|lock| lock.create_revision) else {
-            self.inherited = Inherited::Nothing;
+            self.recovering = Recovering::Nothing;
             self.link.report_ready(Reason::Registered);
             return;
         };
         if self.held_lease().and_then(Lease::right).is_some_and(|right| !right.end().passed(now)) {
             let term = Term { epoch: self.settings.epoch, token };
             self.win(now, term, Reason::Inherited);
-            self.inherited = Inherited::Nothing;
+            self.recovering = Recovering::Nothing;
         }
     }
 
     /// Whether another process of this candidate has taken over its lease. That process leads from its own confirmed
     /// renewal on. This process must not use or release anything that is attached to the lease.
     pub(super) fn is_superseded(&self, writer: Option<Nonce>) -> bool {
-        writer.is_some_and(|writer| writer != self.settings.nonce) && !Protection::NO_NONCE_CHECK.is_off()
+        writer.is_some_and(|writer| writer != self.settings.nonce) && !Protection::NoNonceCheck.is_off()
     }
 
     pub(super) fn on_superseded(&mut self) {
@@ -202,13 +202,13 @@ impl EtcdLock {
     }
 
     pub(super) fn inheritance_deadline(&self) -> Option<Instant> {
-        match &self.inherited {
-            Inherited::Waiting(Inheritance::Release { not_before, .. }) => {
+        match &self.recovering {
+            Recovering::Waiting(Recovery::Release { not_before, .. }) => {
                 // Until the cluster is known, this waits for an answer of etcd, not for a time.
                 self.endpoints.cluster().map(|_| *not_before)
             }
-            Inherited::Resuming { lead_by, .. } => lead_by.filter(|_| self.link.is_starting()),
-            Inherited::Waiting(Inheritance::Nothing | Inheritance::Resume(_)) | Inherited::Nothing => None,
+            Recovering::Resuming { lead_by, .. } => lead_by.filter(|_| self.link.is_starting()),
+            Recovering::Waiting(Recovery::Nothing | Recovery::Resume(_)) | Recovering::Nothing => None,
         }
     }
 }

@@ -5,7 +5,7 @@ use super::endpoints::Agreement;
 use super::own_key::Registration;
 use super::veto::Veto;
 use crate::election::ids::Term;
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::not_leading::NotLeading;
 use crate::election::view::{KnownLeader, StoreContact};
 
@@ -17,7 +17,7 @@ impl EtcdLock {
 
     /// The leader, if it is known and is another candidate. This candidate is never returned: an application may
     /// compare the name with its own and act as leader.
-    pub(in crate::election) fn other_leader(&self, now: Reading) -> Option<KnownLeader> {
+    pub(in crate::election) fn other_leader(&self, now: ClockReading) -> Option<KnownLeader> {
         if self.is_queue() && self.veto.get() == Some(Veto::OtherLayout) {
             // The oldest key may be one of the other layout, whose value is not a name.
             return None;

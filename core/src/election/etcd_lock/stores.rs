@@ -18,7 +18,7 @@ use super::veto::KnownVeto;
 use crate::election::contract::LockUpdate;
 use crate::election::effect::Effect;
 use crate::election::ids::{EndpointId, Revision};
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::{Notice, Reason};
 use crate::protections::Protection;
 
@@ -51,10 +51,10 @@ impl EtcdLock {
         self.keys.endpoints > 1 && self.place().is_some()
     }
 
-    pub(super) fn advance_stores(&mut self, now: Reading) {
+    pub(super) fn advance_stores(&mut self, now: ClockReading) {
         let timeout = self.lease_ttl();
         self.comparison.agreement = self.endpoints.agreement(now.boot, timeout);
-        if Protection::NO_STORE_CHECK.is_off() {
+        if Protection::NoStoreCheck.is_off() {
             self.comparison.agreement = Agreement::Agreed;
             return;
         }
@@ -76,7 +76,7 @@ impl EtcdLock {
 
     /// Keeps this candidate out of the queue while its endpoints lead to several stores. Only its key can show that this
     /// has ended. So it registers once per lease TTL, for as long as the checks of the endpoints take.
-    fn stay_out_of_several_stores(&mut self, now: Reading) {
+    fn stay_out_of_several_stores(&mut self, now: ClockReading) {
         let applies = self.is_queue() && self.link.is_follower() && self.comparison.agreement == Agreement::Disagreed;
         self.comparison.compare_again_at = self.comparison.compare_again_at.filter(|at| applies && now.boot < *at);
         let is_compared = self.place().is_some() && !self.direct.is_checking_any() && self.endpoints.are_all_tried();
@@ -108,14 +108,19 @@ impl EtcdLock {
     }
 
     /// Reads this candidate's key from this endpoint.
-    pub(super) fn check_store(&mut self, now: Reading, endpoint: EndpointId) {
+    pub(super) fn check_store(&mut self, now: ClockReading, endpoint: EndpointId) {
         if !self.direct.is_checking(endpoint) {
             let sent = self.send_once(now, endpoint, Call::Confirm);
             self.direct.add(Direct::StoreCheck, sent);
         }
     }
 
-    pub(super) fn on_store_checked(&mut self, now: Reading, sent: &SentRequest, result: Result<Answer, CallError>) {
+    pub(super) fn on_store_checked(
+        &mut self,
+        now: ClockReading,
+        sent: &SentRequest,
+        result: Result<Answer, CallError>,
+    ) {
         let endpoint = sent.endpoint;
         let answer = match result {
             Ok(answer) => answer,
@@ -154,7 +159,7 @@ impl EtcdLock {
     }
 
     /// Handles an endpoint that belongs to another store and that `EndpointPool` has already refused.
-    pub(super) fn on_other_store(&mut self, now: Reading, endpoint: EndpointId, found: Header) {
+    pub(super) fn on_other_store(&mut self, now: ClockReading, endpoint: EndpointId, found: Header) {
         let pinned = self.endpoints.cluster().unwrap_or(found.cluster);
         let found = found.cluster;
         self.watches.close_on(endpoint, &mut self.out);
@@ -172,7 +177,7 @@ impl EtcdLock {
 
     /// Stands down if another candidate leads in another store. Neither candidate knows which store is the right one,
     /// so both stand down, and no candidate claims the lock while both stores answer.
-    fn stand_down_for_rival(&mut self, now: Reading, endpoint: EndpointId, lock: Option<&LockKey>) {
+    fn stand_down_for_rival(&mut self, now: ClockReading, endpoint: EndpointId, lock: Option<&LockKey>) {
         let is_held = lock.is_some_and(|lock| lock.lease.is_some());
         let disagreed = self.endpoints.agreement(now.boot, self.lease_ttl()) == Agreement::Disagreed;
         if is_held && disagreed && self.endpoints.is_refused(endpoint) {
@@ -189,7 +194,7 @@ impl EtcdLock {
 
     /// A candidate that is still starting is not bound to a store. It starts over at another endpoint if the store in
     /// which it has registered does not answer any more, or if most endpoints belong to another store.
-    fn choose_another_store(&mut self, now: Reading) {
+    fn choose_another_store(&mut self, now: ClockReading) {
         let has_compared = self.can_compare_stores() || self.has_found_several_stores();
         let may = self.link.is_starting() && has_compared && now.boot >= self.comparison.start_over_not_before;
         if !may || !self.endpoints.has_other_store() {
@@ -201,7 +206,7 @@ impl EtcdLock {
         }
     }
 
-    fn start_over(&mut self, now: Reading) {
+    fn start_over(&mut self, now: ClockReading) {
         self.comparison.start_over_not_before = now.boot.after(self.lease_ttl());
         if let Some((lease, endpoint)) = self.held_lease().map(|lease| lease.id).zip(self.endpoints.preferred()) {
             // The answer does not matter: if this request fails, the lease expires.

@@ -14,7 +14,7 @@ use super::invitation::Invitation;
 use super::keys::CandidateKey;
 use crate::election::contract::LockUpdate;
 use crate::election::ids::{Identity, Revision};
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::succession::{HandoverRefusal, Standby};
 
 /// A leader with `--prefer-after` reads the line this many times during that wait, and at least once per lease TTL.
@@ -81,7 +81,7 @@ impl EtcdLock {
         self.successor = KnownSuccessor::Read { token, successor };
     }
 
-    pub(super) fn advance_successor(&mut self, now: Reading) {
+    pub(super) fn advance_successor(&mut self, now: ClockReading) {
         match self.successor {
             KnownSuccessor::Unread { token } if self.place().is_some() => {
                 self.request(now, Call::ReadSuccessor { token });
@@ -106,7 +106,7 @@ impl EtcdLock {
     }
 
     /// Only a candidate that can lead has a key.
-    pub(super) fn on_standbys_found(&mut self, now: Reading, keys: &[CandidateKey]) {
+    pub(super) fn on_standbys_found(&mut self, now: ClockReading, keys: &[CandidateKey]) {
         let interval = self.settings.prefer_after.unwrap_or_default() / SURVEYS_PER_WAIT;
         self.survey_at = now.boot.after(interval.min(self.lease_ttl()).max(SURVEY_INTERVAL_MIN));
         let own = self.key_name();

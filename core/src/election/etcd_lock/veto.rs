@@ -8,7 +8,7 @@ use super::EtcdLock;
 use super::keys::Vetoes;
 use crate::election::contract::LockUpdate;
 use crate::election::ids::{Epoch, Revision};
-use crate::election::instant::Reading;
+use crate::election::instant::ClockReading;
 use crate::election::notice::{Notice, Reason};
 use crate::protections::Protection;
 
@@ -47,8 +47,8 @@ impl KnownVeto {
         if self.read_at.is_some_and(|known| at < known) {
             return false;
         }
-        let reset = vetoes.reset_in.filter(|marked| *marked >= epoch && !Protection::NO_RESET_MARK.is_off());
-        let other_layout = vetoes.other_layout && !Protection::NO_LAYOUT_CHECK.is_off();
+        let reset = vetoes.reset_in.filter(|marked| *marked >= epoch && !Protection::NoResetMark.is_off());
+        let other_layout = vetoes.other_layout && !Protection::NoLayoutCheck.is_off();
         self.veto = reset.map(Veto::Reset).or_else(|| other_layout.then_some(Veto::OtherLayout));
         self.read_at = Some(at);
         true
@@ -69,7 +69,7 @@ impl EtcdLock {
 
     /// A leader resigns, so it keeps the lock until its answers have expired. No watch reports the end of a veto, so
     /// the candidate reads more often meanwhile.
-    pub(super) fn obey_veto(&mut self, now: Reading) {
+    pub(super) fn obey_veto(&mut self, now: ClockReading) {
         let Some(veto) = self.veto.get() else { return };
         self.campaign.note_ineligible(now.boot);
         self.observe_soon(now);

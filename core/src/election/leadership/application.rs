@@ -7,7 +7,7 @@ use super::pod::Deletion;
 use super::{CoolDown, Leadership};
 use crate::election::contract::LockTask;
 use crate::election::event::{AppHealth, LockCheck};
-use crate::election::instant::Reading;
+use crate::election::instant::ClockReading;
 use crate::election::not_leading::NotLeading;
 use crate::election::notice::Reason;
 use crate::election::outbox::Outbox;
@@ -49,7 +49,7 @@ impl Leadership {
     }
 
     /// Needs no cool-down: this candidate does not claim the lock before its application is healthy again.
-    pub(super) fn resign_if_unhealthy(&mut self, now: Reading, out: &mut Outbox) {
+    pub(super) fn resign_if_unhealthy(&mut self, now: ClockReading, out: &mut Outbox) {
         if matches!(self.application, AppStatus::Unhealthy | AppStatus::NotStarted) {
             self.on_resign(now, Duration::ZERO, Reason::AppUnhealthy, out);
         }

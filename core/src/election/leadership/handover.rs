@@ -6,7 +6,7 @@ use super::Leadership;
 use super::preference::Preference;
 use super::state::CandidateState;
 use crate::election::ids::{Identity, Term};
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::{Notice, Reason};
 use crate::election::outbox::Outbox;
 use crate::election::settings::LockKind;
@@ -40,7 +40,7 @@ enum Cause {
 }
 
 impl Handover {
-    fn propose(now: Reading, to: Identity, cause: Cause) -> Self {
+    fn propose(now: ClockReading, to: Identity, cause: Cause) -> Self {
         Self::Checking(Proposal { to, cause, deadline: now.boot.after(SUCCESSOR_CHECK_TIMEOUT), is_invited: false })
     }
 
@@ -60,7 +60,13 @@ impl Handover {
 }
 
 impl Leadership {
-    pub(in crate::election) fn on_hand_over(&mut self, now: Reading, request: u64, to: Identity, cooldown: Duration) {
+    pub(in crate::election) fn on_hand_over(
+        &mut self,
+        now: ClockReading,
+        request: u64,
+        to: Identity,
+        cooldown: Duration,
+    ) {
         let cause = Cause::Request { request, cooldown };
         if self.lead().is_none() {
             self.answer(cause, Err(HandoverRefusal::NotLeading));
@@ -75,13 +81,13 @@ impl Leadership {
         self.handover_answer.as_ref()
     }
 
-    pub(in crate::election) fn on_new_leader(&mut self, now: Reading, leader: &Identity, out: &mut Outbox) {
+    pub(in crate::election) fn on_new_leader(&mut self, now: ClockReading, leader: &Identity, out: &mut Outbox) {
         if let Some(preference) = &mut self.preference {
             preference.on_new_leader(now.boot, leader, out);
         }
     }
 
-    pub(super) fn on_standbys(&mut self, now: Reading, standbys: Vec<Standby>) {
+    pub(super) fn on_standbys(&mut self, now: ClockReading, standbys: Vec<Standby>) {
         self.service.on_standbys(&standbys);
         if let Some(preference) = &mut self.preference {
             preference.on_standbys(now.boot, standbys);
@@ -89,7 +95,12 @@ impl Leadership {
     }
 
     /// Ends the check. The leader stands down if the successor can lead.
-    pub(super) fn on_successor_checked(&mut self, now: Reading, result: Result<(), HandoverRefusal>, out: &mut Outbox) {
+    pub(super) fn on_successor_checked(
+        &mut self,
+        now: ClockReading,
+        result: Result<(), HandoverRefusal>,
+        out: &mut Outbox,
+    ) {
         let Proposal { to, cause, .. } = match std::mem::take(&mut self.handover) {
             Handover::Checking(proposal) => proposal,
             other @ (Handover::None | Handover::Decided(_)) => return self.handover = other,
@@ -127,7 +138,7 @@ impl Leadership {
         }
     }
 
-    pub(super) fn advance_handover(&mut self, now: Reading, out: &mut Outbox) {
+    pub(super) fn advance_handover(&mut self, now: ClockReading, out: &mut Outbox) {
         let leads = self.lead().is_some();
         if !leads {
             self.on_standbys(now, Vec::new());
@@ -152,7 +163,7 @@ impl Leadership {
         }
     }
 
-    fn due_handover(&self, now: Reading) -> Option<(&Identity, Cause)> {
+    fn due_handover(&self, now: ClockReading) -> Option<(&Identity, Cause)> {
         let ready = self.service.handover().filter(|(_, at)| now.boot >= *at).map(|(to, _)| (to, Cause::KubeletSilent));
         ready.or_else(|| Some((self.preference.as_ref()?.due(now.boot).next()?, Cause::Priority)))
     }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use super::contract::{Directive, LockTask, LockUpdate, RightToLead};
 use super::effect::Effect;
 use super::event::LockCheck;
-use super::instant::{Instant, Reading};
+use super::instant::{ClockReading, Instant};
 use super::notice::{Notice, Reason};
 use super::outbox::Outbox;
 use super::readiness::Readiness;
@@ -115,7 +115,7 @@ impl Leadership {
     }
 
     /// Handles an update from the lock.
-    pub(super) fn on_update(&mut self, now: Reading, update: LockUpdate, out: &mut Outbox) {
+    pub(super) fn on_update(&mut self, now: ClockReading, update: LockUpdate, out: &mut Outbox) {
         match update {
             LockUpdate::Ready(reason) => self.transition(reason, out, CandidateState::finish_starting),
             LockUpdate::Resuming { validity } => {
@@ -143,7 +143,7 @@ impl Leadership {
         }
     }
 
-    fn lose(&mut self, now: Reading, reason: Reason, out: &mut Outbox) {
+    fn lose(&mut self, now: ClockReading, reason: Reason, out: &mut Outbox) {
         let was_taken_away = matches!(reason, Reason::LockDeleted | Reason::LockOverwritten);
         // An operator who removes a leader's lock wants another leader. In jeopardy the lock has most likely expired.
         if matches!(self.state, CandidateState::Leading { .. }) && was_taken_away {
@@ -153,7 +153,7 @@ impl Leadership {
     }
 
     /// Moves a leader whose right to lead has ended into jeopardy.
-    pub(super) fn expire_right(&mut self, now: Reading, out: &mut Outbox) {
+    pub(super) fn expire_right(&mut self, now: ClockReading, out: &mut Outbox) {
         let CandidateState::Leading { .. } = self.state else { return };
         let right = self.right.expect("a leader has a right to lead");
         // Until now, requests may have been answered from the view of the last turn, which shows a leader.
@@ -174,7 +174,7 @@ impl Leadership {
     }
 
     /// Does what is due by the clock, by the application's health, by the pods, or because a wait is over.
-    pub(super) fn advance(&mut self, now: Reading, out: &mut Outbox) {
+    pub(super) fn advance(&mut self, now: ClockReading, out: &mut Outbox) {
         self.inherited_answers_until = self.inherited_answers_until.filter(|until| now.boot < *until);
         self.resign_if_unhealthy(now, out);
         self.resign_for_pods(now, out);

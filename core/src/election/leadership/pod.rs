@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::Leadership;
 use crate::election::event::{LockCheck, PodCondition};
 use crate::election::ids::Identity;
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::Reason;
 use crate::election::outbox::Outbox;
 use crate::election::readiness::Readiness;
@@ -40,7 +40,7 @@ impl Service {
     pub(super) fn on_standbys(&mut self, standbys: &[Standby]) {
         let Self::KubeletSilent { successor, .. } = self else { return };
         let is_ready =
-            |standby: &&Standby| standby.readiness == Readiness::Ready || Protection::HANDOVER_TO_UNREADY.is_off();
+            |standby: &&Standby| standby.readiness == Readiness::Ready || Protection::HandoverToUnready.is_off();
         let best = standbys.iter().filter(is_ready).min_by_key(|standby| Reverse(standby.priority));
         *successor = best.map(|standby| standby.identity.clone());
     }
@@ -80,12 +80,12 @@ impl Deletion {
 }
 
 impl Leadership {
-    pub(in crate::election) fn on_pod_condition(&mut self, now: Reading, condition: PodCondition) {
+    pub(in crate::election) fn on_pod_condition(&mut self, now: ClockReading, condition: PodCondition) {
         self.service = match (condition, &self.service) {
             (PodCondition::Unknown, _) => Service::Reported(Readiness::Unknown),
             (PodCondition::Ready, _) => Service::Reported(Readiness::Ready),
             (PodCondition::NotReady, _) => Service::Reported(Readiness::NotReady),
-            (PodCondition::KubeletSilent, _) if Protection::NO_KUBELET_CHECK.is_off() => {
+            (PodCondition::KubeletSilent, _) if Protection::NoKubeletCheck.is_off() => {
                 Service::Reported(Readiness::NotReady)
             }
             (PodCondition::KubeletSilent, Service::KubeletSilent { .. }) => return,
@@ -98,7 +98,7 @@ impl Leadership {
     /// A second deletion can only shorten the time.
     pub(in crate::election) fn on_pod_deleted(&mut self, deadline: Instant) {
         self.deletion = match self.deletion {
-            _ if Protection::NO_DELETION_CHECK.is_off() => Deletion::None,
+            _ if Protection::NoDeletionCheck.is_off() => Deletion::None,
             Deletion::None => Deletion::Begun { deadline },
             Deletion::Begun { deadline: known } => Deletion::Begun { deadline: known.min(deadline) },
             Deletion::Overdue => Deletion::Overdue,
@@ -106,11 +106,11 @@ impl Leadership {
     }
 
     pub(in crate::election) fn on_lock_checked(&mut self, check: LockCheck) {
-        self.lock_check = if Protection::NO_LOCK_CHECK.is_off() { LockCheck::Passed } else { check };
+        self.lock_check = if Protection::NoLockCheck.is_off() { LockCheck::Passed } else { check };
     }
 
     /// Needs no cool-down: this candidate does not claim the lock while the reason lasts.
-    pub(super) fn resign_for_pods(&mut self, now: Reading, out: &mut Outbox) {
+    pub(super) fn resign_for_pods(&mut self, now: ClockReading, out: &mut Outbox) {
         if self.deletion.deadline().is_some_and(|deadline| now.boot >= deadline) {
             self.deletion = Deletion::Overdue;
         }

@@ -37,7 +37,7 @@ impl Preference {
     }
 
     pub(super) fn on_standbys(&mut self, now: Instant, mut standbys: Vec<Standby>) {
-        let equal_counts = Protection::HANDOVER_TO_EQUAL.is_off();
+        let equal_counts = Protection::HandoverToEqual.is_off();
         standbys.retain(|standby| standby.priority > self.own || (equal_counts && standby.priority == self.own));
         standbys.retain(|standby| standby.readiness.counts_as_ready());
         standbys.sort_by_key(|standby| Reverse(standby.priority));
@@ -61,7 +61,7 @@ impl Preference {
     pub(super) fn due(&self, now: Instant) -> impl Iterator<Item = &Identity> {
         self.higher
             .iter()
-            .filter(move |(_, since)| now >= since.after(self.wait()) || Protection::NO_PREFERENCE_WAIT.is_off())
+            .filter(move |(_, since)| now >= since.after(self.wait()) || Protection::NoPreferenceWait.is_off())
             .map(|(standby, _)| &standby.identity)
     }
 

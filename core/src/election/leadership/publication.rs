@@ -6,7 +6,7 @@ use super::Leadership;
 use super::state::{CandidateState, StandDownStep, StandingDown};
 use crate::election::effect::{Effect, Publication, Role};
 use crate::election::ids::{Identity, OpId};
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::outbox::Outbox;
 use crate::election::settings::Participation;
 use crate::protections::Protection;
@@ -28,7 +28,7 @@ impl Leadership {
     /// lock last. For that, the view of this turn is published before its effects are carried out, and the lock is
     /// released in a later turn.
     /// `last_leader` is the last leader that this candidate has seen.
-    pub(in crate::election) fn publish(&mut self, now: Reading, last_leader: Option<&Identity>, out: &mut Outbox) {
+    pub(in crate::election) fn publish(&mut self, now: ClockReading, last_leader: Option<&Identity>, out: &mut Outbox) {
         let role = self.role(last_leader);
         if !self.settings.publishes || self.published.role.as_ref().is_some_and(|shown| shown.looks_like(&role)) {
             return;
@@ -65,7 +65,7 @@ impl Leadership {
     /// Until when a release may wait for the leader's role to be replaced. `None` if there is nothing to wait for.
     pub(super) fn unpublish_deadline(&self) -> Option<Instant> {
         let deadline = self.published.unpublishing.map(|(_, deadline)| deadline);
-        deadline.filter(|_| !Protection::NO_LABEL_WAIT.is_off())
+        deadline.filter(|_| !Protection::NoLabelWait.is_off())
     }
 
     pub(in crate::election) fn on_published(&mut self, seen: OpId) {

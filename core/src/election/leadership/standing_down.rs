@@ -7,7 +7,7 @@ use super::state::{Awaited, CandidateState, Goal, StandDownStep, StandingDown};
 use super::{CoolDown, Leadership};
 use crate::election::effect::Effect;
 use crate::election::ids::OpId;
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::Reason;
 use crate::election::outbox::Outbox;
 use crate::election::settings::AppHealthCheck;
@@ -16,7 +16,7 @@ impl Leadership {
     /// `lock_is_in_use`: whether clients or work may still depend on a lock that this candidate holds without leading.
     pub(in crate::election) fn on_stop(
         &mut self,
-        now: Reading,
+        now: ClockReading,
         reason: Reason,
         lock_is_in_use: bool,
         out: &mut Outbox,
@@ -43,7 +43,7 @@ impl Leadership {
 
     pub(in crate::election) fn on_resign(
         &mut self,
-        now: Reading,
+        now: ClockReading,
         cooldown: Duration,
         reason: Reason,
         out: &mut Outbox,
@@ -63,7 +63,7 @@ impl Leadership {
     }
 
     /// Answers 503 from now on, and waits until nothing acts on earlier answers any more.
-    fn settle(&mut self, now: Reading, goal: Goal, reason: Reason, out: &mut Outbox) {
+    fn settle(&mut self, now: ClockReading, goal: Goal, reason: Reason, out: &mut Outbox) {
         let id = out.next_op();
         let application = match (goal, self.settings.application) {
             (Goal::Stop, AppHealthCheck::Checked) => self.state.term().is_some(),
@@ -108,7 +108,7 @@ impl Leadership {
         }
     }
 
-    pub(super) fn advance_standing_down(&mut self, now: Reading) {
+    pub(super) fn advance_standing_down(&mut self, now: ClockReading) {
         let CandidateState::StandingDown(StandingDown { step, .. }) = self.state else { return };
         match step {
             StandDownStep::Settling { awaited, deadline } => self.advance_settling(now, awaited, deadline),
@@ -121,7 +121,7 @@ impl Leadership {
 
     /// Takes the next step when the wait is over. Two waits do not end with the deadline. Answers of an earlier process
     /// expire by the clock, because this process cannot count them. The work was told to stop and is killed in time.
-    fn advance_settling(&mut self, now: Reading, awaited: Awaited, deadline: Instant) {
+    fn advance_settling(&mut self, now: ClockReading, awaited: Awaited, deadline: Instant) {
         if now.boot < deadline && awaited != Awaited::NOTHING {
             return;
         }
@@ -135,7 +135,7 @@ impl Leadership {
     }
 
     /// The lock is released, or it will expire.
-    pub(super) fn on_released(&mut self, now: Reading, out: &mut Outbox) {
+    pub(super) fn on_released(&mut self, now: ClockReading, out: &mut Outbox) {
         let CandidateState::StandingDown(StandingDown { goal, .. }) = self.state else {
             unreachable!("only who stands down releases the lock")
         };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::Leadership;
 use crate::election::effect::Effect;
 use crate::election::ids::{OpId, Term};
-use crate::election::instant::{Reading, Until};
+use crate::election::instant::{ClockReading, Until};
 use crate::election::notice::Reason;
 use crate::election::outbox::Outbox;
 use crate::protections::Protection;
@@ -38,14 +38,14 @@ impl WorkState {
             Self::None | Self::Idle => false,
             Self::Running { .. } | Self::Stopping { .. } => true,
         };
-        there && !Protection::NO_WORK_WAIT.is_off()
+        there && !Protection::NoWorkWait.is_off()
     }
 }
 
 impl Leadership {
     /// Starts, extends or stops the work as the state requires. The view is published before the effects are carried
     /// out, so `/leader` already answers 200 when the work starts, and 503 when it is told to stop.
-    pub(in crate::election) fn advance_work(&mut self, now: Reading, out: &mut Outbox) {
+    pub(in crate::election) fn advance_work(&mut self, now: ClockReading, out: &mut Outbox) {
         let led = self.lead().map(|lead| (lead.term, lead.until));
         match (self.work, led) {
             (WorkState::Idle, Some((term, until))) => {
@@ -75,13 +75,13 @@ impl Leadership {
         }
     }
 
-    pub(in crate::election) fn on_work_failed(&mut self, now: Reading, failed: OpId, out: &mut Outbox) {
+    pub(in crate::election) fn on_work_failed(&mut self, now: ClockReading, failed: OpId, out: &mut Outbox) {
         if self.is_working(failed) {
             self.on_resign(now, WORK_FAILED_COOLDOWN, Reason::WorkFailed, out);
         }
     }
 
-    pub(in crate::election) fn on_work_finished(&mut self, now: Reading, finished: OpId, out: &mut Outbox) {
+    pub(in crate::election) fn on_work_finished(&mut self, now: ClockReading, finished: OpId, out: &mut Outbox) {
         if self.is_working(finished) {
             // `true`: the work depended on the lock until a moment ago.
             self.on_stop(now, Reason::WorkFinished, true, out);

@@ -8,7 +8,7 @@ use super::record::SharedRecord;
 use super::{Purpose, RecordLock};
 use crate::election::contract::LockTask;
 use crate::election::ids::Revision;
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::succession::successor_timeout;
 
 /// The listed standbys claim one after another, with this time between them. It is longer than a write takes, so
@@ -17,7 +17,13 @@ const CLAIM_INTERVAL: Duration = Duration::from_millis(50);
 
 impl RecordLock {
     /// Stores the state of the record at a version, and reacts to the change.
-    pub(super) fn observe_record(&mut self, now: Reading, at: Revision, record: Option<SharedRecord>, source: Source) {
+    pub(super) fn observe_record(
+        &mut self,
+        now: ClockReading,
+        at: Revision,
+        record: Option<SharedRecord>,
+        source: Source,
+    ) {
         self.floor.raise(at, record.as_ref());
         self.note_term(record.as_ref());
         if source == Source::Watch {
@@ -53,7 +59,7 @@ impl RecordLock {
     }
 
     /// Sends the write that is due, if any.
-    pub(super) fn advance_writes(&mut self, now: Reading) {
+    pub(super) fn advance_writes(&mut self, now: ClockReading) {
         self.choose_delays(now);
         let Some((purpose, _)) = self.allowed_write().filter(|(_, at)| now.boot >= *at) else { return };
         if self.has_no_recent_answer(now) {
@@ -78,7 +84,7 @@ impl RecordLock {
     }
 
     /// Whether there has been no answer for one lease TTL.
-    fn has_no_recent_answer(&self, now: Reading) -> bool {
+    fn has_no_recent_answer(&self, now: ClockReading) -> bool {
         self.answered_at.is_none_or(|at| now.boot >= at.after(self.lease_ttl()))
     }
 
@@ -146,7 +152,7 @@ impl RecordLock {
         Some(back.map_or(in_turn, |back| back.max(in_turn)))
     }
 
-    fn choose_delays(&mut self, now: Reading) {
+    fn choose_delays(&mut self, now: ClockReading) {
         if self.claim_delay.is_none() {
             let (least, most) = self.kind.claim_delays();
             self.claim_delay = Some(self.out.random.between(least, most));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::calls::RecordWrite;
 use super::{Purpose, RecordLock};
-use crate::election::instant::Reading;
+use crate::election::instant::ClockReading;
 use crate::election::notice::{Notice, Reason};
 use crate::protections::Protection;
 
@@ -17,7 +17,7 @@ const UNCONFIRMED_MAX: usize = 32;
 /// A write with this process as the holder, which the store may have carried out or may still carry out.
 #[derive(Debug)]
 pub(super) struct UnconfirmedWrite {
-    sent: Reading,
+    sent: ClockReading,
     purpose: Purpose,
     write: RecordWrite,
 }
@@ -33,7 +33,7 @@ pub(super) enum Timeliness {
 }
 
 impl RecordLock {
-    pub(super) fn await_confirmation(&mut self, sent: Reading, purpose: Purpose, write: &RecordWrite) {
+    pub(super) fn await_confirmation(&mut self, sent: ClockReading, purpose: Purpose, write: &RecordWrite) {
         if self.unconfirmed.len() == UNCONFIRMED_MAX {
             self.unconfirmed.pop_front();
         }
@@ -42,7 +42,7 @@ impl RecordLock {
 
     /// After a change of the record: accepts the write that it shows. All others have failed or will fail, because the
     /// version that they replace is gone.
-    pub(super) fn confirm(&mut self, now: Reading) {
+    pub(super) fn confirm(&mut self, now: ClockReading) {
         let unconfirmed = std::mem::take(&mut self.unconfirmed);
         let is_held = self.is_held() && !self.is_barred && !self.observed.is_old();
         let Some(record) = self.observed.record().filter(|_| is_held).cloned() else {
@@ -62,7 +62,7 @@ impl RecordLock {
         }
         let Ok(timings) = self.timings_for(&record) else { return self.give_up(now) };
         self.held_timings = timings;
-        let sent = if Protection::LATEST_SEND.is_off() { now } else { sent };
+        let sent = if Protection::LatestSend.is_off() { now } else { sent };
         match purpose {
             Purpose::Acquire => self.on_acquired(now, sent, &write, &record),
             Purpose::Renew => self.on_renewed(now, sent),
@@ -73,9 +73,9 @@ impl RecordLock {
 
     /// A holder gives up after one lease TTL without leading. One slow confirmation is never enough: it may be the
     /// first after an outage.
-    fn timeliness_after(&self, now: Reading, sent: Reading) -> Timeliness {
+    fn timeliness_after(&self, now: ClockReading, sent: ClockReading) -> Timeliness {
         let is_waiting = self.link.is_in_jeopardy() || self.link.is_standing_by();
-        if !is_waiting || now.boot.since(sent.boot) <= self.attempt_timeout() || Protection::NO_GIVING_UP.is_off() {
+        if !is_waiting || now.boot.since(sent.boot) <= self.attempt_timeout() || Protection::NoGivingUp.is_off() {
             return Timeliness::InTime;
         }
         let waited = now.boot.since(self.right.map_or(sent.boot, |right| right.end().boot().max(sent.boot)));
@@ -86,7 +86,7 @@ impl RecordLock {
         }
     }
 
-    fn give_up(&mut self, now: Reading) {
+    fn give_up(&mut self, now: ClockReading) {
         self.won = None;
         // A holder that stands down still keeps the lock for its answers and its work.
         self.renew_at = now.boot.after(self.held_timings.keepalive_interval());

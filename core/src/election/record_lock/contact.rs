@@ -5,14 +5,14 @@ use std::time::Duration;
 use super::RecordLock;
 use super::calls::{RecordError, RecordErrorKind};
 use crate::election::ids::{Address, Revision, Term};
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::not_leading::NotLeading;
 use crate::election::notice::Notice;
 use crate::election::view::{CandidateView, KnownLeader, StoreContact};
 use crate::protections::Protection;
 
 impl RecordLock {
-    pub(super) fn note_answer(&mut self, now: Reading) {
+    pub(super) fn note_answer(&mut self, now: ClockReading) {
         self.answered_at = Some(now.boot);
         self.failing_since = None;
         self.refusal = None;
@@ -20,15 +20,15 @@ impl RecordLock {
     }
 
     /// The watch has reported a change. So the store can be reached, but it may still refuse requests.
-    pub(super) fn note_report(&mut self, now: Reading) {
+    pub(super) fn note_report(&mut self, now: ClockReading) {
         self.answered_at = Some(now.boot);
         self.failing_since.take_if(|_| self.refusal.is_none());
     }
 
     /// The longest `Retry-After` that is obeyed. A renewal or a release must be repeated while it is still of use. No
     /// candidate needs to send less often than a leader renews.
-    fn retry_after_max(&self, now: Reading) -> Duration {
-        if Protection::NO_RETRY_LIMIT.is_off() {
+    fn retry_after_max(&self, now: ClockReading) -> Duration {
+        if Protection::NoRetryLimit.is_off() {
             return Duration::MAX;
         }
         let interval = self.settings.timings.keepalive_interval();
@@ -37,7 +37,7 @@ impl RecordLock {
     }
 
     /// A request failed. There is a pause before the next one, however fast the store answers.
-    pub(super) fn on_failed(&mut self, now: Reading, error: RecordError) {
+    pub(super) fn on_failed(&mut self, now: ClockReading, error: RecordError) {
         let asked = error.retry_after.unwrap_or_default().min(self.retry_after_max(now));
         let wait = self.backoff.next_random(&mut self.out.random).max(asked);
         self.pause_until = now.boot.after(wait);
@@ -52,7 +52,7 @@ impl RecordLock {
         }
     }
 
-    pub(super) fn advance_contact(&mut self, now: Reading) {
+    pub(super) fn advance_contact(&mut self, now: ClockReading) {
         let is_silent = self.failing_since.is_some_and(|since| now.boot >= since.after(self.attempt_timeout()));
         match (self.is_silent, is_silent) {
             (false, true) => self.out.report(Notice::StoreSilent),
@@ -74,7 +74,7 @@ impl RecordLock {
     }
 
     /// The leader, if it is another candidate. An old record may name an earlier one.
-    pub(in crate::election) fn other_leader(&self, now: Reading) -> Option<KnownLeader> {
+    pub(in crate::election) fn other_leader(&self, now: ClockReading) -> Option<KnownLeader> {
         let record = self.observed.record().filter(|_| !self.observed.is_old())?;
         let holder = record.spec.holder.as_ref().filter(|holder| **holder != self.me)?;
         if now.boot >= self.observed.free_from()? {
@@ -114,7 +114,7 @@ impl RecordLock {
     }
 
     /// Why a candidate that wants to lead does not.
-    pub(in crate::election) fn why_not_leading(&self, now: Reading) -> NotLeading {
+    pub(in crate::election) fn why_not_leading(&self, now: ClockReading) -> NotLeading {
         match (self.refusal.clone(), self.kind.is_lease()) {
             (Some(refusal), true) => return NotLeading::ApiServerRefuses(refusal),
             (Some(refusal), false) => return NotLeading::StoreRefuses(refusal),
@@ -134,7 +134,7 @@ impl RecordLock {
     }
 
     /// Why the lock is not free, although no leader is known.
-    fn why_waiting(&self, now: Reading) -> Option<NotLeading> {
+    fn why_waiting(&self, now: ClockReading) -> Option<NotLeading> {
         if self.observed.is_old() && now.boot < self.observed.free_from()? {
             return Some(NotLeading::ServerChanged { wait: self.observed.wait_for_old_record() });
         }

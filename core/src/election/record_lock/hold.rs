@@ -7,7 +7,7 @@ use super::record::{NotedTerm, RecordNote, RecordSpec, SharedRecord};
 use super::{Purpose, RecordKind, RecordLock, WonClaim};
 use crate::election::contract::RightToLead;
 use crate::election::ids::{Revision, Term};
-use crate::election::instant::{Reading, Until, WallTime};
+use crate::election::instant::{ClockReading, Until, WallTime};
 use crate::election::notice::{ClaimResult, Notice, Reason};
 use crate::protections::Protection;
 
@@ -19,7 +19,7 @@ impl RecordLock {
     pub(in crate::election) fn is_held(&self) -> bool {
         let names_me = self.observed.holder() == Some(&self.me);
         if self.observed.is_old() {
-            (self.has_term() && self.won.is_some()) || (names_me && Protection::OWN_OLD_RECORD_COUNTS.is_off())
+            (self.has_term() && self.won.is_some()) || (names_me && Protection::OwnOldRecordCounts.is_off())
         } else {
             names_me
         }
@@ -32,7 +32,7 @@ impl RecordLock {
     }
 
     /// The time to put into a write. It is different in every write of this process.
-    pub(super) fn next_timestamp(&mut self, now: Reading) -> WallTime {
+    pub(super) fn next_timestamp(&mut self, now: ClockReading) -> WallTime {
         let next = now.wall.unix_nanos().max(self.last_timestamp.after(self.kind.timestamp_step()).unix_nanos());
         self.last_timestamp = WallTime::from_unix_nanos(next - next.rem_euclid(MICROSECOND));
         self.last_timestamp
@@ -44,7 +44,7 @@ impl RecordLock {
     }
 
     /// The same with this process as the holder, and with a new time.
-    pub(super) fn write_as_holder(&mut self, now: Reading, record: &SharedRecord) -> RecordWrite {
+    pub(super) fn write_as_holder(&mut self, now: ClockReading, record: &SharedRecord) -> RecordWrite {
         let duration = self.duration_to_write(now, record);
         let mut write = self.write_over(record);
         write.spec.holder = Some(self.me.clone());
@@ -57,7 +57,7 @@ impl RecordLock {
 
     /// The term with this token, as the record notes it. Answers of an earlier process may be valid for longer than the
     /// answers of this one.
-    pub(super) fn noted_term(&self, now: Reading, token: Revision) -> NotedTerm {
+    pub(super) fn noted_term(&self, now: ClockReading, token: Revision) -> NotedTerm {
         let validity = self.settings.timings.answer_validity().max(self.inherited_answers_until.since(now.boot));
         let answer_validity = (self.kind == RecordKind::Plain).then_some(validity);
         NotedTerm {
@@ -69,7 +69,7 @@ impl RecordLock {
         }
     }
 
-    pub(super) fn acquire(&mut self, now: Reading, record: &SharedRecord) {
+    pub(super) fn acquire(&mut self, now: ClockReading, record: &SharedRecord) {
         let mut write = self.write_as_holder(now, record);
         write.spec.acquired = write.spec.renewed;
         write.spec.transitions = record.spec.transitions.saturating_add(1);
@@ -77,11 +77,11 @@ impl RecordLock {
         write.note.term = Some(self.noted_term(now, self.token_of_claim(record)));
         write.note.standbys = self.standbys_after_me();
         // If a claim is lost, the next one replaces the same version. Only an API server cannot write its own version.
-        write.begins_term = !self.kind.is_lease() && !Protection::TERM_OF_REPLACED_VERSION.is_off();
+        write.begins_term = !self.kind.is_lease() && !Protection::TermOfReplacedVersion.is_off();
         self.write(now, Purpose::Acquire, write);
     }
 
-    pub(super) fn renew(&mut self, now: Reading, record: &SharedRecord) {
+    pub(super) fn renew(&mut self, now: ClockReading, record: &SharedRecord) {
         let mut write = self.write_as_holder(now, record);
         if let Some(won) = self.won.filter(|_| self.observed.is_old()) {
             // The claim may have been lost.
@@ -96,7 +96,7 @@ impl RecordLock {
         self.write(now, Purpose::Renew, write);
     }
 
-    pub(super) fn write_release(&mut self, now: Reading, record: &SharedRecord) {
+    pub(super) fn write_release(&mut self, now: ClockReading, record: &SharedRecord) {
         let timestamp = Some(self.next_timestamp(now));
         let duration = self.kind.released_duration(record.spec.duration);
         let spec =
@@ -109,21 +109,27 @@ impl RecordLock {
     }
 
     /// A write that was sent at `sent` made this process the holder. Sets until when it may lead, and when to renew.
-    pub(super) fn note_renewal(&mut self, sent: Reading) {
+    pub(super) fn note_renewal(&mut self, sent: ClockReading) {
         self.renewed = Some(sent);
         self.right = Some(self.right_of(sent));
         self.renew_at = sent.boot.after(self.held_timings.keepalive_interval());
     }
 
-    fn right_of(&self, sent: Reading) -> RightToLead {
+    fn right_of(&self, sent: ClockReading) -> RightToLead {
         let timings = &self.held_timings;
-        let margin = if Protection::NO_MARGIN.is_off() { Duration::ZERO } else { timings.safety_margin() };
+        let margin = if Protection::NoMargin.is_off() { Duration::ZERO } else { timings.safety_margin() };
         let until = Until::from_renewal(sent, timings.lease_ttl(), margin).earlier(timings.stop_time());
         RightToLead { until, reconnect_by: None }
     }
 
     /// A claim has succeeded: this candidate holds the lock, with a new term.
-    pub(super) fn on_acquired(&mut self, now: Reading, sent: Reading, claim: &RecordWrite, record: &SharedRecord) {
+    pub(super) fn on_acquired(
+        &mut self,
+        now: ClockReading,
+        sent: ClockReading,
+        claim: &RecordWrite,
+        record: &SharedRecord,
+    ) {
         self.out.report(Notice::ClaimAnswered(ClaimResult::Won));
         // A standby may have written a later version since the claim.
         let written = record.term().map_or(record.version, |term| term.token);
@@ -136,7 +142,7 @@ impl RecordLock {
 
     /// Makes this candidate the leader, unless leadership does not want that any more or the answer came too late. Then
     /// a later turn claims the lock again or releases it.
-    fn lead_if_wanted(&mut self, now: Reading) {
+    fn lead_if_wanted(&mut self, now: ClockReading) {
         let (Some(won), Some(right)) = (self.won, self.right) else { return };
         if !self.link.is_standing_by() || !self.may_lead() || right.end().passed(now) {
             return;
@@ -149,7 +155,7 @@ impl RecordLock {
         self.link.win(Term { epoch: self.settings.epoch, token: won.token }, right, Reason::Claimed);
     }
 
-    pub(super) fn on_renewed(&mut self, now: Reading, sent: Reading) {
+    pub(super) fn on_renewed(&mut self, now: ClockReading, sent: ClockReading) {
         if !self.has_term() {
             return;
         }
@@ -164,7 +170,7 @@ impl RecordLock {
 
     /// After a change of the record: if it does not show the claim of this process any more, the lock is lost.
     pub(super) fn react_as_holder(&mut self) {
-        let continues = Protection::NO_STOP_WITHOUT_CLAIM.is_off() && self.link.leading_term().is_some();
+        let continues = Protection::NoStopWithoutClaim.is_off() && self.link.leading_term().is_some();
         if !self.has_term() || self.observed.is_old() || self.shows_own_claim() || continues {
             return;
         }
@@ -184,7 +190,7 @@ impl RecordLock {
     }
 
     /// Starts to release the lock. If the process ends, it also leaves the list of standbys.
-    pub(super) fn release(&mut self, now: Reading, leave: bool) {
+    pub(super) fn release(&mut self, now: ClockReading, leave: bool) {
         let patience = match leave {
             true if self.has_inheritance() => self.inherited_answers_until.since(now.boot) + self.attempt_timeout(),
             true if !self.is_held() && !self.is_claiming() => super::LEAVE_TIMEOUT,
@@ -212,7 +218,7 @@ impl RecordLock {
         }
     }
 
-    pub(in crate::election) fn advance_release(&mut self, now: Reading) {
+    pub(in crate::election) fn advance_release(&mut self, now: ClockReading) {
         if self.release_by.is_some_and(|by| now.boot >= by) {
             self.finish_release(false);
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::record::{LeaseChange, SharedRecord};
 use super::{RecordKind, RecordLock};
-use crate::election::instant::Reading;
+use crate::election::instant::ClockReading;
 use crate::election::timings::Timings;
 use crate::protections::Protection;
 
@@ -16,7 +16,12 @@ const REMEMBERED_FOR: Duration = Duration::from_hours(1);
 
 impl RecordLock {
     /// What to note in a write that replaces `record`, and names the lease `duration`.
-    pub(super) fn lease_change(&self, now: Reading, record: &SharedRecord, duration: Duration) -> Option<LeaseChange> {
+    pub(super) fn lease_change(
+        &self,
+        now: ClockReading,
+        record: &SharedRecord,
+        duration: Duration,
+    ) -> Option<LeaseChange> {
         // The write that noted `remaining` came before this process saw it, so no clocks need to agree.
         let passed = now.boot.since(self.observed.since());
         let earlier = record.note.lease_change.filter(|change| change.remaining > passed);
@@ -39,7 +44,7 @@ impl RecordLock {
     pub(super) fn timings_for(&self, record: &SharedRecord) -> Result<Timings, Duration> {
         let own = self.settings.timings;
         let named = record.spec.duration.into_iter().chain(record.note.lease_change.map(|change| change.shortest));
-        let applies = self.kind == RecordKind::Replicated && !Protection::NO_SHORTEST_LEASE.is_off();
+        let applies = self.kind == RecordKind::Replicated && !Protection::NoShortestLease.is_off();
         match named.min().filter(|shortest| applies && *shortest < own.lease_ttl()) {
             Some(shortest) => own.shortened_to(shortest).ok_or(shortest),
             None => Ok(own),

@@ -46,10 +46,10 @@ pub use tables::{FoundTable, TableChoice};
 use super::backoff::Backoff;
 use super::contract::{Directive, LeadershipLink, LockStatus, LockTask, LockUpdate, RightToLead};
 use super::ids::Revision;
-use super::instant::{Instant, Reading, WallTime};
+use super::instant::{ClockReading, Instant, WallTime};
 use super::notice::Reason;
 use super::outbox::Outbox;
-use super::settings::{Inheritance, Settings};
+use super::settings::{Recovery, Settings};
 use super::timings::Timings;
 use confirmation::{Timeliness, UnconfirmedWrite};
 use observed::{ObservedRecord, Source};
@@ -127,11 +127,11 @@ pub(super) struct RecordLock {
     /// When the lock became free before the last claim.
     free_from_before_claim: Option<Instant>,
     /// What an earlier process left.
-    inheritance: Inheritance,
+    recovery: Recovery,
     /// When the last answer of that process expires.
     inherited_answers_until: Instant,
     /// When the last successful write with this process as the holder was sent.
-    renewed: Option<Reading>,
+    renewed: Option<ClockReading>,
     /// The timings that apply to this write. After `--lease-ttl` was raised, they may be shorter than the settings.
     held_timings: Timings,
     /// The right to lead that this write gives.
@@ -166,13 +166,13 @@ impl RecordLock {
         settings: Arc<Settings>,
         kind: RecordKind,
         directive: Directive,
-        now: Reading,
+        now: ClockReading,
         out: Outbox,
     ) -> Self {
         let me = Holder::of(&settings.identity, settings.nonce);
         Self {
-            inheritance: settings.inheritance.clone(),
-            inherited_answers_until: resume::answers_until(&settings.inheritance, now.boot),
+            recovery: settings.recovery.clone(),
+            inherited_answers_until: resume::answers_until(&settings.recovery, now.boot),
             observed: ObservedRecord::unknown(settings.timings.lease_ttl()),
             held_timings: settings.timings,
             settings,
@@ -215,7 +215,7 @@ impl RecordLock {
     }
 
     /// Handles an event from the store.
-    pub(super) fn handle_event(&mut self, now: Reading, event: RecordEvent) {
+    pub(super) fn handle_event(&mut self, now: ClockReading, event: RecordEvent) {
         match event {
             RecordEvent::Answered { id, result } => self.on_answered(now, id, result),
             RecordEvent::Changed { watch, record } if self.is_watching(watch) => {
@@ -238,7 +238,7 @@ impl RecordLock {
     }
 
     /// Sets what leadership wants from now on. Returns whether that has changed.
-    pub(super) fn set_directive(&mut self, now: Reading, directive: Directive) -> bool {
+    pub(super) fn set_directive(&mut self, now: ClockReading, directive: Directive) -> bool {
         let task = directive.task;
         let before = std::mem::replace(&mut self.link.directive, directive);
         if task != before.task {
@@ -257,7 +257,7 @@ impl RecordLock {
     }
 
     /// Gives up everything that has timed out, and says who can lead next. Must run before anything new is decided.
-    pub(super) fn expire(&mut self, now: Reading) {
+    pub(super) fn expire(&mut self, now: ClockReading) {
         self.expire_requests(now);
         self.check_old_record(now);
         // Leadership may stand down because of this, and must take its next step in the same turn.
@@ -265,7 +265,7 @@ impl RecordLock {
     }
 
     /// Starts everything that the directive needs and that is not running yet.
-    pub(super) fn advance(&mut self, now: Reading) {
+    pub(super) fn advance(&mut self, now: ClockReading) {
         if self.link.is_follower() && !self.may_lead() {
             self.ineligible_at = Some(now.boot);
         }
@@ -275,7 +275,7 @@ impl RecordLock {
             self.link.report_ready(if self.may_lead() && !self.is_barred {
                 Reason::Registered
             } else {
-                Reason::LooksOn
+                Reason::NotEligible
             });
         }
         self.advance_watch(now);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::record::{Holder, Server, SharedRecord};
 use super::watch::SILENCE_MAX;
 use crate::election::ids::{Identity, Revision};
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::timings::LEASE_TTL_MAX;
 use crate::protections::Protection;
 
@@ -74,7 +74,7 @@ impl ObservedRecord {
         if before.is_some_and(|(known, _)| known == server) {
             return false;
         }
-        let kept = before.filter(|_| Protection::ONE_WAIT_FOR_ALL_SERVERS.is_off() && self.is_old());
+        let kept = before.filter(|_| Protection::OneWaitForAllServers.is_off() && self.is_old());
         self.server = Some((server, kept.map_or(now, |(_, since)| since)));
         // The versions of two servers cannot be compared.
         self.forget();
@@ -89,7 +89,7 @@ impl ObservedRecord {
     pub(super) fn is_old(&self) -> bool {
         let server = self.server();
         let written_on = self.record.as_ref().map_or(server.of_new_record(), |record| record.written_on);
-        (written_on != server || self.restored_at().is_some()) && !Protection::NO_OLD_RECORDS.is_off()
+        (written_on != server || self.restored_at().is_some()) && !Protection::NoOldRecords.is_off()
     }
 
     pub(super) fn note_restore(&mut self, now: Instant, record: &SharedRecord) {
@@ -111,7 +111,7 @@ impl ObservedRecord {
     /// `informed` is a holder that need not be waited for if its record was deleted: this process itself.
     pub(super) fn update(
         &mut self,
-        now: Reading,
+        now: ClockReading,
         at: Revision,
         record: Option<SharedRecord>,
         source: Source,
@@ -127,7 +127,7 @@ impl ObservedRecord {
             (Some(_), None) | (None, Some(_)) => false,
         };
         let is_replaced = before.map(|old| &old.uid) != record.as_ref().map(|new| &new.uid);
-        if is_replaced && self.holder() != informed && !Protection::NO_WAIT_AFTER_DELETION.is_off() {
+        if is_replaced && self.holder() != informed && !Protection::NoWaitAfterDeletion.is_off() {
             self.note_deletion(now.boot, source);
         }
         // A holder that holds the new record knows of the deletion.
@@ -171,7 +171,7 @@ impl ObservedRecord {
     fn end_of_dead_holder(&self) -> Option<Instant> {
         let (gone, noticed) = self.gone.as_ref().filter(|_| !self.is_old())?;
         let validity = self.record.as_ref()?.term().filter(|term| term.holder == *gone)?.answer_validity?;
-        Some(if Protection::NO_WAIT_AFTER_DEATH.is_off() { *noticed } else { noticed.after(validity) })
+        Some(if Protection::NoWaitAfterDeath.is_off() { *noticed } else { noticed.after(validity) })
     }
 
     /// How long the record is held after its last change. No sidecar asks for more than the limit.
@@ -221,8 +221,8 @@ impl ObservedRecord {
 }
 
 /// When the hold time of a newly seen holder starts. The times that it wrote are not used, because clocks differ.
-fn held_since(now: Reading, record: Option<&SharedRecord>) -> Instant {
-    let renewed = record.and_then(|record| record.spec.renewed).filter(|_| Protection::HOLD_BY_RENEW_TIME.is_off());
+fn held_since(now: ClockReading, record: Option<&SharedRecord>) -> Instant {
+    let renewed = record.and_then(|record| record.spec.renewed).filter(|_| Protection::HoldByRenewTime.is_off());
     let age = renewed.map_or(0, |renewed| now.wall.unix_nanos().saturating_sub(renewed.unix_nanos()));
     now.boot.before(Duration::from_nanos(u64::try_from(age).unwrap_or(0)))
 }

@@ -8,13 +8,13 @@
 
 use super::RecordLock;
 use super::standbys::Seniority;
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::{Notice, Reason};
 use crate::protections::Protection;
 
 impl RecordLock {
     /// A read was answered by another server than the one before, or shows a restored record.
-    pub(super) fn on_server_changed(&mut self, now: Reading) {
+    pub(super) fn on_server_changed(&mut self, now: ClockReading) {
         // It was decided for the other server, so it cannot succeed on this one.
         self.writing = None;
         self.unconfirmed.clear();
@@ -27,7 +27,7 @@ impl RecordLock {
     }
 
     /// Gives up the term if the record is old, and this candidate may not write over it.
-    pub(super) fn check_old_record(&mut self, now: Reading) {
+    pub(super) fn check_old_record(&mut self, now: ClockReading) {
         let Some(won) = self.won.filter(|_| self.observed.is_old() && self.has_term()) else { return };
         let has_right = self.right.is_some_and(|right| !right.end().passed(now));
         let is_released = won.released_on.is_some_and(|server| server != self.observed.server());
@@ -37,9 +37,9 @@ impl RecordLock {
         // After an operator has deleted the record, another candidate may have claimed although this one has its right.
         let noted = self.observed.record().and_then(|record| record.note.term.as_ref());
         let is_superseded = noted.is_some_and(|term| term.epoch == self.settings.epoch && term.token > won.token);
-        if (!has_right && !Protection::REWRITE_WITHOUT_RIGHT.is_off())
-            || (is_released && !Protection::SECOND_RELEASE.is_off())
-            || (is_superseded && !Protection::REWRITE_OVER_LATER_TERM.is_off())
+        if (!has_right && !Protection::RewriteWithoutRight.is_off())
+            || (is_released && !Protection::SecondRelease.is_off())
+            || (is_superseded && !Protection::RewriteOverLaterTerm.is_off())
             || has_nothing_to_release
             || is_undone
         {
@@ -54,7 +54,7 @@ impl RecordLock {
 
     /// When this candidate loses the right to write over an old record.
     pub(super) fn old_record_deadline(&self) -> Option<Instant> {
-        let applies = self.observed.is_old() && self.is_held() && !Protection::REWRITE_WITHOUT_RIGHT.is_off();
+        let applies = self.observed.is_old() && self.is_held() && !Protection::RewriteWithoutRight.is_off();
         self.right.filter(|_| applies).map(|right| right.end().boot())
     }
 }

@@ -53,7 +53,7 @@ impl Server {
     /// lost, so the new one is old from the start.
     #[must_use]
     pub fn of_new_record(self) -> Self {
-        if self.timeline == 1 || Protection::MISSING_RECORD_IS_FREE.is_off() { self } else { Self::ONLY }
+        if self.timeline == 1 || Protection::MissingRecordIsFree.is_off() { self } else { Self::ONLY }
     }
 }
 

@@ -12,7 +12,7 @@ use super::{Purpose, RecordLock};
 use crate::election::backoff::Backoff;
 use crate::election::effect::Effect;
 use crate::election::ids::{OpId, Revision};
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::{ClaimResult, Notice, RenewalFailure};
 use crate::protections::Protection;
 
@@ -28,7 +28,7 @@ const CONFLICT_BACKOFF: Backoff = Backoff::new(CONFLICT_READ_DELAY, Duration::fr
 pub(super) struct InFlight {
     id: OpId,
     /// The clocks, read before the request was sent.
-    pub(super) sent: Reading,
+    pub(super) sent: ClockReading,
     /// What was known at that moment.
     floor: Floor,
     /// It is a read of a change that the watch has reported.
@@ -45,7 +45,7 @@ pub(super) struct WriteInFlight {
 }
 
 impl RecordLock {
-    fn send(&mut self, now: Reading, call: RecordCall) -> InFlight {
+    fn send(&mut self, now: ClockReading, call: RecordCall) -> InFlight {
         let id = self.out.next_op();
         let is_notified = call == RecordCall::Read && self.notified_at.take().is_some();
         self.out.push(Effect::Record(RecordEffect::Request(RecordRequest {
@@ -56,7 +56,7 @@ impl RecordLock {
         InFlight { id, sent: now, floor: self.floor, is_notified }
     }
 
-    pub(super) fn read(&mut self, now: Reading) {
+    pub(super) fn read(&mut self, now: ClockReading) {
         self.reading = Some(self.send(now, RecordCall::Read));
     }
 
@@ -65,13 +65,13 @@ impl RecordLock {
         self.notified_at.is_some() || self.reading.is_some_and(|reading| reading.is_notified)
     }
 
-    pub(super) fn create(&mut self, now: Reading) {
+    pub(super) fn create(&mut self, now: ClockReading) {
         let creation = RecordCreation { server: self.observed.server(), duration: self.lease_ttl() };
         let request = self.send(now, RecordCall::Create(creation));
         self.writing = Some(WriteInFlight { request, purpose: Purpose::Create, replaces: NO_RECORD });
     }
 
-    pub(super) fn write(&mut self, now: Reading, purpose: Purpose, write: RecordWrite) {
+    pub(super) fn write(&mut self, now: ClockReading, purpose: Purpose, write: RecordWrite) {
         if matches!(purpose, Purpose::Acquire | Purpose::Renew | Purpose::Resume) {
             self.await_confirmation(now, purpose, &write);
         }
@@ -80,7 +80,7 @@ impl RecordLock {
         self.writing = Some(WriteInFlight { request, purpose, replaces });
     }
 
-    pub(super) fn on_answered(&mut self, now: Reading, id: OpId, result: Result<RecordAnswer, RecordError>) {
+    pub(super) fn on_answered(&mut self, now: ClockReading, id: OpId, result: Result<RecordAnswer, RecordError>) {
         if let Some(reading) = self.reading.filter(|reading| reading.id == id) {
             self.reading = None;
             match result {
@@ -97,7 +97,14 @@ impl RecordLock {
         }
     }
 
-    fn on_read(&mut self, now: Reading, reading: InFlight, record: Option<SharedRecord>, at: Revision, server: Server) {
+    fn on_read(
+        &mut self,
+        now: ClockReading,
+        reading: InFlight,
+        record: Option<SharedRecord>,
+        at: Revision,
+        server: Server,
+    ) {
         self.note_answer(now);
         // Only reads name a new server. They are sent one after another, so a late answer cannot bring back an old one.
         if self.observed.update_server(now.boot, server) {
@@ -111,21 +118,21 @@ impl RecordLock {
         self.observe_record(now, at, record, if reading.is_notified { Source::Notification } else { Source::Answer });
     }
 
-    fn on_not_read(&mut self, now: Reading, reading: InFlight, error: RecordError) {
+    fn on_not_read(&mut self, now: ClockReading, reading: InFlight, error: RecordError) {
         if reading.is_notified {
             self.notified_at = Some(now.boot);
         }
         self.on_failed(now, error);
     }
 
-    fn on_written(&mut self, now: Reading, record: SharedRecord) {
+    fn on_written(&mut self, now: ClockReading, record: SharedRecord) {
         self.note_answer(now);
         self.observe_record(now, record.version, Some(record), Source::Answer);
     }
 
     /// The write failed, or it is not known whether it was carried out. In the second case the record will show it.
-    fn on_not_written(&mut self, now: Reading, writing: &WriteInFlight, error: RecordError) {
-        if Protection::NO_LATE_WRITES.is_off() {
+    fn on_not_written(&mut self, now: ClockReading, writing: &WriteInFlight, error: RecordError) {
+        if Protection::NoLateWrites.is_off() {
             self.unconfirmed.clear();
         }
         // Compares the record's own version, because the version of the store also grows when other records change.
@@ -155,7 +162,7 @@ impl RecordLock {
     }
 
     /// Gives up requests that have timed out. The store may still carry out such a write.
-    pub(super) fn expire_requests(&mut self, now: Reading) {
+    pub(super) fn expire_requests(&mut self, now: ClockReading) {
         let timeout = self.attempt_timeout();
         let is_overdue = |request: InFlight| now.boot >= request.sent.boot.after(timeout);
         if let Some(reading) = self.reading.take_if(|reading| is_overdue(*reading)) {

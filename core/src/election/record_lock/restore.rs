@@ -5,7 +5,7 @@
 use super::record::{Server, SharedRecord};
 use super::{RecordKind, RecordLock};
 use crate::election::ids::Revision;
-use crate::election::instant::Reading;
+use crate::election::instant::ClockReading;
 use crate::election::notice::{Notice, Reason};
 use crate::protections::Protection;
 
@@ -47,13 +47,13 @@ impl RecordLock {
 
     /// The token to send with a claim over this record. Unless it is a Lease, the store writes a higher one.
     pub(super) fn token_of_claim(&self, record: &SharedRecord) -> Revision {
-        let is_raised = !self.kind.is_lease() && !Protection::NO_TERM_FLOOR.is_off();
+        let is_raised = !self.kind.is_lease() && !Protection::NoTermFloor.is_off();
         if is_raised { record.version.max(self.highest.term) } else { record.version }
     }
 
     /// Bars this candidate while reads show fewer failovers than an earlier one did.
     pub(super) fn check_failovers(&mut self, server: Server, record: Option<&SharedRecord>) {
-        if self.kind != RecordKind::Replicated || Protection::NO_FAILOVER_FLOOR.is_off() {
+        if self.kind != RecordKind::Replicated || Protection::NoFailoverFloor.is_off() {
             return;
         }
         let (seen, now) = (self.highest.failovers, server.failovers(record));
@@ -66,10 +66,10 @@ impl RecordLock {
     }
 
     /// Compares the answer to a read with `floor`, which is what was known when the read was sent.
-    pub(super) fn check_read(&mut self, now: Reading, floor: Floor, at: Revision, record: Option<&SharedRecord>) {
+    pub(super) fn check_read(&mut self, now: ClockReading, floor: Floor, at: Revision, record: Option<&SharedRecord>) {
         // An answer that is as new as everything known must also agree with what was learned while it was under way.
         let floor = if at >= self.floor.store { self.floor } else { floor };
-        let of_record = record.filter(|_| !Protection::NO_OBJECT_FLOOR.is_off()).map(|it| (floor.record, it.version));
+        let of_record = record.filter(|_| !Protection::NoObjectFloor.is_off()).map(|it| (floor.record, it.version));
         let lower = [(floor.store, at)].into_iter().chain(of_record).find(|(seen, shown)| shown < seen);
         if let Some((seen, shown)) = lower {
             self.floor = Floor::ZERO;
@@ -79,7 +79,7 @@ impl RecordLock {
                 self.observed.note_restore(now.boot, record);
                 self.on_server_changed(now);
             }
-            if !Protection::NO_READ_FLOOR.is_off() {
+            if !Protection::NoReadFloor.is_off() {
                 self.bar(seen, shown);
             }
         }
@@ -90,7 +90,7 @@ impl RecordLock {
         if let Some(record) = self.observed.record()
             && let Some(term) = &record.note.term
             && (term.token >= record.version && term.epoch >= self.settings.epoch)
-            && !Protection::NO_NOTED_TERM_CHECK.is_off()
+            && !Protection::NoNotedTermCheck.is_off()
         {
             self.bar(term.token, record.version);
         }

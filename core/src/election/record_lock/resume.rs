@@ -9,31 +9,31 @@ use std::time::Duration;
 use super::record::SharedRecord;
 use super::{Purpose, RecordLock, WonClaim};
 use crate::election::contract::{LockStatus, LockTask, LockUpdate};
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::{Notice, Reason};
-use crate::election::settings::{Held, Inheritance, Memory};
+use crate::election::settings::{Held, Memory, Recovery};
 use crate::protections::Protection;
 
 /// When the last answer of the earlier process expires, for a process that starts now.
-pub(super) fn answers_until(inheritance: &Inheritance, now: Instant) -> Instant {
-    match inheritance {
-        Inheritance::Nothing => now,
-        Inheritance::Resume(memory) => now.after(memory.validity),
-        Inheritance::Release { not_before, .. } => *not_before,
+pub(super) fn answers_until(recovery: &Recovery, now: Instant) -> Instant {
+    match recovery {
+        Recovery::Nothing => now,
+        Recovery::Resume(memory) => now.after(memory.validity),
+        Recovery::Release { not_before, .. } => *not_before,
     }
 }
 
 impl RecordLock {
     /// Decides to release the lock of the earlier process if it is too late to resume, or leadership does not want it.
-    pub(super) fn advance_inheritance(&mut self, now: Reading) {
+    pub(super) fn advance_inheritance(&mut self, now: ClockReading) {
         let is_unwanted =
             matches!(self.link.directive.task, LockTask::Watch | LockTask::Release { .. } | LockTask::Keep);
-        if let Inheritance::Resume(memory) = &self.inheritance
+        if let Recovery::Resume(memory) = &self.recovery
             && self.observed.is_known()
             && (is_unwanted || now.boot >= memory.sent.after(memory.ttl))
         {
             let not_before = self.inherited_answers_until;
-            self.inheritance = Inheritance::Release { memory: memory.clone(), not_before };
+            self.recovery = Recovery::Release { memory: memory.clone(), not_before };
             self.check_inheritance();
         }
     }
@@ -41,15 +41,11 @@ impl RecordLock {
     /// Forgets the earlier process if the record does not show its claim any more, or is old. Then the claim of another
     /// candidate may have been lost. The saved time cannot rule that out, because the boot clock may have stood still.
     pub(super) fn check_inheritance(&mut self) {
-        let protection = if self.is_resuming() {
-            Protection::RESUME_OVER_OLD_RECORD
-        } else {
-            Protection::INHERITED_RELEASE_OF_OLD_RECORD
-        };
+        let protection =
+            if self.is_resuming() { Protection::ResumeOverOldRecord } else { Protection::InheritedReleaseOfOldRecord };
         let is_old = self.observed.is_old() && !protection.is_off();
-        if self.inheritance.memory().is_some_and(|memory| self.is_barred || is_old || !self.names(memory))
-            && let Inheritance::Resume(Memory { term, .. }) =
-                std::mem::replace(&mut self.inheritance, Inheritance::Nothing)
+        if self.recovery.memory().is_some_and(|memory| self.is_barred || is_old || !self.names(memory))
+            && let Recovery::Resume(Memory { term, .. }) = std::mem::replace(&mut self.recovery, Recovery::Nothing)
         {
             self.out.report(Notice::NotResumed { term });
         }
@@ -57,13 +53,13 @@ impl RecordLock {
 
     /// Whether the lock of an earlier process must still be resumed or released.
     pub(super) const fn has_inheritance(&self) -> bool {
-        self.inheritance.memory().is_some()
+        self.recovery.memory().is_some()
     }
 
     /// The duration that this holder asks for. Answers of the earlier process rely on the duration that it wrote, so
     /// that is not lowered while they are valid.
-    pub(super) fn duration_to_write(&self, now: Reading, record: &SharedRecord) -> Duration {
-        let is_relied_on = now.boot < self.inherited_answers_until && !Protection::NO_INHERITED_DURATION.is_off();
+    pub(super) fn duration_to_write(&self, now: ClockReading, record: &SharedRecord) -> Duration {
+        let is_relied_on = now.boot < self.inherited_answers_until && !Protection::NoInheritedDuration.is_off();
         record.spec.duration.filter(|_| is_relied_on).unwrap_or_default().max(self.lease_ttl())
     }
 
@@ -79,20 +75,20 @@ impl RecordLock {
 
     /// Whether this process may still resume the term of an earlier one.
     pub(super) const fn is_resuming(&self) -> bool {
-        matches!(self.inheritance, Inheritance::Resume(_))
+        matches!(self.recovery, Recovery::Resume(_))
     }
 
     /// The write that replaces or removes an earlier process as the holder, and when it is due.
     pub(super) fn inherited_write(&self) -> Option<(Purpose, Instant)> {
-        match &self.inheritance {
-            Inheritance::Nothing => None,
-            Inheritance::Resume(_) => Some((Purpose::Resume, self.observed.since())),
-            Inheritance::Release { not_before, .. } => Some((Purpose::Release, *not_before)),
+        match &self.recovery {
+            Recovery::Nothing => None,
+            Recovery::Resume(_) => Some((Purpose::Resume, self.observed.since())),
+            Recovery::Release { not_before, .. } => Some((Purpose::Release, *not_before)),
         }
     }
 
-    pub(super) fn write_resume(&mut self, now: Reading, record: &SharedRecord) {
-        let Inheritance::Resume(Memory { term, validity, .. }) = self.inheritance else { return };
+    pub(super) fn write_resume(&mut self, now: ClockReading, record: &SharedRecord) {
+        let Recovery::Resume(Memory { term, validity, .. }) = self.recovery else { return };
         self.out.report(Notice::Resuming { term });
         self.link.notify(LockUpdate::Resuming { validity });
         let mut write = self.write_as_holder(now, record);
@@ -101,9 +97,9 @@ impl RecordLock {
     }
 
     /// This process now holds the lock, and the term continues.
-    pub(super) fn on_resumed(&mut self, now: Reading, sent: Reading, record: &SharedRecord) {
-        let Inheritance::Resume(Memory { term, .. }) = self.inheritance else { return };
-        self.inheritance = Inheritance::Nothing;
+    pub(super) fn on_resumed(&mut self, now: ClockReading, sent: ClockReading, record: &SharedRecord) {
+        let Recovery::Resume(Memory { term, .. }) = self.recovery else { return };
+        self.recovery = Recovery::Nothing;
         self.won = Some(WonClaim { token: term.token, acquired: record.spec.acquired, released_on: None });
         self.note_renewal(sent);
         let right = self.right.filter(|right| !right.end().passed(now));
@@ -116,7 +112,7 @@ impl RecordLock {
     pub(in crate::election) fn memory(&self) -> Option<Memory> {
         let term = match (self.link.status, self.link.directive.task) {
             // Until this process leads, the state that the earlier process saved is still right.
-            (LockStatus::Unknown, task) if !task.is_standing_down() => return self.inheritance.memory().cloned(),
+            (LockStatus::Unknown, task) if !task.is_standing_down() => return self.recovery.memory().cloned(),
             (LockStatus::Unknown | LockStatus::NoTerm, _) | (LockStatus::Holding(_), LockTask::Release { .. }) => {
                 return None;
             }

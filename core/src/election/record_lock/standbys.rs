@@ -14,7 +14,7 @@ use super::calls::RecordWrite;
 use super::record::{NotedStandby, STANDBYS_MAX, SharedRecord};
 use super::{Purpose, RecordLock};
 use crate::election::ids::Priority;
-use crate::election::instant::Reading;
+use crate::election::instant::ClockReading;
 use crate::election::readiness::Readiness;
 use crate::protections::Protection;
 
@@ -80,7 +80,7 @@ impl RecordLock {
 
     /// A write over an old record would make it count as it is, although a later claim may have been lost.
     pub(super) fn may_change_standbys(&self) -> bool {
-        self.observed.record().is_some() && (!self.observed.is_old() || Protection::STANDBYS_IN_OLD_RECORD.is_off())
+        self.observed.record().is_some() && (!self.observed.is_old() || Protection::StandbysInOldRecord.is_off())
     }
 
     /// Whether another candidate holds the lock, and a standby may write.
@@ -90,7 +90,7 @@ impl RecordLock {
 
     /// Chooses a random time to enter the list, if there is a place for this candidate, or to correct its entry. After
     /// each change of the list it chooses again.
-    pub(super) fn choose_entry_time(&mut self, now: Reading) {
+    pub(super) fn choose_entry_time(&mut self, now: ClockReading) {
         // Readiness does not count here: a new pod is still new when it becomes ready.
         if self.with_me(|_| true).is_none() {
             self.seniority = self.seniority.max(Seniority::Settled);
@@ -138,7 +138,7 @@ impl RecordLock {
 
     /// Writes the list with this candidate, or without it if the process or its pod ends. A successor also accepts. The spec does
     /// not change, because other candidates would take that for a renewal.
-    pub(super) fn write_standbys(&mut self, now: Reading, record: &SharedRecord) {
+    pub(super) fn write_standbys(&mut self, now: ClockReading, record: &SharedRecord) {
         let mut note = record.note.clone();
         if self.release_by.is_some() {
             note.standbys = self.other_standbys();

@@ -28,7 +28,7 @@ impl TableChoice {
     #[must_use]
     pub fn among(tables: &[FoundTable], used: Option<usize>) -> Self {
         let on_path = tables.iter().position(|table| table.is_on_path);
-        if Protection::TABLE_BY_SEARCH_PATH.is_off() {
+        if Protection::TableBySearchPath.is_off() {
             return on_path.map_or(Self::Create, Self::Use);
         }
         let fits = |at: &usize| tables[*at].has_election || tables.iter().all(|table| !table.has_election);

@@ -7,7 +7,7 @@ use super::calls::{RecordEffect, RecordError};
 use crate::election::backoff::Backoff;
 use crate::election::effect::Effect;
 use crate::election::ids::WatchId;
-use crate::election::instant::{Instant, Reading};
+use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::Notice;
 use crate::protections::Protection;
 
@@ -51,29 +51,29 @@ impl RecordLock {
         matches!(self.watch, RecordWatch::Open { id, .. } if id == watch)
     }
 
-    const fn trust_watch(&mut self, now: Reading) {
+    const fn trust_watch(&mut self, now: ClockReading) {
         if let RecordWatch::Open { report_by, works, .. } = &mut self.watch {
             *report_by = now.boot.after(SILENCE_MAX);
             *works = true;
         }
     }
 
-    pub(super) fn on_watch_reported(&mut self, now: Reading) {
+    pub(super) fn on_watch_reported(&mut self, now: ClockReading) {
         self.trust_watch(now);
         self.note_report(now);
     }
 
     /// The watch says that the record may have changed.
-    pub(super) const fn on_notified(&mut self, now: Reading) {
+    pub(super) const fn on_notified(&mut self, now: ClockReading) {
         self.notified_at = Some(now.boot);
         self.trust_watch(now);
     }
 
     /// An answer has shown a change. A watch that works reports it soon.
-    pub(super) fn expect_report(&mut self, now: Reading) {
+    pub(super) fn expect_report(&mut self, now: ClockReading) {
         let soon = now.boot.after(self.attempt_timeout());
         if let RecordWatch::Open { report_by, .. } = &mut self.watch
-            && !Protection::NO_WATCH_CHECK.is_off()
+            && !Protection::NoWatchCheck.is_off()
         {
             *report_by = soon.min(*report_by);
         }
@@ -89,7 +89,7 @@ impl RecordLock {
     }
 
     /// Delays only the next watch: reads and writes may work although watches do not.
-    pub(super) fn on_watch_ended(&mut self, now: Reading, error: Option<RecordError>) {
+    pub(super) fn on_watch_ended(&mut self, now: ClockReading, error: Option<RecordError>) {
         let asked = error.as_ref().and_then(|error| error.retry_after).unwrap_or_default().min(SILENCE_MAX);
         let open_at = self.next_watch_at(now).max(now.boot.after(asked));
         self.watch = RecordWatch::Closed { open_at, needs_read: error.is_some() };
@@ -98,17 +98,17 @@ impl RecordLock {
         }
     }
 
-    pub(super) fn replace_watch(&mut self, now: Reading) {
+    pub(super) fn replace_watch(&mut self, now: ClockReading) {
         if let RecordWatch::Open { id, .. } = self.watch {
             self.out.push(Effect::Record(RecordEffect::Unwatch(id)));
             self.watch = RecordWatch::Closed { open_at: self.next_watch_at(now), needs_read: true };
         }
     }
 
-    fn next_watch_at(&mut self, now: Reading) -> Instant {
+    fn next_watch_at(&mut self, now: ClockReading) -> Instant {
         match self.watch {
             RecordWatch::Open { opened, .. }
-                if now.boot.since(opened) < USEFUL_DURATION && !Protection::NO_WATCH_PAUSE.is_off() =>
+                if now.boot.since(opened) < USEFUL_DURATION && !Protection::NoWatchPause.is_off() =>
             {
                 opened.after(self.watch_backoff.next_random(&mut self.out.random))
             }
@@ -124,7 +124,7 @@ impl RecordLock {
     }
 
     /// Opens or replaces the watch, and reads the record, if that is due.
-    pub(super) fn advance_watch(&mut self, now: Reading) {
+    pub(super) fn advance_watch(&mut self, now: ClockReading) {
         if now.boot < self.pause_until {
             return;
         }

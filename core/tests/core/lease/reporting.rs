@@ -40,7 +40,7 @@ fn an_observer_names_the_leader_until_its_lock_has_expired() {
     api.rival_writes(RIVAL, T, 1);
     let mut stage = LeaseCandidateTest::of(api, Settings { part: Participation::Observer, ..settings() });
     stage.live(T - MILLI);
-    assert!(stage.view().leader.is_some() && stage.last_reason() == Some(Reason::LooksOn));
+    assert!(stage.view().leader.is_some() && stage.last_reason() == Some(Reason::NotEligible));
     stage.pass(MILLI);
     assert_eq!((&stage.view().leader, &stage.view().not_leading), (&None, &Some(NotLeading::NeverLeads)));
 }

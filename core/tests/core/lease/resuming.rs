@@ -1,6 +1,6 @@
 //! Resuming the term of an earlier process.
 
-use bellwether_core::election::{Event, Held, Inheritance, Memory, Settings, Term, Timings, TimingsRequest};
+use bellwether_core::election::{Event, Held, Memory, Recovery, Settings, Term, Timings, TimingsRequest};
 
 use super::stage::{CLAIM_DELAY_MAX, LeaseCandidateTest, ME, MILLI, RIVAL, T, settings, settings_with_seed};
 
@@ -17,7 +17,7 @@ fn memory_of(leader: &LeaseCandidateTest) -> Memory {
 
 /// The next process. It has already read the object.
 fn next_process(before: LeaseCandidateTest, memory: Memory, seed: u64) -> LeaseCandidateTest {
-    let settings = Settings { inheritance: Inheritance::Resume(memory), ..settings_with_seed(seed) };
+    let settings = Settings { recovery: Recovery::Resume(memory), ..settings_with_seed(seed) };
     let mut stage = LeaseCandidateTest::of(before.api, settings);
     stage.answer();
     assert!(!stage.leads());
@@ -83,7 +83,7 @@ fn a_shorter_lease_is_written_only_when_the_earlier_answers_have_expired() {
     let leader = LeaseCandidateTest::leader();
     let memory = Memory { validity: T * 2 / 3, ..memory_of(&leader) };
     let timings = Timings::new(TimingsRequest { lease_ttl: Some(T / 3), ..TimingsRequest::default() }).expect("valid");
-    let settings = Settings { inheritance: Inheritance::Resume(memory.clone()), timings, ..settings_with_seed(8) };
+    let settings = Settings { recovery: Recovery::Resume(memory.clone()), timings, ..settings_with_seed(8) };
     let mut stage = LeaseCandidateTest::of(leader.api, settings);
     for (lives, duration) in [(MILLI, T), (T / 2, T), (T / 3, T / 3)] {
         stage.live(lives);
@@ -99,9 +99,8 @@ fn a_process_that_is_stopped_at_once_releases_the_inherited_lock() {
         let memory = memory_of(&leader);
         let validity = memory.validity;
         let not_before = LeaseCandidateTest::standby().now().after(validity);
-        let inheritance =
-            if resumes { Inheritance::Resume(memory) } else { Inheritance::Release { memory, not_before } };
-        let mut stage = LeaseCandidateTest::of(leader.api, Settings { inheritance, ..settings_with_seed(8) });
+        let recovery = if resumes { Recovery::Resume(memory) } else { Recovery::Release { memory, not_before } };
+        let mut stage = LeaseCandidateTest::of(leader.api, Settings { recovery, ..settings_with_seed(8) });
         (0..answers).for_each(|_| stage.answer());
         stage.event(Event::Stop);
         stage.settle_answers();
@@ -116,9 +115,8 @@ fn a_process_that_is_stopped_at_once_releases_the_inherited_lock() {
 fn the_state_is_saved_with_each_renewal_and_deleted_before_the_release() {
     let leader = LeaseCandidateTest::leader();
     let inherited = memory_of(&leader);
-    let inheritance = Inheritance::Resume(inherited.clone());
-    let mut stage =
-        LeaseCandidateTest::of(leader.api, Settings { inheritance, remembers: true, ..settings_with_seed(8) });
+    let recovery = Recovery::Resume(inherited.clone());
+    let mut stage = LeaseCandidateTest::of(leader.api, Settings { recovery, remembers: true, ..settings_with_seed(8) });
     assert_eq!(stage.memory, Some(inherited), "it is still right while this process starts");
     stage.live(T);
     assert_eq!(stage.memory, Some(memory_of(&stage)));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Candidate, Effect, Event, Identity, Instant, LockKind, Memory, Notice, OpId, PublicState, Reading, Reason,
+    Candidate, ClockReading, Effect, Event, Identity, Instant, LockKind, Memory, Notice, OpId, PublicState, Reason,
     RecordAnswer, RecordCall, RecordEffect, RecordError, RecordErrorKind, RecordEvent, RecordKind, RecordRequest,
     Revision, Settings, Timings, TimingsRequest, View, WallTime, WatchId,
 };
@@ -92,7 +92,7 @@ impl LeaseCandidateTest {
 impl<S: TestStore> CandidateTest<S> {
     pub fn of(api: S, settings: Settings) -> Self {
         let now = Duration::from_secs(3600);
-        let memory = settings.inheritance.memory().cloned();
+        let memory = settings.recovery.memory().cloned();
         let candidate = Candidate::new(settings, reading(now));
         let mut stage = Self {
             api,
@@ -275,10 +275,10 @@ impl<S: TestStore> CandidateTest<S> {
     }
 }
 
-fn reading(now: Duration) -> Reading {
+fn reading(now: Duration) -> ClockReading {
     let nanos = u64::try_from(now.as_nanos()).expect("a test lasts some hours at most");
     let wall = 1_700_000_000_000_000_000 + i64::try_from(nanos).expect("a test lasts some hours at most");
-    Reading { boot: Instant::from_nanos(nanos), wall: WallTime::from_unix_nanos(wall) }
+    ClockReading { boot: Instant::from_nanos(nanos), wall: WallTime::from_unix_nanos(wall) }
 }
 
 /// Whether a request would release the lock.

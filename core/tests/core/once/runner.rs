@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Identity, Instant, Reading, StopTime, Timings, TimingsRequest, Until, WallTime};
+use bellwether_core::election::{ClockReading, Identity, Instant, StopTime, Timings, TimingsRequest, Until, WallTime};
 use bellwether_core::once::{
     CommandOutcome, Ending, Grant, JobInterval, KeepAlive, OnceResult, Reply, RunId, RunLimits, Runner, RunnerAction,
     RunnerWarning, StartRequest,
@@ -11,12 +11,12 @@ use bellwether_core::once::{
 const SIGINT: i32 = 2;
 const SIGTERM: i32 = 15;
 
-fn at(millis: u64) -> Reading {
+fn at(millis: u64) -> ClockReading {
     let boot = Instant::from_nanos((1_000_000 + millis) * 1_000_000);
     let wall = WallTime::from_unix_nanos(
         (1_800_000_000_000 + i64::try_from(millis).expect("the times in a test are short")) * 1_000_000,
     );
-    Reading { boot, wall }
+    ClockReading { boot, wall }
 }
 
 fn timings() -> Timings {
@@ -226,7 +226,7 @@ fn after_an_outage_a_command_starts_again_only_with_its_whole_input() {
 fn a_jump_of_the_clock_causes_a_renewal_and_is_named_if_that_comes_too_late() {
     let mut runner = runner(true);
     started(&mut runner);
-    let jumped = Reading { wall: at(61_000).wall, ..at(1_000) };
+    let jumped = ClockReading { wall: at(61_000).wall, ..at(1_000) };
     runner.due(jumped);
     assert_eq!(acts(&mut runner), [RunnerAction::SendRequest]);
     runner.answered(jumped, yours());

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Event, Holder, Inheritance, NotLeading, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordKind, Settings,
+    Event, Holder, NotLeading, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordKind, Recovery, Settings,
 };
 
 use super::{MOMENT, RowTest};
@@ -37,7 +37,7 @@ fn the_answers_of_an_earlier_process_count_after_its_term_was_resumed() {
     let first = RowTest::alone(settings(1));
     let mut memory = first.memory.clone().expect("a leader saves its state");
     (memory.validity, memory.sent) = (SECOND * 5, memory.sent.before(MOMENT));
-    let mut second = first.next(Settings { inheritance: Inheritance::Resume(memory), ..settings(2) });
+    let mut second = first.next(Settings { recovery: Recovery::Resume(memory), ..settings(2) });
     second.catch_up();
     let mut third = second.next(settings(3));
     third.event(Event::Record(RecordEvent::HolderGone(second.holder())));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Event, Identity, Inheritance, NotLeading, Priority, Reason, RecordCall, RecordKind, Settings,
+    Event, Identity, NotLeading, Priority, Reason, RecordCall, RecordKind, Recovery, Settings,
 };
 use bellwether_core::model::RowStore;
 
@@ -152,7 +152,7 @@ fn a_restarted_process_does_not_resume_over_an_old_record() {
     let mut first = RowTest::alone(settings(1));
     first.api.change_server(server(2, 2), 0);
     let memory = first.memory.clone().expect("a leader saves its state");
-    assert_waits(&mut first.next(Settings { inheritance: Inheritance::Resume(memory), ..settings(2) }), T);
+    assert_waits(&mut first.next(Settings { recovery: Recovery::Resume(memory), ..settings(2) }), T);
 }
 
 #[test]
@@ -160,8 +160,8 @@ fn an_old_record_of_an_earlier_process_is_not_released() {
     let mut first = RowTest::alone(settings(1));
     first.api.change_server(server(2, 2), 0);
     let memory = first.memory.clone().expect("a leader saves its state");
-    let inheritance = Inheritance::Release { not_before: memory.sent, memory };
-    assert_waits(&mut first.next(Settings { inheritance, ..settings(2) }), T);
+    let recovery = Recovery::Release { not_before: memory.sent, memory };
+    assert_waits(&mut first.next(Settings { recovery, ..settings(2) }), T);
 }
 
 #[test]

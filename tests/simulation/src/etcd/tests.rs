@@ -1,4 +1,4 @@
-//! Tests of the model alone: each way to lose a leader. `tests/honesty` has the healthy cluster.
+//! Tests of the model alone: each way to lose a leader. `tests/conformance` has the healthy cluster.
 
 use std::time::Duration;
 

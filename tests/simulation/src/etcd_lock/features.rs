@@ -9,7 +9,7 @@ use std::time::Duration;
 use bellwether_core::election::{AppHealthCheck, StopTime, TimingsRequest};
 
 use crate::random::SeededRandom;
-use crate::scenario::{Scenario, Weather};
+use crate::scenario::{FaultProfile, Scenario};
 use crate::world::CandidateFeatures;
 
 /// One seed in this many has candidates with nothing but their election.
@@ -41,9 +41,9 @@ pub(crate) fn draw_features(
     room: Duration,
 ) -> AllFeatures {
     let mut random = SeededRandom::of(scenario.seed, "company");
-    let restarts = matches!(scenario.weather, Weather::Restarts | Weather::Copies);
+    let restarts = matches!(scenario.profile, FaultProfile::Restarts | FaultProfile::Copies);
     let nothing = random.once_in(NOTHING_ONE_IN) && !restarts;
-    if scenario.bare || nothing || scenario.weather == Weather::Updates {
+    if scenario.bare || nothing || scenario.profile == FaultProfile::Updates {
         return AllFeatures { each: vec![CandidateFeatures::NONE; candidates], stop_time: timings.stop_time };
     }
     // In how many of four cases a candidate has work, or a checked application.

@@ -26,7 +26,7 @@ use bellwether_core::election::{Effect, EtcdKeys, Event, LockKey, LockKind, OpId
 use crate::clock::{MachineClock, nanos};
 use crate::etcd::{ModelledCluster, Snapshot, Ticket};
 use crate::world::{CandidateFeatures, Node, Store, World, WorldEvent};
-use crate::{Scenario, Weather};
+use crate::{FaultProfile, Scenario};
 use adapter::EtcdAdapter;
 use faults::{LastRenewal, MemberTurn, ResignAtConfirm, SimulatedFault};
 use invariants::Judge;
@@ -69,7 +69,7 @@ pub(crate) enum EtcdWorldEvent {
 /// Everything in a run besides the machines.
 pub(crate) struct Etcd {
     setup: Setup,
-    weather: Weather,
+    profile: FaultProfile,
     cluster: ModelledCluster,
     network: Network,
     /// That of each machine's process.
@@ -122,13 +122,13 @@ impl Store for Etcd {
         };
         let nodes = (0..setup.candidates).map(node).collect();
         let store = Self {
-            weather: scenario.weather,
+            profile: scenario.profile,
             cluster: ModelledCluster::new(setup.cluster.clone()),
             network: Network::new(scenario.seed, setup.candidates, setup.cluster.members),
             adapters: vec![EtcdAdapter::default(); setup.candidates],
             requests: vec![0; setup.candidates],
             labels: LabellerModel::new(scenario.seed, setup.candidates),
-            judge: Judge::new(setup.candidates, scenario.weather, setup.twin),
+            judge: Judge::new(setup.candidates, scenario.profile, setup.twin),
             store_is_away: false,
             members_struck_until: 0,
             last_renewal: None,
@@ -259,7 +259,7 @@ impl EtcdWorld {
                 each.join(" ")
             ));
         }
-        if self.store.weather == Weather::Updates {
+        if self.store.profile == FaultProfile::Updates {
             self.store.network.heal();
             for node in &mut self.nodes[self.store.setup.workload.replicas()..] {
                 node.is_away = true;

@@ -9,7 +9,7 @@ use super::workload::{Revisions, Workload};
 use crate::clock::draw_drift;
 use crate::etcd::{Behaviour, ClusterOptions, LeaseExtension};
 use crate::random::SeededRandom;
-use crate::scenario::{Lock, Scenario, Weather};
+use crate::scenario::{FaultProfile, Lock, Scenario};
 use crate::world::CandidateFeatures;
 
 /// etcd's default.
@@ -48,14 +48,15 @@ pub(crate) struct Setup {
 impl Setup {
     pub(crate) fn of(scenario: &Scenario) -> Self {
         let mut random = SeededRandom::of(scenario.seed, "setup");
-        let request = timings_request(&mut random, scenario.weather);
+        let request = timings_request(&mut random, scenario.profile);
         let timings = valid_timings(request);
         let workload = Workload::of(scenario);
-        let candidates = if scenario.weather == Weather::Updates { workload.machines() } else { 3 + random.below(5) };
+        let candidates =
+            if scenario.profile == FaultProfile::Updates { workload.machines() } else { 3 + random.below(5) };
         let drifts: Vec<i64> = (0..candidates).map(|_| draw_drift(timings, &mut random)).collect();
         let members = [1, 3, 3, 3, 3, 5][random.below(6)];
-        let behaviour = match scenario.weather {
-            Weather::OldRevokes => Behaviour::WithStaleLeases,
+        let behaviour = match scenario.profile {
+            FaultProfile::OldRevokes => Behaviour::WithStaleLeases,
             _ => [Behaviour::WithStaleLeases, Behaviour::Current][random.below(2)],
         };
         let extension = [LeaseExtension::Full, LeaseExtension::Checkpointed][random.below(2)];
@@ -67,7 +68,7 @@ impl Setup {
             // In a queue the value of a key is only a name, without the record that a resume needs.
             features.each.iter_mut().for_each(|features| features.remembers = false);
         }
-        let twin = (scenario.weather == Weather::Copies).then_some(candidates);
+        let twin = (scenario.profile == FaultProfile::Copies).then_some(candidates);
         let (mut drifts, mut candidates) = (drifts, candidates);
         if twin.is_some() {
             // The second process runs on the same machine.
@@ -96,14 +97,14 @@ impl Setup {
 /// How many candidates in line watch the lock itself. There are few candidates, so this number must be small if some
 /// are to stand behind the front.
 fn front(scenario: &Scenario) -> usize {
-    match scenario.weather {
-        Weather::LongLines => 1 + SeededRandom::of(scenario.seed, "front").below(3),
+    match scenario.profile {
+        FaultProfile::LongLines => 1 + SeededRandom::of(scenario.seed, "front").below(3),
         _ => FRONT_SIZE,
     }
 }
 
 /// Common timings, and some that leave little room.
-fn timings_request(random: &mut SeededRandom, weather: Weather) -> TimingsRequest {
+fn timings_request(random: &mut SeededRandom, profile: FaultProfile) -> TimingsRequest {
     let seconds = |seconds: u64| Some(Duration::from_secs(seconds));
     let drain_timeout = seconds(2);
     // Attempts may take longer than the margin. `until` is right only because it is counted from the time of sending.
@@ -115,11 +116,11 @@ fn timings_request(random: &mut SeededRandom, weather: Weather) -> TimingsReques
         drain_timeout,
         ..TimingsRequest::default()
     };
-    let kind = match weather {
+    let kind = match profile {
         // More often those that a slow renewal can harm.
-        Weather::Fading => [0, 0, 1, 2, 3, 3, 4, 4, 4, 5, 5, 5][random.below(12)],
+        FaultProfile::Fading => [0, 0, 1, 2, 3, 3, 4, 4, 4, 5, 5, 5][random.below(12)],
         // More often those with which a leader releases the lock at once.
-        Weather::Handovers => [0, 1, 2, 2, 2, 4][random.below(6)],
+        FaultProfile::Handovers => [0, 1, 2, 2, 2, 4][random.below(6)],
         _ => random.below(6),
     };
     match kind {

@@ -7,7 +7,7 @@ use bellwether_core::election::PodRevision;
 
 use crate::clock::nanos;
 use crate::random::SeededRandom;
-use crate::scenario::{Scenario, Weather};
+use crate::scenario::{FaultProfile, Scenario};
 
 /// One seed in this many has candidates that know no revision.
 const UNKNOWN_ONE_IN: u64 = 3;
@@ -27,7 +27,7 @@ pub(crate) enum Revisions {
 impl Revisions {
     pub(crate) fn of(scenario: &Scenario, candidates: usize, storm: std::time::Duration) -> Self {
         let mut random = SeededRandom::of(scenario.seed, "revisions");
-        if scenario.weather == Weather::Updates {
+        if scenario.profile == FaultProfile::Updates {
             Self::ByUpdate
         } else if scenario.bare || random.once_in(UNKNOWN_ONE_IN) {
             Self::Unknown

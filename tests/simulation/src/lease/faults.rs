@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::random::SeededRandom;
 use crate::record::{CALM, FaultDraw, LAST, MachineTarget, SidecarFault, SidecarFaultKind};
 use crate::world::{MachineFault, PlannedFault};
-use crate::{Scenario, Weather};
+use crate::{FaultProfile, Scenario};
 
 /// What happens to each watch.
 #[derive(Clone, Copy, Debug)]
@@ -82,29 +82,29 @@ pub(super) fn plan(
         .map(|_| {
             let at = random.nanos(CALM, LAST);
             let mut chance = FaultDraw::new(&mut random, machines, at);
-            PlannedFault { at, fault: draw(&mut chance, scenario.weather, servers, clients) }
+            PlannedFault { at, fault: draw(&mut chance, scenario.profile, servers, clients) }
         })
         .collect();
     plan.sort_by_key(|planned| planned.at);
     plan
 }
 
-/// The arms of [`draw`] that a weather chooses from.
-const fn kinds_of(weather: Weather) -> &'static [usize] {
-    match weather {
-        Weather::Operators => &[0, 1, 3, 4, 7, 8, 9, 10, 11, 17, 17, 18, 18, 19, 20, 21],
-        Weather::Fading => &[7, 7, 8, 8, 8, 8, 9, 10, 11, 13, 0],
-        Weather::Handovers => &[3, 4, 4, 5, 5, 5, 6, 8, 8, 10, 0],
-        Weather::Restarts => &[0, 3, 4, 5, 8, 22, 23, 24, 25, 25, 25, 25],
-        Weather::Copies => &[3, 4, 5, 5, 5, 9, 17, 22, 23, 24, 26, 26, 27],
+/// The arms of [`draw`] that a profile chooses from.
+const fn kinds_of(profile: FaultProfile) -> &'static [usize] {
+    match profile {
+        FaultProfile::Operators => &[0, 1, 3, 4, 7, 8, 9, 10, 11, 17, 17, 18, 18, 19, 20, 21],
+        FaultProfile::Fading => &[7, 7, 8, 8, 8, 8, 9, 10, 11, 13, 0],
+        FaultProfile::Handovers => &[3, 4, 4, 5, 5, 5, 6, 8, 8, 10, 0],
+        FaultProfile::Restarts => &[0, 3, 4, 5, 8, 22, 23, 24, 25, 25, 25, 25],
+        FaultProfile::Copies => &[3, 4, 5, 5, 5, 9, 17, 22, 23, 24, 26, 26, 27],
         _ => &[0, 0, 1, 2, 3, 4, 5, 6, 7, 7, 8, 8, 9, 10, 11, 12, 13, 14, 15, 16],
     }
 }
 
-fn draw(chance: &mut FaultDraw<'_>, weather: Weather, servers: usize, clients: usize) -> LeaseFault {
+fn draw(chance: &mut FaultDraw<'_>, profile: FaultProfile, servers: usize, clients: usize) -> LeaseFault {
     use SidecarFaultKind::{AppIll, Cut, Kill, Pause, Resign, Slow, StopGuest, Terminate, WallJump};
     let whom = chance.whom;
-    match chance.one_of(kinds_of(weather)) {
+    match chance.one_of(kinds_of(profile)) {
         kind @ 0..=8 => {
             let kind = [Pause, StopGuest, WallJump, Kill, Terminate, Resign, AppIll, Cut, Slow][kind];
             LeaseFault::Sidecar(chance.sidecar_fault(kind))

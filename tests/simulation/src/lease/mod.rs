@@ -24,7 +24,7 @@ use crate::clock::nanos;
 use crate::random::SeededRandom;
 use crate::record::{Delay, LAST, RecordAdapter, RecordStore, SentRequest, Sidecars, draw_machines, timings_request};
 use crate::world::{Store, World};
-use crate::{Scenario, Weather};
+use crate::{FaultProfile, Scenario};
 use bellwether_core::model::StoredChange;
 use checks::Progress;
 use faults::{LeaseFault, WatchFault};
@@ -97,12 +97,12 @@ impl Store for Kubernetes {
     fn world(scenario: &Scenario) -> LeaseWorld {
         let mut random = SeededRandom::of(scenario.seed, "lease setup");
         // The limits of `overload` do not allow for work, or for programs that follow other rules.
-        let bare = scenario.bare || scenario.weather == Weather::Overload;
-        let request = timings_request(&mut random, scenario.weather);
+        let bare = scenario.bare || scenario.profile == FaultProfile::Overload;
+        let request = timings_request(&mut random, scenario.profile);
         let nodes = draw_machines(&Scenario { bare, ..scenario.clone() }, &mut random, || request);
         let clients = if bare || !random.once_in(4) { 0 } else { 1 + random.below(2) };
         let servers = 1 + random.below(3);
-        let (plan, without_leader_max) = if scenario.weather == Weather::Overload {
+        let (plan, without_leader_max) = if scenario.profile == FaultProfile::Overload {
             overload::plan(scenario.seed)
         } else {
             (faults::plan(scenario, nodes.len(), servers, clients), Duration::MAX)

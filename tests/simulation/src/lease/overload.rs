@@ -1,4 +1,4 @@
-//! The weather `overload`: one fault that lasts for the whole run, and the time without a leader that it may cost. All
+//! The profile `overload`: one fault that lasts for the whole run, and the time without a leader that it may cost. All
 //! sidecars have the default timings.
 
 use std::time::Duration;

@@ -16,8 +16,8 @@ use bellwether_core::protections::Protection;
 
 /// The rules that can be removed, and the number of seeds within which the simulation must detect this.
 pub const ONCE_TRIALS: [(Protection, u64); 4] = [
-    (Protection::NO_RUN_COMPARE, 400),
-    (Protection::NO_RUN_WAIT, 400),
-    (Protection::NO_RUN_REPORT, 400),
-    (Protection::NO_SCHEDULE, 400),
+    (Protection::NoRunCompare, 400),
+    (Protection::NoRunWait, 400),
+    (Protection::NoRunReport, 400),
+    (Protection::NoSchedule, 400),
 ];

@@ -54,7 +54,7 @@ impl SidecarFault {
     }
 }
 
-/// The kinds of [`SidecarFault`] that a weather chooses from.
+/// The kinds of [`SidecarFault`] that a profile chooses from.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SidecarFaultKind {
     Pause,

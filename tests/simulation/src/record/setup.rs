@@ -7,7 +7,7 @@ use bellwether_core::election::{AppHealthCheck, StopTime, Timings, TimingsReques
 use crate::clock::{MachineClock, draw_drift};
 use crate::random::SeededRandom;
 use crate::world::{CandidateFeatures, Node};
-use crate::{Lock, Scenario, Weather};
+use crate::{FaultProfile, Lock, Scenario};
 
 /// Two to five candidates, and sometimes an observer. `request` gives the timings of each.
 pub(crate) fn draw_machines(
@@ -42,19 +42,19 @@ fn machine(
     let is_watched = random.once_in(3) && !scenario.bare;
     let application = if is_watched { AppHealthCheck::Watched } else { AppHealthCheck::NotChecked };
     let remembers =
-        !(works && scenario.lock == Lock::Lease) && (random.coin() || scenario.weather == Weather::Restarts);
+        !(works && scenario.lock == Lock::Lease) && (random.coin() || scenario.profile == FaultProfile::Restarts);
     let features = CandidateFeatures { works, remembers, application, observes: false };
     Node::new(&format!("web-{place}"), timings, features, clock)
 }
 
 /// Common timings, and some that leave little room.
-pub(crate) fn timings_request(random: &mut SeededRandom, weather: Weather) -> TimingsRequest {
+pub(crate) fn timings_request(random: &mut SeededRandom, profile: FaultProfile) -> TimingsRequest {
     let seconds = |seconds: u64| Some(Duration::from_secs(seconds));
     let drain_timeout = seconds(2);
-    let kinds = match weather {
-        Weather::Fading => [0, 3, 4, 4, 4, 4],
-        Weather::Restarts => [0, 2, 3, 3, 3, 4],
-        Weather::Overload => [0; 6],
+    let kinds = match profile {
+        FaultProfile::Fading => [0, 3, 4, 4, 4, 4],
+        FaultProfile::Restarts => [0, 2, 3, 3, 3, 4],
+        FaultProfile::Overload => [0; 6],
         _ => [0, 0, 1, 2, 3, 4],
     };
     match kinds[random.below(6)] {

@@ -24,7 +24,7 @@ use crate::clock::{MachineClock, draw_drift, nanos};
 use crate::random::SeededRandom;
 use crate::record::{LAST, RecordAdapter, RecordStore, SentRequest, Sidecars, draw_machines, timings_request};
 use crate::world::{Node, Store, World};
-use crate::{Control, Lock, Scenario, Weather};
+use crate::{Control, FaultProfile, Lock, Scenario};
 use elsewhere::Elsewhere;
 use failovers::{Failover, Replication};
 use faults::{RowFault, WatchFault};
@@ -83,8 +83,8 @@ fn machines(scenario: &Scenario) -> (Vec<Node>, bool) {
     let mut random = SeededRandom::of(scenario.seed, "row setup");
     let mut timings = SeededRandom::of(scenario.seed, "row timings");
     let is_mixed = random.coin();
-    let common = timings_request(&mut timings, scenario.weather);
-    let request = || if is_mixed { timings_request(&mut timings, scenario.weather) } else { common };
+    let common = timings_request(&mut timings, scenario.profile);
+    let request = || if is_mixed { timings_request(&mut timings, scenario.profile) } else { common };
     let mut nodes = draw_machines(scenario, &mut random, request);
     // The smallest margin must cover the difference between any two clocks.
     let share = |timings: &Timings| timings.safety_margin().as_nanos() * 1000 / timings.lease_ttl().as_nanos();
@@ -134,7 +134,7 @@ impl Store for Rows {
             sidecars: Sidecars::new(kind, nodes.len()),
             replication,
             elsewhere: Elsewhere::new(nodes.len()),
-            signs: SignsOfLife::new(nodes.len(), scenario.weather == Weather::Restarts),
+            signs: SignsOfLife::new(nodes.len(), scenario.profile == FaultProfile::Restarts),
             listeners: Vec::new(),
             watch_fault: None,
             down_until: 0,

@@ -11,7 +11,7 @@ use crate::random::SeededRandom;
 use crate::record::MachineTarget::{self, Holder, Others};
 use crate::record::{CALM, FaultDraw, LAST, SHORTEST_LEASE, SidecarFault, SidecarFaultKind};
 use crate::world::{MachineFault, PlannedFault};
-use crate::{Lock, Scenario, Weather};
+use crate::{FaultProfile, Lock, Scenario};
 
 const MILLISECOND: u64 = 1_000_000;
 /// The judge excuses one holder at a time, so an operator waits until its lease and its work have ended.
@@ -45,7 +45,7 @@ pub(super) fn plan(
 ) -> Vec<PlannedFault<RowFault>> {
     let mut random = SeededRandom::of(scenario.seed, "row faults");
     let lease = leases.last().copied().expect("a run has machines");
-    let planner = Planner { lock: scenario.lock, weather: scenario.weather, lease: nanos(lease), is_mixed };
+    let planner = Planner { lock: scenario.lock, profile: scenario.profile, lease: nanos(lease), is_mixed };
     let (singles, most) = planner.singles();
     let mut plan = Vec::new();
     for _ in 0..=random.below(most) {
@@ -54,7 +54,7 @@ pub(super) fn plan(
         let single = chance.one_of(&singles);
         plan.push(PlannedFault { at, fault: planner.single(&mut chance, single) });
     }
-    let has_operators = matches!(scenario.weather, Weather::Operators | Weather::Copies);
+    let has_operators = matches!(scenario.profile, FaultProfile::Operators | FaultProfile::Copies);
     let pause = if has_operators { OPERATOR_INTERVAL } else { lease + CALM };
     let mut at = random.nanos(CALM, CALM + pause);
     while at + nanos(lease * 2) < nanos(LAST) {
@@ -68,7 +68,7 @@ pub(super) fn plan(
 
 struct Planner {
     lock: Lock,
-    weather: Weather,
+    profile: FaultProfile,
     /// The longest lease.
     lease: u64,
     /// Whether leases may differ.
@@ -90,7 +90,7 @@ const fn cut(whom: MachineTarget, to: bool, lasts: u64) -> RowFault {
 const RESIGNS: RowFault = strike(Holder, MachineFault::Resign { cooldown: Duration::from_secs(1) });
 
 impl Planner {
-    /// What the weather chooses from, and how many at most.
+    /// What the profile chooses from, and how many at most.
     fn singles(&self) -> (Vec<Single>, usize) {
         use SidecarFaultKind::{
             AppIll, Cut, HearsLate, Kill, Pause, Resign, RestartsBriefly, Slow, StopGuest, Terminate, WallJump,
@@ -99,11 +99,11 @@ impl Planner {
             BlockedClaims, BrokenWatches, DeathAtRelease, Failover, FailoverAfterClaim, Freeze, FullDisk,
             ServerRestart, Upgrade,
         };
-        let (of_sidecars, others, most): (&[SidecarFaultKind], &[Single], usize) = match (self.lock, self.weather) {
-            (Lock::File, Weather::Restarts) => {
+        let (of_sidecars, others, most): (&[SidecarFaultKind], &[Single], usize) = match (self.lock, self.profile) {
+            (Lock::File, FaultProfile::Restarts) => {
                 (&[Kill, Kill, RestartsBriefly, Terminate, Resign, AppIll], &[BrokenWatches, DeathAtRelease], 24)
             }
-            (Lock::File, Weather::Handovers) => {
+            (Lock::File, FaultProfile::Handovers) => {
                 (&[Resign, Resign, Terminate, Kill, Slow, Slow, Pause], &[BrokenWatches, DeathAtRelease], 30)
             }
             (Lock::File, _) => (
@@ -111,7 +111,7 @@ impl Planner {
                 &[Freeze, FullDisk, BrokenWatches, Single::WallJump, Single::Process],
                 20,
             ),
-            (_, Weather::Storm) => (
+            (_, FaultProfile::Storm) => (
                 &[
                     Pause,
                     Pause,
@@ -144,11 +144,11 @@ impl Planner {
                 ],
                 30,
             ),
-            (_, Weather::Operators) => {
+            (_, FaultProfile::Operators) => {
                 (&[Pause, Kill, Terminate, Resign, Cut, Slow], &[Failover, ServerRestart, Freeze, BrokenWatches], 12)
             }
-            (_, Weather::Copies) => (&[Pause, Kill, Terminate, Resign, Cut, Slow], &[Freeze, BrokenWatches], 6),
-            (_, Weather::Restarts) => {
+            (_, FaultProfile::Copies) => (&[Pause, Kill, Terminate, Resign, Cut, Slow], &[Freeze, BrokenWatches], 6),
+            (_, FaultProfile::Restarts) => {
                 (&[Kill, Terminate, RestartsBriefly, AppIll, StopGuest], &[FailoverAfterClaim, DeathAtRelease], 5)
             }
             _ => (&[Resign, Slow, Slow, HearsLate, Pause], &[Failover, Upgrade, BlockedClaims, BrokenWatches], 6),
@@ -179,15 +179,16 @@ impl Planner {
             Single::FullDisk => RowFault::WritesFail { lasts: chance.seconds(1, 20) },
             Single::BlockedClaims => RowFault::ClaimsWait { lasts: chance.seconds(1, 30) },
             Single::BrokenWatches => {
-                // The weather `restarts` of a file limits the time until a claim, and a silent watch has no such limit.
-                let is_silent = chance.random.coin() && (self.lock, self.weather) != (Lock::File, Weather::Restarts);
+                // The profile `restarts` of a file limits the time until a claim, and a silent watch has no such limit.
+                let is_silent =
+                    chance.random.coin() && (self.lock, self.profile) != (Lock::File, FaultProfile::Restarts);
                 let how = if is_silent { WatchFault::IsSilent } else { WatchFault::Fails };
                 RowFault::WatchesBreak { how, lasts: chance.seconds(0, 100) }
             }
             Single::WallJump => {
                 // A limit: if the clock goes back and the file is lost, terms may repeat.
                 let seconds: &[i64] =
-                    if self.weather == Weather::Operators { &[1, 5, 3600] } else { &[-3600, -2, 5, 3600] };
+                    if self.profile == FaultProfile::Operators { &[1, 5, 3600] } else { &[-3600, -2, 5, 3600] };
                 RowFault::WallJumps { by: chance.one_of(seconds) * 1_000_000_000 }
             }
             Single::OtherLease => {
@@ -210,7 +211,7 @@ impl Planner {
 
     fn any_failover(&self, chance: &mut FaultDraw<'_>) -> Failover {
         let down = if chance.random.coin() { milliseconds(chance, 0, 300) } else { chance.seconds(0, 10) };
-        if self.weather == Weather::Operators {
+        if self.profile == FaultProfile::Operators {
             // A limit: a deletion hides the holder, and a failover must not hide the next one as well.
             return Failover { replica: Replica::Follower, loses: Loss::Writes(0), down, isolates_holder: None };
         }
@@ -251,16 +252,16 @@ impl Planner {
     fn episode(&self, chance: &mut FaultDraw<'_>) -> Vec<(u64, RowFault)> {
         let claim_is_lost =
             |chance: &mut FaultDraw<'_>, loses| (0, self.loses_next_claim(chance, Replica::Follower, loses));
-        match (self.lock, self.weather) {
-            (_, Weather::Operators) => self.operator(chance),
-            (Lock::File, _) | (_, Weather::Storm) => Vec::new(),
-            (_, Weather::Failovers) => self.two_failovers(chance),
-            (_, Weather::Copies) => self.other_row(chance),
-            (_, Weather::Fading) => {
+        match (self.lock, self.profile) {
+            (_, FaultProfile::Operators) => self.operator(chance),
+            (Lock::File, _) | (_, FaultProfile::Storm) => Vec::new(),
+            (_, FaultProfile::Failovers) => self.two_failovers(chance),
+            (_, FaultProfile::Copies) => self.other_row(chance),
+            (_, FaultProfile::Fading) => {
                 let to = chance.random.coin();
                 vec![(0, cut(Holder, to, self.lease * 2)), claim_is_lost(chance, Loss::LastClaimAnd(0))]
             }
-            (_, Weather::Restarts) => {
+            (_, FaultProfile::Restarts) => {
                 let mut faults = self.restart(chance);
                 faults.push(claim_is_lost(chance, Loss::LastClaimAnd(0)));
                 faults

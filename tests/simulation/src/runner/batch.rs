@@ -9,7 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::{Play, Summary};
-use crate::{Scenario, Weather};
+use crate::{FaultProfile, Scenario};
 
 /// The progress is shown this often, even if no run ends.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -19,10 +19,10 @@ const PENDING_OUTCOMES_MAX: usize = 64;
 /// The runs to play.
 #[derive(Clone, Debug)]
 pub struct Batch {
-    /// The first run. The others differ from it only in seed and weather.
+    /// The first run. The others differ from it only in seed and profile.
     pub first: Scenario,
-    /// Each seed is played once in each of these weathers.
-    pub weathers: Vec<Weather>,
+    /// Each seed is played once in each of these profiles.
+    pub profiles: Vec<FaultProfile>,
     /// How many seeds.
     pub seeds: u64,
     /// How many runs are played at the same time.
@@ -33,7 +33,7 @@ impl Batch {
     /// This scenario with each of these seeds, on all cores.
     pub fn of(scenario: Scenario, seeds: Range<u64>) -> Self {
         Self {
-            weathers: vec![scenario.weather],
+            profiles: vec![scenario.profile],
             first: Scenario { seed: seeds.start, ..scenario },
             seeds: seeds.end - seeds.start,
             jobs: thread::available_parallelism().unwrap_or(NonZeroUsize::MIN),
@@ -42,14 +42,14 @@ impl Batch {
 
     /// How many runs it has.
     pub fn runs(&self) -> u64 {
-        self.seeds.saturating_mul(self.weathers.len() as u64)
+        self.seeds.saturating_mul(self.profiles.len() as u64)
     }
 
     /// The scenario at this place in the batch.
     pub(super) fn scenario(&self, place: u64) -> Scenario {
-        let weathers = self.weathers.len() as u64;
-        let weather = self.weathers[usize::try_from(place % weathers).expect("the number is small")];
-        Scenario { seed: self.first.seed + place / weathers, weather, ..self.first.clone() }
+        let profiles = self.profiles.len() as u64;
+        let profile = self.profiles[usize::try_from(place % profiles).expect("the number is small")];
+        Scenario { seed: self.first.seed + place / profiles, profile, ..self.first.clone() }
     }
 
     /// Plays all runs, until one has failed. Runs begin in order, so the first failure does not depend on the number of

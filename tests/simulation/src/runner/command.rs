@@ -14,7 +14,7 @@ use super::numbers::{grouped, parse_seeds};
 use super::report::{self, Progress, say};
 use super::{Batch, ControlTrial, Summary, TRIALS, parse_left_out, shrink};
 use crate::scenario::name_of;
-use crate::{Lock, Scenario, Weather, run};
+use crate::{FaultProfile, Lock, Scenario, run};
 
 /// The exit code that a shell reports for a program ended by Ctrl-C.
 const EXIT_INTERRUPTED: u8 = 130;
@@ -27,7 +27,7 @@ const EXIT_INTERRUPTED: u8 = 130;
 #[derive(Debug, Parser)]
 #[command(name = "simulate", group = ArgGroup::new("which").required(true).args(["seeds", "seed"]))]
 struct SimulateArguments {
-    /// How many seeds, from 0 on (10000), or which ones (100..200). Each is played once in each weather.
+    /// How many seeds, from 0 on (10000), or which ones (100..200). Each is played once in each profile.
     #[arg(long, value_name = "NUMBER|FROM..TO", value_parser = parse_seeds)]
     seeds: Option<Range<u64>>,
     /// Play one seed and print its story.
@@ -36,11 +36,11 @@ struct SimulateArguments {
     /// The lock of the elections.
     #[arg(long, value_name = "KIND", default_value = "etcd")]
     lock: Lock,
-    /// What goes wrong. Default: all weathers of the lock, or that of the control.
+    /// What goes wrong. Default: all profiles of the lock, or that of the control.
     #[arg(long, value_name = "NAME")]
-    weather: Option<Weather>,
+    profile: Option<FaultProfile>,
     /// Numbers of the faults to leave out of the seed's plan: 3,7-9. Shrinking prints such lists.
-    #[arg(long, value_name = "NUMBERS", requires = "seed", requires = "weather")]
+    #[arg(long, value_name = "NUMBERS", requires = "seed", requires = "profile")]
     leave_out: Option<String>,
     /// Candidates have nothing besides their election. Old kept seeds are of this kind.
     #[arg(long)]
@@ -63,10 +63,10 @@ impl SimulateArguments {
     fn batch(&self) -> Result<Batch, String> {
         let trial = self.control.as_deref().map(|name| trial_named(name, self.lock)).transpose()?;
         let lock = if trial.as_ref().is_some_and(|trial| trial.lock == Lock::Queue) { Lock::Queue } else { self.lock };
-        let weathers = match self.weather.or(trial.as_ref().map(|trial| trial.weather)) {
-            Some(weather) if lock.weathers().contains(&weather) => vec![weather],
-            Some(weather) => return Err(format!("--lock {} has no weather '{}'", name_of(&lock), name_of(&weather))),
-            None => lock.weathers(),
+        let profiles = match self.profile.or(trial.as_ref().map(|trial| trial.profile)) {
+            Some(profile) if lock.profiles().contains(&profile) => vec![profile],
+            Some(profile) => return Err(format!("--lock {} has no profile '{}'", name_of(&lock), name_of(&profile))),
+            None => lock.profiles(),
         };
         let one = |seed: u64| Some(seed..seed.checked_add(1)?);
         let seeds = self.seeds.clone().or(self.seed.and_then(one)).ok_or("--seed is too large")?;
@@ -74,10 +74,10 @@ impl SimulateArguments {
             left_out: self.leave_out.as_deref().map(parse_left_out).transpose()?.unwrap_or_default(),
             bare: self.bare,
             control: trial.map(|trial| trial.control),
-            ..Scenario::of_seed(lock, 0, weathers[0])
+            ..Scenario::of_seed(lock, 0, profiles[0])
         };
         let batch = Batch::of(scenario, seeds);
-        Ok(Batch { weathers, jobs: self.jobs.unwrap_or(batch.jobs), ..batch })
+        Ok(Batch { profiles, jobs: self.jobs.unwrap_or(batch.jobs), ..batch })
     }
 }
 
@@ -144,7 +144,7 @@ fn replay(batch: &Batch, whole_story: bool) -> Summary {
         let scenario = batch.scenario(place);
         let outcome = run(&scenario);
         let (heading, story) =
-            (format!("Seed {} in {}:", scenario.seed, name_of(&scenario.weather)), outcome.story.clone());
+            (format!("Seed {} in {}:", scenario.seed, name_of(&scenario.profile)), outcome.story.clone());
         summary.add_run(place, scenario, outcome);
         if summary.failure.as_ref().is_none_or(|failure| failure.place != place) {
             say(heading);

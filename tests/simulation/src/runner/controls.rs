@@ -7,11 +7,11 @@ use bellwether_core::protections::Protection;
 
 use super::{Batch, FailedRun};
 use crate::Control::{self, Candidate, VersionWithout};
-use crate::Lock::{self, Etcd, File, Lease, Postgres, Queue};
-use crate::Scenario;
-use crate::Weather::{
+use crate::FaultProfile::{
     self, Copies, Fading, Failovers, Handovers, OldRevokes, Operators, Overload, Restarts, Storm, Successors, Updates,
 };
+use crate::Lock::{self, Etcd, File, Lease, Postgres, Queue};
+use crate::Scenario;
 
 /// A control, and when it must be detected.
 #[derive(Clone, Debug)]
@@ -20,8 +20,8 @@ pub struct ControlTrial {
     pub lock: Lock,
     /// The protection that is removed.
     pub control: Control,
-    /// The weather in which it must be detected.
-    pub weather: Weather,
+    /// The profile in which it must be detected.
+    pub profile: FaultProfile,
     /// The seeds within which it must be detected: several times what is needed now, because every change of the
     /// simulation changes all runs. Where most runs find nothing, they begin shortly before the first that does.
     pub seeds: Range<u64>,
@@ -29,69 +29,69 @@ pub struct ControlTrial {
 
 /// Every protection that an election depends on.
 pub const TRIALS: [ControlTrial; 76] = [
-    trial(Etcd, Candidate(Protection::NO_REQUEST_CHECK), Storm, 0..200),
-    trial(Etcd, Candidate(Protection::NO_MARGIN), Fading, 0..200),
-    trial(Etcd, Candidate(Protection::NO_CONFIRM), Storm, 0..200),
-    trial(Etcd, Candidate(Protection::LATEST_SEND), Fading, 0..200),
-    trial(Etcd, Candidate(Protection::NO_RAFT_TERM_CHECK), OldRevokes, 0..200),
-    trial(Etcd, Candidate(Protection::NO_RELEASE_FLOOR), Handovers, 0..200),
+    trial(Etcd, Candidate(Protection::NoRequestCheck), Storm, 0..200),
+    trial(Etcd, Candidate(Protection::NoMargin), Fading, 0..200),
+    trial(Etcd, Candidate(Protection::NoConfirm), Storm, 0..200),
+    trial(Etcd, Candidate(Protection::LatestSend), Fading, 0..200),
+    trial(Etcd, Candidate(Protection::NoRaftTermCheck), OldRevokes, 0..200),
+    trial(Etcd, Candidate(Protection::NoReleaseFloor), Handovers, 0..200),
     trial(Etcd, Control::ViewAfterEffects, Storm, 0..200),
     trial(Etcd, Control::ConfirmBeside, Fading, 0..200),
-    trial(Etcd, Candidate(Protection::NO_WORK_WAIT), Storm, 0..200),
+    trial(Etcd, Candidate(Protection::NoWorkWait), Storm, 0..200),
     trial(Etcd, Control::StopTimeKept, Fading, 130..400),
-    trial(Etcd, Candidate(Protection::NO_NONCE_CHECK), Copies, 0..200),
-    trial(Etcd, Candidate(Protection::NO_LAYOUT_CHECK), Operators, 0..200),
-    trial(Etcd, Candidate(Protection::NO_RESET_MARK), Operators, 0..200),
-    trial(Etcd, Candidate(Protection::NO_REVISION_ORDER), Updates, 0..50),
-    trial(Etcd, Candidate(Protection::HANDOVER_TO_EQUAL), Successors, 0..200),
-    trial(Etcd, Candidate(Protection::NO_PREFERENCE_WAIT), Successors, 0..200),
-    trial(Etcd, Candidate(Protection::NO_SUCCESSOR_WAIT), Successors, 0..200),
-    trial(Etcd, Candidate(Protection::NO_ACCEPTANCE), Successors, 0..200),
-    trial(Etcd, Candidate(Protection::ADDRESS_OF_EARLIER_LEADER), Successors, 0..200),
-    trial(Etcd, Candidate(Protection::NO_READY_ORDER), Successors, 0..200),
-    trial(Etcd, Candidate(Protection::HANDOVER_TO_UNREADY), Successors, 0..200),
-    trial(Etcd, Candidate(Protection::NO_DELETION_CHECK), Successors, 0..200),
-    trial(Etcd, Candidate(Protection::NO_LOCK_CHECK), Successors, 0..200),
-    trial(Queue, Candidate(Protection::NO_PLACE_CHECK), Storm, 140..1000),
+    trial(Etcd, Candidate(Protection::NoNonceCheck), Copies, 0..200),
+    trial(Etcd, Candidate(Protection::NoLayoutCheck), Operators, 0..200),
+    trial(Etcd, Candidate(Protection::NoResetMark), Operators, 0..200),
+    trial(Etcd, Candidate(Protection::NoRevisionOrder), Updates, 0..50),
+    trial(Etcd, Candidate(Protection::HandoverToEqual), Successors, 0..200),
+    trial(Etcd, Candidate(Protection::NoPreferenceWait), Successors, 0..200),
+    trial(Etcd, Candidate(Protection::NoSuccessorWait), Successors, 0..200),
+    trial(Etcd, Candidate(Protection::NoAcceptance), Successors, 0..200),
+    trial(Etcd, Candidate(Protection::AddressOfEarlierLeader), Successors, 0..200),
+    trial(Etcd, Candidate(Protection::NoReadyOrder), Successors, 0..200),
+    trial(Etcd, Candidate(Protection::HandoverToUnready), Successors, 0..200),
+    trial(Etcd, Candidate(Protection::NoDeletionCheck), Successors, 0..200),
+    trial(Etcd, Candidate(Protection::NoLockCheck), Successors, 0..200),
+    trial(Queue, Candidate(Protection::NoPlaceCheck), Storm, 140..1000),
     trial(Lease, Control::NoVersionGuard, Storm, 0..200),
     trial(Lease, Control::ViewAfterEffects, Handovers, 0..400),
     trial(Lease, Control::StopTimeKept, Fading, 0..400),
-    trial(Lease, Candidate(Protection::NO_REQUEST_CHECK), Storm, 0..200),
-    trial(Lease, Candidate(Protection::NO_MARGIN), Storm, 0..400),
-    trial(Lease, Candidate(Protection::LATEST_SEND), Fading, 0..400),
-    trial(Lease, Candidate(Protection::NO_WORK_WAIT), Handovers, 0..200),
-    trial(Lease, Candidate(Protection::HOLD_BY_RENEW_TIME), Storm, 0..200),
-    trial(Lease, Candidate(Protection::NO_WAIT_AFTER_DELETION), Operators, 0..400),
-    trial(Lease, Candidate(Protection::NO_READ_FLOOR), Operators, 0..400),
-    trial(Lease, Candidate(Protection::NO_OBJECT_FLOOR), Copies, 0..200),
-    trial(Lease, Candidate(Protection::NO_NOTED_TERM_CHECK), Copies, 0..200),
-    trial(Lease, Candidate(Protection::NO_INHERITED_DURATION), Restarts, 0..200),
-    trial(Lease, Candidate(Protection::NO_LATE_WRITES), Overload, 0..200),
-    trial(Lease, Candidate(Protection::NO_GIVING_UP), Overload, 0..200),
-    trial(Lease, Candidate(Protection::NO_RETRY_LIMIT), Overload, 0..200),
-    trial(Lease, Candidate(Protection::NO_WATCH_PAUSE), Overload, 0..200),
-    trial(Lease, Candidate(Protection::NO_WATCH_CHECK), Overload, 0..200),
-    trial(Lease, Candidate(Protection::NO_SUCCESSOR_WAIT), Successors, 0..200),
-    trial(Lease, Candidate(Protection::NO_READY_ORDER), Successors, 0..200),
-    trial(Lease, Candidate(Protection::NO_KUBELET_CHECK), Successors, 0..200),
-    trial(Lease, Candidate(Protection::HANDOVER_TO_UNREADY), Successors, 0..200),
-    trial(Postgres, Candidate(Protection::NO_OLD_RECORDS), Handovers, 0..400),
-    trial(Postgres, Candidate(Protection::OWN_OLD_RECORD_COUNTS), Handovers, 0..400),
-    trial(Postgres, Candidate(Protection::ONE_WAIT_FOR_ALL_SERVERS), Failovers, 0..400),
-    trial(Postgres, Candidate(Protection::STANDBYS_IN_OLD_RECORD), Handovers, 0..400),
-    trial(Postgres, Candidate(Protection::MISSING_RECORD_IS_FREE), Handovers, 0..400),
-    trial(Postgres, Candidate(Protection::REWRITE_WITHOUT_RIGHT), Fading, 0..400),
-    trial(Postgres, Candidate(Protection::SECOND_RELEASE), Handovers, 0..400),
-    trial(Postgres, Candidate(Protection::RESUME_OVER_OLD_RECORD), Restarts, 0..400),
-    trial(Postgres, Candidate(Protection::INHERITED_RELEASE_OF_OLD_RECORD), Restarts, 0..400),
-    trial(Postgres, Candidate(Protection::NO_SHORTEST_LEASE), Handovers, 0..400),
-    trial(Postgres, Candidate(Protection::TERM_OF_REPLACED_VERSION), Handovers, 0..400),
-    trial(Postgres, Candidate(Protection::NO_STOP_WITHOUT_CLAIM), Operators, 0..400),
-    trial(Postgres, Candidate(Protection::REWRITE_OVER_LATER_TERM), Operators, 0..400),
-    trial(Postgres, Candidate(Protection::NO_WAIT_AFTER_DELETION), Operators, 0..400),
-    trial(Postgres, Candidate(Protection::NO_FAILOVER_FLOOR), Copies, 0..200),
-    trial(Postgres, Candidate(Protection::NO_TERM_FLOOR), Copies, 0..200),
-    trial(Postgres, Candidate(Protection::TABLE_BY_SEARCH_PATH), Copies, 0..200),
+    trial(Lease, Candidate(Protection::NoRequestCheck), Storm, 0..200),
+    trial(Lease, Candidate(Protection::NoMargin), Storm, 0..400),
+    trial(Lease, Candidate(Protection::LatestSend), Fading, 0..400),
+    trial(Lease, Candidate(Protection::NoWorkWait), Handovers, 0..200),
+    trial(Lease, Candidate(Protection::HoldByRenewTime), Storm, 0..200),
+    trial(Lease, Candidate(Protection::NoWaitAfterDeletion), Operators, 0..400),
+    trial(Lease, Candidate(Protection::NoReadFloor), Operators, 0..400),
+    trial(Lease, Candidate(Protection::NoObjectFloor), Copies, 0..200),
+    trial(Lease, Candidate(Protection::NoNotedTermCheck), Copies, 0..200),
+    trial(Lease, Candidate(Protection::NoInheritedDuration), Restarts, 0..200),
+    trial(Lease, Candidate(Protection::NoLateWrites), Overload, 0..200),
+    trial(Lease, Candidate(Protection::NoGivingUp), Overload, 0..200),
+    trial(Lease, Candidate(Protection::NoRetryLimit), Overload, 0..200),
+    trial(Lease, Candidate(Protection::NoWatchPause), Overload, 0..200),
+    trial(Lease, Candidate(Protection::NoWatchCheck), Overload, 0..200),
+    trial(Lease, Candidate(Protection::NoSuccessorWait), Successors, 0..200),
+    trial(Lease, Candidate(Protection::NoReadyOrder), Successors, 0..200),
+    trial(Lease, Candidate(Protection::NoKubeletCheck), Successors, 0..200),
+    trial(Lease, Candidate(Protection::HandoverToUnready), Successors, 0..200),
+    trial(Postgres, Candidate(Protection::NoOldRecords), Handovers, 0..400),
+    trial(Postgres, Candidate(Protection::OwnOldRecordCounts), Handovers, 0..400),
+    trial(Postgres, Candidate(Protection::OneWaitForAllServers), Failovers, 0..400),
+    trial(Postgres, Candidate(Protection::StandbysInOldRecord), Handovers, 0..400),
+    trial(Postgres, Candidate(Protection::MissingRecordIsFree), Handovers, 0..400),
+    trial(Postgres, Candidate(Protection::RewriteWithoutRight), Fading, 0..400),
+    trial(Postgres, Candidate(Protection::SecondRelease), Handovers, 0..400),
+    trial(Postgres, Candidate(Protection::ResumeOverOldRecord), Restarts, 0..400),
+    trial(Postgres, Candidate(Protection::InheritedReleaseOfOldRecord), Restarts, 0..400),
+    trial(Postgres, Candidate(Protection::NoShortestLease), Handovers, 0..400),
+    trial(Postgres, Candidate(Protection::TermOfReplacedVersion), Handovers, 0..400),
+    trial(Postgres, Candidate(Protection::NoStopWithoutClaim), Operators, 0..400),
+    trial(Postgres, Candidate(Protection::RewriteOverLaterTerm), Operators, 0..400),
+    trial(Postgres, Candidate(Protection::NoWaitAfterDeletion), Operators, 0..400),
+    trial(Postgres, Candidate(Protection::NoFailoverFloor), Copies, 0..200),
+    trial(Postgres, Candidate(Protection::NoTermFloor), Copies, 0..200),
+    trial(Postgres, Candidate(Protection::TableBySearchPath), Copies, 0..200),
     trial(Postgres, Control::NoVersionGuard, Storm, 0..400),
     trial(Postgres, Control::NoServerGuard, Handovers, 0..400),
     trial(Postgres, Control::TimelineAlone, Failovers, 0..400),
@@ -99,16 +99,16 @@ pub const TRIALS: [ControlTrial; 76] = [
     trial(Postgres, VersionWithout(VersionPart::Clock), Failovers, 0..400),
     trial(Postgres, VersionWithout(VersionPart::Failovers), Handovers, 0..400),
     trial(Postgres, VersionWithout(VersionPart::Term), Failovers, 0..400),
-    trial(File, Candidate(Protection::NO_WAIT_AFTER_DEATH), Restarts, 0..400),
-    trial(File, Candidate(Protection::NO_WAIT_AFTER_DELETION), Operators, 0..400),
+    trial(File, Candidate(Protection::NoWaitAfterDeath), Restarts, 0..400),
+    trial(File, Candidate(Protection::NoWaitAfterDeletion), Operators, 0..400),
     trial(File, Control::NoVersionGuard, Storm, 0..400),
     trial(File, VersionWithout(VersionPart::Clock), Operators, 0..400),
     trial(File, Control::GuardianHoldsNoSign, Restarts, 0..400),
     trial(File, Control::NoSignOfLife, Restarts, 0..400),
 ];
 
-const fn trial(lock: Lock, control: Control, weather: Weather, seeds: Range<u64>) -> ControlTrial {
-    ControlTrial { lock, control, weather, seeds }
+const fn trial(lock: Lock, control: Control, profile: FaultProfile, seeds: Range<u64>) -> ControlTrial {
+    ControlTrial { lock, control, profile, seeds }
 }
 
 /// The invariants that say that a lock was taken too early, or that applications relied on two leaders or on a wrong
@@ -134,7 +134,7 @@ const SAFETY: [&str; 13] = [
 impl ControlTrial {
     /// The runs without the protection.
     pub fn batch(&self) -> Batch {
-        let scenario = Scenario { control: Some(self.control), ..Scenario::of_seed(self.lock, 0, self.weather) };
+        let scenario = Scenario { control: Some(self.control), ..Scenario::of_seed(self.lock, 0, self.profile) };
         Batch::of(scenario, self.seeds.clone())
     }
 }
@@ -142,20 +142,20 @@ impl ControlTrial {
 impl FailedRun {
     /// Whether this failure shows that the protection that was removed is needed.
     pub fn is_proof(&self) -> bool {
-        let proofs: &[&str] = match (self.scenario.weather, self.scenario.control) {
+        let proofs: &[&str] = match (self.scenario.profile, self.scenario.control) {
             // These protections are there for progress. They do not prevent two leaders.
             (Overload, _) => &["the_election_goes_on", "requests_are_paced"],
             (Updates, _) => &["an_update_hands_over_twice_at_most"],
-            (_, Some(Candidate(Protection::HANDOVER_TO_EQUAL))) => &["priority_hands_over_only_upwards"],
-            (_, Some(Candidate(Protection::NO_PREFERENCE_WAIT))) => &["priority_ends_no_term_early"],
-            (_, Some(Candidate(Protection::NO_SUCCESSOR_WAIT))) => &["the_successor_leads_next"],
-            (_, Some(Candidate(Protection::NO_ACCEPTANCE))) => &["a_wrong_name_ends_no_term"],
-            (_, Some(Candidate(Protection::ADDRESS_OF_EARLIER_LEADER))) => &["an_address_is_that_of_the_leader"],
-            (_, Some(Candidate(Protection::NO_READY_ORDER))) => &["a_ready_pod_leads_next"],
-            (_, Some(Candidate(Protection::NO_KUBELET_CHECK | Protection::HANDOVER_TO_UNREADY))) => {
+            (_, Some(Candidate(Protection::HandoverToEqual))) => &["priority_hands_over_only_upwards"],
+            (_, Some(Candidate(Protection::NoPreferenceWait))) => &["priority_ends_no_term_early"],
+            (_, Some(Candidate(Protection::NoSuccessorWait))) => &["the_successor_leads_next"],
+            (_, Some(Candidate(Protection::NoAcceptance))) => &["a_wrong_name_ends_no_term"],
+            (_, Some(Candidate(Protection::AddressOfEarlierLeader))) => &["an_address_is_that_of_the_leader"],
+            (_, Some(Candidate(Protection::NoReadyOrder))) => &["a_ready_pod_leads_next"],
+            (_, Some(Candidate(Protection::NoKubeletCheck | Protection::HandoverToUnready))) => {
                 &["a_silent_kubelet_costs_a_term_only_for_a_ready_pod"]
             }
-            (_, Some(Candidate(Protection::NO_DELETION_CHECK | Protection::NO_LOCK_CHECK))) => {
+            (_, Some(Candidate(Protection::NoDeletionCheck | Protection::NoLockCheck))) => {
                 &["a_deleted_pod_begins_no_term", "no_pod_leads_when_it_must_not"]
             }
             (_, Some(Control::ReplicaIsUsed)) => &["somebody_leads_after_the_heal"],

@@ -10,12 +10,12 @@
 use bellwether_core::election::{Named as _, PublicState, Reason};
 
 use super::Summary;
-use crate::{Lock, Weather};
+use crate::{FaultProfile, Lock};
 
+use FaultProfile::{Copies, Fading, Handovers, LongLines, OldRevokes, Operators, Restarts, Storm, Successors};
 use PublicState::{Jeopardy, Leading, Standby, StandingDown, Starting, Stopped};
-use Weather::{Copies, Fading, Handovers, LongLines, OldRevokes, Operators, Restarts, Storm, Successors};
 
-/// From this number of seeds on, every edge must be taken in each of its weathers.
+/// From this number of seeds on, every edge must be taken in each of its profiles.
 pub const SEEDS_FOR_ALL: u64 = 1000;
 
 /// The old state, the new state, and the reason.
@@ -26,22 +26,28 @@ pub type EdgeKey = (PublicState, PublicState, Reason);
 pub struct Edge {
     /// The old state, the new state, and the reason.
     pub key: EdgeKey,
-    /// The weathers that take this edge so often that it is required there. Others may take it, but rarely.
-    pub weathers: &'static [Weather],
+    /// The profiles that take this edge so often that it is required there. Others may take it, but rarely.
+    pub profiles: &'static [FaultProfile],
     /// The function that makes the transition, and when.
     pub origin: &'static str,
 }
 
-const EVERY: &[Weather] = &[Storm, Operators, OldRevokes, Fading, Handovers, Restarts, Copies, LongLines];
+const EVERY: &[FaultProfile] = &[Storm, Operators, OldRevokes, Fading, Handovers, Restarts, Copies, LongLines];
 /// Where clocks often jump and stores are often restored.
-const ROUGH: &[Weather] = &[Storm, Operators, OldRevokes];
+const ROUGH: &[FaultProfile] = &[Storm, Operators, OldRevokes];
 /// Where the lock is often released on purpose. While the network fades, no candidate stops or resigns.
-const RELEASING: &[Weather] = &[Storm, Operators, OldRevokes, Handovers, Restarts, Copies, LongLines];
+const RELEASING: &[FaultProfile] = &[Storm, Operators, OldRevokes, Handovers, Restarts, Copies, LongLines];
 
 /// All edges.
 pub const EDGES: [Edge; 46] = [
     edge(Starting, Standby, Reason::Registered, EVERY, "advance_registration: registered, lock read, endpoints heard"),
-    edge(Starting, Standby, Reason::LooksOn, EVERY, "enter: an observer, or its application has not been healthy yet"),
+    edge(
+        Starting,
+        Standby,
+        Reason::NotEligible,
+        EVERY,
+        "enter: an observer, or its application has not been healthy yet",
+    ),
     edge(Starting, Leading, Reason::Inherited, EVERY, "enter: continues the term of an earlier process"),
     edge(Starting, StandingDown, Reason::Stopped, &[Storm, Operators], "on_stop, before it was registered"),
     edge(Standby, Leading, Reason::Claimed, EVERY, "on_claimed: the keep-alive before the claim counts"),
@@ -98,10 +104,10 @@ const fn edge(
     from: PublicState,
     to: PublicState,
     reason: Reason,
-    weathers: &'static [Weather],
+    profiles: &'static [FaultProfile],
     origin: &'static str,
 ) -> Edge {
-    Edge { key: (from, to, reason), weathers, origin }
+    Edge { key: (from, to, reason), profiles, origin }
 }
 
 impl Edge {
@@ -115,23 +121,23 @@ impl Edge {
 /// How the edges that were taken differ from the list.
 #[derive(Debug)]
 pub struct Coverage {
-    /// Edges that a played weather should have taken, but did not.
-    pub unseen: Vec<(Weather, &'static Edge)>,
+    /// Edges that a played profile should have taken, but did not.
+    pub unseen: Vec<(FaultProfile, &'static Edge)>,
     /// Edges that were taken but are not in the list, each with the first seed.
-    pub unlisted: Vec<(Weather, EdgeKey, u64)>,
+    pub unlisted: Vec<(FaultProfile, EdgeKey, u64)>,
 }
 
 impl Coverage {
     /// The coverage of these runs. `None` for other stores: the list is that of the locks in etcd.
     pub fn of(summary: &Summary, lock: Lock) -> Option<Self> {
         let (mut unseen, mut unlisted) = (Vec::new(), Vec::new());
-        for (weather, runs) in &summary.weathers {
-            let required = || EDGES.iter().filter(|edge| edge.weathers.contains(weather) && edge.is_in(lock));
+        for (profile, runs) in &summary.profiles {
+            let required = || EDGES.iter().filter(|edge| edge.profiles.contains(profile) && edge.is_in(lock));
             unseen.extend(
-                required().filter(|edge| !runs.tally.transitions.contains_key(&edge.key)).map(|edge| (*weather, edge)),
+                required().filter(|edge| !runs.tally.transitions.contains_key(&edge.key)).map(|edge| (*profile, edge)),
             );
             let unknown = runs.first.iter().filter(|(key, _)| EDGES.iter().all(|edge| edge.key != **key));
-            unlisted.extend(unknown.map(|(key, seed)| (*weather, *key, *seed)));
+            unlisted.extend(unknown.map(|(key, seed)| (*profile, *key, *seed)));
         }
         lock.is_in_etcd().then_some(Self { unseen, unlisted })
     }

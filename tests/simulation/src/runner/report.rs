@@ -40,9 +40,9 @@ impl Progress {
             if self.on_terminal { (TERMINAL_INTERVAL, ERASE_LINE, "") } else { (LOG_INTERVAL, "", "\n") };
         if summary.took >= self.shown_at + interval {
             self.shown_at = summary.took;
-            let Scenario { seed, weather, .. } = batch.scenario(oldest);
+            let Scenario { seed, profile, .. } = batch.scenario(oldest);
             let (done, all, seconds) = (grouped(summary.runs()), grouped(batch.runs()), summary.took.as_secs());
-            let line = format!("{done} of {all} runs, {seconds} s, at seed {seed} in {}", name_of(&weather));
+            let line = format!("{done} of {all} runs, {seconds} s, at seed {seed} in {}", name_of(&profile));
             write!(stderr(), "{before}{line}{after}").ok();
         }
     }
@@ -58,7 +58,7 @@ pub(super) fn figures(batch: &Batch, summary: &Summary) {
     let total = summary.total();
     let line = |name: &str, value: String| say(format!("  {name:<44} {value:>16}"));
     let rest = if summary.runs() == batch.runs() { "" } else { ", not all played" };
-    say(format!("{} seeds in {} weathers{rest}", grouped(batch.seeds), batch.weathers.len()));
+    say(format!("{} seeds in {} profiles{rest}", grouped(batch.seeds), batch.profiles.len()));
     line("runs", grouped(summary.runs()));
     line("duration", format!("{:.1} s", summary.took.as_secs_f64()));
     line("simulated time", format!("{} h", grouped(total.simulated.as_secs() / 3600)));
@@ -70,18 +70,18 @@ pub(super) fn figures(batch: &Batch, summary: &Summary) {
     }
     let overlap = if batch.first.lock == Lock::Lease { "longest overlap with client-go" } else { "longest overlap" };
     let is_measured = !matches!(batch.first.lock, Lock::Postgres | Lock::File);
-    for (weather, runs) in summary.weathers.iter().filter(|_| is_measured) {
-        line(&format!("{overlap}, {}", name_of(weather)), format!("{:.6} s", runs.tally.overlap.as_secs_f64()));
+    for (profile, runs) in summary.profiles.iter().filter(|_| is_measured) {
+        line(&format!("{overlap}, {}", name_of(profile)), format!("{:.6} s", runs.tally.overlap.as_secs_f64()));
     }
     line("digest of all effects", total.effects.to_string());
     say("\nFaults by kind");
     for (kind, number) in &total.faults {
         line(kind, grouped(*number));
     }
-    let names: Vec<String> = summary.weathers.keys().map(|weather| format!("{:>12}", name_of(weather))).collect();
+    let names: Vec<String> = summary.profiles.keys().map(|profile| format!("{:>12}", name_of(profile))).collect();
     say(format!("\n{:<46} {}", "Transitions", names.join(" ")));
     for edge in total.transitions.keys() {
-        let numbers = summary.weathers.values().map(|runs| runs.tally.transitions.get(edge).copied().unwrap_or(0));
+        let numbers = summary.profiles.values().map(|runs| runs.tally.transitions.get(edge).copied().unwrap_or(0));
         let numbers: Vec<String> = numbers.map(|number| format!("{:>12}", grouped(number))).collect();
         say(format!("  {:<44} {}", edge_name(*edge), numbers.join(" ")));
     }
@@ -92,19 +92,19 @@ pub(super) fn figures(batch: &Batch, summary: &Summary) {
 pub(super) fn coverage(batch: &Batch, summary: &Summary) -> bool {
     let Some(Coverage { unseen, unlisted }) = Coverage::of(summary, batch.first.lock) else { return true };
     say("\nEdges");
-    for (weather, key, seed) in &unlisted {
-        let (name, weather) = (edge_name(*key), name_of(weather));
-        say(format!("  {name}: not in the list of src/runner/edges.rs, first taken by seed {seed} in {weather}"));
+    for (profile, key, seed) in &unlisted {
+        let (name, profile) = (edge_name(*key), name_of(profile));
+        say(format!("  {name}: not in the list of src/runner/edges.rs, first taken by seed {seed} in {profile}"));
     }
     if summary.runs() < batch.runs() || batch.seeds < SEEDS_FOR_ALL {
         say(format!("  a run of fewer than {} seeds need not take every edge", grouped(SEEDS_FOR_ALL)));
         return unlisted.is_empty();
     }
-    for (weather, edge) in &unseen {
-        say(format!("  {}: never taken in {} ({})", edge_name(edge.key), name_of(weather), edge.origin));
+    for (profile, edge) in &unseen {
+        say(format!("  {}: never taken in {} ({})", edge_name(edge.key), name_of(profile), edge.origin));
     }
     if unseen.is_empty() {
-        say("  every edge of the state machine was taken in each of its weathers");
+        say("  every edge of the state machine was taken in each of its profiles");
     }
     unlisted.is_empty() && unseen.is_empty()
 }
@@ -122,7 +122,7 @@ pub(super) fn detection(control: Control, summary: &Summary) -> bool {
 /// Prints what broke, the story, and the command that plays it again.
 pub(super) fn failure(failure: &FailedRun, whole_story: bool) {
     let FailedRun { scenario, violation, .. } = failure;
-    say(format!("\nSeed {} in {} broke {violation}", scenario.seed, name_of(&scenario.weather)));
+    say(format!("\nSeed {} in {} broke {violation}", scenario.seed, name_of(&scenario.profile)));
     story(&failure.story, whole_story);
     say(format!("To repeat: {}", scenario.command()));
 }
@@ -150,8 +150,8 @@ pub(super) fn story(story: &[String], is_whole: bool) {
 impl Scenario {
     /// The command that plays it, and shrinks it if it fails.
     pub fn command(&self) -> String {
-        let (lock, weather) = (name_of(&self.lock), name_of(&self.weather));
-        let mut words = vec![format!("make simulate LOCK={lock} SEED={} WEATHER={weather}", self.seed)];
+        let (lock, profile) = (name_of(&self.lock), name_of(&self.profile));
+        let mut words = vec![format!("make simulate LOCK={lock} SEED={} FAULT_PROFILE={profile}", self.seed)];
         words.extend((!self.left_out.is_empty()).then(|| format!("LEAVE_OUT={}", left_out_list(&self.left_out))));
         words.extend(self.control.map(|control| format!("CONTROL={}", control.name())));
         words.extend(self.bare.then(|| "ARGS=--bare".to_owned()));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::edges::EdgeKey;
-use crate::{RunOutcome, RunTally, Scenario, Violation, Weather};
+use crate::{FaultProfile, RunOutcome, RunTally, Scenario, Violation};
 
 /// A run that broke something.
 #[derive(Clone, Debug)]
@@ -21,9 +21,9 @@ pub struct FailedRun {
     pub faults_planned: usize,
 }
 
-/// The runs of one weather.
+/// The runs of one profile.
 #[derive(Clone, Debug, Default)]
-pub struct WeatherRuns {
+pub struct ProfileRuns {
     /// The number of runs.
     pub number: u64,
     /// For each edge of the state machine, the first seed that took it.
@@ -35,8 +35,8 @@ pub struct WeatherRuns {
 /// The results of many runs.
 #[derive(Clone, Debug, Default)]
 pub struct Summary {
-    /// The runs of each weather.
-    pub weathers: BTreeMap<Weather, WeatherRuns>,
+    /// The runs of each profile.
+    pub profiles: BTreeMap<FaultProfile, ProfileRuns>,
     /// The first run that broke something.
     pub failure: Option<FailedRun>,
     /// How long it took.
@@ -45,7 +45,7 @@ pub struct Summary {
 
 impl Summary {
     pub(super) fn add_run(&mut self, place: u64, scenario: Scenario, outcome: RunOutcome) {
-        let runs = self.weathers.entry(scenario.weather).or_default();
+        let runs = self.profiles.entry(scenario.profile).or_default();
         runs.number += 1;
         add(&mut runs.tally, &outcome.tally);
         for edge in outcome.tally.transitions.keys() {
@@ -63,13 +63,13 @@ impl Summary {
 
     /// How many runs have ended.
     pub fn runs(&self) -> u64 {
-        self.weathers.values().map(|runs| runs.number).sum()
+        self.profiles.values().map(|runs| runs.number).sum()
     }
 
-    /// The tally of all weathers together.
+    /// The tally of all profiles together.
     pub fn total(&self) -> RunTally {
         let mut total = RunTally::default();
-        self.weathers.values().for_each(|runs| add(&mut total, &runs.tally));
+        self.profiles.values().for_each(|runs| add(&mut total, &runs.tally));
         total
     }
 }

@@ -41,7 +41,7 @@ impl<S: Store> World<S> {
         let seed = self.seeds.next_u64();
         let epoch = self.nodes[node].epoch;
         self.note(format!("{node} starts with epoch {epoch}"));
-        let inheritance = self.inherits(node);
+        let recovery = self.inherits(node);
         let timings = self.nodes[node].timings;
         let timings = if self.control == Some(Control::StopTimeKept) { without_stop_time(timings) } else { timings };
         let features = self.nodes[node].features;
@@ -51,7 +51,7 @@ impl<S: Store> World<S> {
             remembers: features.remembers,
             part: if features.observes { Participation::Observer } else { Participation::Candidate },
             application: features.application,
-            inheritance,
+            recovery,
             ..S::process_starts(self, node, timings, seed)
         };
         if let Some(succession) = &mut self.succession {

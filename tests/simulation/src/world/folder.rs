@@ -1,6 +1,6 @@
 //! The folder in which a process saves its lock and term for the next process, as `src/state_dir/` does.
 
-use bellwether_core::election::{Epoch, Inheritance, Instant, Memory};
+use bellwether_core::election::{Epoch, Instant, Memory, Recovery};
 
 use super::{Store, World};
 
@@ -38,13 +38,13 @@ impl<S: Store> World<S> {
     }
 
     /// What the process that starts now inherits.
-    pub(super) fn inherits(&mut self, node: usize) -> Inheritance {
+    pub(super) fn inherits(&mut self, node: usize) -> Recovery {
         let it = &mut self.nodes[node];
-        let Some(SavedState { memory, began, epoch }) = it.kept.take() else { return Inheritance::Nothing };
+        let Some(SavedState { memory, began, epoch }) = it.kept.take() else { return Recovery::Nothing };
         let now = it.clock.reading(self.now).boot;
         if self.feature_random.once_in(FOLDER_LOST_ONE_IN) || epoch != it.epoch || now.since(memory.sent) >= memory.ttl
         {
-            return Inheritance::Nothing;
+            return Recovery::Nothing;
         }
         // The saved state belongs to this process from now on, and covers its answers before it gives any. If it dies
         // before its first renewal, it has not lived long enough for its term to be resumed.
@@ -52,10 +52,10 @@ impl<S: Store> World<S> {
         it.kept = Some(SavedState { memory: Memory { validity, ..memory.clone() }, began: now, epoch });
         if memory.sent.since(began) >= memory.ttl {
             self.note(format!("{node} goes on with what it remembers of {}", memory.term));
-            Inheritance::Resume(memory)
+            Recovery::Resume(memory)
         } else {
             self.note(format!("{node} gives back what it remembers of {}", memory.term));
-            Inheritance::Release { not_before: now.after(memory.validity), memory }
+            Recovery::Release { not_before: now.after(memory.validity), memory }
         }
     }
 }

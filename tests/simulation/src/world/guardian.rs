@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Instant, OpId, Reading, Term, Until};
+use bellwether_core::election::{ClockReading, Instant, OpId, Term, Until};
 
 use crate::clock::nanos;
 
@@ -61,7 +61,7 @@ pub(crate) enum GuardianOutcome {
 pub(crate) struct GuardianInstant {
     /// True time.
     pub(crate) now: u64,
-    pub(crate) reading: Reading,
+    pub(crate) reading: ClockReading,
     /// How long a command that is asked to end now takes to do so.
     pub(crate) takes: u64,
 }
@@ -188,7 +188,7 @@ mod tests {
     fn at(seconds: u64, takes: u64) -> GuardianInstant {
         let boot = Instant::from_nanos(seconds * SECOND);
         let wall = WallTime::from_unix_nanos(i64::try_from(seconds * SECOND).expect("a test uses small times"));
-        GuardianInstant { now: seconds * SECOND, reading: Reading { boot, wall }, takes: takes * SECOND }
+        GuardianInstant { now: seconds * SECOND, reading: ClockReading { boot, wall }, takes: takes * SECOND }
     }
 
     /// The command runs from second 1, and `until` is at second 10.

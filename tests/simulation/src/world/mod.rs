@@ -144,7 +144,7 @@ pub(crate) struct World<S: Store> {
     pub(crate) random: SeededRandom,
     /// Random numbers for what candidates have besides their election.
     pub(crate) feature_random: SeededRandom,
-    /// Present in the weather `successors`.
+    /// Present in the profile `successors`.
     succession: Option<Succession>,
     seeds: SeededRandom,
     plan: Vec<PlannedFault<S::Fault>>,

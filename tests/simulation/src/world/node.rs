@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, Candidate, Epoch, Event, Identity, Inheritance, Instant, LockCheck, Named as _, Nonce,
-    NotLeading, PublicState, Revision, Settings, Term, Timings, View,
+    AppHealth, AppHealthCheck, Candidate, Epoch, Event, Identity, Instant, LockCheck, Named as _, Nonce, NotLeading,
+    PublicState, Recovery, Revision, Settings, Term, Timings, View,
 };
 
 use super::folder::SavedState;
@@ -164,7 +164,7 @@ impl Node {
 
     /// Starts a process. Its first effects are available at once.
     pub(crate) fn start(&mut self, now: u64, settings: Settings) {
-        let resumes = matches!(settings.inheritance, Inheritance::Resume(_));
+        let resumes = matches!(settings.recovery, Recovery::Resume(_));
         let (reading, nonce) = (self.clock.reading(now), settings.nonce);
         let candidate = Candidate::new(settings, reading);
         self.process = Some(NodeProcess {

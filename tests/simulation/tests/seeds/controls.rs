@@ -1,13 +1,13 @@
 //! The simulation without one of the protections. It must find a violation, or it does not test this protection.
 
 use simulation::runner::{ControlTrial, TRIALS};
-use simulation::{Lock, Weather};
+use simulation::{FaultProfile, Lock};
 
 fn assert_detected(trial: &ControlTrial) {
     let name = trial.control.name();
     let first = trial.batch().play(&simulation::run).failure.unwrap_or_else(|| panic!("nothing broke: {trial:?}"));
     assert!(first.is_proof(), "{name} broke an invariant that proves nothing: {}", first.violation);
-    println!("{name}: {} seeds in {:?}: {}", first.place + 1, trial.weather, first.violation);
+    println!("{name}: {} seeds in {:?}: {}", first.place + 1, trial.profile, first.violation);
 }
 
 fn trial_of_etcd(name: &str) -> ControlTrial {
@@ -43,6 +43,6 @@ fn a_missing_protection_is_detected_in_a_queue() {
 #[test]
 fn a_missing_protection_is_detected_with_old_servers() {
     for name in ["no-request-check", "no-margin", "no-confirm"] {
-        assert_detected(&ControlTrial { weather: Weather::OldRevokes, seeds: 100..500, ..trial_of_etcd(name) });
+        assert_detected(&ControlTrial { profile: FaultProfile::OldRevokes, seeds: 100..500, ..trial_of_etcd(name) });
     }
 }

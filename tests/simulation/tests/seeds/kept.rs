@@ -2,13 +2,13 @@
 
 use clap::ValueEnum as _;
 use simulation::runner::parse_left_out;
-use simulation::{Lock, Scenario, Weather, run};
+use simulation::{FaultProfile, Lock, Scenario, run};
 
-/// `weather seed [faults left out] [bare] [lock]`
+/// `profile seed [faults left out] [bare] [lock]`
 fn parse(plan: &str) -> Option<Scenario> {
     let mut words = plan.split_whitespace();
-    let (weather, seed) = (Weather::from_str(words.next()?, false).ok()?, words.next()?.parse().ok()?);
-    let mut scenario = Scenario::of_seed(Lock::Etcd, seed, weather);
+    let (profile, seed) = (FaultProfile::from_str(words.next()?, false).ok()?, words.next()?.parse().ok()?);
+    let mut scenario = Scenario::of_seed(Lock::Etcd, seed, profile);
     for word in words {
         match Lock::from_str(word, false) {
             Ok(lock) => scenario.lock = lock,

@@ -5,5 +5,5 @@ mod command;
 mod controls;
 mod kept;
 mod once;
+mod profiles;
 mod runner;
-mod weather;

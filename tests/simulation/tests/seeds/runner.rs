@@ -7,9 +7,9 @@ use std::sync::atomic::AtomicBool;
 
 use bellwether_core::election::{PublicState, Reason};
 use simulation::runner::{Batch, Coverage, EDGES, EdgeKey, Play, Shrunk, shrink};
-use simulation::{Lock, RunOutcome, RunTally, Scenario, Violation, Weather};
+use simulation::{FaultProfile, Lock, RunOutcome, RunTally, Scenario, Violation};
 
-const OPERATORS: Scenario = Scenario::of_seed(Lock::Etcd, 0, Weather::Operators);
+const OPERATORS: Scenario = Scenario::of_seed(Lock::Etcd, 0, FaultProfile::Operators);
 
 /// The outcome of a run with 40 faults, which breaks this invariant or none.
 fn outcome(broken: Option<&'static str>) -> RunOutcome {
@@ -18,15 +18,15 @@ fn outcome(broken: Option<&'static str>) -> RunOutcome {
 }
 
 #[test]
-fn every_seed_is_played_once_in_every_weather() {
+fn every_seed_is_played_once_in_every_profile() {
     let played = Mutex::new(BTreeSet::new());
     let run = |scenario: &Scenario| {
         assert!(
-            (100..200).contains(&scenario.seed) && played.lock().unwrap().insert((scenario.seed, scenario.weather))
+            (100..200).contains(&scenario.seed) && played.lock().unwrap().insert((scenario.seed, scenario.profile))
         );
         outcome(None)
     };
-    let summary = Batch { weathers: Lock::Etcd.weathers(), ..Batch::of(OPERATORS, 100..200) }.play(&run);
+    let summary = Batch { profiles: Lock::Etcd.profiles(), ..Batch::of(OPERATORS, 100..200) }.play(&run);
     assert_eq!(summary.runs(), 1000);
 }
 
@@ -42,7 +42,7 @@ fn the_first_failing_seed_does_not_depend_on_the_number_of_cores() {
 
 #[test]
 fn edges_that_are_never_taken_or_not_in_the_list_are_reported() {
-    let due = EDGES.iter().filter(|edge| edge.weathers.contains(&Weather::Operators));
+    let due = EDGES.iter().filter(|edge| edge.profiles.contains(&FaultProfile::Operators));
     let mut taken: Vec<EdgeKey> = due.map(|edge| edge.key).collect();
     let odd = (PublicState::Stopped, PublicState::Leading, Reason::Claimed);
     let missing = std::mem::replace(&mut taken[0], odd);
@@ -50,7 +50,7 @@ fn edges_that_are_never_taken_or_not_in_the_list_are_reported() {
     let summary = Batch::of(OPERATORS, 0..1).play(&|_| RunOutcome { tally: tally.clone(), ..outcome(None) });
     let coverage = Coverage::of(&summary, Lock::Etcd).unwrap();
     assert_eq!(coverage.unseen.iter().map(|(_, edge)| edge.key).collect::<Vec<_>>(), [missing]);
-    assert_eq!(coverage.unlisted, [(Weather::Operators, odd, 0)]);
+    assert_eq!(coverage.unlisted, [(FaultProfile::Operators, odd, 0)]);
 }
 
 fn shrunk(run: Play<'_>, left_out: Vec<usize>, is_stopped: bool) -> Shrunk {

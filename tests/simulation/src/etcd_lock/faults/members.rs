@@ -6,7 +6,7 @@ use super::{MemberFault, MemberTarget, RestoreSource};
 use crate::clock::nanos;
 use crate::etcd::{Behaviour, OperatorAction};
 use crate::etcd_lock::{EtcdWorld, EtcdWorldEvent};
-use crate::scenario::Weather;
+use crate::scenario::FaultProfile;
 
 /// After this time without its leader, etcd has elected another one, whatever its random delays: two election timeouts
 /// and a bit.
@@ -189,7 +189,7 @@ impl EtcdWorld {
     /// is not about this, the server is killed and started again instead.
     fn ends_standstill(&mut self, member: usize) {
         let old = self.store.setup.cluster.behaviour == Behaviour::WithStaleLeases;
-        if old && self.store.weather != Weather::OldRevokes {
+        if old && self.store.profile != FaultProfile::OldRevokes {
             self.kills_member(member);
             self.store.cluster.end_stall(self.now, member);
             self.turns_later(STARTS_WITHIN, MemberTurn::Starts(member));
@@ -206,7 +206,7 @@ impl EtcdWorld {
             self.isolates(member, false);
             self.store.cluster.lag(self.now, member, 0);
             let old = self.store.setup.cluster.behaviour == Behaviour::WithStaleLeases;
-            if old && self.store.weather != Weather::OldRevokes {
+            if old && self.store.profile != FaultProfile::OldRevokes {
                 self.kills_member(member);
             }
             self.store.cluster.end_stall(self.now, member);

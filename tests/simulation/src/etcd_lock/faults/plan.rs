@@ -9,7 +9,7 @@ use crate::clock::nanos;
 use crate::etcd_lock::network::Ways;
 use crate::etcd_lock::setup::Setup;
 use crate::random::SeededRandom;
-use crate::scenario::{Scenario, Weather};
+use crate::scenario::{FaultProfile, Scenario};
 use crate::world::{MachineFault, PausePoint};
 
 /// The shortest time between two faults, even with a short lease. If they follow each other faster, there is nothing
@@ -29,7 +29,7 @@ pub(crate) fn plan(scenario: &Scenario, setup: &Setup) -> Vec<PlannedFault> {
         random: SeededRandom::of(scenario.seed, "plan"),
         restarts: RestartPlanner::new(SeededRandom::of(scenario.seed, "plan of restarts"), setup),
         setup: setup.clone(),
-        weather: scenario.weather,
+        profile: scenario.profile,
     };
     let mut plan = Vec::new();
     // Leave time for a first leader.
@@ -41,7 +41,7 @@ pub(crate) fn plan(scenario: &Scenario, setup: &Setup) -> Vec<PlannedFault> {
     }
     planner.at_most_one_wipe(&mut plan, end);
     plan.extend(plan_feature_faults(scenario, setup));
-    if scenario.weather == Weather::Operators && !scenario.bare {
+    if scenario.profile == FaultProfile::Operators && !scenario.bare {
         planner.add_mistakes(&mut plan);
     }
     plan
@@ -51,7 +51,7 @@ struct Planner {
     random: SeededRandom,
     restarts: RestartPlanner,
     setup: Setup,
-    weather: Weather,
+    profile: FaultProfile,
 }
 
 type DrawFault = fn(&mut Planner) -> SimulatedFault;
@@ -144,43 +144,47 @@ impl Planner {
 
     fn pause(&mut self) -> u64 {
         let ttl = self.ttl();
-        let (least, most) = match self.weather {
+        let (least, most) = match self.profile {
             // Now and then a pause, in which a candidate leads for a while.
-            Weather::Storm | Weather::Operators | Weather::OldRevokes if self.random.once_in(12) => (ttl, ttl * 2),
-            Weather::Storm | Weather::Operators => (ttl / 20, ttl / 3),
-            Weather::LongLines => (ttl / 20, ttl),
-            Weather::OldRevokes => (ttl / 4, ttl),
-            // Far apart, so that a fault has ended before the next one begins.
-            Weather::Fading => (ttl * 2, ttl * 3),
-            Weather::Handovers => (ttl / 40, ttl / 4),
-            // Only the term of a process that has lived for longer than a lease can be resumed.
-            Weather::Restarts | Weather::Copies if self.random.once_in(3) => (ttl, ttl * 2),
-            Weather::Restarts | Weather::Copies => (ttl / 20, ttl / 2),
-            Weather::Overload | Weather::Failovers | Weather::Successors => {
-                unreachable!("etcd has no plan for this weather")
+            FaultProfile::Storm | FaultProfile::Operators | FaultProfile::OldRevokes if self.random.once_in(12) => {
+                (ttl, ttl * 2)
             }
-            Weather::Updates => (UPDATE_INTERVAL_MIN, UPDATE_INTERVAL_MAX),
+            FaultProfile::Storm | FaultProfile::Operators => (ttl / 20, ttl / 3),
+            FaultProfile::LongLines => (ttl / 20, ttl),
+            FaultProfile::OldRevokes => (ttl / 4, ttl),
+            // Far apart, so that a fault has ended before the next one begins.
+            FaultProfile::Fading => (ttl * 2, ttl * 3),
+            FaultProfile::Handovers => (ttl / 40, ttl / 4),
+            // Only the term of a process that has lived for longer than a lease can be resumed.
+            FaultProfile::Restarts | FaultProfile::Copies if self.random.once_in(3) => (ttl, ttl * 2),
+            FaultProfile::Restarts | FaultProfile::Copies => (ttl / 20, ttl / 2),
+            FaultProfile::Overload | FaultProfile::Failovers | FaultProfile::Successors => {
+                unreachable!("etcd has no plan for this profile")
+            }
+            FaultProfile::Updates => (UPDATE_INTERVAL_MIN, UPDATE_INTERVAL_MAX),
         };
         self.random.nanos(least.max(FAULT_INTERVAL_MIN), most.max(FAULT_INTERVAL_MIN))
     }
 
     fn fault(&mut self) -> SimulatedFault {
-        match self.weather {
-            Weather::Fading => match self.random.below(2) {
+        match self.profile {
+            FaultProfile::Fading => match self.random.below(2) {
                 0 => self.stall_under_load(),
                 _ => self.fade(),
             },
-            Weather::Handovers => self.drawn_from(&HANDOVERS),
-            Weather::Restarts => self.drawn_from(&RESTARTS),
-            Weather::Copies => self.drawn_from(&COPIES),
-            Weather::Overload | Weather::Failovers | Weather::Successors => {
-                unreachable!("etcd has no plan for this weather")
+            FaultProfile::Handovers => self.drawn_from(&HANDOVERS),
+            FaultProfile::Restarts => self.drawn_from(&RESTARTS),
+            FaultProfile::Copies => self.drawn_from(&COPIES),
+            FaultProfile::Overload | FaultProfile::Failovers | FaultProfile::Successors => {
+                unreachable!("etcd has no plan for this profile")
             }
-            Weather::Updates => SimulatedFault::Update,
-            Weather::Operators if self.random.once_in(4) => self.operator(),
-            Weather::OldRevokes if self.random.once_in(3) => self.stall_disk(),
-            Weather::LongLines if self.random.once_in(2) => self.drawn_from(&HANDOVERS),
-            Weather::Storm | Weather::Operators | Weather::OldRevokes | Weather::LongLines => self.drawn_from(&STORM),
+            FaultProfile::Updates => SimulatedFault::Update,
+            FaultProfile::Operators if self.random.once_in(4) => self.operator(),
+            FaultProfile::OldRevokes if self.random.once_in(3) => self.stall_disk(),
+            FaultProfile::LongLines if self.random.once_in(2) => self.drawn_from(&HANDOVERS),
+            FaultProfile::Storm | FaultProfile::Operators | FaultProfile::OldRevokes | FaultProfile::LongLines => {
+                self.drawn_from(&STORM)
+            }
         }
     }
 

@@ -10,24 +10,26 @@ use crate::clock::nanos;
 use crate::etcd_lock::EtcdWorld;
 use crate::etcd_lock::setup::Setup;
 use crate::random::SeededRandom;
-use crate::scenario::{Scenario, Weather};
+use crate::scenario::{FaultProfile, Scenario};
 use crate::world::MachineFault;
 
 /// More faults, for candidates that have something besides their election. They are drawn with separate random numbers
 /// and come after the other faults in the plan, so the others do not change.
 pub(super) fn plan_feature_faults(scenario: &Scenario, setup: &Setup) -> Vec<PlannedFault> {
     let ttl = setup.timings.lease_ttl();
-    let (least, most) = match scenario.weather {
-        Weather::Storm | Weather::Operators | Weather::OldRevokes | Weather::LongLines => (ttl / 3, ttl * 3 / 2),
-        Weather::Handovers => (ttl / 2, ttl * 2),
-        Weather::Fading => (ttl * 2, ttl * 4),
+    let (least, most) = match scenario.profile {
+        FaultProfile::Storm | FaultProfile::Operators | FaultProfile::OldRevokes | FaultProfile::LongLines => {
+            (ttl / 3, ttl * 3 / 2)
+        }
+        FaultProfile::Handovers => (ttl / 2, ttl * 2),
+        FaultProfile::Fading => (ttl * 2, ttl * 4),
         // These have a mix of faults of their own.
-        Weather::Restarts
-        | Weather::Copies
-        | Weather::Updates
-        | Weather::Overload
-        | Weather::Failovers
-        | Weather::Successors => {
+        FaultProfile::Restarts
+        | FaultProfile::Copies
+        | FaultProfile::Updates
+        | FaultProfile::Overload
+        | FaultProfile::Failovers
+        | FaultProfile::Successors => {
             return Vec::new();
         }
     };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::Reading;
+use bellwether_core::election::ClockReading;
 use bellwether_core::once::{Grant, JobRecord, Reply, RunState, StartVerdict, rules};
 use bellwether_core::protections::Protection;
 
@@ -78,7 +78,7 @@ impl JobWorld {
         version: u64,
         record: JobRecord,
     ) {
-        let is_done = version == self.version || Protection::NO_RUN_COMPARE.is_off();
+        let is_done = version == self.version || Protection::NoRunCompare.is_off();
         if is_done {
             let (last, it) = (self.record.replace(record.clone()), &mut self.runs[run]);
             it.unread.extend(record.new_report(last.as_ref()));
@@ -151,7 +151,7 @@ impl JobWorld {
     }
 
     /// A request has one result: later answers and its time limit have no effect.
-    fn closes_call(&mut self, run: usize) -> Reading {
+    fn closes_call(&mut self, run: usize) -> ClockReading {
         self.runs[run].call += 1;
         self.reading(self.runs[run].machine)
     }

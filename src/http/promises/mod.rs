@@ -11,7 +11,7 @@
 //! the call, it borrows the published view or a newer one, and promises nothing.
 //!
 //! The same holds for clients that wait for changes. A waiting poll holds no guard, and takes one when it is answered
-//! (`handover.rs`). An event stream takes a guard for each write, and gives it back after the write (`events.rs`).
+//! (`detached.rs`). An event stream takes a guard for each write, and gives it back after the write (`events.rs`).
 //!
 //! A [`ReleaseHold`] is a promise that can end early. It is made under a guard too, so the same order protects it.
 
@@ -155,13 +155,13 @@ impl PromiseState {
 
     /// Gives a guard back. Returns whether it was the last one of its generation.
     fn release_guard(&mut self, generation: u64) -> bool {
-        let Some(place) = self.in_flight.iter().position(|(each, _)| *each == generation) else {
+        let Some(index) = self.in_flight.iter().position(|(each, _)| *each == generation) else {
             return false;
         };
-        self.in_flight[place].1 -= 1;
-        let last = self.in_flight[place].1 == 0;
+        self.in_flight[index].1 -= 1;
+        let last = self.in_flight[index].1 == 0;
         if last {
-            self.in_flight.remove(place);
+            self.in_flight.remove(index);
         }
         last
     }

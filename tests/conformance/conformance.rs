@@ -10,7 +10,7 @@ mod lease;
 mod model;
 mod real;
 mod row;
-mod stories;
+mod scenarios;
 mod story_log;
 mod tested_etcd;
 
@@ -46,7 +46,7 @@ macro_rules! stories {
     ($($shape:expr => $($module:ident::$story:ident),+;)+) => {$($(
         #[tokio::test]
         async fn $story() -> Result<()> {
-            compare!(stories::$module::$story, $shape, None).await
+            compare!(scenarios::$module::$story, $shape, None).await
         }
     )+)+};
 }
@@ -99,7 +99,7 @@ macro_rules! lies {
         #[tokio::test]
         async fn $name() -> Result<()> {
             let shape = ClusterShape::ALONE;
-            let caught = compare!(stories::$module::$story, shape, Some($lie)).await;
+            let caught = compare!(scenarios::$module::$story, shape, Some($lie)).await;
             ensure!(caught.is_err(), "the defect was not detected");
             Ok(())
         }

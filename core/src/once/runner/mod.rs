@@ -10,7 +10,7 @@ pub use self::messages::{CommandOutcome, Grant, OnceResult, Reply, RunLimits, Ru
 use super::job::StartRequest;
 use super::record::STARTS_MAX;
 use super::rules::Ending;
-use crate::election::{Instant, Reading, Until};
+use crate::election::{ClockReading, Instant, Until};
 
 /// The time between a failure and the next attempt. A store in trouble must not get requests more often.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
@@ -37,7 +37,7 @@ pub struct Runner {
 #[derive(Clone, Copy, Debug)]
 enum RequestState {
     /// It was sent at this time.
-    Sent(Reading),
+    Sent(ClockReading),
     /// The next one is due at this time.
     Due(Instant),
 }
@@ -101,7 +101,7 @@ impl RunnerPhase {
 
 impl Running {
     /// Notes the reason if the guardian must stop the command now. A late renewal does not undo that.
-    fn check_deadline(&mut self, now: Reading) {
+    fn check_deadline(&mut self, now: ClockReading) {
         let deadline = self.until.corrected_for_jump(now);
         if now.boot >= deadline {
             self.lapse.get_or_insert(match self.until.boot().since(deadline) {
@@ -116,7 +116,7 @@ impl Runner {
     /// Begins with a request. A new run without a scheduled time gets the current time, which then stays the same
     /// while this waits.
     #[must_use]
-    pub fn new(ask: StartRequest, limits: RunLimits, now: Reading) -> Self {
+    pub fn new(ask: StartRequest, limits: RunLimits, now: ClockReading) -> Self {
         let slot = ask.slot.or((!ask.again).then_some(now.wall));
         Self {
             ask: StartRequest { slot, keep_alive: Some(limits.keep_alive), ..ask },
@@ -154,7 +154,7 @@ impl Runner {
     }
 
     /// Does what is due now.
-    pub fn due(&mut self, now: Reading) {
+    pub fn due(&mut self, now: ClockReading) {
         let (action, is_urgent) = match &mut self.phase {
             RunnerPhase::Asking(_) => (RunnerAction::SendRequest, false),
             RunnerPhase::Running(running) => {
@@ -174,7 +174,7 @@ impl Runner {
     }
 
     /// Handles the reply to [`RunnerAction::SendRequest`].
-    pub fn answered(&mut self, now: Reading, reply: Reply) {
+    pub fn answered(&mut self, now: ClockReading, reply: Reply) {
         let RequestState::Sent(sent) = self.request else { return };
         match self.phase {
             RunnerPhase::Asking(asking) => self.answered_before(now, sent, asking, reply),
@@ -183,7 +183,7 @@ impl Runner {
         }
     }
 
-    fn answered_before(&mut self, now: Reading, sent: Reading, mut asking: Asking, reply: Reply) {
+    fn answered_before(&mut self, now: ClockReading, sent: ClockReading, mut asking: Asking, reply: Reply) {
         let result = match reply {
             Reply::Yours(grant) => return self.start(now, sent, asking.purpose, grant),
             Reply::NotYours { look_again_in: Some(after) }
@@ -212,7 +212,7 @@ impl Runner {
         self.exit(if asking.purpose == Purpose::Resume { OnceResult::CutShort } else { result });
     }
 
-    fn start(&mut self, now: Reading, sent: Reading, purpose: Purpose, grant: Grant) {
+    fn start(&mut self, now: ClockReading, sent: ClockReading, purpose: Purpose, grant: Grant) {
         self.ask.slot.get_or_insert(grant.slot);
         self.ask.again = false;
         let until = self.until(sent);
@@ -229,7 +229,7 @@ impl Runner {
         self.acts.push_back(RunnerAction::Start(until));
     }
 
-    fn answered_while_running(&mut self, now: Reading, sent: Reading, mut running: Running, reply: &Reply) {
+    fn answered_while_running(&mut self, now: ClockReading, sent: ClockReading, mut running: Running, reply: &Reply) {
         let interval = self.limits.timings.keepalive_interval();
         running.check_deadline(now);
         self.request = RequestState::Due(match reply {
@@ -250,7 +250,7 @@ impl Runner {
     }
 
     /// Handles the end of the command.
-    pub fn command_ended(&mut self, now: Reading, outcome: CommandOutcome) {
+    pub fn command_ended(&mut self, now: ClockReading, outcome: CommandOutcome) {
         let RunnerPhase::Running(mut running) = self.phase else { return };
         running.check_deadline(now);
         if running.lapse == Some(RunnerWarning::TakenOver) {
@@ -277,7 +277,7 @@ impl Runner {
     }
 
     /// Handles a signal that tells bellwether to stop.
-    pub fn handle_stop_signal(&mut self, now: Reading, number: i32) {
+    pub fn handle_stop_signal(&mut self, now: ClockReading, number: i32) {
         self.signal = Some(number);
         match (&self.phase, self.request) {
             // The reply that is on its way may give the run to this start.
@@ -291,7 +291,7 @@ impl Runner {
     }
 
     /// Handles the result of [`RunnerAction::End`].
-    pub fn end_written(&mut self, now: Reading, is_written: bool) {
+    pub fn end_written(&mut self, now: ClockReading, is_written: bool) {
         let RunnerPhase::Ending { since, exit, .. } = &self.phase else { return };
         let exit = exit.clone();
         // If the command was never started, the user does not have to wait for a store that is unavailable.
@@ -310,18 +310,18 @@ impl Runner {
     }
 
     /// Asks for the second start, like any other machine. There may be no other one.
-    fn resume(&mut self, now: Reading) {
+    fn resume(&mut self, now: ClockReading) {
         (self.ask.run, self.ask.taken_by) = (self.ask.run.successor(), None);
         self.phase = RunnerPhase::asking(Purpose::Resume);
         self.send(now, RunnerAction::SendRequest);
     }
 
-    fn end(&mut self, now: Reading, ending: Ending, exit: Option<OnceResult>) {
+    fn end(&mut self, now: ClockReading, ending: Ending, exit: Option<OnceResult>) {
         self.phase = RunnerPhase::Ending { since: now.boot, ending, exit };
         self.send(now, RunnerAction::End(ending));
     }
 
-    fn send(&mut self, now: Reading, request: RunnerAction) {
+    fn send(&mut self, now: ClockReading, request: RunnerAction) {
         self.request = RequestState::Sent(now);
         self.acts.push_back(request);
     }
@@ -333,13 +333,13 @@ impl Runner {
 
     /// How long to wait for the store after the run has begun, here or elsewhere. The machine that ran the command
     /// waits as long as those that can take it over: they must learn if it has ended well.
-    fn outage_max(&self, now: Reading) -> Duration {
+    fn outage_max(&self, now: ClockReading) -> Duration {
         let can_be_taken_over = self.limits.keep_alive.take_over && self.signal.is_none() && !self.is_over(now);
         if can_be_taken_over { self.limits.wait.max(OUTAGE_MAX) } else { self.limits.wait }
     }
 
     /// Whether the next scheduled time has come, so that there is no reason to wait for this one.
-    fn is_over(&self, now: Reading) -> bool {
+    fn is_over(&self, now: ClockReading) -> bool {
         let usual = self.ask.slot.map(|slot| slot.after(self.ask.every.interval()));
         self.ask.neighbours.map(|neighbours| neighbours.next).or(usual).is_some_and(|next| now.wall >= next)
     }
@@ -348,7 +348,7 @@ impl Runner {
     /// has seen no change of the record for the TTL. Without `--take-over`, it also waits until half of the interval
     /// has passed since the scheduled time. So this machine may go on for a quarter of the interval while the store is
     /// unavailable. The other quarter is for clocks that differ.
-    fn until(&self, sent: Reading) -> Until {
+    fn until(&self, sent: ClockReading) -> Until {
         let RunLimits { keep_alive, timings, .. } = self.limits;
         let stop_time = timings.stop_time();
         let renewed = Until::from_renewal(sent, keep_alive.ttl(), timings.safety_margin()).earlier(stop_time);

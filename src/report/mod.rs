@@ -16,8 +16,8 @@ use tracing::{debug, error, info, warn};
 
 use crate::config::{Config, LockConfig};
 use crate::election::{
-    CallErrorKind, ClaimResult, EndpointId, Identity, Instant, Named as _, Notice, Operation, Reading, RenewalFailure,
-    Term,
+    CallErrorKind, ClaimResult, ClockReading, EndpointId, Identity, Instant, Named as _, Notice, Operation,
+    RenewalFailure, Term,
 };
 use crate::etcd::LockKeyName;
 use crate::kubernetes::KubernetesReport;
@@ -133,7 +133,7 @@ impl Reporter {
     }
 
     /// Logs `notice`, which happened at `now`.
-    pub fn report(&mut self, notice: &Notice, now: Reading) {
+    pub fn report(&mut self, notice: &Notice, now: ClockReading) {
         match notice {
             Notice::Transition { from, to, reason, term } => {
                 self.stream_ended = false;

@@ -1,4 +1,4 @@
-//! Connections that HTTP hands over: waiting polls, which return to HTTP, and event streams, which do not.
+//! Connections that are detached from HTTP: waiting polls, which return to HTTP, and event streams, which do not.
 //!
 //! They have their own limit, apart from the ordinary connections. So a thousand of them never close the connection of
 //! an ordinary poll. While HTTP does not serve it, a connection has no buffers of hyper and no time limit for its
@@ -31,74 +31,74 @@ use crate::metrics::{Metrics, PushKind};
 
 /// The maximum number of event streams and waiting polls at a time. A pod has a few processes with a few workers each.
 /// A thousand connections need 2 MiB here.
-pub const PUSH_PLACES_MAX: usize = 1024;
+pub const PUSH_SLOTS_MAX: usize = 1024;
 /// The open files that are reserved for everything else: the ordinary connections of three listeners, telemetry, etcd,
 /// the API server, and a reserve.
 const RESERVED_FILES: u64 = 512;
-/// The minimum number of places, however few files the process may open. It is enough for a usual pod.
-const PUSH_PLACES_MIN: usize = 16;
+/// The minimum number of slots, however few files the process may open. It is enough for a usual pod.
+const PUSH_SLOTS_MIN: usize = 16;
 
 /// What takes a connection over from HTTP.
 #[derive(Debug)]
-pub(super) enum Handover {
-    WaitingPoll(WaitingPoll, PushPlace),
-    Events(Box<Events>, PushPlace),
+pub(super) enum Detached {
+    WaitingPoll(WaitingPoll, PushSlot),
+    Events(Box<Events>, PushSlot),
 }
 
-/// The places for event streams and waiting polls. One per process.
+/// The slots for event streams and waiting polls. One per process.
 #[derive(Debug)]
-pub(super) struct PushPlaces {
+pub(super) struct PushSlots {
     free: Arc<Semaphore>,
     metrics: Arc<Metrics>,
 }
 
-/// One place. It is free again when this is dropped.
+/// One slot. It is free again when this is dropped.
 #[derive(Debug)]
-pub(super) struct PushPlace {
+pub(super) struct PushSlot {
     _permit: OwnedSemaphorePermit,
     open: IntGauge,
 }
 
-impl PushPlaces {
+impl PushSlots {
     pub(super) fn new(metrics: Arc<Metrics>) -> Self {
-        Self { free: Arc::new(Semaphore::new(places_within_file_limit())), metrics }
+        Self { free: Arc::new(Semaphore::new(slots_within_file_limit())), metrics }
     }
 
-    /// Takes a place, if one is free.
-    pub(super) fn take(&self, push: PushKind) -> Option<PushPlace> {
+    /// Takes a slot, if one is free.
+    pub(super) fn take(&self, push: PushKind) -> Option<PushSlot> {
         match Arc::clone(&self.free).try_acquire_owned() {
             Ok(permit) => {
                 let open = self.metrics.push_gauge(push);
                 open.inc();
-                Some(PushPlace { _permit: permit, open })
+                Some(PushSlot { _permit: permit, open })
             }
             Err(TryAcquireError::NoPermits | TryAcquireError::Closed) => None,
         }
     }
 }
 
-impl Drop for PushPlace {
+impl Drop for PushSlot {
     fn drop(&mut self) {
         self.open.dec();
     }
 }
 
-/// The number of places that the limit for open files allows. If they used up all files, the process could no longer
+/// The number of slots that the limit for open files allows. If they used up all files, the process could no longer
 /// connect to etcd.
-fn places_within_file_limit() -> usize {
+fn slots_within_file_limit() -> usize {
     let files = getrlimit(Resource::RLIMIT_NOFILE).map_or(0, |(soft, _)| soft);
-    let places = usize::try_from(files.saturating_sub(RESERVED_FILES)).unwrap_or(PUSH_PLACES_MAX);
-    places.clamp(PUSH_PLACES_MIN, PUSH_PLACES_MAX)
+    let slots = usize::try_from(files.saturating_sub(RESERVED_FILES)).unwrap_or(PUSH_SLOTS_MAX);
+    slots.clamp(PUSH_SLOTS_MIN, PUSH_SLOTS_MAX)
 }
 
-/// Raises the process's limit for open files to what all places need, as far as the system allows. 1,024 is the usual
+/// Raises the process's limit for open files to what all slots need, as far as the system allows. 1,024 is the usual
 /// limit of a process. Call this before [`Shared::new`], which reads the limit. It is not raised further, because child
 /// processes inherit it. `more` files are wanted for another use. Returns how many of these the limit allows.
 ///
 /// # Errors
-/// When the system refuses. Then there are fewer places.
+/// When the system refuses. Then there are fewer slots.
 pub fn raise_open_file_limit(more: u64) -> io::Result<u64> {
-    let own = RESERVED_FILES + u64::try_from(PUSH_PLACES_MAX).unwrap_or(u64::MAX);
+    let own = RESERVED_FILES + u64::try_from(PUSH_SLOTS_MAX).unwrap_or(u64::MAX);
     let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
     let allowed = own.saturating_add(more).min(hard);
     if soft < allowed {

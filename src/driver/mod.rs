@@ -28,7 +28,7 @@ use tracing::{info, warn};
 use crate::app_health::{AppHealthError, AppHealthReport, AppProbes, StopReason};
 use crate::clock;
 use crate::config::Config;
-use crate::election::{Candidate, Effect, Event, Holder, Inheritance, Nonce, Notice, OpId, Reading, Settings, View};
+use crate::election::{Candidate, ClockReading, Effect, Event, Holder, Nonce, Notice, OpId, Recovery, Settings, View};
 use crate::http::{HttpError, LocalApi, Shared, SidecarInfo, Telemetry, follow_jobs, install_sigcont_handler};
 use crate::jobs::Jobs;
 use crate::kubernetes::{KubernetesError, KubernetesReport, PodLabel};
@@ -115,7 +115,7 @@ struct Driver {
     metrics: Arc<Metrics>,
     reporter: Reporter,
     /// Notices that are not in the log yet, with the time at which each happened.
-    unlogged: Vec<(Notice, Reading)>,
+    unlogged: Vec<(Notice, ClockReading)>,
     signals: Signals,
     commands: mpsc::Receiver<Event>,
     /// The listeners. They end only with an error.
@@ -145,8 +145,8 @@ impl Driver {
         let sign_of_life = store.sign_of_life().map(|file| file.try_clone_to_owned());
         let locks = state_dir.iter().map(StateDir::try_clone_lock).chain(sign_of_life);
         let work = Work::new(config, locks.collect::<Result<_, _>>().map_err(DriverError::Descriptors)?)?;
-        let inheritance = state_dir.as_mut().map_or(Inheritance::Nothing, StateDir::inherit);
-        let settings = Settings { nonce, inheritance, remembers: state_dir.is_some(), ..settings(config, &pod_label)? };
+        let recovery = state_dir.as_mut().map_or(Recovery::Nothing, StateDir::inherit);
+        let settings = Settings { nonce, recovery, remembers: state_dir.is_some(), ..settings(config, &pod_label)? };
         let candidate = Candidate::new(settings, clock::now());
         let metrics = Metrics::new(&config.election.name, &config.timings, api_server_use(config, &pod_label));
         let metrics = Arc::new(metrics.expect("each metric has a name of its own"));
@@ -255,12 +255,12 @@ impl Driver {
         }
     }
 
-    fn max_wait(&self, now: Reading) -> Duration {
+    fn max_wait(&self, now: ClockReading) -> Duration {
         let due_in = self.candidate.poll_timeout().map(|at| at.since(now.boot));
         due_in.map_or(TURN_INTERVAL_MAX, |due_in| due_in.min(TURN_INTERVAL_MAX))
     }
 
-    fn turn(&mut self, now: Reading, input: DriverInput) -> NextStep {
+    fn turn(&mut self, now: ClockReading, input: DriverInput) -> NextStep {
         // A tick handles the timeout even before the deadline: the wall clock may have jumped, and no timer reports
         // that.
         let due = self.candidate.poll_timeout().is_some_and(|at| now.boot >= at);
@@ -322,7 +322,7 @@ impl Driver {
         }
     }
 
-    fn run_effects(&mut self, now: Reading) -> NextStep {
+    fn run_effects(&mut self, now: ClockReading) -> NextStep {
         while let Some(effect) = self.candidate.poll_effect() {
             let Some(effect) = self.store.carry_out(effect) else { continue };
             match effect {
@@ -366,7 +366,7 @@ impl Driver {
     }
 
     /// Forwards the signal to the command first. Then does what the signal means for bellwether.
-    fn handle_signal(&mut self, now: Reading, signal: Signal) {
+    fn handle_signal(&mut self, now: ClockReading, signal: Signal) {
         self.work.forward(signal.number(), matches!(signal, Signal::Stop(_)));
         match signal {
             Signal::Stop(_) => self.candidate.handle_event(now, Event::Stop),

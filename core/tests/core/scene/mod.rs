@@ -8,9 +8,9 @@ mod seen;
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Call, Candidate, Effect, EndpointId, EtcdEffect, Event, Held, Identity, Instant, LeaseId, LockKind, Memory, Notice,
-    OpId, Operation, PublicState, Publication, Reading, Revision, Role, Settings, StreamId, Timings, TimingsRequest,
-    WallTime, WatchId, WatchTarget,
+    Call, Candidate, ClockReading, Effect, EndpointId, EtcdEffect, Event, Held, Identity, Instant, LeaseId, LockKind,
+    Memory, Notice, OpId, Operation, PublicState, Publication, Revision, Role, Settings, StreamId, Timings,
+    TimingsRequest, WallTime, WatchId, WatchTarget,
 };
 
 pub use answers::{Pending, failed};
@@ -125,13 +125,13 @@ impl CandidateTest {
         let boot = self.boot + nanos(after);
         let mut etcd = self.etcd;
         etcd.expire(boot);
-        let kept = settings.inheritance.memory().cloned();
+        let kept = settings.recovery.memory().cloned();
         Self::among(etcd, boot, settings, kept)
     }
 
     fn among(etcd: EtcdModel, boot: u64, settings: Settings, memory: Option<Memory>) -> Self {
         let wall = 1_700_000_000_000_000_000;
-        let now = Reading { boot: Instant::from_nanos(boot), wall: WallTime::from_unix_nanos(wall) };
+        let now = ClockReading { boot: Instant::from_nanos(boot), wall: WallTime::from_unix_nanos(wall) };
         let mut scene = Self {
             etcd,
             other_cluster: None,
@@ -203,8 +203,8 @@ impl CandidateTest {
 
     // ---- the clock
 
-    pub fn now(&self) -> Reading {
-        Reading { boot: Instant::from_nanos(self.boot), wall: WallTime::from_unix_nanos(self.wall) }
+    pub fn now(&self) -> ClockReading {
+        ClockReading { boot: Instant::from_nanos(self.boot), wall: WallTime::from_unix_nanos(self.wall) }
     }
 
     /// Time passes. The candidate's timeouts are handled, but no request is answered.

@@ -61,7 +61,7 @@ pub struct RealLeaseStore {
 impl RealLeaseStore {
     pub fn on(server: &ApiServer) -> Result<Self> {
         let admin = server.admin().clone();
-        let namespace = admin.create_namespace("honesty", PodSecurity::Restricted)?;
+        let namespace = admin.create_namespace("conformance", PodSecurity::Restricted)?;
         Ok(Self { admin, namespace, others: 0 })
     }
 

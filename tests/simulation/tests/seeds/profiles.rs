@@ -1,13 +1,13 @@
-//! Each weather, with enough seeds to find rare errors.
+//! Each profile, with enough seeds to find rare errors.
 
 use std::ops::Range;
 
 use anyhow::{Result, bail, ensure};
 use simulation::runner::{Batch, Coverage, SEEDS_FOR_ALL};
-use simulation::{Lock, Scenario, Weather, run};
+use simulation::{FaultProfile, Lock, Scenario, run};
 use support::amount::{number, soak_round};
 
-/// How many seeds `make test` has time for in each weather. A run takes about 90 ms of a core in the dev profile.
+/// How many seeds `make test` has time for in each profile. A run takes about 90 ms of a core in the dev profile.
 const SEEDS: u64 = 50;
 /// The number of seeds in a round of `make soak`. Each round has seeds of its own.
 const SOAK_SEEDS: u64 = 2 * SEEDS_FOR_ALL;
@@ -19,56 +19,56 @@ fn seeds() -> Result<Range<u64>> {
     })
 }
 
-fn holds(lock: Lock, weather: Weather) -> Result<()> {
-    let batch = Batch::of(Scenario::of_seed(lock, 0, weather), seeds()?);
+fn holds(lock: Lock, profile: FaultProfile) -> Result<()> {
+    let batch = Batch::of(Scenario::of_seed(lock, 0, profile), seeds()?);
     let summary = batch.play(&run);
     if let Some(failure) = &summary.failure {
         let (story, again) = (failure.story.join("\n"), failure.scenario.command());
         bail!("{}\n{story}\nTo repeat and shrink it: {again}", failure.violation);
     }
     let terms = summary.total().terms;
-    ensure!(summary.runs() == batch.seeds, "{weather:?}: {} runs of {} seeds", summary.runs(), batch.seeds);
-    ensure!(terms > batch.seeds, "{weather:?}: too few runs had a leader: {terms} terms");
+    ensure!(summary.runs() == batch.seeds, "{profile:?}: {} runs of {} seeds", summary.runs(), batch.seeds);
+    ensure!(terms > batch.seeds, "{profile:?}: too few runs had a leader: {terms} terms");
     if let Some(Coverage { unseen, unlisted }) = Coverage::of(&summary, lock) {
         ensure!(unlisted.is_empty(), "edges that are not in the list: {unlisted:?}");
         ensure!(batch.seeds < SEEDS_FOR_ALL || unseen.is_empty(), "edges that were never taken: {unseen:?}");
     }
-    println!("{weather:?}: {terms} terms, {:?}", summary.took);
+    println!("{profile:?}: {terms} terms, {:?}", summary.took);
     Ok(())
 }
 
 #[test]
-fn no_weather_breaks_an_invariant_of_the_key_in_etcd() -> Result<()> {
-    Lock::Etcd.weathers().into_iter().try_for_each(|weather| holds(Lock::Etcd, weather))
+fn no_profile_breaks_an_invariant_of_the_key_in_etcd() -> Result<()> {
+    Lock::Etcd.profiles().into_iter().try_for_each(|profile| holds(Lock::Etcd, profile))
 }
 
 #[test]
 fn no_storm_operator_or_handover_breaks_an_invariant_of_the_queue() -> Result<()> {
-    [Weather::Storm, Weather::Operators, Weather::Successors]
+    [FaultProfile::Storm, FaultProfile::Operators, FaultProfile::Successors]
         .into_iter()
-        .try_for_each(|weather| holds(Lock::Queue, weather))
+        .try_for_each(|profile| holds(Lock::Queue, profile))
 }
 
 #[test]
-fn no_weather_breaks_an_invariant_of_the_lease() -> Result<()> {
-    Lock::Lease.weathers().into_iter().try_for_each(|weather| holds(Lock::Lease, weather))
+fn no_profile_breaks_an_invariant_of_the_lease() -> Result<()> {
+    Lock::Lease.profiles().into_iter().try_for_each(|profile| holds(Lock::Lease, profile))
 }
 
 #[test]
-fn no_weather_breaks_an_invariant_of_the_row_in_postgres() -> Result<()> {
-    Lock::Postgres.weathers().into_iter().try_for_each(|weather| holds(Lock::Postgres, weather))
+fn no_profile_breaks_an_invariant_of_the_row_in_postgres() -> Result<()> {
+    Lock::Postgres.profiles().into_iter().try_for_each(|profile| holds(Lock::Postgres, profile))
 }
 
 #[test]
-fn no_weather_breaks_an_invariant_of_the_file() -> Result<()> {
-    Lock::File.weathers().into_iter().try_for_each(|weather| holds(Lock::File, weather))
+fn no_profile_breaks_an_invariant_of_the_file() -> Result<()> {
+    Lock::File.profiles().into_iter().try_for_each(|profile| holds(Lock::File, profile))
 }
 
 #[test]
 fn the_same_seed_tells_the_same_story_and_has_the_same_plan_without_its_faults() {
     for lock in [Lock::Etcd, Lock::Lease, Lock::Postgres, Lock::File] {
-        for weather in lock.weathers() {
-            let scenario = Scenario::of_seed(lock, 5, weather);
+        for profile in lock.profiles() {
+            let scenario = Scenario::of_seed(lock, 5, profile);
             let (first, again) = (run(&scenario), run(&scenario));
             assert!(!first.story.is_empty() && !first.tally.faults.is_empty(), "nothing happens in {scenario:?}");
             assert_eq!((&first.story, &first.tally), (&again.story, &again.tally), "{scenario:?}");
@@ -82,7 +82,7 @@ fn the_same_seed_tells_the_same_story_and_has_the_same_plan_without_its_faults()
 #[test]
 fn without_faults_the_first_leader_of_a_record_stays() {
     for (seed, lock) in (0..30).zip([Lock::Lease, Lock::Postgres, Lock::File].into_iter().cycle()) {
-        let storm = Scenario::of_seed(lock, seed, Weather::Storm);
+        let storm = Scenario::of_seed(lock, seed, FaultProfile::Storm);
         let calm = run(&Scenario { left_out: (0..100).collect(), bare: true, ..storm });
         assert_eq!((calm.verdict, calm.tally.terms), (Ok(()), 1), "{lock:?}, seed {seed}");
     }

@@ -39,7 +39,7 @@ const NETWORK_FILE_SYSTEMS: [(u32, &str); 16] = [
 
 /// The folder of an election, and the names of its files.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct Location {
     pub(super) path: PathBuf,
     pub(super) names: Names,
     origin: Origin,
@@ -53,7 +53,7 @@ enum Origin {
     PrivateTmp,
 }
 
-impl Place {
+impl Location {
     pub(super) const fn given(path: PathBuf, names: Names) -> Self {
         Self { path, names, origin: Origin::Given }
     }
@@ -161,17 +161,18 @@ mod tests {
     #[test]
     fn a_default_folder_that_others_control_is_refused() {
         let tmp = tempfile::tempdir().expect("a temporary folder");
-        let place = |name| Place { path: tmp.path().join(name), names: names("tests", "web"), origin: Origin::Default };
-        let fault = |name| place(name).open().err().map(|fault| fault.0).unwrap_or_default();
+        let location =
+            |name| Location { path: tmp.path().join(name), names: names("tests", "web"), origin: Origin::Default };
+        let fault = |name| location(name).open().err().map(|fault| fault.0).unwrap_or_default();
         assert_eq!(fault("own"), "");
         symlink("own", tmp.path().join("link")).expect("the folder is writable");
         assert!(fault("link").contains("is a symbolic link; stop all replicas"), "{}", fault("link"));
-        let own = place("own").path;
+        let own = location("own").path;
         let about = own.metadata().expect("the folder was created");
         assert!(why_not_private(&about, about.uid() + 1).is_some_and(|why| why.starts_with("belongs to user")));
         fs::set_permissions(&own, fs::Permissions::from_mode(0o770)).expect("the folder is ours");
         assert!(fault("own").contains("can be written by other users"));
-        assert!(Place { origin: Origin::Given, ..place("link") }.open().is_ok());
+        assert!(Location { origin: Origin::Given, ..location("link") }.open().is_ok());
     }
 
     #[test]

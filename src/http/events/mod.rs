@@ -48,7 +48,7 @@ use tokio::time::timeout;
 use super::Shared;
 use super::answer::{LeaderBody, Leading, ViewSnapshot};
 use super::connection::AnswerInProgress;
-use super::handover::Handover;
+use super::detached::Detached;
 use super::local_api::AnswerExtension;
 use super::query::is_addressed_to;
 use super::refusal::Refusal;
@@ -123,7 +123,7 @@ pub(super) async fn stream(
     if request.method == Method::HEAD {
         return ([(header::CONTENT_TYPE, MEDIA_TYPE)], Body::empty()).into_response();
     }
-    let Some(place) = shared.push_places.take(PushKind::Events) else {
+    let Some(slot) = shared.push_slots.take(PushKind::Events) else {
         let refusal = Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many event streams are open; try again later");
         return refusal.with_header(header::RETRY_AFTER, RETRY_AFTER).into_response();
     };
@@ -141,7 +141,7 @@ pub(super) async fn stream(
         head_sent: false,
         outgoing: None,
     };
-    match answer.hand_over(Handover::Events(Box::new(events), place)).await {}
+    match answer.detach(Detached::Events(Box::new(events), slot)).await {}
 }
 
 /// An event stream: what it has sent, and the event that the socket has not taken completely.
@@ -233,7 +233,7 @@ impl Events {
                 return Poll::Ready(Ok(WriteOutcome::NothingToSend));
             };
             let Outgoing { bytes, sent, version, term } = outgoing;
-            io.connection().set_leading_term(term.filter(|_| !Protection::STALE_EVENTS.is_off()));
+            io.connection().set_leading_term(term.filter(|_| !Protection::StaleEvents.is_off()));
             let left = match Pin::new(&mut *io).poll_write(cx, &bytes[sent..]) {
                 Poll::Ready(Ok(0)) => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 Poll::Ready(Ok(left)) => left,
@@ -244,7 +244,7 @@ impl Events {
                 }
                 Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
                 Poll::Pending => {
-                    if sent > 0 || Protection::STALE_EVENTS.is_off() {
+                    if sent > 0 || Protection::StaleEvents.is_off() {
                         self.outgoing = Some(Outgoing { bytes, sent, version, term });
                     }
                     return Poll::Pending;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bellwether_core::election::{Call, LeaseId, LockKey, Revision, Term, WatchedChange};
 
-use crate::Weather;
+use crate::FaultProfile;
 use crate::etcd::StaleRevoke;
 use crate::world::{InvariantResult, Node, broken};
 
@@ -52,7 +52,7 @@ struct LockLoss {
 /// Records the facts of a run, and checks the invariants.
 #[derive(Debug)]
 pub(crate) struct Judge {
-    weather: Weather,
+    profile: FaultProfile,
     /// The place of the second process of the first candidate, if there is one.
     twin: Option<usize>,
     /// Since when another process of the same candidate has used this one's lease.
@@ -83,9 +83,9 @@ pub(crate) struct Judge {
 }
 
 impl Judge {
-    pub(crate) fn new(candidates: usize, weather: Weather, twin: Option<usize>) -> Self {
+    pub(crate) fn new(candidates: usize, profile: FaultProfile, twin: Option<usize>) -> Self {
         Self {
-            weather,
+            profile,
             twin,
             superseded: vec![None; candidates],
             promises: vec![None; candidates],
@@ -342,7 +342,7 @@ impl Judge {
         let token = old.create_revision;
         // An old server is an excuse only for a lease that it has revoked, not for one that has expired.
         let revoked = || old_revokes.iter().any(|revoke| old.lease == Some(revoke.lease));
-        let by_old_server = self.weather == Weather::OldRevokes && !self.released.contains(&token) && revoked();
+        let by_old_server = self.profile == FaultProfile::OldRevokes && !self.released.contains(&token) && revoked();
         let by_twin = old.lease.is_some_and(|lease| self.excused_leases.contains(&lease));
         if self.excused_tokens.contains(&token) || by_twin || by_old_server {
             self.is_off.entry(token).or_insert(LockLoss { at: now });

@@ -1,4 +1,4 @@
-//! The weather `successors`: priorities, addresses, handovers and pods, on top of the faults of another weather.
+//! The profile `successors`: priorities, addresses, handovers and pods, on top of the faults of another profile.
 
 mod pods;
 mod rules;
@@ -217,7 +217,7 @@ impl<S: Store> World<S> {
     }
 
     fn succession(&mut self) -> &mut Succession {
-        self.succession.as_mut().expect("the weather is `successors`")
+        self.succession.as_mut().expect("the profile is `successors`")
     }
 
     fn leader(&self) -> Option<usize> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bellwether_core::election::{
     AppHealth, AppHealthCheck, Call, CallErrorKind, CandidateRecord, ClusterId, EndpointId, Epoch, Event, Held,
-    Identity, Inheritance, Memory, Nonce, NotLeading, Notice, Operation, PublicState, Reason, Settings, Timings,
+    Identity, Memory, Nonce, NotLeading, Notice, Operation, PublicState, Reason, Recovery, Settings, Timings,
     TimingsRequest,
 };
 #[cfg(feature = "sabotage")]
@@ -21,7 +21,7 @@ pub fn life(nonce: u64) -> Settings {
 }
 
 fn second_life(memory: Memory) -> Settings {
-    Settings { inheritance: Inheritance::Resume(memory), ..life(2) }
+    Settings { recovery: Recovery::Resume(memory), ..life(2) }
 }
 
 /// A leader, and its saved state.
@@ -240,7 +240,7 @@ fn resuming_without_answer_validity_causes_no_hot_loop() {
 fn without_the_nonce_two_processes_would_lead_by_one_lease() {
     let (mut scene, memory) = leader();
     another_process_resumes(&mut scene, &memory);
-    Protection::turn_off(Some(Protection::NO_NONCE_CHECK));
+    Protection::turn_off(Some(Protection::NoNonceCheck));
     scene.live(K * 2);
     Protection::turn_off(None);
     assert!(scene.leads());
@@ -276,8 +276,8 @@ fn a_short_life_gives_the_lock_to_others_when_its_answers_have_expired() {
     let (mut scene, memory) = leader();
     scene.rival_registers(RIVAL, RIVAL_LEASE);
     let not_before = scene.now().boot.after(SOON);
-    let inheritance = Inheritance::Release { memory: memory.clone(), not_before };
-    let mut scene = scene.restarted(NANO, Settings { inheritance, ..life(2) });
+    let recovery = Recovery::Release { memory: memory.clone(), not_before };
+    let mut scene = scene.restarted(NANO, Settings { recovery, ..life(2) });
     scene.answer_all();
     assert!(scene.etcd.has_lease(lease_of(&memory)));
     scene.live(SOON);
@@ -362,9 +362,8 @@ fn a_process_stopped_before_etcd_has_answered_releases_the_lock_after_the_earlie
     for resumes in [true, false] {
         let (scene, memory) = leader();
         let not_before = scene.now().boot.after(V);
-        let inheritance =
-            if resumes { Inheritance::Resume(memory) } else { Inheritance::Release { memory, not_before } };
-        let mut scene = scene.restarted(Duration::ZERO, Settings { inheritance, ..life(2) });
+        let recovery = if resumes { Recovery::Resume(memory) } else { Recovery::Release { memory, not_before } };
+        let mut scene = scene.restarted(Duration::ZERO, Settings { recovery, ..life(2) });
         scene.event(Event::Stop);
         scene.live(V - NANO);
         assert!(!scene.has_exited() && scene.etcd.lock().is_some());

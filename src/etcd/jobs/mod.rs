@@ -96,7 +96,7 @@ impl JobKeys {
     async fn put(&self, job: &JobName, last: Option<Revision>, record: &JobRecord) -> Result<bool, JobsFault> {
         // A run begins at the endpoint that was checked, even if another request changes the order meanwhile.
         let known = self.endpoints().await?;
-        if begins_run(record) && !Protection::NO_STORE_CHECK.is_off() {
+        if begins_run(record) && !Protection::NoStoreCheck.is_off() {
             self.check_one_store(&known, record.run).await?;
         }
         let key = self.key(job);
@@ -252,7 +252,7 @@ impl JobKeys {
 
 /// The condition that the record still has this version, or still does not exist: then its revision is 0.
 fn if_unchanged(key: &str, last: Option<Revision>) -> Vec<Compare> {
-    if Protection::NO_RUN_COMPARE.is_off() {
+    if Protection::NoRunCompare.is_off() {
         return Vec::new();
     }
     vec![Compare::mod_revision(key, CompareOp::Equal, last.map_or(0, |last| last.0))]

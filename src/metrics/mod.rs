@@ -18,7 +18,7 @@ use prometheus::{
 use strum::{VariantArray as _, VariantNames as _};
 
 use crate::election::{
-    CallErrorKind, ClaimResult, Named as _, NotLeading, Notice, Operation, PublicState, Reading, Reason,
+    CallErrorKind, ClaimResult, ClockReading, Named as _, NotLeading, Notice, Operation, PublicState, Reason,
     RenewalFailure, Timings, View,
 };
 use crate::kubernetes::KubernetesReport;
@@ -230,7 +230,7 @@ impl Metrics {
     ///
     /// # Errors
     /// When a metric cannot be written as text: a bug.
-    pub fn render(&self, view: &View, now: Reading) -> Result<Vec<u8>, prometheus::Error> {
+    pub fn render(&self, view: &View, now: ClockReading) -> Result<Vec<u8>, prometheus::Error> {
         self.view_gauges.set(view, now);
         let mut text = Vec::new();
         TextEncoder::new().encode(&self.registry.gather(), &mut text)?;
@@ -270,7 +270,7 @@ impl ViewGauges {
         })
     }
 
-    fn set(&self, view: &View, now: Reading) {
+    fn set(&self, view: &View, now: ClockReading) {
         let leads = view.leads(now);
         let expired = view.lead.is_some() && !leads;
         self.leading.set(i64::from(leads));
@@ -299,7 +299,7 @@ const fn states_after(reason: Reason) -> &'static [PublicState] {
         Reason::Claimed | Reason::Adopted | Reason::Resumed | Reason::Inherited => &[PublicState::Leading],
         Reason::UntilPassed | Reason::ClockJumped | Reason::StreamEnded => &[PublicState::Jeopardy],
         Reason::Registered
-        | Reason::LooksOn
+        | Reason::NotEligible
         | Reason::Superseded
         | Reason::LeaseLost
         | Reason::LockDeleted

@@ -6,7 +6,7 @@ mod store;
 
 use std::time::Duration;
 
-use bellwether_core::election::{Identity, Reading, StopTime, Timings, TimingsRequest, Until};
+use bellwether_core::election::{ClockReading, Identity, StopTime, Timings, TimingsRequest, Until};
 use bellwether_core::once::{
     Ending, History, JobInterval, JobName, JobRecord, KeepAlive, OnceResult, Report, RunId, RunLimits, Runner,
     RunnerAction, StartRequest,
@@ -198,7 +198,7 @@ impl JobWorld {
         self.at(self.now + after, event);
     }
 
-    fn reading(&self, machine: usize) -> Reading {
+    fn reading(&self, machine: usize) -> ClockReading {
         self.plan.clocks[machine].reading(self.now)
     }
 
