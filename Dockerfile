@@ -28,12 +28,14 @@ COPY benches/compare/Cargo.toml benches/compare/
 COPY core/Cargo.toml core/
 COPY examples/demo/Cargo.toml examples/demo/
 COPY packaging/Cargo.toml packaging/
+COPY stores/Cargo.toml stores/
 COPY tests/conformance/Cargo.toml tests/conformance/
 COPY tests/simulation/Cargo.toml tests/simulation/
 COPY tests/support/Cargo.toml tests/support/
 RUN scripts/static-build.sh dependencies "$TARGETARCH"
 
 COPY core/src core/src/
+COPY stores/src stores/src/
 COPY src src/
 COPY scripts/third-party-licenses.sh scripts/
 RUN mkdir image \

@@ -15,15 +15,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use bellwether::clock;
-use bellwether::config::{ElectionName, EtcdConfig, HttpConfig, HttpListen, LockConfig};
+use bellwether::api::{HttpConfig, HttpListen, Limits, LocalApi, Shared, SidecarInfo, raise_open_file_limit};
 use bellwether::election::{
     Epoch, Identity, Instant, KnownLeader, Lead, Participation, PublicState, Revision, StoreContact, Term, Timings,
     TimingsRequest, Until, View,
 };
-use bellwether::http::{Limits, LocalApi, Shared, SidecarInfo, raise_open_file_limit};
 use bellwether::jobs::Jobs;
-use bellwether::metrics::{ApiServerUse, Metrics};
+use bellwether::stores::clock;
+use bellwether::stores::contract::ElectionName;
+use bellwether::stores::etcd::{EtcdConfig, EtcdStore};
+use bellwether::telemetry::metrics::{ApiServerUse, Metrics};
 use tokio::io::AsyncReadExt;
 use tokio::sync::{mpsc, watch};
 
@@ -107,8 +108,8 @@ fn serve() -> Result<()> {
         let metrics = Arc::new(Metrics::new("web", &about.timings, ApiServerUse::Nothing)?);
         let election = ElectionName { name: "web".into(), namespace: "default".into() };
         let etcd = EtcdConfig { endpoints: Vec::new(), tls: None, auth: None };
-        let lock = LockConfig::Etcd { key: "/bellwether/default/web".parse().map_err(anyhow::Error::msg)?, etcd };
-        let jobs = Jobs::new(&election, &lock, &about.identity);
+        let lock = EtcdStore::new(election, "/bellwether/default/web".parse().map_err(anyhow::Error::msg)?, etcd);
+        let jobs = Jobs::of_sidecar(&lock, &about.identity);
         let shared = Shared::new(about, clock::now, published, commands, metrics, jobs);
         println!("{}", local_api.local_addrs().first().context("the local API has no TCP address")?);
         let serving = tokio::spawn(local_api.serve(shared));

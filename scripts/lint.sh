@@ -26,6 +26,7 @@ check_rust() {
     cargo clippy --workspace --all-targets --locked --features sabotage --quiet -- -D warnings
   # CONTRIBUTING.md allows `cargo test` without that feature, so the code must compile without it, too.
   check "clippy, without those switches" cargo clippy --workspace --all-targets --locked --quiet -- -D warnings
+  check "no circle of imports" scripts/check_imports.py
   # Advisories come from a database on the network, so lint does not check them: run `cargo deny check advisories`.
   check "licences, sources and banned crates" cargo-deny --log-level warn --locked check bans licenses sources
   # nextest does not run the examples in comments.

@@ -12,30 +12,18 @@
     )
 )]
 
-pub use bellwether_core::{election, once, protections};
+pub use bellwether_core::{election, once, protections, records};
+pub use bellwether_stores as stores;
 
-pub mod app_health;
+pub mod api;
 pub mod cli;
-pub mod clock;
-pub mod config;
 pub mod driver;
-pub mod etcd;
-pub mod file_store;
-pub mod files;
-pub mod http;
-mod http_client;
+pub mod health;
 pub mod jobs;
-pub mod kubernetes;
 pub mod leader_port;
-pub mod logs;
-pub mod metrics;
-mod pem;
-pub mod postgres;
-pub mod record_store;
-pub mod report;
-pub mod schedule;
+pub mod pod;
+pub mod settings;
+pub mod sidecar;
 pub mod signals;
-pub mod state_dir;
-pub mod store;
-mod timestamps;
+pub mod telemetry;
 pub mod work;

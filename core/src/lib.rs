@@ -64,3 +64,4 @@ pub mod election;
 pub mod model;
 pub mod once;
 pub mod protections;
+pub mod records;

@@ -2,7 +2,7 @@
 //!
 //! They work only in builds with the `sabotage` feature, which no release has. Without it every switch is a constant
 //! `false`, and the compiler removes the branch. With it, `BELLWETHER_SABOTAGE=<name>` at the start of the process, or
-//! [`Protection::turn_off`] in a test, turns one protection off.
+//! `Protection::turn_off` in a test, turns one protection off.
 #![cfg_attr(feature = "sabotage", expect(clippy::disallowed_types, reason = "only tests have this switch"))]
 
 #[cfg(feature = "sabotage")]

@@ -10,9 +10,10 @@ use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 
-use crate::config::{ApiAddress, HostPort, HumanDuration};
-use crate::http_client;
-use crate::logs::printable;
+use crate::health::HostPort;
+use crate::settings::ApiAddress;
+use crate::stores::http_client;
+use crate::stores::input::{HumanDuration, printable};
 
 /// The maximum size of an answer. `/status`, whose lists are bounded, needs a hundredth of this.
 const BODY_BYTES_MAX: usize = 1024 * 1024;

@@ -9,10 +9,10 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use super::exit::Exit;
-use super::flags::ExecFlags;
 use super::output::fail;
 use super::run;
-use crate::config::{ConfigFault, Sources};
+use crate::settings::flags::ExecFlags;
+use crate::stores::input::{ConfigFault, Sources};
 
 /// The usage line, with what every start needs: an election, a lock and a command.
 pub const USAGE: &str =

@@ -14,10 +14,8 @@ password, one newline at its end is removed."
 }
 
 mod ask;
-pub(crate) mod client;
 mod exec;
 mod exit;
-pub mod flags;
 mod guard;
 mod once;
 mod output;
@@ -26,7 +24,6 @@ mod resign;
 mod run;
 mod status;
 mod variables;
-pub(crate) mod wanted;
 
 use std::ffi::OsString;
 use std::future::Future;
@@ -37,15 +34,14 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 pub use exit::Exit;
 
-use crate::config::{ConfigFault, PASSWORD_VARIABLE, Sources, variable};
-use crate::http::block_sigcont;
-use crate::logs::printable;
-use flags::{ExecFlags, OnceFlags, RunFlags};
+use crate::api::block_sigcont;
+use crate::settings::flags::StatusFlags;
+use crate::settings::flags::{ExecFlags, OnceFlags, RunFlags};
+use crate::stores::input::{ConfigFault, PASSWORD_VARIABLE, Sources, printable, variable};
 use guard::GuardFlags;
 use output::{fail, print_error};
 use probe::ProbeFlags;
 use resign::ResignFlags;
-use status::StatusFlags;
 
 /// Lines of help are no longer than this, however wide the terminal is.
 const HELP_WIDTH: usize = 120;
@@ -76,8 +72,8 @@ enum Command {
     Once(Box<OnceFlags>),
     /// Show the leader, since when it leads, and the other candidates
     ///
-    /// Asks a running sidecar, or reads etcd. A sidecar must have the --election and --namespace of the command line.
-    /// --lock-key and the flags below "etcd" are only for reading etcd.
+    /// Asks a running sidecar, or reads the store of the lock and changes nothing there. A sidecar must have the
+    /// --election, --namespace and --lock of the command line.
     #[command(after_help = status::AFTER_HELP)]
     Status(Box<StatusFlags>),
     /// Ask a sidecar to give up its term
@@ -221,8 +217,8 @@ fn in_runtime(outcome: impl Future<Output = Result<Exit, Vec<ConfigFault>>>) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::HumanDuration;
     use crate::election::{StopTime, Timings, TimingsRequest};
+    use crate::stores::input::HumanDuration;
 
     #[test]
     fn the_command_line_is_consistent() {
@@ -236,7 +232,7 @@ mod tests {
             for flag in subcommand.get_arguments().filter(|flag| !flag.is_positional()) {
                 let long = format!("--{}", flag.get_long().expect("every flag has a long name"));
                 // These flags are for one call. They have no variable, because a variable would apply to every call.
-                if ["--help", "--version", "--quiet", "--forget", "--again", "--to", "--if-leader"]
+                if ["--help", "--version", "--quiet", "--forget", "--again", "--all", "--to", "--if-leader"]
                     .contains(&long.as_str())
                 {
                     continue;

@@ -8,12 +8,12 @@ use hyper::{Method, StatusCode};
 use serde::Deserialize;
 
 use super::ask::{HttpAnswer, ask};
-use super::client::{ApiFlags, TimeoutFlags};
 use super::exit::Exit;
 use super::output::{no_answer, print, print_error};
-use crate::clock;
-use crate::config::{ApiAddress, ConfigFault, Faults, Sources, default_telemetry};
-use crate::logs::printable;
+use crate::settings::client::{ApiFlags, TimeoutFlags};
+use crate::settings::{ApiAddress, default_telemetry};
+use crate::stores::clock;
+use crate::stores::input::{ConfigFault, Faults, Sources, printable};
 
 /// Examples and exit codes, below the flags.
 pub const AFTER_HELP: &str = "\

@@ -6,13 +6,13 @@ use clap::Args;
 use hyper::{Method, StatusCode};
 
 use super::ask::{HttpAnswer, ask};
-use super::client::{ApiFlags, TimeoutFlags};
 use super::exit::Exit;
 use super::output::{no_answer, print, print_error};
-use crate::config::{
-    ApiAddress, COOLDOWN_DEFAULT, ConfigFault, Faults, HumanDuration, Sources, check_identity, parse_cooldown,
-};
+use crate::api::{COOLDOWN_DEFAULT, parse_cooldown};
 use crate::election::SUCCESSOR_CHECK_TIMEOUT;
+use crate::settings::ApiAddress;
+use crate::settings::client::{ApiFlags, TimeoutFlags};
+use crate::stores::input::{ConfigFault, Faults, HumanDuration, Sources, check_identity};
 
 /// Examples and exit codes, below the flags.
 pub const AFTER_HELP: &str = "\

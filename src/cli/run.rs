@@ -1,18 +1,18 @@
 //! `bellwether run`: takes part in an election until it is told to stop.
 
 use super::exit::Exit;
-use super::flags::{CommandFlags, RunFlags};
 use super::in_runtime;
 use super::variables::misspelt;
-use crate::config::{Config, ConfigFault, Faults, ProcessEnvironment, Sources};
-use crate::driver::{self, DriverError};
-use crate::etcd::EtcdError;
-use crate::http::HttpError;
+use crate::api::HttpError;
 use crate::leader_port::LeaderPortError;
-use crate::logs;
 #[cfg(feature = "sabotage")]
 use crate::protections::Protection;
-use crate::store::StoreError;
+use crate::settings::environment::ProcessEnvironment;
+use crate::settings::flags::{CommandFlags, RunFlags};
+use crate::sidecar::{self, Config, SidecarError};
+use crate::stores::contract::StoreError;
+use crate::stores::input::{ConfigFault, Faults, Sources};
+use crate::telemetry::logs;
 use crate::work::WorkError;
 
 /// The usage line, with what every start needs: an election and a lock.
@@ -85,7 +85,7 @@ async fn drive(config: Config) -> Exit {
     for warning in &config.warnings {
         tracing::warn!("{warning}");
     }
-    match driver::run(config).await {
+    match sidecar::run(config).await {
         Ok(None) => Exit::Done,
         Ok(Some(code)) => Exit::Command(code),
         Err(error) => {
@@ -97,28 +97,25 @@ async fn drive(config: Config) -> Exit {
 }
 
 /// The exit code tells whether a restart may help, or whether there is a bug to report.
-fn exit_of(error: &DriverError) -> Exit {
+fn exit_of(error: &SidecarError) -> Exit {
     match error {
-        DriverError::Store(StoreError::Etcd(EtcdError::TaskDied(_)) | StoreError::Task(_))
-        | DriverError::Http(HttpError::Ended { .. })
-        | DriverError::Kubernetes(_)
-        | DriverError::Work(WorkError::GuardianDied)
-        | DriverError::AppHealth(_)
-        | DriverError::LeaderPort(LeaderPortError::Task(_))
-        | DriverError::Task(_) => Exit::Internal,
-        DriverError::Store(
-            StoreError::Etcd(EtcdError::File { .. } | EtcdError::Endpoint { .. } | EtcdError::NoAnswer(_))
-            | StoreError::Unusable(_),
-        )
-        | DriverError::Http(
+        SidecarError::Store(StoreError::Bug(_))
+        | SidecarError::Http(HttpError::Ended { .. })
+        | SidecarError::Kubernetes(_)
+        | SidecarError::Work(WorkError::GuardianDied)
+        | SidecarError::AppHealth(_)
+        | SidecarError::LeaderPort(LeaderPortError::Task(_))
+        | SidecarError::Task(_) => Exit::Internal,
+        SidecarError::Store(StoreError::Unavailable(_) | StoreError::Refused(_) | StoreError::OtherLock(_))
+        | SidecarError::Http(
             HttpError::Bind { .. } | HttpError::SocketInUse(_) | HttpError::NotASocket(_) | HttpError::NoAddress,
         )
-        | DriverError::Work(WorkError::NoSubreaper(_) | WorkError::NoProc)
-        | DriverError::LeaderPort(LeaderPortError::Start(_))
-        | DriverError::Signals(_)
-        | DriverError::StateDir(_)
-        | DriverError::Descriptors(_)
-        | DriverError::NoRandomness => Exit::CannotStart,
+        | SidecarError::Work(WorkError::NoSubreaper(_) | WorkError::NoProc)
+        | SidecarError::LeaderPort(LeaderPortError::Start(_))
+        | SidecarError::Signals(_)
+        | SidecarError::StateDir(_)
+        | SidecarError::Descriptors(_)
+        | SidecarError::NoRandomness => Exit::CannotStart,
     }
 }
 

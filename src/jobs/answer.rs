@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{JobAnswer, StartDecision};
-use crate::config::HumanDuration;
+use super::JobAnswer;
 use crate::election::Named as _;
-use crate::once::{JobName, JobRecord, RefusalReason, Report, RunState, StartRequest, Trouble, UnknownReason, rules};
-use crate::timestamps::{millis, seconds};
+use crate::once::{
+    JobName, JobRecord, RefusalReason, Report, RunState, StartDecision, StartRequest, Trouble, UnknownReason, rules,
+};
+use crate::stores::input::HumanDuration;
+use crate::stores::timestamps::{millis, seconds};
 
 /// What an application must do if the store does not answer. This text follows the reason.
 pub(crate) const ASK_AGAIN: &str = "; do not start, and ask again with the same id";

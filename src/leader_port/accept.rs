@@ -20,7 +20,7 @@ use super::slots::Slot;
 use super::socket::{Socket, set_reset_on_close};
 use super::{http, tcp};
 use crate::election::Protocol;
-use crate::metrics::PortResult;
+use crate::telemetry::metrics::PortResult;
 
 /// How long the port stays open after the candidate has stopped. A Service of Kubernetes sends to a stopping pod for up
 /// to 2 s.

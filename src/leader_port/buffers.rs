@@ -14,8 +14,8 @@ use nix::libc;
 use nix::sys::socket::{setsockopt, sockopt};
 use tokio::net::TcpStream;
 
-use crate::clock;
 use crate::election::{Instant, Protocol};
+use crate::stores::clock;
 
 pub(super) const LARGE_CHUNK_BYTES: usize = 64 * 1024;
 /// The most that Linux allows by default. The kernel doubles it.

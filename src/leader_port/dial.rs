@@ -14,8 +14,8 @@ use tokio::task::JoinSet;
 
 use super::buffers::Buffers;
 use super::route::{Obstacle, Peer};
-use crate::clock;
 use crate::election::{Backoff, Instant};
+use crate::stores::clock;
 
 /// How long one address may take to accept. After that time the kernel would send its first packet again, too.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);

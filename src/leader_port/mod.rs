@@ -8,6 +8,7 @@
 
 mod accept;
 mod buffers;
+mod config;
 mod dial;
 mod http;
 mod observer;
@@ -27,10 +28,12 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinError, JoinSet};
 use tracing::{info, warn};
 
-use crate::config::{ElectionConfig, HumanDuration, LeaderPortConfig};
+pub use self::config::LeaderPortConfig;
+use crate::api::{HttpError, Shared, listen_on};
 use crate::election::{PublicState, View};
-use crate::http::{HttpError, Shared, listen_on};
-use crate::metrics::Metrics;
+use crate::stores::contract::ElectionName;
+use crate::stores::input::HumanDuration;
+use crate::telemetry::metrics::Metrics;
 pub use observer::Observer;
 use router::Router;
 
@@ -82,7 +85,7 @@ impl BoundPort {
     #[must_use]
     pub fn serve(
         self,
-        election: &ElectionConfig,
+        election: &ElectionName,
         shared: Arc<Shared>,
         metrics: &Metrics,
         view: Arc<View>,

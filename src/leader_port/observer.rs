@@ -3,48 +3,46 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::clock;
-use crate::config::{Config, LeaderPortConfig};
-use crate::election::{Candidate, Holder, Participation, PublicState, Settings, View};
-use crate::store::{Store, StoreError, StoreOutput};
+use super::LeaderPortConfig;
+use crate::driver::{Election, ElectionConfig, Turn};
+use crate::election::{Participation, PublicState, Settings, View};
+use crate::stores::clock;
+use crate::stores::contract::{LockReport, StoreError};
 
 /// An observer that has not started yet.
 #[derive(Debug)]
 pub struct Observer<'a> {
-    config: &'a Config,
+    config: &'a ElectionConfig,
     settings: Settings,
 }
 
 impl<'a> Observer<'a> {
     /// `seed` is a new random number.
     #[must_use]
-    pub fn new(config: &'a Config, seed: u64) -> Self {
-        let bare = Settings::bare(config.election.identity.clone(), config.timings, Store::kind(config), seed);
-        let (epoch, address) = (config.election.epoch, config.leader_port.as_ref().map(LeaderPortConfig::address));
-        Self { config, settings: Settings { epoch, address, part: Participation::Observer, ..bare } }
+    pub fn new(config: &'a ElectionConfig, port: &LeaderPortConfig, seed: u64) -> Self {
+        let settings =
+            Settings { address: Some(port.address()), part: Participation::Observer, ..config.settings(seed) };
+        Self { config, settings }
     }
 
     /// Publishes its views, from the first that knows the state of the lock.
     pub(super) async fn follow(self, views: &watch::Sender<Arc<View>>) -> Result<Infallible, StoreError> {
-        let mut store = Store::new(self.config, &Holder::of(&self.settings.identity, self.settings.nonce))?;
-        let mut observer = Candidate::new(self.settings, clock::now());
+        let Self { config, settings } = self;
+        let mut election =
+            Election::new(config.store.lock(&config.identity, settings.nonce, &config.timings)?, settings);
         loop {
-            let view = observer.view();
-            if view.state != PublicState::Starting && **views.borrow() != *view {
-                views.send_replace(Arc::new(view.clone()));
-            }
-            while let Some(effect) = observer.poll_effect() {
-                // Its other effects are notices. The log and the metrics are about the candidate.
-                store.carry_out(effect);
-            }
-            let due_in = observer.poll_timeout().map_or(Duration::MAX, |at| at.since(clock::now().boot));
-            match tokio::time::timeout(due_in, store.next_news()).await.ok().transpose()? {
-                Some(StoreOutput::Event(event)) => observer.handle_event(clock::now(), event),
-                Some(StoreOutput::ApiServer(_)) | None => observer.handle_timeout(clock::now()),
+            // They are notices. The log and the metrics are about the candidate.
+            while election.next_effect().is_some() {}
+            let turn = match election.next_input().await? {
+                Some(LockReport::Event(event)) => Turn::Event(event),
+                Some(LockReport::ApiServer(_)) => Turn::Other,
+                None => Turn::Tick,
+            };
+            if let Some(view) = election.turn(clock::now(), turn).filter(|view| view.state != PublicState::Starting) {
+                views.send_replace(view);
             }
         }
     }

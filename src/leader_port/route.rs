@@ -1,7 +1,7 @@
 //! Where a connection goes, and how long it may stay there. No IO.
 
 use crate::election::{Address, ClockReading, Identity, Lead, PublicState, Term, View};
-use crate::logs::printable;
+use crate::stores::input::printable;
 
 /// Where a new connection goes.
 #[derive(Clone, Debug, PartialEq)]

@@ -18,11 +18,11 @@ use super::http::{Acceptances, Tasks};
 use super::route::{Obstacle, Route, may_stay, route};
 use super::slots::Slots;
 use super::socket::{Socket, Traffic};
-use crate::clock;
-use crate::config::LeaderPortConfig;
+use crate::api::{ReleaseHold, Shared};
 use crate::election::{Address, Backoff, Instant, Lead, View};
-use crate::http::{ReleaseHold, Shared};
-use crate::metrics::PortMetrics;
+use crate::leader_port::LeaderPortConfig;
+use crate::stores::clock;
+use crate::telemetry::metrics::PortMetrics;
 
 /// How long a connection or a request waits for the next hop. Most clients wait longer than this, so they get an error
 /// and not a timeout.

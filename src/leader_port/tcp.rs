@@ -9,8 +9,8 @@ use super::route::Route;
 use super::router::{Router, Wait};
 use super::slots::Slot;
 use super::socket::Socket;
-use crate::clock;
-use crate::metrics::PortResult;
+use crate::stores::clock;
+use crate::telemetry::metrics::PortResult;
 
 pub(super) async fn pass(router: Rc<Router>, client: Socket, slot: Slot) {
     let mut wait = Wait::begin();

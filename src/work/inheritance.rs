@@ -9,8 +9,8 @@ use std::process::Command;
 
 use nix::sys::signal::{SigHandler, Signal, signal};
 
-use crate::config::{PASSWORD_VARIABLE, clean};
 use crate::signals::caller_ignores_sighup;
+use crate::stores::input::{PASSWORD_VARIABLE, clean};
 
 const URL_VARIABLE: &str = "BELLWETHER_POSTGRES_URL";
 

@@ -16,6 +16,7 @@ use thiserror::Error;
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 
+mod config;
 mod guardian;
 mod inheritance;
 mod input;
@@ -31,10 +32,12 @@ pub(crate) use self::inheritance::prepare_child;
 use self::protocol::Deadline;
 use self::run::{NOT_EXECUTABLE, Run, RunEvent, RunKind, THIS_PROGRAM};
 use self::sequence::{RunEnd, WorkAction, WorkPart, WorkSequence};
-use crate::clock;
-use crate::config::{Config, LOCK_OWNER_VARIABLE, LockConfig, SHELL, WorkConfig};
+use crate::driver::ElectionConfig;
 use crate::election::{Event, Instant, OpId, Term, Until};
+use crate::stores::clock;
+use crate::stores::input::LOCK_OWNER_VARIABLE;
 
+pub use self::config::{Restart, SHELL, WorkConfig};
 pub use self::guardian::{GuardianError, guard};
 pub use self::input::RepeatableInput;
 pub use self::orphans::OrphanReaper;
@@ -106,28 +109,24 @@ impl Work {
     ///
     /// # Errors
     /// When the system lacks what guardians need.
-    pub fn new(config: &Config, locks: Vec<OwnedFd>) -> Result<Self, WorkError> {
-        if config.work.is_some() {
+    pub fn new(config: Option<&WorkConfig>, election: &ElectionConfig, locks: Vec<OwnedFd>) -> Result<Self, WorkError> {
+        if config.is_some() {
             prepare()?;
         }
-        let election = &config.election;
-        let name_of_lock = match &config.lock {
-            LockConfig::Etcd { key, .. } => Some(("BELLWETHER_LOCK_KEY", key.as_str().to_owned())),
-            LockConfig::Lease(lease) => Some(("BELLWETHER_LEASE_NAME", lease.name.clone())),
-            LockConfig::Record(_) => None,
-        };
+        let lock = election.lock();
+        let name_of_lock = lock.variable().map(|variable| (variable, lock.name().to_owned()));
         let mut environment = vec![
             ("BELLWETHER_EPOCH", election.epoch.0.to_string()),
-            ("BELLWETHER_ELECTION", election.name.clone()),
-            ("BELLWETHER_NAMESPACE", election.namespace.clone()),
+            ("BELLWETHER_ELECTION", lock.election.name.clone()),
+            ("BELLWETHER_NAMESPACE", lock.election.namespace.clone()),
             ("BELLWETHER_IDENTITY", election.identity.as_str().to_owned()),
         ];
-        let owner = |(_, lock): &(_, String)| format!("{}/{} {lock}", election.namespace, election.name);
-        environment.extend(name_of_lock.as_ref().map(|lock| (LOCK_OWNER_VARIABLE, owner(lock))));
+        environment
+            .extend(lock.variable().map(|_| (LOCK_OWNER_VARIABLE, format!("{} {}", lock.election, lock.name()))));
         environment.extend(name_of_lock);
         Ok(Self {
-            config: config.work.clone(),
-            stop_time: config.timings.stop_time(),
+            config: config.cloned(),
+            stop_time: election.timings.stop_time(),
             environment,
             locks,
             active: None,

@@ -11,8 +11,8 @@ use signal_hook::consts::SIGTERM;
 use super::protocol::Deadline;
 use super::run::{Run, RunEvent, RunKind};
 use super::sequence::RunEnd;
-use crate::clock;
 use crate::election::Until;
+use crate::stores::clock;
 
 /// A command that runs, with all processes that it has started.
 #[derive(Debug)]

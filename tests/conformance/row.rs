@@ -4,20 +4,18 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, SystemTime};
 
+use crate::story_log::ANSWER_TIMEOUT;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use bellwether::cli::flags::RunFlags;
-use bellwether::config::LockConfig;
 use bellwether::election::{
-    Epoch, Event, Holder, Identity, Nonce, NotedTerm, OpId, RecordAnswer, RecordCall, RecordCreation, RecordEffect,
-    RecordErrorKind, RecordEvent, RecordRequest, RecordWrite, Revision, Server, SharedRecord, Uid, WallTime,
+    Effect, Epoch, Event, Holder, Identity, Nonce, NotedTerm, OpId, RecordAnswer, RecordCall, RecordCreation,
+    RecordEffect, RecordErrorKind, RecordEvent, RecordRequest, RecordWrite, Revision, Server, SharedRecord, Timings,
+    TimingsRequest, Uid, WallTime,
 };
-use bellwether::record_store::Records;
-use bellwether::store::StoreOutput;
+use bellwether::stores::contract::{Lock, LockReport};
+use bellwether::stores::settings::parse_store;
 use bellwether_core::model::RowStore;
 use support::Random;
 use support::postgres::{Postgres, PostgresOptions, url_of};
-
-use crate::story_log::ANSWER_TIMEOUT;
 
 /// How many calls are compared between two faults.
 const CALLS: usize = 60;
@@ -25,7 +23,7 @@ const CALLS: usize = 60;
 const CLOCK: i64 = (1 << 42) - 1;
 
 struct Comparison {
-    real: Records,
+    real: Box<dyn Lock>,
     model: RowStore,
     /// The model's uid for each real one.
     uids: HashMap<Uid, Uid>,
@@ -39,10 +37,14 @@ fn millis_now() -> Result<i64> {
     Ok(SystemTime::UNIX_EPOCH.elapsed()?.as_millis().try_into()?)
 }
 
-async fn ask(store: &mut Records, call: RecordCall) -> Result<Result<RecordAnswer, RecordErrorKind>> {
-    store.carry_out(RecordEffect::Request(RecordRequest { id: OpId(1), timeout: ANSWER_TIMEOUT, call }));
+async fn ask(store: &mut dyn Lock, call: RecordCall) -> Result<Result<RecordAnswer, RecordErrorKind>> {
+    store.carry_out(Effect::Record(RecordEffect::Request(RecordRequest {
+        id: OpId(1),
+        timeout: ANSWER_TIMEOUT,
+        call,
+    })));
     loop {
-        if let StoreOutput::Event(Event::Record(RecordEvent::Answered { result, .. })) = store.next_news().await? {
+        if let LockReport::Event(Event::Record(RecordEvent::Answered { result, .. })) = store.next_report().await? {
             return match result {
                 Err(error) if error.kind != RecordErrorKind::Conflict => bail!("{error:?}"),
                 result => Ok(result.map_err(|error| error.kind)),
@@ -51,7 +53,7 @@ async fn ask(store: &mut Records, call: RecordCall) -> Result<Result<RecordAnswe
     }
 }
 
-async fn server_of(store: &mut Records) -> Result<Server> {
+async fn server_of(store: &mut dyn Lock) -> Result<Server> {
     // The first call after a fault may use the connection to the old server.
     ask(store, RecordCall::Read).await.ok();
     let Ok(RecordAnswer::Read { server, .. }) = ask(store, RecordCall::Read).await? else { bail!("no read") };
@@ -59,20 +61,18 @@ async fn server_of(store: &mut Records) -> Result<Server> {
 }
 
 impl Comparison {
-    async fn with(mut flags: RunFlags, lock: &str) -> Result<Self> {
-        (flags.lock.election, flags.kind.lock) = (Some("web".into()), Some(lock.into()));
-        let config = LockConfig::parse(&flags).map_err(|faults| anyhow!("{faults:?}"))?;
-        let LockConfig::Record(store) = config else { bail!("{lock} keeps no record") };
-        let me = Holder::of(&Identity::new("web"), Nonce(1));
-        let mut real = Records::new(store.open(&me).map_err(anyhow::Error::msg)?);
-        let server = server_of(&mut real).await?;
+    async fn with(flags: &[&str]) -> Result<Self> {
+        let store = parse_store(&[&["--election", "web"], flags].concat()).map_err(|faults| anyhow!("{faults:?}"))?;
+        let timings = Timings::new(TimingsRequest::default()).expect("the default timings are valid");
+        let mut real = store.lock(&Identity::new("web"), Nonce(1), &timings)?;
+        let server = server_of(&mut *real).await?;
         let (uids, seen) = Default::default();
         Ok(Self { real, model: RowStore::new(server), uids, servers: vec![server], random: Random::seeded(1), seen })
     }
 
     /// Another server answers, and lacks this many writes.
     async fn change_server(&mut self, timeline: u32, lost: usize) -> Result<()> {
-        let server = server_of(&mut self.real).await?;
+        let server = server_of(&mut *self.real).await?;
         ensure!(server.timeline == timeline && !self.servers.contains(&server), "{server:?} after {:?}", self.servers);
         self.servers.push(server);
         self.model.change_server(server, lost);
@@ -143,7 +143,7 @@ impl Comparison {
     /// Returns the real record in the answer.
     async fn compare(&mut self, mut call: RecordCall) -> Result<Option<SharedRecord>> {
         let before = millis_now()?;
-        let mut truth = ask(&mut self.real, call.clone()).await?;
+        let mut truth = ask(&mut *self.real, call.clone()).await?;
         let record = record_in(&mut truth).cloned();
         // The store has read its clock during the call. A version can show when.
         let millis = record.as_ref().map_or(before, |record| record.version.0 & CLOCK).clamp(before, millis_now()?);
@@ -182,9 +182,8 @@ async fn the_modelled_row_answers_like_postgresql_through_a_restart_and_a_promot
     let mut first =
         Postgres::start_with(&PostgresOptions { access: &["host all app all trust"], ..Default::default() })?;
     let mut second = first.replica()?;
-    let mut flags = RunFlags::default();
-    flags.kind.postgres.postgres_url = Some(url_of(&[first.address(), second.address()]));
-    let mut both = Comparison::with(flags, "postgres").await?;
+    let flags = ["--postgres-url", &url_of(&[first.address(), second.address()])];
+    let mut both = Comparison::with(&flags).await?;
     both.play().await?;
 
     first.restart()?;
@@ -214,9 +213,8 @@ async fn the_modelled_row_answers_like_postgresql_through_a_restart_and_a_promot
 #[tokio::test]
 async fn the_modelled_row_answers_like_a_file() -> Result<()> {
     let folder = tempfile::TempDir::new()?;
-    let mut flags = RunFlags::default();
-    flags.kind.file.lock_dir = Some(folder.path().join("lock").display().to_string());
-    let mut both = Comparison::with(flags, "file").await?;
+    let flags = ["--lock-dir", &folder.path().join("lock").display().to_string()];
+    let mut both = Comparison::with(&flags).await?;
     both.play().await?;
 
     both.delete(|| Ok(std::fs::remove_dir_all(folder.path().join("lock"))?)).await?;

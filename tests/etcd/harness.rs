@@ -4,13 +4,14 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bellwether::config::{EtcdConfig, LockKeyName};
 use bellwether::election::{
     Answer, Body, Call, CallError, CandidateRecord, EndpointId, Epoch, EtcdEvent, Header, Identity, LeaseId, LockKey,
     Named as _, OpId, PodRevision, Request, Revision, StreamId, Timings, TimingsRequest, WallTime, WatchId,
     WatchTarget,
 };
-use bellwether::etcd::Etcd;
+use bellwether::stores::contract::{ElectionName, ElectionSnapshot, LockState, Store as _, SurveyScope};
+use bellwether::stores::etcd::{Etcd, EtcdConfig, EtcdStore};
+use bellwether::stores::lock_key::LockKeyName;
 use support::etcd::{EtcdCluster, EtcdOptions, EtcdServer};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -232,4 +233,14 @@ pub async fn eventually<F: AsyncFnMut() -> Result<bool>>(what: &str, mut holds: 
         anyhow::Ok(())
     };
     tokio::time::timeout(DEADLINE, wait).await.with_context(|| format!("timed out: {what}"))?
+}
+
+/// The keys of an election, as `bellwether status` reads them.
+pub async fn read_election(config: &EtcdConfig, key: &LockKeyName, timeout: Duration) -> Result<ElectionSnapshot> {
+    let name = ElectionName { namespace: "default".into(), name: "web".into() };
+    let mut survey = EtcdStore::new(name, key.clone(), config.clone()).survey(SurveyScope::Election, timeout).await?;
+    match survey.elections.remove(0).lock? {
+        LockState::Keys(keys) => Ok(keys),
+        other => bail!("{other:?}"),
+    }
 }

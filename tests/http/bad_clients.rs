@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
-use bellwether::clock;
-use bellwether::election::Instant;
-use bellwether::http::{Limits, LocalApi, REQUEST_HEAD_BYTES_MAX};
-
 use crate::client::{Client, WAIT_TIMEOUT, get, request};
 use crate::sidecar::{Options, Sidecar, leading};
+use anyhow::Result;
+use bellwether::api::{Limits, LocalApi, REQUEST_HEAD_BYTES_MAX};
+use bellwether::election::Instant;
+use bellwether::stores::clock;
 
 fn elapsed(since: Instant) -> Duration {
     clock::now().boot.since(since)

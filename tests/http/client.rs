@@ -6,12 +6,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use bellwether::metrics::PushKind;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
-
-use crate::sidecar::{Sidecar, eventually};
 
 /// Longer than any answer may take. Only failing tests reach it.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -122,13 +119,6 @@ impl Client {
 
     async fn read_more(&mut self) -> Result<usize> {
         Ok(self.socket.read_buf(&mut self.received).await?)
-    }
-
-    /// Sends a long poll, and returns when the sidecar has counted it as waiting.
-    pub async fn wait(&mut self, sidecar: &Sidecar, method: &str, query: &str) -> Result<()> {
-        let waiting = sidecar.open(PushKind::Polls);
-        self.send(request(method, &format!("/leader?{query}"), &["Host: localhost"]).as_bytes()).await?;
-        eventually("the poll waits", || sidecar.open(PushKind::Polls) == waiting + 1).await
     }
 
     /// Whether anything has arrived that is not part of an answer read so far.

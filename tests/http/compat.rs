@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
-use bellwether::config::Compat;
-use bellwether::election::View;
-
 use crate::client::Events;
 use crate::sidecar::{ME, OTHER, Options, Sidecar, jeopardy, leading, standby};
+use anyhow::Result;
+use bellwether::api::Compat;
+use bellwether::election::View;
 
 async fn start(view: View, compat: Compat) -> Result<Sidecar> {
     Sidecar::start_with(view, Options { compat: Some(compat), ..Options::default() }).await
@@ -68,7 +67,7 @@ async fn the_nais_stream_names_each_leader_and_delays_the_release() -> Result<()
 /// data.
 #[tokio::test]
 async fn a_heartbeat_of_nais_stream_ends_no_event() -> Result<()> {
-    let mut limits = bellwether::http::LocalApi::LIMITS;
+    let mut limits = bellwether::api::LocalApi::LIMITS;
     limits.heartbeat = Duration::from_millis(20);
     let options = Options { compat: Some(Compat::Nais), limits, ..Options::default() };
     let sidecar = Sidecar::start_with(standby(), options).await?;

@@ -4,16 +4,15 @@ use std::io::{ErrorKind, Read};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use bellwether::clock;
-use bellwether::election::{StoreContact, View};
-use bellwether::http::{Limits, LocalApi};
-use bellwether::metrics::PushKind;
-#[cfg(feature = "sabotage")]
-use bellwether::protections::Protection;
-
 use crate::client::{Client, Event, Events, get, sent_so_far};
 use crate::sidecar::{LEAD, Sidecar, advance, eventually, jeopardy, leading, pause_after_readings, standby};
+use anyhow::{Context, Result, ensure};
+use bellwether::api::{Limits, LocalApi};
+use bellwether::election::{StoreContact, View};
+#[cfg(feature = "sabotage")]
+use bellwether::protections::Protection;
+use bellwether::stores::clock;
+use bellwether::telemetry::metrics::PushKind;
 
 #[tokio::test]
 async fn a_stream_begins_with_the_current_state_and_reports_each_change() -> Result<()> {

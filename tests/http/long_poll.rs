@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
-use bellwether::clock;
-use bellwether::http::{Limits, LocalApi};
-use bellwether::metrics::PushKind;
-
 use crate::client::{Client, get};
 use crate::sidecar::{LEAD, Sidecar, advance, eventually, jeopardy, leading, standby};
+use anyhow::Result;
+use bellwether::api::{Limits, LocalApi};
+use bellwether::stores::clock;
+use bellwether::telemetry::metrics::PushKind;
 
 /// The query of a long poll that waits for the next change.
 async fn next_change_query(sidecar: &Sidecar) -> Result<String> {

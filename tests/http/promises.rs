@@ -4,14 +4,12 @@ use std::io::{ErrorKind, Write};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use anyhow::Result;
-use bellwether::config::Compat;
-use bellwether::http::{Limits, LocalApi};
-#[cfg(feature = "sabotage")]
-use bellwether::protections::Protection;
-
 use crate::client::{Client, get, request, sent_so_far};
 use crate::sidecar::{LEAD, OTHER, Options, Sidecar, advance, leading, pause_after_readings, standby};
+use anyhow::Result;
+use bellwether::api::{Compat, Limits, LocalApi};
+#[cfg(feature = "sabotage")]
+use bellwether::protections::Protection;
 
 /// Every kind of request whose answer can say that this replica leads.
 pub const REQUESTS: [(Option<Compat>, &str); 10] = [

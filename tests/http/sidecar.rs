@@ -6,22 +6,22 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::client::{Answer, Client};
 use anyhow::{Context, Error, Result};
-use bellwether::config::{Compat, ElectionName, EtcdConfig, HttpConfig, HttpListen, LockConfig};
+use bellwether::api::{Compat, HttpConfig, HttpListen, Limits, LocalApi, Shared, SidecarInfo, Telemetry};
 use bellwether::election::{
     CallErrorKind, CandidateRecord, CandidateView, ClockReading, EndpointHealth, EndpointView, Epoch, Event, Identity,
     Instant, KnownLeader, Lead, NotLeading, Operation, Participation, PodRevision, Priority, PublicState, Readiness,
     RecentTerm, Revision, StoreContact, Term, Timings, TimingsRequest, Until, View, WallTime,
 };
-use bellwether::http::{Limits, LocalApi, Shared, SidecarInfo, Telemetry};
 use bellwether::jobs::Jobs;
-use bellwether::metrics::{ApiServerUse, Metrics, PushKind};
+use bellwether::stores::contract::ElectionName;
+use bellwether::stores::etcd::{EtcdConfig, EtcdStore};
+use bellwether::telemetry::metrics::{ApiServerUse, Metrics, PushKind};
 use futures_util::FutureExt;
 use tempfile::TempDir;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-
-use crate::client::{Answer, Client};
 
 pub const ME: &str = "web-1";
 pub const OTHER: &str = "web-0";
@@ -111,6 +111,15 @@ pub struct Sidecar {
     _folder: TempDir,
 }
 
+impl Client {
+    /// Sends a long poll, and returns when the sidecar has counted it as waiting.
+    pub async fn wait(&mut self, sidecar: &Sidecar, method: &str, query: &str) -> Result<()> {
+        let waiting = sidecar.open(PushKind::Polls);
+        self.send(request(method, &format!("/leader?{query}"), &["Host: localhost"]).as_bytes()).await?;
+        eventually("the poll waits", || sidecar.open(PushKind::Polls) == waiting + 1).await
+    }
+}
+
 impl Sidecar {
     pub async fn start() -> Result<Self> {
         Self::showing(starting()).await
@@ -156,8 +165,8 @@ impl Sidecar {
         let metrics = Arc::new(Metrics::new("web", &about.timings, ApiServerUse::Label)?);
         let election = ElectionName { name: "web".into(), namespace: "default".into() };
         let etcd = EtcdConfig { endpoints: vec![options.etcd], tls: None, auth: None };
-        let lock = LockConfig::Etcd { key: "/bellwether/default/web".parse().map_err(Error::msg)?, etcd };
-        let jobs = Jobs::new(&election, &lock, &about.identity);
+        let lock = EtcdStore::new(election, "/bellwether/default/web".parse().map_err(Error::msg)?, etcd);
+        let jobs = Jobs::of_sidecar(&lock, &about.identity);
         let shared = Shared::new(about, clock, seen, sender, Arc::clone(&metrics), jobs);
         let api = *local_api.local_addrs().first().context("a TCP address")?;
         let telemetry_address = *telemetry.local_addrs().first().context("a TCP address")?;
@@ -242,12 +251,14 @@ pub fn standby() -> View {
                 identity: Identity::new(OTHER),
                 priority: Priority(5),
                 readiness: Readiness::NotReady,
+                leading_since: record.leading_since,
                 record: Some(record),
             },
             CandidateView {
                 identity: Identity::new(ME),
                 priority: Priority(0),
                 readiness: Readiness::Unknown,
+                leading_since: None,
                 record: None,
             },
         ],

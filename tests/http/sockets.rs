@@ -4,11 +4,9 @@ use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use anyhow::Result;
-use bellwether::config::{HttpConfig, HttpListen};
-use bellwether::http::{HttpError, LocalApi};
-
 use crate::client::Client;
+use anyhow::Result;
+use bellwether::api::{HttpConfig, HttpError, HttpListen, LocalApi};
 
 fn only(listen: HttpListen) -> HttpConfig {
     HttpConfig { listen: vec![listen], allow_remote_resign: false }

@@ -181,7 +181,9 @@ pub struct CandidateView {
     pub priority: Priority,
     /// What it says about its pod.
     pub readiness: Readiness,
-    /// What it registered. `None` with a Lease, or if another version wrote it.
+    /// When its term began, by its own clock. So all candidates know the same time. `None` unless it holds the lock.
+    pub leading_since: Option<WallTime>,
+    /// What it registered in etcd. `None` in other stores, or if another version wrote it.
     pub record: Option<CandidateRecord>,
 }
 

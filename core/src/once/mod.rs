@@ -2,12 +2,14 @@
 //!
 //! The scheduler of every replica fires, and each replica asks whether to start. The state of a job is one [`JobRecord`]
 //! in the lock's store. A record is replaced only if its version has not changed, so only one of two requests at the
-//! same time gets the run. This folder decides, and does no IO: [`rules`] decides which replica may start, and
-//! [`Runner`] what that replica must do. The program's `src/jobs/` carries this out.
+//! same time gets the run. This folder decides, and does no IO: [`rules`] decides which replica may start, [`JobRequest`]
+//! which calls the store gets, and [`Runner`] what the replica must do. The program's `src/jobs/` carries this out.
 
+mod failovers;
 mod history;
 mod job;
 mod record;
+mod request;
 pub mod rules;
 mod runner;
 mod trouble;
@@ -15,6 +17,9 @@ mod trouble;
 pub use history::{History, JOBS_MAX};
 pub use job::{JobInterval, JobName, KeepAlive, Neighbours, RunId, StartRequest};
 pub use record::{JobRecord, RunState, STARTS_MAX};
+pub use request::{
+    JobAnswer, JobMemory, JobObstacle, JobRequest, JobStep, JobTask, JobWrite, StartDecision, TRIES_MAX,
+};
 pub use rules::{Ending, ObservedRecord, RefusalReason, StartVerdict, UnknownReason};
 pub use runner::{CommandOutcome, Grant, OnceResult, Reply, RunLimits, Runner, RunnerAction, RunnerWarning};
 pub use trouble::{Report, Trouble};

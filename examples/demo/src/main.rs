@@ -19,18 +19,17 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use bellwether::config::parse_duration;
-use clap::Parser;
-use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
-use signal_hook::flag;
-use support::sidecar::Lock;
-
 use crate::cluster::{DemoCluster, DemoOptions, Interrupted};
 use crate::log::EventLog;
 use crate::scenario::Scenario;
 use crate::screen::Screen;
 use crate::statistics::Statistics;
+use anyhow::{Result, ensure};
+use bellwether::stores::input::parse_duration;
+use clap::Parser;
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use signal_hook::flag;
+use support::sidecar::Lock;
 
 /// What a shell reports for a program ended by Ctrl-C.
 const EXIT_INTERRUPTED: u8 = 130;

@@ -6,12 +6,13 @@ use hyper::{Method, StatusCode};
 
 use crate::cli::ask::{AskError, HttpAnswer, ask};
 use crate::cli::output::print_error;
-use crate::cli::wanted::WantedSidecar;
-use crate::config::{ApiAddress, HumanDuration, OnceConfig, OnceTarget};
 use crate::election::Identity;
-use crate::jobs::{ASK_AGAIN, AnswerJson, AskFault, Jobs, STILL_RUNNING, StartDecision};
-use crate::once::{Ending, Grant, JobName, KeepAlive, Reply, StartRequest};
-use crate::timestamps::{parse_time, timestamp};
+use crate::jobs::{ASK_AGAIN, AnswerJson, JobError, Jobs, STILL_RUNNING};
+use crate::once::{Ending, Grant, JobName, KeepAlive, Reply, StartDecision, StartRequest};
+use crate::settings::wanted::WantedSidecar;
+use crate::settings::{ApiAddress, OnceConfig, OnceTarget};
+use crate::stores::input::HumanDuration;
+use crate::stores::timestamps::{parse_time, timestamp};
 
 /// How long to wait for a sidecar. The sidecar waits up to 3 s for its store.
 const SIDECAR_TIMEOUT: Duration = Duration::from_secs(4);
@@ -29,6 +30,20 @@ enum JobBackend {
     Store(Box<Jobs>),
 }
 
+/// Why a request got no answer about the run, in one sentence.
+pub(super) enum AskFault {
+    /// A later request may get one.
+    NotKnown(String),
+    /// No request gets one until a person acts.
+    Refused(String),
+}
+
+impl From<JobError> for AskFault {
+    fn from(error: JobError) -> Self {
+        if error.is_final() { Self::Refused(error.to_string()) } else { Self::NotKnown(error.to_string()) }
+    }
+}
+
 /// The result of a request.
 pub(super) enum JobReply {
     /// The answer to [`JobClient::ask`], with its body if the record could be read.
@@ -44,8 +59,8 @@ impl JobClient {
     pub(super) fn new(config: &OnceConfig) -> Self {
         let backend = match &config.target {
             OnceTarget::Sidecar(address, wanted) => JobBackend::Sidecar(address.clone(), wanted.clone()),
-            OnceTarget::Store { election, lock, identity } => {
-                JobBackend::Store(Box::new(Jobs::without_sidecar(election, lock, identity)))
+            OnceTarget::Store { store, identity } => {
+                JobBackend::Store(Box::new(Jobs::without_sidecar(&**store, identity)))
             }
         };
         Self { job: config.job.clone(), backend }
@@ -72,7 +87,7 @@ impl JobClient {
                     let is_known = !matches!(job_answer.answer, StartDecision::Unknown(_));
                     reply(&question, is_known, AnswerJson::of(&self.job, &job_answer))
                 }
-                Err(fault) => failed(fault),
+                Err(error) => failed(error.into()),
             },
         }
     }
@@ -89,7 +104,7 @@ impl JobClient {
         }
         let answer = match answer {
             Ok(answer) => answer,
-            Err(error) => return unknown(wanted.explain(&error)),
+            Err(error) => return unknown(explain(wanted, &error)),
         };
         match (answer.status, serde_json::from_str::<AnswerJson>(&answer.body)) {
             (StatusCode::CONFLICT, Ok(body)) if is_old => reply(question, true, with_own_report(body)),
@@ -144,6 +159,14 @@ impl JobClient {
     }
 }
 
+/// Why the sidecar has not answered, in words.
+fn explain(wanted: &WantedSidecar, error: &AskError) -> String {
+    match (error, &wanted.store_variable) {
+        (AskError::Connect { .. }, Some(variable)) => format!("{error} {variable} is used only with --from store"),
+        _ => error.to_string(),
+    }
+}
+
 /// Refuses a sidecar that does not have the flags of the command line.
 async fn check_sidecar(address: &ApiAddress, wanted: &WantedSidecar) -> Result<(), AskFault> {
     if wanted.is_any() && !wanted.has_variable() {
@@ -169,7 +192,7 @@ async fn request(
     method: Method,
     path: &str,
 ) -> Result<HttpAnswer, AskFault> {
-    ask(address, method, path, SIDECAR_TIMEOUT).await.map_err(|error| AskFault::NotKnown(wanted.explain(&error)))
+    ask(address, method, path, SIDECAR_TIMEOUT).await.map_err(|error| AskFault::NotKnown(explain(wanted, &error)))
 }
 
 async fn post(address: &ApiAddress, path: &str) -> Result<HttpAnswer, AskError> {

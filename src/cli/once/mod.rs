@@ -14,19 +14,21 @@ use rustls::crypto::GetRandomFailed;
 use rustls::crypto::ring::default_provider;
 use signal_hook::consts::SIGHUP;
 
-use self::job_client::{JobClient, JobReply};
+use self::job_client::{AskFault, JobClient, JobReply};
 use self::messages::Messages;
 use super::exec::program_of;
 use super::exit::Exit;
-use super::flags::OnceFlags;
 use super::output::{fail, no_answer, print, print_error};
-use crate::clock;
-use crate::config::{ConfigFault, JobTimes, OnceConfig, OnceRun, OnceTask, ProcessEnvironment, Sources};
 use crate::election::{Until, WallTime};
-use crate::jobs::{AskFault, RunJson};
-use crate::logs;
+use crate::jobs::RunJson;
 use crate::once::{CommandOutcome, RunId, Runner, RunnerAction, StartRequest};
+use crate::settings::environment::ProcessEnvironment;
+use crate::settings::flags::OnceFlags;
+use crate::settings::{JobTimes, OnceConfig, OnceRun, OnceTask};
 use crate::signals::{Signal, Signals, restore_default_sigchld};
+use crate::stores::clock;
+use crate::stores::input::{ConfigFault, Sources};
+use crate::telemetry::logs;
 use crate::work::{self, RepeatableInput, StandaloneCommand};
 
 /// The time from SIGTERM to SIGKILL after `--max-run`, as with `docker stop`.

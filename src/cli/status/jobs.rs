@@ -8,11 +8,11 @@ use serde::Deserialize;
 
 use super::report::{columns, with_age};
 use crate::cli::ask::ask;
-use crate::clock;
-use crate::config::{ApiAddress, ElectionName, EtcdConfig, HumanDuration, LockConfig, LockKeyName};
-use crate::election::{Identity, WallTime};
-use crate::jobs::{Jobs, RunJson};
-use crate::logs::printable;
+use crate::election::WallTime;
+use crate::jobs::{RunJson, readable};
+use crate::settings::ApiAddress;
+use crate::stores::contract::NamedRecord;
+use crate::stores::input::{HumanDuration, printable};
 
 #[derive(Deserialize)]
 struct SidecarJobs {
@@ -28,12 +28,9 @@ pub async fn of_sidecar(address: &ApiAddress, timeout: Duration) -> Vec<RunJson>
         .map_or_else(Vec::new, |body| body.jobs)
 }
 
-/// The jobs in etcd. After an error the list is empty.
-pub async fn of_etcd(election: &ElectionName, key: &LockKeyName, etcd: &EtcdConfig) -> Vec<RunJson> {
-    let lock = LockConfig::Etcd { key: key.clone(), etcd: etcd.clone() };
-    let jobs = Jobs::new(election, &lock, &Identity::new("")).list().await.unwrap_or_default();
-    let now = clock::now().wall;
-    jobs.iter().map(|(job, record)| RunJson::of(job, record, record.trouble_at(now))).collect()
+/// The jobs among the records of an election.
+pub fn of_records(records: Vec<NamedRecord>, now: WallTime) -> Vec<RunJson> {
+    readable(records).iter().map(|(job, record)| RunJson::of(job, record, record.trouble_at(now))).collect()
 }
 
 /// The jobs as a table for people.
@@ -41,8 +38,12 @@ pub fn table(jobs: &[RunJson], now: WallTime) -> String {
     if jobs.is_empty() {
         return String::new();
     }
-    let row = |run: &RunJson| [printable(&run.job), with_age(&run.taken_at, now), printable(&run.by), result(run)];
-    columns(["JOB", "LAST RUN", "BY", "RESULT"], jobs.iter().map(row))
+    columns(["JOB", "LAST RUN", "BY", "RESULT"], jobs.iter().map(|run| row(run, now)))
+}
+
+/// The job, its last run, who has had that, and the result.
+pub fn row(run: &RunJson, now: WallTime) -> [String; 4] {
+    [printable(&run.job), with_age(&run.taken_at, now), printable(&run.by), result(run)]
 }
 
 fn result(run: &RunJson) -> String {

@@ -1,4 +1,4 @@
-//! The status of an election, from a sidecar or from etcd: as JSON for programs and as a table for people.
+//! The status of an election, from a sidecar or from its store: as JSON for programs and as a table for people.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -7,10 +7,9 @@ use jiff::Timestamp;
 use serde::Serialize;
 use strum::IntoStaticStr;
 
-use crate::config::HumanDuration;
 use crate::election::{FRONT_SIZE, Named as _, Priority, Rank, Readiness, WallTime, order_of_claims};
 use crate::jobs::RunJson;
-use crate::logs::printable;
+use crate::stores::input::{HumanDuration, printable};
 
 /// The part of a sidecar that was started with `--never-lead`. It has a state too, but that means nothing for an
 /// observer.
@@ -21,6 +20,9 @@ const OBSERVER: &str = "observer";
 pub struct StatusReport {
     /// `<namespace>/<election>`
     pub election: String,
+    /// The store has nothing of this election. Left out if it has.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub missing: bool,
     /// `--lock`. This and `record` are left out if the lock is in etcd or is a Lease.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lock: Option<String>,
@@ -88,6 +90,13 @@ pub enum ReportSource {
         lock_key: String,
         /// The store's revision.
         revision: i64,
+    },
+    /// Any other store.
+    Store {
+        /// The value of `--lock`.
+        lock: &'static str,
+        /// The Lease, the file or the database.
+        place: String,
     },
 }
 
@@ -194,17 +203,32 @@ pub fn with_roles<'a>(
     queue.iter().enumerate().map(listed).collect()
 }
 
+/// One JSON object on several lines.
+pub fn json(report: &impl Serialize) -> String {
+    serde_json::to_string_pretty(report).expect("a report has string keys only") + "\n"
+}
+
 impl StatusReport {
-    /// The report as one JSON object on several lines.
-    pub fn json(&self) -> String {
-        let mut text = serde_json::to_string_pretty(self).expect("a report has string keys only");
-        text.push('\n');
-        text
+    /// A report that names no leader, candidate or job.
+    pub const fn empty(election: String, told_by: ReportSource) -> Self {
+        Self {
+            election,
+            missing: false,
+            lock: None,
+            record: None,
+            leader: None,
+            since: None,
+            told_by,
+            notes: Vec::new(),
+            candidates: Vec::new(),
+            candidates_total: None,
+            jobs: Vec::new(),
+        }
     }
 
     /// The report as a table for people, with ages as of `now`.
     pub fn table(&self, now: WallTime) -> String {
-        let mut lines = vec![("Election", printable(&self.election))];
+        let mut lines = vec![("Election", printable(&self.election) + if self.missing { " is missing" } else { "" })];
         lines.extend(self.record.as_deref().map(|record| ("Record", printable(record))));
         lines.push(("Leader", self.leader_line()));
         lines.extend(self.since.as_deref().map(|since| ("Since", with_age(since, now))));
@@ -220,7 +244,9 @@ impl StatusReport {
         for (label, value) in lines {
             let _infallible = writeln!(text, "{label:<8}  {value}");
         }
-        text.push_str(&self.candidates_table(now));
+        if !self.missing {
+            text.push_str(&self.candidates_table(now));
+        }
         text.push_str(&super::jobs::table(&self.jobs, now));
         text
     }
@@ -252,6 +278,8 @@ impl StatusReport {
             ReportSource::Etcd { lock_key, revision } => {
                 format!("etcd, key {} at revision {revision}", printable(lock_key))
             }
+            ReportSource::Store { lock, .. } if self.record.is_some() => format!("the store (--lock {lock})"),
+            ReportSource::Store { place, .. } => format!("the API server, Lease {}", printable(place)),
         }
     }
 
@@ -260,7 +288,7 @@ impl StatusReport {
             ReportSource::Sidecar { identity, not_leading, .. } => {
                 not_leading.as_ref().map(|why| format!("{} does not lead: {}", printable(identity), printable(why)))
             }
-            ReportSource::Etcd { .. } => None,
+            ReportSource::Etcd { .. } | ReportSource::Store { .. } => None,
         }
     }
 
@@ -338,6 +366,7 @@ mod tests {
         });
         StatusReport {
             election: "default/web".into(),
+            missing: false,
             lock: None,
             record: None,
             leader: Some(ReportedLeader {
@@ -437,7 +466,7 @@ mod tests {
         let mut hostile = report();
         hostile.candidates[2].identity = "\u{1b}[2Jweb".into();
         assert!(!hostile.table(NOW).contains('\u{1b}'));
-        assert!(!hostile.json().contains('\u{1b}'));
+        assert!(!json(&hostile).contains('\u{1b}'));
     }
 
     #[test]

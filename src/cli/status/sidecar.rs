@@ -9,12 +9,11 @@ use serde::Deserialize;
 use super::jobs;
 use super::report::{ListState, RegisteredCandidate, ReportSource, ReportedLeader, StatusReport, with_roles};
 use crate::cli::ask::ask;
-use crate::cli::wanted::WantedSidecar;
-use crate::config::ApiAddress;
 use crate::election::{Named as _, NotLeading};
+use crate::settings::{ApiAddress, SidecarQuery};
 
 /// Requests `/status`, and then the jobs.
-pub async fn read_status(address: &ApiAddress, timeout: Duration) -> anyhow::Result<StatusReport> {
+async fn ask_sidecar(address: &ApiAddress, timeout: Duration) -> anyhow::Result<StatusReport> {
     // Nothing acts on this answer, so a release need not wait for it.
     let answer = ask(address, Method::GET, "/status?valid_for=0s", timeout).await?;
     ensure!(answer.status == StatusCode::OK, "{address} answered {} to GET /status; is that a sidecar?", answer.status);
@@ -23,32 +22,26 @@ pub async fn read_status(address: &ApiAddress, timeout: Duration) -> anyhow::Res
     Ok(StatusReport { jobs: jobs::of_sidecar(address, timeout).await, ..report(address, body) })
 }
 
-/// The election that the command line names.
-pub struct WantedElection {
-    /// `--lock`
-    pub lock: Option<String>,
-    /// `--election` and `--namespace`
-    pub sidecar: WantedSidecar,
-}
-
-impl WantedElection {
-    /// Refuses the status of another election.
-    pub async fn read_status(&self, address: &ApiAddress, timeout: Duration) -> anyhow::Result<StatusReport> {
-        const ADVICE: &str =
-            "give the address of a sidecar of the election with --api, or read etcd with --etcd-endpoints";
-        let report = read_status(address, timeout).await.map_err(|error| anyhow!("{error:#}; {ADVICE}"))?;
-        // A sidecar does not say whether its lock is `etcd`, `queue` or `lease`.
+/// Refuses the status of another election than the command line names.
+pub async fn read_status(query: &SidecarQuery) -> anyhow::Result<StatusReport> {
+    const ADVICE: &str =
+        "give the address of a sidecar of the election with --api, or read the store with --from store";
+    let SidecarQuery { address, timeout, lock, wanted, otherwise } = query;
+    let report = ask_sidecar(address, *timeout).await;
+    if lock.is_none() && wanted.is_any() {
+        return report;
+    }
+    // A sidecar does not say whether its lock is `etcd`, `queue` or `lease`.
+    let checked = report.and_then(|report| {
         let is_its_lock =
             |lock: &str| report.lock.as_ref().map_or(matches!(lock, "etcd" | "queue" | "lease"), |its| its == lock);
-        ensure!(
-            self.lock.as_deref().is_none_or(is_its_lock),
-            "the sidecar at {address} has another kind of lock; {ADVICE}"
-        );
+        ensure!(lock.as_deref().is_none_or(is_its_lock), "the sidecar at {address} has another kind of lock");
         if let ReportSource::Sidecar { identity, .. } = &report.told_by {
-            self.sidecar.check(address, &report.election, identity).map_err(|why| anyhow!("{why}; {ADVICE}"))?;
+            wanted.check(address, &report.election, identity).map_err(anyhow::Error::msg)?;
         }
         Ok(report)
-    }
+    });
+    checked.map_err(|error| if otherwise.is_some() { error } else { anyhow!("{error:#}; {ADVICE}") })
 }
 
 /// The fields of `/status` that are used here. Other versions may leave some of them out.
@@ -160,6 +153,7 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
             not_leading: body.not_leading,
         },
         notes,
+        missing: false,
         jobs: Vec::new(),
     }
 }

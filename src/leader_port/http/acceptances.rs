@@ -5,10 +5,10 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
-use crate::clock;
+use crate::api::ReleaseHold;
 use crate::election::{Instant, Lead};
-use crate::http::ReleaseHold;
 use crate::leader_port::router::WAIT_TIMEOUT;
+use crate::stores::clock;
 
 #[derive(Default)]
 pub struct Acceptances(RefCell<VecDeque<(Instant, Lead, ReleaseHold)>>);

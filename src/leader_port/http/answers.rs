@@ -8,7 +8,7 @@ use super::headers::{HEAD_BYTES_MAX, HEADERS_MAX, Step};
 use super::upstream::{ANSWER_HEAD_BYTES_MAX, Upstream};
 use crate::leader_port::route::{Obstacle, Peer, Route};
 use crate::leader_port::router::Router;
-use crate::metrics::RequestResult;
+use crate::telemetry::metrics::RequestResult;
 
 pub(super) type Answer = Response<PassedBody>;
 

@@ -12,7 +12,7 @@ use super::headers::{grpc_unavailable, is_grpc, remove_own};
 use super::upload::Upload;
 use super::upstream::{Upstream, error_of_http_2};
 use super::usage::Use;
-use crate::http::ReleaseHold;
+use crate::api::ReleaseHold;
 use crate::leader_port::slots::Slot;
 use crate::leader_port::socket::Traffic;
 

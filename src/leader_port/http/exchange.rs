@@ -14,12 +14,12 @@ use super::headers::{self, ASK_PATH, ELECTION, Step, add_client, remove_hop_by_h
 use super::upload::Upload;
 use super::upstream::{SendError, Upstream};
 use super::{Connection, Sequel};
-use crate::clock;
+use crate::api::ReleaseHold;
 use crate::election::{Lead, Protocol};
-use crate::http::ReleaseHold;
 use crate::leader_port::route::{Obstacle, Route};
 use crate::leader_port::router::{Phase, WAIT_TIMEOUT, Wait};
-use crate::metrics::RequestResult;
+use crate::stores::clock;
+use crate::telemetry::metrics::RequestResult;
 
 struct Exchange {
     connection: Rc<Connection>,

@@ -4,9 +4,9 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::clock;
 use crate::election::Instant;
 use crate::leader_port::socket::Traffic;
+use crate::stores::clock;
 
 pub(super) struct Usage {
     open: Cell<usize>,

@@ -4,20 +4,20 @@
 mod steps;
 mod tested_store;
 
+use crate::SEEDS;
+use crate::story_log::ANSWER_TIMEOUT;
 use anyhow::{Context as _, Result, ensure};
-use bellwether::config::{ApiServerAccess, LeaseConfig};
-use bellwether::election::{Event, Holder, RecordEffect, RecordEvent, Revision, WatchId};
-use bellwether::kubernetes::LeaseApi;
-use bellwether::record_store::Records;
-use bellwether::store::StoreOutput;
+use bellwether::election::{
+    Effect, Event, Holder, Identity, Nonce, RecordEffect, RecordEvent, Revision, Timings, TimingsRequest, WatchId,
+};
+use bellwether::stores::contract::{ElectionName, Lock, LockReport, Store as _};
+use bellwether::stores::kubernetes::ApiServerAccess;
+use bellwether::stores::lease::LeaseStore;
 use simulation::Control;
 use steps::{StoreHistory, StoreStep, steps};
 use support::kubernetes::ApiServer;
 use tested_store::{LEASE, ModelLeaseStore, RealLeaseStore, TestedLeaseStore};
 use tokio::time::timeout;
-
-use crate::SEEDS;
-use crate::story_log::ANSWER_TIMEOUT;
 
 const STEPS: usize = 400;
 /// Fewer changes than the model keeps for watches.
@@ -113,23 +113,28 @@ fn change(store: &mut impl TestedLeaseStore, memory: &mut StoreHistory, steps: &
 }
 
 /// Watches with the product's own adapter.
-fn watch(server: &ApiServer, real: &RealLeaseStore, from: Revision) -> Records {
-    let file = bellwether::kubernetes::KubeconfigFile::open(&server.admin_kubeconfig());
+fn watch(server: &ApiServer, real: &RealLeaseStore, from: Revision) -> Box<dyn Lock> {
+    let file = bellwether::stores::kubernetes::KubeconfigFile::open(&server.admin_kubeconfig());
     let api_server = ApiServerAccess::Kubeconfig(file.expect("the server's own kubeconfig is valid"));
-    let config = LeaseConfig { name: LEASE.into(), namespace: real.namespace.clone(), api_server };
-    let mut leases = Records::new(Box::new(LeaseApi::new(&config)));
-    leases.carry_out(RecordEffect::Watch { watch: WATCH, from });
+    let store = LeaseStore::new(
+        ElectionName { namespace: real.namespace.clone(), name: LEASE.into() },
+        LEASE.into(),
+        api_server,
+    );
+    let timings = Timings::new(TimingsRequest::default()).expect("the default timings are valid");
+    let mut leases = store.lock(&Identity::new("web"), Nonce(1), &timings).expect("a Lease needs nothing at the start");
+    leases.carry_out(Effect::Record(RecordEffect::Watch { watch: WATCH, from }));
     leases
 }
 
 /// All events of the watch, up to this version.
-async fn heard(watch: &mut Records, last: Revision) -> Result<Vec<RecordEvent>> {
+async fn heard(watch: &mut Box<dyn Lock>, last: Revision) -> Result<Vec<RecordEvent>> {
     let mut heard = Vec::new();
     while !matches!(heard.last(), Some(RecordEvent::Changed { record: object, .. }) if object.version >= last) {
-        let news = timeout(ANSWER_TIMEOUT, watch.next_news())
+        let report = timeout(ANSWER_TIMEOUT, watch.next_report())
             .await
             .with_context(|| format!("timeout after these events: {heard:#?}"))??;
-        if let StoreOutput::Event(Event::Record(event)) = news {
+        if let LockReport::Event(Event::Record(event)) = report {
             ensure!(!matches!(event, RecordEvent::WatchEnded { .. }), "{event:?} after {heard:#?}");
             heard.push(event);
         }

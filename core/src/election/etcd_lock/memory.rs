@@ -9,7 +9,7 @@ impl EtcdLock {
         let term = match (self.link.status, self.link.directive.task) {
             // While this process is starting, the state that an earlier process saved still applies. It also
             // applies while this process stops and has not touched that lease.
-            (LockStatus::Unknown, task) if !task.is_standing_down() || self.waits_for_inheritance() => {
+            (LockStatus::Unknown, task) if !task.is_standing_down() || self.is_recovering() => {
                 return self.recovering.memory().cloned();
             }
             (LockStatus::Unknown | LockStatus::NoTerm, _) | (LockStatus::Holding(_), LockTask::Release { .. }) => {

@@ -201,7 +201,7 @@ impl EtcdLock {
         self.expire_probes(now);
         self.expire_attempts(now);
         self.expire_watches(now);
-        self.advance_inheritance(now);
+        self.advance_recovery(now);
         self.obey_veto(now);
     }
 
@@ -238,7 +238,7 @@ impl EtcdLock {
             self.invitation_deadline(),
             self.release_state.deadline(),
             self.contact.deadline(attempt_timeout),
-            self.inheritance_deadline(),
+            self.recovery_deadline(),
         ]
         .into_iter()
         .flatten()

@@ -168,7 +168,7 @@ impl EtcdLock {
             }
             Registration::Taken { .. } | Registration::Leaving { .. } => false,
         };
-        placed && !self.waits_for_inheritance() && self.observed_lock.is_known() && self.endpoints.are_all_tried()
+        placed && !self.is_recovering() && self.observed_lock.is_known() && self.endpoints.are_all_tried()
     }
 
     pub(super) fn record(&self, now: ClockReading, leading_since: Option<WallTime>) -> CandidateRecord {

@@ -65,7 +65,7 @@ impl EtcdLock {
     }
 
     fn free_lock(&mut self, now: ClockReading, leave: bool) {
-        if let Some(not_before) = self.give_up_inheritance(now) {
+        if let Some(not_before) = self.give_up_recovery(now) {
             self.release_state = ReleaseState::Lock { deadline: not_before.after(self.attempt_timeout()) };
             return;
         }

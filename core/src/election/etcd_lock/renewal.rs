@@ -97,7 +97,7 @@ impl EtcdLock {
             Participation::Candidate => true,
             Participation::Observer => false,
         };
-        candidate && !self.link.directive.task.is_standing_down() && !self.is_barred() && !self.waits_for_inheritance()
+        candidate && !self.link.directive.task.is_standing_down() && !self.is_barred() && !self.is_recovering()
     }
 
     pub(super) fn on_granted(&mut self, now: ClockReading, granted: LeaseId) {

@@ -51,7 +51,7 @@ impl Recovering {
 
 impl EtcdLock {
     /// Takes over the earlier process's lease, or revokes it, once the cluster is known.
-    pub(super) fn advance_inheritance(&mut self, now: ClockReading) {
+    pub(super) fn advance_recovery(&mut self, now: ClockReading) {
         self.expire_resuming(now);
         let Recovering::Waiting(recovery) = &self.recovering else { return };
         if !self.link.is_starting() && !self.link.is_leaving() {
@@ -90,7 +90,7 @@ impl EtcdLock {
 
     /// Plans the release of the earlier process's lock, if this process stops before it has handled that lock. Returns
     /// when the answers of the earlier process have expired. None of them is valid for longer than its lease.
-    pub(super) fn give_up_inheritance(&mut self, now: ClockReading) -> Option<Instant> {
+    pub(super) fn give_up_recovery(&mut self, now: ClockReading) -> Option<Instant> {
         let Recovering::Waiting(recovery) = &mut self.recovering else { return None };
         let (memory, not_before) = match recovery {
             Recovery::Nothing => return None,
@@ -117,7 +117,7 @@ impl EtcdLock {
 
     /// Whether the earlier process's state must still be handled. Until then this candidate gets no lease of its own
     /// and no place in the line.
-    pub(super) const fn waits_for_inheritance(&self) -> bool {
+    pub(super) const fn is_recovering(&self) -> bool {
         matches!(self.recovering, Recovering::Waiting(_))
     }
 
@@ -201,7 +201,7 @@ impl EtcdLock {
         }
     }
 
-    pub(super) fn inheritance_deadline(&self) -> Option<Instant> {
+    pub(super) fn recovery_deadline(&self) -> Option<Instant> {
         match &self.recovering {
             Recovering::Waiting(Recovery::Release { not_before, .. }) => {
                 // Until the cluster is known, this waits for an answer of etcd, not for a time.

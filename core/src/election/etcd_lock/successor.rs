@@ -70,8 +70,8 @@ impl EtcdLock {
     /// A read shows the lock free at this revision. If that is news, the read has overtaken the watch, which may not
     /// have reported a successor yet.
     pub(super) fn note_free_lock_for_successor(&mut self, at: Revision) {
-        let is_news = self.observed_lock.at() < Some(at) && !self.is_held() && !self.is_queue();
-        let Some(lock) = self.observed_lock.lock().filter(|lock| is_news && lock.lease.is_some()) else { return };
+        let is_new = self.observed_lock.at() < Some(at) && !self.is_held() && !self.is_queue();
+        let Some(lock) = self.observed_lock.lock().filter(|lock| is_new && lock.lease.is_some()) else { return };
         if self.successor == KnownSuccessor::None {
             self.successor = KnownSuccessor::Unread { token: lock.create_revision };
         }

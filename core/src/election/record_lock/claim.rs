@@ -54,7 +54,7 @@ impl RecordLock {
         }
         self.check_old_record(now);
         self.react_as_holder();
-        self.check_inheritance();
+        self.check_recovery();
         self.finish_release_if_done();
     }
 

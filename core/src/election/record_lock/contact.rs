@@ -150,9 +150,17 @@ impl RecordLock {
     pub(in crate::election) fn candidates(&self) -> Vec<CandidateView> {
         let Some(record) = self.observed.record() else { return Vec::new() };
         let leader = record.term().filter(|_| !self.observed.is_old());
-        let leader = leader.map(|term| (term.holder.identity(), term.priority.unwrap_or_default(), term.readiness));
-        let standbys = record.note.standbys.iter().map(|it| (it.identity.clone(), it.priority, it.readiness));
-        let view = |(identity, priority, readiness)| CandidateView { identity, priority, readiness, record: None };
+        let leader = leader.map(|term| {
+            (term.holder.identity(), term.priority.unwrap_or_default(), term.readiness, record.spec.acquired)
+        });
+        let standbys = record.note.standbys.iter().map(|it| (it.identity.clone(), it.priority, it.readiness, None));
+        let view = |(identity, priority, readiness, leading_since)| CandidateView {
+            identity,
+            priority,
+            readiness,
+            leading_since,
+            record: None,
+        };
         leader.into_iter().chain(standbys).map(view).collect()
     }
 }

@@ -192,7 +192,7 @@ impl RecordLock {
     /// Starts to release the lock. If the process ends, it also leaves the list of standbys.
     pub(super) fn release(&mut self, now: ClockReading, leave: bool) {
         let patience = match leave {
-            true if self.has_inheritance() => self.inherited_answers_until.since(now.boot) + self.attempt_timeout(),
+            true if self.is_recovering() => self.inherited_answers_until.since(now.boot) + self.attempt_timeout(),
             true if !self.is_held() && !self.is_claiming() => super::LEAVE_TIMEOUT,
             true => self.attempt_timeout(),
             false => self.lease_ttl(),
@@ -211,8 +211,7 @@ impl RecordLock {
     /// Waits for a claim that is under way, because it may still succeed.
     pub(super) fn finish_release_if_done(&mut self) {
         let has_place = self.link.is_leaving() && self.is_listed() && self.may_change_standbys();
-        let is_done =
-            self.is_barred || (!self.is_held() && !self.is_claiming() && !self.has_inheritance() && !has_place);
+        let is_done = self.is_barred || (!self.is_held() && !self.is_claiming() && !self.is_recovering() && !has_place);
         if self.release_by.is_some() && is_done {
             self.finish_release(!self.observed.is_old());
         }

@@ -269,7 +269,7 @@ impl RecordLock {
         if self.link.is_follower() && !self.may_lead() {
             self.ineligible_at = Some(now.boot);
         }
-        self.advance_inheritance(now);
+        self.advance_recovery(now);
         let has_to_wait = self.is_resuming() || self.link.directive.is_lock_check_pending;
         if self.link.is_starting() && self.observed.is_known() && !has_to_wait {
             self.link.report_ready(if self.may_lead() && !self.is_barred {

@@ -25,7 +25,7 @@ pub(super) fn answers_until(recovery: &Recovery, now: Instant) -> Instant {
 
 impl RecordLock {
     /// Decides to release the lock of the earlier process if it is too late to resume, or leadership does not want it.
-    pub(super) fn advance_inheritance(&mut self, now: ClockReading) {
+    pub(super) fn advance_recovery(&mut self, now: ClockReading) {
         let is_unwanted =
             matches!(self.link.directive.task, LockTask::Watch | LockTask::Release { .. } | LockTask::Keep);
         if let Recovery::Resume(memory) = &self.recovery
@@ -34,13 +34,13 @@ impl RecordLock {
         {
             let not_before = self.inherited_answers_until;
             self.recovery = Recovery::Release { memory: memory.clone(), not_before };
-            self.check_inheritance();
+            self.check_recovery();
         }
     }
 
     /// Forgets the earlier process if the record does not show its claim any more, or is old. Then the claim of another
     /// candidate may have been lost. The saved time cannot rule that out, because the boot clock may have stood still.
-    pub(super) fn check_inheritance(&mut self) {
+    pub(super) fn check_recovery(&mut self) {
         let protection =
             if self.is_resuming() { Protection::ResumeOverOldRecord } else { Protection::InheritedReleaseOfOldRecord };
         let is_old = self.observed.is_old() && !protection.is_off();
@@ -52,7 +52,7 @@ impl RecordLock {
     }
 
     /// Whether the lock of an earlier process must still be resumed or released.
-    pub(super) const fn has_inheritance(&self) -> bool {
+    pub(super) const fn is_recovering(&self) -> bool {
         self.recovery.memory().is_some()
     }
 

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use bellwether::schedule::{Schedule, Zone};
-use bellwether_core::election::WallTime;
-
 use crate::clock::{MachineClock, nanos};
 use crate::random::SeededRandom;
+use bellwether::jobs::schedule::{Schedule, Zone};
+use bellwether_core::election::WallTime;
 
 /// Like three replicas of an application, or three hosts.
 pub(super) const MACHINES: usize = 3;

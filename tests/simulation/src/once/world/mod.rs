@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use bellwether_core::election::{ClockReading, Identity, StopTime, Timings, TimingsRequest, Until};
 use bellwether_core::once::{
-    Ending, History, JobInterval, JobName, JobRecord, KeepAlive, OnceResult, Report, RunId, RunLimits, Runner,
-    RunnerAction, StartRequest,
+    JobInterval, JobMemory, JobName, JobRecord, JobRequest, JobTask, JobWrite, KeepAlive, OnceResult, Report, RunId,
+    RunLimits, Runner, RunnerAction, StartRequest,
 };
+use bellwether_core::records::{Lookup, Stored, Version};
 
 use super::judge::{JobJudge, JobTally, JobViolation};
 use super::plan::{JobPlan, PlannedStart};
@@ -32,14 +33,14 @@ struct JobRun {
     start: PlannedStart,
     /// The reports that the store has for it, and that it has not printed.
     unread: Vec<Report>,
-    /// The report in the write that is on its way.
-    unanswered: Option<Report>,
     /// It has ended with the answer that another start has the run, or after its own command.
     has_finished: bool,
     runner: Runner,
-    history: History,
+    memory: JobMemory,
+    request: Option<JobRequest>,
+    /// The request writes the end of the run.
+    is_ending: bool,
     job: JobName,
-    me: Identity,
     /// The number of the current request. Answers to earlier ones are dropped.
     call: u64,
     is_alive: bool,
@@ -57,10 +58,10 @@ struct RunningCommand {
     is_stopping: bool,
 }
 
-#[derive(Clone, Copy)]
-enum StoreRequest {
-    Ask,
-    End(RunId, Ending),
+enum StoreAnswer {
+    Read(Box<Lookup<JobRecord>>),
+    Counted,
+    Written(Option<Version>),
 }
 
 enum JobWorldEvent {
@@ -72,35 +73,18 @@ enum JobWorldEvent {
     Reads {
         run: usize,
         call: u64,
-        request: StoreRequest,
-        tries: u8,
-    },
-    /// The result of a read arrives at the machine.
-    IsRead {
-        run: usize,
-        call: u64,
-        request: StoreRequest,
-        tries: u8,
-        found: Option<JobRecord>,
-        version: u64,
     },
     /// A write arrives at the store.
     Writes {
         run: usize,
         call: u64,
-        request: StoreRequest,
-        tries: u8,
-        version: u64,
-        record: JobRecord,
+        write: Box<JobWrite>,
     },
-    /// The answer to a write arrives.
-    IsWritten {
+    /// The store's answer arrives at the machine.
+    IsAnswered {
         run: usize,
         call: u64,
-        request: StoreRequest,
-        tries: u8,
-        record: JobRecord,
-        is_done: bool,
+        answer: StoreAnswer,
     },
     TimesOut {
         run: usize,
@@ -128,8 +112,7 @@ struct JobWorld {
     random: SeededRandom,
     now: u64,
     agenda: Agenda<JobWorldEvent>,
-    record: Option<JobRecord>,
-    version: u64,
+    record: Option<Stored<JobRecord>>,
     runs: Vec<JobRun>,
     frozen_until: Vec<u64>,
     cut_until: Vec<u64>,
@@ -158,7 +141,6 @@ pub fn play(plan: JobPlan) -> Result<JobTally, JobViolation> {
         now: 0,
         agenda: Agenda::new(),
         record: None,
-        version: 0,
         runs: Vec::new(),
         frozen_until: vec![0; machines],
         cut_until: vec![0; machines],
@@ -217,15 +199,12 @@ impl JobWorld {
             JobWorldEvent::Begins(start) => self.begins(start),
             JobWorldEvent::Breaks { fault } => self.breaks(fault),
             JobWorldEvent::Thaws { machine } => self.thaws(machine),
-            JobWorldEvent::Reads { run, call, request, tries } => self.reads(run, call, request, tries),
-            JobWorldEvent::Writes { run, call, request, tries, version, record } => {
-                self.writes((run, call, request, tries), version, record);
-            }
+            JobWorldEvent::Reads { run, call } => self.reads(run, call),
+            JobWorldEvent::Writes { run, call, write } => self.writes(run, call, *write),
             JobWorldEvent::Guards { run } => self.guards(run),
             JobWorldEvent::Ends { run, plan } => self.ends(run, plan),
             JobWorldEvent::Wakes { run }
-            | JobWorldEvent::IsRead { run, .. }
-            | JobWorldEvent::IsWritten { run, .. }
+            | JobWorldEvent::IsAnswered { run, .. }
             | JobWorldEvent::TimesOut { run, .. } => {
                 if let Some(event) = self.waits_for_the_machine(run, event) {
                     self.process(event);
@@ -244,19 +223,13 @@ impl JobWorld {
             }
             JobWorldEvent::TimesOut { run, call } => {
                 if self.runs[run].call == call {
-                    self.fails(run);
+                    self.times_out(run);
                 }
                 run
             }
-            JobWorldEvent::IsRead { run, call, request, tries, found, version } => {
+            JobWorldEvent::IsAnswered { run, call, answer } => {
                 if self.runs[run].call == call {
-                    self.judges(run, request, tries, found.as_ref(), version);
-                }
-                run
-            }
-            JobWorldEvent::IsWritten { run, call, request, tries, record, is_done } => {
-                if self.runs[run].call == call {
-                    self.is_written(run, request, tries, &record, is_done);
+                    self.is_answered(run, answer);
                 }
                 run
             }
@@ -293,12 +266,12 @@ impl JobWorld {
             machine,
             start,
             unread: Vec::new(),
-            unanswered: None,
             has_finished: false,
             runner: Runner::new(StartRequest { again: start.again, ..ask }, limits, now),
-            history: History::default(),
+            memory: JobMemory::new(Identity::new(&format!("host-{machine}"))),
+            request: None,
+            is_ending: false,
             job: JobName::parse("nightly").expect("the name is valid"),
-            me: Identity::new(&format!("host-{machine}")),
             call: 0,
             is_alive: true,
             command: None,
@@ -310,10 +283,13 @@ impl JobWorld {
     fn acts(&mut self, run: usize) {
         while let Some(act) = self.runs[run].runner.next_action() {
             match act {
-                RunnerAction::SendRequest => self.asks(run, StoreRequest::Ask),
+                RunnerAction::SendRequest => {
+                    let ask = self.runs[run].runner.ask().clone();
+                    self.asks(run, JobTask::Start { ask, may_begin: true });
+                }
                 RunnerAction::End(ending) => {
                     let id = self.runs[run].runner.ask().run;
-                    self.asks(run, StoreRequest::End(id, ending));
+                    self.asks(run, JobTask::End { run: id, taken_by: None, ending });
                 }
                 RunnerAction::Start(until) => self.starts(run, until),
                 RunnerAction::Extend(until) => {
@@ -332,7 +308,7 @@ impl JobWorld {
                     if !self.runs[run].has_finished {
                         self.judge.complained(time);
                     }
-                    let had_one_start = self.record.as_ref().is_some_and(|record| record.starts == 1);
+                    let had_one_start = self.record.as_ref().is_some_and(|record| record.content.starts == 1);
                     if how == OnceResult::Elsewhere && had_one_start {
                         self.judge.gave_up(time, self.now, self.calm_since.max(at));
                     }

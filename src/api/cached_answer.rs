@@ -1,0 +1,72 @@
+//! The answer of `/leader`, written once for each view and version.
+//!
+//! Applications send thousands of requests for an answer that changes every few seconds. Each request decides only
+//! whether this candidate leads, and how long the answer is valid. The rest is written once.
+
+use std::io::Write as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::{HeaderMap, HeaderValue, Response, header};
+
+use super::answer::{LeaderBody, ViewSnapshot};
+use super::local_api::with_term_headers;
+use super::refusal::{JSON, json_line};
+use super::version::AnswerVersion;
+use crate::election::View;
+use crate::stores::timestamps::millis;
+
+/// The text before the value of `valid_for_ms`, the only value that is different in each answer. No name in the body
+/// can contain this text, because JSON escapes quotes.
+const BEFORE_VALIDITY: &[u8] = b"\"valid_for_ms\":";
+/// The maximum number of digits of a 64-bit number.
+const DIGITS_MAX: usize = 20;
+
+/// An answer without its status and its `valid_for_ms`.
+#[derive(Debug)]
+pub(super) struct CachedAnswer {
+    /// Held, so that no later view can have the same address in memory.
+    view: Arc<View>,
+    /// It includes whether `until` has passed.
+    version: AnswerVersion,
+    pub(super) headers: HeaderMap,
+    /// The text before and after the value of `valid_for_ms`.
+    body: (Box<[u8]>, Box<[u8]>),
+}
+
+impl CachedAnswer {
+    /// Whether this is the right answer for this view at this moment.
+    pub(super) fn matches(&self, view: &Arc<View>, snapshot: &ViewSnapshot<'_>) -> bool {
+        Arc::ptr_eq(&self.view, view) && self.version == snapshot.version()
+    }
+
+    /// Writes the answer for this view and moment. `is_addressed`: whether the client means this sidecar.
+    pub(super) fn render(view: &Arc<View>, snapshot: &ViewSnapshot<'_>, is_addressed: bool) -> Self {
+        let words = json_line(&LeaderBody::of(snapshot, is_addressed));
+        let name = words.windows(BEFORE_VALIDITY.len()).position(|it| it == BEFORE_VALIDITY);
+        let number = name.expect("every body says how long it holds") + BEFORE_VALIDITY.len();
+        let digits = words[number..].iter().take_while(|it| it.is_ascii_digit()).count();
+        let (head, _no_body) = with_term_headers(Response::new(Body::empty()), snapshot).into_parts();
+        let mut headers = head.headers;
+        headers.insert(header::CONTENT_TYPE, JSON);
+        let tag = HeaderValue::try_from(format!("\"{}\"", snapshot.version()));
+        headers.insert(header::ETAG, tag.expect("a version is made of hexadecimal digits and hyphens"));
+        Self {
+            view: Arc::clone(view),
+            version: snapshot.version(),
+            headers,
+            body: (words[..number].into(), words[number + digits..].into()),
+        }
+    }
+
+    /// The body of an answer that is valid for this long.
+    pub(super) fn body(&self, valid_for: Duration) -> Body {
+        let (before, after) = &self.body;
+        let mut body = Vec::with_capacity(before.len() + DIGITS_MAX + after.len());
+        body.extend_from_slice(before);
+        write!(body, "{}", millis(valid_for)).expect("a Vec takes every write");
+        body.extend_from_slice(after);
+        Body::from(body)
+    }
+}

@@ -1,0 +1,139 @@
+//! `/once`: whether a scheduled job may start here. The answers do not say who leads, so no release waits for them.
+
+mod parameters;
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::{FromRequestParts, Path, State};
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, Response, StatusCode, Uri, header};
+use serde::Serialize;
+
+use self::parameters::{read_ask, read_end};
+use super::connection::Peer;
+use super::query::{bad_request, truncated};
+use super::refusal::{Refusal, json};
+use super::sender::check_sender;
+use super::{HttpError, Shared};
+use crate::election::Participation;
+use crate::jobs::{ASK_AGAIN, AnswerJson, JobError, RunJson};
+use crate::once::{JobName, StartDecision};
+
+/// When a client should try again after a failure of the store.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// How often the metrics of jobs are read from the store: as often as Prometheus scrapes by default.
+const METRICS_INTERVAL: Duration = Duration::from_mins(1);
+
+/// The body of `GET /once`.
+#[derive(Serialize)]
+struct JobsBody {
+    jobs: Vec<RunJson>,
+}
+
+/// The body of `DELETE /once/<job>`.
+#[derive(Serialize)]
+struct ForgottenBody<'a> {
+    forgotten: bool,
+    job: &'a str,
+}
+
+/// The job in the path of a request. A client that may not do this is refused.
+pub(super) struct Job(JobName);
+
+impl FromRequestParts<Arc<Shared>> for Job {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> Result<Self, Refusal> {
+        let peer = *parts.extensions.get::<Peer>().expect("every connection has one");
+        check_sender(peer, &parts.uri, &parts.headers, shared.info.allow_remote_resign)?;
+        let name =
+            Path::<String>::from_request_parts(parts, shared).await.map_err(|fault| bad_request(fault.body_text()))?;
+        JobName::parse(&name).map(Self).map_err(|why| bad_request(format!("{:?} {why}", truncated(&name))))
+    }
+}
+
+pub(super) async fn ask(State(shared): State<Arc<Shared>>, Job(job): Job, uri: Uri) -> Result<Response<Body>, Refusal> {
+    let ask = read_ask(&uri, shared.now().wall)?;
+    if shared.info.part == Participation::Observer {
+        return Err(Refusal::new(
+            StatusCode::FORBIDDEN,
+            "this sidecar was started with --never-lead, and takes no runs",
+        ));
+    }
+    let job_answer = shared.jobs.ask(&job, &ask, obstacle(&shared).as_deref()).await;
+    let job_answer = job_answer.map_err(|error| {
+        if error.is_final() { Refusal::new(StatusCode::FORBIDDEN, error.to_string()) } else { not_known(&job, &error) }
+    })?;
+    shared.metrics.observe_job(&job, &job_answer.record, job_answer.record.trouble());
+    let status = match job_answer.answer {
+        StartDecision::Yours => StatusCode::OK,
+        StartDecision::NotYours(_) => StatusCode::CONFLICT,
+        StartDecision::Unknown(_) => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    let mut response = json(status, &AnswerJson::of(&job, &job_answer));
+    if let (StartDecision::Unknown(_), Some(after)) = (job_answer.answer, job_answer.ask_again_in()) {
+        response.headers_mut().insert(header::RETRY_AFTER, whole_seconds(after));
+    }
+    Ok(response)
+}
+
+pub(super) async fn end(State(shared): State<Arc<Shared>>, Job(job): Job, uri: Uri) -> Result<Response<Body>, Refusal> {
+    let (run, taken_by, ending) = read_end(&uri)?;
+    let ended = shared.jobs.end(&job, run, taken_by.as_ref(), ending).await.map_err(|fault| not_known(&job, &fault))?;
+    let Some(record) = ended else {
+        let why = "this run does not belong to this sidecar, or its end was already reported";
+        return Err(Refusal::new(StatusCode::CONFLICT, why));
+    };
+    shared.metrics.observe_job(&job, &record, record.trouble());
+    Ok(json(StatusCode::OK, &RunJson::of(&job, &record, record.trouble())))
+}
+
+pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Result<Response<Body>, Refusal> {
+    let fault = |fault: JobError| unavailable(format!("the jobs cannot be read: {fault}"));
+    let jobs = shared.jobs.list().await.map_err(fault)?;
+    let now = shared.now().wall;
+    shared.metrics.update_jobs(&jobs, now);
+    let jobs = jobs.iter().map(|(job, record)| RunJson::of(job, record, record.trouble_at(now))).collect();
+    Ok(json(StatusCode::OK, &JobsBody { jobs }))
+}
+
+/// Keeps the metrics of jobs current between requests, because runs end and get lost on other replicas. It never returns.
+pub async fn follow_jobs(shared: Arc<Shared>) -> HttpError {
+    loop {
+        tokio::time::sleep(METRICS_INTERVAL).await;
+        // The election reports a store that fails.
+        if shared.metrics.has_jobs()
+            && let Ok(jobs) = shared.jobs.list().await
+        {
+            shared.metrics.update_jobs(&jobs, shared.now().wall);
+        }
+    }
+}
+
+pub(super) async fn forget(State(shared): State<Arc<Shared>>, Job(job): Job) -> Result<Response<Body>, Refusal> {
+    let forgotten = shared.jobs.forget(&job).await.map_err(|fault| not_known(&job, &fault))?;
+    shared.metrics.forget_job(&job);
+    let status = if forgotten { StatusCode::OK } else { StatusCode::NOT_FOUND };
+    Ok(json(status, &ForgottenBody { forgotten, job: job.as_str() }))
+}
+
+/// Why no run may start here now, if there is a reason.
+fn obstacle(shared: &Shared) -> Option<String> {
+    let view = shared.view();
+    Some(shared.snapshot(&view).not_leading().filter(|why| why.forbids_jobs())?.sentence().to_string())
+}
+
+fn not_known(job: &JobName, fault: &impl Display) -> Refusal {
+    unavailable(format!("{job}: {fault}{ASK_AGAIN}"))
+}
+
+fn unavailable(error: String) -> Refusal {
+    Refusal::new(StatusCode::SERVICE_UNAVAILABLE, error).with_header(header::RETRY_AFTER, whole_seconds(RETRY_AFTER))
+}
+
+fn whole_seconds(after: Duration) -> HeaderValue {
+    HeaderValue::from(after.as_millis().div_ceil(1000).try_into().unwrap_or(u64::MAX))
+}

@@ -1,0 +1,145 @@
+//! `POST /resign`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Extension;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, Uri, header};
+use serde::Serialize;
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::time::timeout;
+
+use super::Shared;
+use super::connection::Peer;
+use super::query::{bad_request, query_pairs, truncated};
+use super::refusal::{Refusal, json};
+use super::sender::check_sender;
+use crate::election::{Event, HandoverRefusal, Identity, NotLeading, SUCCESSOR_CHECK_TIMEOUT, Term, View};
+use crate::stores::input::{FaultPhrase, HumanDuration, check_identity, parse_duration};
+use crate::stores::timestamps::millis;
+
+/// How long a candidate that resigned does not claim the lock, by default. This is long enough for another candidate to
+/// take over and settle, or for a rolling update to reach the next replica. It is short enough that the operator still
+/// remembers it.
+pub const COOLDOWN_DEFAULT: Duration = Duration::from_secs(30);
+
+/// To keep a candidate out for longer, stop it.
+const COOLDOWN_MAX: Duration = Duration::from_hours(1);
+
+/// Parses how long a candidate that resigns does not claim the lock.
+///
+/// # Errors
+/// The error of [`parse_duration`], or that the duration is longer than an hour.
+pub fn parse_cooldown(text: &str) -> Result<Duration, FaultPhrase> {
+    let cooldown = parse_duration(text)?;
+    if cooldown > COOLDOWN_MAX {
+        Err(format!("is longer than {}", HumanDuration(COOLDOWN_MAX)).into())
+    } else {
+        Ok(cooldown)
+    }
+}
+
+/// The candidate answers within its own limit. The rest is for a driver that is busy or has stopped.
+const ANSWER_TIMEOUT: Duration = SUCCESSOR_CHECK_TIMEOUT.saturating_add(Duration::from_secs(1));
+
+#[derive(Serialize)]
+struct ResigningBody<'a> {
+    resigning: bool,
+    identity: &'a str,
+    term: i64,
+    cooldown_ms: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    to: Option<&'a str>,
+}
+
+struct Parameters {
+    cooldown: Duration,
+    to: Option<Identity>,
+}
+
+pub(super) async fn resign(
+    State(shared): State<Arc<Shared>>,
+    Extension(peer): Extension<Peer>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Result<Response<Body>, Refusal> {
+    check_sender(peer, &uri, &headers, shared.info.allow_remote_resign)?;
+    let Parameters { cooldown, to } = parameters(&uri)?;
+    let mut term = leading_term(&shared)?;
+    match &to {
+        Some(to) => term = hand_over(&shared, to, cooldown).await?,
+        None => send(&shared, Event::Resign { cooldown })?,
+    }
+    let to = to.as_ref().map(Identity::as_str);
+    tracing::info!(%peer, cooldown = %HumanDuration(cooldown), to, "asked to resign");
+    let (identity, cooldown_ms) = (shared.info.identity.as_str(), millis(cooldown));
+    Ok(json(StatusCode::ACCEPTED, &ResigningBody { resigning: true, identity, term: term.token.0, cooldown_ms, to }))
+}
+
+fn leading_term(shared: &Shared) -> Result<Term, Refusal> {
+    let view = shared.view();
+    let snapshot = shared.snapshot(&view);
+    snapshot.leading().map(|leading| leading.term).ok_or_else(|| {
+        let why = snapshot.not_leading().map(NotLeading::sentence).unwrap_or_default();
+        Refusal::new(StatusCode::CONFLICT, format!("{} does not lead: {why}", shared.info.identity))
+    })
+}
+
+/// Waits until the candidate has found out whether `to` can lead. Returns the term that it gives up.
+async fn hand_over(shared: &Shared, to: &Identity, cooldown: Duration) -> Result<Term, Refusal> {
+    let mut last = shared.last_handover.try_lock().map_err(|_| busy("another handover is being checked; try again"))?;
+    *last += 1;
+    let request = *last;
+    let mut views = shared.views();
+    send(shared, Event::HandOver { request, to: to.clone(), cooldown })?;
+    let is_answered = |view: &Arc<View>| view.handover.as_ref().is_some_and(|answer| answer.request == request);
+    let view = timeout(ANSWER_TIMEOUT, views.wait_for(is_answered)).await.ok().and_then(Result::ok);
+    let answer = view.and_then(|view| view.handover.clone());
+    let answer =
+        answer.ok_or_else(|| busy("this sidecar is stopping or stuck; `bellwether status` shows who leads"))?;
+    answer.result.map_err(|refusal| match refusal {
+        HandoverRefusal::NotLeading => Refusal::new(StatusCode::CONFLICT, refusal.sentence(to)),
+        HandoverRefusal::NoAnswer => busy(&refusal.sentence(to)),
+        HandoverRefusal::IsLeader
+        | HandoverRefusal::NotInLine
+        | HandoverRefusal::NotNext(_)
+        | HandoverRefusal::NotAccepted => Refusal::new(StatusCode::UNPROCESSABLE_ENTITY, refusal.sentence(to)),
+    })
+}
+
+fn send(shared: &Shared, command: Event) -> Result<(), Refusal> {
+    shared.commands.try_send(command).map_err(|error| match error {
+        TrySendError::Full(_) => busy("earlier requests are still pending; try again in a second"),
+        TrySendError::Closed(_) => busy("this sidecar is stopping"),
+    })
+}
+
+fn busy(error: &str) -> Refusal {
+    Refusal::new(StatusCode::SERVICE_UNAVAILABLE, error).with_header(header::RETRY_AFTER, HeaderValue::from_static("1"))
+}
+
+fn parameters(uri: &Uri) -> Result<Parameters, Refusal> {
+    let mut parameters = Parameters { cooldown: COOLDOWN_DEFAULT, to: None };
+    for (name, value) in query_pairs(uri) {
+        let bad = |why: String| bad_request(format!("{name}: {:?} {why}", truncated(&value)));
+        match name.as_str() {
+            "cooldown" => {
+                parameters.cooldown = parse_cooldown(&value)
+                    .map_err(|fault| bad(format!("{fault}; the default is {}", HumanDuration(COOLDOWN_DEFAULT))))?;
+            }
+            "to" => {
+                check_identity(&value).map_err(|fault| bad(fault.into_owned()))?;
+                parameters.to = Some(Identity::new(&value));
+            }
+            _ => {
+                return Err(bad_request(format!(
+                    "{:?} is not a parameter of this call; the parameters are cooldown and to, e.g. ?cooldown=30s&to=web-2",
+                    truncated(&name)
+                )));
+            }
+        }
+    }
+    Ok(parameters)
+}

@@ -1,0 +1,326 @@
+//! The accept loop. It is our own, because a ready-made one does not have our [`Limits`].
+
+use std::convert::Infallible;
+use std::future::{Future, poll_fn};
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::{Body, Bytes, HttpBody};
+use axum::http::{HeaderValue, Request, Response, header};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use tokio::task::{AbortHandle, JoinSet};
+use tower::Service;
+
+use super::change_notifier::notify_of_changes;
+use super::connection::{AnswerInProgress, Connection, OrdinaryConnections};
+use super::detached::Detached;
+use super::leader::{current_answer, plain_poll};
+use super::listener::{Listener, Stream};
+use super::refusal::Refusal;
+use super::watched::{CountedBody, WatchedStream};
+use super::{HttpError, Shared};
+use crate::election::Instant;
+use crate::telemetry::metrics::RequestPath;
+
+/// The maximum size in bytes of a request's line and headers, and of each connection's read and write buffer. hyper
+/// accepts no smaller limit. Requests to these paths have a few hundred bytes.
+pub const REQUEST_HEAD_BYTES_MAX: usize = 8192;
+/// The maximum number of headers in a request. Browsers and proxies send about twenty.
+const HEADERS_MAX: usize = 64;
+/// How long to wait when the process has no file descriptor left for a new connection.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// The shortest time between two warnings about that, per listener. A warning at each pause would be twenty lines a
+/// second.
+const ACCEPT_WARNING_INTERVAL: Duration = Duration::from_mins(1);
+
+/// What one listener allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limits {
+    /// The maximum number of connections at a time. One more closes the connection whose last request is the oldest. So
+    /// clients that only hold connections cannot lock out a client that sends requests.
+    pub connections: usize,
+    /// The longest time from the first byte of a request (or from accepting the connection) to its last header.
+    pub head: Duration,
+    /// The longest time from the first byte of a request until the socket has taken the answer.
+    pub request: Duration,
+    /// The longest time between an answer and the next request.
+    pub idle: Duration,
+    /// On an event stream: the time from the last event to a heartbeat, which is a line without content.
+    pub heartbeat: Duration,
+    /// On an event stream: how long an event may wait for room in the socket of a client that does not read.
+    pub stall: Duration,
+}
+
+/// Listeners that are bound but not served yet. Clients can connect, and wait.
+#[derive(Debug)]
+pub struct BoundServer {
+    pub(super) listeners: Vec<Listener>,
+    pub(super) routes: fn(Arc<Shared>) -> Router,
+    /// Whether its answers may say that this candidate leads. If not, a release of the lock does not wait for them.
+    pub(super) makes_promises: bool,
+    pub(super) limits: Limits,
+}
+
+impl BoundServer {
+    /// The TCP addresses. If a port was given as 0, this has the port that the kernel chose.
+    #[must_use]
+    pub fn local_addrs(&self) -> Vec<SocketAddr> {
+        self.listeners.iter().filter_map(Listener::local_addr).collect()
+    }
+
+    /// Every address, as the user writes it.
+    #[must_use]
+    pub fn addresses(&self) -> Vec<String> {
+        self.listeners.iter().map(ToString::to_string).collect()
+    }
+
+    /// Replaces the default limits.
+    #[must_use]
+    pub fn with_limits(self, limits: Limits) -> Self {
+        Self { limits, ..self }
+    }
+
+    /// Serves until the future is dropped, which closes every connection. Completes only when one of its tasks has
+    /// ended, which is a bug.
+    pub fn serve(self, shared: Arc<Shared>) -> impl Future<Output = HttpError> + Send + 'static {
+        let Self { listeners, routes, makes_promises, limits } = self;
+        async move {
+            let mut tasks = JoinSet::new();
+            let mut names = Vec::with_capacity(listeners.len() + 1);
+            if makes_promises {
+                let notifier = tasks.spawn(notify_of_changes(Arc::clone(&shared)));
+                names.push((notifier.id(), "the task that watches for news".to_owned()));
+            }
+            for listener in listeners {
+                let name = format!("the listener on {listener}");
+                let router = routes(Arc::clone(&shared));
+                let server = Server { router, shared: Arc::clone(&shared), makes_promises, limits };
+                let task = tasks.spawn(server.accept_all(listener));
+                names.push((task.id(), name));
+            }
+            let (id, reason) = match tasks.join_next_with_id().await {
+                Some(Ok((_, never))) => match never {},
+                Some(Err(error)) => (Some(error.id()), error.to_string()),
+                None => (None, "there was nothing to listen on".to_owned()),
+            };
+            let ended = names.into_iter().find(|(task, _)| Some(*task) == id);
+            HttpError::Ended { what: ended.map_or_else(|| "a server".to_owned(), |(_, name)| name), reason }
+        }
+    }
+}
+
+/// One listener's server.
+#[derive(Clone)]
+struct Server {
+    router: Router,
+    shared: Arc<Shared>,
+    makes_promises: bool,
+    limits: Limits,
+}
+
+/// A connection and its task, for the choice which connection to close.
+struct ServedConnection {
+    connection: Arc<Connection>,
+    task: AbortHandle,
+}
+
+impl Server {
+    async fn accept_all(self, listener: Listener) -> Infallible {
+        let mut tasks = JoinSet::new();
+        let mut connections: Vec<ServedConnection> = Vec::with_capacity(self.limits.connections);
+        let ordinary_connections = OrdinaryConnections::default();
+        let mut warned_at: Option<Instant> = None;
+        loop {
+            tokio::select! {
+                accepted = listener.accept() => match accepted {
+                    Ok((stream, peer)) => {
+                        close_least_recently_used(&mut connections, self.limits.connections);
+                        let shared = Arc::clone(&self.shared);
+                        let connection = Connection::new(peer, shared, self.limits, ordinary_connections.take());
+                        let handler = RequestHandler { server: self.clone(), connection: Arc::clone(&connection) };
+                        let served = serve_connection(stream, Arc::new(handler), ordinary_connections.clone());
+                        connections.push(ServedConnection { connection, task: tasks.spawn(served) });
+                        // Every connection that has a request answers it before the next connection is accepted. So a
+                        // flood of new connections does not close connections whose request has already arrived.
+                        tokio::task::yield_now().await;
+                    }
+                    Err(error) if is_aborted_connection(&error) => {}
+                    Err(error) => {
+                        let now = self.shared.now().boot;
+                        if warned_at.is_none_or(|at| now.since(at) >= ACCEPT_WARNING_INTERVAL) {
+                            warned_at = Some(now);
+                            tracing::warn!(
+                                %listener,
+                                %error,
+                                "cannot accept a connection; closing the connection that has been idle longest"
+                            );
+                        }
+                        close_least_recently_used(&mut connections, 0);
+                        tokio::time::sleep(ACCEPT_PAUSE).await;
+                    }
+                },
+                Some(_) = tasks.join_next() => connections.retain(|served| !served.task.is_finished()),
+            }
+        }
+    }
+}
+
+/// Serves a connection until it ends: with HTTP, as a waiting poll, or as an event stream.
+async fn serve_connection(stream: Stream, handler: Arc<RequestHandler>, ordinary_connections: OrdinaryConnections) {
+    let connection = Arc::clone(&handler.connection);
+    let mut io = WatchedStream::new(stream, Arc::clone(&connection));
+    loop {
+        // Boxed, so that a waiting poll or an event stream does not hold the memory that HTTP needs.
+        let Some(left) = Box::pin(serve_http(io, Arc::clone(&handler))).await else { return };
+        match left.detached {
+            Detached::Events(events, slot) => {
+                connection.on_detach(slot);
+                let end = events.run(left.io).await;
+                tracing::debug!(peer = %connection.peer(), %end, "an event stream ended");
+                return;
+            }
+            Detached::WaitingPoll(wait, slot) => {
+                connection.on_detach(slot);
+                io = left.io;
+                let Some(over) = wait.run(&mut io, left.read).await else { return };
+                let has_room = connection.resume(over.waited, &ordinary_connections);
+                io.read_first(over.into_bytes(has_room));
+            }
+        }
+    }
+}
+
+/// A connection that is detached from HTTP.
+struct DetachedConnection {
+    detached: Detached,
+    io: WatchedStream,
+    /// Bytes that were read after the request.
+    read: Bytes,
+}
+
+/// Serves HTTP on a connection until the connection ends or is detached.
+async fn serve_http(io: WatchedStream, handler: Arc<RequestHandler>) -> Option<DetachedConnection> {
+    let connection = Arc::clone(&handler.connection);
+    let mut http = http1::Builder::new()
+        .max_buf_size(REQUEST_HEAD_BYTES_MAX)
+        .max_headers(HEADERS_MAX)
+        // Answers are short: to copy them costs less than a second buffer.
+        .writev(false)
+        // hyper counts the idle time between requests as reading. `Connection::overdue` has a separate limit for it.
+        .header_read_timeout(None)
+        .serve_connection(TokioIo::new(io), service_fn(move |request| handler.answer(request)));
+    let served = poll_fn(|cx| match Pin::new(&mut http).poll(cx) {
+        Poll::Ready(ended) => Poll::Ready(Err(ended)),
+        Poll::Pending => connection.take_detached().map_or(Poll::Pending, |detached| Poll::Ready(Ok(detached))),
+    });
+    tokio::select! {
+        served = served => match served {
+            Ok(detached) => {
+                let parts = http.into_parts();
+                Some(DetachedConnection { detached, io: parts.io.into_inner(), read: parts.read_buf })
+            }
+            Err(Ok(())) => None,
+            Err(Err(error)) => {
+                tracing::debug!(peer = %connection.peer(), %error, "a connection failed");
+                None
+            }
+        },
+        () = connection.overdue() => {
+            tracing::debug!(peer = %connection.peer(), "a connection took too long and was closed");
+            None
+        }
+    }
+}
+
+/// Closes the ordinary connections with the oldest last request until fewer than `limit` are left. If `limit` is 0, it
+/// closes one connection.
+fn close_least_recently_used(connections: &mut Vec<ServedConnection>, limit: usize) {
+    loop {
+        let silent =
+            |(index, served): (usize, &ServedConnection)| served.connection.last_request().map(|at| (at, index));
+        let mut ordinary: usize = 0;
+        let longest = connections.iter().enumerate().filter_map(silent).inspect(|_| ordinary += 1).min();
+        let Some((_, index)) = longest.filter(|_| ordinary >= limit) else { return };
+        connections.swap_remove(index).task.abort();
+        if limit == 0 {
+            return;
+        }
+    }
+}
+
+/// Whether the error concerns only the connection that was to be accepted, not the listener.
+fn is_aborted_connection(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset | io::ErrorKind::ConnectionRefused
+    )
+}
+
+/// Handles every request of a connection, before the routes do.
+struct RequestHandler {
+    server: Server,
+    connection: Arc<Connection>,
+}
+
+impl RequestHandler {
+    fn answer(
+        &self,
+        mut request: Request<Incoming>,
+    ) -> impl Future<Output = Result<Response<CountedBody>, Infallible>> + use<> {
+        let Server { router, shared, makes_promises, .. } = &self.server;
+        // `begin` takes the guard of the answer. It must run before any code reads the view.
+        let path = RequestPath::of(request.uri().path());
+        // A request about a job waits for the store, and its answer does not say who leads. So no release waits for it.
+        let promises = (*makes_promises && !path.is_about_jobs()).then(|| shared.promises());
+        let answer = Arc::new(self.connection.begin(promises));
+        let waited = self.connection.take_resumed_poll();
+        let answered = if !request.body().is_end_stream() {
+            Answered::Now(Refusal::body_not_wanted())
+        } else if *makes_promises
+            && waited.is_none()
+            && let Some(asked) = plain_poll(&request)
+        {
+            Answered::Now(current_answer(shared, &answer, true, asked))
+        } else {
+            request.extensions_mut().insert(Arc::clone(&answer));
+            request.extensions_mut().insert(self.connection.peer());
+            if let Some(waited) = waited {
+                request.extensions_mut().insert(waited);
+            }
+            Answered::ByRoute(router.clone().call(request))
+        };
+        let shared = Arc::clone(shared);
+        async move {
+            let response = match answered {
+                Answered::Now(response) => response,
+                Answered::ByRoute(routed) => routed.await.unwrap_or_else(|never| match never {}),
+            };
+            Ok(finish(response, path, &shared, answer))
+        }
+    }
+}
+
+/// How a request is answered: at once, or by its route.
+enum Answered<Routed> {
+    Now(Response<Body>),
+    ByRoute(Routed),
+}
+
+fn finish(
+    mut response: Response<Body>,
+    path: RequestPath,
+    shared: &Shared,
+    answer: Arc<AnswerInProgress>,
+) -> Response<CountedBody> {
+    shared.metrics.count_request(path, response.status());
+    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response.map(|body| CountedBody::new(body, answer))
+}

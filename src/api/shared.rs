@@ -1,0 +1,219 @@
+//! What all requests share, and what the driver reports to them.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{mpsc, watch};
+
+use super::Clock;
+use super::answer::ViewSnapshot;
+use super::cached_answer::CachedAnswer;
+use super::detached::PushSlots;
+use super::promises::{Promises, ReleaseHold};
+use super::version::{AnswerVersion, ProcessNonce};
+use crate::api::{Compat, HttpConfig};
+use crate::driver::ElectionConfig;
+use crate::election::{ClockReading, Event, Identity, Instant, Participation, Timings, View};
+use crate::jobs::Jobs;
+use crate::telemetry::metrics::Metrics;
+
+/// The driver's loop turns at least once a second. After ten missed turns in a row the driver is stuck.
+const DRIVER_STUCK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What the listeners share. One per process.
+#[derive(Debug)]
+pub struct Shared {
+    clock: Clock,
+    view: watch::Receiver<Arc<View>>,
+    pub(super) commands: mpsc::Sender<Event>,
+    /// The number of the last request for a handover. The request holds the lock until it has its answer.
+    pub(super) last_handover: tokio::sync::Mutex<u64>,
+    promises: Arc<Promises>,
+    pub(super) metrics: Arc<Metrics>,
+    pub(super) jobs: Jobs,
+    pub(super) info: SidecarInfo,
+    /// The time of the driver's last turn, in nanoseconds on the boot clock.
+    heartbeat: AtomicU64,
+    ready: AtomicBool,
+    nonce: ProcessNonce,
+    /// Notifies when the version changes. It carries no value, so that no receiver uses an outdated one.
+    changes: watch::Sender<()>,
+    /// The slots for event streams and waiting polls.
+    pub(super) push_slots: PushSlots,
+    /// The last answer of `/leader`, for reuse.
+    cached_answer: Mutex<Option<Arc<CachedAnswer>>>,
+}
+
+/// The parts of answers that do not change while the process runs.
+#[derive(Clone, Debug)]
+pub struct SidecarInfo {
+    /// The identity of this candidate.
+    pub identity: Identity,
+    /// `<namespace>/<election>`
+    pub election: String,
+    /// Whether it is a candidate or an observer.
+    pub part: Participation,
+    /// The timings.
+    pub timings: Timings,
+    /// The URLs of `--etcd-endpoints`, without credentials.
+    pub endpoints: Vec<String>,
+    /// `--lock` and the place of its record, unless the lock is in etcd or is a Lease.
+    pub record: Option<(&'static str, String)>,
+    /// `--allow-remote-resign`
+    pub allow_remote_resign: bool,
+    /// `--compat`
+    pub compat: Option<Compat>,
+}
+
+impl SidecarInfo {
+    /// Takes these parts from the configuration.
+    #[must_use]
+    pub fn of(config: &ElectionConfig, http: &HttpConfig, compat: Option<Compat>) -> Self {
+        Self {
+            identity: config.identity.clone(),
+            election: config.name().to_string(),
+            part: config.part,
+            timings: config.timings,
+            endpoints: config.lock().endpoints().iter().map(|url| without_credentials(url)).collect(),
+            record: config.lock().record().map(|(lock, place)| (lock, place.to_owned())),
+            allow_remote_resign: http.allow_remote_resign,
+            compat,
+        }
+    }
+}
+
+impl Shared {
+    /// The driver publishes through `view`. `commands` is the driver's bounded queue of events from outside. `clock` is
+    /// [`crate::stores::clock::now`] outside of tests.
+    #[must_use]
+    pub fn new(
+        info: SidecarInfo,
+        clock: Clock,
+        view: watch::Receiver<Arc<View>>,
+        commands: mpsc::Sender<Event>,
+        metrics: Arc<Metrics>,
+        jobs: Jobs,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            clock,
+            view,
+            commands,
+            last_handover: tokio::sync::Mutex::new(0),
+            promises: Promises::new(clock),
+            info,
+            heartbeat: AtomicU64::new(clock().boot.nanos()),
+            ready: AtomicBool::new(false),
+            nonce: ProcessNonce::random(),
+            changes: watch::Sender::new(()),
+            push_slots: PushSlots::new(Arc::clone(&metrics)),
+            cached_answer: Mutex::new(None),
+            metrics,
+            jobs,
+        })
+    }
+
+    /// The promises of the answers given through the local API.
+    #[must_use]
+    pub fn promises(&self) -> &Arc<Promises> {
+        &self.promises
+    }
+
+    /// `Some` if this candidate leads now. A voluntary release of the lock then waits until the hold is dropped, but
+    /// for at most `--answer-validity` after standing down.
+    #[must_use]
+    pub fn hold_release(&self) -> Option<ReleaseHold> {
+        let guard = self.promises.guard();
+        let view = self.view();
+        view.leads(self.now()).then(|| guard.hold(self.info.timings.answer_validity()))
+    }
+
+    /// Call this at every turn of the driver's loop, which turns at least once a second.
+    pub fn heartbeat(&self) {
+        self.heartbeat.store(self.now().boot.nanos(), Ordering::Relaxed);
+    }
+
+    /// The listeners are up and the driver runs: `/readyz` answers 200 from now on.
+    pub fn ready(&self) {
+        self.ready.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_ready(&self) -> bool {
+        self.ready.load(Ordering::Relaxed)
+    }
+
+    /// How long ago the driver's last turn was. `None` if the driver is not stuck.
+    pub(super) fn driver_stuck_for(&self) -> Option<Duration> {
+        let last = Instant::from_nanos(self.heartbeat.load(Ordering::Relaxed));
+        let silent = self.now().boot.since(last);
+        (silent > DRIVER_STUCK_TIMEOUT).then_some(silent)
+    }
+
+    /// The view that is published now. A request must take its guard before it calls this.
+    pub(super) fn view(&self) -> Arc<View> {
+        Arc::clone(&self.view.borrow())
+    }
+
+    /// Receives the views that are published from now on.
+    #[must_use]
+    pub fn views(&self) -> watch::Receiver<Arc<View>> {
+        self.view.clone()
+    }
+
+    /// Combines a view with the current time. The clock must be read after the view was borrowed.
+    pub(super) fn snapshot<'a>(&'a self, view: &'a View) -> ViewSnapshot<'a> {
+        ViewSnapshot::new(view, &self.info, self.nonce, self.now())
+    }
+
+    /// The answer of `/leader` for this view at this moment. Reuses the last one if it still holds.
+    pub(super) fn cached_answer(&self, view: &Arc<View>, snapshot: &ViewSnapshot<'_>) -> Arc<CachedAnswer> {
+        // The answer is replaced in one step, so it is complete even if the mutex is poisoned.
+        let mut last = self.cached_answer.lock().unwrap_or_else(PoisonError::into_inner);
+        match &*last {
+            Some(cached) if cached.matches(view, snapshot) => Arc::clone(cached),
+            Some(_) | None => Arc::clone(last.insert(Arc::new(CachedAnswer::render(view, snapshot, true)))),
+        }
+    }
+
+    /// The version of the answer that `/leader` would give now. Use it only for comparisons: without a guard no answer
+    /// may be built from it.
+    pub(super) fn version(&self) -> AnswerVersion {
+        AnswerVersion::of(self.nonce, &self.view.borrow(), self.now())
+    }
+
+    /// Notifies whenever [`Self::version`] may have changed.
+    pub(super) fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
+    pub(super) fn notify_changed(&self) {
+        self.changes.send_replace(());
+    }
+
+    /// Reads the clock with which answers are computed.
+    #[must_use]
+    pub fn now(&self) -> ClockReading {
+        (self.clock)()
+    }
+}
+
+/// Turns `https://user:password@host:2379` into `https://host:2379`. The configuration refuses such URLs. If one gets
+/// through nevertheless, its credentials are not shown.
+fn without_credentials(url: &str) -> String {
+    let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
+    let (authority, path) = rest.find('/').map_or((rest, ""), |at| rest.split_at(at));
+    let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
+    format!("{scheme}://{host}{path}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::without_credentials;
+
+    #[test]
+    fn urls_are_shown_without_credentials() {
+        assert_eq!(without_credentials("https://etcd-0:2379"), "https://etcd-0:2379");
+        assert_eq!(without_credentials("https://root:s3cret@etcd-0:2379"), "https://etcd-0:2379");
+        assert_eq!(without_credentials("http://a:b@c@etcd-0:2379/x@y"), "http://etcd-0:2379/x@y");
+    }
+}

@@ -1,0 +1,42 @@
+//! `?valid_for=`: a client asks for a shorter promise than `--answer-validity`, so that a release waits less for it.
+
+use std::time::Duration;
+
+use axum::extract::FromRequestParts;
+use axum::http::Uri;
+use axum::http::request::Parts;
+
+use super::query::{bad_request, query_pairs, truncated};
+use super::refusal::Refusal;
+use crate::stores::input::parse_duration;
+
+/// The longest promise that a client wants. It can only shorten the promise.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct AskedValidity(pub(super) Duration);
+
+impl AskedValidity {
+    /// For a request without the parameter.
+    pub(super) const UNLIMITED: Self = Self(Duration::MAX);
+
+    /// If the query has the parameter several times, the shortest counts.
+    pub(super) fn read(uri: &Uri) -> Result<Self, Refusal> {
+        query_pairs(uri).filter(|(name, _)| name == "valid_for").try_fold(Self::UNLIMITED, |shortest, (_, text)| {
+            let asked = parse_duration(&text)
+                .map_err(|fault| bad_request(format!("valid_for: {:?} {fault}", truncated(&text))))?;
+            Ok(Self(shortest.0.min(asked)))
+        })
+    }
+
+    /// `Some` if the query is this parameter alone, with a correct value.
+    pub(super) fn of_whole_query(query: &str) -> Option<Self> {
+        parse_duration(query.strip_prefix("valid_for=")?).ok().map(Self)
+    }
+}
+
+impl<S: Sync> FromRequestParts<S> for AskedValidity {
+    type Rejection = Refusal;
+
+    fn from_request_parts(parts: &mut Parts, _state: &S) -> impl Future<Output = Result<Self, Refusal>> {
+        std::future::ready(Self::read(&parts.uri))
+    }
+}

@@ -1,0 +1,71 @@
+//! Which pod is this sidecar's, and which labels it gets.
+
+use crate::stores::kubernetes::ApiServerAccess;
+
+/// The pod of this sidecar.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OwnPod {
+    /// The API server that knows the pod.
+    pub api_server: ApiServerAccess,
+    /// `--pod-name`
+    pub name: String,
+    /// `--pod-namespace`, or that of a Lease that is reached with a kubeconfig.
+    /// `None`: the namespace of the service account or of the kubeconfig's context.
+    pub namespace: Option<String>,
+    /// `--container-name`: this sidecar's own container; `None`: unknown.
+    pub container: Option<String>,
+}
+
+/// The pod's label and events.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PodLabelConfig {
+    /// The pod is not changed.
+    Off(LabelOffReason),
+    /// The pod is labelled.
+    On(Box<LabelConfig>),
+}
+
+/// Why the pod is not labelled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LabelOffReason {
+    /// `--pod-label off`
+    ByUser,
+    /// Not in Kubernetes.
+    OutsideCluster,
+    /// In Kubernetes, without a service account token.
+    NoToken,
+    /// The pod is no member of the election.
+    NoElectionLabel,
+}
+
+/// Which pod to label, and how.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LabelConfig {
+    /// The pod to label.
+    pub pod: OwnPod,
+    /// Whether the user requested the label, with `--pod-label on` or `--kubeconfig`.
+    pub asked: bool,
+    /// The keys and values.
+    pub labels: Labels,
+}
+
+/// The keys and values that a pod of the election carries.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Labels {
+    /// The label with the role.
+    pub role_key: String,
+    /// Its value on the leader.
+    pub leader: String,
+    /// Its value on the other pods; `None`: they do not have it.
+    pub follower: Option<String>,
+    /// The label with the election's name.
+    pub election_key: String,
+    /// The election's name.
+    pub election: String,
+    /// The annotation with the last term.
+    pub term_key: String,
+    /// The label that shows which lock the pod uses.
+    pub lock_key: String,
+    /// Its value on this pod.
+    pub lock: String,
+}

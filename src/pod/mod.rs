@@ -1,0 +1,149 @@
+//! This sidecar's pod in Kubernetes: its label and events, and its state for `--app-health pod`.
+//!
+//! The label is for routing, and does not stop an old leader from acting. It follows the lock as closely as the API
+//! server allows. It never makes a candidate the leader. It delays only a release, by 500 ms at most.
+//!
+//! One task keeps the label, one the deletion cost, one looks for pods with another lock, and one creates the events.
+//! Every patch is only for the version of the pod that was read (`resourceVersion`), and never replaces a higher term.
+//! So a delayed patch of an old leader is refused.
+
+mod access;
+mod backoff;
+mod changes;
+mod config;
+mod conflict_backoff;
+mod cost_keeper;
+mod deletion_cost;
+mod events;
+mod labeller;
+mod lock_check;
+mod others;
+mod pod;
+mod pods;
+mod report;
+mod status;
+
+use std::time::Duration;
+
+use thiserror::Error;
+use tokio::sync::{mpsc, watch};
+use tokio::task::{JoinError, JoinSet};
+use tokio::time::timeout;
+
+pub use self::config::{LabelConfig, LabelOffReason, Labels, OwnPod, PodLabelConfig};
+use crate::election::{Identity, LockCheck, Participation, Publication};
+use events::EventRecorder;
+use labeller::Labeller;
+use pods::Pods;
+pub use report::KubernetesReport;
+use report::ReportSender;
+#[cfg(test)]
+pub(crate) use status::InitContainer;
+#[cfg(test)]
+pub(crate) use status::tests::pod as pod_for_tests;
+pub(crate) use status::{Container, ContainerState, PodState, PodStateWatcher, PodUpdate};
+
+/// How long the ending process waits for the last event. The lock is already released then.
+const FINISH_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Why a task of this module has ended.
+#[derive(Debug, Error)]
+pub enum KubernetesError {
+    /// A task panicked: a bug.
+    #[error("the task that labels the pod failed: {0}")]
+    TaskDied(#[from] JoinError),
+    /// A task ended although there was work: a bug.
+    #[error("the task that labels the pod ended")]
+    TaskEnded,
+}
+
+/// The tasks that label this candidate's pod, if it is labelled.
+#[derive(Debug)]
+pub struct PodLabel(Option<LabelTasks>);
+
+/// The tasks, with the channels to and from them.
+#[derive(Debug)]
+struct LabelTasks {
+    wanted: watch::Sender<Option<Publication>>,
+    reports: mpsc::Receiver<KubernetesReport>,
+    tasks: JoinSet<()>,
+    /// An observer uses no lock, so it checks none.
+    part: Participation,
+}
+
+impl PodLabel {
+    /// Starts the tasks. The role label does not change before the first publication.
+    #[must_use]
+    pub fn start(config: &PodLabelConfig, identity: &Identity, part: Participation) -> Self {
+        match config {
+            PodLabelConfig::Off(_) => Self(None),
+            PodLabelConfig::On(config) => Self(Some(LabelTasks::start(config, identity, part))),
+        }
+    }
+
+    /// Whether the pod is labelled.
+    #[must_use]
+    pub const fn is_on(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// What holds for the candidate until the first `KubernetesReport::LockChecked`.
+    #[must_use]
+    pub const fn first_lock_check(&self) -> LockCheck {
+        if let Some(LabelTasks { part: Participation::Candidate, .. }) = self.0 {
+            LockCheck::Pending
+        } else {
+            LockCheck::Passed
+        }
+    }
+
+    /// Makes the pod show this publication instead of the one before. Never waits.
+    pub fn publish(&self, publication: Publication) {
+        if let Some(running) = &self.0 {
+            running.wanted.send_replace(Some(publication));
+        }
+    }
+
+    /// The next thing that happened. Cancel-safe.
+    ///
+    /// # Errors
+    /// When a task has died.
+    pub async fn next_report(&mut self) -> Result<KubernetesReport, KubernetesError> {
+        let Some(LabelTasks { reports, tasks, .. }) = &mut self.0 else { return std::future::pending().await };
+        tokio::select! {
+            Some(report) = reports.recv() => Ok(report),
+            Some(ended) = tasks.join_next() => ended.map_err(KubernetesError::from).and(Err(KubernetesError::TaskEnded)),
+            else => Err(KubernetesError::TaskEnded),
+        }
+    }
+
+    /// Ends the tasks. Waits a moment for the last event.
+    pub async fn finish(self) {
+        let Some(LabelTasks { wanted, mut reports, mut tasks, .. }) = self.0 else { return };
+        drop(wanted);
+        reports.close();
+        timeout(FINISH_TIMEOUT, async { while tasks.join_next().await.is_some() {} }).await.ok();
+    }
+}
+
+impl LabelTasks {
+    fn start(config: &LabelConfig, identity: &Identity, part: Participation) -> Self {
+        let (wanted, publications) = watch::channel(None);
+        let (to_driver, reports) = ReportSender::new();
+        let (event_recorder, events) = EventRecorder::new(identity.clone());
+        let (to_cost_keeper, labelled) = watch::channel(None);
+        let (to_lock_check, other_leaders) = mpsc::channel(1);
+        let pods = || Pods::new(config.clone(), to_driver.clone());
+        let mut tasks = JoinSet::new();
+        tasks.spawn(labeller::run(
+            Labeller::new(pods(), to_driver.clone(), event_recorder, to_cost_keeper, to_lock_check),
+            publications,
+        ));
+        tasks.spawn(cost_keeper::run(pods(), labelled.clone()));
+        tasks.spawn(events::post(pods(), events));
+        if part == Participation::Candidate {
+            tasks.spawn(lock_check::run(pods(), to_driver.clone(), labelled, other_leaders));
+        }
+        Self { wanted, reports, tasks, part }
+    }
+}

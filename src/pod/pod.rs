@@ -1,0 +1,368 @@
+//! Compares what a pod's metadata says with what it should say, and makes the patch. No IO.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::{Map, Value, json};
+
+use super::deletion_cost::DeletionCost;
+use crate::election::{Epoch, Revision, Role, Term, WallTime};
+use crate::pod::Labels;
+use crate::protections::Protection;
+use crate::stores::timestamps::wall_time;
+
+/// What a pod's metadata says about the election.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct PodMetadata {
+    pub(super) name: String,
+    pub(super) uid: String,
+    /// A patch is only for this version: it fails if the pod has changed since.
+    pub(super) resource_version: String,
+    role: Option<String>,
+    election: Option<String>,
+    /// The value of the lock's label. An older sidecar sets none.
+    lock: Option<String>,
+    /// The highest term that this pod has seen: its own, or that of the leader that removed its label.
+    pub(super) stamp: Option<Term>,
+    /// The text of the annotation. The same term can be written in other ways than this program does.
+    stamp_text: Option<String>,
+    pub(super) cost: DeletionCost,
+    /// When the pod was created, to the second.
+    pub(super) created: Option<WallTime>,
+    /// While the pod is being deleted: when its containers must have ended, by the API server's clock.
+    pub(super) ends_by: Option<WallTime>,
+}
+
+/// `None` when the text is not a stamp, for example because a person wrote it.
+fn read_stamp(text: &str) -> Option<Term> {
+    let (epoch, token) = text.split_once('/')?;
+    Some(Term { epoch: Epoch(epoch.parse().ok()?), token: Revision(token.parse().ok()?) })
+}
+
+fn write_stamp(term: Term) -> String {
+    format!("{}/{}", term.epoch.0, term.token.0)
+}
+
+/// What the labeller remembers of its own pod.
+#[derive(Debug, Default)]
+pub(super) struct OwnPodHistory {
+    /// The pod has carried this election's label. If it carries another election's label later, that is a mistake to
+    /// repair.
+    pub(super) was_labelled: bool,
+    /// A patch with the leader's label whose result is not known. It may still be applied.
+    pub(super) unconfirmed: Option<UnconfirmedPatch>,
+}
+
+/// The patch may be applied as long as the pod has the version that the patch was made for.
+#[derive(Debug)]
+pub(super) struct UnconfirmedPatch {
+    /// That version.
+    pub(super) resource_version: String,
+    pub(super) term: Term,
+}
+
+/// What is to be done with a pod.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum LabelPlan {
+    /// Change nothing: the pod is as it should be.
+    Leave,
+    /// Send this merge patch.
+    Patch(Value),
+    /// Change nothing: the pod has seen this higher term, so the caller's term is old.
+    Newer(Term),
+    /// Change nothing: the pod takes part in this other election.
+    Foreign(String),
+}
+
+impl PodMetadata {
+    /// `None` when the name, the uid or the version is missing. The API server always sends them.
+    pub(super) fn read(metadata: &ObjectMeta, labels: &Labels) -> Option<Self> {
+        let label = |key: &str| metadata.labels.as_ref().and_then(|labels| labels.get(key)).cloned();
+        let annotation = metadata.annotations.as_ref().and_then(|annotations| annotations.get(&labels.term_key));
+        Some(Self {
+            name: metadata.name.clone()?,
+            uid: metadata.uid.clone()?,
+            resource_version: metadata.resource_version.clone()?,
+            role: label(&labels.role_key),
+            election: label(&labels.election_key),
+            lock: label(&labels.lock_key),
+            stamp: annotation.and_then(|text| read_stamp(text)),
+            stamp_text: annotation.cloned(),
+            cost: DeletionCost::read(metadata, &labels.role_key),
+            created: metadata.creation_timestamp.as_ref().and_then(|at| wall_time(at.0)),
+            ends_by: metadata.deletion_timestamp.as_ref().and_then(|at| wall_time(at.0)),
+        })
+    }
+
+    /// What to change so that the sidecar's own pod shows `role`.
+    pub(super) fn plan_for_role(&self, role: &Role, labels: &Labels, history: &OwnPodHistory) -> LabelPlan {
+        match &self.election {
+            // Otherwise two sidecars in one pod would overwrite each other's label forever.
+            Some(other) if *other != labels.election && !history.was_labelled => {
+                return LabelPlan::Foreign(other.clone());
+            }
+            Some(_) | None => {}
+        }
+        let unconfirmed =
+            history.unconfirmed.as_ref().filter(|unconfirmed| unconfirmed.resource_version == self.resource_version);
+        let superseding_stamp = unconfirmed.map(|unconfirmed| self.superseding_stamp(unconfirmed.term));
+        let (value, stamp) = match role {
+            Role::Unknown => (None, superseding_stamp),
+            Role::Follower => (labels.follower.as_ref(), superseding_stamp),
+            Role::Leader { term, .. } => {
+                if let Some(newer) = self.newer_than(*term) {
+                    return LabelPlan::Newer(newer);
+                }
+                (Some(&labels.leader), Some(write_stamp(*term)).filter(|text| self.stamp_text.as_ref() != Some(text)))
+            }
+        };
+        let mut changes = Map::new();
+        if self.role.as_ref() != value {
+            changes.insert(labels.role_key.clone(), json!(value));
+        }
+        if !self.is_of(labels) {
+            changes.insert(labels.election_key.clone(), json!(labels.election));
+        }
+        self.plan(changes, stamp, labels)
+    }
+
+    /// What to change so that another pod of the election does not carry the leader's label, not even later. The patch
+    /// removes the label and gives the pod a new version, so that a patch that is still on its way fails.
+    pub(super) fn strip(&self, term: Term, labels: &Labels) -> LabelPlan {
+        if !self.is_of(labels) {
+            return LabelPlan::Leave;
+        }
+        let mut changes = Map::new();
+        if self.leads(labels) {
+            changes.insert(labels.role_key.clone(), Value::Null);
+        }
+        if self.has_other_lock(labels) {
+            // The terms of two locks cannot be compared.
+            return self.plan(changes, None, labels);
+        }
+        if let Some(newer) = self.newer_than(term) {
+            return LabelPlan::Newer(newer);
+        }
+        self.plan(changes, (self.stamp != Some(term)).then(|| write_stamp(term)), labels)
+    }
+
+    /// What to change so that the sidecar's own pod shows its lock.
+    pub(super) fn plan_for_lock(&self, labels: &Labels) -> LabelPlan {
+        match &self.election {
+            Some(other) if *other != labels.election => LabelPlan::Foreign(other.clone()),
+            Some(_) if self.lock.as_ref() == Some(&labels.lock) => LabelPlan::Leave,
+            Some(_) | None => {
+                let wanted = [(&labels.election_key, &labels.election), (&labels.lock_key, &labels.lock)];
+                self.plan(wanted.into_iter().map(|(key, value)| (key.clone(), json!(value))).collect(), None, labels)
+            }
+        }
+    }
+
+    pub(super) fn has_other_lock(&self, labels: &Labels) -> bool {
+        self.lock.as_ref().is_some_and(|lock| *lock != labels.lock)
+    }
+
+    /// Whether it carries this election's label.
+    pub(super) fn is_of(&self, labels: &Labels) -> bool {
+        self.election.as_ref() == Some(&labels.election)
+    }
+
+    /// Whether this is an earlier version of the same pod. A watch may report it after the answer to a later patch has
+    /// arrived.
+    pub(super) fn is_older_than(&self, other: &Self) -> bool {
+        let version = |pod: &Self| pod.resource_version.parse::<u64>().ok();
+        self.uid == other.uid && version(self).zip(version(other)).is_some_and(|(mine, others)| mine < others)
+    }
+
+    /// A stamp that is at least as high as this pod's stamp and as `term`, but has another text than the pod's. The new
+    /// text gives the pod a new version, so that a patch for the old version fails. The pod may already have the
+    /// leader's term: then the old patch was repairing the label.
+    fn superseding_stamp(&self, term: Term) -> String {
+        let stamp = self.stamp.unwrap_or(term).max(term);
+        let text = write_stamp(stamp);
+        if self.stamp_text.as_ref() == Some(&text) { format!("{}/0{}", stamp.epoch.0, stamp.token.0) } else { text }
+    }
+
+    fn newer_than(&self, term: Term) -> Option<Term> {
+        self.stamp.filter(|seen| *seen > term && !Protection::NoTermCheck.is_off())
+    }
+
+    /// Whether it carries the leader's label.
+    pub(super) fn leads(&self, labels: &Labels) -> bool {
+        self.role.as_ref() == Some(&labels.leader)
+    }
+
+    fn plan(&self, changes: Map<String, Value>, stamp: Option<String>, labels: &Labels) -> LabelPlan {
+        if changes.is_empty() && stamp.is_none() {
+            return LabelPlan::Leave;
+        }
+        let mut metadata = Map::new();
+        if !Protection::NoResourceVersion.is_off() {
+            metadata.insert("resourceVersion".into(), json!(self.resource_version));
+        }
+        if !changes.is_empty() {
+            metadata.insert("labels".into(), Value::Object(changes));
+        }
+        if let Some(stamp) = stamp {
+            metadata.insert("annotations".into(), json!({ labels.term_key.clone(): stamp }));
+        }
+        LabelPlan::Patch(json!({ "metadata": metadata }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOTHING: OwnPodHistory = OwnPodHistory { was_labelled: false, unconfirmed: None };
+
+    fn labels() -> Labels {
+        Labels {
+            role_key: "role".into(),
+            leader: "leader".into(),
+            follower: Some("follower".into()),
+            election_key: "election".into(),
+            election: "web".into(),
+            term_key: "term".into(),
+            lock_key: "lock".into(),
+            lock: "1f".into(),
+        }
+    }
+
+    fn pod(role: Option<&str>, stamp: Option<&str>) -> PodMetadata {
+        let role = role.map(|role| ("role".to_owned(), role.to_owned()));
+        let election = Some(("election".to_owned(), "web".to_owned()));
+        let metadata = ObjectMeta {
+            name: Some("web-0".into()),
+            uid: Some("u".into()),
+            resource_version: Some("7".into()),
+            labels: Some(role.into_iter().chain(election).collect()),
+            annotations: stamp.map(|stamp| [("term".to_owned(), stamp.to_owned())].into()),
+            ..ObjectMeta::default()
+        };
+        PodMetadata::read(&metadata, &labels()).expect("complete metadata")
+    }
+
+    const fn term(epoch: u64, token: i64) -> Term {
+        Term { epoch: Epoch(epoch), token: Revision(token) }
+    }
+
+    const fn leader(epoch: u64, token: i64) -> Role {
+        Role::Leader { term: term(epoch, token), predecessor: None }
+    }
+
+    fn patch(labels: &Value, annotations: &Value) -> LabelPlan {
+        let mut metadata = json!({ "resourceVersion": "7", "labels": labels, "annotations": annotations });
+        metadata.as_object_mut().expect("an object").retain(|_, part| !part.is_null());
+        LabelPlan::Patch(json!({ "metadata": metadata }))
+    }
+
+    /// The plan for the sidecar's own pod, which has this label and this stamp.
+    fn plan(label: Option<&str>, stamp: Option<&str>, role: &Role) -> LabelPlan {
+        pod(label, stamp).plan_for_role(role, &labels(), &NOTHING)
+    }
+
+    /// The plan of the leader of the term 0/9 for another pod.
+    fn strip(label: Option<&str>, stamp: &str) -> LabelPlan {
+        pod(label, Some(stamp)).strip(term(0, 9), &labels())
+    }
+
+    fn labelled(role: Option<&str>) -> LabelPlan {
+        patch(&json!({ "role": role }), &Value::Null)
+    }
+
+    fn stamped(text: &str) -> LabelPlan {
+        patch(&Value::Null, &json!({ "term": text }))
+    }
+
+    #[test]
+    fn a_leader_carries_label_and_term_and_the_patch_is_for_the_version_seen() {
+        let expected = patch(&json!({ "role": "leader" }), &json!({ "term": "0/9" }));
+        assert_eq!(plan(Some("follower"), Some("0/8"), &leader(0, 9)), expected);
+        assert_eq!(plan(None, Some("high"), &leader(0, 9)), expected, "an unreadable term is overwritten");
+        assert_eq!(plan(Some("leader"), Some("0/09"), &leader(0, 9)), stamped("0/9"), "it has no leading zeros");
+        assert_eq!(plan(Some("leader"), Some("0/9"), &leader(0, 9)), LabelPlan::Leave);
+    }
+
+    #[test]
+    fn a_patch_of_an_old_leader_never_overwrites_a_higher_term() {
+        for (stamp, newer) in [("0/10", term(0, 10)), ("1/1", term(1, 1))] {
+            assert_eq!(plan(None, Some(stamp), &leader(0, 9)), LabelPlan::Newer(newer));
+            assert_eq!(strip(Some("leader"), stamp), LabelPlan::Newer(newer));
+        }
+        let expected = patch(&json!({ "role": "leader" }), &json!({ "term": "1/2" }));
+        assert_eq!(plan(None, Some("0/99"), &leader(1, 2)), expected, "the epoch is compared first");
+    }
+
+    #[test]
+    fn a_follower_and_an_unknown_role_keep_the_term() {
+        assert_eq!(plan(Some("leader"), Some("0/9"), &Role::Follower), labelled(Some("follower")));
+        assert_eq!(plan(Some("leader"), Some("0/9"), &Role::Unknown), labelled(None));
+        assert_eq!(plan(None, Some("0/9"), &Role::Unknown), LabelPlan::Leave);
+        let bare = Labels { follower: None, ..labels() };
+        assert_eq!(pod(Some("leader"), None).plan_for_role(&Role::Follower, &bare, &NOTHING), labelled(None));
+    }
+
+    #[test]
+    fn a_missing_election_label_is_added_and_a_foreign_one_is_kept() {
+        let bare = PodMetadata { election: None, ..pod(None, None) };
+        let expected = patch(&json!({ "election": "web", "role": "follower" }), &Value::Null);
+        assert_eq!(bare.plan_for_role(&Role::Follower, &labels(), &NOTHING), expected);
+        let foreign = PodMetadata { election: Some("db".into()), ..pod(Some("follower"), None) };
+        assert_eq!(foreign.plan_for_role(&Role::Follower, &labels(), &NOTHING), LabelPlan::Foreign("db".into()));
+        let remembered = OwnPodHistory { was_labelled: true, ..NOTHING };
+        let expected = patch(&json!({ "election": "web" }), &Value::Null);
+        assert_eq!(
+            foreign.plan_for_role(&Role::Follower, &labels(), &remembered),
+            expected,
+            "the pod belonged to this election before"
+        );
+        assert_eq!(foreign.strip(term(0, 9), &labels()), LabelPlan::Leave);
+    }
+
+    #[test]
+    fn the_predecessor_gets_the_new_term_even_without_the_leader_label() {
+        assert_eq!(strip(Some("leader"), "0/8"), patch(&json!({ "role": null }), &json!({ "term": "0/9" })));
+        assert_eq!(strip(None, "0/8"), stamped("0/9"));
+        assert_eq!(strip(None, "0/9"), LabelPlan::Leave);
+    }
+
+    #[test]
+    fn a_pod_with_another_lock_loses_the_leaders_label_and_keeps_its_term() {
+        for stamp in ["0/8", "0/10"] {
+            let other = PodMetadata { lock: Some("2e".into()), ..pod(Some("leader"), Some(stamp)) };
+            assert_eq!(other.strip(term(0, 9), &labels()), labelled(None));
+        }
+    }
+
+    #[test]
+    fn an_unconfirmed_patch_is_made_to_fail_by_a_new_pod_version() {
+        let doubtful = |version: &str| {
+            let unconfirmed = UnconfirmedPatch { resource_version: version.into(), term: term(0, 9) };
+            OwnPodHistory { unconfirmed: Some(unconfirmed), ..NOTHING }
+        };
+        let show = |pod: PodMetadata| pod.plan_for_role(&Role::Unknown, &labels(), &doubtful("7"));
+        assert_eq!(show(pod(None, Some("0/8"))), stamped("0/9"));
+        // The label was removed by hand, and the patch was repairing it.
+        assert_eq!(show(pod(None, Some("0/9"))), stamped("0/09"), "the same stamp again would change nothing");
+        assert_eq!(show(pod(None, Some("0/09"))), stamped("0/9"));
+        assert_eq!(show(pod(None, Some("0/10"))), stamped("0/010"), "a stamp is never lowered");
+        let follower = pod(Some("follower"), Some("0/9")).plan_for_role(&Role::Follower, &labels(), &doubtful("7"));
+        assert_eq!(follower, stamped("0/09"));
+        let moved_on = pod(None, Some("0/9")).plan_for_role(&Role::Unknown, &labels(), &doubtful("6"));
+        assert_eq!(moved_on, LabelPlan::Leave, "the patch has been applied, or it never will be");
+    }
+
+    #[test]
+    fn versions_are_compared_only_for_the_same_uid() {
+        let later = PodMetadata { resource_version: "10".into(), ..pod(None, None) };
+        assert!(pod(None, None).is_older_than(&later) && !later.is_older_than(&pod(None, None)));
+        let reborn = PodMetadata { uid: "v".into(), ..pod(None, None) };
+        assert!(!reborn.is_older_than(&later), "a new pod of a StatefulSet can have the same name");
+        let opaque = PodMetadata { resource_version: "abc".into(), ..pod(None, None) };
+        assert!(!opaque.is_older_than(&later));
+    }
+
+    #[test]
+    fn another_pod_with_the_leaders_own_term_loses_the_label() {
+        assert_eq!(strip(Some("leader"), "0/9"), labelled(None));
+    }
+}

@@ -1,0 +1,295 @@
+//! Calls the API server about the pods of one namespace. Makes each call once, with a time limit.
+
+use std::collections::BTreeSet;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use k8s_openapi::api::core::v1::Pod as ApiPod;
+use k8s_openapi::api::events::v1::Event;
+use kube::Api;
+use kube::api::{ListParams, PartialObjectMeta, Patch, PatchParams, PostParams};
+use serde_json::Value;
+
+use super::access::Access;
+use super::backoff::ApiBackoff;
+use super::changes::{ObjectChange, ObjectWatch, WatchDuration};
+use super::pod::PodMetadata;
+use super::report::{KubernetesReport, ReportSender};
+use crate::pod::{LabelConfig, Labels};
+use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation, Clients, with_timeout};
+
+/// The most pods with the leader's label in one list. Normally there is one, or two after a crash. If another program
+/// labels more, the rest is found when the watch is opened again.
+const LEADERS_LIST_LIMIT: u32 = 32;
+/// How many pods with another lock one answer lists. In a rollout the first page nearly always decides.
+const OTHER_LOCKS_PAGE_SIZE: u32 = 64;
+/// The name of this program in the pod's `managedFields`.
+const FIELD_MANAGER: &str = "bellwether";
+
+/// Access to the pods.
+pub(super) struct Pods {
+    config: LabelConfig,
+    access: Access,
+    reports: ReportSender,
+    backoff: ApiBackoff,
+    /// The calls that failed last, to report when they work again.
+    failing: BTreeSet<(ApiOperation, Selection)>,
+}
+
+/// The pods of a list, and the version of the list.
+pub(super) struct PodList {
+    pub(super) pods: Vec<PodMetadata>,
+    pub(super) version: String,
+}
+
+/// Which pods.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Selection {
+    /// This sidecar's pod.
+    Own,
+    /// The pods of the election that carry the leader's label, or did.
+    Others,
+}
+
+/// One page of a list.
+pub(super) struct PodPage {
+    pub(super) pods: Vec<PodMetadata>,
+    /// The token for the next page, if there is one.
+    pub(super) next: Option<String>,
+}
+
+/// A patch on its way. Its result comes within the time limit of a call.
+pub(super) type PatchFuture = BoxFuture<'static, Result<PartialObjectMeta<ApiPod>, ApiFault>>;
+
+impl Pods {
+    pub(super) fn new(config: LabelConfig, reports: ReportSender) -> Self {
+        let (access, backoff) = (Access::new(config.pod.clone()), ApiBackoff::of(&config.pod, config.asked));
+        Self { config, access, reports, backoff, failing: BTreeSet::new() }
+    }
+
+    pub(super) const fn labels(&self) -> &Labels {
+        &self.config.labels
+    }
+
+    pub(super) fn own_name(&self) -> &str {
+        self.access.own_name()
+    }
+
+    pub(super) fn namespace(&self) -> &str {
+        self.access.namespace()
+    }
+
+    pub(super) fn backoff(&self) -> ApiBackoff {
+        ApiBackoff::of(&self.config.pod, self.config.asked)
+    }
+
+    /// One pod by its name.
+    pub(super) async fn get(&mut self, selection: Selection, name: &str) -> Result<Option<PodMetadata>, ApiFault> {
+        let operation = ApiOperation::Get;
+        let api = self.api(operation).await?;
+        let found = with_timeout(operation, api.get_metadata_opt(name)).await;
+        let found = self.report_result(operation, selection, found).await?;
+        found.map(|found| self.read(operation, &found)).transpose()
+    }
+
+    /// Lists pods. For [`Selection::Own`] the list has exactly one pod, or the call fails.
+    pub(super) async fn list(&mut self, selection: Selection) -> Result<PodList, ApiFault> {
+        let operation = ApiOperation::List;
+        let api = self.api(operation).await?;
+        let selector = self.selector(selection);
+        let params = match selection {
+            Selection::Own => ListParams::default().fields(&selector),
+            Selection::Others => ListParams::default().labels(&selector).limit(LEADERS_LIST_LIMIT),
+        };
+        let mut found = with_timeout(operation, api.list_metadata(&params)).await;
+        if selection == Selection::Own && found.as_ref().is_ok_and(|found| found.items.is_empty()) {
+            found = Err(self.access.no_such_pod(operation));
+        }
+        let found = self.report_result(operation, selection, found).await?;
+        Ok(PodList {
+            pods: found.items.iter().map(|item| self.read(operation, item)).collect::<Result<_, _>>()?,
+            version: found.metadata.resource_version.unwrap_or_default(),
+        })
+    }
+
+    /// This sidecar's pod, for the check of the locks.
+    pub(super) async fn own_for_lock_check(&mut self) -> Result<PodMetadata, ApiFault> {
+        let page = self.page_for_lock_check(ListParams::default().fields(&self.access.own_selector())).await?;
+        page.pods.into_iter().next().ok_or_else(|| self.access.no_such_pod(ApiOperation::LockCheck))
+    }
+
+    /// The pods of the election that show another lock and have not ended. Normally there are none.
+    pub(super) async fn with_other_lock(&mut self, continue_token: Option<String>) -> Result<PodPage, ApiFault> {
+        let Labels { election_key, election, lock_key, lock, .. } = &self.config.labels;
+        let params = ListParams { continue_token, ..ListParams::default() }
+            .labels(&format!("{election_key}={election},{lock_key},{lock_key}!={lock}"))
+            .fields("status.phase!=Succeeded,status.phase!=Failed")
+            .limit(OTHER_LOCKS_PAGE_SIZE);
+        self.page_for_lock_check(params).await
+    }
+
+    async fn page_for_lock_check(&mut self, params: ListParams) -> Result<PodPage, ApiFault> {
+        let operation = ApiOperation::LockCheck;
+        let api = self.api(operation).await?;
+        let found = with_timeout(operation, api.list_metadata(&params)).await;
+        let found = self.report_result(operation, Selection::Others, found).await?;
+        Ok(PodPage {
+            pods: found.items.iter().map(|item| self.read(operation, item)).collect::<Result<_, _>>()?,
+            next: found.metadata.continue_.filter(|token| !token.is_empty()),
+        })
+    }
+
+    /// Watches for changes after a list.
+    pub(super) async fn watch(&mut self, selection: Selection, after: &str) -> Result<PodWatch, ApiFault> {
+        let operation = ApiOperation::Watch;
+        let clients = self.clients(operation).await?;
+        let api: Api<ApiPod> = Api::namespaced(clients.watches, self.access.namespace());
+        let selector = self.selector(selection);
+        let duration = WatchDuration::choose(&mut self.backoff);
+        let params = match selection {
+            Selection::Own => duration.params().fields(&selector),
+            Selection::Others => duration.params().labels(&selector),
+        };
+        let opened = with_timeout(operation, api.watch_metadata(&params, after)).await;
+        let stream = self.report_result(operation, selection, opened).await?;
+        Ok(PodWatch { watch: ObjectWatch::new(stream, duration), labels: self.config.labels.clone() })
+    }
+
+    /// Prepares a merge patch. It is sent when the returned future is first polled. After that it may be applied even
+    /// if nothing awaits the future any more. [`finish_patch`](Self::finish_patch) handles the result.
+    pub(super) async fn send_patch(&mut self, name: &str, patch: Value) -> Result<PatchFuture, ApiFault> {
+        self.prepare_patch(ApiOperation::Patch, name, patch).await
+    }
+
+    /// Sends a merge patch of this sidecar's pod that does not count as a patch of the role label.
+    pub(super) async fn patch_own(&mut self, operation: ApiOperation, patch: Value) -> Result<(), ApiFault> {
+        let name = self.own_name().to_owned();
+        let done = self.prepare_patch(operation, &name, patch).await?.await;
+        self.report_result(operation, Selection::Own, done).await.map(drop)
+    }
+
+    async fn prepare_patch(
+        &mut self,
+        operation: ApiOperation,
+        name: &str,
+        patch: Value,
+    ) -> Result<PatchFuture, ApiFault> {
+        let api = self.api(operation).await?;
+        let name = name.to_owned();
+        let params = PatchParams { field_manager: Some(FIELD_MANAGER.into()), ..PatchParams::default() };
+        let patching = async move {
+            let patch = Patch::Merge(patch);
+            with_timeout(operation, api.patch_metadata(&name, &params, &patch)).await
+        };
+        Ok(patching.boxed())
+    }
+
+    /// Handles the result of a patch. Returns the pod as it is afterwards.
+    pub(super) async fn finish_patch(
+        &mut self,
+        selection: Selection,
+        done: Result<PartialObjectMeta<ApiPod>, ApiFault>,
+    ) -> Result<PodMetadata, ApiFault> {
+        let operation = ApiOperation::Patch;
+        self.reports.send(KubernetesReport::Patched(done.as_ref().err().map(|fault| fault.code))).await;
+        let done = self.report_result(operation, selection, done).await?;
+        self.read(operation, &done)
+    }
+
+    pub(super) async fn create_event(&mut self, event: &Event) -> Result<(), ApiFault> {
+        let operation = ApiOperation::Event;
+        let clients = self.clients(operation).await?;
+        let api: Api<Event> = Api::namespaced(clients.calls, self.access.namespace());
+        let params = PostParams { field_manager: Some(FIELD_MANAGER.into()), ..PostParams::default() };
+        let created = with_timeout(operation, api.create(&params, event)).await;
+        self.report_result(operation, Selection::Own, created).await.map(drop)
+    }
+
+    /// Reports a failure, and remembers it to report when the call works again.
+    pub(super) async fn report_failure(&mut self, selection: Selection, fault: ApiFault) -> ApiFault {
+        self.failing.insert((fault.operation, selection));
+        self.reports.send(KubernetesReport::Failed(fault.clone())).await;
+        fault
+    }
+
+    fn selector(&self, selection: Selection) -> String {
+        let Labels { role_key, leader, election_key, election, .. } = &self.config.labels;
+        match selection {
+            Selection::Own => self.access.own_selector(),
+            Selection::Others => format!("{election_key}={election},{role_key}={leader}"),
+        }
+    }
+
+    fn read(&self, operation: ApiOperation, pod: &PartialObjectMeta<ApiPod>) -> Result<PodMetadata, ApiFault> {
+        PodMetadata::read(&pod.metadata, &self.config.labels)
+            .ok_or_else(|| ApiFault::new(operation, ApiCode::Other, "a pod without name, uid or resourceVersion"))
+    }
+
+    /// Reports a failure, or the first success after one.
+    async fn report_result<T>(
+        &mut self,
+        operation: ApiOperation,
+        selection: Selection,
+        result: Result<T, ApiFault>,
+    ) -> Result<T, ApiFault> {
+        match result {
+            Ok(done) => {
+                let failed = self.failing.remove(&(operation, selection));
+                if failed && !self.failing.iter().any(|(other, _)| *other == operation) {
+                    self.reports.send(KubernetesReport::Recovered(operation)).await;
+                }
+                Ok(done)
+            }
+            Err(fault) => {
+                self.access.drop_failed_clients(&fault);
+                // These are normal: two writers cause conflicts, and other pods may be deleted at any time.
+                let ordinary = match fault.code {
+                    ApiCode::Conflict => true,
+                    ApiCode::NotFound => operation == ApiOperation::Patch && selection == Selection::Others,
+                    ApiCode::Unauthorized
+                    | ApiCode::Forbidden
+                    | ApiCode::Throttled
+                    | ApiCode::Rejected
+                    | ApiCode::Timeout
+                    | ApiCode::Unavailable
+                    | ApiCode::Unusable
+                    | ApiCode::Other => false,
+                };
+                Err(if ordinary { fault } else { self.report_failure(selection, fault).await })
+            }
+        }
+    }
+
+    async fn api(&mut self, operation: ApiOperation) -> Result<Api<ApiPod>, ApiFault> {
+        let clients = self.clients(operation).await?;
+        Ok(Api::namespaced(clients.calls, self.access.namespace()))
+    }
+
+    async fn clients(&mut self, operation: ApiOperation) -> Result<Clients, ApiFault> {
+        match self.access.clients(operation).await {
+            Ok(clients) => Ok(clients),
+            Err(fault) => Err(self.report_failure(Selection::Own, fault).await),
+        }
+    }
+}
+
+/// An open watch. It ends after a while: then list again and open a new one.
+pub(super) struct PodWatch {
+    watch: ObjectWatch<PartialObjectMeta<ApiPod>>,
+    labels: Labels,
+}
+
+impl PodWatch {
+    /// The next change. `None` when the watch has ended, for any reason. Cancel-safe.
+    pub(super) async fn next(&mut self) -> Option<ObjectChange<PodMetadata>> {
+        match self.watch.next().await? {
+            ObjectChange::Updated(pod) => PodMetadata::read(&pod.metadata, &self.labels).map(ObjectChange::Updated),
+            ObjectChange::Gone(pod) => PodMetadata::read(&pod.metadata, &self.labels).map(ObjectChange::Gone),
+        }
+    }
+
+    /// Whether the watch was too short to be useful. Then wait before you open the next one.
+    pub(super) fn was_short(&self) -> bool {
+        self.watch.was_short()
+    }
+}

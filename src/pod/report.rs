@@ -1,0 +1,72 @@
+//! What this module reports to the driver: for the candidate, the log and the metrics.
+
+use tokio::sync::mpsc;
+
+use crate::election::{LockCheck, OpId, Term};
+use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation};
+
+/// Reports that wait for the driver, which handles each in microseconds. When there are more, the labeller waits, which
+/// does no harm.
+pub(super) const REPORTS_MAX: usize = 32;
+
+/// One thing that happened to the pod's label or at the API server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum KubernetesReport {
+    /// The pod shows the role of this publication, or is being deleted and gets no more traffic by its label.
+    Published(OpId),
+    /// The search for pods with another lock has a new result.
+    LockChecked(LockCheck),
+    /// A pod with another lock has seen this term, which is higher than those reported before.
+    TermOfOtherLock(Term),
+    /// Whether the pod's condition `Ready` is true. `None`: that is not known any more.
+    PodReady(Option<bool>),
+    /// Whether the pod shows what it should. Sent when that changes.
+    Synced(bool),
+    /// The result of a patch. `None` when it was applied.
+    Patched(Option<ApiCode>),
+    /// A call failed.
+    Failed(ApiFault),
+    /// Calls of this kind work again.
+    Recovered(ApiOperation),
+    /// The leader's label was removed from another pod.
+    Stripped {
+        /// The pod.
+        pod: String,
+    },
+    /// Another writer had changed this pod's label. It is right again.
+    Repaired,
+    /// Another writer keeps changing labels. Repairs are made at longer intervals and not reported any more.
+    Contended,
+    /// There is a new pod with the name of this process's pod.
+    Replaced,
+    /// A pod has seen a higher term than this candidate leads, so its label is not changed.
+    Newer {
+        /// The pod.
+        pod: String,
+        /// The term it has seen.
+        seen: Term,
+        /// The term this candidate leads.
+        mine: Term,
+    },
+    /// The pod carries the label of another election, so its labels are not changed.
+    Foreign {
+        /// The other election.
+        election: String,
+    },
+}
+
+/// Sends reports to the driver.
+#[derive(Clone)]
+pub(super) struct ReportSender(mpsc::Sender<KubernetesReport>);
+
+impl ReportSender {
+    pub(super) fn new() -> (Self, mpsc::Receiver<KubernetesReport>) {
+        let (sender, receiver) = mpsc::channel(REPORTS_MAX);
+        (Self(sender), receiver)
+    }
+
+    /// When the driver has ended, the report is dropped.
+    pub(super) async fn send(&self, report: KubernetesReport) {
+        self.0.send(report).await.ok();
+    }
+}

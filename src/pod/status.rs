@@ -1,0 +1,412 @@
+//! Follows the state of this sidecar's own pod, for `--app-health pod`.
+//!
+//! The labeller's watch cannot do this: it has only the metadata, and does not run when the pod is not labelled.
+
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Pod as ApiPod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::api::{ApiResource, ListParams, Object};
+use kube::{Api, Client};
+use serde::Deserialize;
+use tokio::sync::mpsc;
+use tokio::time::sleep;
+
+use super::access::Access;
+use super::backoff::ApiBackoff;
+use super::changes::{ObjectChange, ObjectWatch, WatchDuration};
+use super::report::KubernetesReport;
+use crate::election::{PodCondition, WallTime};
+use crate::pod::OwnPod;
+use crate::stores::kubernetes::{ApiFault, ApiOperation, Clients, with_timeout};
+
+/// The kind of all calls in this file, for logs and metrics.
+const OPERATION: ApiOperation = ApiOperation::Status;
+/// The limit for a reason. Kubernetes' own reasons are single words and much shorter. A container runtime may send a
+/// long text, which is cut.
+const REASON_CHARS_MAX: usize = 64;
+
+/// News about the pod.
+#[derive(Debug)]
+pub(crate) enum PodUpdate {
+    /// The current state of the pod.
+    Pod(PodState),
+    /// There is no pod of this name.
+    Missing,
+    /// The pod cannot be read, so its last known state may be outdated.
+    Unreadable,
+    /// Something about the API server that an operator should know.
+    ApiServer(KubernetesReport),
+}
+
+/// What counts for the health of the application in a pod.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct PodState {
+    /// A new pod with the same name has another uid.
+    pub(crate) uid: String,
+    /// While the pod is being deleted: when its containers must have ended, by the API server's clock.
+    pub(crate) ends_by: Option<WallTime>,
+    /// While the pod is being deleted: how long its containers get to end.
+    pub(crate) grace_period: Option<Duration>,
+    pub(crate) condition: PodCondition,
+    /// It shares its loopback interface with the node and with other pods.
+    pub(crate) is_on_host_network: bool,
+    /// A container was added to the running pod, as `kubectl debug` does.
+    pub(crate) is_being_debugged: bool,
+    /// Those of `spec.containers`, in that order.
+    pub(crate) containers: Vec<Container>,
+    /// Those of `spec.initContainers`.
+    pub(crate) init_containers: Vec<InitContainer>,
+}
+
+/// A container that is started before the others.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct InitContainer {
+    pub(crate) name: String,
+    /// It is a native sidecar: it runs next to the others and is ended after them.
+    pub(crate) keeps_running: bool,
+}
+
+/// A container, with the last state that the kubelet reported.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Container {
+    pub(crate) name: String,
+    /// How often it was restarted.
+    pub(crate) restarts: u32,
+    pub(crate) state: ContainerState,
+}
+
+/// The state of a container.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ContainerState {
+    /// The kubelet has not reported a state yet.
+    Unknown,
+    /// It is about to run, or to run again.
+    Waiting { reason: String },
+    /// It runs.
+    Running {
+        /// Its startup probe has succeeded, if it has one.
+        started: bool,
+        /// Its readiness probe succeeds, if it has one.
+        ready: bool,
+    },
+    /// It has ended. The kubelet has not reported yet whether it will run again.
+    Ended { exit_code: i32, reason: String },
+}
+
+/// The part of a pod that is read. The rest can be a hundred times as long.
+type PodObject = Object<PodSpec, PodStatus>;
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct PodSpec {
+    containers: Vec<ContainerSpec>,
+    init_containers: Option<Vec<ContainerSpec>>,
+    ephemeral_containers: Option<Vec<ContainerSpec>>,
+    host_network: Option<bool>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ContainerSpec {
+    name: String,
+    restart_policy: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct PodStatus {
+    conditions: Option<Vec<Condition>>,
+    container_statuses: Option<Vec<ContainerStatus>>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct Condition {
+    r#type: String,
+    status: String,
+    reason: Option<String>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ContainerStatus {
+    name: String,
+    #[serde(default)]
+    restart_count: u32,
+    #[serde(default)]
+    ready: bool,
+    started: Option<bool>,
+    #[serde(default)]
+    state: StateObject,
+}
+
+/// At most one of the fields is set.
+#[derive(Clone, Debug, Default, Deserialize)]
+struct StateObject {
+    running: Option<Empty>,
+    terminated: Option<Terminated>,
+    waiting: Option<Waiting>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct Empty {}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Terminated {
+    exit_code: i32,
+    #[serde(default)]
+    reason: String,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct Waiting {
+    #[serde(default)]
+    reason: String,
+}
+
+impl PodState {
+    fn read(pod: PodObject) -> Self {
+        let PodStatus { conditions, container_statuses } = pod.status.unwrap_or_default();
+        let statuses = container_statuses.unwrap_or_default();
+        let container = |name: String| {
+            let status = statuses.iter().find(|status| status.name == name);
+            let restarts = status.map_or(0, |status| status.restart_count);
+            Container { name, restarts, state: status.map_or(ContainerState::Unknown, ContainerState::read) }
+        };
+        let init_container = |it: ContainerSpec| {
+            let keeps_running = it.restart_policy.as_deref() == Some("Always");
+            InitContainer { name: it.name, keeps_running }
+        };
+        // An i64 of nanoseconds reaches to 2262.
+        let nanos = |at: Time| WallTime::from_unix_nanos(i64::try_from(at.0.as_nanosecond()).unwrap_or(i64::MAX));
+        Self {
+            uid: pod.metadata.uid.unwrap_or_default(),
+            grace_period: pod
+                .metadata
+                .deletion_grace_period_seconds
+                .map(|it| Duration::from_secs(it.max(0).cast_unsigned())),
+            condition: read_condition(&conditions.unwrap_or_default()),
+            ends_by: pod.metadata.deletion_timestamp.map(nanos),
+            is_on_host_network: pod.spec.host_network.unwrap_or_default(),
+            is_being_debugged: pod.spec.ephemeral_containers.is_some_and(|it| !it.is_empty()),
+            containers: pod.spec.containers.into_iter().map(|it| container(it.name)).collect(),
+            init_containers: pod.spec.init_containers.unwrap_or_default().into_iter().map(init_container).collect(),
+        }
+    }
+}
+
+/// A kubelet sets `Ready` from `ContainersReady` and the readiness gates. When it is silent, the node controller sets
+/// `Ready` to false, and leaves the rest as it is.
+fn read_condition(conditions: &[Condition]) -> PodCondition {
+    let find = |name: &str| conditions.iter().find(|it| it.r#type == name);
+    let containers_are_ready = find("ContainersReady").is_some_and(|it| it.status == "True");
+    match find("Ready") {
+        Some(ready) if ready.status == "True" => PodCondition::Ready,
+        Some(ready) if containers_are_ready && ready.reason.as_deref() != Some("ReadinessGatesNotReady") => {
+            PodCondition::KubeletSilent
+        }
+        Some(_) | None => PodCondition::NotReady,
+    }
+}
+
+impl ContainerState {
+    fn read(status: &ContainerStatus) -> Self {
+        match &status.state {
+            StateObject { terminated: Some(Terminated { exit_code, reason }), .. } => {
+                Self::Ended { exit_code: *exit_code, reason: printable(reason) }
+            }
+            // A kubelet always sends `started`. Programs that only imitate a kubelet may not.
+            StateObject { running: Some(Empty {}), .. } => {
+                Self::Running { started: status.started.unwrap_or(true), ready: status.ready }
+            }
+            // When no field is set, the container waits.
+            StateObject { waiting, .. } => {
+                Self::Waiting { reason: waiting.as_ref().map_or_else(String::new, |it| printable(&it.reason)) }
+            }
+        }
+    }
+}
+
+/// A reason as one short line, because it is shown on terminals.
+fn printable(reason: &str) -> String {
+    reason.chars().filter(|it| !it.is_control()).take(REASON_CHARS_MAX).collect()
+}
+
+/// Follows the state of this sidecar's pod.
+pub(crate) struct PodStateWatcher {
+    access: Access,
+    news: mpsc::Sender<PodUpdate>,
+    backoff: ApiBackoff,
+    /// For watches that can be opened but end too soon to be useful.
+    watch_backoff: ApiBackoff,
+    is_failing: bool,
+}
+
+/// Whether a watch was long enough to be useful. Then the next one is opened at once.
+struct Useful(bool);
+
+impl PodStateWatcher {
+    pub(crate) fn new(pod: OwnPod, news: mpsc::Sender<PodUpdate>) -> Self {
+        // The right to read the pod may be missing on purpose. So a refused call is tried again only twice a minute.
+        let backoff = || ApiBackoff::of(&pod, false);
+        let (backoff, watch_backoff) = (backoff(), backoff());
+        Self { access: Access::new(pod), news, backoff, watch_backoff, is_failing: false }
+    }
+
+    /// Reports the pod's state and its changes until this is dropped, which may happen at any time.
+    pub(crate) async fn run(&mut self) {
+        loop {
+            match self.round().await {
+                Ok(Useful(true)) => self.watch_backoff.reset(),
+                Ok(Useful(false)) => sleep(self.watch_backoff.next_slow()).await,
+                Err(fault) => {
+                    self.access.drop_failed_clients(&fault);
+                    let wait = self.backoff.after(&fault);
+                    self.is_failing = true;
+                    self.send(PodUpdate::ApiServer(KubernetesReport::Failed(fault))).await;
+                    sleep(wait).await;
+                }
+            }
+        }
+    }
+
+    /// Reads the current state of the pod, which may be newer than the watch's last news. `None` when that fails.
+    pub(crate) async fn read_state(&mut self) -> Option<PodState> {
+        self.read().await.ok()?.map(|(pod, _)| pod)
+    }
+
+    /// Reads the pod, and the version at which it has this state. `None`: there is no such pod.
+    async fn read(&mut self) -> Result<Option<(PodState, String)>, ApiFault> {
+        let api = self.api(|clients| clients.calls).await?;
+        let params = ListParams::default().fields(&self.access.own_selector());
+        let listed = with_timeout(OPERATION, api.list(&params)).await?;
+        let Some(pod) = listed.items.into_iter().next() else { return Ok(None) };
+        Ok(Some((PodState::read(pod), listed.metadata.resource_version.unwrap_or_default())))
+    }
+
+    async fn api(&mut self, which: fn(Clients) -> Client) -> Result<Api<PodObject>, ApiFault> {
+        let client = which(self.access.clients(OPERATION).await?);
+        Ok(Api::namespaced_with(client, self.access.namespace(), &ApiResource::erase::<ApiPod>(&())))
+    }
+
+    /// Reads the pod, then reports its changes until the watch ends.
+    async fn round(&mut self) -> Result<Useful, ApiFault> {
+        let (pod, version) = match self.read().await {
+            Ok(Some(read)) => read,
+            Ok(None) => {
+                self.send(PodUpdate::Missing).await;
+                return Err(self.access.no_such_pod(OPERATION));
+            }
+            Err(fault) => {
+                self.send(PodUpdate::Unreadable).await;
+                return Err(fault);
+            }
+        };
+        self.send(PodUpdate::Pod(pod)).await;
+        let duration = WatchDuration::choose(&mut self.backoff);
+        let api = self.api(|clients| clients.watches).await?;
+        let params = duration.params().fields(&self.access.own_selector());
+        let changes = with_timeout(OPERATION, api.watch(&params, &version)).await?;
+        let mut watch = ObjectWatch::new(changes, duration);
+        self.backoff.reset();
+        if std::mem::take(&mut self.is_failing) {
+            self.send(PodUpdate::ApiServer(KubernetesReport::Recovered(OPERATION))).await;
+        }
+        while let Some(change) = watch.next().await {
+            match change {
+                ObjectChange::Updated(pod) => self.send(PodUpdate::Pod(PodState::read(pod))).await,
+                ObjectChange::Gone(_) => self.send(PodUpdate::Missing).await,
+            }
+        }
+        Ok(Useful(!watch.was_short()))
+    }
+
+    /// If the receiver was dropped, this watcher is about to be dropped too.
+    async fn send(&self, news: PodUpdate) {
+        self.news.send(news).await.ok();
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// A pod as the API server writes it: the application's containers with these statuses, and a native sidecar.
+    pub(crate) fn pod(containers: &[&str], statuses: &Value) -> PodState {
+        let named: Vec<Value> = containers.iter().map(|name| json!({"name": name, "image": "app:1"})).collect();
+        let object = json!({
+            "apiVersion": "v1", "kind": "Pod",
+            "metadata": {"name": "web-0", "namespace": "shop", "uid": "7a", "resourceVersion": "9"},
+            "spec": {
+                "containers": named,
+                "initContainers": [{"name": "bellwether", "restartPolicy": "Always"}],
+                "restartPolicy": "Always",
+                "hostNetwork": null,
+            },
+            "status": {"phase": "Running", "qosClass": "BestEffort", "containerStatuses": statuses},
+        });
+        PodState::read(serde_json::from_value(object).expect("a pod"))
+    }
+
+    #[test]
+    fn every_state_of_a_container_is_understood() {
+        let at = "2026-12-01T10:00:00Z";
+        let ended =
+            json!({"exitCode": 137, "reason": "OOMKilled", "startedAt": at, "finishedAt": at, "containerID": "c"});
+        for (state, understood) in [
+            (
+                json!({"waiting": {"reason": "Crash\u{1b}Loop", "message": "…"}}),
+                ContainerState::Waiting { reason: "CrashLoop".into() },
+            ),
+            (json!({"waiting": {}}), ContainerState::Waiting { reason: String::new() }),
+            (json!({}), ContainerState::Waiting { reason: String::new() }),
+            (json!({"running": {"startedAt": at}}), ContainerState::Running { started: true, ready: false }),
+            (json!({"running": {}}), ContainerState::Running { started: true, ready: false }),
+            (json!({"terminated": ended}), ContainerState::Ended { exit_code: 137, reason: "OOMKilled".into() }),
+        ] {
+            let status = json!([{"name": "app", "ready": false, "restartCount": 3, "state": state}]);
+            let read = pod(&["app"], &status).containers;
+            assert_eq!(read, [Container { name: "app".into(), restarts: 3, state: understood }], "{status}");
+        }
+    }
+
+    #[test]
+    fn a_pod_that_is_being_deleted_has_a_deadline() {
+        let object = json!({
+            "metadata": {"deletionTimestamp": "1970-01-01T00:00:30Z", "deletionGracePeriodSeconds": 30},
+            "spec": {"containers": [], "hostNetwork": true, "ephemeralContainers": [{"name": "debugger"}]},
+        });
+        let pod = PodState::read(serde_json::from_value(object).expect("a pod"));
+        assert_eq!(pod.ends_by, Some(WallTime::from_unix_nanos(30_000_000_000)));
+        assert_eq!(pod.grace_period, Some(Duration::from_secs(30)));
+        assert!(pod.is_on_host_network && pod.is_being_debugged);
+    }
+
+    #[test]
+    fn only_a_pod_that_is_not_ready_without_a_cause_of_its_own_has_a_silent_kubelet() {
+        for (ready, reason, containers, condition) in [
+            ("True", None, "True", PodCondition::Ready),
+            ("False", Some("ContainersNotReady"), "False", PodCondition::NotReady),
+            ("False", Some("ReadinessGatesNotReady"), "True", PodCondition::NotReady),
+            ("False", None, "True", PodCondition::KubeletSilent),
+        ] {
+            let conditions = json!([
+                {"type": "Ready", "status": ready, "reason": reason},
+                {"type": "ContainersReady", "status": containers},
+            ]);
+            let conditions: Vec<Condition> = serde_json::from_value(conditions).expect("conditions");
+            assert_eq!(read_condition(&conditions), condition, "{conditions:?}");
+        }
+        assert_eq!(read_condition(&[]), PodCondition::NotReady, "no kubelet has reported yet");
+    }
+
+    #[test]
+    fn a_container_without_a_status_is_listed_as_unknown() {
+        let pod = pod(&["app", "helper"], &Value::Null);
+        assert_eq!(pod.init_containers, [InitContainer { name: "bellwether".into(), keeps_running: true }]);
+        assert!(pod.containers.iter().all(|it| it.state == ContainerState::Unknown) && pod.containers.len() == 2);
+    }
+}

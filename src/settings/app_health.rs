@@ -1,0 +1,298 @@
+//! `--app-health`: how to check the application's health, and how many answers in a row change the judgement.
+
+use std::path::Path;
+use std::time::Duration;
+
+use super::listen::check_socket_path;
+use super::pod_health::{is_pod, parse_pod};
+use crate::health::{AppHealthConfig, HostPort, PodHealthConfig, PodOptions, ProbeConfig, Target, Thresholds};
+use crate::settings::flags::AppHealthFlags;
+use crate::stores::input::{AlreadyReported, FaultPhrase, Faults, HumanDuration, clean, parse_duration, whole_number};
+use crate::work::SHELL;
+use hyper::Uri;
+
+/// The most expensive probe starts a shell, which takes some milliseconds. A shorter interval would only waste
+/// processor time.
+const INTERVAL_MIN: Duration = Duration::from_millis(100);
+/// As long as the longest lease. With a longer interval a failed application could stay unnoticed for longer than that.
+const INTERVAL_MAX: Duration = Duration::from_hours(1);
+/// With a shorter timeout, the probes of a healthy application fail on a loaded machine.
+const TIMEOUT_MIN: Duration = Duration::from_millis(10);
+/// As long as the longest lease. No application should need more time to start.
+const START_GRACE_MAX: Duration = Duration::from_hours(1);
+/// No useful threshold is higher.
+const COUNT_MAX: u32 = 100;
+/// The default port of HTTP.
+const HTTP_PORT: u16 = 80;
+
+const FLAG: &str = "--app-health";
+
+const NO_PORT: FaultPhrase = FaultPhrase::Borrowed("has no valid port; write for example tcp://localhost:5432");
+const NOT_A_URL: FaultPhrase =
+    FaultPhrase::Borrowed("is not a URL; write for example http://localhost:8080/healthz or tcp://localhost:5432");
+
+/// `None`: the application's health is not checked, or a fault was added. `of_pod` returns the configuration for this
+/// sidecar's pod.
+pub(super) fn parse_app_health(
+    flags: &AppHealthFlags,
+    of_pod: impl FnOnce(PodOptions, &mut Faults) -> Option<PodHealthConfig>,
+    faults: &mut Faults,
+) -> Option<AppHealthConfig> {
+    // The text of a command is used unchanged.
+    let given = faults.raw_value(FLAG, flags.app_health.as_ref());
+    match given.map(|text| if text.starts_with("exec:") { text } else { clean(text) }) {
+        Some(text) if is_pod(text) => {
+            let options = faults.parsed(FLAG, text, parse_pod);
+            let why = "is for probes, but --app-health pod reads the pod's status instead; leave it out";
+            refuse_probe_settings(flags, why, faults);
+            of_pod(options.unwrap_or_default(), faults).map(AppHealthConfig::Pod)
+        }
+        Some(text) => parse_probe(text, flags, faults).map(AppHealthConfig::Probed),
+        None => {
+            refuse_probe_settings(flags, "is set without --app-health; set --app-health too, or leave it out", faults);
+            None
+        }
+    }
+}
+
+fn parse_probe(text: &str, flags: &AppHealthFlags, faults: &mut Faults) -> Option<ProbeConfig> {
+    let target = faults.parsed(FLAG, text, |text| parse_target(text, Path::new(SHELL).exists()));
+    let mut duration = |flag: &'static str, given: &Option<String>, default, least, most| -> Option<Duration> {
+        match faults.duration_if_set(flag, given.as_ref()) {
+            None => Some(default),
+            Some(Err(AlreadyReported)) => None,
+            Some(Ok(value)) if (least..=most).contains(&value) => Some(value),
+            Some(Ok(value)) => {
+                let (value, least, most) = (HumanDuration(value), HumanDuration(least), HumanDuration(most));
+                faults.push(&[flag], format!("{flag}: {value} is out of range; choose {least} to {most}"));
+                None
+            }
+        }
+    };
+    let second = Duration::from_secs(1);
+    let interval = &flags.app_health_interval;
+    let interval = duration("--app-health-interval", interval, 2 * second, INTERVAL_MIN, INTERVAL_MAX);
+    let timeout = &flags.app_health_timeout;
+    let timeout = duration("--app-health-timeout", timeout, second, TIMEOUT_MIN, INTERVAL_MAX);
+    let grace = &flags.app_health_start_grace;
+    let start_grace = duration("--app-health-start-grace", grace, 30 * second, Duration::ZERO, START_GRACE_MAX);
+    let failures = faults.parsed_or("--app-health-failures", flags.app_health_failures.as_ref(), 3, parse_count);
+    let successes = faults.parsed_or("--app-health-successes", flags.app_health_successes.as_ref(), 1, parse_count);
+    let (interval, timeout) = (interval?, timeout?);
+    if timeout > interval {
+        let (timeout, interval) = (HumanDuration(timeout), HumanDuration(interval));
+        faults.push(
+            &["--app-health-timeout", "--app-health-interval"],
+            format!(
+                "--app-health-timeout: {timeout} > --app-health-interval {interval}: a probe must end before the next \
+                 begins; lower --app-health-timeout or raise --app-health-interval"
+            ),
+        );
+    }
+    let thresholds = Thresholds { failures: failures?, successes: successes?, start_grace: start_grace? };
+    Some(ProbeConfig { target: target?, interval, timeout, thresholds })
+}
+
+/// Refuses the settings of probes, because nothing is probed.
+fn refuse_probe_settings(flags: &AppHealthFlags, why: &str, faults: &mut Faults) {
+    for (flag, given) in [
+        ("--app-health-interval", &flags.app_health_interval),
+        ("--app-health-timeout", &flags.app_health_timeout),
+        ("--app-health-failures", &flags.app_health_failures),
+        ("--app-health-successes", &flags.app_health_successes),
+        ("--app-health-start-grace", &flags.app_health_start_grace),
+    ] {
+        faults.refuse_if_set(&[flag], given.as_ref(), why);
+    }
+}
+
+fn parse_count(text: &str) -> Result<u32, FaultPhrase> {
+    let count = whole_number(text).filter(|count| (1..=COUNT_MAX).contains(count));
+    count.ok_or_else(|| format!("is not a whole number from 1 to {COUNT_MAX}; write for example 3").into())
+}
+
+fn parse_target(text: &str, shell: bool) -> Result<Target, FaultPhrase> {
+    if let Some(command) = text.strip_prefix("exec:") {
+        return match command.trim() {
+            "" => Err("has no command; write for example exec:pg_isready".into()),
+            _ if !shell => Err(format!(
+                "needs {SHELL}, which does not exist here: the command runs where bellwether runs, not in the \
+                 application's container; use http://, tcp://, unix: or file:"
+            )
+            .into()),
+            _ => Ok(Target::Exec(command.to_owned())),
+        };
+    }
+    if let Some(rest) = text.strip_prefix("file:") {
+        return parse_file(rest);
+    }
+    if let Some(rest) = text.strip_prefix("unix:") {
+        return parse_unix(rest);
+    }
+    match text.split_once("://") {
+        Some(("http", rest)) => {
+            let (host, port, uri) = parse_url(text, rest)?;
+            let path = uri.path_and_query().map_or("/", hyper::http::uri::PathAndQuery::as_str).to_owned();
+            Ok(Target::Http { host: HostPort { host, port: port.unwrap_or(HTTP_PORT) }, path })
+        }
+        Some(("tcp", rest)) => {
+            let (host, port, uri) = parse_url(text, rest)?;
+            if !matches!(uri.path(), "" | "/") || uri.query().is_some() {
+                return Err("has a path, but tcp:// only connects; end it with the port".into());
+            }
+            Ok(Target::Tcp(HostPort { host, port: port.ok_or(NO_PORT)? }))
+        }
+        Some(("https", _)) => {
+            Err("is https, which is not supported; serve the application's health without TLS on a loopback \
+                              port, or use tcp://"
+                .into())
+        }
+        Some(_) | None => Err("is none of http://, tcp://, unix:, exec:, file: and pod; write for example \
+                                 http://localhost:8080/healthz"
+            .into()),
+    }
+}
+
+/// The host, the port if there is one, and the whole URL.
+fn parse_url(text: &str, rest: &str) -> Result<(String, Option<u16>, Uri), FaultPhrase> {
+    if rest.split('/').next().is_some_and(|authority| authority.contains('@')) {
+        return Err("contains credentials, which would appear in logs; serve the application's health without \
+                    credentials"
+            .into());
+    }
+    if text.contains('#') {
+        return Err(NOT_A_URL);
+    }
+    let uri: Uri = text.parse().map_err(|_why| NOT_A_URL)?;
+    let host = uri.host().unwrap_or_default();
+    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host).to_owned();
+    let authority = uri.authority().map_or("", hyper::http::uri::Authority::as_str);
+    // Whether a colon follows the host. Then a missing port is a mistake.
+    let named = authority.rsplit_once(':').is_some_and(|(_, port)| !port.contains(']'));
+    match uri.port_u16() {
+        _ if host.is_empty() => Err(NOT_A_URL),
+        Some(0) => Err(NO_PORT),
+        None if named => Err(NO_PORT),
+        port @ (Some(_) | None) => Ok((host, port, uri)),
+    }
+}
+
+/// Splits the text at the first `?` into the part before it and the value of `name`, the only option that is allowed.
+fn parse_option<'a>(rest: &'a str, name: &'static str) -> Result<(&'a str, Option<&'a str>), FaultPhrase> {
+    let Some((path, option)) = rest.split_once('?') else { return Ok((rest, None)) };
+    match option.split_once('=') {
+        Some((given, value)) if given == name => Ok((path, Some(value))),
+        Some((given, _)) => Err(format!("has the unknown option {given:?}; the only one is {name}").into()),
+        None => Err(format!("has the unknown option {option:?}; the only one is {name}").into()),
+    }
+}
+
+fn parse_file(rest: &str) -> Result<Target, FaultPhrase> {
+    let (path, max_age) = parse_option(rest, "max-age")?;
+    if !path.starts_with('/') {
+        return Err("has no absolute path; write for example file:/run/app/alive".into());
+    }
+    let max_age = max_age.map(parse_duration).transpose().map_err(|why| format!("has a max-age that {why}"))?;
+    if max_age == Some(Duration::ZERO) {
+        return Err("has a max-age of 0s, so every file would be too old; write for example ?max-age=10s".into());
+    }
+    Ok(Target::File { path: path.into(), max_age })
+}
+
+fn parse_unix(rest: &str) -> Result<Target, FaultPhrase> {
+    let (socket, path) = parse_option(rest, "path")?;
+    if !socket.starts_with('/') {
+        return Err("has no absolute path; write for example unix:/run/app.sock?path=/healthz".into());
+    }
+    check_socket_path(socket)?;
+    let path = path.unwrap_or("/");
+    if !path.starts_with('/') || path.contains('#') || path.parse::<Uri>().is_err() {
+        return Err("has a path that does not start with '/', or that is not valid in HTTP; write for example \
+                    ?path=/healthz"
+            .into());
+    }
+    Ok(Target::Unix { socket: socket.into(), path: path.to_owned() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings::testing::{config, fault};
+
+    #[test]
+    fn every_kind_of_target_is_understood_and_shown_as_it_is_meant() {
+        for (text, as_shown) in [
+            ("http://localhost:8080/healthz?full=1", "http://localhost:8080/healthz?full=1"),
+            ("http://localhost:8080", "http://localhost:8080/"),
+            ("http://app/healthz", "http://app:80/healthz"),
+            ("http://[::1]:8080/", "http://[::1]:8080/"),
+            ("http://[::1]/", "http://[::1]:80/"),
+            ("tcp://127.0.0.1:5432", "tcp://127.0.0.1:5432"),
+            ("tcp://[::1]:5432/", "tcp://[::1]:5432"),
+            ("exec:test -e /tmp/a && true", "exec:test -e /tmp/a && true"),
+            ("file:/run/alive", "file:/run/alive"),
+            ("file:/run/alive?max-age=1m30s", "file:/run/alive?max-age=1m30s"),
+            ("unix:/run/app.sock", "unix:/run/app.sock?path=/"),
+            ("unix:/run/app.sock?path=/healthz?a=b", "unix:/run/app.sock?path=/healthz?a=b"),
+        ] {
+            let parsed = parse_target(text, true).map(|target| target.to_string());
+            assert_eq!(parsed, Ok(as_shown.to_owned()), "{text}");
+        }
+    }
+
+    #[test]
+    fn every_other_target_is_refused_for_its_reason() {
+        for (text, fault) in [
+            ("", "is none of"),
+            ("localhost:8080", "is none of"),
+            ("ftp://localhost:21", "is none of"),
+            ("https://localhost:8443/healthz", "is https"),
+            ("http://root:secret@localhost:8080/", "credentials"),
+            ("http://", "is not a URL"),
+            ("http://a b/", "is not a URL"),
+            ("http://localhost:8080/#top", "is not a URL"),
+            ("http://localhost:0/", "no valid port"),
+            ("http://localhost:/", "no valid port"),
+            ("http://localhost:65536/", "no valid port"),
+            ("tcp://localhost", "no valid port"),
+            ("tcp://localhost:5432/db", "has a path, but"),
+            ("exec:  ", "has no command"),
+            ("file:alive", "write for example file:/run/app/alive"),
+            ("file:/alive?age=1s", "unknown option \"age\"; the only one is max-age"),
+            ("file:/alive?max-age=10", "has a max-age that has no unit"),
+            ("file:/alive?max-age=0s", "max-age of 0s"),
+            ("unix:app.sock", "write for example unix:/run/app.sock"),
+            ("unix:/run/app.sock?url=/", "unknown option \"url\"; the only one is path"),
+            ("unix:/run/app.sock?path=healthz", "?path=/healthz"),
+            ("unix:/run/app.sock?path=/a b", "?path=/healthz"),
+        ] {
+            let why = parse_target(text, true).expect_err(text);
+            assert!(why.contains(fault), "{text}: {why}");
+        }
+        assert!(parse_target("exec:true", false).is_err_and(|why| why.contains("/bin/sh")));
+        let long = format!("unix:/{}", "x".repeat(107));
+        assert!(parse_target(&long, true).is_err_and(|why| why.contains("108 bytes")));
+    }
+
+    #[test]
+    fn the_defaults_are_those_of_the_help() {
+        let Some(AppHealthConfig::Probed(config)) = config("--app-health tcp://localhost:1").app_health else {
+            panic!("expected a configuration with probes")
+        };
+        assert_eq!((config.interval, config.timeout), (Duration::from_secs(2), Duration::from_secs(1)));
+        let thresholds = Thresholds { failures: 3, successes: 1, start_grace: Duration::from_secs(30) };
+        assert_eq!(config.thresholds, thresholds);
+    }
+
+    #[test]
+    fn a_probe_may_take_as_long_as_the_interval_and_no_longer() {
+        let with =
+            |timeout| format!("--app-health tcp://a:1 --app-health-interval 500ms --app-health-timeout {timeout}");
+        assert!(config(&with("500ms")).app_health.is_some());
+        assert_eq!(
+            fault(&with("501ms")),
+            "--app-health-timeout: 501ms > --app-health-interval 500ms: a probe must end before the next begins; lower \
+             --app-health-timeout or raise --app-health-interval"
+        );
+    }
+}

@@ -1,0 +1,49 @@
+//! What the configuration depends on besides the flags.
+
+use std::net::IpAddr;
+
+use super::compat::NAIS_VARIABLES;
+use crate::stores::input::{StoreEnvironment, text_of};
+
+/// The election's label of this pod, from the downward API. It has no flag, because an empty value has a meaning.
+pub const POD_ELECTION_VARIABLE: &str = "BELLWETHER_POD_ELECTION";
+
+/// Host name, files and variables of this process.
+#[derive(Clone)]
+pub struct ProcessEnvironment {
+    /// The part that the stores need.
+    pub store: StoreEnvironment,
+    /// The host name: the pod's name, in Kubernetes.
+    pub host_name: String,
+    /// Whether `BELLWETHER_POD_ELECTION` is set and empty.
+    pub pod_lacks_election_label: bool,
+    /// Reads the IP addresses of all network interfaces.
+    pub own_ips: fn() -> Vec<IpAddr>,
+    /// The variables of nais' elector that are set, for example `ELECTOR_HTTP`.
+    pub elector: Vec<(&'static str, String)>,
+}
+
+impl ProcessEnvironment {
+    /// Reads them for this process.
+    #[must_use]
+    pub fn read() -> Self {
+        Self {
+            store: StoreEnvironment::read(),
+            host_name: nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned(),
+            pod_lacks_election_label: std::env::var_os(POD_ELECTION_VARIABLE).is_some_and(|label| label.is_empty()),
+            own_ips,
+            elector: NAIS_VARIABLES.into_iter().filter_map(|(name, _)| Some((name, text_of(name)?))).collect(),
+        }
+    }
+}
+
+/// Empty if the system does not tell them.
+fn own_ips() -> Vec<IpAddr> {
+    let addresses = nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|interface| interface.address);
+    addresses
+        .filter_map(|address| {
+            let v4 = address.as_sockaddr_in().map(|v4| v4.ip().into());
+            v4.or_else(|| address.as_sockaddr_in6().map(|v6| v6.ip().into()))
+        })
+        .collect()
+}

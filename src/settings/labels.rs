@@ -1,0 +1,219 @@
+//! The label of the pod: its key, its values, and the API server that stores it.
+
+use super::lock_label::{lock_label_key, lock_label_value};
+use super::own_pod::{PodNames, PodSettings};
+use crate::pod::{LabelConfig, LabelOffReason, Labels, PodLabelConfig};
+use crate::settings::flags::KubernetesFlags;
+use crate::stores::contract::StoreDescription;
+use crate::stores::input::{Faults, NameCheck, check_election, check_label_key, redacted_path};
+use crate::stores::kubernetes::ApiServerAccess;
+use crate::stores::settings::{NoApiServer, find_api_server};
+
+pub(super) const ELECTION_KEY: &str = "bellwether.dev/election";
+const TERM_KEY: &str = "bellwether.dev/term";
+
+/// The role label of Bellwether, or of another tool that users may migrate from.
+#[derive(Clone, Copy)]
+struct Preset {
+    key: &'static str,
+    leader: &'static str,
+    follower: &'static str,
+}
+
+const BELLWETHER: Preset = Preset { key: "bellwether.dev/role", leader: "leader", follower: "follower" };
+
+const PRESETS: [(&str, Preset); 6] = [
+    ("bellwether", BELLWETHER),
+    ("leader-labeler", Preset { key: "is-leader", leader: "true", follower: "false" }),
+    ("leader-elector", Preset { key: "role", leader: "leader", follower: "follower" }),
+    ("patroni", Preset { key: "role", leader: "primary", follower: "replica" }),
+    ("spilo", Preset { key: "spilo-role", leader: "master", follower: "replica" }),
+    ("vault", Preset { key: "vault-active", leader: "true", follower: "false" }),
+];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Auto,
+    On,
+    Off,
+}
+
+pub(super) fn parse_pod_label(
+    pod: PodSettings<'_>,
+    lock: Option<&StoreDescription>,
+    faults: &mut Faults,
+) -> Option<PodLabelConfig> {
+    let PodSettings { flags, lease, environment, .. } = pod;
+    let modes = [("auto", Mode::Auto), ("on", Mode::On), ("off", Mode::Off)];
+    let mode = faults.choice("--pod-label", flags.pod_label.as_ref(), &modes, Mode::Auto);
+    let labels = parse_labels(flags, lock, faults);
+    let names = PodNames::parse(flags, faults);
+    let found = match mode? {
+        Mode::Off => Err(LabelOffReason::ByUser),
+        // A kubeconfig that the lock needs is no sign that there is a pod.
+        Mode::Auto if lease.is_some() && !environment.store.in_cluster && !mentions_a_pod(flags, faults) => {
+            Err(LabelOffReason::OutsideCluster)
+        }
+        Mode::Auto | Mode::On => {
+            find_api_server(flags.kubeconfig.as_ref(), &environment.store, faults)?.map_err(|why| match why {
+                NoApiServer::NoToken => LabelOffReason::NoToken,
+                NoApiServer::OutsideCluster => LabelOffReason::OutsideCluster,
+            })
+        }
+    };
+    let api_server = match found {
+        Ok(api_server) => api_server,
+        Err(_) if mode == Some(Mode::On) => {
+            faults.push(
+                &["--pod-label"],
+                format!(
+                    "--pod-label: on, but {}, the token for the API server, does not exist; mount the service account \
+                     token into this container, or give --kubeconfig",
+                    redacted_path(&environment.store.token_file)
+                ),
+            );
+            return None;
+        }
+        Err(off) => return labels.zip(names).map(|_| PodLabelConfig::Off(off)),
+    };
+    let asked = mode == Some(Mode::On) || matches!(api_server, ApiServerAccess::Kubeconfig(_));
+    let pod = pod.pod_at(api_server, names, faults)?;
+    Some(PodLabelConfig::On(Box::new(LabelConfig { pod, asked, labels: labels? })))
+}
+
+/// Whether a setting names the pod or its label.
+fn mentions_a_pod(flags: &KubernetesFlags, faults: &Faults) -> bool {
+    let settings = [
+        ("--pod-name", &flags.pod_name),
+        ("--pod-namespace", &flags.pod_namespace),
+        ("--label-preset", &flags.label_preset),
+        ("--label-key", &flags.label_key),
+        ("--label-leader", &flags.label_leader),
+        ("--label-follower", &flags.label_follower),
+    ];
+    settings.iter().any(|(flag, given)| faults.value(flag, given.as_ref()).is_some())
+}
+
+fn parse_labels(flags: &KubernetesFlags, lock: Option<&StoreDescription>, faults: &mut Faults) -> Option<Labels> {
+    let preset = faults.choice("--label-preset", flags.label_preset.as_ref(), &PRESETS, BELLWETHER);
+    let mut name = |flag, given: &Option<String>, default: &str, check: NameCheck| {
+        let value = faults.value(flag, given.as_ref()).unwrap_or(default);
+        faults.name(flag, value, check)
+    };
+    let own = preset.unwrap_or(BELLWETHER);
+    let role_key = name("--label-key", &flags.label_key, own.key, check_label_key);
+    let election_key = name("--election-label-key", &flags.election_label_key, ELECTION_KEY, check_label_key);
+    let term_key = name("--term-annotation-key", &flags.term_annotation_key, TERM_KEY, check_label_key);
+    let leader = name("--label-leader", &flags.label_leader, own.leader, check_election);
+    let follower = match faults.value("--label-follower", flags.label_follower.as_ref()) {
+        Some("") => Some(None),
+        Some(value) => faults.name("--label-follower", value, check_election).map(Some),
+        None => Some(Some(own.follower.to_owned())),
+    };
+    if let Some((role_key, _)) = role_key.as_ref().zip(election_key.as_ref()).filter(|(one, other)| one == other) {
+        let why = "is also the value of --election-label-key; choose another for one of them";
+        faults.push(&["--label-key", "--election-label-key"], format!("--label-key: {role_key:?} {why}"));
+        return None;
+    }
+    if let Some(leader) = leader.as_ref().filter(|leader| follower.as_ref().and_then(Option::as_ref) == Some(leader)) {
+        let why =
+            "is also the value of --label-leader, so the label does not show who leads; choose another for one of them";
+        faults.push(&["--label-follower", "--label-leader"], format!("--label-follower: {leader:?} {why}"));
+        return None;
+    }
+    let lock_key = lock_label_key(election_key.as_ref()?);
+    if role_key.as_ref() == Some(&lock_key) {
+        faults.push(
+            &["--label-key"],
+            format!("--label-key: {lock_key:?} is the label that shows the lock; choose another"),
+        );
+        return None;
+    }
+    preset?;
+    let lock = lock?;
+    Some(Labels {
+        role_key: role_key?,
+        leader: leader?,
+        follower: follower?,
+        election_key: election_key?,
+        election: lock.election.name.clone(),
+        term_key: term_key?,
+        lock_key,
+        lock: lock_label_value(lock),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::pod::OwnPod;
+    use crate::settings::environment::ProcessEnvironment;
+    use crate::settings::testing::{fault, faults, in_a_pod, outside_a_cluster, parse_in};
+
+    fn labelled(environment: &ProcessEnvironment, flags: &str) -> LabelConfig {
+        match parse_in(environment, flags).map(|config| config.pod_label) {
+            Ok(PodLabelConfig::On(config)) => *config,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn in_a_pod_with_a_token_the_pod_is_labelled() {
+        let LabelConfig { pod, labels, .. } = labelled(&in_a_pod(), "");
+        let own =
+            OwnPod { api_server: ApiServerAccess::InCluster, name: "web-0".into(), namespace: None, container: None };
+        assert_eq!(pod, own);
+        assert_eq!((labels.role_key.as_str(), labels.leader.as_str()), ("bellwether.dev/role", "leader"));
+        assert_eq!(labels.follower.as_deref(), Some("follower"));
+        assert_eq!((labels.election_key.as_str(), labels.election.as_str()), ("bellwether.dev/election", "web"));
+        assert_eq!(labels.term_key, "bellwether.dev/term");
+    }
+
+    #[test]
+    fn the_label_is_off_without_an_api_server_or_on_request() {
+        for (environment, flags, reason) in [
+            (outside_a_cluster(), "", LabelOffReason::OutsideCluster),
+            (crate::settings::testing::outside_with(|it| it.in_cluster = true), "", LabelOffReason::NoToken),
+            (in_a_pod(), "--pod-label off", LabelOffReason::ByUser),
+        ] {
+            assert_eq!(parse_in(&environment, flags).map(|config| config.pod_label), Ok(PodLabelConfig::Off(reason)));
+        }
+        assert_eq!(
+            parse_in(&outside_a_cluster(), "--pod-label on").expect_err("there is no API server"),
+            ["--pod-label: on, but \"/nonexistent/token\", the token for the API server, does not exist; mount the \
+              service account token into this container, or give --kubeconfig"]
+        );
+    }
+
+    #[test]
+    fn the_pod_is_the_one_named_by_the_identity_if_that_can_be_a_pods_name() {
+        let on = |host_name: &str| ProcessEnvironment { host_name: host_name.into(), ..in_a_pod() };
+        // On the host network, the host name is the name of the node.
+        assert_eq!(labelled(&on("node-7"), "--identity web-0").pod.name, "web-0");
+        assert_eq!(labelled(&on("web-0"), "--identity Berlin").pod.name, "web-0");
+        assert_eq!(labelled(&on("web-0"), "--pod-name web-1").pod.name, "web-1");
+        assert!(parse_in(&on("Host_7"), "--identity Berlin").is_err(), "neither of them is a valid pod name");
+    }
+
+    #[test]
+    fn a_preset_is_the_label_of_another_tool_and_each_part_can_be_replaced() {
+        let labels = labelled(&in_a_pod(), "--label-preset patroni").labels;
+        assert_eq!((labels.role_key.as_str(), labels.leader.as_str()), ("role", "primary"));
+        assert_eq!(labels.follower.as_deref(), Some("replica"));
+        let labels =
+            labelled(&in_a_pod(), "--label-preset patroni --label-key shop.example/role --label-follower=").labels;
+        assert_eq!((labels.role_key.as_str(), labels.leader.as_str()), ("shop.example/role", "primary"));
+        assert_eq!(labels.follower, None);
+    }
+
+    #[test]
+    fn every_fault_is_reported_with_its_remedy() {
+        assert_eq!(faults("--label-preset raft --label-key role! --label-leader yes/no --pod-name Web").len(), 4);
+        assert_eq!(faults("--label-key role! --label-follower leader").len(), 2, "a wrong key hides no equal values");
+        assert_eq!(
+            fault("--label-follower leader"),
+            "--label-follower: \"leader\" is also the value of --label-leader, so the label does not show who leads; \
+             choose another for one of them"
+        );
+    }
+}

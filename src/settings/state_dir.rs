@@ -1,0 +1,78 @@
+//! `--state-dir`: the folder in which a sidecar saves its term for the next process.
+
+use std::ffi::OsString;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use crate::settings::flags::RunFlags;
+use crate::stores::contract::StoreDescription;
+use crate::stores::input::Faults;
+use crate::stores::settings::is_queue;
+
+/// The most symbolic links that Linux follows in one path.
+const LINKS_MAX: usize = 40;
+
+/// The folder; `None`: not set, of no use, or wrong.
+pub(super) fn parse_state_dir(
+    flags: &RunFlags,
+    lock: Option<&StoreDescription>,
+    faults: &mut Faults,
+) -> Option<PathBuf> {
+    const FLAG: &str = "--state-dir";
+    let path = faults.path(FLAG, flags.state.state_dir.as_ref())?;
+    if is_queue(&flags.kind, faults) {
+        let queue = "--lock queue, which cannot store which process leads";
+        // The packaged service sets the variable for every kind of lock.
+        match faults.variable_of(FLAG) {
+            Some(variable) => faults.warn(format!("{variable}: has no effect with {queue}; set it to an empty value")),
+            None => faults.push(&[FLAG, "--lock"], format!("{FLAG}: cannot be used with {queue}; leave it out")),
+        }
+        return None;
+    }
+    if path.is_relative() {
+        let why = "is relative, and the next process may start in another folder; write for example /run/bellwether";
+        faults.refuse(FLAG, &path.to_string_lossy(), why);
+        return None;
+    }
+    let lock_dir = lock.and_then(StoreDescription::folder);
+    if lock_dir.and_then(location).is_some_and(|lock_dir| Some(lock_dir) == location(&path)) {
+        let why =
+            "is the folder of the lock (--lock-dir), which all replicas share; give this sidecar a folder of its own";
+        faults.push(&[FLAG, "--lock-dir"], format!("{FLAG}: {why}"));
+        return None;
+    }
+    Some(path)
+}
+
+/// What a path leads to, through links and mounts: a device and an inode. For a folder that is not created yet, those of
+/// its parent, and its name.
+fn location(path: &Path) -> Option<(u64, u64, Option<OsString>)> {
+    if let Ok(about) = path.metadata() {
+        return Some((about.dev(), about.ino(), None));
+    }
+    let follow = |link: &PathBuf| Some(link.parent()?.join(link.read_link().ok()?));
+    let missing = std::iter::successors(Some(path.to_owned()), follow).take(LINKS_MAX).last()?;
+    let parent = missing.parent()?.metadata().ok()?;
+    Some((parent.dev(), parent.ino(), Some(missing.file_name()?.to_owned())))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::settings::testing::{config, fault};
+
+    #[test]
+    fn the_folder_of_the_lock_is_refused_by_any_of_its_names() -> std::io::Result<()> {
+        let tmp = tempfile::tempdir()?;
+        std::os::unix::fs::symlink("locks", tmp.path().join("link"))?;
+        let flags =
+            |lock, state| format!("--lock file --lock-dir {0}/{lock} --state-dir {0}/{state}", tmp.path().display());
+        for _missing_then_present in 0..2 {
+            for (lock, state) in [("locks", "locks/"), ("locks", "link"), ("link", "./locks")] {
+                assert!(fault(&flags(lock, state)).contains("is the folder of the lock"), "{lock} {state}");
+            }
+            assert!(config(&flags("locks", "state")).state_dir.is_some());
+            std::fs::create_dir_all(tmp.path().join("locks"))?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,60 @@
+//! The complete, parsed configuration. Its values are valid and consistent with each other.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use crate::api::{Compat, HttpConfig};
+use crate::driver::ElectionConfig;
+use crate::election::Priority;
+use crate::health::AppHealthConfig;
+use crate::leader_port::LeaderPortConfig;
+use crate::pod::PodLabelConfig;
+use crate::telemetry::logs::LogConfig;
+use crate::work::WorkConfig;
+
+/// Everything `bellwether run` needs to know.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// The election and this candidate.
+    pub election: ElectionConfig,
+    /// Which candidate should lead.
+    pub preference: Preference,
+    /// How to check the application's health; `None`: it is not checked, and the application counts as healthy.
+    pub app_health: Option<AppHealthConfig>,
+    /// The local API.
+    pub http: HttpConfig,
+    /// Where `/livez`, `/readyz` and `/metrics` listen.
+    pub telemetry: SocketAddr,
+    /// The leader port; `None`: off.
+    pub leader_port: Option<LeaderPortConfig>,
+    /// The command of `bellwether exec` and the hooks; `None`: neither is set.
+    pub work: Option<WorkConfig>,
+    /// `--compat`: the sidecar that this one replaces.
+    pub compat: Option<Compat>,
+    /// The pod's label and events.
+    pub pod_label: PodLabelConfig,
+    /// `--state-dir`: an absolute path.
+    pub state_dir: Option<PathBuf>,
+    /// Format and level of the log.
+    pub log: LogConfig,
+    /// Settings that are allowed but may cause trouble: one sentence each, to be logged at the start.
+    pub warnings: Vec<String>,
+}
+
+impl Config {
+    /// Whether this is `bellwether exec`. Then stdout and the signals are for the command.
+    #[must_use]
+    pub fn runs_a_command(&self) -> bool {
+        self.work.as_ref().is_some_and(|work| work.command.is_some())
+    }
+}
+
+/// Which candidate should lead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Preference {
+    /// `--priority`
+    pub priority: Priority,
+    /// `--prefer-after`; `None`: a leader does not hand over because of priorities.
+    pub prefer_after: Option<Duration>,
+}

@@ -1,0 +1,267 @@
+//! The process of a sidecar: its signals, listeners and state folder, and all that follows its election.
+
+mod config;
+mod error;
+mod start;
+pub mod state_dir;
+
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use futures_util::future::OptionFuture;
+use signal_hook::consts::SIGTSTP;
+use tokio::sync::mpsc;
+use tokio::task::{JoinError, JoinSet};
+use tracing::{info, warn};
+
+pub use self::config::{Config, Preference};
+pub use self::error::SidecarError;
+use self::start::random;
+use self::state_dir::StateDir;
+use crate::api::{HttpError, Shared};
+use crate::driver::{Election, Turn};
+use crate::election::{ClockReading, Effect, Event, Notice, OpId};
+use crate::health::{AppHealthReport, AppProbes, StopReason};
+use crate::leader_port::{LeaderPort, Observer};
+use crate::pod::{KubernetesReport, PodLabel};
+use crate::signals::{Signal, Signals};
+use crate::stores::clock;
+use crate::stores::contract::LockReport;
+use crate::telemetry::metrics::Metrics;
+use crate::telemetry::report::Reporter;
+use crate::work::{OrphanReaper, Work};
+
+/// Runs a candidate until it has stopped. Returns the command's exit code if the end of the command was the reason.
+///
+/// # Errors
+/// When it cannot start, or one of its tasks has ended: see [`SidecarError`].
+pub async fn run(config: Config) -> Result<Option<u8>, SidecarError> {
+    start::start(&config).await?.run(&config).await
+}
+
+/// What can wake the loop.
+#[expect(clippy::large_enum_variant, reason = "each value is handled at once, and none is kept")]
+enum Input {
+    Tick,
+    Event(Event),
+    ApiServer(KubernetesReport),
+    Signal(Signal),
+}
+
+struct Process {
+    election: Election,
+    pod_label: PodLabel,
+    work: Work,
+    orphans: OrphanReaper,
+    app_probes: AppProbes,
+    shared: Arc<Shared>,
+    metrics: Arc<Metrics>,
+    reporter: Reporter,
+    /// Notices that are not in the log yet, with the time at which each happened.
+    unlogged: Vec<(Notice, ClockReading)>,
+    signals: Signals,
+    commands: mpsc::Receiver<Event>,
+    /// The listeners. They end only with an error.
+    listeners: JoinSet<HttpError>,
+    leader_port: Option<LeaderPort>,
+    /// Tasks that wait until the answers given out have been sent and have expired.
+    settlements: JoinSet<OpId>,
+    /// The id of a `SettleAnswers` effect that had no answer to wait for.
+    settled: Option<OpId>,
+    /// Saves lease and term for the next process.
+    state_dir: Option<StateDir>,
+}
+
+impl Process {
+    async fn run(mut self, config: &Config) -> Result<Option<u8>, SidecarError> {
+        self.shared.ready();
+        let mut next_step = self.run_effects(clock::now());
+        self.write_log().await;
+        while next_step == NextStep::Continue {
+            let input = self.wait().await?;
+            self.shared.heartbeat();
+            next_step = self.turn(clock::now(), input);
+            if next_step == NextStep::Exit {
+                // The candidate needs no more events, and `write_log` writes nothing while this is set.
+                self.settled = None;
+            }
+            self.write_log().await;
+        }
+        let Self { election, app_probes, pod_label, state_dir, leader_port, .. } = self;
+        let leave = async {
+            pod_label.finish().await;
+            if let Some(state_dir) = state_dir {
+                state_dir.finish().await;
+            }
+            // They must not last as long as the leader port: a store's open files can show that the process lives.
+            drop((election, app_probes));
+        };
+        let close_port = async {
+            let Some((port, of_port)) = leader_port.zip(config.leader_port.as_ref()) else {
+                return Ok::<_, SidecarError>(());
+            };
+            Ok(Box::pin(port.finish(Observer::new(&config.election, of_port, random()?))).await?)
+        };
+        tokio::join!(leave, close_port).1?;
+        Ok(self.work.ending()?)
+    }
+
+    /// Waits for one input. Every branch is cancel-safe.
+    async fn wait(&mut self) -> Result<Input, SidecarError> {
+        if let Some(id) = self.settled.take() {
+            return Ok(Input::Event(Event::AnswersSettled { id }));
+        }
+        tokio::select! {
+            report = self.election.next_input() => Ok(match report? {
+                None => Input::Tick,
+                Some(LockReport::Event(event)) => Input::Event(event),
+                Some(LockReport::ApiServer(call)) => {
+                    Input::ApiServer(call.map_or_else(KubernetesReport::Failed, KubernetesReport::Recovered))
+                }
+            }),
+            signal = self.signals.next() => Ok(Input::Signal(signal)),
+            report = self.work.next_report() => Ok(Input::Event(report)),
+            report = self.app_probes.next_report() => Ok(match report? {
+                AppHealthReport::Cause(cause) => Input::Event(Event::AppHealthCause(cause)),
+                AppHealthReport::Health(health) => Input::Event(Event::AppHealth(health)),
+                AppHealthReport::PodCondition(it) => Input::Event(Event::PodCondition(it)),
+                AppHealthReport::PodDeleted(deadline) => Input::Event(Event::PodDeleted { deadline }),
+                AppHealthReport::Gone => Input::Event(Event::AppExit),
+                AppHealthReport::NobodyAsks => Input::Event(Event::ClientsGone),
+                AppHealthReport::ApiServer(report) => Input::ApiServer(report),
+            }),
+            report = self.pod_label.next_report() => Ok(Input::ApiServer(report?)),
+            Some(command) = self.commands.recv() => Ok(Input::Event(command)),
+            Some(settled) = self.settlements.join_next() => Ok(Input::Event(Event::AnswersSettled { id: settled? })),
+            Some(ended) = self.listeners.join_next() => Err(ended?.into()),
+            Some(failed) = OptionFuture::from(self.leader_port.as_mut().map(LeaderPort::failed)) => Err(failed.into()),
+            died = state_dir_task_died(&mut self.state_dir) => Err(died.into()),
+        }
+    }
+
+    fn turn(&mut self, now: ClockReading, input: Input) -> NextStep {
+        let turn = match input {
+            Input::Tick => Turn::Tick,
+            Input::Event(event) => {
+                if matches!(event, Event::Stop | Event::WorkFinished { .. }) {
+                    self.app_probes.stopping(StopReason::Finished);
+                }
+                Turn::Event(event)
+            }
+            Input::ApiServer(report) => self.handle_report(report),
+            Input::Signal(signal) => self.handle_signal(signal),
+        };
+        if let (Some(view), Some(port)) = (self.election.turn(now, turn), &self.leader_port) {
+            port.publish(view);
+        }
+        let next_step = self.run_effects(now);
+        self.orphans.reap_if_due(now.boot);
+        next_step
+    }
+
+    fn handle_report(&mut self, report: KubernetesReport) -> Turn {
+        if let KubernetesReport::Published(id) = report {
+            return Turn::Event(Event::Published { id });
+        }
+        self.metrics.observe_api_server(&report);
+        self.reporter.report_api_server(&report);
+        if let KubernetesReport::LockChecked(check) = report {
+            Turn::Event(Event::LockChecked(check))
+        } else {
+            Turn::Other
+        }
+    }
+
+    /// Writes the log. A log line takes as long as a request, and another candidate may be waiting for the lock. So the
+    /// requests of this turn go first. If `settled` is set, the next turn may release the lock at once: the log waits
+    /// for that turn.
+    async fn write_log(&mut self) {
+        if self.unlogged.is_empty() || self.settled.is_some() {
+            return;
+        }
+        tokio::task::yield_now().await;
+        for (notice, at) in self.unlogged.drain(..) {
+            self.reporter.report(&notice, at);
+        }
+    }
+
+    fn run_effects(&mut self, now: ClockReading) -> NextStep {
+        while let Some(effect) = self.election.next_effect() {
+            match effect {
+                Effect::SettleAnswers(id) => self.settle_answers(id),
+                Effect::Publish(publication) => self.pod_label.publish(publication),
+                Effect::StartWork { id, term, until } => self.work.start(id, term, until),
+                Effect::ExtendWork { id, until } => self.work.extend(id, until),
+                Effect::StopWork { id, kill_at } => self.work.stop(id, kill_at),
+                Effect::Remember(memory) => {
+                    if let Some(state_dir) = &self.state_dir {
+                        state_dir.remember(memory);
+                    }
+                }
+                Effect::Forget => {
+                    if let Some(state_dir) = &self.state_dir {
+                        state_dir.forget();
+                    }
+                }
+                Effect::Tell(notice) => {
+                    self.metrics.observe(&notice);
+                    self.unlogged.push((notice, now));
+                }
+                Effect::Exit => return NextStep::Exit,
+                Effect::Etcd(_) | Effect::Record(_) => unreachable!("the lock asks only for what is of its own store"),
+            }
+        }
+        NextStep::Continue
+    }
+
+    fn settle_answers(&mut self, id: OpId) {
+        let promises = Arc::clone(self.shared.promises());
+        let mut settled = Box::pin(async move { promises.settled().await });
+        if settled.as_mut().now_or_never().is_some() {
+            self.settled = Some(id);
+            return;
+        }
+        self.settlements.spawn(async move {
+            settled.await;
+            id
+        });
+    }
+
+    /// Forwards the signal to the command first. Then does what the signal means for bellwether.
+    fn handle_signal(&mut self, signal: Signal) -> Turn {
+        self.work.forward(signal.number(), matches!(signal, Signal::Stop(_)));
+        match signal {
+            Signal::Stop(_) => {
+                self.app_probes.stopping(StopReason::Signal);
+                return Turn::Event(Event::Stop);
+            }
+            Signal::Reload => self.reload(),
+            Signal::Other(SIGTSTP) => warn!(
+                "SIGTSTP (Ctrl-Z) goes only to the command. If that stops it, this replica still leads; SIGCONT continues it"
+            ),
+            Signal::Other(_) => {}
+        }
+        Turn::Other
+    }
+
+    fn reload(&mut self) {
+        match self.election.reload() {
+            Ok(()) => info!("certificates and password are being read again"),
+            Err(error) => warn!(%error, "cannot read the new certificates and password; the old ones stay in use"),
+        }
+    }
+}
+
+/// Completes only when the task that saves the state has panicked.
+async fn state_dir_task_died(state_dir: &mut Option<StateDir>) -> JoinError {
+    match state_dir {
+        Some(state_dir) => state_dir.died().await,
+        None => std::future::pending().await,
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum NextStep {
+    Continue,
+    Exit,
+}

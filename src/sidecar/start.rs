@@ -1,0 +1,159 @@
+//! Builds the process from its configuration.
+
+use std::sync::Arc;
+
+use futures_util::future::OptionFuture;
+use rustls::crypto::GetRandomFailed;
+use rustls::crypto::ring::default_provider;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tracing::{info, warn};
+
+use super::state_dir::StateDir;
+use super::{Config, Preference, Process, SidecarError};
+use crate::api::{
+    BoundServer, LocalApi, Shared, SidecarInfo, Telemetry, follow_jobs, install_sigcont_handler, raise_open_file_limit,
+};
+use crate::driver::Election;
+use crate::election::{Address, AppHealthCheck, Nonce, Participation, Recovery, Settings};
+use crate::health::{AppHealthConfig, AppProbes};
+use crate::jobs::Jobs;
+use crate::leader_port::{self, BoundPort, LeaderPortConfig};
+use crate::pod::PodLabel;
+use crate::signals::{Signals, restore_default_sigchld};
+use crate::stores::clock;
+use crate::stores::input::HumanDuration;
+use crate::telemetry::metrics::{ApiServerUse, Metrics};
+use crate::telemetry::report::Reporter;
+use crate::work::{OrphanReaper, Work};
+
+/// Resignations that wait for the loop, which handles each in microseconds. Further ones are refused.
+const COMMANDS_MAX: usize = 4;
+
+pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
+    let me = &config.election;
+    restore_default_sigchld().map_err(SidecarError::Signals)?;
+    let signals = Signals::listen(config.runs_a_command()).map_err(SidecarError::Signals)?;
+    install_sigcont_handler().map_err(SidecarError::Signals)?;
+    let port_files = raise_file_limit(config);
+    let mut state_dir = StateDir::of(config).await?;
+    let local_api = LocalApi::bind(&config.http).await?;
+    let telemetry = Telemetry::bind(config.telemetry).await?;
+    let bound_port = OptionFuture::from(config.leader_port.as_ref().map(BoundPort::bind)).await.transpose()?;
+    let nonce = Nonce(random()?);
+    let lock = me.store.lock(&me.identity, nonce, &me.timings)?;
+    let pod_label = PodLabel::start(&config.pod_label, &me.identity, me.part);
+    let sign_of_life = lock.sign_of_life().map(|file| file.try_clone_to_owned());
+    let locks = state_dir.iter().map(StateDir::try_clone_lock).chain(sign_of_life);
+    let locks = locks.collect::<Result<_, _>>().map_err(SidecarError::Descriptors)?;
+    let work = Work::new(config.work.as_ref(), me, locks)?;
+    let recovery = state_dir.as_mut().map_or(Recovery::Nothing, StateDir::inherit);
+    let settings = Settings { nonce, recovery, remembers: state_dir.is_some(), ..settings(config, &pod_label)? };
+    let election = Election::new(lock, settings);
+    let metrics = Metrics::new(&me.name().name, &me.timings, api_server_use(config, &pod_label));
+    let metrics = Arc::new(metrics.expect("each metric has a name of its own"));
+    let (commander, commands) = mpsc::channel(COMMANDS_MAX);
+    let (info, jobs) = (SidecarInfo::of(me, &config.http, config.compat), Jobs::of_sidecar(&*me.store, &me.identity));
+    let shared = Shared::new(info, clock::now, election.views(), commander, Arc::clone(&metrics), jobs);
+    let app_probes = AppProbes::start(config.app_health.as_ref());
+    log_start(config, &local_api, &telemetry);
+    Reporter::announce_label(&config.pod_label);
+    let mut listeners = JoinSet::new();
+    listeners.spawn(local_api.serve(Arc::clone(&shared)));
+    listeners.spawn(telemetry.serve(Arc::clone(&shared)));
+    listeners.spawn(follow_jobs(Arc::clone(&shared)));
+    let first_view = Arc::clone(&election.views().borrow());
+    let leader_port =
+        bound_port.map(|port| port.serve(me.name(), Arc::clone(&shared), &metrics, first_view, port_files));
+    Ok(Process {
+        election,
+        pod_label,
+        work,
+        orphans: OrphanReaper::new(clock::now().boot),
+        app_probes,
+        shared,
+        metrics,
+        reporter: Reporter::to_stdout(me, &config.pod_label, config.runs_a_command()),
+        unlogged: Vec::new(),
+        signals,
+        commands,
+        listeners,
+        leader_port,
+        settlements: JoinSet::new(),
+        settled: None,
+        state_dir,
+    })
+}
+
+/// Returns how many files the leader port may open.
+fn raise_file_limit(config: &Config) -> u64 {
+    let for_port = if config.leader_port.is_some() { leader_port::FILES_WANTED } else { 0 };
+    raise_open_file_limit(for_port).unwrap_or_else(|error| {
+        warn!(%error, "cannot raise the limit of open files: fewer event streams and waiting polls are possible");
+        0
+    })
+}
+
+/// Writes the first line of the log: the version, the election, the addresses of the listeners and of the store.
+fn log_start(config: &Config, local_api: &BoundServer, telemetry: &BoundServer) {
+    let begins = match config.election.part {
+        Participation::Candidate => "campaigning",
+        Participation::Observer => "observing",
+    };
+    let lock = config.election.lock();
+    info!(
+        version = env!("CARGO_PKG_VERSION"),
+        election = %lock.election,
+        identity = %config.election.identity,
+        epoch = config.election.epoch.0,
+        lock_key = lock.key().map(|_| lock.name()),
+        lease = lock.api_server().map(|_| format!("{}/{}", lock.election.namespace, lock.name())),
+        lock = lock.record().map(|(lock, _)| lock),
+        record = lock.record().map(|(_, place)| place),
+        lease_ttl = %HumanDuration(config.election.timings.lease_ttl()),
+        etcd_endpoints = lock.key().map(|_| lock.endpoints().join(" ")),
+        local_api = local_api.addresses().join(" "),
+        telemetry = telemetry.addresses().join(" "),
+        leader_port = config.leader_port.as_ref().map(|port| port.listen.to_string()),
+        advertise = config.leader_port.as_ref().and_then(|port| port.advertise.as_ref()).map(Address::as_str),
+        app_health = config.app_health.as_ref().map(ToString::to_string),
+        "{begins}"
+    );
+}
+
+fn settings(config: &Config, pod_label: &PodLabel) -> Result<Settings, SidecarError> {
+    let application = match &config.app_health {
+        None => AppHealthCheck::NotChecked,
+        Some(AppHealthConfig::Probed(_)) => AppHealthCheck::Checked,
+        Some(AppHealthConfig::Pod(_)) => AppHealthCheck::Watched,
+    };
+    let Preference { priority, prefer_after } = config.preference;
+    Ok(Settings {
+        lock_check: pod_label.first_lock_check(),
+        priority,
+        prefer_after,
+        address: config.leader_port.as_ref().map(LeaderPortConfig::address),
+        publishes: pod_label.is_on(),
+        works: config.work.is_some(),
+        application,
+        ..config.election.settings(random()?)
+    })
+}
+
+fn api_server_use(config: &Config, pod_label: &PodLabel) -> ApiServerUse {
+    if pod_label.is_on() {
+        ApiServerUse::Label
+    } else if matches!(config.app_health, Some(AppHealthConfig::Pod(_)))
+        || config.election.lock().api_server().is_some()
+    {
+        ApiServerUse::Calls
+    } else {
+        ApiServerUse::Nothing
+    }
+}
+
+pub(super) fn random() -> Result<u64, SidecarError> {
+    let mut bytes = [0; 8];
+    default_provider().secure_random.fill(&mut bytes).map_err(|GetRandomFailed| SidecarError::NoRandomness)?;
+    Ok(u64::from_ne_bytes(bytes))
+}

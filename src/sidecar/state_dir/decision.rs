@@ -1,0 +1,159 @@
+//! Decides what a process does with the state that an earlier process saved.
+
+use std::time::Duration;
+
+use thiserror::Error;
+
+use super::record::{SavedTerm, StateOrigin};
+use crate::election::{Instant, Memory, Participation};
+use crate::stores::input::HumanDuration;
+
+/// The process that now begins.
+#[derive(Clone, Debug)]
+pub struct CurrentProcess {
+    /// Which sidecar it is, in which boot and in which folder.
+    pub origin: StateOrigin,
+    /// When it began.
+    pub began: Instant,
+    /// `--lease-ttl`
+    pub lease_ttl: Duration,
+    /// `--answer-validity`
+    pub answer_validity: Duration,
+    /// Whether it is a candidate or an observer.
+    pub part: Participation,
+}
+
+/// What to do with the saved state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ResumeDecision {
+    /// Resume the term with the same lease.
+    Resume,
+    /// Release the lock, for this reason.
+    Release(ReleaseReason),
+    /// Ignore the state, for this reason.
+    Ignore(IgnoreReason),
+}
+
+/// Why the lock is released and the term is not resumed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+pub enum ReleaseReason {
+    /// The earlier process died too soon. A sidecar that dies again and again cannot lead, and would keep others from
+    /// leading.
+    #[error("it ran for less than one lease, {}", HumanDuration(*.0))]
+    CrashLoop(Duration),
+    /// This sidecar is an observer.
+    #[error("with --never-lead this sidecar does not lead")]
+    NeverLeads,
+}
+
+/// Why the saved state is not used.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum IgnoreReason {
+    /// It cannot be read, or its values are impossible.
+    #[error("it is damaged: {0}")]
+    Damaged(String),
+    /// It is from another sidecar, folder or boot.
+    #[error("it is foreign: {0}")]
+    Foreign(Difference),
+    /// The lease has expired.
+    #[error("it is stale: the lease was last renewed {} ago, and lasts {}", HumanDuration(*.age), HumanDuration(*.ttl))]
+    Stale {
+        /// The time since the last renewal.
+        age: Duration,
+        /// How long the lease lasts.
+        ttl: Duration,
+    },
+    /// The lease is shorter than `--lease-ttl`, so the timings would not fit.
+    #[error("its lease lasts {}, less than --lease-ttl {}", HumanDuration(*.recorded), HumanDuration(*.wanted))]
+    SmallerTtl {
+        /// How long the saved lease lasts.
+        recorded: Duration,
+        /// `--lease-ttl`
+        wanted: Duration,
+    },
+}
+
+/// What is different between the saved state and this process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+pub enum Difference {
+    /// The machine was restarted, and the boot clock with it.
+    #[error("the machine was restarted since")]
+    Boot,
+    /// The folder was copied, for example with `cp -a`, or the lock file was replaced.
+    #[error("the folder is a copy, or its lock file was replaced")]
+    LockFile,
+    /// `--election` or `--namespace`
+    #[error("it belongs to another election")]
+    Election,
+    /// `--lock`
+    #[error("it belongs to another kind of lock")]
+    Store,
+    /// `--lock-key`
+    #[error("it belongs to another lock key")]
+    LockKey,
+    /// `--identity`
+    #[error("it belongs to another identity")]
+    Identity,
+    /// `--epoch`
+    #[error("it belongs to another epoch")]
+    Epoch,
+}
+
+impl CurrentProcess {
+    /// Decides what to do with the saved state. Call this when the process begins.
+    ///
+    /// The order of the checks matters. Foreign and damaged states come first, because nothing else in them can be
+    /// trusted. An observer releases the lease whatever its TTL, so this comes before the check of the TTL.
+    pub fn judge(&self, saved: &SavedTerm) -> ResumeDecision {
+        let memory = &saved.memory;
+        if let Some(difference) = self.origin.difference(&saved.origin) {
+            return ResumeDecision::Ignore(IgnoreReason::Foreign(difference));
+        }
+        if memory.sent > self.began || saved.began > self.began {
+            return ResumeDecision::Ignore(IgnoreReason::Damaged("its times are in the future".to_owned()));
+        }
+        let age = self.began.since(memory.sent);
+        if age >= memory.ttl {
+            return ResumeDecision::Ignore(IgnoreReason::Stale { age, ttl: memory.ttl });
+        }
+        match self.part {
+            Participation::Observer => return ResumeDecision::Release(ReleaseReason::NeverLeads),
+            Participation::Candidate => {}
+        }
+        if memory.ttl < self.lease_ttl {
+            return ResumeDecision::Ignore(IgnoreReason::SmallerTtl { recorded: memory.ttl, wanted: self.lease_ttl });
+        }
+        // If the earlier process renewed nothing, `sent` is before `began`, and the difference counts as zero.
+        if memory.sent.since(saved.began) < memory.ttl {
+            return ResumeDecision::Release(ReleaseReason::CrashLoop(memory.ttl));
+        }
+        ResumeDecision::Resume
+    }
+
+    /// The state to save before anything is sent. It now belongs to this process. So if this process dies before its
+    /// first renewal, it counts as one that died too soon, and not as one that began when the earlier process began.
+    pub fn taken_over(&self, saved: &SavedTerm) -> SavedTerm {
+        SavedTerm {
+            origin: self.origin.clone(),
+            began: self.began,
+            // Answers of the earlier process may still be valid, and for longer than those of this process.
+            memory: Memory { validity: self.answer_validity.max(saved.memory.validity), ..saved.memory.clone() },
+        }
+    }
+}
+
+impl StateOrigin {
+    fn difference(&self, other: &Self) -> Option<Difference> {
+        let Self { boot, lock, election, store, lock_key, identity, epoch } = other;
+        let differs = [
+            (self.boot != *boot, Difference::Boot),
+            (self.lock != *lock, Difference::LockFile),
+            (self.election != *election, Difference::Election),
+            (self.store != *store, Difference::Store),
+            (self.lock_key != *lock_key, Difference::LockKey),
+            (self.identity != *identity, Difference::Identity),
+            (self.epoch != *epoch, Difference::Epoch),
+        ];
+        differs.into_iter().find_map(|(differs, difference)| differs.then_some(difference))
+    }
+}

@@ -1,0 +1,5 @@
+//! What operators see: the log and the metrics.
+
+pub mod logs;
+pub mod metrics;
+pub mod report;

@@ -1,0 +1,341 @@
+//! Turns notices into log lines. Each transition gets one line with its reason, its term and what comes next. Other
+//! lines tell only what an operator must know. Each new leader gets one line on stdout.
+
+mod handover;
+mod label;
+mod lasting_fault;
+mod record;
+mod transition;
+mod version;
+
+use std::collections::HashMap;
+use std::io::{self, Write};
+use std::time::Duration;
+
+use tracing::{debug, error, info, warn};
+
+use crate::driver::ElectionConfig;
+use crate::election::{
+    CallErrorKind, ClaimResult, ClockReading, EndpointId, Identity, Instant, Named as _, Notice, Operation,
+    RenewalFailure, Term,
+};
+use crate::pod::{KubernetesReport, PodLabelConfig};
+use crate::stores::input::printable;
+use crate::stores::lock_key::LockKeyName;
+use label::LabelReporter;
+use lasting_fault::LastingFault;
+use record::RecordFailure;
+use transition::{term_and_epoch, transition};
+
+/// A fault that needs a person is logged again after this time. So the last minutes of a log show it, and still have
+/// room for other lines.
+const FAULT_LOG_INTERVAL: Duration = Duration::from_mins(1);
+/// An outage is logged again after this time. Otherwise the last hour of a log could look healthy.
+const OUTAGE_LOG_INTERVAL: Duration = Duration::from_mins(10);
+/// A failure that has not happened for this time is over. If it happens again, that is logged. This is longer than the
+/// candidate waits before it tries an endpoint again.
+const FAILURE_SERIES_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Writes the log lines of one process.
+pub struct Reporter {
+    identity: Identity,
+    /// `None` when the lock is not in etcd.
+    lock_key: Option<LockKeyName>,
+    /// The name of the lock's store in log lines.
+    store: &'static str,
+    epoch: u64,
+    lease_ttl: Duration,
+    endpoints: Vec<String>,
+    stdout: Box<dyn Write + Send>,
+    /// Whether the leader in the last notice was this candidate. Then the lines about its transitions already report
+    /// the change.
+    led: bool,
+    /// Whether the log says that the leader's keep-alive stream ended, but not yet what followed.
+    stream_ended: bool,
+    /// The failures that go on. The first failure of a series is logged, and later ones at intervals. Has at most one
+    /// entry per endpoint and kind.
+    failing: HashMap<(EndpointId, CallErrorKind), FailureSeries>,
+    /// The same for a file or a row.
+    failing_record: HashMap<RecordFailure, FailureSeries>,
+    /// When each lasting fault was last logged.
+    logged_at: HashMap<LastingFault, Instant>,
+    /// The last known version of each endpoint.
+    versions: HashMap<EndpointId, String>,
+    label: LabelReporter,
+}
+
+/// Repeated failures of one kind at one endpoint.
+#[derive(Clone, Copy, Debug)]
+struct FailureSeries {
+    last: Instant,
+    logged_at: Instant,
+}
+
+/// Writes each line to the log.
+struct LogWriter;
+
+impl Write for LogWriter {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        info!("{}", String::from_utf8_lossy(line).trim_end());
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Reporter {
+    /// Logs through `tracing`; names of leaders go to `stdout`.
+    #[must_use]
+    pub fn new(config: &ElectionConfig, label: &PodLabelConfig, stdout: Box<dyn Write + Send>) -> Self {
+        Self {
+            identity: config.identity.clone(),
+            lock_key: config.lock().key().cloned(),
+            store: config.lock().title,
+            epoch: config.epoch.0,
+            lease_ttl: config.timings.lease_ttl(),
+            endpoints: config.lock().endpoints().to_vec(),
+            stdout,
+            led: false,
+            stream_ended: false,
+            failing: HashMap::new(),
+            failing_record: HashMap::new(),
+            logged_at: HashMap::new(),
+            versions: HashMap::new(),
+            label: LabelReporter::new(label),
+        }
+    }
+
+    /// The same with the process's own stdout. When bellwether runs a command, stdout is for the command, and the names
+    /// of leaders go to the log.
+    #[must_use]
+    pub fn to_stdout(config: &ElectionConfig, label: &PodLabelConfig, runs_a_command: bool) -> Self {
+        if runs_a_command {
+            Self::new(config, label, Box::new(LogWriter))
+        } else {
+            Self::new(config, label, Box::new(io::stdout()))
+        }
+    }
+
+    /// Logs at the start whether the pod is labelled.
+    pub fn announce_label(label: &PodLabelConfig) {
+        label::announce(label);
+    }
+
+    /// Logs what happened to the pod's label and at the API server, if a person should know it.
+    pub fn report_api_server(&mut self, report: &KubernetesReport) {
+        self.label.report(report);
+    }
+
+    /// Logs `notice`, which happened at `now`.
+    pub fn report(&mut self, notice: &Notice, now: ClockReading) {
+        match notice {
+            Notice::Transition { from, to, reason, term } => {
+                self.stream_ended = false;
+                transition(*from, *to, *reason, *term);
+                self.label.on_transition(*to, *term);
+            }
+            Notice::LeaderChanged { leader, term } => self.leader_changed(leader.as_ref(), *term),
+            Notice::Renewed(took) => self.renewed(*took),
+            Notice::RenewalFailed(failure) => renewal_failed(*failure),
+            Notice::ClaimAnswered(result) => claim_answered(*result),
+            Notice::TookOver(took) => {
+                info!(took_ms = millis(*took), "claimed the lock after it became free");
+            }
+            Notice::HandingOver(to) => handover::handing_over(to),
+            Notice::NotHandingOver { to, why } => handover::not_handing_over(to, why),
+            Notice::PreferenceDelayed { successor, wait } => handover::preference_delayed(successor, *wait),
+            Notice::EtcdFailed { endpoint, operation, kind, message } => {
+                self.etcd_failed(*endpoint, *operation, *kind, message, now.boot);
+            }
+            Notice::StoreSilent => warn!("{} gives no answer that can be used", self.store),
+            Notice::StoreBack => self.store_back(),
+            Notice::RecordFailed(error) => self.record_failed(error, now.boot),
+            Notice::WatchFailed(message) => self.watch_failed(message, now.boot),
+            Notice::ServerChanged => self.server_changed(),
+            Notice::ServerBehind { seen, now } => self.server_behind(*seen, *now),
+            Notice::RenewalsTooLate => self.renewals_too_late(),
+            Notice::ServerVersion { endpoint, version } => self.server_version(*endpoint, version),
+            Notice::IdentityTaken { lease, is_alive: true } => self.identity_taken(*lease, now.boot),
+            Notice::IdentityTaken { is_alive: false, .. } => self.predecessor_left(now.boot),
+            Notice::LockWithoutLease { key, holder } => self.lock_without_lease(key, holder, now.boot),
+            Notice::ResetMarkFound { epoch } => self.reset_mark_found(*epoch, now.boot),
+            Notice::OtherLayout => self.other_layout(now.boot),
+            Notice::Alarmed { endpoint, alarms } => self.alarmed(*endpoint, *alarms, now.boot),
+            Notice::EndpointRefused { endpoint, pinned, found } => {
+                self.endpoint_refused(*endpoint, *pinned, *found, now.boot);
+            }
+            Notice::EndpointReadmitted { endpoint } => {
+                info!(
+                    endpoint = self.url(*endpoint),
+                    "this endpoint leads to the same etcd as the others again, and is used"
+                );
+            }
+            Notice::SeveralClusters { endpoint, pinned, found } => {
+                self.several_clusters(*endpoint, *pinned, *found, now.boot);
+            }
+            Notice::StoreReset { seen, now } if seen == now => self.term_repeated(*now),
+            Notice::StoreReset { seen, now } => self.store_reset(*seen, *now),
+            Notice::StreamEnded { window } => {
+                self.stream_ended = true;
+                warn!("the keep-alive stream ended; standing down unless a renewal is confirmed within {window:.1?}");
+            }
+            Notice::Resuming { term } => {
+                info!(
+                    term = term.token.0,
+                    epoch = term.epoch.0,
+                    "an earlier process led this term; resuming it if the lock is still held"
+                );
+            }
+            Notice::NotResumed { term } => info!(
+                term = term.token.0,
+                epoch = term.epoch.0,
+                "the term that an earlier process led has ended, or its lock is in another store; not resuming it"
+            ),
+            Notice::Superseded => superseded(),
+            Notice::Released { confirmed: true } => info!("released the lock; another candidate can claim it now"),
+            Notice::Released { confirmed: false } => {
+                warn!("could not release the lock; it expires within {:?}", self.lease_ttl);
+            }
+        }
+    }
+
+    fn renewed(&mut self, took: Duration) {
+        debug!(took_ms = millis(took), "lease renewed");
+        if std::mem::take(&mut self.stream_ended) {
+            info!("a renewal was confirmed in time: the same term continues");
+        }
+    }
+
+    fn leader_changed(&mut self, leader: Option<&Identity>, term: Option<Term>) {
+        let led = std::mem::replace(&mut self.led, leader == Some(&self.identity));
+        let Some(leader) = leader else {
+            if led {
+                debug!("no leader is known");
+            } else {
+                info!("no leader is known");
+            }
+            return;
+        };
+        let name = printable(leader.as_str());
+        let (term, epoch) = term_and_epoch(term);
+        if self.led {
+            debug!(leader = %name, term, epoch, "this candidate leads");
+        } else {
+            info!(leader = %name, term, epoch, "another candidate leads");
+        }
+        // The election goes on even when stdout cannot be written to.
+        let line = format!("{name} is the leader\n");
+        if let Err(error) = self.stdout.write_all(line.as_bytes()).and_then(|()| self.stdout.flush()) {
+            debug!(%error, "cannot write the leader's name to stdout");
+        }
+    }
+
+    fn etcd_failed(
+        &mut self,
+        endpoint: EndpointId,
+        operation: Operation,
+        kind: CallErrorKind,
+        message: &str,
+        now: Instant,
+    ) {
+        let should_log_failure = self.should_log_failure(endpoint, kind, now);
+        let (url, operation, code) = (self.url(endpoint), operation.as_str(), kind.as_str());
+        if !should_log_failure {
+            debug!(endpoint = url, operation, code, error = message, "etcd failed again");
+            return;
+        }
+        let next = match kind {
+            CallErrorKind::Unavailable | CallErrorKind::Timeout | CallErrorKind::Other => {
+                if self.endpoints.len() > 1 {
+                    "trying again, and the other endpoints as well"
+                } else {
+                    "trying again; it is the only endpoint"
+                }
+            }
+            CallErrorKind::LeaseNotFound => "the lease is gone; getting a new one",
+            CallErrorKind::Compacted => "reading the key again",
+            CallErrorKind::Unauthenticated => {
+                "authenticating again; if this continues, check --etcd-user and its password"
+            }
+            CallErrorKind::PermissionDenied => {
+                "trying again; the user needs read and write on the lock key and on <lock key>/, in a queue also on \
+                 <lock key>:reset"
+            }
+            CallErrorKind::NoSpace => "trying again; nobody can claim until an operator makes space",
+            CallErrorKind::Corrupt => "trying again; nobody can claim until an operator has repaired etcd",
+            CallErrorKind::Unsupported(_) => "not using this endpoint",
+            CallErrorKind::Tls => "trying again",
+        };
+        warn!(endpoint = url, operation, code, error = message, "etcd failed: {next}");
+    }
+
+    /// Whether to log this failure: it begins a series, or the last line about its series is old enough.
+    fn should_log_failure(&mut self, endpoint: EndpointId, kind: CallErrorKind, now: Instant) -> bool {
+        let say_again = if needs_operator(kind) { FAULT_LOG_INTERVAL } else { OUTAGE_LOG_INTERVAL };
+        let key = (endpoint, kind);
+        let known = self.failing.get(&key).filter(|series| now.since(series.last) < FAILURE_SERIES_TIMEOUT);
+        let logged_at = known.map(|series| series.logged_at).filter(|logged_at| now.since(*logged_at) < say_again);
+        self.failing.insert(key, FailureSeries { last: now, logged_at: logged_at.unwrap_or(now) });
+        logged_at.is_none()
+    }
+
+    fn store_back(&mut self) {
+        self.failing.clear();
+        self.failing_record.retain(|failure, _| *failure == RecordFailure::Watch);
+        info!("{} answers again", self.store);
+    }
+
+    fn server_version(&mut self, endpoint: EndpointId, version: &str) {
+        if self.versions.insert(endpoint, version.to_owned()).as_deref() == Some(version) {
+            return;
+        }
+        let url = self.url(endpoint);
+        version::advise(url, version);
+    }
+
+    fn url(&self, endpoint: EndpointId) -> &str {
+        self.endpoints.get(endpoint.0).map_or("?", String::as_str)
+    }
+}
+
+/// In milliseconds with three decimals. It is a number, so that logs can be sorted by it.
+fn millis(took: Duration) -> f64 {
+    (took.as_secs_f64() * 1e6).round() / 1e3
+}
+
+/// Whether only a person can solve it.
+const fn needs_operator(kind: CallErrorKind) -> bool {
+    match kind {
+        CallErrorKind::Unauthenticated | CallErrorKind::PermissionDenied | CallErrorKind::Tls => true,
+        CallErrorKind::Unsupported(_) => true,
+        // They need a person too, but `Notice::Alarmed` already says so.
+        CallErrorKind::NoSpace | CallErrorKind::Corrupt => false,
+        CallErrorKind::Unavailable
+        | CallErrorKind::Timeout
+        | CallErrorKind::LeaseNotFound
+        | CallErrorKind::Compacted
+        | CallErrorKind::Other => false,
+    }
+}
+
+fn superseded() {
+    error!(
+        "another process with this identity has taken over this sidecar's lease, because it uses a copy of \
+         this sidecar's --state-dir; stop one of the two, and give each sidecar its own --identity and \
+         --state-dir"
+    );
+}
+
+fn renewal_failed(failure: RenewalFailure) {
+    // A renewal is tried again well before `until`. If it keeps failing, other log lines report what follows.
+    debug!(result = failure.as_str(), "a renewal failed");
+}
+
+fn claim_answered(result: ClaimResult) {
+    debug!(result = result.as_str(), "a claim was answered");
+}
+
+#[cfg(test)]
+mod tests;

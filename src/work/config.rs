@@ -1,0 +1,33 @@
+//! What runs only while this candidate leads.
+
+use std::ffi::OsString;
+use std::time::Duration;
+
+/// The shell that runs the command of `exec:` and the hooks.
+pub const SHELL: &str = "/bin/sh";
+
+/// The work. At least one of command and hooks is set.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WorkConfig {
+    /// Program and arguments of `bellwether exec`.
+    pub command: Option<Vec<OsString>>,
+    /// `--on-lead`: a command line for `/bin/sh`.
+    pub on_lead: Option<String>,
+    /// `--on-stand-down`: a command line for `/bin/sh`.
+    pub on_stand_down: Option<String>,
+    /// `--hook-timeout`
+    pub hook_timeout: Duration,
+    /// `--restart`
+    pub restart: Restart,
+}
+
+/// What happens when the command ends by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Restart {
+    /// Bellwether ends too.
+    Never,
+    /// It runs again, unless its exit code is 0.
+    OnFailure,
+    /// It always runs again.
+    Always,
+}

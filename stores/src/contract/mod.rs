@@ -1,0 +1,89 @@
+//! What every store offers: the lock of an election, records by name, and a view for people.
+
+mod description;
+mod records;
+mod survey;
+
+use std::fmt::Debug;
+use std::os::fd::BorrowedFd;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use thiserror::Error;
+
+pub use self::description::{ElectionName, LockAddress, StoreDescription};
+pub use self::records::{Changes, NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, WritePurpose};
+pub use self::survey::{ELECTIONS_LISTED_MAX, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope};
+use crate::election::{Effect, Event, Identity, Nonce, Timings};
+use crate::kubernetes::{ApiFault, ApiOperation};
+
+/// The parsed settings of a store, for one election. It connects to nothing by itself. Its `Debug` shows no secret.
+pub trait Store: Debug + Send + Sync {
+    /// What the rest of the program knows about it.
+    fn description(&self) -> &StoreDescription;
+
+    /// The lock, for one process of a candidate. It sends nothing before the first effect, and needs a Tokio runtime.
+    ///
+    /// # Errors
+    /// When this process can never use the store.
+    fn lock(&self, identity: &Identity, nonce: Nonce, timings: &Timings) -> Result<Box<dyn Lock>, StoreError>;
+
+    /// The records of the election. They have connections of their own, so that they never delay a renewal of the lock.
+    fn records(&self) -> Box<dyn Records>;
+
+    /// Reads elections, and changes nothing: it creates no table and no folder. `timeout` is for each server.
+    fn survey(&self, scope: SurveyScope, timeout: Duration) -> StoreCall<'_, Survey>;
+}
+
+/// One call to a store. It may be dropped at any time.
+pub type StoreCall<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
+
+/// The adapter of a lock. It sends each request once and reports the result: the core decides on retries.
+pub trait Lock: Send {
+    /// Carries out an effect that is for the store. Returns every other effect.
+    fn carry_out(&mut self, effect: Effect) -> Option<Effect>;
+
+    /// The next thing that happened. Cancel-safe. It fails only with [`StoreError::Bug`].
+    fn next_report(&mut self) -> StoreCall<'_, LockReport>;
+
+    /// A file that guardians must keep open, so that the lock counts as in use while their work is alive.
+    fn sign_of_life(&self) -> Option<BorrowedFd<'_>> {
+        None
+    }
+
+    /// Reads certificates and password again. Most stores need not: they read them after each failure that a new
+    /// connection may solve.
+    ///
+    /// # Errors
+    /// When they cannot be read: the old ones stay in use.
+    fn reload(&mut self) -> Result<(), StoreError> {
+        Ok(())
+    }
+}
+
+/// What the adapter of a lock reports.
+#[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "each value is handled at once, and none is kept")]
+pub enum LockReport {
+    /// For the candidate.
+    Event(Event),
+    /// The result of a call to the API server of Kubernetes, for the log and the metrics.
+    ApiServer(Result<ApiOperation, ApiFault>),
+}
+
+/// Why a call to a store failed. Each text names the store, the cause and, if there is one, the fix.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum StoreError {
+    /// A later call may succeed. A write may have been done nevertheless.
+    #[error("{0}")]
+    Unavailable(String),
+    /// Calls fail until a person corrects a right, a file or a setting.
+    #[error("{0}")]
+    Refused(String),
+    /// A claim was not written, because others use the same name with another `--lock`.
+    #[error("{0}")]
+    OtherLock(String),
+    /// A task of the adapter has panicked. That must end the process.
+    #[error("{0}")]
+    Bug(String),
+}

@@ -1,0 +1,68 @@
+//! Records by name. `tests/stores` checks all that is promised here, against every store.
+
+use std::fmt::Debug;
+
+use futures_util::stream::BoxStream;
+
+use super::{StoreCall, StoreError};
+use crate::election::RecordSpec;
+use crate::once::{JOBS_MAX, JobName};
+use crate::records::{Lookup, Stored, Unchanged, Version};
+
+/// A list has no more records than an election may have.
+pub const RECORDS_LISTED_MAX: usize = JOBS_MAX;
+
+/// The records of one election. Their names follow the rules of jobs, and their content is a JSON object. A store may
+/// change the order of its fields, and add fields of its own.
+pub trait Records: Debug + Send + Sync {
+    /// The current record, never from a cache.
+    fn read<'a>(&'a self, name: &'a JobName) -> StoreCall<'a, Lookup<Vec<u8>>>;
+
+    /// All records, at most [`RECORDS_LISTED_MAX`], in any order.
+    fn list(&self) -> StoreCall<'_, Vec<NamedRecord>>;
+
+    /// Writes the record, and returns its new version. `None`: the condition did not hold, and nothing has changed.
+    fn replace<'a>(&'a self, name: &'a JobName, write: &'a RecordWrite) -> StoreCall<'a, Option<Version>>;
+
+    /// Deletes exactly this version. `false`: the name has another version or none, and nothing has changed.
+    fn delete<'a>(&'a self, name: &'a JobName, version: &'a Version) -> StoreCall<'a, bool>;
+
+    /// Reports the changes of the records whose names begin with `prefix`, from the end of this call on.
+    fn watch<'a>(&'a self, prefix: &'a str) -> StoreCall<'a, Changes<'a>>;
+
+    /// Whether a process that may hold the lock may still be forbidden to read the records.
+    fn need_rights_of_their_own(&self) -> bool {
+        false
+    }
+}
+
+/// Each item says that records may have changed since the last one. The stream can end, fail, or fall silent with its
+/// connection, so a caller must also read from time to time.
+pub type Changes<'a> = BoxStream<'a, Result<(), StoreError>>;
+
+/// A record in a list.
+pub type NamedRecord = (JobName, Stored<Vec<u8>>);
+
+/// A conditional write.
+#[derive(Clone, Debug)]
+pub struct RecordWrite {
+    /// The write must fail unless this holds.
+    pub unchanged: Unchanged,
+    /// A JSON object with at least one field.
+    pub content: String,
+    /// Holder and times for people, in a store whose own tools show them.
+    pub shown: RecordSpec,
+    /// What the write means to its sender.
+    pub purpose: WritePurpose,
+}
+
+/// A claim gives its sender the right to act. So a store first checks that no second record can give the same right.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WritePurpose {
+    /// It gives no new right.
+    Update,
+    /// A claim by a candidate, which watches all the time whether others use another `--lock`.
+    Claim,
+    /// A claim by a process that takes no part in the election.
+    ClaimOutsideElection,
+}

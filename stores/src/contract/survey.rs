@@ -1,0 +1,120 @@
+//! Elections as a store shows them to people. Nothing may act on this: it can be outdated when it arrives.
+
+use std::time::Duration;
+
+use super::{ElectionName, NamedRecord, StoreError};
+use crate::election::{CandidateKey, LockKey, Revision, SharedRecord};
+
+/// Nobody reads a longer list, and in etcd each election costs three calls.
+pub const ELECTIONS_LISTED_MAX: usize = 1000;
+
+/// Which elections to read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SurveyScope {
+    /// The one of the store's settings.
+    Election,
+    /// All in its namespace.
+    Namespace,
+    /// All in all namespaces.
+    Store,
+}
+
+impl SurveyScope {
+    /// Whether `found` is wanted, if `own` is the election of the store's settings.
+    #[must_use]
+    pub fn includes(self, own: &ElectionName, found: &ElectionName) -> bool {
+        match self {
+            Self::Election => own == found,
+            Self::Namespace => own.namespace == found.namespace,
+            Self::Store => true,
+        }
+    }
+}
+
+/// What a store has shown.
+#[derive(Debug, Default)]
+pub struct Survey {
+    /// In any order. An election without a lock and without records may be missing here, or be [empty](ElectionState::is_missing).
+    pub elections: Vec<ElectionState>,
+    /// Why the list may be incomplete, one sentence each.
+    pub notes: Vec<String>,
+}
+
+impl Survey {
+    /// Notes that the store has more than was read.
+    pub(crate) fn note_cut(&mut self) {
+        self.notes
+            .push("the list is cut, because the store has too many entries; choose a part with --namespace".into());
+    }
+}
+
+/// One election.
+#[derive(Debug)]
+pub struct ElectionState {
+    /// As the store has it. For a Lease with a name of its own, that name can stand for the election's.
+    pub name: ElectionName,
+    /// The value of `--lock`.
+    pub kind: &'static str,
+    /// The etcd key, the name of the Lease, or the place of the record.
+    pub place: String,
+    /// An error here is about this election only.
+    pub lock: Result<LockState, StoreError>,
+    /// They can need other rights than the lock.
+    pub records: Result<Vec<NamedRecord>, StoreError>,
+}
+
+impl ElectionState {
+    /// Whether the store has nothing of this election.
+    #[must_use]
+    pub fn is_missing(&self) -> bool {
+        let has_no_lock = match &self.lock {
+            Ok(LockState::Keys(keys)) => keys.lock.is_none() && keys.candidates_total == 0 && keys.warnings.is_empty(),
+            Ok(LockState::Missing) => true,
+            Ok(LockState::Record { .. }) | Err(_) => false,
+        };
+        has_no_lock && !self.records.as_ref().is_ok_and(|records| !records.is_empty())
+    }
+}
+
+/// The lock of an election.
+#[derive(Debug)]
+pub enum LockState {
+    /// Keys in etcd.
+    Keys(ElectionSnapshot),
+    /// A shared record.
+    Record {
+        /// As it was read.
+        record: Box<SharedRecord>,
+        /// The store knows that the holder's process has ended.
+        holder_has_gone: bool,
+    },
+    /// There is no shared record.
+    Missing,
+}
+
+impl LockState {
+    /// The lock in a store that knows nothing about processes.
+    pub(crate) fn of(record: SharedRecord) -> Self {
+        Self::Record { record: Box::new(record), holder_has_gone: false }
+    }
+}
+
+/// The keys of an election at one revision of etcd.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ElectionSnapshot {
+    /// The name of the lock key.
+    pub lock_key: String,
+    /// The lock key, if it exists.
+    pub lock: Option<LockKey>,
+    /// The oldest candidates, at most [`CANDIDATES_LISTED_MAX`](crate::election::CANDIDATES_LISTED_MAX), oldest first.
+    pub candidates: Vec<CandidateKey>,
+    /// How many candidates there are in all.
+    pub candidates_total: u64,
+    /// The store's revision.
+    pub revision: Revision,
+    /// How long the lock stays without another keep-alive, in whole seconds. `None` if there is no lock, if it has no
+    /// lease, or if the lease has just expired.
+    pub lock_lease_remaining: Option<Duration>,
+    /// One sentence for each sign that the lock key is also used with the other `--lock`.
+    pub warnings: Vec<String>,
+}

@@ -1,0 +1,230 @@
+//! The errors of etcd, with messages that a person understands.
+
+use std::error::Error as StdError;
+use std::io;
+use std::path::PathBuf;
+
+use rustls::{AlertDescription, CertificateError};
+use tonic::{Code, Status};
+
+use super::connect::connect_failure;
+use super::probe::unsupported;
+use crate::contract::StoreError;
+use crate::election::{CallError, CallErrorKind, Unsupported};
+use crate::files::FileFault;
+
+/// Why the adapter cannot work, or cannot use new credentials.
+#[derive(Debug, thiserror::Error)]
+pub enum EtcdError {
+    /// A file named in the configuration cannot be used.
+    #[error("{flag}: {} {fault}", path.display())]
+    File {
+        /// The flag that names it.
+        flag: &'static str,
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with it.
+        fault: FileFault,
+    },
+    /// An endpoint is not a URL, or its host is not a name that a certificate can have.
+    #[error("--etcd-endpoints: {endpoint}: {reason}")]
+    Endpoint {
+        /// The endpoint as configured.
+        endpoint: String,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// A task of the adapter panicked: a bug.
+    #[error("a task of the etcd adapter ended unexpectedly: {0}")]
+    TaskDied(tokio::task::JoinError),
+    /// No endpoint answered.
+    #[error("no etcd endpoint answered: {}", .0.iter().map(|(endpoint, error)| format!("{endpoint}: {}", error.message)).collect::<Vec<_>>().join("; "))]
+    NoAnswer(Vec<(String, CallError)>),
+}
+
+impl From<EtcdError> for StoreError {
+    fn from(error: EtcdError) -> Self {
+        match error {
+            EtcdError::File { .. } | EtcdError::Endpoint { .. } => Self::Refused(error.to_string()),
+            EtcdError::NoAnswer(_) => Self::Unavailable(error.to_string()),
+            EtcdError::TaskDied(_) => Self::Bug(error.to_string()),
+        }
+    }
+}
+
+/// A [`CallError`] of this kind.
+pub(super) fn call_error(kind: CallErrorKind, message: impl Into<String>) -> CallError {
+    CallError { kind, message: message.into() }
+}
+
+/// The error for an answer that lacks a field which etcd always sends.
+pub(super) fn missing_in_answer(what: &str) -> CallError {
+    call_error(CallErrorKind::Other, format!("the answer lacks {what}"))
+}
+
+/// Whether a grant failed because the lease already exists.
+pub(super) fn is_lease_exists(error: &etcd_client::Error) -> bool {
+    matches!(error, etcd_client::Error::GRpcStatus(status) if status.message().contains("lease already exists"))
+}
+
+/// Whether an authentication failed because the server has authentication switched off.
+pub(super) fn is_auth_disabled(error: &etcd_client::Error) -> bool {
+    matches!(error, etcd_client::Error::GRpcStatus(status) if status.message().contains("authentication is not enabled"))
+}
+
+/// The kind and the message for an error of the client crate, whose own `Display` prints internal details.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the client crate's enum: what is not told apart here is told in its words"
+)]
+pub(super) fn from_client_error(error: &etcd_client::Error) -> CallError {
+    match error {
+        etcd_client::Error::GRpcStatus(status) => from_status(status),
+        etcd_client::Error::TransportError(error) => from_transport_error(error),
+        etcd_client::Error::IoError(error) => from_transport_error(error),
+        other => call_error(CallErrorKind::Other, other.to_string()),
+    }
+}
+
+/// The kind and the message for a gRPC status. If the status has a source, the error is from the transport, else from
+/// the server.
+pub(super) fn from_status(status: &Status) -> CallError {
+    if let Some(source) = status.source() {
+        from_transport_error(source)
+    } else {
+        let kind = kind_of(status.code(), status.message());
+        if let CallErrorKind::Unsupported(what) = kind {
+            unsupported(what)
+        } else {
+            CallError { kind, message: status_message(status) }
+        }
+    }
+}
+
+/// The kind of a server's error. The message is checked first, because several errors share one code.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "gRPC's codes: those that call for no reaction of their own are one kind"
+)]
+pub(super) fn kind_of(code: Code, message: &str) -> CallErrorKind {
+    const BY_MESSAGE: [(&str, CallErrorKind); 13] = [
+        ("requested lease not found", CallErrorKind::LeaseNotFound),
+        ("database space exceeded", CallErrorKind::NoSpace),
+        ("corrupt cluster", CallErrorKind::Corrupt),
+        ("not supported for learner", CallErrorKind::Unsupported(Unsupported::Learner)),
+        ("lease keep alive is not supported", CallErrorKind::Unsupported(Unsupported::Kine)),
+        ("required revision has been compacted", CallErrorKind::Compacted),
+        ("invalid auth token", CallErrorKind::Unauthenticated),
+        ("revision of auth store is old", CallErrorKind::Unauthenticated),
+        ("user name is empty", CallErrorKind::Unauthenticated),
+        ("authentication failed", CallErrorKind::Unauthenticated),
+        ("permission denied", CallErrorKind::PermissionDenied),
+        ("no leader", CallErrorKind::Unavailable),
+        ("not a primary lessor", CallErrorKind::Unavailable),
+    ];
+    if let Some((_, kind)) = BY_MESSAGE.iter().find(|(part, _)| message.contains(part)) {
+        return *kind;
+    }
+    match code {
+        Code::Unavailable | Code::Cancelled | Code::Aborted => CallErrorKind::Unavailable,
+        Code::DeadlineExceeded => CallErrorKind::Timeout,
+        Code::Unauthenticated => CallErrorKind::Unauthenticated,
+        Code::PermissionDenied => CallErrorKind::PermissionDenied,
+        _ => CallErrorKind::Other,
+    }
+}
+
+fn status_message(status: &Status) -> String {
+    match (status.message().is_empty(), status.message().contains("user name is empty")) {
+        (true, _) => status.code().description().to_owned(),
+        (false, true) => "etcd requires authentication: set --etcd-user and --etcd-password-file".to_owned(),
+        (false, false) => status.message().to_owned(),
+    }
+}
+
+/// The kind and the message for a failed connection. The cause is at the end of the chain of sources.
+pub(super) fn from_transport_error(error: &(dyn StdError + 'static)) -> CallError {
+    let mut words = error.to_string();
+    let mut next = Some(error);
+    while let Some(error) = next {
+        if let Some(failure) = connect_failure(error) {
+            return failure.clone();
+        }
+        if let Some(tls) = error.downcast_ref::<rustls::Error>() {
+            return call_error(CallErrorKind::Tls, tls_message(tls));
+        }
+        if let Some(io) = error.downcast_ref::<io::Error>()
+            && let Some(known) = io_message(io)
+        {
+            return call_error(CallErrorKind::Unavailable, known);
+        }
+        words = error.to_string();
+        next = cause(error);
+    }
+    // The HTTP/2 library has its own error for a closed connection.
+    let closed = words.contains("broken pipe");
+    call_error(CallErrorKind::Unavailable, if closed { "connection closed".to_owned() } else { words })
+}
+
+/// The cause of an error. `io::Error::source` skips the error that it wraps.
+fn cause<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a (dyn StdError + 'static)> {
+    match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
+        Some(wrapped) => Some(wrapped),
+        None => error.source(),
+    }
+}
+
+/// Messages for errors of the network. Other system errors have a clear message of their own.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the system's kinds, which grow: the others speak for themselves")]
+fn io_message(error: &io::Error) -> Option<&'static str> {
+    match error.kind() {
+        io::ErrorKind::ConnectionRefused => Some("connection refused"),
+        io::ErrorKind::ConnectionReset | io::ErrorKind::ConnectionAborted => Some("connection reset"),
+        io::ErrorKind::TimedOut => Some("connection timed out"),
+        io::ErrorKind::BrokenPipe | io::ErrorKind::UnexpectedEof => Some("connection closed"),
+        _ => None,
+    }
+}
+
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "rustls' enum, which grows: what has no advice is told in its words"
+)]
+fn tls_message(error: &rustls::Error) -> String {
+    use rustls::Error as Tls;
+    match error {
+        Tls::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
+            "the server's certificate is not signed by a certificate authority in --etcd-ca-file".to_owned()
+        }
+        Tls::InvalidCertificate(
+            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
+        ) => {
+            format!("the server's certificate is for another name (see --etcd-server-name): {error}")
+        }
+        // rustls has no variants for the errors that only its certificate library knows.
+        Tls::InvalidCertificate(CertificateError::Other(other))
+            if format!("{other:?}").contains("CaUsedAsEndEntity") =>
+        {
+            "the server's certificate is for a certificate authority, as `openssl req -x509` creates it; create one \
+             for a server: add -addext basicConstraints=critical,CA:FALSE, or sign one with the authority"
+                .to_owned()
+        }
+        Tls::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
+            format!("the server's certificate has expired; renew it, or set this machine's clock: {error}")
+        }
+        Tls::InvalidCertificate(_) => format!("the server's certificate is not valid: {error}"),
+        Tls::AlertReceived(AlertDescription::HandshakeFailure) | Tls::PeerIncompatible(_) => {
+            "the server and this client support no common TLS settings. The server's certificate may have a P-521 key, \
+             as etcd --auto-tls creates it; use a key for P-256, P-384, Ed25519 or RSA"
+                .to_owned()
+        }
+        Tls::AlertReceived(AlertDescription::CertificateRequired | AlertDescription::BadCertificate) => format!(
+            "the server requires a client certificate it trusts (--etcd-cert-file and --etcd-key-file): {error}"
+        ),
+        Tls::AlertReceived(
+            AlertDescription::UnknownCA | AlertDescription::CertificateExpired | AlertDescription::CertificateUnknown,
+        ) => format!("the server does not accept the client certificate in --etcd-cert-file: {error}"),
+        Tls::InvalidMessage(_) => format!("the server does not speak TLS here: {error}"),
+        _ => format!("TLS failed (see --etcd-ca-file, --etcd-cert-file and --etcd-server-name): {error}"),
+    }
+}

@@ -1,0 +1,143 @@
+//! One keep-alive stream.
+//!
+//! `lease_keep_alive` of etcd-client does not return the first answer, and turns a missing lease into an error. The
+//! core needs the answer to every keep-alive, so this module calls the gRPC method itself, with two message types.
+
+use futures_util::stream;
+use tokio::sync::mpsc;
+use tonic::client::Grpc;
+use tonic::codegen::http::uri::PathAndQuery;
+use tonic::{Request, Streaming};
+use tonic_prost::ProstCodec;
+
+use super::endpoint::{Endpoint, Service, Session};
+use super::error::{call_error, from_status, from_transport_error, missing_in_answer};
+use super::lock::TaskReport;
+use crate::election::{
+    CallError, CallErrorKind, ClusterId, EtcdEvent, Header, LeaseId, MemberId, RaftTerm, Revision, StreamId,
+};
+
+/// How many keep-alives may wait until a stream is open. This is more than enough: the core has at most one in flight
+/// on a stream, and closes the stream if that one times out.
+pub(super) const QUEUED_MAX: usize = 16;
+
+const METHOD: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
+
+/// etcdserverpb.LeaseKeepAliveRequest
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct KeepAliveRequest {
+    #[prost(int64, tag = "1")]
+    id: i64,
+}
+
+impl KeepAliveRequest {
+    pub(super) fn of(lease: LeaseId) -> Self {
+        Self { id: lease.0 }
+    }
+}
+
+/// etcdserverpb.LeaseKeepAliveResponse
+#[derive(Clone, PartialEq, prost::Message)]
+struct KeepAliveResponse {
+    #[prost(message, optional, tag = "1")]
+    header: Option<ResponseHeader>,
+    #[prost(int64, tag = "2")]
+    id: i64,
+    #[prost(int64, tag = "3")]
+    ttl: i64,
+}
+
+/// etcdserverpb.ResponseHeader
+#[derive(Clone, PartialEq, prost::Message)]
+struct ResponseHeader {
+    #[prost(uint64, tag = "1")]
+    cluster_id: u64,
+    #[prost(uint64, tag = "2")]
+    member_id: u64,
+    #[prost(int64, tag = "3")]
+    revision: i64,
+    #[prost(uint64, tag = "4")]
+    raft_term: u64,
+}
+
+/// The two channels of a stream: the keep-alives to send, and the reports.
+pub(super) struct StreamChannels {
+    pub(super) sends: mpsc::Receiver<KeepAliveRequest>,
+    pub(super) reports: mpsc::Sender<TaskReport>,
+}
+
+/// Sends keep-alives and reports their answers until the stream ends. Then reports the end.
+pub(super) async fn run(endpoint: &Endpoint, id: StreamId, channels: StreamChannels) {
+    let reports = channels.reports.clone();
+    let error = match endpoint.session().await {
+        Ok(session) => {
+            let error = session.explain(serve(&session, id, channels).await);
+            if endpoint.wants_new_token(error.kind) {
+                // Gets a new token for the stream that replaces this one. If that fails, the new stream reports it.
+                drop(endpoint.renewed_session(&session).await);
+            }
+            error
+        }
+        Err(error) => error,
+    };
+    super::lock::report(&reports, EtcdEvent::StreamEnded { stream: id, error }).await;
+}
+
+/// Renews lease 0, which no server grants. The answer shows what kind of server this is, and nothing changes.
+pub(super) async fn renew_missing_lease(session: &Session) -> Result<(Header, i64), CallError> {
+    let (sends, to_send) = mpsc::channel(1);
+    sends.try_send(KeepAliveRequest::of(LeaseId(0))).expect("an empty channel takes one");
+    let mut answers = open(session.service(), to_send).await?;
+    let answer = answers.message().await.map_err(|status| from_status(&status))?;
+    let answer = answer.ok_or_else(|| call_error(CallErrorKind::Unavailable, "etcd closed the keep-alive stream"))?;
+    let header = answer.header.ok_or_else(|| missing_in_answer("its header"))?;
+    Ok((header.into(), answer.ttl))
+}
+
+/// Returns why the stream ended.
+async fn serve(session: &Session, id: StreamId, channels: StreamChannels) -> CallError {
+    let mut answers = match open(session.service(), channels.sends).await {
+        Ok(answers) => answers,
+        Err(error) => return error,
+    };
+    loop {
+        let answer = match answers.message().await {
+            Ok(Some(answer)) => answer,
+            Ok(None) => return call_error(CallErrorKind::Unavailable, "etcd closed the keep-alive stream"),
+            Err(status) => return from_status(&status),
+        };
+        session.note_data();
+        let Some(header) = answer.header else { return missing_in_answer("its header") };
+        super::lock::report(
+            &channels.reports,
+            EtcdEvent::KeepAliveAnswered { stream: id, header: header.into(), ttl_seconds: answer.ttl },
+        )
+        .await;
+    }
+}
+
+/// etcd sends the headers of the response with the first answer, so this returns only after the first keep-alive was
+/// sent.
+async fn open(
+    service: Service,
+    mut sends: mpsc::Receiver<KeepAliveRequest>,
+) -> Result<Streaming<KeepAliveResponse>, CallError> {
+    let sends = stream::poll_fn(move |context| sends.poll_recv(context));
+    let mut grpc = Grpc::new(service);
+    grpc.ready().await.map_err(|error| from_transport_error(&error))?;
+    let codec = ProstCodec::<KeepAliveRequest, KeepAliveResponse>::default();
+    let path = PathAndQuery::from_static(METHOD);
+    let response = grpc.streaming(Request::new(sends), path, codec).await.map_err(|status| from_status(&status))?;
+    Ok(response.into_inner())
+}
+
+impl From<ResponseHeader> for Header {
+    fn from(header: ResponseHeader) -> Self {
+        Self {
+            cluster: ClusterId(header.cluster_id),
+            member: MemberId(header.member_id),
+            revision: Revision(header.revision),
+            raft_term: RaftTerm(header.raft_term),
+        }
+    }
+}

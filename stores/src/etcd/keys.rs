@@ -1,0 +1,344 @@
+//! The keys of an election and their values.
+
+use etcd_client::{GetOptions, KeyValue, ResponseHeader, SortOrder, SortTarget, TxnOp};
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::error::missing_in_answer;
+use super::probe::unsupported;
+use super::vetoes::VetoKeys;
+use crate::election::{
+    CallError, CandidateKey, CandidateRecord, ClusterId, Epoch, Header, Identity, Layout, LeaseId, LockKey, MemberId,
+    Nonce, PodRevision, Priority, RaftTerm, Readiness, Revision, Unsupported, WatchTarget,
+};
+use crate::formats::note::AddressJson;
+use crate::lock_key::LockKeyName;
+use crate::timestamps::{timestamp, wall_time};
+
+/// The version of the record, the announcement and the reset mark. There is only this one.
+pub(super) const RECORD_VERSION: u32 = 1;
+
+/// The keys of one election, as seen by one candidate.
+#[derive(Debug)]
+pub(super) struct ElectionKeys {
+    lock: LockKeyName,
+    /// This candidate's identity.
+    pub(super) identity: Identity,
+    pub(super) vetoes: VetoKeys,
+}
+
+impl ElectionKeys {
+    pub(super) fn new(lock: &LockKeyName, me: &Identity) -> Self {
+        Self { lock: lock.clone(), identity: me.clone(), vetoes: VetoKeys::new(lock) }
+    }
+
+    /// The lock key. In a queue, no key has this name: see [`Self::read_lock`].
+    pub(super) fn lock(&self) -> &str {
+        self.lock.as_str()
+    }
+
+    pub(super) const fn layout(&self) -> Layout {
+        self.lock.layout()
+    }
+
+    /// Reads the lock key.
+    pub(super) fn read_lock(&self) -> TxnOp {
+        match self.lock.layout() {
+            Layout::Key => TxnOp::get(self.lock(), None),
+            Layout::Queue => {
+                let oldest = GetOptions::new().with_prefix().with_sort(SortTarget::Create, SortOrder::Ascend);
+                TxnOp::get(self.candidates_prefix(), Some(oldest.with_limit(1)))
+            }
+        }
+    }
+
+    /// The name of the lock key if a candidate with this lease holds it.
+    pub(super) fn lock_held_by(&self, lease: LeaseId) -> String {
+        match self.lock.layout() {
+            Layout::Key => self.lock().to_owned(),
+            Layout::Queue => self.my_candidate(Some(lease)),
+        }
+    }
+
+    /// The name of the lock key. In a queue, this is the oldest candidate key.
+    pub(super) fn lock_name(&self, candidates: &[CandidateKey]) -> String {
+        let first = candidates.first().filter(|_| self.lock.layout() == Layout::Queue);
+        first.map_or_else(|| self.lock().to_owned(), |first| self.lock.candidate(&first.identity))
+    }
+
+    pub(super) fn candidates_prefix(&self) -> String {
+        self.lock.candidates_prefix()
+    }
+
+    /// The name of this candidate's key. In a queue, the key is named after `lease`.
+    pub(super) fn my_candidate(&self, lease: Option<LeaseId>) -> String {
+        match self.lock.layout() {
+            Layout::Key => self.lock.candidate(&self.identity),
+            Layout::Queue => format!("{}{:x}", self.candidates_prefix(), lease.map_or(0, |lease| lease.0)),
+        }
+    }
+
+    /// The value of this candidate's key.
+    pub(super) fn candidate_value(&self, record: &CandidateRecord) -> Vec<u8> {
+        match self.lock.layout() {
+            Layout::Key => candidate_record_json(record),
+            Layout::Queue => self.identity.as_str().into(),
+        }
+    }
+
+    pub(super) fn announcement(&self) -> String {
+        self.lock.announcement()
+    }
+
+    pub(super) fn watch_key(&self, target: &WatchTarget) -> String {
+        self.lock.of(target)
+    }
+
+    pub(super) fn candidate_key(&self, kv: &KeyValue) -> CandidateKey {
+        let key = String::from_utf8_lossy(kv.key());
+        let identity = key.strip_prefix(&self.candidates_prefix()).unwrap_or(&key);
+        CandidateKey {
+            identity: Identity::new(identity),
+            name: (self.lock.layout() == Layout::Queue).then(|| self.lock_key(kv).holder),
+            lease: lease_of(kv),
+            create_revision: Revision(kv.create_revision()),
+            mod_revision: Revision(kv.mod_revision()),
+            record: parse_record(kv.value()),
+        }
+    }
+
+    /// Reads a lock key. Programs that use the key as a mutex write no name, so the last part of the key is used
+    /// instead.
+    pub(super) fn lock_key(&self, kv: &KeyValue) -> LockKey {
+        let (key, value) = (String::from_utf8_lossy(kv.key()), String::from_utf8_lossy(kv.value()));
+        let name =
+            if value.is_empty() { key.strip_prefix(&self.candidates_prefix()).unwrap_or(&value) } else { &value };
+        LockKey {
+            holder: Identity::new(name),
+            lease: lease_of(kv),
+            create_revision: Revision(kv.create_revision()),
+            mod_revision: Revision(kv.mod_revision()),
+        }
+    }
+}
+
+pub(super) fn header(header: Option<&ResponseHeader>) -> Result<Header, CallError> {
+    let header = header.ok_or_else(|| missing_in_answer("its header"))?;
+    if header.cluster_id() == 0 {
+        // Only `etcd grpc-proxy` writes headers of its own. They have no cluster id and show nothing about etcd.
+        return Err(unsupported(Unsupported::GrpcProxy));
+    }
+    Ok(Header {
+        cluster: ClusterId(header.cluster_id()),
+        member: MemberId(header.member_id()),
+        revision: Revision(header.revision()),
+        raft_term: RaftTerm(header.raft_term()),
+    })
+}
+
+/// etcd writes 0 for "no lease".
+fn lease_of(kv: &KeyValue) -> Option<LeaseId> {
+    (kv.lease() != 0).then(|| LeaseId(kv.lease()))
+}
+
+#[derive(Deserialize, Serialize)]
+struct AnnouncementJson {
+    version: u32,
+    identity: String,
+    token: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    successor: Option<String>,
+}
+
+/// The value of the announcement. It needs no more than this, because its transaction is conditional: the lock key is
+/// unchanged since it was created, and has the same lease.
+pub(super) fn announcement_json(holder: &Identity, token: Revision, successor: Option<&Identity>) -> Vec<u8> {
+    let json = AnnouncementJson {
+        version: RECORD_VERSION,
+        identity: holder.to_string(),
+        token: token.0,
+        successor: successor.map(Identity::to_string),
+    };
+    serde_json::to_vec(&json).expect("numbers and strings always serialize")
+}
+
+/// The lock key that an announcement describes, and the successor that it names. `None` for another version and for invalid values.
+pub(super) fn parse_announcement(kv: &KeyValue) -> Option<(LockKey, Option<Identity>)> {
+    let json: AnnouncementJson = serde_json::from_slice(kv.value()).ok()?;
+    (json.version == RECORD_VERSION && json.token > 0).then_some(())?;
+    let token = Revision(json.token);
+    let lock = LockKey {
+        holder: Identity::new(&json.identity),
+        lease: lease_of(kv),
+        create_revision: token,
+        mod_revision: token,
+    };
+    Some((lock, json.successor.as_deref().map(Identity::new)))
+}
+
+#[derive(Deserialize, Serialize)]
+struct CandidateRecordJson {
+    version: u32,
+    epoch: u64,
+    registered_at: Timestamp,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    leading_since: Option<Timestamp>,
+    /// In hexadecimal, because not every JSON parser can read a number of 64 bits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    nonce: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pod_revision: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    priority: Option<u16>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    ready: Option<bool>,
+    #[serde(flatten)]
+    address: AddressJson,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    invited: Option<bool>,
+}
+
+/// The value of a candidate key, as JSON.
+pub(super) fn candidate_record_json(record: &CandidateRecord) -> Vec<u8> {
+    let json = CandidateRecordJson {
+        version: RECORD_VERSION,
+        epoch: record.epoch.0,
+        registered_at: timestamp(record.registered_at),
+        leading_since: record.leading_since.map(timestamp),
+        nonce: record.nonce.map(|nonce| format!("{:016x}", nonce.0)),
+        pod_revision: record.pod_revision.as_ref().map(|revision| revision.as_str().to_owned()),
+        priority: Some(record.priority.0).filter(|priority| *priority > 0),
+        ready: record.readiness.field(),
+        address: AddressJson::of(record.address.as_ref()),
+        invited: record.invited,
+    };
+    serde_json::to_vec(&json).expect("numbers and timestamps always serialize")
+}
+
+/// `None` for another version and for invalid values: a value from another program must never stop an election.
+fn parse_record(value: &[u8]) -> Option<CandidateRecord> {
+    let json: CandidateRecordJson = serde_json::from_slice(value).ok()?;
+    (json.version == RECORD_VERSION).then_some(())?;
+    Some(CandidateRecord {
+        epoch: Epoch(json.epoch),
+        registered_at: wall_time(json.registered_at)?,
+        leading_since: match json.leading_since {
+            Some(since) => Some(wall_time(since)?),
+            None => None,
+        },
+        nonce: match json.nonce {
+            Some(nonce) => Some(Nonce(u64::from_str_radix(&nonce, 16).ok()?)),
+            None => None,
+        },
+        pod_revision: json.pod_revision.as_deref().map(PodRevision::new),
+        priority: Priority(json.priority.unwrap_or_default()),
+        readiness: Readiness::from_field(json.ready),
+        address: json.address.read(),
+        invited: json.invited,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::election::WallTime;
+    use crate::election::{Address, Protocol};
+
+    fn record(leading_since: Option<i64>) -> CandidateRecord {
+        CandidateRecord {
+            epoch: Epoch(3),
+            registered_at: WallTime::from_unix_nanos(1_700_000_000_123_456_789),
+            leading_since: leading_since.map(WallTime::from_unix_nanos),
+            nonce: Some(Nonce(0xfedc_ba98_7654_3210)),
+            pod_revision: Some(PodRevision::new("web-6c5b9d4f8d")),
+            priority: Priority(0),
+            readiness: Readiness::Unknown,
+            address: None,
+            invited: None,
+        }
+    }
+
+    #[test]
+    fn a_record_is_unchanged_after_a_json_round_trip() {
+        for record in [record(None), record(Some(1_800_000_000_000_000_000))] {
+            assert_eq!(parse_record(&candidate_record_json(&record)), Some(record));
+        }
+        let plain = CandidateRecord { nonce: None, pod_revision: None, ..record(None) };
+        assert_eq!(parse_record(&candidate_record_json(&plain)), Some(plain));
+    }
+
+    #[test]
+    fn a_record_is_readable_json() {
+        assert_eq!(
+            String::from_utf8(candidate_record_json(&record(Some(1_800_000_000_000_000_000)))).as_deref(),
+            Ok(concat!(
+                r#"{"version":1,"epoch":3,"registered_at":"2023-11-14T22:13:20.123456789Z","#,
+                r#""leading_since":"2027-01-15T08:00:00Z","nonce":"fedcba9876543210","#,
+                r#""pod_revision":"web-6c5b9d4f8d"}"#
+            ))
+        );
+    }
+
+    #[test]
+    fn a_priority_a_readiness_an_address_and_an_invitation_are_optional_fields() {
+        let record = CandidateRecord {
+            priority: Priority(7),
+            readiness: Readiness::NotReady,
+            address: Some(Address::new("[::1]:4042", Protocol::Http)),
+            invited: Some(false),
+            ..record(None)
+        };
+        let json = candidate_record_json(&record);
+        assert!(
+            json.ends_with(br#","priority":7,"ready":false,"address":"[::1]:4042","protocol":"http","invited":false}"#)
+        );
+        assert_eq!(parse_record(&json), Some(record));
+    }
+
+    #[test]
+    fn a_value_that_is_not_a_version_1_record_is_ignored() {
+        for value in [
+            "",
+            "web-0",
+            "{}",
+            r#"{"version":2,"epoch":0,"registered_at":"2023-11-14T22:13:20Z"}"#,
+            r#"{"version":1,"epoch":-1,"registered_at":"2023-11-14T22:13:20Z"}"#,
+            r#"{"version":1,"epoch":0,"registered_at":"9999-01-01T00:00:00Z"}"#,
+            "\u{0}\u{ff}",
+        ] {
+            assert_eq!(parse_record(value.as_bytes()), None, "{value}");
+        }
+    }
+
+    /// The record as older programs read it. They do not know pod revisions.
+    #[derive(Deserialize)]
+    struct WithoutRevision {
+        version: u32,
+        epoch: u64,
+        registered_at: Timestamp,
+        #[serde(default)]
+        leading_since: Option<Timestamp>,
+        #[serde(default)]
+        nonce: Option<String>,
+    }
+
+    #[test]
+    fn a_record_without_a_revision_is_read_and_one_with_it_can_be_read_without() {
+        let old =
+            br#"{"version":1,"epoch":3,"registered_at":"2023-11-14T22:13:20.123456789Z","nonce":"fedcba9876543210"}"#;
+        assert_eq!(parse_record(old), Some(CandidateRecord { pod_revision: None, ..record(None) }));
+        let read: WithoutRevision =
+            serde_json::from_slice(&candidate_record_json(&record(None))).expect("unknown fields are ignored");
+        assert_eq!((read.version, read.epoch, read.leading_since), (1, 3, None));
+        assert_eq!(
+            (Some(read.registered_at), read.nonce.as_deref()),
+            ("2023-11-14T22:13:20.123456789Z".parse().ok(), Some("fedcba9876543210"))
+        );
+    }
+
+    #[test]
+    fn a_record_with_unknown_fields_can_be_read() {
+        let value = br#"{"version":1,"epoch":0,"registered_at":"2023-11-14T22:13:20Z","zone":"b"}"#;
+        assert!(parse_record(value).is_some());
+    }
+}

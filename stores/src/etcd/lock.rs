@@ -1,0 +1,316 @@
+//! The adapter of the lock. It turns effects of the core into calls, streams and watches, and their results into events. It
+//! decides nothing: it carries out each effect once, on the endpoint that the effect names, and reports the result.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::task::{AbortHandle, JoinError, JoinSet};
+
+use super::credentials::{Credentials, FILES_CHECK_INTERVAL};
+use super::endpoint::{CONNECT_TIMEOUT_MAX, ConnectionActivity, Endpoint};
+use super::error::{EtcdError, call_error};
+use super::keep_alive::KeepAliveRequest;
+use super::keys::ElectionKeys;
+use super::{EtcdConfig, calls, credentials, keep_alive, watch};
+use crate::contract::{Lock, LockReport, StoreCall, StoreError};
+use crate::election::{
+    CallError, CallErrorKind, Effect, EndpointId, EtcdEffect, EtcdEvent, Event, Identity, LeaseId, Request, Revision,
+    StreamId, Timings, WatchId, WatchTarget,
+};
+use crate::lock_key::LockKeyName;
+
+/// The limit for requests, for streams and for watches at the same time. The core has a handful of each. More would be
+/// a bug, and must not cause an outage of etcd.
+const CONCURRENT_MAX: usize = 256;
+
+/// How many reports may wait for the driver. The driver takes them faster than etcd can send. If there are more, the
+/// task that reports waits.
+const REPORTS_MAX: usize = 256;
+
+/// Executes effects on etcd and reports events.
+pub struct Etcd {
+    config: EtcdConfig,
+    keys: Arc<ElectionKeys>,
+    connect_timeout: Duration,
+    credentials: Credentials,
+    endpoints: Vec<Arc<Endpoint>>,
+    /// All tasks of this adapter, so that a panic is noticed and no task outlives the adapter.
+    tasks: JoinSet<()>,
+    requests_in_flight: usize,
+    streams: HashMap<StreamId, StreamHandle>,
+    watches: HashMap<WatchId, AbortHandle>,
+    reports: mpsc::Sender<TaskReport>,
+    inbox: mpsc::Receiver<TaskReport>,
+    /// Events that were created without a task.
+    ready: VecDeque<EtcdEvent>,
+}
+
+struct StreamHandle {
+    endpoint: Arc<Endpoint>,
+    sends: mpsc::Sender<KeepAliveRequest>,
+    /// The state of its connection when the last keep-alive was sent.
+    last_sent: ConnectionActivity,
+    task: AbortHandle,
+}
+
+/// What the tasks report to the adapter.
+pub(super) enum TaskReport {
+    Event(EtcdEvent),
+    FilesRead(Result<Credentials, EtcdError>),
+}
+
+/// Reports an event. This fails only if the adapter was dropped, and then the event does not matter.
+pub(super) async fn report(reports: &mpsc::Sender<TaskReport>, event: EtcdEvent) {
+    let _adapter_gone = reports.send(TaskReport::Event(event)).await;
+}
+
+impl Etcd {
+    /// Reads certificates and password. Nothing is connected yet. Needs a Tokio runtime.
+    ///
+    /// # Errors
+    /// If a file cannot be read or has the wrong content, or if an endpoint is not a URL.
+    pub fn new(
+        config: &EtcdConfig,
+        lock_key: &LockKeyName,
+        identity: &Identity,
+        timings: &Timings,
+    ) -> Result<Self, EtcdError> {
+        let credentials = Credentials::read(config)?;
+        let connect_timeout = timings.attempt_timeout().min(CONNECT_TIMEOUT_MAX);
+        let (reports, inbox) = mpsc::channel(REPORTS_MAX);
+        let endpoints = Endpoint::all(config, &credentials, connect_timeout, Some(&reports))?;
+        let mut tasks = JoinSet::new();
+        if credentials::uses_files(config) {
+            tasks.spawn(watch_files(config.clone(), credentials.clone(), reports.clone()));
+        }
+        Ok(Self {
+            config: config.clone(),
+            keys: Arc::new(ElectionKeys::new(lock_key, identity)),
+            connect_timeout,
+            credentials,
+            endpoints,
+            tasks,
+            requests_in_flight: 0,
+            streams: HashMap::new(),
+            watches: HashMap::new(),
+            reports,
+            inbox,
+            ready: VecDeque::new(),
+        })
+    }
+
+    /// Carries out an effect of the core.
+    pub fn execute(&mut self, effect: EtcdEffect) {
+        match effect {
+            EtcdEffect::Request(request) => self.request(request),
+            EtcdEffect::KeepAlive { stream, endpoint, lease } => self.keep_alive(stream, endpoint, lease),
+            EtcdEffect::CloseStream(stream) => self.close_stream(stream),
+            EtcdEffect::Redial(endpoint) => self.redial(endpoint),
+            EtcdEffect::Watch { watch, endpoint, target, from } => self.watch(watch, endpoint, target, from),
+            EtcdEffect::Unwatch(watch) => self.unwatch(watch),
+        }
+    }
+
+    /// `EtcdEffect::Request`: makes the call and reports `EtcdEvent::Answered`, once.
+    pub fn request(&mut self, request: Request) {
+        if self.requests_in_flight >= CONCURRENT_MAX {
+            self.ready.push_back(EtcdEvent::Answered { id: request.id, result: Err(too_many("requests")) });
+            return;
+        }
+        self.requests_in_flight += 1;
+        let (endpoint, keys, reports) = (self.endpoint(request.endpoint), self.keys.clone(), self.reports.clone());
+        self.tasks.spawn(async move {
+            let result = calls::execute(&endpoint, &keys, &request).await;
+            report(&reports, EtcdEvent::Answered { id: request.id, result }).await;
+        });
+    }
+
+    /// `EtcdEffect::KeepAlive`: sends one keep-alive, opening the stream first if it is not open.
+    pub fn keep_alive(&mut self, stream: StreamId, endpoint: EndpointId, lease: LeaseId) {
+        if !self.streams.contains_key(&stream) && !self.open_stream(stream, endpoint) {
+            return;
+        }
+        let Some(open) = self.streams.get_mut(&stream) else { return };
+        open.last_sent = open.endpoint.activity();
+        match open.sends.try_send(KeepAliveRequest::of(lease)) {
+            // If the stream has ended, its task reports the end.
+            Ok(()) | Err(TrySendError::Closed(_)) => {}
+            Err(TrySendError::Full(_)) => {
+                self.close_stream(stream);
+                self.ready.push_back(EtcdEvent::StreamEnded { stream, error: too_many("keep-alives") });
+            }
+        }
+    }
+
+    fn open_stream(&mut self, stream: StreamId, endpoint: EndpointId) -> bool {
+        if self.streams.len() >= CONCURRENT_MAX {
+            self.ready.push_back(EtcdEvent::StreamEnded { stream, error: too_many("keep-alive streams") });
+            return false;
+        }
+        let (sends, to_send) = mpsc::channel(keep_alive::QUEUED_MAX);
+        let endpoint = self.endpoint(endpoint);
+        let (serving, channels) =
+            (Arc::clone(&endpoint), keep_alive::StreamChannels { sends: to_send, reports: self.reports.clone() });
+        let task = self.tasks.spawn(async move { keep_alive::run(&serving, stream, channels).await });
+        let last_sent = endpoint.activity();
+        self.streams.insert(stream, StreamHandle { endpoint, sends, last_sent, task });
+        true
+    }
+
+    /// `EtcdEffect::Redial`: the next call to this endpoint makes a new connection.
+    pub fn redial(&self, endpoint: EndpointId) {
+        self.endpoint(endpoint).drop_connection();
+    }
+
+    /// `EtcdEffect::CloseStream`: closes the stream. Nothing more is reported about it.
+    pub fn close_stream(&mut self, stream: StreamId) {
+        if let Some(open) = self.streams.remove(&stream) {
+            open.task.abort();
+            // The core closes a stream that does not answer. The next stream must not wait on the same connection.
+            open.endpoint.drop_connection_if_silent(&open.last_sent);
+        }
+    }
+
+    /// `EtcdEffect::Watch`: watches one key, or all candidate keys, and reports until the watch ends.
+    pub fn watch(&mut self, watch: WatchId, endpoint: EndpointId, target: WatchTarget, from: Revision) {
+        if self.watches.len() >= CONCURRENT_MAX {
+            self.ready.push_back(EtcdEvent::WatchEnded { watch, error: too_many("watches") });
+            return;
+        }
+        let (endpoint, keys) = (self.endpoint(endpoint), self.keys.clone());
+        let it = watch::WatchTask { id: watch, target, from, reports: self.reports.clone() };
+        let task = self.tasks.spawn(async move { watch::run(&endpoint, &keys, it).await });
+        self.watches.insert(watch, task);
+    }
+
+    /// `EtcdEffect::Unwatch`: cancels the watch. Nothing more is reported about it.
+    pub fn unwatch(&mut self, watch: WatchId) {
+        if let Some(task) = self.watches.remove(&watch) {
+            task.abort();
+        }
+    }
+
+    /// The next event. Cancel-safe: an event that was not returned is returned next time.
+    ///
+    /// # Errors
+    /// If one of the adapter's tasks has panicked. This is a bug that must end the process.
+    pub async fn next_event(&mut self) -> Result<EtcdEvent, EtcdError> {
+        loop {
+            if let Some(event) = self.ready.pop_front() {
+                return Ok(event);
+            }
+            tokio::select! {
+                Some(ended) = self.tasks.join_next() => task_ended(ended)?,
+                Some(report) = self.inbox.recv() => {
+                    if let Some(event) = self.take(report) {
+                        return Ok(event);
+                    }
+                }
+            }
+        }
+    }
+
+    /// The event that a report contains. `None` if its stream or watch was closed, or if the files have not changed.
+    fn take(&mut self, report: TaskReport) -> Option<EtcdEvent> {
+        let event = match report {
+            TaskReport::Event(event) => event,
+            TaskReport::FilesRead(read) => return self.take_files(read),
+        };
+        let wanted = match &event {
+            EtcdEvent::Answered { .. } => {
+                self.requests_in_flight = self.requests_in_flight.saturating_sub(1);
+                true
+            }
+            EtcdEvent::KeepAliveAnswered { stream, .. } => self.streams.contains_key(stream),
+            EtcdEvent::StreamEnded { stream, .. } => self.streams.remove(stream).is_some(),
+            EtcdEvent::WatchCreated { watch, .. } | EtcdEvent::WatchChanged { watch, .. } => {
+                self.watches.contains_key(watch)
+            }
+            EtcdEvent::WatchEnded { watch, .. } => self.watches.remove(watch).is_some(),
+            EtcdEvent::CredentialsRenewed | EtcdEvent::Connected(_) => true,
+        };
+        wanted.then_some(event)
+    }
+
+    fn take_files(&mut self, read: Result<Credentials, EtcdError>) -> Option<EtcdEvent> {
+        if read.as_ref().is_ok_and(|read| *read == self.credentials) {
+            return None;
+        }
+        match read.and_then(|credentials| self.renew(credentials)) {
+            Ok(()) => Some(EtcdEvent::CredentialsRenewed),
+            Err(error) => {
+                tracing::warn!("the changed etcd credentials cannot be used; the old ones stay in use: {error}");
+                None
+            }
+        }
+    }
+
+    fn renew(&mut self, credentials: Credentials) -> Result<(), EtcdError> {
+        self.endpoints = Endpoint::all(&self.config, &credentials, self.connect_timeout, Some(&self.reports))?;
+        self.credentials = credentials;
+        Ok(())
+    }
+
+    fn endpoint(&self, id: EndpointId) -> Arc<Endpoint> {
+        self.endpoints.get(id.0).expect("the core counts the endpoints of this very configuration").clone()
+    }
+}
+
+impl Lock for Etcd {
+    fn carry_out(&mut self, effect: Effect) -> Option<Effect> {
+        let Effect::Etcd(effect) = effect else { return Some(effect) };
+        self.execute(effect);
+        None
+    }
+
+    fn next_report(&mut self) -> StoreCall<'_, LockReport> {
+        Box::pin(async { Ok(LockReport::Event(Event::Etcd(self.next_event().await?))) })
+    }
+
+    /// Streams and watches stay open until the core replaces them, because of `EtcdEvent::CredentialsRenewed`.
+    fn reload(&mut self) -> Result<(), StoreError> {
+        self.renew(Credentials::read(&self.config)?)?;
+        self.ready.push_back(EtcdEvent::CredentialsRenewed);
+        Ok(())
+    }
+}
+
+fn task_ended(ended: Result<(), JoinError>) -> Result<(), EtcdError> {
+    match ended {
+        Ok(()) => Ok(()),
+        Err(error) if error.is_cancelled() => Ok(()),
+        Err(error) => Err(EtcdError::TaskDied(error)),
+    }
+}
+
+fn too_many(what: &str) -> CallError {
+    call_error(CallErrorKind::Other, format!("more than {CONCURRENT_MAX} {what} at once"))
+}
+
+/// Reports each change of the files' contents once, and also each new reason why they cannot be read. Contents are
+/// compared, because a Kubernetes Secret is replaced by moving a symbolic link.
+async fn watch_files(config: EtcdConfig, mut known: Credentials, reports: mpsc::Sender<TaskReport>) {
+    let mut known_error = None;
+    loop {
+        tokio::time::sleep(FILES_CHECK_INTERVAL).await;
+        let config = config.clone();
+        let Ok(read) = tokio::task::spawn_blocking(move || Credentials::read(&config)).await else {
+            return; // The runtime is shutting down.
+        };
+        let is_new = match &read {
+            Ok(credentials) => {
+                known_error = None;
+                let changed = *credentials != known;
+                known.clone_from(credentials);
+                changed
+            }
+            Err(error) => known_error.replace(error.to_string()) != Some(error.to_string()),
+        };
+        if is_new && reports.send(TaskReport::FilesRead(read)).await.is_err() {
+            return;
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! `--lock etcd` and `--lock queue`: the lock and the records are keys in etcd.
+
+mod calls;
+mod coalescing_stream;
+mod config;
+mod connect;
+mod credentials;
+mod endpoint;
+mod error;
+mod keep_alive;
+mod keys;
+mod lock;
+mod probe;
+mod records;
+mod survey;
+mod vetoes;
+mod watch;
+
+use std::time::Duration;
+
+pub use self::config::{AuthConfig, ClientCertificate, EtcdConfig, PasswordSource, TlsConfig, read_password};
+pub use self::error::EtcdError;
+pub use self::lock::Etcd;
+use self::records::RecordKeys;
+use crate::contract::{
+    ElectionName, Lock, LockAddress, Records, Store, StoreCall, StoreDescription, StoreError, Survey, SurveyScope,
+};
+use crate::election::{Identity, Nonce, Timings};
+use crate::lock_key::LockKeyName;
+
+/// An election in etcd.
+#[derive(Debug)]
+pub struct EtcdStore {
+    description: StoreDescription,
+    key: LockKeyName,
+    config: EtcdConfig,
+}
+
+impl EtcdStore {
+    /// Reads no file, and connects to nothing.
+    #[must_use]
+    pub fn new(election: ElectionName, key: LockKeyName, config: EtcdConfig) -> Self {
+        let address = LockAddress::Key { key: key.clone(), endpoints: config.endpoints.clone() };
+        Self { description: StoreDescription { election, lock: key.lock(), title: "etcd", address }, key, config }
+    }
+}
+
+impl Store for EtcdStore {
+    fn description(&self) -> &StoreDescription {
+        &self.description
+    }
+
+    fn lock(&self, identity: &Identity, _: Nonce, timings: &Timings) -> Result<Box<dyn Lock>, StoreError> {
+        Ok(Box::new(Etcd::new(&self.config, &self.key, identity, timings)?))
+    }
+
+    fn records(&self) -> Box<dyn Records> {
+        Box::new(RecordKeys::new(&self.key, &self.config))
+    }
+
+    fn survey(&self, scope: SurveyScope, timeout: Duration) -> StoreCall<'_, Survey> {
+        let own = (&self.description.election, &self.key);
+        Box::pin(async move { Ok(survey::survey(&self.config, own, scope, timeout).await?) })
+    }
+}

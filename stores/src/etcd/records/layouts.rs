@@ -1,0 +1,75 @@
+//! Finds out whether a job has the right `--lock`. `etcd` and `queue` keep its record under different keys, so it would
+//! run once with each. And a record below the lock key blocks a queue, where it counts as a candidate that never leaves.
+
+use etcd_client::{Compare, CompareOp, Txn};
+
+use super::call::{CALL_TIMEOUT, call_at};
+use crate::clock;
+use crate::election::{CallError, CallErrorKind, Layout, Revision};
+use crate::etcd::endpoint::{Endpoint, Session};
+use crate::etcd::vetoes::VetoKeys;
+use crate::formats::job::read_record;
+use crate::lock_key::LockKeyName;
+use crate::once::JobName;
+
+/// Whether a run may begin with this layout.
+pub(super) enum LayoutCheck {
+    /// Yes, while the job's record in the other layout is unchanged. `None`: this user may not read that record.
+    Passed(Option<Compare>),
+    /// No, for this reason.
+    Failed(String),
+}
+
+/// The candidates decide which layout is right. Without any, the job's newer record does. `last` is the version of the
+/// one in this layout. As in the election, keys that this user may not read do not count.
+pub(super) async fn check_layout(
+    endpoint: &Endpoint,
+    lock: &LockKeyName,
+    job: &JobName,
+    last: Option<Revision>,
+) -> Result<LayoutCheck, CallError> {
+    let (mine, its, other) = match lock.layout() {
+        Layout::Key => ("etcd", "queue", lock.clone().with(Layout::Queue)),
+        Layout::Queue => ("queue", "etcd", lock.clone().with(Layout::Key)),
+    };
+    let refuse = |found: &str, more: &str| {
+        LayoutCheck::Failed(format!(
+            "--lock: is {mine}, but {found} with --lock {its}, so the job would run once with each; set --lock {its}{more}"
+        ))
+    };
+    if sees_other_candidates(endpoint, lock).await? {
+        return Ok(refuse(&format!("{} has candidates", lock.as_str()), ""));
+    }
+    let key = &format!("{}{job}", other.jobs_prefix());
+    let found = match call_at(endpoint, |mut client| async move { client.get(key.as_str(), None).await }).await {
+        Err(error) if error.kind == CallErrorKind::PermissionDenied => return Ok(LayoutCheck::Passed(None)),
+        found => found?.take_kvs().pop(),
+    };
+    let version = found.as_ref().map(|kv| Revision(kv.mod_revision()));
+    if version > last {
+        if !sees_other_candidates(endpoint, &other).await? {
+            let more = format!(
+                ". Only if all machines have changed to --lock {mine}, first --forget the job with --lock {its}"
+            );
+            return Ok(refuse("this job last ran", &more));
+        }
+        let record = found.and_then(|kv| read_record(kv.value()).ok());
+        if record.is_some_and(|it| clock::now().wall.since(it.taken_at) < it.every.half()) {
+            return Ok(LayoutCheck::Failed(format!(
+                "this job has just run with --lock {its}, so it is not run again now; set --lock {mine} on all machines"
+            )));
+        }
+    }
+    let unchanged = Compare::mod_revision(key.as_str(), CompareOp::Equal, version.map_or(0, |version| version.0));
+    Ok(LayoutCheck::Passed(Some(unchanged)))
+}
+
+/// Whether the key has candidates with another layout than that of `lock`.
+async fn sees_other_candidates(endpoint: &Endpoint, lock: &LockKeyName) -> Result<bool, CallError> {
+    let keys = &VetoKeys::new(lock);
+    let read = |session: Session| async move {
+        let (_, vetoes) = keys.read_with(&mut session.client().await?, |reads| Txn::new().and_then(reads)).await?;
+        Ok(vetoes.other_layout)
+    };
+    endpoint.call(CALL_TIMEOUT, read).await
+}

@@ -1,0 +1,181 @@
+//! Reads the state of elections once, for the command line.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use etcd_client::GetOptions;
+use futures_util::StreamExt as _;
+
+use super::EtcdConfig;
+use super::calls::observe;
+use super::credentials::Credentials;
+use super::endpoint::{CONNECT_TIMEOUT_MAX, Endpoint, Session};
+use super::error::{EtcdError, call_error, from_client_error};
+use super::keys::ElectionKeys;
+use super::records::{list, store_error};
+use crate::contract::{
+    ELECTIONS_LISTED_MAX, ElectionName, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope,
+};
+use crate::election::{Body, CallError, CallErrorKind, CandidateKey, Identity, Layout, LeaseId};
+use crate::input::{check_election, check_namespace};
+use crate::lock_key::{DEFAULT_PREFIX, LockKeyName};
+
+/// The names of this many keys are far below the 4 MiB that one answer may have.
+const PAGE_KEYS_MAX: i64 = 2000;
+/// Enough for the longest list of elections, each with a hundred candidates and jobs.
+const PAGES_MAX: usize = 50;
+/// How many elections are read at the same time. A person waits, but so do the renewals of all leaders.
+const CONCURRENT_MAX: usize = 8;
+
+/// Reads from the first endpoint that answers. If none does, the error contains the reason of each.
+pub(super) async fn survey(
+    config: &EtcdConfig,
+    (election, key): (&ElectionName, &LockKeyName),
+    scope: SurveyScope,
+    timeout: Duration,
+) -> Result<Survey, EtcdError> {
+    let endpoints = Endpoint::all(config, &Credentials::read(config)?, timeout.min(CONNECT_TIMEOUT_MAX), None)?;
+    let mut failures = Vec::new();
+    for (url, endpoint) in config.endpoints.iter().zip(&endpoints) {
+        let reader = Reader { endpoint, timeout };
+        let read = match scope {
+            SurveyScope::Election => reader.one(election, key).await,
+            SurveyScope::Namespace => reader.all(&format!("{DEFAULT_PREFIX}{}/", election.namespace)).await,
+            SurveyScope::Store => reader.all(DEFAULT_PREFIX).await,
+        };
+        match read {
+            Ok(survey) => return Ok(survey),
+            Err(failure) => failures.push((url.clone(), failure)),
+        }
+    }
+    Err(EtcdError::NoAnswer(failures))
+}
+
+#[derive(Clone, Copy)]
+struct Reader<'a> {
+    endpoint: &'a Endpoint,
+    timeout: Duration,
+}
+
+impl Reader<'_> {
+    async fn one(self, election: &ElectionName, key: &LockKeyName) -> Result<Survey, CallError> {
+        let keys = self.keys(key).await?;
+        Ok(Survey { elections: vec![self.with_records(election.clone(), key, Ok(keys)).await], notes: Vec::new() })
+    }
+
+    async fn all(self, prefix: &str) -> Result<Survey, CallError> {
+        let (found, is_complete) = self.find(prefix).await?;
+        let read = |(election, is_queue): (ElectionName, bool)| async move {
+            let layout = if is_queue { Layout::Queue } else { Layout::Key };
+            let key = LockKeyName::default_of(&election.namespace, &election.name).with(layout);
+            self.with_records(election, &key, self.keys(&key).await).await
+        };
+        let elections = futures_util::stream::iter(found).map(read).buffered(CONCURRENT_MAX).collect().await;
+        let mut survey = Survey { elections, notes: Vec::new() };
+        if !is_complete {
+            survey.note_cut();
+        }
+        Ok(survey)
+    }
+
+    /// The elections that have keys with this prefix, each with whether it is a queue. And whether these are all.
+    async fn find(self, prefix: &str) -> Result<(BTreeSet<(ElectionName, bool)>, bool), CallError> {
+        // The prefix ends with a slash, and `0` is the next character.
+        let end = format!("{}0", prefix.trim_end_matches('/'));
+        let options = &GetOptions::new().with_range(end).with_keys_only().with_limit(PAGE_KEYS_MAX);
+        let (mut found, mut from) = (BTreeSet::new(), prefix.as_bytes().to_vec());
+        for _ in 0..PAGES_MAX {
+            let start = &from;
+            let read = |session: Session| async move {
+                let page = session.client().await?.get(start.clone(), Some(options.clone())).await;
+                page.map_err(|error| from_client_error(&error))
+            };
+            let page = self.endpoint.call(self.timeout, read).await?;
+            for election in page.kvs().iter().filter_map(|kv| election_of(kv.key_str().ok()?)) {
+                if found.len() == ELECTIONS_LISTED_MAX && !found.contains(&election) {
+                    return Ok((found, false));
+                }
+                found.insert(election);
+            }
+            let Some(last) = page.kvs().last().filter(|_| page.more()) else { return Ok((found, true)) };
+            from = [last.key(), b"\0"].concat();
+        }
+        Ok((found, false))
+    }
+
+    async fn keys(self, name: &LockKeyName) -> Result<ElectionSnapshot, CallError> {
+        let keys = ElectionKeys::new(name, &Identity::new(""));
+        let read = async {
+            let session = self.endpoint.session().await?;
+            read_over(&session, name, &keys).await.map_err(|error| session.explain(error))
+        };
+        let late = |_elapsed| call_error(CallErrorKind::Timeout, format!("no answer within {:?}", self.timeout));
+        tokio::time::timeout(self.timeout, read).await.map_err(late)?
+    }
+
+    async fn with_records(
+        self,
+        name: ElectionName,
+        key: &LockKeyName,
+        keys: Result<ElectionSnapshot, CallError>,
+    ) -> ElectionState {
+        let prefix = &key.jobs_prefix();
+        let read = |session: Session| async move {
+            list(session.client().await?, prefix).await.map_err(|error| from_client_error(&error))
+        };
+        ElectionState {
+            name,
+            kind: key.lock(),
+            place: key.as_str().to_owned(),
+            lock: keys.map(LockState::Keys).map_err(|error| store_error(&error, key.as_str())),
+            records: self.endpoint.call(self.timeout, read).await.map_err(|error| store_error(&error, prefix)),
+        }
+    }
+}
+
+/// The election that a key belongs to if it has the default `--lock-key`, and whether the key is one of a queue.
+fn election_of(key: &str) -> Option<(ElectionName, bool)> {
+    let (namespace, rest) = key.strip_prefix(DEFAULT_PREFIX)?.split_once('/')?;
+    let (name, rest) = rest.split_at(rest.find(['/', ':']).unwrap_or(rest.len()));
+    check_namespace(namespace).and(check_election(name)).ok()?;
+    let is_of_one_key =
+        ["", "/announced"].contains(&rest) || ["/candidates/", "/once/"].iter().any(|it| rest.starts_with(it));
+    Some((ElectionName { namespace: namespace.into(), name: name.into() }, !is_of_one_key))
+}
+
+async fn read_over(session: &Session, name: &LockKeyName, keys: &ElectionKeys) -> Result<ElectionSnapshot, CallError> {
+    let mut client = session.client().await?;
+    let answer = Box::pin(observe(client.clone(), keys, None)).await?;
+    let Body::Observed { lock, candidates, candidates_total, vetoes, .. } = answer.body else {
+        return Err(call_error(CallErrorKind::Other, "the answer is not an observation"));
+    };
+    if vetoes.other_layout && keys.layout() == Layout::Queue {
+        let message = format!(
+            "--lock: queue cannot be used for {}, which is the key of an election with --lock etcd; to see that one, \
+             set --lock etcd. For a queue, choose another --lock-key, or stop all its sidecars first",
+            keys.lock()
+        );
+        return Err(call_error(CallErrorKind::Other, message));
+    }
+    let lock_lease_remaining = match lock.as_ref().and_then(|lock| lock.lease) {
+        Some(lease) => remaining_ttl(&mut client, lease).await?,
+        None => None,
+    };
+    let (lock_key, revision) = (keys.lock_name(&candidates), answer.header.revision);
+    // The record of a job is neither a candidate nor the lock.
+    let as_job = |key: &CandidateKey| name.job_in_queue(&name.candidate(&key.identity)).filter(|_| key.lease.is_none());
+    let mut warnings: Vec<_> = candidates.iter().filter_map(as_job).collect();
+    let lock = lock.filter(|_| candidates.first().and_then(as_job).is_none());
+    let candidates_total = candidates_total.saturating_sub(warnings.len() as u64);
+    if vetoes.other_layout {
+        warnings.push("the lock key has the candidates of a queue; to see them, set --lock queue".into());
+    }
+    let candidates = candidates.into_iter().filter(|key| as_job(key).is_none());
+    let candidates = candidates.map(|key| CandidateKey { identity: key.owner().clone(), ..key }).collect();
+    Ok(ElectionSnapshot { lock_key, lock, candidates, candidates_total, revision, lock_lease_remaining, warnings })
+}
+
+async fn remaining_ttl(client: &mut etcd_client::Client, lease: LeaseId) -> Result<Option<Duration>, CallError> {
+    let response = client.lease_time_to_live(lease.0, None).await.map_err(|error| from_client_error(&error))?;
+    Ok(u64::try_from(response.ttl()).ok().map(Duration::from_secs))
+}

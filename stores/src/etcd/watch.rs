@@ -1,0 +1,122 @@
+//! One watch on one key, or on all candidate keys.
+
+use etcd_client::{EventType, WatchFilterType, WatchOptions, WatchResponse, WatchStream};
+use tokio::sync::mpsc;
+
+use super::endpoint::{Endpoint, Session};
+use super::error::{call_error, from_client_error, kind_of, missing_in_answer};
+use super::keys::{ElectionKeys, header, parse_announcement};
+use super::lock::TaskReport;
+use crate::election::{CallError, CallErrorKind, EtcdEvent, Revision, WatchId, WatchTarget, WatchedChange};
+
+/// What to watch, and how to report it.
+pub(super) struct WatchTask {
+    pub(super) id: WatchId,
+    pub(super) target: WatchTarget,
+    pub(super) from: Revision,
+    pub(super) reports: mpsc::Sender<TaskReport>,
+}
+
+/// Reports the changes until the watch ends. Then reports the end.
+pub(super) async fn run(endpoint: &Endpoint, keys: &ElectionKeys, watch: WatchTask) {
+    let error = match endpoint.session().await {
+        Ok(session) => {
+            let error = session.explain(watch.serve(&session, keys).await);
+            if may_be_stale_token(endpoint, &error) {
+                // Gets a new token for the watch that replaces this one. If that fails, the new watch reports it.
+                drop(endpoint.renewed_session(&session).await);
+            }
+            error
+        }
+        Err(error) => error,
+    };
+    super::lock::report(&watch.reports, EtcdEvent::WatchEnded { watch: watch.id, error }).await;
+}
+
+/// etcd 3.4 cancels a watch with a stale token as "permission denied".
+fn may_be_stale_token(endpoint: &Endpoint, error: &CallError) -> bool {
+    endpoint.wants_new_token(error.kind)
+        || error.kind == CallErrorKind::PermissionDenied && endpoint.wants_new_token(CallErrorKind::Unauthenticated)
+}
+
+impl WatchTask {
+    /// Returns why the watch ended.
+    async fn serve(&self, session: &Session, keys: &ElectionKeys) -> CallError {
+        match self.try_serve(session, keys).await {
+            Ok(never) => match never {},
+            Err(error) => error,
+        }
+    }
+
+    async fn try_serve(&self, session: &Session, keys: &ElectionKeys) -> Result<std::convert::Infallible, CallError> {
+        let mut options = WatchOptions::new().with_start_revision(self.from.0).with_progress_notify();
+        match self.target {
+            WatchTarget::Lock | WatchTarget::Candidate(_) => {}
+            // The announcement is deleted with the lease. Without this filter, etcd would notify all candidates behind
+            // the front of that.
+            WatchTarget::Announcement => options = options.with_filters([WatchFilterType::NoDelete]),
+            WatchTarget::Line => options = options.with_prefix().with_filters([WatchFilterType::NoDelete]),
+        }
+        let mut client = session.client().await?;
+        let mut stream = client
+            .watch(keys.watch_key(&self.target), Some(options))
+            .await
+            .map_err(|error| from_client_error(&error))?;
+        loop {
+            let response = receive(&mut stream).await?;
+            session.note_data();
+            if response.canceled() {
+                return Err(cancelled(&response));
+            }
+            self.report(keys, &response).await?;
+        }
+    }
+
+    async fn report(&self, keys: &ElectionKeys, response: &WatchResponse) -> Result<(), CallError> {
+        let header = header(response.header())?;
+        if response.created() {
+            super::lock::report(&self.reports, EtcdEvent::WatchCreated { watch: self.id, header }).await;
+        }
+        for event in response.events() {
+            let kv = event.kv().ok_or_else(|| missing_in_answer("the key that changed"))?;
+            let change = match (event.event_type(), &self.target) {
+                (EventType::Delete, _) => WatchedChange::Deleted(Revision(kv.mod_revision())),
+                (EventType::Put, WatchTarget::Lock) => WatchedChange::LockPut(keys.lock_key(kv)),
+                (EventType::Put, WatchTarget::Announcement) => match parse_announcement(kv) {
+                    Some((lock, successor)) => WatchedChange::Announced(Revision(kv.mod_revision()), lock, successor),
+                    // The value is not a valid announcement. The next read shows who leads.
+                    None => continue,
+                },
+                (EventType::Put, WatchTarget::Candidate(_) | WatchTarget::Line) => {
+                    WatchedChange::CandidatePut(keys.candidate_key(kv))
+                }
+            };
+            super::lock::report(&self.reports, EtcdEvent::WatchChanged { watch: self.id, header, change }).await;
+        }
+        Ok(())
+    }
+}
+
+async fn receive(stream: &mut WatchStream) -> Result<WatchResponse, CallError> {
+    let response = stream.message().await.map_err(|error| from_client_error(&error))?;
+    response.ok_or_else(|| call_error(CallErrorKind::Unavailable, "etcd closed the watch"))
+}
+
+/// The next response, unless it ends the watch.
+pub(super) async fn next_response(stream: &mut WatchStream) -> Result<WatchResponse, CallError> {
+    let response = receive(stream).await?;
+    if response.canceled() { Err(cancelled(&response)) } else { Ok(response) }
+}
+
+/// Why etcd cancelled the watch. For a compacted revision, etcd gives no reason.
+fn cancelled(response: &WatchResponse) -> CallError {
+    if response.compact_revision() != 0 {
+        let compacted = response.compact_revision();
+        return call_error(CallErrorKind::Compacted, format!("revisions before {compacted} have been compacted"));
+    }
+    let reason = response.cancel_reason();
+    if reason.is_empty() {
+        return call_error(CallErrorKind::Unavailable, "etcd cancelled the watch without a reason");
+    }
+    call_error(kind_of(tonic::Code::Unknown, reason), format!("etcd cancelled the watch: {reason}"))
+}

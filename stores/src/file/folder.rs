@@ -1,0 +1,201 @@
+//! The files of an open folder. No symbolic link in it is followed, because several users may share it.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, ErrorKind, Read as _};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use nix::errno::Errno;
+use nix::fcntl::{OFlag, openat, renameat};
+use nix::sys::stat::{Mode, mkdirat};
+use nix::unistd::{UnlinkatFlags, fsync, geteuid, unlinkat};
+use thiserror::Error;
+
+use crate::contract::StoreError;
+
+/// The largest file that is read. A record with the longest names has a tenth of this size.
+const FILE_BYTES_MAX: u64 = 64 << 10;
+/// Whatever the umask is, the folder's permissions alone decide who takes part. No file is changed in place, so others
+/// only need to read it.
+const FILE_MODE: u32 = 0o644;
+
+/// A replica that moves to another folder alone leads there, next to the leader of the others.
+pub(super) const MOVE_ALL: &str = "stop all replicas, then give all of them the same new --lock-dir";
+
+/// Why the folder cannot be used: a sentence with the setting, the cause and the fix.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error("{0}")]
+pub(super) struct FolderFault(pub(super) String);
+
+impl FolderFault {
+    pub(super) fn new(path: &Path, why: &str) -> Self {
+        Self(format!("--lock-dir: {} {why}", path.display()))
+    }
+
+    pub(super) fn of_system(path: &Path, what: &str, error: &io::Error) -> Self {
+        let fix = match error.raw_os_error().map(Errno::from_raw) {
+            Some(Errno::EROFS) => {
+                &format!("{MOVE_ALL}: a writable folder; in a container, a volume that all replicas mount")
+            }
+            Some(Errno::EACCES) => &format!(
+                "if the folder is only for Bellwether, let user {} read and write it, for example through its group; \
+                 otherwise {MOVE_ALL}",
+                geteuid()
+            ),
+            Some(Errno::EPERM) => &format!(
+                "users cannot replace each other's files in a folder with the sticky bit, such as /run/lock; \
+                 {MOVE_ALL}: a folder of their common group (install -d -m 2770 -g GROUP DIR)"
+            ),
+            Some(Errno::ENOENT) => &format!(
+                "its parent is missing: write the path as the other replicas have it, or {MOVE_ALL}; in a container, a \
+                 volume that all replicas mount"
+            ),
+            Some(Errno::ENOTDIR | Errno::ENAMETOOLONG) => {
+                &format!("write the path as the other replicas have it, or {MOVE_ALL}")
+            }
+            Some(Errno::ENOSPC | Errno::EDQUOT) => "free some space on its file system",
+            Some(Errno::EMFILE) => "raise the limit of open files (ulimit -n)",
+            Some(_) | None => "check it and its file system",
+        };
+        Self::new(path, &format!("{what}: {error}; {fix}"))
+    }
+}
+
+impl From<FolderFault> for StoreError {
+    fn from(fault: FolderFault) -> Self {
+        Self::Refused(fault.0)
+    }
+}
+
+/// A folder that is open.
+#[derive(Debug)]
+pub(super) struct Folder<'a> {
+    path: &'a Path,
+    folder: File,
+}
+
+impl<'a> Folder<'a> {
+    pub(super) const fn new(path: &'a Path, folder: File) -> Self {
+        Self { path, folder }
+    }
+
+    pub(super) fn into_file(self) -> File {
+        self.folder
+    }
+
+    /// A fault in the content of a file.
+    pub(super) fn fault(&self, name: &str, why: &str) -> FolderFault {
+        FolderFault::new(&self.path.join(name), why)
+    }
+
+    pub(super) fn not_writable(&self, error: &io::Error) -> FolderFault {
+        FolderFault::of_system(self.path, "cannot be written to", error)
+    }
+
+    /// The file and its content. `None`: it is missing.
+    pub(super) fn open(&self, name: &str) -> Result<Option<(File, Vec<u8>)>, FolderFault> {
+        let failed = |error| FolderFault::of_system(&self.path.join(name), "cannot be read", &error);
+        let foreign = |what| self.fault(name, &format!("is {what}, so Bellwether did not write it; remove it"));
+        // Opening a pipe must not wait for a writer.
+        let flags = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
+        let file = match openat(&self.folder, name, flags, Mode::empty()) {
+            Ok(file) => File::from(file),
+            Err(Errno::ENOENT) => return Ok(None),
+            Err(Errno::ELOOP) => return Err(foreign("a symbolic link")),
+            Err(errno) => return Err(failed(errno.into())),
+        };
+        if !file.metadata().map_err(failed)?.is_file() {
+            return Err(foreign("not a regular file"));
+        }
+        let mut content = Vec::new();
+        (&file).take(FILE_BYTES_MAX + 1).read_to_end(&mut content).map_err(failed)?;
+        if content.len() as u64 > FILE_BYTES_MAX {
+            return Err(foreign("larger than 64 KiB"));
+        }
+        Ok(Some((file, content)))
+    }
+
+    pub(super) fn read(&self, name: &str) -> Result<Option<Vec<u8>>, FolderFault> {
+        Ok(self.open(name)?.map(|(_, content)| content))
+    }
+
+    /// Creates a file that does not exist yet.
+    pub(super) fn create(&self, name: &str) -> io::Result<File> {
+        let flags = OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_WRONLY | OFlag::O_CLOEXEC;
+        let file = File::from(openat(&self.folder, name, flags, Mode::from_bits_truncate(FILE_MODE))?);
+        // This fails only on file systems without permissions.
+        file.set_permissions(Permissions::from_mode(FILE_MODE)).ok();
+        Ok(file)
+    }
+
+    /// `false`: there is no file `from`.
+    pub(super) fn rename(&self, from: &str, to: &str) -> Result<bool, FolderFault> {
+        self.was_found(renameat(&self.folder, from, &self.folder, to))
+    }
+
+    /// `false`: there is no such file.
+    pub(super) fn remove(&self, name: &str) -> Result<bool, FolderFault> {
+        self.was_found(unlinkat(&self.folder, name, UnlinkatFlags::NoRemoveDir))
+    }
+
+    /// Creates an empty folder that does not exist yet. `false`: this folder was removed.
+    pub(super) fn create_folder(&self, name: &str) -> Result<bool, FolderFault> {
+        self.was_found(mkdirat(&self.folder, name, Mode::S_IRWXU))
+    }
+
+    /// Does nothing if the folder is missing, or is not empty.
+    pub(super) fn remove_folder(&self, name: &str) -> Result<(), FolderFault> {
+        match unlinkat(&self.folder, name, UnlinkatFlags::RemoveDir) {
+            Err(Errno::ENOTEMPTY | Errno::EEXIST) => Ok(()),
+            removed => self.was_found(removed).map(drop),
+        }
+    }
+
+    fn was_found(&self, result: nix::Result<()>) -> Result<bool, FolderFault> {
+        match result {
+            Ok(()) => Ok(true),
+            Err(Errno::ENOENT) => Ok(false),
+            Err(errno) => Err(self.not_writable(&errno.into())),
+        }
+    }
+
+    /// The names that `is_wanted` accepts, in the folder that has this path now.
+    pub(super) fn list(&self, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<String>, FolderFault> {
+        let list = || -> io::Result<Vec<String>> {
+            let mut names = Vec::new();
+            for entry in fs::read_dir(self.path)? {
+                names.extend(entry?.file_name().into_string().ok().filter(|name| is_wanted(name)));
+            }
+            Ok(names)
+        };
+        match list() {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+            listed => listed.map_err(|error| FolderFault::of_system(self.path, "cannot be listed", &error)),
+        }
+    }
+
+    /// Waits until the disk has the folder's list of files.
+    pub(super) fn sync(&self) -> Result<(), FolderFault> {
+        self.folder.sync_all().map_err(|error| self.not_writable(&error))
+    }
+
+    /// The same for its parent, because the folder may be new. If this user may not read the parent, another one has
+    /// created the folder.
+    pub(super) fn sync_parent(&self) {
+        let parent = openat(&self.folder, "..", OFlag::O_RDONLY | OFlag::O_CLOEXEC, Mode::empty());
+        parent.and_then(fsync).ok();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_advice_moves_one_replica_alone_or_weakens_a_folder_of_the_system() {
+        for errno in [Errno::EPERM, Errno::EACCES, Errno::EROFS, Errno::ENOENT, Errno::ENOTDIR] {
+            let FolderFault(said) = FolderFault::of_system(Path::new("/run/lock"), "cannot be used", &errno.into());
+            assert!(said.contains("stop all replicas") && !said.contains("chmod"), "{said}");
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! Reads the state of elections once, for the command line.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::folder::{Folder, FolderFault};
+use super::location::Location;
+use super::names::Names;
+use super::threads::Threads;
+use super::{life, record, records};
+use crate::contract::{ELECTIONS_LISTED_MAX, ElectionName, ElectionState, LockState, StoreError, Survey, SurveyScope};
+
+pub(super) async fn survey(
+    location: Arc<Location>,
+    own: ElectionName,
+    scope: SurveyScope,
+    timeout: Duration,
+) -> Result<Survey, StoreError> {
+    let late =
+        StoreError::Unavailable(format!("--lock-dir: {} was not read within {timeout:?}", location.path.display()));
+    let threads = Threads::new();
+    let read = threads.run(move || read_folder(&location, |found| scope.includes(&own, found)));
+    Ok(tokio::time::timeout(timeout, read).await.map_err(|_elapsed| late)??)
+}
+
+fn read_folder(location: &Location, is_wanted: impl Fn(&ElectionName) -> bool) -> Result<Survey, FolderFault> {
+    let Some(folder) = location.open_if_present()? else {
+        let notes = vec![format!("the folder {} does not exist", location.path.display())];
+        return Ok(Survey { elections: Vec::new(), notes });
+    };
+    let mut found: BTreeMap<ElectionName, Vec<String>> = BTreeMap::new();
+    for file in folder.list(|_| true)? {
+        if let Some(election) = Names::election_in(&file).filter(&is_wanted) {
+            found.entry(election).or_default().push(file);
+        }
+    }
+    let mut survey = Survey::default();
+    if found.len() > ELECTIONS_LISTED_MAX {
+        survey.note_cut();
+    }
+    for (name, files) in found.into_iter().take(ELECTIONS_LISTED_MAX) {
+        let names = Names::of(&name);
+        survey.elections.push(ElectionState {
+            name,
+            kind: "file",
+            place: location.path.join(names.record()).display().to_string(),
+            lock: read_lock(&folder, &names).map_err(StoreError::from),
+            records: Ok(records::read_all(&folder, &names, &files)),
+        });
+    }
+    Ok(survey)
+}
+
+fn read_lock(folder: &Folder<'_>, names: &Names) -> Result<LockState, FolderFault> {
+    let file = names.record();
+    let Some(content) = folder.read(&file)?.filter(|content| !record::is_blank(content)) else {
+        return Ok(LockState::Missing);
+    };
+    let record = record::parse(&content).map_err(|why| folder.fault(&file, &why.to_string()))?;
+    let holder_has_gone = record.spec.holder.as_ref().is_some_and(|holder| life::has_gone(folder, names, holder));
+    Ok(LockState::Record { record: Box::new(record), holder_has_gone })
+}

@@ -1,0 +1,135 @@
+//! Creates clients for the API server.
+
+use std::time::Duration;
+
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::{Body, Bytes};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER};
+use hyper::{Request, Response, StatusCode};
+use kube::client::ClientBuilder;
+use kube::config::InClusterError;
+use kube::{Client, Config};
+use serde_json::json;
+use tower::BoxError;
+use tower::util::{MapRequestLayer, MapResponseLayer};
+
+use super::token::Token;
+use crate::files::FileFault;
+use crate::kubernetes::ApiServerAccess;
+
+/// The time limit for a new connection. Within a cluster it takes a millisecond. A lost first packet is sent again
+/// after one second.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
+/// The name of this program in the API server's audit log.
+const USER_AGENT: &str = concat!("bellwether/", env!("CARGO_PKG_VERSION"));
+
+/// Clients for the API server.
+#[derive(Clone)]
+pub struct Clients {
+    /// For calls that are answered at once. Its connection stays open between calls, because a list uses it at least
+    /// once a minute. So a patch does not wait for a new connection. That matters when a leader stands down, because it
+    /// waits for the answer.
+    pub calls: Client,
+    /// For watches. With the client above, each watch would occupy the connection of the call before it.
+    pub watches: Client,
+    /// The default namespace.
+    pub namespace: String,
+}
+
+/// Creates clients from the current files, and the token that they send. Reading files can block: do not call this on
+/// the thread that answers requests.
+pub fn make_clients(api_server: &ApiServerAccess) -> Result<(Clients, Token), FileFault> {
+    let mut config = match api_server {
+        ApiServerAccess::InCluster => Config::incluster().map_err(|error| of_service_account(&error))?,
+        ApiServerAccess::Kubeconfig(file) => file.read()?,
+    };
+    let token = Token::take_from(&mut config.auth_info)?;
+    let header = token.header();
+    let authorize = MapRequestLayer::new(move |mut request: Request<kube::client::Body>| {
+        request.headers_mut().extend(header.borrow().clone().map(|value| (AUTHORIZATION, value)));
+        request
+    });
+    // The callers try again themselves, because they know what is still needed.
+    config.default_retry = false;
+    config.connect_timeout = Some(CONNECT_TIMEOUT);
+    config.headers.push((HeaderName::from_static("user-agent"), HeaderValue::from_static(USER_AGENT)));
+    let namespace = config.default_namespace.clone();
+    let make = |config: Config| match ClientBuilder::try_from(config) {
+        Ok(builder) => Ok(builder.with_layer(&authorize).with_layer(&MapResponseLayer::new(delay_in_body)).build()),
+        Err(error) => Err(of_client(&error)),
+    };
+    Ok((Clients { calls: make(config.clone())?, watches: make(config)?, namespace }, token))
+}
+
+/// Copies the delay of a 429 answer from the header `Retry-After` into the body. The API server's priority and fairness
+/// sends it only in the header, and the library drops the headers of a failed call. Other 429 answers already have the
+/// delay in the body.
+fn delay_in_body<B>(response: Response<B>) -> Response<UnsyncBoxBody<Bytes, BoxError>>
+where
+    B: Body<Data = Bytes> + Send + 'static,
+    B::Error: Into<BoxError>,
+{
+    let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse::<u32>().ok());
+    let is_status =
+        response.headers().get(CONTENT_TYPE).is_some_and(|value| value.as_bytes().starts_with(b"application/json"));
+    match seconds {
+        Some(seconds) if response.status() == StatusCode::TOO_MANY_REQUESTS && !is_status => {
+            let status = json!({
+                "kind": "Status", "apiVersion": "v1", "status": "Failure", "reason": "TooManyRequests", "code": 429,
+                "message": "too many requests", "details": {"retryAfterSeconds": seconds},
+            });
+            response.map(|_text| Full::from(status.to_string()).map_err(Into::into).boxed_unsync())
+        }
+        Some(_) | None => response.map(|body| body.map_err(Into::into).boxed_unsync()),
+    }
+}
+
+fn of_service_account(error: &InClusterError) -> FileFault {
+    FileFault::whole(match error {
+        InClusterError::ReadDefaultNamespace(_) => "has a namespace file that cannot be read",
+        InClusterError::ReadEnvironmentVariable(_)
+        | InClusterError::ParseClusterPort(_)
+        | InClusterError::ParseClusterUrl(_) => {
+            "needs the address of the API server in KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT"
+        }
+        InClusterError::ReadCertificateBundle(_) | InClusterError::ParseCertificates(_) => {
+            "has a ca.crt that cannot be read, or is not PEM"
+        }
+    })
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the library's enum, which grows")]
+fn of_client(error: &kube::Error) -> FileFault {
+    FileFault::whole(match error {
+        kube::Error::RustlsTls(_) => {
+            "has settings for TLS that cannot be used; check the certificate authority, tls-server-name, and that a \
+             client certificate is the first of its chain"
+        }
+        _ => "has settings with which no client for the API server can be created",
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn passed_on(content_type: &str, body: &'static str) -> String {
+        let response = Response::builder().status(429).header(RETRY_AFTER, "7").header(CONTENT_TYPE, content_type);
+        let response = delay_in_body(response.body(Full::new(Bytes::from_static(body.as_bytes()))).unwrap());
+        String::from_utf8(response.into_body().collect().await.unwrap().to_bytes().to_vec()).unwrap()
+    }
+
+    #[tokio::test]
+    async fn the_delay_of_a_header_is_in_the_body() {
+        let body = passed_on("text/plain; charset=utf-8", "Too many requests, please try again later.\n").await;
+        let status: serde_json::Value = serde_json::from_str(&body).unwrap();
+        assert_eq!(status["details"]["retryAfterSeconds"], 7);
+        assert_eq!(status["code"], 429);
+    }
+
+    #[tokio::test]
+    async fn a_status_stays_as_it_is() {
+        assert_eq!(passed_on("application/json", "{}").await, "{}");
+    }
+}

@@ -1,0 +1,205 @@
+//! Failures of calls to the API server.
+
+use std::error::Error;
+use std::fmt;
+use std::time::Duration;
+
+use crate::election::Named as _;
+use strum::{IntoStaticStr, VariantArray};
+
+/// The kinds of call to the API server, for logs and metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case")]
+pub enum ApiOperation {
+    /// Read one pod.
+    Get,
+    /// List the pods of the election that carry the leader's label, or this sidecar's pod.
+    List,
+    /// Watch the same pods.
+    Watch,
+    /// Change the label and the annotation of a pod.
+    Patch,
+    /// Change the deletion cost of this sidecar's pod.
+    DeletionCost,
+    /// Label this sidecar's pod with its lock.
+    LockLabel,
+    /// Look for pods of the election that have another lock.
+    LockCheck,
+    /// Create an event.
+    Event,
+    /// Read and watch the state of this sidecar's pod.
+    Status,
+    /// Read and write the Lease that is the lock.
+    Lease,
+    /// Watch that Lease. It can fail for a long time while reads and writes succeed.
+    #[strum(serialize = "lease")]
+    LeaseWatch,
+}
+
+/// The kinds of failure. They differ in what an operator or this program does next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
+pub enum ApiCode {
+    /// 401: the token is not accepted.
+    Unauthorized,
+    /// 403: a right is missing.
+    Forbidden,
+    /// 404: the object does not exist.
+    NotFound,
+    /// 409: the object has changed since it was read, or exists already.
+    Conflict,
+    /// 429: too many requests.
+    Throttled,
+    /// 400, 422, or a refusal by an admission policy.
+    Rejected,
+    /// No answer in time. The request may have been carried out.
+    Timeout,
+    /// No connection, TLS included, or 5xx. The request may have been carried out.
+    Unavailable,
+    /// No client can be created from the configuration.
+    Unusable,
+    /// Anything else.
+    Other,
+}
+
+impl ApiCode {
+    /// Whether only a person can solve it.
+    pub const fn needs_a_person(self) -> bool {
+        match self {
+            Self::Unauthorized | Self::Forbidden | Self::NotFound | Self::Rejected | Self::Unusable => true,
+            Self::Conflict | Self::Throttled | Self::Timeout | Self::Unavailable | Self::Other => false,
+        }
+    }
+
+    /// Whether the request may have been carried out, or may still be.
+    pub const fn is_ambiguous(self) -> bool {
+        match self {
+            Self::Timeout | Self::Unavailable => true,
+            Self::Unauthorized
+            | Self::Forbidden
+            | Self::NotFound
+            | Self::Conflict
+            | Self::Throttled
+            | Self::Rejected
+            | Self::Unusable
+            | Self::Other => false,
+        }
+    }
+
+    fn of_status(code: u16, message: &str) -> Self {
+        match code {
+            // Not `Forbidden`, whatever the status: no Role can grant what an admission policy refuses.
+            _ if message.contains("ValidatingAdmissionPolicy") || message.contains("admission webhook") => {
+                Self::Rejected
+            }
+            400 | 422 => Self::Rejected,
+            401 => Self::Unauthorized,
+            403 => Self::Forbidden,
+            404 => Self::NotFound,
+            409 => Self::Conflict,
+            429 => Self::Throttled,
+            408 | 504 => Self::Timeout,
+            500.. => Self::Unavailable,
+            _ => Self::Other,
+        }
+    }
+}
+
+/// A failed call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ApiFault {
+    /// The kind of call.
+    pub operation: ApiOperation,
+    /// The kind of failure.
+    pub code: ApiCode,
+    /// The API server's message, or the cause when it sent none.
+    pub message: String,
+    /// How long the API server asks this program to wait.
+    pub retry_after: Option<Duration>,
+    /// Whether the API server sent this failure itself.
+    answered: bool,
+}
+
+impl ApiFault {
+    /// A failure without an answer of the API server.
+    pub fn new(operation: ApiOperation, code: ApiCode, message: impl Into<String>) -> Self {
+        Self { operation, code, message: message.into(), retry_after: None, answered: false }
+    }
+
+    /// Whether a new client may solve it, because it has another token, another certificate authority or another
+    /// connection. Not when an API server in trouble has answered: a TLS handshake for each try would only add to its
+    /// load.
+    pub const fn needs_new_client(&self) -> bool {
+        match self.code {
+            ApiCode::Unauthorized | ApiCode::Timeout => true,
+            ApiCode::Unavailable => !self.answered,
+            ApiCode::Forbidden
+            | ApiCode::NotFound
+            | ApiCode::Conflict
+            | ApiCode::Throttled
+            | ApiCode::Rejected
+            | ApiCode::Unusable
+            | ApiCode::Other => false,
+        }
+    }
+
+    /// Whether there was no answer. Another call at once would probably wait in vain for the same time.
+    pub const fn is_unanswered(&self) -> bool {
+        self.code.is_ambiguous() && !self.answered
+    }
+
+    /// Classifies an error of the client library.
+    pub fn of(operation: ApiOperation, error: &kube::Error) -> Self {
+        let kube::Error::Api(status) = error else {
+            return Self::new(operation, ApiCode::Unavailable, innermost(error));
+        };
+        let retry_after = status.details.as_ref().map(|details| details.retry_after_seconds).filter(|s| *s > 0);
+        Self {
+            operation,
+            code: ApiCode::of_status(status.code, &status.message),
+            message: if status.message.is_empty() { status.reason.clone() } else { status.message.clone() },
+            retry_after: retry_after.map(|seconds| Duration::from_secs(seconds.into())),
+            answered: true,
+        }
+    }
+}
+
+impl fmt::Display for ApiFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}: {}", self.operation.as_str(), self.code.as_str(), self.message)
+    }
+}
+
+/// The innermost cause. It says `Connection refused`, while the outer errors only say that a service failed.
+fn innermost(error: &dyn Error) -> String {
+    let mut cause = error;
+    while let Some(source) = cause.source() {
+        cause = source;
+    }
+    cause.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_http_status_has_its_code() {
+        let cases = [
+            (401, "Unauthorized", ApiCode::Unauthorized),
+            (403, "pods \"web-0\" is forbidden: User … cannot patch", ApiCode::Forbidden),
+            (403, "denied request: ValidatingAdmissionPolicy 'x' with binding 'x'", ApiCode::Rejected),
+            (422, "ValidatingAdmissionPolicy 'x' with binding 'x' denied request", ApiCode::Rejected),
+            (400, "bad", ApiCode::Rejected),
+            (404, "gone", ApiCode::NotFound),
+            (409, "changed", ApiCode::Conflict),
+            (429, "slower", ApiCode::Throttled),
+            (503, "later", ApiCode::Unavailable),
+            (504, "later", ApiCode::Timeout),
+            (418, "tea", ApiCode::Other),
+        ];
+        for (code, message, expected) in cases {
+            assert_eq!(ApiCode::of_status(code, message), expected, "{code} {message}");
+        }
+    }
+}

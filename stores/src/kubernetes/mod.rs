@@ -1,0 +1,13 @@
+//! Clients of the Kubernetes API server. The store of Leases uses them, and so does the program for its own pod.
+
+mod access;
+mod client;
+mod fault;
+mod kubeconfig;
+mod proxy;
+mod token;
+
+pub use self::access::{ApiServerAccess, ClientCache, with_timeout};
+pub use self::client::Clients;
+pub use self::fault::{ApiCode, ApiFault, ApiOperation};
+pub use self::kubeconfig::KubeconfigFile;

@@ -1,0 +1,83 @@
+//! `--lock lease`: the lock and each record are Lease objects of Kubernetes.
+
+mod lock;
+mod object;
+mod records;
+mod survey;
+
+use std::time::Duration;
+
+use k8s_openapi::api::coordination::v1::Lease as ApiLease;
+use kube::api::{ApiResource, DynamicObject};
+use kube::{Api, Client};
+
+use self::lock::LeaseApi;
+use self::records::RecordLeases;
+use crate::contract::{
+    ElectionName, Lock, LockAddress, Records, Store, StoreCall, StoreDescription, StoreError, Survey, SurveyScope,
+};
+use crate::election::{Identity, Nonce, Timings};
+use crate::kubernetes::{ApiOperation, ApiServerAccess};
+use crate::record_lock::RecordLock;
+
+const OPERATION: ApiOperation = ApiOperation::Lease;
+/// After how many seconds the API server ends a watch. The library allows less than five minutes.
+const WATCH_SECONDS: u32 = 290;
+
+/// An election on a Lease.
+#[derive(Debug)]
+pub struct LeaseStore {
+    description: StoreDescription,
+    config: LeaseConfig,
+}
+
+#[derive(Clone, Debug)]
+struct LeaseConfig {
+    election: ElectionName,
+    name: String,
+    api_server: ApiServerAccess,
+}
+
+impl LeaseConfig {
+    /// The Leases of the election's namespace.
+    fn leases(&self, client: Client) -> Api<DynamicObject> {
+        Api::namespaced_with(client, &self.election.namespace, &lease_resource())
+    }
+
+    /// Because of this selector, a Role that is limited to the object's name also allows lists and watches.
+    fn selector(&self) -> String {
+        format!("metadata.name={}", self.name)
+    }
+}
+
+fn lease_resource() -> ApiResource {
+    ApiResource::erase::<ApiLease>(&())
+}
+
+impl LeaseStore {
+    /// The Lease `name` is in the namespace of the election.
+    #[must_use]
+    pub fn new(election: ElectionName, name: String, api_server: ApiServerAccess) -> Self {
+        let config = LeaseConfig { election: election.clone(), name: name.clone(), api_server: api_server.clone() };
+        let address = LockAddress::Lease { name, api_server };
+        Self { description: StoreDescription { election, lock: "lease", title: "the API server", address }, config }
+    }
+}
+
+impl Store for LeaseStore {
+    fn description(&self) -> &StoreDescription {
+        &self.description
+    }
+
+    fn lock(&self, _: &Identity, _: Nonce, _: &Timings) -> Result<Box<dyn Lock>, StoreError> {
+        Ok(RecordLock::boxed(LeaseApi::new(&self.config)))
+    }
+
+    fn records(&self) -> Box<dyn Records> {
+        Box::new(RecordLeases::new(&self.config))
+    }
+
+    fn survey(&self, scope: SurveyScope, timeout: Duration) -> StoreCall<'_, Survey> {
+        Box::pin(survey::survey(&self.config, scope, timeout))
+    }
+}

@@ -1,0 +1,36 @@
+//! The stores of Bellwether. Each is one folder that implements [`contract`], and one line in [`settings`].
+
+// Lints for the product, not for its tests. The reasons are in Cargo.toml.
+#![cfg_attr(
+    not(test),
+    warn(
+        clippy::disallowed_methods,
+        clippy::print_stderr,
+        clippy::print_stdout,
+        clippy::unchecked_time_subtraction,
+        clippy::wildcard_enum_match_arm
+    )
+)]
+
+use bellwether_core::{election, once, protections, records};
+
+pub mod contract;
+pub mod settings;
+
+pub mod etcd;
+mod file;
+pub mod lease;
+mod postgres;
+
+pub mod formats;
+pub mod kubernetes;
+pub mod lock_key;
+mod record_lock;
+
+pub mod clock;
+pub mod files;
+pub mod http_client;
+pub mod input;
+mod pem;
+mod random;
+pub mod timestamps;

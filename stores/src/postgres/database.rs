@@ -1,0 +1,40 @@
+//! What the connections of one process share.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use super::settings::Settings;
+use crate::contract::ElectionName;
+
+pub(super) struct Database {
+    pub(super) settings: Arc<Settings>,
+    pub(super) election: ElectionName,
+    /// Then no table is created, and the right to read one is enough.
+    pub(super) is_only_read: bool,
+    known: Mutex<Known>,
+}
+
+/// What earlier answers have shown.
+#[derive(Default)]
+pub(super) struct Known {
+    /// The table in use, with its schema, quoted for SQL.
+    pub(super) table: Option<String>,
+    /// The position of the host that the election uses. Only the election can notice a former primary.
+    pub(super) host: Option<usize>,
+    /// A primary has no table, and this process creates none.
+    pub(super) lacks_table: bool,
+}
+
+impl Database {
+    pub(super) fn new(settings: Settings, election: ElectionName) -> Self {
+        Self { settings: Arc::new(settings), election, is_only_read: false, known: Mutex::default() }
+    }
+
+    pub(super) fn only_to_read(&self) -> Self {
+        let (settings, election) = (Arc::clone(&self.settings), self.election.clone());
+        Self { settings, election, is_only_read: true, known: Mutex::default() }
+    }
+
+    pub(super) fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,206 @@
+//! One connection to the primary, which is made again whenever it has failed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use strum::IntoStaticStr;
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+use tracing::{info, warn};
+
+use super::database::Database;
+use super::failure::{Failure, LOCK_TIMEOUT, NOT_PRIMARY, TABLE, USER};
+use super::rows::Answer;
+use super::search::{Primary, Search, connect};
+use super::session::{Session, Values};
+use crate::clock;
+use crate::election::Instant;
+use crate::input::printable;
+
+/// A firewall may have dropped a connection that was idle for longer, and the next call would time out.
+const IDLE_MAX: Duration = Duration::from_secs(120);
+/// A refusal is repeated for this long without asking again. Each login costs the server a process and a log line.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(2);
+
+/// What a connection is for.
+#[derive(Clone, Copy, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
+pub(super) enum Purpose {
+    Election,
+    Jobs,
+}
+
+#[derive(Clone, Copy)]
+enum Request<'a> {
+    Run(&'a str, Values<'a>),
+    Notify(&'a str),
+}
+
+pub(super) struct Link {
+    pub(super) database: Arc<Database>,
+    /// The calls take turns.
+    state: Mutex<State>,
+    purpose: Purpose,
+}
+
+#[derive(Default)]
+struct State {
+    /// The connection, and when it was last used. A call takes it out, so a call that is dropped closes it.
+    idle: Option<(Connected, Instant)>,
+    /// The position of the host of the last connection.
+    host: usize,
+    search: Search,
+    refusal: Option<(Failure, Instant)>,
+    /// The host and the table that the log has named last.
+    logged: Option<(usize, String)>,
+}
+
+struct Connected {
+    session: Session,
+    table: String,
+}
+
+impl Link {
+    pub(super) fn new(database: &Arc<Database>, purpose: Purpose) -> Self {
+        Self { database: Arc::clone(database), state: Mutex::default(), purpose }
+    }
+
+    /// Runs a statement whose rows are [`Answer`]s, and ends within `limit`.
+    pub(super) async fn run(&self, sql: &str, values: Values<'_>, limit: Duration) -> Result<Vec<Answer>, Failure> {
+        self.call(Request::Run(sql, values), limit).await
+    }
+
+    pub(super) async fn notify(&self, channel: &str, limit: Duration) -> Result<(), Failure> {
+        self.call(Request::Notify(channel), limit).await.map(drop)
+    }
+
+    /// The next call searches for the primary again.
+    pub(super) async fn disconnect(&self) {
+        self.state.lock().await.idle = None;
+    }
+
+    /// Reports a fault that the caller has found in an answer. Calls fail with it for a while.
+    pub(super) async fn refuse(&self, why: &str) -> Failure {
+        let mut state = self.state.lock().await;
+        let host = state.host;
+        state.idle = None;
+        self.fail(&mut state, &[(host, Failure::refused(why))])
+    }
+
+    async fn call(&self, request: Request<'_>, limit: Duration) -> Result<Vec<Answer>, Failure> {
+        // What the hosts have said so far, for the message after a timeout.
+        let mut failures = Vec::new();
+        let mut asked = None;
+        let call = async {
+            let mut state = self.state.lock().await;
+            let mut connected = self.connection(&mut state, &mut failures).await?;
+            let host = *asked.insert(state.host);
+            let Connected { session, table } = &mut connected;
+            let rows = match request {
+                Request::Run(sql, values) => session.run(&sql.replace(TABLE, table), values, limit).await,
+                Request::Notify(channel) => session.notify(channel, limit).await.map(|()| Vec::new()),
+            };
+            let result = rows.and_then(|rows| {
+                rows.iter().map(|row| Answer::parse(row)?.ok_or_else(|| Failure::passing(NOT_PRIMARY))).collect()
+            });
+            if result.as_ref().err().is_none_or(|failure| failure.code == LOCK_TIMEOUT) {
+                state.idle = Some((connected, clock::now().boot));
+            }
+            result.map_err(|failure| self.fail(&mut state, &[(host, failure)]))
+        };
+        if let Ok(result) = timeout(limit, call.boxed()).await {
+            return result;
+        }
+        let silent = Failure::passing(format!("no answer within {limit:?}"));
+        if let Some(host) = asked {
+            return Err(self.summary(&[(host, silent)]));
+        }
+        for host in 0..self.database.settings.hosts.len() {
+            if failures.iter().all(|(failed, _)| *failed != host) {
+                failures.push((host, silent.clone()));
+            }
+        }
+        Err(self.summary(&failures))
+    }
+
+    /// Another connection to the host that answered last.
+    pub(super) async fn second_session(&self) -> Result<Session, Failure> {
+        let host = self.state.lock().await.host;
+        let connected = connect(Arc::clone(&self.database), host).await;
+        connected.map(|primary| primary.session).map_err(|failure| self.summary(&[(host, failure)]))
+    }
+
+    async fn connection(&self, state: &mut State, failures: &mut Vec<(usize, Failure)>) -> Result<Connected, Failure> {
+        let now = clock::now().boot;
+        if let Some((mut connected, used)) = state.idle.take()
+            && now.since(used) < IDLE_MAX
+            && self.database.known().host.is_none_or(|host| host == state.host)
+            && connected.session.is_open()
+        {
+            return Ok(connected);
+        }
+        if let Some((refusal, _)) = state.refusal.as_ref().filter(|(_, at)| now.since(*at) < REFUSAL_PAUSE) {
+            return Err(refusal.clone());
+        }
+        let Some(primary) = state.search.primary(&self.database, failures).await else {
+            return Err(self.fail(state, failures));
+        };
+        self.log_change(state, &primary);
+        let Primary { host, mut session, table, rival: _ } = primary;
+        match self.purpose {
+            Purpose::Election => self.database.known().host = Some(host),
+            // Only a lost write of a job can make something happen twice.
+            Purpose::Jobs => session.insist_on_replica(),
+        }
+        state.host = host;
+        Ok(Connected { session, table: table.name })
+    }
+
+    fn fail(&self, state: &mut State, failures: &[(usize, Failure)]) -> Failure {
+        let summary = self.summary(failures);
+        if summary.is_refused {
+            state.refusal = Some((summary.clone(), clock::now().boot));
+        }
+        summary
+    }
+
+    /// Each table has its own leader, so the log names the table.
+    fn log_change(&self, state: &mut State, primary: &Primary) {
+        let (host, name) = (primary.host, &primary.table.name);
+        let hosts = &self.database.settings.hosts;
+        let (table, purpose) = (printable(name), <&str>::from(self.purpose));
+        if state.logged.replace((host, name.clone())) == state.logged {
+            return;
+        }
+        info!(host = %hosts[host], %table, purpose, "connected to PostgreSQL");
+        if let Some(rival) = primary.rival {
+            warn!(
+                "{} accepts writes too, so each of the two can have a leader and run jobs. This process uses {}, whose \
+                 timeline is not lower; stop the former primary",
+                hosts[rival], hosts[host]
+            );
+        }
+        for warning in &primary.table.warnings {
+            warn!(%table, "{}", printable(warning));
+        }
+    }
+
+    /// One failure that names each host. Refusals come last, because they may end with SQL to copy.
+    fn summary(&self, failures: &[(usize, Failure)]) -> Failure {
+        let with = |is_refused| failures.iter().filter(move |(_, failure)| failure.is_refused == is_refused);
+        let named = |(host, failure): &(usize, Failure)| {
+            format!("{}: {}", self.database.settings.hosts[*host], failure.message)
+        };
+        let all: Vec<_> = with(false).chain(with(true)).map(named).collect();
+        let user = &self.database.settings.user;
+        let table = self.database.known().table.clone().unwrap_or_else(|| "bellwether".to_owned());
+        let quoted = format!("\"{}\"", user.replace('"', "\"\""));
+        let mut message = all.join("; ").replace(USER, &quoted).replace(TABLE, &table);
+        // The server repeats the name, and a wrong separator may have put the password into it.
+        if user.contains([':', ';', '&', '#']) {
+            message = message.replace(user, "…");
+        }
+        Failure { is_refused: with(true).next().is_some(), ..Failure::passing(message) }
+    }
+}

@@ -1,0 +1,187 @@
+//! Where the password comes from.
+
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use super::parameters::Parameters;
+use super::settings::{Host, Settings};
+use super::url::is_in_name;
+use super::{PASSWORD_FILE, URL};
+use crate::files::{self, FileFault};
+use crate::input::{Faults, redacted_path};
+
+pub(super) const MISPLACED: &str = "seems to contain a password behind a wrong separator, and is not shown; take the \
+                                    password out, and give --postgres-password-file or set PGPASSWORD";
+
+/// The source of the password.
+pub(super) enum Password {
+    None,
+    Given(String),
+    /// A file with nothing but the password.
+    File(PathBuf),
+    /// A file in the format of `.pgpass` that a setting names. Unlike in psql, others may be allowed to read it, because
+    /// Kubernetes mounts Secrets that way.
+    Named(PathBuf),
+    /// `~/.pgpass`. It may be missing.
+    Default(PathBuf),
+}
+
+/// The password, or why there is none. That matters only if the server asks for one.
+pub(super) type Found = Result<Vec<u8>, String>;
+
+impl Password {
+    pub(super) fn parse(
+        given: &Parameters,
+        file: Option<PathBuf>,
+        home: Option<&Path>,
+        faults: &mut Faults,
+    ) -> Option<Self> {
+        if let Some(password) = given.get("password").filter(|password| password.is_in_url()) {
+            if faults.variable_of(URL).is_none() {
+                let why = "is not accepted here, because everyone on the machine can read command lines; give \
+                           --postgres-password-file, or put the URL into BELLWETHER_POSTGRES_URL";
+                return password.refuse(why, faults);
+            }
+            if file.is_some() {
+                return password.refuse(&format!("is set, and so is {PASSWORD_FILE}; keep one of them"), faults);
+            }
+        }
+        if let Some(path) = file {
+            faults.file(PASSWORD_FILE, &path, read_password(&path).map(drop))?;
+            return Some(Self::File(path));
+        }
+        if let Some(password) = given.text("password") {
+            return Some(Self::Given(password.to_owned()));
+        }
+        let Some(named) = given.get("passfile") else {
+            let default = home.map(|home| home.join(".pgpass"));
+            if given.get("sslcert").is_none() && !default.as_ref().is_some_and(|path| path.exists()) {
+                refuse_unnamed(given, faults)?;
+            }
+            return Some(default.map_or(Self::None, Self::Default));
+        };
+        let path = PathBuf::from(&named.value);
+        faults.file(&named.source, &path, read_lines(&path).map(drop))?;
+        Some(Self::Named(path))
+    }
+}
+
+/// Whether the value of this parameter contains a password that is marked as one. The log, the status and the server's
+/// errors show values.
+pub(super) fn is_inside(name: &str, value: &str) -> bool {
+    const LONG: [&str; 3] = ["password", "passwd", "pwd"];
+    const SHORT: [&str; 2] = ["pass", "pw"];
+    let text = value.to_ascii_lowercase().replace("%3d", "=");
+    let is_marked = text.match_indices(['=', ':']).any(|(at, sign)| {
+        let before = text[..at].trim_end_matches([' ', '"', '\'']);
+        let word = &before[before.trim_end_matches(is_in_name).len()..];
+        let is_word = LONG.contains(&word) || SHORT.contains(&word);
+        // Such a setting belongs to the application: `-c app.password=…`.
+        let is_setting = name == "options" && word.contains('.');
+        // A socket of Cloud SQL is in the folder `project:region:instance`.
+        if sign == ":" {
+            is_word && name != "host"
+        } else {
+            is_word || (!is_setting && LONG.iter().any(|it| word.ends_with(it)))
+        }
+    });
+    let is_url = ["dbname", "user"].contains(&name) && text.contains("://") && text.contains('@');
+    !name.ends_with("password") && (is_marked || is_url)
+}
+
+/// A name such as `app;secret` is valid. But if nothing else can prove who the user is, it probably has the password.
+fn refuse_unnamed(given: &Parameters, faults: &mut Faults) -> Option<()> {
+    for (name, variable) in [("user", "PGUSER"), ("dbname", "PGDATABASE")] {
+        if let Some(parameter) = given.get(name).filter(|it| it.is_in_url() && it.value.contains([':', ';', '&', '#']))
+        {
+            return parameter.refuse(&format!("{MISPLACED}. If it is only a name, give it in {variable}"), faults);
+        }
+    }
+    Some(())
+}
+
+/// Finds the password for this host. It reads files, so it blocks.
+pub(super) fn find(settings: &Settings, host: &Host) -> Found {
+    const NONE: &str = "none is set; give --postgres-password-file, or set PGPASSWORD or PGPASSFILE";
+    let about = |path: &Path, what: &dyn std::fmt::Display| format!("{} {what}", redacted_path(path));
+    let path = match &settings.password {
+        Password::None => return Err(NONE.into()),
+        Password::Given(password) => return Ok(password.clone().into_bytes()),
+        Password::File(path) => return read_password(path).map_err(|fault| about(path, &fault)),
+        Password::Named(path) => path,
+        Password::Default(path) => match path.metadata().map(|file| file.permissions().mode() & 0o077) {
+            Ok(0) => path,
+            Ok(_) => return Err(about(path, &"is not used while others have access to it; run chmod 600 on it")),
+            Err(_) => return Err(NONE.into()),
+        },
+    };
+    let lines = read_lines(path).map_err(|fault| about(path, &fault))?;
+    let (port, Settings { database, user, .. }) = (host.port.to_string(), settings);
+    // psql looks for `localhost` if the socket is in its default folder, which depends on how it was built.
+    let found = look_up(&lines, [&host.name, &port, database, user])
+        .or_else(|| host.socket().and_then(|_| look_up(&lines, ["localhost", &port, database, user])));
+    found.ok_or_else(|| about(path, &format!("has no line for {}:{port}:{database}:{user}; add one", host.name)))
+}
+
+fn read_password(path: &Path) -> Result<Vec<u8>, FileFault> {
+    let text =
+        String::from_utf8(files::read(path)?).map_err(|_why| FileFault::whole("is not UTF-8; save it as that"))?;
+    let mut lines = text.trim_start_matches('\u{feff}').split(['\n', '\r']).filter(|line| !line.trim().is_empty());
+    match (lines.next(), lines.next()) {
+        (Some(password), None) => Ok(password.into()),
+        (Some(_), Some(_)) => Err(FileFault::whole("has more than one line; write only the password into it")),
+        (None, _) => Err(FileFault::whole("is empty; write the password into it")),
+    }
+}
+
+fn read_lines(path: &Path) -> Result<Vec<u8>, FileFault> {
+    files::read(path).or_else(|fault| if fault == FileFault::EMPTY { Ok(Vec::new()) } else { Err(fault) })
+}
+
+/// The password in the first line that matches host, port, database and user.
+fn look_up(content: &[u8], wanted: [&str; 4]) -> Option<Vec<u8>> {
+    let content = content.strip_prefix("\u{feff}".as_bytes()).unwrap_or(content);
+    content.split(|byte| b"\r\n".contains(byte)).filter(|line| !line.starts_with(b"#")).find_map(|mut line| {
+        for wanted in wanted {
+            let is_wildcard = line.starts_with(b"*:");
+            let (field, rest) = first_field(line);
+            line = rest.filter(|_| is_wildcard || field == wanted.as_bytes())?;
+        }
+        Some(first_field(line).0)
+    })
+}
+
+/// The text before the first colon that has no backslash, and the text after it.
+fn first_field(mut line: &[u8]) -> (Vec<u8>, Option<&[u8]>) {
+    let mut field = Vec::new();
+    loop {
+        match line {
+            [] => return (field, None),
+            [b':', rest @ ..] => return (field, Some(rest)),
+            [b'\\', byte, rest @ ..] | [byte, rest @ ..] => {
+                field.push(*byte);
+                line = rest;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_matching_line_gives_the_password() {
+        let file = "\u{feff}db:1:shop:app:a\\:b\\\\:rest\r\n#c:*:*:*:comment\n\\:\\:1:*:*:app: six \n\\*:*:*:*:star\n\
+                    short:*:*:app\n*:2:*:*:any";
+        for (host, port, password) in [
+            ("db", "1", Some("a:b\\")),
+            ("::1", "1", Some(" six ")),
+            ("db", "2", Some("any")),
+            ("#c", "1", None),
+            ("short", "1", None),
+        ] {
+            assert_eq!(look_up(file.as_bytes(), [host, port, "shop", "app"]), password.map(Into::into), "{host}");
+        }
+    }
+}

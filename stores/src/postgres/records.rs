@@ -1,0 +1,95 @@
+//! Records by name: one row for each.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+
+use super::database::Database;
+use super::link::{Link, Purpose};
+use super::rows::{Change, Row, Rows};
+use crate::contract::{Changes, NamedRecord, RecordWrite, Records, StoreCall, StoreError};
+use crate::election::{Revision, Uid};
+use crate::once::JobName;
+use crate::records::{Lookup, Stored, Unchanged, Version};
+
+/// A little less than a request about a job may take, so that its error can say what each host has said.
+const CALL_TIMEOUT: Duration = Duration::from_millis(2800);
+/// How often a watch reads the rows: as often as a start that waits asks again.
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) struct RecordRows(Rows);
+
+impl RecordRows {
+    pub(super) fn new(database: &Arc<Database>) -> Self {
+        Self(Rows { link: Link::new(database, Purpose::Jobs), channel: None })
+    }
+
+    async fn versions(&self, prefix: &str) -> Result<Vec<(JobName, Version)>, StoreError> {
+        let all = self.list().await?.into_iter().map(|(name, stored)| (name, stored.version));
+        Ok(all.filter(|(name, _)| name.as_str().starts_with(prefix)).collect())
+    }
+}
+
+impl fmt::Debug for RecordRows {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RecordRows").finish_non_exhaustive()
+    }
+}
+
+impl Records for RecordRows {
+    fn read<'a>(&'a self, name: &'a JobName) -> StoreCall<'a, Lookup<Vec<u8>>> {
+        Box::pin(async move {
+            let answer = self.0.read(name.as_str(), CALL_TIMEOUT).await?;
+            Ok(Lookup { server: answer.server, stored: answer.row.as_ref().map(stored) })
+        })
+    }
+
+    fn list(&self) -> StoreCall<'_, Vec<NamedRecord>> {
+        Box::pin(async move { Ok(self.0.jobs(CALL_TIMEOUT).await?.iter().filter_map(named).collect()) })
+    }
+
+    fn replace<'a>(&'a self, name: &'a JobName, write: &'a RecordWrite) -> StoreCall<'a, Option<Version>> {
+        Box::pin(async move {
+            let (Unchanged { server, version }, record) = (write.unchanged.clone(), write.content.clone());
+            let written = if let Some(Version { uid, number: version, .. }) = version {
+                let change =
+                    Change { server, uid: &uid.0, version, holder: None, term: None, begins_term: false, record };
+                self.0.write(name.as_str(), &change, CALL_TIMEOUT).await?
+            } else {
+                self.0.create(name.as_str(), [server; 2], &record, CALL_TIMEOUT).await?
+            };
+            Ok(written.map(|row| stored(&row).version))
+        })
+    }
+
+    fn delete<'a>(&'a self, name: &'a JobName, version: &'a Version) -> StoreCall<'a, bool> {
+        Box::pin(async move { Ok(self.0.delete(name.as_str(), version, CALL_TIMEOUT).await?) })
+    }
+
+    /// It reads again and again, because no write of these rows sends a notification. Each `NOTIFY` takes a lock of
+    /// the whole cluster, and a commit here holds it while it waits for a replica server.
+    fn watch<'a>(&'a self, prefix: &'a str) -> StoreCall<'a, Changes<'a>> {
+        let next = move |known| async move {
+            loop {
+                tokio::time::sleep(WATCH_INTERVAL).await;
+                let now = self.versions(prefix).await?;
+                if now != known {
+                    return Ok(Some(((), now)));
+                }
+            }
+        };
+        Box::pin(async move { Ok(futures_util::stream::try_unfold(self.versions(prefix).await?, next).boxed()) })
+    }
+}
+
+pub(super) fn named(row: &Row) -> Option<NamedRecord> {
+    Some((JobName::parse(&row.job).ok()?, stored(row)))
+}
+
+fn stored(row: &Row) -> Stored<Vec<u8>> {
+    let version =
+        Version { uid: Uid(row.uid.as_str().into()), number: Revision(row.version), written_on: row.written_on() };
+    Stored { version, content: row.record.to_string().into_bytes() }
+}

@@ -1,0 +1,170 @@
+//! How to reach the database. The parameters mean what they mean to psql.
+
+use std::fmt;
+use std::net::Ipv6Addr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use nix::unistd::{Uid, User};
+use tokio_postgres::config::ChannelBinding;
+
+use super::parameters::{Parameters, Variables};
+use super::password::Password;
+use super::tls::TlsSettings;
+use super::{PASSWORD_FILE, PostgresFlags, URL};
+use crate::input::Faults;
+
+const PORT_DEFAULT: u16 = 5432;
+/// While there is no primary, all hosts are tried at the same time.
+const HOSTS_MAX: usize = 16;
+/// The values of `target_session_attrs` that allow a primary, in psql and in JDBC. Only a primary is used.
+const WITH_PRIMARY: &[&str] =
+    &["any", "read-write", "primary", "prefer-standby", "master", "preferPrimary", "preferSecondary", "preferSlave"];
+/// The name of a server's Unix socket, before its port.
+const SOCKET_NAME: &str = ".s.PGSQL.";
+/// psql waits for ever. A connection that takes longer than this is probably lost, and a new one is faster.
+const CONNECT_TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
+
+/// The parsed settings. They have no `Debug`, because they may contain the password.
+pub(super) struct Settings {
+    pub(super) hosts: Vec<Host>,
+    pub(super) database: String,
+    pub(super) user: String,
+    pub(super) password: Password,
+    pub(super) tls: TlsSettings,
+    pub(super) channel_binding: ChannelBinding,
+    pub(super) options: Option<String>,
+    pub(super) application_name: String,
+    /// It replaces the user's `search_path`. Its case counts, and it has no character that is special inside quotes. A
+    /// `search_path` in `options` is not here: a pooler may drop it, so only the server knows its effect.
+    pub(super) schema: Option<String>,
+    /// For each host.
+    pub(super) connect_timeout: Duration,
+}
+
+/// One server.
+pub(super) struct Host {
+    /// A host name, an IP address, or the folder of a Unix socket.
+    pub(super) name: String,
+    pub(super) port: u16,
+}
+
+impl Host {
+    /// Some drivers name the socket itself, not its folder.
+    fn new(name: &str, port: u16) -> Self {
+        let socket = name.rsplit_once('/').filter(|(folder, _)| !folder.is_empty());
+        let socket = socket.and_then(|(folder, file)| Some((folder, file.strip_prefix(SOCKET_NAME)?.parse().ok()?)));
+        let (name, port) = socket.unwrap_or((name, port));
+        Self { name: name.into(), port }
+    }
+
+    /// The path of its Unix socket, if it is one.
+    pub(super) fn socket(&self) -> Option<PathBuf> {
+        self.name.starts_with('/').then(|| Path::new(&self.name).join(format!("{SOCKET_NAME}{}", self.port)))
+    }
+}
+
+impl fmt::Display for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { name, port } = self;
+        if name.contains([':', '/']) { write!(f, "[{name}]:{port}") } else { write!(f, "{name}:{port}") }
+    }
+}
+
+impl Settings {
+    /// Also reads the files once, so that a bad one is refused at the start.
+    pub(super) fn parse(flags: &PostgresFlags, variables: Variables<'_>, faults: &mut Faults) -> Option<Self> {
+        let given = Parameters::collect(faults.value(URL, flags.postgres_url.as_ref()), variables, faults)?;
+        let account = || User::from_uid(Uid::effective()).ok().flatten();
+        let home = variables("HOME").filter(|home| !home.is_empty()).map(PathBuf::from);
+        let home = home.or_else(|| Some(account()?.dir));
+        let hosts = parse_hosts(&given, faults);
+        let user = given.text("user").map(str::to_owned).or_else(|| Some(account()?.name));
+        if user.is_none() && hosts.is_some() {
+            faults
+                .push(&[], format!("{URL}: names no user, and this process has no user name; name one, or set PGUSER"));
+        }
+        let password_file = faults.path(PASSWORD_FILE, flags.postgres_password_file.as_ref());
+        let password = Password::parse(&given, password_file, home.as_deref(), faults);
+        let tls = TlsSettings::parse(&given, home.as_deref(), faults);
+        given.choice("target_session_attrs", WITH_PRIMARY, 0, faults);
+        let channel_binding = given.choice("channel_binding", &["disable", "prefer", "require"], 1, faults);
+        let connect_timeout = parse_connect_timeout(&given, faults);
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
+        if let Some(schema) = given.get("schema").filter(|schema| !schema.value.bytes().all(is_plain)) {
+            let why = "must be one name of A-Z, a-z, 0-9, _ and -; for others use ALTER ROLE … SET search_path";
+            return schema.refuse(why, faults);
+        }
+        let (hosts, user) = (hosts?, user?);
+        Some(Self {
+            hosts,
+            database: given.text("dbname").unwrap_or(&user).to_owned(),
+            user,
+            password: password?,
+            tls: tls?,
+            channel_binding: [ChannelBinding::Disable, ChannelBinding::Prefer, ChannelBinding::Require]
+                [channel_binding?],
+            options: given.options(),
+            application_name: given.text("application_name").unwrap_or("bellwether").to_owned(),
+            schema: given.text("schema").map(str::to_owned),
+            connect_timeout: connect_timeout?,
+        })
+    }
+
+    /// The hosts and the database.
+    pub(super) fn place(&self) -> String {
+        let hosts: Vec<_> = self.hosts.iter().map(Host::to_string).collect();
+        format!("postgresql://{}/{}", hosts.join(","), self.scope())
+    }
+
+    /// The database and the schema.
+    pub(super) fn scope(&self) -> String {
+        let schema = self.schema.as_ref().map(|schema| format!("?schema={schema}")).unwrap_or_default();
+        format!("{}{schema}", self.database)
+    }
+}
+
+/// There is no default host: replicas that each use the server of their own machine would each elect a leader.
+fn parse_hosts(given: &Parameters, faults: &mut Faults) -> Option<Vec<Host>> {
+    let Some(hosts) = given.get("host") else {
+        let example = "for example postgresql://app@db.example.com/shop";
+        faults.push(
+            &[],
+            format!("{URL}: is missing or names no host, and PGHOST is not set; name the server, {example}"),
+        );
+        return None;
+    };
+    let names: Vec<_> = hosts.value.split(',').map(str::trim).collect();
+    let is_name = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+    let is_host = |name: &&str| name.starts_with('/') || name.parse::<Ipv6Addr>().is_ok() || is_name(name);
+    if names.contains(&"") || !names.iter().all(is_host) {
+        let why = "must be host names, IP addresses or absolute folders of Unix sockets, with commas between them; \
+                   give ports separately";
+        return hosts.refuse(why, faults);
+    }
+    if names.len() > HOSTS_MAX {
+        return hosts.refuse(&format!("has more than {HOSTS_MAX} hosts; name only those that can be promoted"), faults);
+    }
+    let mut ports = vec![PORT_DEFAULT];
+    if let Some(given) = given.get("port") {
+        let parse =
+            |port: &str| if port.is_empty() { Some(PORT_DEFAULT) } else { port.parse().ok().filter(|it| *it > 0) };
+        match given.value.split(',').map(str::trim).map(parse).collect::<Option<Vec<_>>>() {
+            Some(parsed) if parsed.len() == 1 || parsed.len() == names.len() => ports = parsed,
+            Some(_) | None => return given.refuse("must be one number from 1 to 65535, or one for each host", faults),
+        }
+    }
+    Some(names.iter().zip(ports.iter().cycle()).map(|(name, port)| Host::new(name, *port)).collect())
+}
+
+fn parse_connect_timeout(given: &Parameters, faults: &mut Faults) -> Option<Duration> {
+    let Some(given) = given.get("connect_timeout") else { return Some(CONNECT_TIMEOUT_DEFAULT) };
+    match given.value.parse::<u16>() {
+        Ok(0) => Some(CONNECT_TIMEOUT_DEFAULT),
+        Ok(seconds) => Some(Duration::from_secs(seconds.into())),
+        Err(_) => given.refuse("must be a number of seconds up to 65535, for example 5", faults),
+    }
+}
+
+#[cfg(test)]
+mod tests;

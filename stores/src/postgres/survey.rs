@@ -1,0 +1,44 @@
+//! Reads the state of elections once, for the command line.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::database::Database;
+use super::link::{Link, Purpose};
+use super::record::read_record;
+use super::records::named;
+use super::rows::{Row, Rows};
+use crate::contract::{ElectionName, ElectionState, LockState, StoreError, Survey, SurveyScope};
+
+/// Ten elections with the most jobs, or the longest list of elections with nine jobs each. They take a few megabytes.
+const ROWS_MAX: usize = 10_010;
+
+pub(super) async fn survey(database: &Database, scope: SurveyScope, timeout: Duration) -> Result<Survey, StoreError> {
+    let database = Arc::new(database.only_to_read());
+    let rows = Rows { link: Link::new(&database, Purpose::Election), channel: None };
+    let rows = match rows.of_elections(scope, ROWS_MAX + 1, timeout).await {
+        Err(_) if database.known().lacks_table => {
+            let notes = vec!["this database has no table bellwether that the user can see".into()];
+            return Ok(Survey { elections: Vec::new(), notes });
+        }
+        rows => rows?,
+    };
+    let election = |rows: &[Row]| {
+        let lock = rows.iter().find(|row| row.job.is_empty()).map(read_record).transpose();
+        ElectionState {
+            name: ElectionName { namespace: rows[0].namespace.clone(), name: rows[0].election.clone() },
+            kind: "postgres",
+            place: database.settings.place(),
+            lock: lock
+                .map(|it| it.map_or(LockState::Missing, LockState::of))
+                .map_err(|it| StoreError::Refused(it.message)),
+            records: Ok(rows.iter().filter_map(named).collect()),
+        }
+    };
+    let elections = rows.chunk_by(|one, next| (&one.namespace, &one.election) == (&next.namespace, &next.election));
+    let mut survey = Survey { elections: elections.map(election).collect(), notes: Vec::new() };
+    if rows.len() > ROWS_MAX {
+        survey.note_cut();
+    }
+    Ok(survey)
+}

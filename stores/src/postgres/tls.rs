@@ -1,0 +1,224 @@
+//! The settings of TLS, and the files that they name.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use rustls::crypto::ring::default_provider;
+use rustls::pki_types::CertificateDer;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{CertificateError, ClientConfig};
+use tracing::{info, warn};
+
+use super::certificate::Verifier;
+use super::failure::Failure;
+use super::parameters::Parameters;
+use super::settings::Host;
+use crate::files::FileFault;
+use crate::input::{Faults, printable, redacted_path};
+use crate::pem::{PairFault, certified_key, read_certificates, read_key, root_store};
+
+/// `sslmode`, from the weakest to the strongest.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum SslMode {
+    Disable,
+    Allow,
+    Prefer,
+    Require,
+    VerifyCa,
+    VerifyFull,
+}
+
+pub(super) struct TlsSettings {
+    pub(super) mode: SslMode,
+    /// `sslnegotiation=direct`: the handshake begins without asking the server first.
+    pub(super) is_direct: bool,
+    /// If there are any, the certificate is checked in every mode, as in psql.
+    authorities: Option<Authorities>,
+    /// The client's certificate and its key.
+    client: Option<(NamedFile, NamedFile)>,
+    /// The hosts whose last connection fell back to plain text.
+    fallen_back: Mutex<BTreeSet<String>>,
+}
+
+/// How a connection that began with TLS was made.
+#[derive(Clone, Copy)]
+pub(super) enum Outcome<'a> {
+    Encrypted,
+    /// In plain text, because the server offers no TLS.
+    NotOffered,
+    /// In plain text, after this failure with TLS.
+    Failed(&'a Failure),
+}
+
+enum Authorities {
+    System,
+    File(NamedFile),
+}
+
+/// A file, and the setting that names it.
+struct NamedFile {
+    setting: String,
+    path: PathBuf,
+}
+
+type Unusable<'a> = (&'a NamedFile, FileFault);
+
+const NO_SYSTEM_AUTHORITIES: &str = "needs the system's certificate authorities, but this system has none, like \
+                                     Bellwether's image; mount a PEM file with the authority, and set \
+                                     sslrootcert to it";
+
+impl TlsSettings {
+    pub(super) fn parse(given: &Parameters, home: Option<&Path>, faults: &mut Faults) -> Option<Self> {
+        use SslMode::{Allow, Disable, Prefer, Require, VerifyCa, VerifyFull};
+        let system = given.get("sslrootcert").filter(|roots| roots.value == "system");
+        let default = if system.is_some() { VerifyFull } else { Prefer };
+        let words = ["disable", "allow", "prefer", "require", "verify-ca", "verify-full"];
+        let mode = [Disable, Allow, Prefer, Require, VerifyCa, VerifyFull]
+            [given.choice("sslmode", &words, default as usize, faults)?];
+        let is_direct = given.choice("sslnegotiation", &["postgres", "direct"], 0, faults)? == 1;
+        if is_direct && mode < Require {
+            return given.get("sslnegotiation")?.refuse("direct needs sslmode=require or a stronger mode", faults);
+        }
+        let file = |name: &str, default: &str| match given.get(name) {
+            Some(named) => Some(NamedFile { setting: named.source.clone(), path: named.value.clone().into() }),
+            None => Some(NamedFile { setting: name.into(), path: home?.join(".postgresql").join(default) })
+                .filter(|file| file.path.exists()),
+        };
+        let authorities = match system {
+            Some(system) if mode != VerifyFull => {
+                return system.refuse("system needs sslmode=verify-full: anyone can get such a certificate", faults);
+            }
+            Some(system) if system_authorities().is_empty() => return system.refuse(NO_SYSTEM_AUTHORITIES, faults),
+            Some(_) => Some(Authorities::System),
+            None if mode == Disable => {
+                return Some(Self { mode, is_direct, authorities: None, client: None, fallen_back: Mutex::default() });
+            }
+            None => file("sslrootcert", "root.crt").map(Authorities::File),
+        };
+        if authorities.is_none() && mode >= VerifyCa {
+            let why = "needs the authority that signed the server's certificate; set sslrootcert or PGSSLROOTCERT to \
+                       its PEM file, or to system";
+            return given.get("sslmode")?.refuse(why, faults);
+        }
+        if let Some(list) = file("", "root.crl").filter(|_| authorities.is_some()) {
+            let why = "is a list of revoked certificates, which is not supported; move it, or set another HOME";
+            return faults.file("sslcrl", &list.path, Err(FileFault::whole(why)));
+        }
+        let client = match (file("sslcert", "postgresql.crt"), file("sslkey", "postgresql.key")) {
+            (Some(certificate), Some(key)) => Some((certificate, key)),
+            (Some(alone), None) => {
+                let why = FileFault::whole(
+                    "has no key; set sslkey or PGSSLKEY too. If it is the server's authority, as in Prisma, \
+                     name it sslrootcert",
+                );
+                return faults.file(&alone.setting, &alone.path, Err(why));
+            }
+            (None, _) => match given.get("sslkey") {
+                Some(key) => return key.refuse("is set without a certificate; set sslcert or PGSSLCERT too", faults),
+                None => None,
+            },
+        };
+        let settings = Self { mode, is_direct, authorities, client, fallen_back: Mutex::default() };
+        if let Err((file, fault)) = settings.read() {
+            return faults.file(&file.setting, &file.path, Err(fault));
+        }
+        Some(settings)
+    }
+
+    /// The configuration for one connection. It reads files, so it blocks.
+    pub(super) fn config(&self) -> Result<Arc<ClientConfig>, Failure> {
+        self.read().map_err(|(file, fault)| {
+            Failure::refused(format!("{}: {} {fault}", file.setting, redacted_path(&file.path)))
+        })
+    }
+
+    /// Logs that `sslmode=prefer` has fallen back to plain text, once until the host has TLS again.
+    pub(super) fn report(&self, host: &Host, outcome: Outcome<'_>) {
+        const PLAIN: &str = "the connection to PostgreSQL is not encrypted; sslmode=require forbids that";
+        let mut fallen_back = self.fallen_back.lock().expect("no holder of the lock panics");
+        let cause = match outcome {
+            Outcome::Encrypted => {
+                fallen_back.remove(&host.to_string());
+                return;
+            }
+            Outcome::NotOffered => "the server offers no TLS",
+            Outcome::Failed(failure) => &failure.message,
+        };
+        if !fallen_back.insert(host.to_string()) {
+            return;
+        }
+        // If neither side has a certificate, nobody expects TLS.
+        if matches!(outcome, Outcome::NotOffered) && self.authorities.is_none() && self.client.is_none() {
+            info!(%host, %cause, "{PLAIN}");
+        } else {
+            warn!(%host, cause = %printable(cause), "{PLAIN}");
+        }
+    }
+
+    fn read(&self) -> Result<Arc<ClientConfig>, Unusable<'_>> {
+        let trusted = match &self.authorities {
+            None => None,
+            Some(Authorities::System) => Some(system_authorities()),
+            Some(Authorities::File(file)) => {
+                let read = read_certificates(&file.path).and_then(|all| root_store(&all).map(|_| all));
+                Some(read.map_err(|fault| (file, fault))?)
+            }
+        };
+        let provider = Arc::new(default_provider());
+        let verifier =
+            Verifier { trusted, checks_name: self.mode == SslMode::VerifyFull, provider: Arc::clone(&provider) };
+        let mut config = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .expect("ring has the suites of TLS 1.2 and 1.3")
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier))
+            .with_no_client_auth();
+        config.alpn_protocols = vec![b"postgresql".to_vec()];
+        if let Some((certificate, key)) = &self.client {
+            config.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(read_pair(certificate, key)?));
+        }
+        Ok(Arc::new(config))
+    }
+}
+
+fn system_authorities() -> Vec<CertificateDer<'static>> {
+    rustls_native_certs::load_native_certs().certs
+}
+
+fn read_pair<'a>(certificate: &'a NamedFile, key: &'a NamedFile) -> Result<Arc<CertifiedKey>, Unusable<'a>> {
+    let chain = read_certificates(&certificate.path).map_err(|fault| (certificate, fault))?;
+    let private = read_key(&key.path).map_err(|fault| (key, fault))?;
+    certified_key(chain, &private, &default_provider()).map_err(|fault| match fault {
+        PairFault::Certificate(fault) => (certificate, fault),
+        PairFault::Key(fault) => (key, fault),
+        PairFault::Mismatch => (key, FileFault::whole("is not the key of sslcert; give the key it was issued for")),
+    })
+}
+
+/// The cause and the fix, if this is an error of TLS.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the library's enums, which grow")]
+pub(super) fn explain(error: &io::Error) -> Option<Failure> {
+    let error = error.get_ref()?.downcast_ref::<rustls::Error>()?;
+    let fix = match error {
+        rustls::Error::InvalidCertificate(why) => match why {
+            CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+                "set sslrootcert to the authority that signed the server's certificate"
+            }
+            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
+                "the host must be in the certificate's subjectAltName, or be its common name if it has none; use such \
+                 a name, or sslmode=verify-ca"
+            }
+            _ => {
+                "the server needs a certificate that is valid now, is signed with SHA-256 or better, and is no \
+                 authority unless it is in sslrootcert itself"
+            }
+        },
+        rustls::Error::AlertReceived(_) => {
+            "check that the server trusts sslcert, and that its own key is RSA, P-256, P-384 or Ed25519"
+        }
+        _ => "check host, port and sslnegotiation",
+    };
+    Some(Failure::refused(format!("TLS failed: {error}; {fix}")))
+}

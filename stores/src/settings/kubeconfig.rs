@@ -1,0 +1,86 @@
+//! What `--kubeconfig` means together with `--lock lease`.
+//!
+//! The context chooses the cluster, and never a namespace: Lease and pod are in the namespace of the election. The
+//! context's namespace can differ between machines, and release 0.2 does not use it for the Lease. So replicas with the
+//! same settings would each have their own Lease.
+
+use crate::contract::StoreDescription;
+use crate::input::{Faults, StoreEnvironment, redacted, redacted_path};
+use crate::kubernetes::{ApiServerAccess, KubeconfigFile};
+use crate::settings::LockFlags;
+
+/// A Lease that is reached with a kubeconfig.
+#[derive(Clone, Copy)]
+pub struct LeaseByKubeconfig<'a> {
+    file: &'a KubeconfigFile,
+    namespace: &'a str,
+}
+
+impl<'a> LeaseByKubeconfig<'a> {
+    /// `None`: it is another lock, or it is reached with the service account.
+    pub fn of(lock: &'a StoreDescription) -> Option<Self> {
+        let ApiServerAccess::Kubeconfig(file) = lock.api_server()? else { return None };
+        Some(Self { file, namespace: &lock.election.namespace })
+    }
+
+    /// Warns if the Lease may be elsewhere than the user expects, now or after a restart.
+    pub(super) fn warn(self, flags: &LockFlags, faults: &mut Faults) {
+        if self.file.has_several_clusters() {
+            faults.warn(format!(
+                "--kubeconfig: {} has several clusters; this process stays with the context {}, but the next one takes \
+                 the context that is current then, and could lead in another cluster; give the sidecar its own file: \
+                 kubectl config view --minify --flatten",
+                redacted_path(self.file.path()),
+                redacted(self.file.context()),
+            ));
+        }
+        if faults.value("--namespace", flags.namespace.as_ref()).is_none() {
+            let remedy = "set --namespace, and stop all sidecars of the election first if that moves the Lease";
+            self.warn_of_context("--namespace", "Lease is", remedy, faults);
+        }
+    }
+
+    /// The default of `--pod-namespace`.
+    pub fn default_pod_namespace(self, faults: &mut Faults) -> String {
+        self.warn_of_context("--pod-namespace", "pod must be", "set --pod-namespace", faults);
+        self.namespace.to_owned()
+    }
+
+    fn warn_of_context(self, flag: &str, what: &str, remedy: &str, faults: &mut Faults) {
+        if let Some(unused) = self.file.namespace().filter(|namespace| *namespace != self.namespace) {
+            faults.warn(format!(
+                "{flag}: is missing, so the {what} in the namespace {:?}; the namespace of the kubeconfig's \
+                 context, {}, is not used; {remedy}",
+                self.namespace,
+                redacted(unused),
+            ));
+        }
+    }
+}
+
+/// Why the API server cannot be reached without `--kubeconfig`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NoApiServer {
+    /// The container has no token of a service account.
+    NoToken,
+    /// This is no container in Kubernetes.
+    OutsideCluster,
+}
+
+/// How to reach the API server, or why that is impossible. `None`: a fault was added.
+pub fn find_api_server(
+    kubeconfig: Option<&String>,
+    environment: &StoreEnvironment,
+    faults: &mut Faults,
+) -> Option<Result<ApiServerAccess, NoApiServer>> {
+    if let Some(path) = faults.path("--kubeconfig", kubeconfig) {
+        return faults
+            .file("--kubeconfig", &path, KubeconfigFile::open(&path))
+            .map(|file| Ok(ApiServerAccess::Kubeconfig(file)));
+    }
+    Some(match (environment.in_cluster, environment.token_file.exists()) {
+        (true, true) => Ok(ApiServerAccess::InCluster),
+        (true, false) => Err(NoApiServer::NoToken),
+        (false, _) => Err(NoApiServer::OutsideCluster),
+    })
+}
