@@ -29,7 +29,7 @@ use crate::world::{CandidateFeatures, Node, Store, World, WorldEvent};
 use crate::{FaultProfile, Scenario};
 use adapter::EtcdAdapter;
 use faults::{LastRenewal, MemberTurn, ResignAtConfirm, SimulatedFault};
-use invariants::Judge;
+use invariants::EtcdJudge;
 use labels::{LabellerModel, Patch};
 use network::Network;
 use setup::Setup;
@@ -77,7 +77,7 @@ pub(crate) struct Etcd {
     /// How many calls and keep-alives each machine has sent.
     requests: Vec<u64>,
     labels: LabellerModel,
-    judge: Judge,
+    judge: EtcdJudge,
     /// All members are down, because the store is being restored.
     store_is_away: bool,
     /// Until when a fault affects at least one member.
@@ -128,7 +128,7 @@ impl Store for Etcd {
             adapters: vec![EtcdAdapter::default(); setup.candidates],
             requests: vec![0; setup.candidates],
             labels: LabellerModel::new(scenario.seed, setup.candidates),
-            judge: Judge::new(setup.candidates, scenario.profile, setup.twin),
+            judge: EtcdJudge::new(setup.candidates, scenario.profile, setup.twin),
             store_is_away: false,
             members_struck_until: 0,
             last_renewal: None,
@@ -158,7 +158,7 @@ impl Store for Etcd {
             world.heal_and_rest();
         }
         world.tally.terms = world.store.judge.terms();
-        world.tally.overlap = world.store.judge.longest_overlap;
+        world.tally.overlap = world.store.judge.facts.longest_overlap;
     }
 
     fn handle_event(world: &mut EtcdWorld, event: EtcdWorldEvent) {

@@ -55,7 +55,7 @@ impl LeaseWorld {
                 let since = *self.store.progress.overlaps.entry((client, sidecar)).or_insert(self.now);
                 let lasts = Duration::from_nanos(self.now - since);
                 self.tally.overlap = self.tally.overlap.max(lasts);
-                let most = overlap_most(self.now, self.store.sidecars.judge.taken_away_at);
+                let most = overlap_most(self.now, self.store.sidecars.judge.facts.taken_away_at);
                 self.record_result(a_client_overlaps_for_a_bounded_time(client, sidecar, lasts, most));
             }
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bellwether_core::election::{Timings, TimingsRequest};
 
 use super::RecordStore;
-use super::judge::holder_of;
+use super::facts::holder_of;
 use super::wire::Delay;
 use crate::clock::nanos;
 use crate::random::SeededRandom;

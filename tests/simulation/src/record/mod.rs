@@ -1,10 +1,10 @@
 //! What all locks on a shared record have in common: a Lease object, a row in PostgreSQL, and a file.
 //!
-//! `setup` draws the machines, and `faults` what hits them. `wire` carries requests and answers. The `judge` applies the
-//! `rules`.
+//! `setup` draws the machines, and `faults` what hits them. `wire` carries requests and answers. `facts` adds the
+//! `rules` to the judge.
 
+mod facts;
 mod faults;
-mod judge;
 mod rules;
 mod setup;
 mod wire;
@@ -19,7 +19,7 @@ pub(crate) use wire::{Delay, RecordAdapter, SentRequest};
 
 use crate::clock::nanos;
 use crate::world::{Store, World, WorldEvent};
-use judge::RecordJudge;
+use facts::RecordJudge;
 use rules::{nothing_changes_without_a_reason, somebody_leads_after_the_heal};
 use wire::MachineNetwork;
 

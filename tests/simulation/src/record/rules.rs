@@ -1,64 +1,18 @@
-//! The invariants, each in a function of its own, with the reason for it.
+//! The invariants that only the locks on a record have, each in a function of its own, with the reason for it.
 
 use std::time::Duration;
 
 use bellwether_core::election::{Holder, SharedRecord, Term, WallTime};
 
-use crate::world::{InvariantResult, broken};
+use crate::world::{Answering, InvariantResult, broken};
 
 /// A handover takes a handful of requests, and some more with conflicts and retries. A start, the entries of three
 /// standbys and a failover in one second take 21.
 const REQUESTS_PER_SECOND_MAX: usize = 25;
 
-/// A sidecar that answers 200 at this instant.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct AnsweringSidecar {
-    pub(crate) node: usize,
-    pub(super) life: u64,
-    pub(super) term: Term,
-}
-
-/// A leader stops, by its own clock, before another candidate may take the lock. So there are never two.
-pub(super) fn at_most_one_leader_answers(one: AnsweringSidecar, other: AnsweringSidecar) -> InvariantResult {
-    let (a, b) = (one.node, other.node);
-    broken("at_most_one_leader_answers", format!("{a} in term {} and {b} in term {}", one.term, other.term))
-}
-
-/// An answer promises that no other candidate leads for a while. The promise ends at `until`, and a release waits for
-/// its end.
-pub(super) fn answers_hold_for_their_validity(
-    answering: AnsweringSidecar,
-    promised_by: usize,
-    left: Duration,
-) -> InvariantResult {
-    let what = format!("{} leads while an answer of {promised_by} holds for {left:?}", answering.node);
-    broken("answers_hold_for_their_validity", what)
-}
-
-/// The version of a claim is higher than that of every earlier claim. Only the next process of the same machine may
-/// resume a term.
-pub(super) fn terms_only_grow(new: AnsweringSidecar, highest: Option<AnsweringSidecar>) -> InvariantResult {
-    let goes_on = |old: AnsweringSidecar| (new.node, new.term) == (old.node, old.term) && new.life > old.life;
-    match highest {
-        Some(highest) if new.term <= highest.term && !goes_on(highest) => {
-            let AnsweringSidecar { node, term, .. } = highest;
-            broken("terms_only_grow", format!("{} leads term {} after {node} led {term}", new.node, new.term))
-        }
-        Some(_) | None => Ok(()),
-    }
-}
-
-/// A leader whose right has ended continues its term only if no other candidate can have led since.
-pub(super) fn no_term_returns(one: AnsweringSidecar, highest: Option<AnsweringSidecar>) -> InvariantResult {
-    let Some(AnsweringSidecar { node, term, .. }) = highest.filter(|highest| one.term < highest.term) else {
-        return Ok(());
-    };
-    broken("no_term_returns", format!("{} continues term {} after {node} led {term}", one.node, one.term))
-}
-
 /// A process knows the highest version that it has seen. If the store shows a lower one, terms may repeat, and the
 /// process must not lead.
-pub(super) fn nobody_leads_below_what_it_has_named(new: AnsweringSidecar, named: Option<Term>) -> InvariantResult {
+pub(super) fn nobody_leads_below_what_it_has_named(new: Answering, named: Option<Term>) -> InvariantResult {
     match named {
         Some(named) if new.term < named => {
             let what = format!("{} leads term {} and has named {named} before", new.node, new.term);

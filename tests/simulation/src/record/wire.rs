@@ -9,7 +9,7 @@ use bellwether_core::election::{
 };
 
 use super::RecordStore;
-use super::judge::holder_of;
+use super::facts::holder_of;
 use super::rules::{requests_are_bounded, requests_are_paced};
 use crate::world::{World, WorldEvent};
 

@@ -113,7 +113,7 @@ const fn trial(lock: Lock, control: Control, profile: FaultProfile, seeds: Range
 
 /// The invariants that say that a lock was taken too early, or that applications relied on two leaders or on a wrong
 /// one. A run that only has no leader, sends too many requests, or panics does not prove that a protection is needed.
-const SAFETY: [&str; 13] = [
+const SAFETY: [&str; 12] = [
     "at_most_one_leader_answers",
     "answers_hold_for_their_validity",
     "terms_only_grow",
@@ -124,7 +124,6 @@ const SAFETY: [&str; 13] = [
     "child_runs_only_inside_a_term",
     "superseded_ends_by_until",
     // a shared record
-    "no_term_returns",
     "nobody_leads_below_what_it_has_named",
     "a_holder_is_replaced_after_its_time",
     "work_runs_on_one_machine",

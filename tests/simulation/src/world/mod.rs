@@ -6,6 +6,7 @@ mod faults;
 mod folder;
 mod guardian;
 mod invariants;
+mod judge;
 mod node;
 mod store;
 mod succession;
@@ -19,6 +20,7 @@ pub(crate) use faults::MachineFault;
 #[cfg(test)]
 pub(crate) use guardian::{Guardian, GuardianInstant};
 pub(crate) use invariants::{InvariantResult, broken};
+pub(crate) use judge::{Answering, Judge, LockFacts, Standing};
 pub(crate) use node::{CandidateFeatures, Node, PausePoint};
 #[cfg(test)]
 pub(crate) use node::{NodeProcess, Pause};

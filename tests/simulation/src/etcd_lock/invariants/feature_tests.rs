@@ -193,7 +193,7 @@ fn at_rest_a_leader_works_and_observers_name_it() {
 /// The second process of the first candidate is node 2. Both lead term 10 with the same lease.
 fn superseded(at: u64) -> JudgeFixture {
     let mut fixture = JudgeFixture::without_leader(FaultProfile::Copies);
-    fixture.judge.twin = Some(2);
+    fixture.judge.facts.twin = Some(2);
     fixture.nodes[2].identity = fixture.nodes[0].identity.clone();
     fixture.lock_becomes(0, Some(key(0, 10))).expect("the lock was free");
     fixture.judge.record_key_writer(0, 0);

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bellwether_core::election::{AppHealth, Call, LockKey, Revision, Term};
 
-use super::{Answering, InvariantResult, Judge, broken};
-use crate::world::Node;
+use super::{Answering, EtcdJudge, InvariantResult, broken, lead_time_max};
+use crate::world::{LockFacts as _, Node, Standing};
 
 /// A command that exists at this instant, or a part of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,8 +17,8 @@ struct Alive {
 
 const CHILD_INVARIANT: &str = "child_runs_only_inside_a_term";
 
-impl Judge {
-    /// Checks the commands and applications of all candidates at one instant, after [`Judge::look`].
+impl EtcdJudge {
+    /// Checks the commands and applications of all candidates at one instant, after [`EtcdJudge::look`].
     pub(crate) fn check_work_and_applications(
         &self,
         now: u64,
@@ -33,7 +33,7 @@ impl Judge {
         }
         let mut rightful = Vec::new();
         for one in alive(nodes) {
-            let until = self.superseded[one.node].or_else(|| self.is_off(one.term.token));
+            let until = self.facts.superseded[one.node].or_else(|| self.facts.taken_away.get(&one.term.token).copied());
             if let Some(taken) = until {
                 work_ends_with_the_news_and_the_stop_time(now, one, taken, &nodes[one.node])?;
             } else if now > nodes[one.node].guest_excused_until {
@@ -51,9 +51,10 @@ impl Judge {
             return broken(CHILD_INVARIANT, format!("{one:?} and {other:?} at once"));
         }
         let Some(one) = alive.first() else { return Ok(()) };
-        let later = self.answering().iter().find(|other| {
-            other.term != one.term && !self.is_excused(other.term) && self.superseded[other.node].is_none()
-        });
+        let later = self
+            .answering()
+            .iter()
+            .find(|other| other.term != one.term && self.facts.standing(**other) == Standing::Holder);
         if let Some(later) = later {
             return broken(CHILD_INVARIANT, format!("{one:?} beside {later:?}"));
         }
@@ -69,7 +70,7 @@ impl Judge {
         if it.features.observes {
             observers_only_look_on(node, call)?;
         }
-        let lock = self.lock.as_ref();
+        let lock = self.facts.lock.as_ref();
         let token = match call {
             Call::DeleteLock { create_revision, .. } => Some(*create_revision),
             Call::Revoke { lease } => lock.filter(|lock| lock.lease == Some(*lease)).map(|lock| lock.create_revision),
@@ -119,9 +120,7 @@ fn work_is_gone_before_the_lock(nodes: &[Node], node: usize, token: Revision) ->
 /// work stops by itself before the confirmed lease would have ended. The limit is the same as for answers, because the
 /// answers of a candidate with work end earlier by the stop time.
 fn work_ends_with_the_news_and_the_stop_time(now: u64, one: Alive, taken_at: u64, node: &Node) -> InvariantResult {
-    let timings = node.timings;
-    let most = node.clock.true_span(timings.lease_ttl() - timings.safety_margin() * 3 / 4);
-    if now <= (taken_at + most).max(node.guest_excused_until) {
+    if now <= (taken_at + lead_time_max(node)).max(node.guest_excused_until) {
         return Ok(());
     }
     let since = Duration::from_nanos(now - taken_at);

@@ -1,8 +1,6 @@
-//! The invariants, each in a function of its own, and the judge, which records the facts that they need.
+//! The invariants that only the locks in etcd have, each in a function of its own, and the facts that they need.
 //!
-//! The judge checks everything from outside, by the true clock, right before and right after each event. Between two
-//! events no candidate can begin to answer 200. So what holds at these instants always holds. `features.rs` checks what
-//! candidates have besides their election.
+//! `features.rs` checks what candidates have besides their election.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,7 +9,7 @@ use bellwether_core::election::{Call, LeaseId, LockKey, Revision, Term, WatchedC
 
 use crate::FaultProfile;
 use crate::etcd::StaleRevoke;
-use crate::world::{InvariantResult, Node, broken};
+use crate::world::{Answering, InvariantResult, Judge, LockFacts, Node, Standing, broken};
 
 #[cfg(test)]
 mod feature_tests;
@@ -28,37 +26,19 @@ pub(crate) use features::{
 
 pub(crate) use updates::an_update_hands_over_twice_at_most;
 
-/// A candidate that answers 200 at this instant, and the term in its answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Answering {
-    pub(crate) node: usize,
-    pub(crate) term: Term,
-}
+pub(crate) type EtcdJudge = Judge<EtcdFacts>;
 
-/// An answer that an application may rely on until this time.
-#[derive(Clone, Copy, Debug)]
-struct Promise {
-    term: Term,
-    /// In true time.
-    until: u64,
-}
-
-/// A term whose lock key was removed, but neither by its leader nor because the lease expired.
-#[derive(Clone, Copy, Debug)]
-struct LockLoss {
-    at: u64,
-}
-
-/// Records the facts of a run, and checks the invariants.
+/// What the judge records about a run with etcd.
 #[derive(Debug)]
-pub(crate) struct Judge {
+pub(crate) struct EtcdFacts {
     profile: FaultProfile,
     /// The place of the second process of the first candidate, if there is one.
     twin: Option<usize>,
     /// Since when another process of the same candidate has used this one's lease.
     superseded: Vec<Option<u64>>,
-    promises: Vec<Option<Promise>>,
     lock: Option<LockKey>,
+    /// That of the store, at the last check.
+    revision: Revision,
     /// Which candidate chose which lease id.
     leases: BTreeMap<LeaseId, usize>,
     /// Lock keys whose own leader has requested their removal.
@@ -67,53 +47,53 @@ pub(crate) struct Judge {
     excused_tokens: BTreeSet<Revision>,
     /// Leases that one of two such processes revokes.
     excused_leases: BTreeSet<LeaseId>,
-    is_off: BTreeMap<Revision, LockLoss>,
+    /// When each lock key was removed that neither its leader nor the end of its lease has removed.
+    taken_away: BTreeMap<Revision, u64>,
     /// For each candidate, the token whose end its watch has reported.
     reported_end: Vec<Option<Revision>>,
-    highest: Option<Answering>,
-    /// The highest since the store was wiped.
-    highest_since_wipe: Option<Answering>,
     /// When the store was wiped last.
     wiped_at: Option<u64>,
     vetoes: Option<vetoes::StandingVetoes>,
-    led: BTreeSet<Term>,
     overlap_since: Option<u64>,
     pub(crate) longest_overlap: Duration,
-    answering: Vec<Answering>,
 }
 
-impl Judge {
+impl LockFacts for EtcdFacts {
+    fn standing(&self, one: Answering) -> Standing {
+        if self.superseded[one.node].is_some() {
+            Standing::Superseded
+        } else if self.taken_away.contains_key(&one.term.token) {
+            Standing::Excused
+        } else {
+            Standing::Holder
+        }
+    }
+
+    /// After a wipe, only a candidate that knows a later revision than the store has can know about it.
+    fn may_repeat_terms(&self, node: &Node) -> bool {
+        self.wiped_at.is_some() && node.running().heard <= self.revision
+    }
+}
+
+impl EtcdJudge {
     pub(crate) fn new(candidates: usize, profile: FaultProfile, twin: Option<usize>) -> Self {
-        Self {
+        Self::with(EtcdFacts {
             profile,
             twin,
             superseded: vec![None; candidates],
-            promises: vec![None; candidates],
             lock: None,
+            revision: Revision(0),
             leases: BTreeMap::new(),
             released: BTreeSet::new(),
             excused_tokens: BTreeSet::new(),
             excused_leases: BTreeSet::new(),
-            is_off: BTreeMap::new(),
+            taken_away: BTreeMap::new(),
             reported_end: vec![None; candidates],
-            highest: None,
-            highest_since_wipe: None,
             wiped_at: None,
             vetoes: None,
-            led: BTreeSet::new(),
             overlap_since: None,
             longest_overlap: Duration::ZERO,
-            answering: Vec::new(),
-        }
-    }
-
-    pub(crate) fn terms(&self) -> u64 {
-        self.led.len() as u64
-    }
-
-    /// The candidates that answered 200 at the last check.
-    pub(crate) fn answering(&self) -> &[Answering] {
-        &self.answering
+        })
     }
 
     /// Checks all candidates at one instant.
@@ -125,135 +105,58 @@ impl Judge {
         has_lease: impl Fn(LeaseId) -> bool,
         revision: Revision,
     ) -> InvariantResult {
-        self.answering.clear();
-        for (node, it) in nodes.iter().enumerate() {
-            self.answering.extend(it.answers(now).map(|term| Answering { node, term }));
-        }
-        if self.answering.is_empty() && self.overlap_since.is_none() {
-            return Ok(());
-        }
+        self.facts.revision = revision;
+        let verdict = self.check_answers(now, nodes);
         self.note_overlap(now);
-        let answering = std::mem::take(&mut self.answering);
-        let rightful: Vec<Answering> = answering
-            .iter()
-            .copied()
-            .filter(|one| !self.is_excused(one.term) && self.superseded[one.node].is_none())
-            .collect();
-        at_most_one_leader_answers(&rightful)?;
-        for one in &answering {
-            let node = &mut nodes[one.node];
-            if let Some(since) = self.superseded[one.node] {
-                twins::superseded_ends_by_until(now, *one, since, node)?;
-                continue;
-            } else if self.is_excused(one.term) {
-                self.overlap_ends_with_the_news_and_by_until(now, *one, node)?;
+        verdict?;
+        for &one in self.answering() {
+            let node = &nodes[one.node];
+            if let Some(since) = self.facts.superseded[one.node] {
+                twins::superseded_ends_by_until(now, one, since, node)?;
+            } else if let Some(&at) = self.facts.taken_away.get(&one.term.token) {
+                self.overlap_ends_with_the_news_and_by_until(now, one, at, node)?;
             } else {
-                no_leader_without_lease_and_key(*one, node, lock, &has_lease)?;
-                self.terms_only_grow(*one, node, revision)?;
-                self.answers_hold_for_their_validity(now, *one)?;
+                no_leader_without_lease_and_key(one, node, lock, &has_lease)?;
             }
-            let until = node.promise(now);
-            let before =
-                self.promises[one.node].filter(|before| before.term == one.term).map_or(0, |before| before.until);
-            self.promises[one.node] = Some(Promise { term: one.term, until: until.max(before) });
-            self.led.insert(one.term);
         }
-        self.answering = answering;
         Ok(())
-    }
-
-    fn is_excused(&self, term: Term) -> bool {
-        self.is_off.contains_key(&term.token)
     }
 
     fn note_overlap(&mut self, now: u64) {
-        match (self.answering.len() > 1, self.overlap_since) {
-            (true, None) => self.overlap_since = Some(now),
+        match (self.answering().len() > 1, self.facts.overlap_since) {
+            (true, None) => self.facts.overlap_since = Some(now),
             (false, Some(since)) => {
-                self.longest_overlap = self.longest_overlap.max(Duration::from_nanos(now - since));
-                self.overlap_since = None;
+                self.facts.longest_overlap = self.facts.longest_overlap.max(Duration::from_nanos(now - since));
+                self.facts.overlap_since = None;
             }
             (true, Some(_)) | (false, None) => {}
-        }
-    }
-
-    /// A 200 promises that no other candidate is elected for `valid_for_ms`. An application that has read 200 acts for
-    /// that long without another request. So while an application may rely on one candidate's answer, no other
-    /// candidate may answer 200.
-    fn answers_hold_for_their_validity(&self, now: u64, one: Answering) -> InvariantResult {
-        for (other, promise) in self.promises.iter().enumerate() {
-            let Some(promise) = promise.filter(|promise| other != one.node && promise.until > now) else { continue };
-            if !self.is_excused(promise.term) {
-                let left = Duration::from_nanos(promise.until - now);
-                let what = format!(
-                    "{} leads {} while an answer of {other} for {} is good for {left:?}",
-                    one.node, one.term, promise.term
-                );
-                return broken("answers_hold_for_their_validity", what);
-            }
-        }
-        Ok(())
-    }
-
-    /// The term protects where the answer cannot. A resource that has seen a term refuses every lower one. This works
-    /// only if each leader's term is higher than all terms before.
-    ///
-    /// Terms grow within one history of the store, and from one history to the next with the epoch. After the store was
-    /// wiped, a candidate that knows a later revision than the store has must not lead.
-    fn terms_only_grow(&mut self, one: Answering, node: &Node, revision: Revision) -> InvariantResult {
-        let one = Answering { node: self.sidecar(one.node), ..one };
-        let before = self.highest_since_wipe.replace(one);
-        if before == Some(one) {
-            return Ok(());
-        }
-        let refuse = |other: Answering| {
-            let what = format!("{} leads {} after {} led {}", one.node, one.term, other.node, other.term);
-            broken("terms_only_grow", what)
-        };
-        if let Some(before) = before.filter(|before| one.term.token <= before.term.token) {
-            return refuse(before);
-        }
-        match self.highest {
-            Some(highest) if one.term <= highest.term => {
-                // The higher term was led before the wipe. A candidate that knows no later revision than the store has
-                // now cannot know about it.
-                let knew = node.process.as_ref().is_some_and(|process| process.heard > revision);
-                if self.wiped_at.is_none() || knew { refuse(highest) } else { Ok(()) }
-            }
-            Some(_) | None => {
-                self.highest = Some(one);
-                Ok(())
-            }
         }
     }
 
     /// If another writer has removed the lock, the leader does not know it before its watch reports it. For that time
     /// two candidates may answer 200. If the report never comes, the old leader answers no longer than the lease that
     /// it had confirmed before, less the margin.
-    fn overlap_ends_with_the_news_and_by_until(&self, now: u64, one: Answering, node: &Node) -> InvariantResult {
+    fn overlap_ends_with_the_news_and_by_until(
+        &self,
+        now: u64,
+        one: Answering,
+        at: u64,
+        node: &Node,
+    ) -> InvariantResult {
         const NAME: &str = "overlap_ends_with_the_news_and_by_until";
-        let at = self.is_off[&one.term.token].at;
-        if self.reported_end[one.node] == Some(one.term.token) {
+        if self.facts.reported_end[one.node] == Some(one.term.token) {
             return broken(NAME, format!("{} leads {}, and has been told that it is gone", one.node, one.term));
         }
-        let timings = node.timings;
-        // A stop of the guest that nobody notices may last for a quarter of the margin.
-        let most = node.clock.true_span(timings.lease_ttl() - timings.safety_margin() * 3 / 4);
-        if now > at + most {
+        if now > at + lead_time_max(node) {
             let since = Duration::from_nanos(now - at);
             return broken(NAME, format!("{} leads {}, taken away {since:?} ago", one.node, one.term));
         }
         Ok(())
     }
 
-    /// When another writer removed the lock of this term, if one did.
-    fn is_off(&self, token: Revision) -> Option<u64> {
-        self.is_off.get(&token).map(|taken| taken.at)
-    }
-
     /// The token whose end this candidate's watch has reported.
     pub(crate) fn reported_end(&self, node: usize) -> Option<Revision> {
-        self.reported_end[node]
+        self.facts.reported_end[node]
     }
 
     // ---- recorded facts
@@ -268,14 +171,14 @@ impl Judge {
             WatchedChange::CandidatePut(_) | WatchedChange::Announced(..) => false,
         };
         if gone {
-            self.reported_end[node] = Some(token);
+            self.facts.reported_end[node] = Some(token);
         }
     }
 
     /// A new process of a candidate starts. Nothing has been reported to it yet.
     pub(crate) fn record_process_start(&mut self, node: usize) {
-        self.reported_end[node] = None;
-        self.superseded[node] = None;
+        self.facts.reported_end[node] = None;
+        self.facts.superseded[node] = None;
     }
 
     /// A candidate's call leaves.
@@ -283,18 +186,18 @@ impl Judge {
         let node = self.sidecar(node);
         match call {
             Call::Grant { lease, .. } => {
-                self.leases.insert(*lease, node);
+                self.facts.leases.insert(*lease, node);
             }
             Call::DeleteLock { create_revision, lease } => {
-                resign_deletes_only_own_key(node, self.leases.get(lease).copied(), call)?;
-                self.released.insert(*create_revision);
-                self.excused_tokens.extend(self.has_twin(node).then_some(*create_revision));
+                resign_deletes_only_own_key(node, self.facts.leases.get(lease).copied(), call)?;
+                self.facts.released.insert(*create_revision);
+                self.facts.excused_tokens.extend(self.has_twin(node).then_some(*create_revision));
             }
             Call::Revoke { lease } => {
-                resign_deletes_only_own_key(node, self.leases.get(lease).copied(), call)?;
-                let lock = self.lock.as_ref().filter(|lock| lock.lease == Some(*lease));
-                self.released.extend(lock.map(|lock| lock.create_revision));
-                self.excused_leases.extend(self.has_twin(node).then_some(*lease));
+                resign_deletes_only_own_key(node, self.facts.leases.get(lease).copied(), call)?;
+                let lock = self.facts.lock.as_ref().filter(|lock| lock.lease == Some(*lease));
+                self.facts.released.extend(lock.map(|lock| lock.create_revision));
+                self.facts.excused_leases.extend(self.has_twin(node).then_some(*lease));
             }
             Call::Probe
             | Call::Observe { .. }
@@ -316,18 +219,18 @@ impl Judge {
 
     /// The next change of the lock key is an operator's.
     pub(crate) fn record_operator_action(&mut self) {
-        self.excused_tokens.extend(self.lock.as_ref().map(|lock| lock.create_revision));
+        self.facts.excused_tokens.extend(self.facts.lock.as_ref().map(|lock| lock.create_revision));
     }
 
     /// The store begins a new history, without the keys of the old one.
     pub(crate) fn record_store_wipe(&mut self, now: u64) {
-        self.wiped_at = Some(now);
-        self.vetoes = None;
-        self.highest_since_wipe = None;
-        self.released.clear();
-        self.excused_tokens.clear();
-        self.is_off.clear();
-        self.reported_end.fill(None);
+        self.facts.wiped_at = Some(now);
+        self.facts.vetoes = None;
+        self.history_begins();
+        self.facts.released.clear();
+        self.facts.excused_tokens.clear();
+        self.facts.taken_away.clear();
+        self.facts.reported_end.fill(None);
     }
 
     /// The lock key was replaced, deleted, or put again.
@@ -337,23 +240,22 @@ impl Judge {
         lock: Option<&LockKey>,
         old_revokes: &[StaleRevoke],
     ) -> InvariantResult {
-        let old = std::mem::replace(&mut self.lock, lock.cloned());
-        let Some(old) = old.filter(|_| self.wiped_at != Some(now)) else { return Ok(()) };
+        let old = std::mem::replace(&mut self.facts.lock, lock.cloned());
+        let Some(old) = old.filter(|_| self.facts.wiped_at != Some(now)) else { return Ok(()) };
         let token = old.create_revision;
         // An old server is an excuse only for a lease that it has revoked, not for one that has expired.
         let revoked = || old_revokes.iter().any(|revoke| old.lease == Some(revoke.lease));
-        let by_old_server = self.profile == FaultProfile::OldRevokes && !self.released.contains(&token) && revoked();
-        let by_twin = old.lease.is_some_and(|lease| self.excused_leases.contains(&lease));
-        if self.excused_tokens.contains(&token) || by_twin || by_old_server {
-            self.is_off.entry(token).or_insert(LockLoss { at: now });
+        let by_old_server =
+            self.facts.profile == FaultProfile::OldRevokes && !self.facts.released.contains(&token) && revoked();
+        let by_twin = old.lease.is_some_and(|lease| self.facts.excused_leases.contains(&lease));
+        if self.facts.excused_tokens.contains(&token) || by_twin || by_old_server {
+            self.facts.taken_away.entry(token).or_insert(now);
             return Ok(());
         }
         let gone = lock.is_none_or(|lock| lock.create_revision != token);
-        let promise = self.promises.iter().flatten().find(|promise| promise.term.token == token && promise.until > now);
-        match promise {
-            Some(promise) if gone => {
-                let left = Duration::from_nanos(promise.until - now);
-                let what = format!("the lock of {} is gone while an answer is good for {left:?}", promise.term);
+        match self.promised(now, token) {
+            Some((term, left)) if gone => {
+                let what = format!("the lock of {term} is gone while an answer is good for {left:?}");
                 broken("answers_hold_for_their_validity", what)
             }
             Some(_) | None => Ok(()),
@@ -361,17 +263,10 @@ impl Judge {
     }
 }
 
-/// If two applications read 200, both write. This cannot happen if a candidate answers 200 only before `until`. The
-/// margin keeps `until` before the end of the lease that holds the lock, and no other candidate can take the lock
-/// earlier.
-fn at_most_one_leader_answers(rightful: &[Answering]) -> InvariantResult {
-    match rightful {
-        [] | [_] => Ok(()),
-        [one, other, ..] => {
-            let what = format!("{} leads {}, {} leads {}", one.node, one.term, other.node, other.term);
-            broken("at_most_one_leader_answers", what)
-        }
-    }
+/// For how long a leader can go on after its last renewal that counts, in true time: its lease, less the margin. A
+/// stop of the guest that nobody notices may last for a quarter of the margin.
+fn lead_time_max(node: &Node) -> u64 {
+    node.clock.true_span(node.timings.lease_ttl() - node.timings.safety_margin() * 3 / 4)
 }
 
 /// Other candidates cannot be elected only while etcd has the key, attached to a lease that exists. Without them, a

@@ -14,7 +14,7 @@ const VALIDITY: u64 = SECOND;
 
 /// Sidecars and an etcd that show what a test sets, and the judge.
 pub(super) struct JudgeFixture {
-    pub(super) judge: Judge,
+    pub(super) judge: EtcdJudge,
     pub(super) nodes: Vec<Node>,
     pub(super) lock: Option<LockKey>,
     leases: BTreeSet<LeaseId>,
@@ -51,7 +51,7 @@ impl JudgeFixture {
             node
         };
         let nodes: Vec<Node> = (0..3).map(start).collect();
-        let mut judge = Judge::new(nodes.len(), profile, None);
+        let mut judge = EtcdJudge::new(nodes.len(), profile, None);
         for node in 0..nodes.len() {
             judge
                 .record_call(node, &Call::Grant { lease: lease(node), ttl: timings.lease_ttl() })
@@ -133,7 +133,7 @@ fn one_leader_after_the_other_may_answer() {
     fixture.change_leader(6 * SECOND, 1, term(0, 20)).unwrap();
     fixture.change_leader(8 * SECOND, 0, term(0, 30)).unwrap();
     assert_eq!(fixture.judge.terms(), 3);
-    assert_eq!(fixture.judge.answering(), [Answering { node: 0, term: term(0, 30) }]);
+    assert_eq!(fixture.judge.answering(), [Answering { node: 0, life: 0, term: term(0, 30) }]);
 }
 
 #[test]
@@ -194,6 +194,18 @@ fn a_later_answer_does_not_shorten_an_earlier_one() {
     fixture.stop_leading(0);
     let verdict = fixture.lock_becomes(5 * SECOND + VALIDITY - 1, None);
     assert_eq!(violated_invariant(&verdict), "answers_hold_for_their_validity");
+}
+
+#[test]
+fn an_answer_in_a_later_term_does_not_shorten_one_of_an_earlier_term() {
+    let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+    for (node, token, at, holds) in [(0, 20, 100 * MILLISECOND, true), (1, 30, 500 * MILLISECOND, false)] {
+        fixture.lock = Some(key(node, token));
+        fixture.leads(node, term(0, token), 5 * SECOND + at + MILLISECOND);
+        let verdict = fixture.look(5 * SECOND + at);
+        assert_eq!(verdict.is_ok(), holds, "{at}");
+        assert!(holds || violated_invariant(&verdict) == "answers_hold_for_their_validity");
+    }
 }
 
 #[test]
@@ -335,7 +347,7 @@ fn a_leader_that_lost_the_lock_answers_only_until_its_watch_reports_it() {
             fixture.look(5 * SECOND + 5).unwrap();
             fixture.stop_leading(0);
             fixture.look(6 * SECOND).unwrap();
-            assert_eq!(fixture.judge.longest_overlap, Duration::from_nanos(SECOND - 2));
+            assert_eq!(fixture.judge.facts.longest_overlap, Duration::from_nanos(SECOND - 2));
         }
     }
 }

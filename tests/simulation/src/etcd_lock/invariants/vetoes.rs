@@ -2,7 +2,7 @@
 
 use bellwether_core::election::{Revision, Vetoes};
 
-use super::{InvariantResult, Judge, broken};
+use super::{EtcdJudge, InvariantResult, broken};
 use crate::world::Node;
 
 /// The vetoes in the store, and the time and revision of their last change.
@@ -13,7 +13,7 @@ pub(super) struct StandingVetoes {
     revision: Revision,
 }
 
-impl Judge {
+impl EtcdJudge {
     /// Candidates of the other layout have their own leader, and a store that was reset repeats terms. Each claim and
     /// each confirm shows this. So no key that is newer than the veto makes a leader, and an older term is not renewed.
     pub(crate) fn no_leader_against_a_veto(
@@ -23,9 +23,9 @@ impl Judge {
         vetoes: Vetoes,
         revision: Revision,
     ) -> InvariantResult {
-        self.vetoes.take_if(|standing| standing.vetoes != vetoes);
-        let standing = *self.vetoes.get_or_insert(StandingVetoes { vetoes, since: now, revision });
-        for one in &self.answering {
+        self.facts.vetoes.take_if(|standing| standing.vetoes != vetoes);
+        let standing = *self.facts.vetoes.get_or_insert(StandingVetoes { vetoes, since: now, revision });
+        for one in self.answering() {
             let applies = vetoes.other_layout || vetoes.reset_in.is_some_and(|epoch| epoch >= one.term.epoch);
             if applies && (one.term.token > standing.revision || now > standing.since + nodes[one.node].lease_life()) {
                 return broken("no_leader_against_a_veto", format!("{} leads {} with {vetoes:?}", one.node, one.term));

@@ -1,5 +1,4 @@
-//! The judge records the facts that the rules need. It checks everything from outside, by the true clock, right before
-//! and right after each event. Between two events no candidate begins to lead.
+//! What the judge records about a run on a record, and when it applies the `rules`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,12 +6,11 @@ use std::time::Duration;
 use bellwether_core::election::{Holder, Instant, RecordCall, RecordKind, Revision, SharedRecord, Term, WallTime};
 
 use super::rules::{
-    AnsweringSidecar, a_holder_is_replaced_after_its_time, answers_hold_for_their_validity, at_most_one_leader_answers,
-    no_term_returns, nobody_leads_below_what_it_has_named, observers_write_nothing, renewals_differ_by_a_second,
-    terms_only_grow, work_runs_on_one_machine,
+    a_holder_is_replaced_after_its_time, nobody_leads_below_what_it_has_named, observers_write_nothing,
+    renewals_differ_by_a_second, work_runs_on_one_machine,
 };
 use crate::clock::nanos;
-use crate::world::{InvariantResult, Node};
+use crate::world::{Answering, InvariantResult, Judge, LockFacts, Node, Standing};
 
 /// A lease, and the time that work may take to stop.
 const LOSER_STOP_TIME_MAX: Duration = Duration::from_secs(25);
@@ -34,18 +32,14 @@ struct Excuse {
     must_wait: BTreeSet<(usize, u64)>,
 }
 
+pub(crate) type RecordJudge = Judge<RecordFacts>;
+
 #[derive(Debug, Default)]
-pub(crate) struct RecordJudge {
+pub(crate) struct RecordFacts {
     has_client_go_habits: bool,
-    answering: Vec<AnsweringSidecar>,
-    /// Until when the last answer of each sidecar may be relied on, in true time.
-    promises: Vec<u64>,
     excuses: Vec<Option<Excuse>>,
-    /// The leader of the highest term since the store was restored.
-    highest: Option<AnsweringSidecar>,
     /// Terms that an operator has put back. Their holders cannot know of later ones.
     revived: BTreeSet<Revision>,
-    led: BTreeSet<(usize, u64, Term)>,
     /// The highest term that each process has led or named.
     named: BTreeMap<(usize, u64), Term>,
     /// The time of the last renewal that each process has written.
@@ -60,60 +54,53 @@ pub(crate) struct RecordJudge {
     pub(crate) taken_away_at: Option<u64>,
 }
 
-impl RecordJudge {
-    pub(crate) fn new(kind: RecordKind, machines: usize) -> Self {
-        Self {
-            has_client_go_habits: kind == RecordKind::Lease,
-            promises: vec![0; machines],
-            excuses: vec![None; machines],
-            lost_at: vec![None; machines],
-            ..Self::default()
+impl LockFacts for RecordFacts {
+    fn standing(&self, one: Answering) -> Standing {
+        if self.excuses[one.node].is_some() {
+            Standing::Excused
+        } else if self.revived.contains(&one.term.token) {
+            Standing::Revived
+        } else {
+            Standing::Holder
         }
     }
 
-    pub(crate) fn terms(&self) -> u64 {
-        self.led.len() as u64
+    fn must_wait(&self, other: Answering, excused: Answering) -> bool {
+        self.excuses[excused.node].as_ref().is_some_and(|excuse| excuse.must_wait.contains(&(other.node, other.life)))
+    }
+}
+
+impl RecordJudge {
+    pub(crate) fn new(kind: RecordKind, machines: usize) -> Self {
+        Self::with(RecordFacts {
+            has_client_go_habits: kind == RecordKind::Lease,
+            excuses: vec![None; machines],
+            lost_at: vec![None; machines],
+            ..RecordFacts::default()
+        })
     }
 
-    /// The sidecars that answered 200 at the last check.
-    pub(crate) fn answering(&self) -> &[AnsweringSidecar] {
-        &self.answering
-    }
-
-    /// Their machines.
+    /// The machines that answered 200 at the last check.
     pub(crate) fn leaders(&self) -> Vec<usize> {
-        self.answering.iter().map(|one| one.node).collect()
+        self.answering().iter().map(|one| one.node).collect()
     }
 
     /// Whether the work on this machine may still exist because the lock was taken away.
     fn was_excused(&self, node: usize, now: u64) -> bool {
-        self.lost_at[node].is_some_and(|at| now - at < nanos(LOSER_STOP_TIME_MAX))
-    }
-
-    fn is_excused(&self, node: usize) -> bool {
-        self.excuses[node].is_some()
+        self.facts.lost_at[node].is_some_and(|at| now - at < nanos(LOSER_STOP_TIME_MAX))
     }
 
     /// Checks all sidecars at one instant.
     pub(crate) fn look(&mut self, now: u64, machines: &mut [Node]) -> InvariantResult {
         for (node, machine) in machines.iter().enumerate() {
-            let excuse = self.excuses[node].as_ref();
+            let excuse = self.facts.excuses[node].as_ref();
             if excuse.is_some_and(|excuse| excuse.until <= now || excuse.life != machine.life) {
                 self.forgive(node);
             }
         }
-        let answers = |(node, machine): (usize, &Node)| {
-            machine.answers(now).map(|term| AnsweringSidecar { node, life: machine.life, term })
-        };
-        self.answering = machines.iter().enumerate().filter_map(answers).collect();
-        for one in self.answering.clone() {
-            let others = self.answering.iter().filter(|other| other.node > one.node);
-            if let Some(other) = others.into_iter().find(|other| !self.may_overlap(one, **other)) {
-                return at_most_one_leader_answers(one, *other);
-            }
-            self.look_at_promises(now, one)?;
-            self.look_at_term(one)?;
-            self.promises[one.node] = self.promises[one.node].max(machines[one.node].promise(now));
+        self.check_answers(now, machines)?;
+        for &one in self.answering().iter().filter(|one| self.facts.standing(**one) == Standing::Holder) {
+            nobody_leads_below_what_it_has_named(one, self.facts.named.get(&(one.node, one.life)).copied())?;
         }
         self.look_at_work(now, machines)
     }
@@ -123,43 +110,9 @@ impl RecordJudge {
         let mut working: Vec<usize> =
             (0..machines.len()).filter(|node| machines[*node].has_live_work()).filter(counts).collect();
         if let [worker] = working[..] {
-            working.extend(self.answering.iter().map(|one| one.node).filter(|node| *node != worker).filter(counts));
+            working.extend(self.answering().iter().map(|one| one.node).filter(|node| *node != worker).filter(counts));
         }
         work_runs_on_one_machine(&working)
-    }
-
-    fn look_at_promises(&self, now: u64, one: AnsweringSidecar) -> InvariantResult {
-        for (node, until) in self.promises.iter().enumerate().filter(|(node, until)| *node != one.node && **until > now)
-        {
-            let excused =
-                self.excuses[node].as_ref().is_some_and(|excuse| !excuse.must_wait.contains(&(one.node, one.life)));
-            if !excused && !self.is_excused(one.node) {
-                return answers_hold_for_their_validity(one, node, Duration::from_nanos(until - now));
-            }
-        }
-        Ok(())
-    }
-
-    fn look_at_term(&mut self, one: AnsweringSidecar) -> InvariantResult {
-        let is_new = self.led.insert((one.node, one.life, one.term));
-        if self.is_excused(one.node) || self.revived.contains(&one.term.token) {
-            return Ok(());
-        }
-        if !is_new {
-            return no_term_returns(one, self.highest);
-        }
-        terms_only_grow(one, self.highest)?;
-        self.highest = Some(one);
-        nobody_leads_below_what_it_has_named(one, self.named.get(&(one.node, one.life)).copied())
-    }
-
-    /// Whether one of the two has lost its lock to a writer that may take it, and the other one does not have to wait.
-    fn may_overlap(&self, one: AnsweringSidecar, other: AnsweringSidecar) -> bool {
-        let gives_way = |loser: AnsweringSidecar, winner: AnsweringSidecar| {
-            let excuse = self.excuses[loser.node].as_ref();
-            excuse.is_some_and(|excuse| !excuse.must_wait.contains(&(winner.node, winner.life)))
-        };
-        gives_way(one, other) || gives_way(other, one)
     }
 
     /// An operator, or a program that breaks the rules, has taken the lock from its holder. If the record was deleted,
@@ -172,18 +125,18 @@ impl RecordJudge {
         deleted: bool,
         machines: &[Node],
     ) {
-        let is_first = self.taken_away_at.is_none_or(|at| now - at > 60_000_000_000);
-        self.taken_away_at = Some(now);
+        let is_first = self.facts.taken_away_at.is_none_or(|at| now - at > 60_000_000_000);
+        self.facts.taken_away_at = Some(now);
         if !is_first {
             // After two such events within 60 s, the judge does not say who must wait.
-            self.excuses.iter_mut().flatten().for_each(|excuse| excuse.must_wait.clear());
+            self.facts.excuses.iter_mut().flatten().for_each(|excuse| excuse.must_wait.clear());
         }
         let Some(named) = from.spec.holder.as_ref().map(Holder::identity) else { return };
         let Some(node) = machines.iter().position(|machine| machine.identity == named) else { return };
         // A restored store counts its versions again from an earlier one, so they do not show what a process knows.
-        let counts = self.restored_at.is_none_or(|at| now - at > 60_000_000_000);
+        let counts = self.facts.restored_at.is_none_or(|at| now - at > 60_000_000_000);
         let version = if counts { version } else { Revision(i64::MAX) };
-        self.lost_at[node] = Some(now);
+        self.facts.lost_at[node] = Some(now);
         let holder = &machines[node];
         let knows = |machine: &Node| {
             let leader = machine.process.as_ref().and_then(|process| process.candidate.view().leader.as_ref());
@@ -196,38 +149,38 @@ impl RecordJudge {
             BTreeSet::new()
         };
         let until = now + holder.clock.true_span(holder.timings.lease_ttl());
-        self.excuses[node] = Some(Excuse { life: holder.life, version, until, must_wait });
+        self.facts.excuses[node] = Some(Excuse { life: holder.life, version, until, must_wait });
     }
 
     /// The candidate has published its view, after it has handled everything up to the version that it has heard.
     pub(crate) fn published(&mut self, node: usize, machine: &Node) {
         let process = machine.running();
         if let Some(leader) = process.published.leader.as_ref().filter(|leader| leader.term.token.0 > 0) {
-            let named = self.named.entry((node, machine.life)).or_insert(leader.term);
+            let named = self.facts.named.entry((node, machine.life)).or_insert(leader.term);
             *named = leader.term.max(*named);
         }
-        if self.excuses[node].as_ref().is_some_and(|excuse| excuse.version <= process.heard) {
+        if self.facts.excuses[node].as_ref().is_some_and(|excuse| excuse.version <= process.heard) {
             self.forgive(node);
         }
     }
 
-    /// From now on it must not lead with the old lock. Its earlier answers were true as far as it could know.
+    /// From now on it must not lead with the old lock.
     fn forgive(&mut self, node: usize) {
-        self.excuses[node] = None;
-        self.promises[node] = 0;
+        self.facts.excuses[node] = None;
+        self.forget_promises(node);
     }
 
     /// The store was restored, and counts its versions from there.
     pub(crate) fn restored(&mut self, now: u64) {
-        self.restored_at = Some(now);
-        self.highest = None;
-        self.spec_written.clear();
+        self.facts.restored_at = Some(now);
+        self.forget_terms();
+        self.facts.spec_written.clear();
     }
 
     /// This older copy of the record was put back. New terms must still grow.
     pub(crate) fn put_back(&mut self, copy: &SharedRecord) {
-        self.revived.extend(copy.term().map(|term| term.token));
-        self.spec_written.clear();
+        self.facts.revived.extend(copy.term().map(|term| term.token));
+        self.facts.spec_written.clear();
     }
 
     /// A candidate sends a request.
@@ -236,11 +189,11 @@ impl RecordJudge {
             return observers_write_nothing(node);
         }
         if let RecordCall::Write(write) = call
-            && self.has_client_go_habits
+            && self.facts.has_client_go_habits
             && write.spec.holder == Some(holder_of(machine))
         {
             let stamp = write.spec.renewed.expect("a holder always writes its renewal time");
-            renewals_differ_by_a_second(node, self.stamps.insert((node, machine.life), stamp), stamp)?;
+            renewals_differ_by_a_second(node, self.facts.stamps.insert((node, machine.life), stamp), stamp)?;
         }
         Ok(())
     }
@@ -255,7 +208,7 @@ impl RecordJudge {
         before: &SharedRecord,
         after: &SharedRecord,
     ) -> InvariantResult {
-        let Some(since) = self.spec_written.get(node) else { return Ok(()) };
+        let Some(since) = self.facts.spec_written.get(node) else { return Ok(()) };
         // A process may replace an earlier process of its own machine at once: the folder shows that the earlier one is
         // dead.
         let is_own = before.spec.holder.as_ref().is_some_and(|holder| holder.identity() == me.identity());
@@ -268,6 +221,6 @@ impl RecordJudge {
 
     /// The object's spec has changed.
     pub(crate) fn spec_changed(&mut self, now: u64, machines: &[Node]) {
-        self.spec_written = machines.iter().map(|machine| machine.clock.reading(now).boot).collect();
+        self.facts.spec_written = machines.iter().map(|machine| machine.clock.reading(now).boot).collect();
     }
 }
