@@ -2,23 +2,13 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{ClockReading, Instant, Timings, WallTime};
-
-use crate::random::SeededRandom;
+use bellwether_core::election::{ClockReading, Instant, WallTime};
 
 const MILLION: i128 = 1_000_000;
 const SECOND: u64 = 1_000_000_000;
 
 pub(crate) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).expect("a run lasts only minutes")
-}
-
-/// By how many parts in a million a boot clock runs fast: up to a third of what the margin allows for. Two clocks then
-/// use up to two thirds of the margin, and an unnoticed stop of a guest uses a quarter.
-pub(crate) fn draw_drift(timings: Timings, random: &mut SeededRandom) -> i64 {
-    let allowed = timings.safety_margin().as_nanos() * 1_000_000 / timings.lease_ttl().as_nanos() / 3;
-    let allowed = i64::try_from(allowed).expect("the value is less than a million");
-    [-allowed, -allowed / 3, 0, allowed / 2, allowed][random.below(5)]
 }
 
 /// A boot clock with a rate of its own, which stops together with the guest, and a wall clock that can be set.

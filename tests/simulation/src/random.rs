@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::Random;
+use bellwether_core::election::{Random, Timings};
 
 use crate::clock::nanos;
 
@@ -54,4 +54,12 @@ impl SeededRandom {
         let (least, most) = (nanos(least), nanos(most));
         least + self.next_u64() % (most.saturating_sub(least) + 1)
     }
+}
+
+/// By how many parts in a million a boot clock runs fast: up to a third of what the margin allows for. Two clocks then
+/// use up to two thirds of the margin, and an unnoticed stop of a guest uses a quarter.
+pub(crate) fn draw_drift(timings: Timings, random: &mut SeededRandom) -> i64 {
+    let allowed = timings.safety_margin().as_nanos() * 1_000_000 / timings.lease_ttl().as_nanos() / 3;
+    let allowed = i64::try_from(allowed).expect("the value is less than a million");
+    [-allowed, -allowed / 3, 0, allowed / 2, allowed][random.below(5)]
 }

@@ -6,9 +6,8 @@ use bellwether_core::election::{FRONT_SIZE, Layout, Timings, TimingsRequest};
 
 use super::features::draw_features;
 use super::workload::{Revisions, Workload};
-use crate::clock::draw_drift;
 use crate::etcd::{Behaviour, ClusterOptions, LeaseExtension};
-use crate::random::SeededRandom;
+use crate::random::{SeededRandom, draw_drift};
 use crate::scenario::{FaultProfile, Lock, Scenario};
 use crate::world::CandidateFeatures;
 

@@ -9,7 +9,7 @@ use super::facts::holder_of;
 use super::wire::Delay;
 use crate::clock::nanos;
 use crate::random::SeededRandom;
-use crate::world::{MachineFault, Node, PausePoint, World, WorldEvent};
+use crate::world::{MachineFault, Node, PausePoint, SHORTEST_LEASE, World, WorldEvent};
 
 /// The first fault comes after this time.
 pub(crate) const CALM: Duration = Duration::from_secs(3);
@@ -17,8 +17,6 @@ pub(crate) const CALM: Duration = Duration::from_secs(3);
 pub(crate) const HEAL: Duration = Duration::from_secs(150);
 /// Every fault that has an end has ended by then.
 pub(crate) const LAST: Duration = Duration::from_secs(140);
-/// No sidecar has a shorter lease.
-pub(crate) const SHORTEST_LEASE: Duration = Duration::from_secs(3);
 
 /// The machines that a fault hits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bellwether_core::election::{AppHealthCheck, StopTime, Timings, TimingsRequest};
 
-use crate::clock::{MachineClock, draw_drift};
-use crate::random::SeededRandom;
+use crate::clock::MachineClock;
+use crate::random::{SeededRandom, draw_drift};
 use crate::world::{CandidateFeatures, Node};
 use crate::{FaultProfile, Lock, Scenario};
 

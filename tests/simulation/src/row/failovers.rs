@@ -9,8 +9,8 @@ use super::faults::WatchFault;
 use super::{RowWorld, RowWorldEvent};
 use crate::Control;
 use crate::clock::nanos;
-use crate::record::{LAST, MachineTarget, SHORTEST_LEASE, SidecarFault};
-use crate::world::WorldEvent;
+use crate::record::{LAST, MachineTarget, SidecarFault};
+use crate::world::{SHORTEST_LEASE, WorldEvent};
 
 type Log = Vec<Option<SharedRecord>>;
 

@@ -20,8 +20,8 @@ use bellwether_core::election::{
 };
 use bellwether_core::model::RowStore;
 
-use crate::clock::{MachineClock, draw_drift, nanos};
-use crate::random::SeededRandom;
+use crate::clock::{MachineClock, nanos};
+use crate::random::{SeededRandom, draw_drift};
 use crate::record::{LAST, RecordAdapter, RecordStore, SentRequest, Sidecars, draw_machines, timings_request};
 use crate::world::{Node, Store, World};
 use crate::{Control, FaultProfile, Lock, Scenario};

@@ -9,8 +9,8 @@ use super::faults::{RowFault, WatchFault};
 use crate::clock::nanos;
 use crate::random::SeededRandom;
 use crate::record::MachineTarget::{self, Holder, Others};
-use crate::record::{CALM, FaultDraw, LAST, SHORTEST_LEASE, SidecarFault, SidecarFaultKind};
-use crate::world::{MachineFault, PlannedFault};
+use crate::record::{CALM, FaultDraw, LAST, SidecarFault, SidecarFaultKind};
+use crate::world::{MachineFault, PlannedFault, SHORTEST_LEASE};
 use crate::{FaultProfile, Lock, Scenario};
 
 const MILLISECOND: u64 = 1_000_000;

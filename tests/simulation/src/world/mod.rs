@@ -31,6 +31,9 @@ use crate::random::SeededRandom;
 use crate::{Control, RunOutcome, RunTally, Scenario, Violation, panics};
 use succession::{HandoverFault, PodFault, Succession};
 
+/// On a record, no sidecar has a shorter lease.
+pub(crate) const SHORTEST_LEASE: Duration = Duration::from_secs(3);
+
 /// An event that happens at its time.
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "few events wait at a time, and many of them are of the large kind")]

@@ -13,10 +13,9 @@ use bellwether_core::election::{
 
 pub(crate) use pods::PodFault;
 
-use super::{MachineFault, Node, Store, World, WorldEvent};
+use super::{MachineFault, Node, SHORTEST_LEASE, Store, World, WorldEvent};
 use crate::clock::nanos;
 use crate::random::SeededRandom;
-use crate::record::SHORTEST_LEASE;
 use crate::{Lock, Scenario};
 
 /// Priorities are below this number. There are few, so that candidates often have the same.
