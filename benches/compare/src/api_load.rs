@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use support::Moment;
 use support::kubernetes::{ApiServer, PodOptions};
 
-use crate::args::Amounts;
+use crate::amounts::Amounts;
 use crate::contestant::Contestant::{self, BellwetherLeaseAtOnce, ClientGo};
 use crate::contestant::LEASE_TTL;
 use crate::environment::{Programs, Stores};

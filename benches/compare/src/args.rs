@@ -4,18 +4,13 @@ use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand, ValueEnum, value_parser};
 
+use crate::amounts::Amounts;
 use crate::failover;
 use crate::growth::{self, Size};
 use crate::load::Load;
 
 /// With 50 trials, the second digit of a median is the same in every run.
 const TRIALS: Amounts<u16> = Amounts { whole: 50, quick: 2 };
-
-/// How much a whole run measures, and how much a quick one.
-pub struct Amounts<T> {
-    pub whole: T,
-    pub quick: T,
-}
 
 /// Compares Bellwether with its peers, in one run.
 ///

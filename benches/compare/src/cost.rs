@@ -10,7 +10,7 @@ use support::etcd::ClientTls;
 use support::kubernetes::{ApiClient, ApiServer, PodOptions};
 use support::{HttpClient, Moment, Process};
 
-use crate::args::Amounts;
+use crate::amounts::Amounts;
 use crate::contestant::Contestant;
 use crate::environment::{Programs, Storage, Stores, start_etcd};
 use crate::group::{Group, WAIT_TIMEOUT};

@@ -12,7 +12,7 @@ use support::Moment;
 use support::etcd::ClientTls;
 use tokio::runtime::Runtime;
 
-use crate::args::Amounts;
+use crate::amounts::Amounts;
 use crate::contestant::{Contestant, LEASE_TTL};
 use crate::environment::{Programs, Storage, Stores, runtime, start_etcd};
 use crate::etcd_metrics::EtcdCounters;

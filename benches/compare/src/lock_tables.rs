@@ -2,8 +2,8 @@
 
 use crate::contestant::Contestant;
 use crate::locks::{LockResult, Locks};
+use crate::markdown::{percentile, table};
 use crate::stats::{Times, mebibytes, three_digits, whole, written};
-use crate::tables::{percentile, table};
 
 /// Each table, with its name in docs/benchmarks.md.
 pub fn all(locks: &Locks) -> Vec<(String, String)> {

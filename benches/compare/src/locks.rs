@@ -10,7 +10,7 @@ use support::Moment;
 use support::etcd::ClientTls;
 use support::kubernetes::ApiServer;
 
-use crate::args::Amounts;
+use crate::amounts::Amounts;
 use crate::contestant::Contestant::{
     self, Bellwether, BellwetherAtOnce, BellwetherFile, BellwetherFileAtOnce, BellwetherLease, BellwetherLeaseAtOnce,
     BellwetherPostgres, BellwetherPostgresAtOnce, ShedLock,

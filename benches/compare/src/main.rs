@@ -2,6 +2,7 @@
 //!
 //! docs/benchmarks.md describes each method by hand, with its intervals and amounts. Change it together with them.
 
+mod amounts;
 mod api_load;
 mod args;
 mod contestant;
@@ -20,6 +21,7 @@ mod load;
 mod lock_tables;
 mod locks;
 mod machine;
+mod markdown;
 mod page;
 mod plot;
 mod poll;

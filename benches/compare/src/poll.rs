@@ -14,7 +14,7 @@ use support::etcd::ClientTls;
 use support::ports::free_loopback_address;
 use support::{HttpClient, Process, wait_for};
 
-use crate::args::Amounts;
+use crate::amounts::Amounts;
 use crate::contestant::Contestant;
 use crate::environment::{Programs, Storage, Stores, start_etcd};
 use crate::group::WAIT_TIMEOUT;

@@ -15,13 +15,13 @@ use serde::{Deserialize, Serialize};
 use support::ports::free_loopback_address;
 use support::{HttpClient, Moment, Process, wait_for};
 
-use crate::args::Amounts;
+use crate::amounts::Amounts;
 use crate::environment::Programs;
 use crate::group::WAIT_TIMEOUT;
+use crate::markdown::table;
 use crate::poll::{CLIENT_CORE, SERVER_CORE, pinned, wrk};
 use crate::process_cost::used;
 use crate::stats::{Times, median, three_digits, whole, written};
-use crate::tables::table;
 
 /// The rounds of each proxy with each load.
 pub const AMOUNTS: Amounts<usize> = Amounts { whole: 9, quick: 1 };

@@ -1,4 +1,4 @@
-//! The results as Markdown tables, which are also readable on a terminal.
+//! The results as Markdown tables.
 
 use std::time::Duration;
 
@@ -9,13 +9,11 @@ use crate::floor::Floor;
 use crate::growth::GrowthResult;
 use crate::lock_tables;
 use crate::machine::Machine;
+use crate::markdown::{Row, percentile, table};
 use crate::poll::Polls;
 use crate::requirements::{self, Requirement};
 use crate::results::Results;
 use crate::stats::{Times, mebibytes, megabytes, three_digits, whole, written};
-
-/// The cells of a row, each after the title of its column.
-type Row = Vec<(&'static str, String)>;
 
 /// Each table that has figures, with its name in docs/benchmarks.md.
 pub fn all(results: &Results) -> Vec<(String, String)> {
@@ -60,25 +58,6 @@ pub fn all(results: &Results) -> Vec<(String, String)> {
     all
 }
 
-/// Columns of numbers are aligned to the right. Without rows, the text is empty.
-pub fn table<T>(items: impl IntoIterator<Item = T>, row: impl Fn(T) -> Row) -> String {
-    let rows: Vec<Row> = items.into_iter().map(row).collect();
-    let Some(first) = rows.first() else { return String::new() };
-    let mut lines = vec![String::from("|"); rows.len() + 2];
-    for (column, (title, _)) in first.iter().enumerate() {
-        let cells: Vec<&str> = rows.iter().map(|row| row[column].1.as_str()).collect();
-        // The line below the titles has at least three characters in each column.
-        let width = cells.iter().chain([title]).map(|cell| cell.chars().count()).fold(3, usize::max);
-        let is_numbers = column > 0 && !cells.iter().any(|cell| cell.starts_with(char::is_alphabetic));
-        let rule = "-".repeat(width - 1) + if is_numbers { ":" } else { "-" };
-        for (line, cell) in lines.iter_mut().zip([*title, rule.as_str()].into_iter().chain(cells)) {
-            let cell = if is_numbers { format!(" {cell:>width$} |") } else { format!(" {cell:<width$} |") };
-            line.push_str(&cell);
-        }
-    }
-    lines.join("\n") + "\n"
-}
-
 /// Adds each note as a paragraph.
 fn with_notes(text: String, notes: impl IntoIterator<Item = String>) -> String {
     notes.into_iter().fold(text, |text, note| format!("{text}\n{note}\n"))
@@ -116,10 +95,6 @@ fn verdict(all: &[Requirement]) -> String {
         ]
     });
     format!("{} of {} requirements hold.\n\n{table}", all.iter().filter(|it| it.holds()).count(), all.len())
-}
-
-pub fn percentile(times: &Times, percent: f64) -> String {
-    times.percentile(percent).map_or_else(String::new, written)
 }
 
 fn percentiles(title: &'static str, name: &str, times: &Times) -> Row {
