@@ -1,6 +1,6 @@
 //! Compares the modelled etcd with a real one.
 //!
-//! Each story is a sequence of requests and faults. It is written once and played twice: with the model, and with a
+//! Each scenario is a sequence of requests and faults. It is written once and played twice: with the model, and with a
 //! real etcd through the product's own adapter. Both must give the same answers.
 //!
 //! The real one is `BELLWETHER_ETCD`: the model behaves like the version that it finds.
@@ -11,47 +11,47 @@ mod model;
 mod real;
 mod row;
 mod scenarios;
-mod story_log;
 mod tested_etcd;
+mod trace;
 
 use anyhow::{Result, ensure};
 use model::{ModelDefect, ModelEtcd};
 use real::RealEtcd;
-use story_log::StoryLog;
 use tested_etcd::{ClusterShape, TestedEtcd as _};
+use trace::Trace;
 
-/// The model must give the same answers with any random numbers, so each story is played with this many seeds.
+/// The model must give the same answers with any random numbers, so each scenario is played with this many seeds.
 const SEEDS: u64 = 20;
 
-/// Plays a story with both. If the answers differ, it fails and shows both.
+/// Plays a scenario with both. If the answers differ, it fails and shows both.
 macro_rules! compare {
-    ($story:path, $shape:expr, $lie:expr) => {
+    ($scenario:path, $shape:expr, $lie:expr) => {
         async {
             let mut real = RealEtcd::start($shape).await?;
-            let mut truth = StoryLog::default();
-            $story(&mut real, &mut truth).await?;
-            ensure!(!truth.lines.is_empty(), "the story has no lines");
+            let mut truth = Trace::default();
+            $scenario(&mut real, &mut truth).await?;
+            ensure!(!truth.lines.is_empty(), "the scenario has no lines");
             for seed in 0..SEEDS {
                 let mut model = ModelEtcd::new($shape, real.behaviour(), seed, $lie);
-                let mut story_log = StoryLog::default();
-                $story(&mut model, &mut story_log).await?;
-                story_log.ensure_same(&truth, seed)?;
+                let mut trace = Trace::default();
+                $scenario(&mut model, &mut trace).await?;
+                trace.ensure_same(&truth, seed)?;
             }
             anyhow::Ok(())
         }
     };
 }
 
-macro_rules! stories {
-    ($($shape:expr => $($module:ident::$story:ident),+;)+) => {$($(
+macro_rules! scenarios {
+    ($($shape:expr => $($module:ident::$scenario:ident),+;)+) => {$($(
         #[tokio::test]
-        async fn $story() -> Result<()> {
-            compare!(scenarios::$module::$story, $shape, None).await
+        async fn $scenario() -> Result<()> {
+            compare!(scenarios::$module::$scenario, $shape, None).await
         }
     )+)+};
 }
 
-stories! {
+scenarios! {
     ClusterShape::ALONE =>
         keys::a_claim_is_won_once_and_a_repeated_claim_returns_its_lease,
         keys::a_lost_lease_claims_and_registers_nothing,
@@ -93,13 +93,13 @@ stories! {
         stalls::the_version_decides_whether_a_leader_revokes_a_renewed_lease_after_a_stall;
 }
 
-/// A wrong model must not pass a story.
+/// A wrong model must not pass a scenario.
 macro_rules! lies {
-    ($($name:ident: $lie:expr, $module:ident::$story:ident;)+) => {$(
+    ($($name:ident: $lie:expr, $module:ident::$scenario:ident;)+) => {$(
         #[tokio::test]
         async fn $name() -> Result<()> {
             let shape = ClusterShape::ALONE;
-            let caught = compare!(scenarios::$module::$story, shape, Some($lie)).await;
+            let caught = compare!(scenarios::$module::$scenario, shape, Some($lie)).await;
             ensure!(caught.is_err(), "the defect was not detected");
             Ok(())
         }

@@ -330,5 +330,5 @@ fn refused() -> CallError {
 }
 
 fn nanos(time: Duration) -> u64 {
-    u64::try_from(time.as_nanos()).expect("a story lasts less than 584 years")
+    u64::try_from(time.as_nanos()).expect("a scenario lasts less than 584 years")
 }

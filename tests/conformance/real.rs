@@ -21,7 +21,7 @@ const LOCK: &str = "/bellwether/default/web";
 /// Two of the values that fill the store fit into this quota.
 const SMALL_BYTES: u64 = 1 << 20;
 
-/// Longer than any story: a stall ends when the story ends it.
+/// Longer than any scenario: a stall ends when the scenario ends it.
 const STALL_TIME_MAX: Duration = Duration::from_secs(600);
 
 /// One candidate's adapter, and what it has reported.

@@ -17,7 +17,7 @@ use bellwether_core::model::RowStore;
 use support::Random;
 use support::postgres::{Postgres, PostgresOptions, url_of};
 
-use crate::story_log::ANSWER_TIMEOUT;
+use crate::trace::ANSWER_TIMEOUT;
 
 /// How many calls are compared between two faults.
 const CALLS: usize = 60;

@@ -1,4 +1,4 @@
-//! An etcd, modelled or real, to which a story sends requests and faults.
+//! An etcd, modelled or real, to which a scenario sends requests and faults.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,12 +7,12 @@ use anyhow::Result;
 use bellwether::election::{Answer, Call, CallError, Header, Layout, LeaseId, Revision, WatchTarget, WatchedChange};
 use simulation::etcd::{Behaviour, OperatorAction};
 
-/// What a story needs.
+/// What a scenario needs.
 #[derive(Clone, Copy, Debug)]
 pub struct ClusterShape {
     pub members: usize,
     pub election_timeout: Duration,
-    /// Whether the quota is so small that a story can fill the store.
+    /// Whether the quota is so small that a scenario can fill the store.
     pub small: bool,
     /// Which keys the election uses.
     pub layout: Layout,

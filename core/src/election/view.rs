@@ -139,7 +139,7 @@ impl View {
 pub enum PublicState {
     /// Not ready yet: the lock's store was not reached, or the identity is taken.
     Starting,
-    /// Does not lead: it waits for the lock, or only looks on.
+    /// Does not lead: it waits for the lock, or only observes.
     Standby,
     /// The leader, as long as the view's `until` has not passed.
     Leading,

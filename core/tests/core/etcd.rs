@@ -1,4 +1,4 @@
-//! The etcd of the stories: the store of [`bellwether_core::model`] on one server that answers at once, with a clock
+//! The etcd of the scenarios: the store of [`bellwether_core::model`] on one server that answers at once, with a clock
 //! for its leases.
 
 use std::collections::BTreeMap;
@@ -85,7 +85,7 @@ impl EtcdModel {
             (Err(StoreRefusal::LeaseExists), Call::Grant { lease, .. }) => Body::Granted { ttl: self.leases[lease] },
             (Err(StoreRefusal::LeaseNotFound), Call::Revoke { .. }) => Body::Gone,
             (Err(StoreRefusal::LeaseNotFound), _) => return Err(error(CallErrorKind::LeaseNotFound)),
-            (Err(refusal), _) => panic!("no story expects {refusal:?}"),
+            (Err(refusal), _) => panic!("no scenario expects {refusal:?}"),
         };
         Ok(Answer { header: self.header(endpoint), body })
     }

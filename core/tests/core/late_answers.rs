@@ -104,7 +104,7 @@ fn what_is_lost_at_the_instant_it_is_first_led_is_not_remembered() {
         }
     }
     assert_eq!(scene.state(), PublicState::Starting, "it has received no answer from {:?}", second.endpoint());
-    // The process is frozen past the deadline. When it continues, the deadline and the news of a watch are handled in
+    // The process is frozen past the deadline. When it continues, the deadline and the report of a watch are handled in
     // one turn of the driver, and the effects of both come after that.
     scene.etcd.delete_lock();
     scene.freeze(R);

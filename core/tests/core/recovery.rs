@@ -347,7 +347,7 @@ fn a_resumed_leader_that_resigns_at_once_waits_for_the_answers_of_the_earlier_li
 }
 
 #[test]
-fn a_renewal_does_not_count_as_news_and_a_resignation_does() {
+fn a_renewal_does_not_change_the_answer_version_and_a_resignation_does() {
     let (mut scene, _) = leader();
     let (version, answer_version) = (scene.view().version, scene.view().answer_version);
     scene.live(T * 2);

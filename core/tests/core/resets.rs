@@ -35,7 +35,7 @@ fn a_store_whose_revision_went_back_bars_a_leader_until_it_is_restarted() {
 }
 
 #[test]
-fn a_standby_barred_by_a_store_reset_looks_on_and_names_the_leader() {
+fn a_standby_barred_by_a_store_reset_observes_and_names_the_leader() {
     let mut scene = CandidateTest::new().heir();
     scene.etcd.wipe();
     scene.live(T * 2);
@@ -69,7 +69,7 @@ fn a_store_reset_while_answers_settle_does_not_cut_them_short() {
 /// An answer with the old history arrives after the candidate has seen the new one. Only then does the candidate
 /// release the lock.
 #[test]
-fn who_is_barred_looks_on_at_its_pace_whatever_it_still_hears_of_before() {
+fn who_is_barred_observes_at_its_pace_whatever_it_still_hears_of_before() {
     let mut scene = CandidateTest::new().leader();
     (0..50).for_each(|_| scene.etcd.write_other_key());
     let header = scene.etcd.header(EndpointId(0));
@@ -118,14 +118,14 @@ fn a_revision_heard_of_too_late_to_be_used_bars_from_a_store_that_shows_less() {
         scene.etcd.write_other_key();
         scene.rival_claims("web-7", LeaseId(70));
         let lock = scene.etcd.lock().expect("the rival has claimed the lock").clone();
-        let news = EtcdEvent::WatchChanged {
+        let report = EtcdEvent::WatchChanged {
             watch,
             header: scene.etcd.header(EndpointId(0)),
             change: WatchedChange::LockPut(lock),
         };
         scene.end_watch(&WatchTarget::Lock, CallErrorKind::Unavailable);
         if hears {
-            scene.event(news);
+            scene.event(report);
         }
         scene.etcd = backup;
         scene.etcd.revoke(RIVAL_LEASE);

@@ -17,7 +17,7 @@ use tested_store::{LEASE, ModelLeaseStore, RealLeaseStore, TestedLeaseStore};
 use tokio::time::timeout;
 
 use crate::SEEDS;
-use crate::story_log::ANSWER_TIMEOUT;
+use crate::trace::ANSWER_TIMEOUT;
 
 const STEPS: usize = 400;
 /// Fewer changes than the model keeps for watches.

@@ -1,4 +1,4 @@
-//! The stories, each written once.
+//! The scenarios, each written once.
 
 pub mod announcements;
 pub mod cluster;
@@ -16,7 +16,7 @@ pub use bellwether::election::LeaseId;
 
 const LEASE: LeaseId = LeaseId(4711);
 const OTHER: LeaseId = LeaseId(4712);
-/// A TTL in seconds that is longer than any story.
+/// A TTL in seconds that is longer than any scenario.
 const LONG: u64 = 120;
 /// Long enough for messages under way to arrive.
 const QUIET: Duration = Duration::from_millis(700);

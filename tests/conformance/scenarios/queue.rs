@@ -5,16 +5,16 @@ use bellwether::election::{Body, Call, Identity, Place, Revision, WatchTarget};
 use simulation::etcd::OperatorAction;
 
 use super::{LEASE, LONG, LeaseId, OTHER, QUIET};
-use crate::story_log::{StoryLog, expect_answer, grant, register};
 use crate::tested_etcd::TestedEtcd;
+use crate::trace::{Trace, expect_answer, grant, register};
 
 /// `web-0` and `web-1` join the queue with their leases. Returns the place of each.
-async fn queued(etcd: &mut impl TestedEtcd, story_log: &mut StoryLog) -> Result<[Revision; 2]> {
-    story_log.set_base(etcd, 0).await?;
+async fn queued(etcd: &mut impl TestedEtcd, trace: &mut Trace) -> Result<[Revision; 2]> {
+    trace.set_base(etcd, 0).await?;
     let mut places = [Revision(0); 2];
     for (place, (who, lease)) in [("web-0", LEASE), ("web-1", OTHER)].into_iter().enumerate() {
         expect_answer(etcd, who, 0, grant(lease, LONG)).await?;
-        let answer = story_log.call(etcd, who, 0, register(lease)).await?;
+        let answer = trace.call(etcd, who, 0, register(lease)).await?;
         let Ok(Body::Registered(key)) = answer.map(|answer| answer.body) else { bail!("{who} is not registered") };
         places[place] = key.create_revision;
     }
@@ -25,43 +25,43 @@ fn key_of(lease: LeaseId) -> Identity {
     Identity::new(&format!("{:x}", lease.0))
 }
 
-async fn all_look(etcd: &mut impl TestedEtcd, story_log: &mut StoryLog, place: Option<Revision>) -> Result<()> {
+async fn all_look(etcd: &mut impl TestedEtcd, trace: &mut Trace, place: Option<Revision>) -> Result<()> {
     for who in ["web-0", "web-1"] {
-        story_log.call(etcd, who, 0, Call::Confirm).await?.ok();
+        trace.call(etcd, who, 0, Call::Confirm).await?.ok();
         let place = place.map(|at| Place { at, last: true, unless: Vec::new() });
-        story_log.call(etcd, who, 0, Call::Observe { place }).await?.ok();
+        trace.call(etcd, who, 0, Call::Observe { place }).await?.ok();
     }
     Ok(())
 }
 
 pub async fn the_oldest_key_of_a_queue_is_the_lock_until_it_is_released(
     etcd: &mut impl TestedEtcd,
-    story_log: &mut StoryLog,
+    trace: &mut Trace,
 ) -> Result<()> {
-    let [first, second] = queued(etcd, story_log).await?;
-    story_log.call(etcd, "web-0", 0, register(LEASE)).await?.ok();
-    all_look(etcd, story_log, Some(second)).await?;
+    let [first, second] = queued(etcd, trace).await?;
+    trace.call(etcd, "web-0", 0, register(LEASE)).await?.ok();
+    all_look(etcd, trace, Some(second)).await?;
     let watch =
-        story_log.open_watch(etcd, "web-1", 0, WatchTarget::Candidate(key_of(LEASE)), Revision(second.0 + 1)).await?;
+        trace.open_watch(etcd, "web-1", 0, WatchTarget::Candidate(key_of(LEASE)), Revision(second.0 + 1)).await?;
     // The lease of another candidate, and an earlier revision: neither belongs to this key.
     for (create_revision, lease) in [(first, OTHER), (Revision(first.0 - 1), LEASE), (first, LEASE), (first, LEASE)] {
-        story_log.call(etcd, "web-0", 0, Call::DeleteLock { create_revision, lease }).await?.ok();
+        trace.call(etcd, "web-0", 0, Call::DeleteLock { create_revision, lease }).await?.ok();
     }
-    story_log.log_watch(etcd, watch, QUIET).await?;
-    all_look(etcd, story_log, None).await
+    trace.log_watch(etcd, watch, QUIET).await?;
+    all_look(etcd, trace, None).await
 }
 
 pub async fn a_candidate_that_queues_again_is_last_and_a_late_unregister_changes_nothing(
     etcd: &mut impl TestedEtcd,
-    story_log: &mut StoryLog,
+    trace: &mut Trace,
 ) -> Result<()> {
-    let [first, _] = queued(etcd, story_log).await?;
-    story_log.call(etcd, "web-0", 0, Call::Unregister { create_revision: first }).await?.ok();
-    story_log.call(etcd, "web-0", 0, register(LEASE)).await?.ok();
-    story_log.call(etcd, "web-0", 0, Call::Unregister { create_revision: first }).await?.ok();
-    all_look(etcd, story_log, None).await?;
+    let [first, _] = queued(etcd, trace).await?;
+    trace.call(etcd, "web-0", 0, Call::Unregister { create_revision: first }).await?.ok();
+    trace.call(etcd, "web-0", 0, register(LEASE)).await?.ok();
+    trace.call(etcd, "web-0", 0, Call::Unregister { create_revision: first }).await?.ok();
+    all_look(etcd, trace, None).await?;
     etcd.operate(OperatorAction::DeleteCandidate(key_of(OTHER))).await?;
-    all_look(etcd, story_log, None).await?;
-    story_log.call(etcd, "web-0", 0, Call::Revoke { lease: LEASE }).await?.ok();
-    all_look(etcd, story_log, None).await
+    all_look(etcd, trace, None).await?;
+    trace.call(etcd, "web-0", 0, Call::Revoke { lease: LEASE }).await?.ok();
+    all_look(etcd, trace, None).await
 }

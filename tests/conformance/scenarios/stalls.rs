@@ -7,8 +7,8 @@ use anyhow::{Result, ensure};
 use bellwether::election::{Body, Call};
 
 use super::{LEASE, LONG, LeaseId, OTHER};
-use crate::story_log::{ANSWER_TIMEOUT, StoryLog, claim, expect_answer, grant};
 use crate::tested_etcd::{ClusterShape, TestedEtcd};
+use crate::trace::{ANSWER_TIMEOUT, Trace, claim, expect_answer, grant};
 
 /// Stalls the disk of etcd's leader and makes it write. Returns the old leader and the next one.
 async fn stalls_the_leader(etcd: &mut impl TestedEtcd, lifetime: u64) -> Result<(usize, usize)> {
@@ -17,7 +17,7 @@ async fn stalls_the_leader(etcd: &mut impl TestedEtcd, lifetime: u64) -> Result<
     expect_answer(etcd, "web-0", follower, grant(LEASE, lifetime)).await?;
     expect_answer(etcd, "web-0", follower, claim(LEASE)).await?;
     // The store flushes applied entries a little later. If the disk stalled then, every read would wait for it, and the
-    // leader would be as silent as a stopped one. In these stories only the raft log must wait for the disk.
+    // leader would be as silent as a stopped one. In these scenarios only the raft log must wait for the disk.
     etcd.rest(Duration::from_millis(500)).await?;
     etcd.keep_alive(old, ANSWER_TIMEOUT, LEASE).await?.ok();
     etcd.stall(old).await?;
@@ -32,20 +32,19 @@ async fn stalls_the_leader(etcd: &mut impl TestedEtcd, lifetime: u64) -> Result<
 /// Old servers acknowledge keep-alives, current ones do not. No server answers a linearizable read.
 pub async fn the_version_decides_whether_a_stalled_leader_answers_keep_alives(
     etcd: &mut impl TestedEtcd,
-    story_log: &mut StoryLog,
+    trace: &mut Trace,
 ) -> Result<()> {
     let (old, next) = stalls_the_leader(etcd, LONG).await?;
     for member in [old, next] {
         let renewed = etcd.keep_alive(member, ANSWER_TIMEOUT, LEASE).await?;
-        story_log
-            .add_line(format!("keep-alive: {:?}", renewed.map(|(_, seconds)| seconds).map_err(|error| error.kind)));
+        trace.add_line(format!("keep-alive: {:?}", renewed.map(|(_, seconds)| seconds).map_err(|error| error.kind)));
     }
     let sent = etcd.send("web-0", old, ANSWER_TIMEOUT, Call::Confirm).await?;
     let read = etcd.outcome(sent).await?;
-    story_log.add_line(format!("read at the old one: {:?}", read.map(|_| ()).map_err(|error| error.kind)));
+    trace.add_line(format!("read at the old one: {:?}", read.map(|_| ()).map_err(|error| error.kind)));
     etcd.end_stall(old).await?;
     etcd.rest(Duration::from_secs(2)).await?;
-    story_log.log_keep_alive(etcd, old, LEASE).await?;
+    trace.log_keep_alive(etcd, old, LEASE).await?;
     Ok(())
 }
 
@@ -53,25 +52,25 @@ pub async fn the_version_decides_whether_a_stalled_leader_answers_keep_alives(
 /// it can.
 pub async fn the_version_decides_whether_a_leader_revokes_a_renewed_lease_after_a_stall(
     etcd: &mut impl TestedEtcd,
-    story_log: &mut StoryLog,
+    trace: &mut Trace,
 ) -> Result<()> {
     const LIFETIME: u64 = 3;
     let (old, next) = stalls_the_leader(etcd, LIFETIME).await?;
     for _ in 0..8 {
         let renewed = etcd.keep_alive(next, ANSWER_TIMEOUT, LEASE).await?.map(|(_, seconds)| seconds);
-        story_log.add_line(format!("{:?}", renewed.map_err(|error| error.kind)));
+        trace.add_line(format!("{:?}", renewed.map_err(|error| error.kind)));
         etcd.rest(Duration::from_millis(700)).await?;
     }
     let lock = expect_answer(etcd, "web-0", next, Call::Confirm).await?;
-    story_log.add_line(format!("held {}", matches!(lock.body, Body::Confirmed { lock: Some(_), .. })));
+    trace.add_line(format!("held {}", matches!(lock.body, Body::Confirmed { lock: Some(_), .. })));
     etcd.end_stall(old).await?;
     for _ in 0..2 {
         etcd.keep_alive(next, ANSWER_TIMEOUT, LEASE).await?.ok();
         etcd.rest(Duration::from_secs(1)).await?;
     }
     let lock = expect_answer(etcd, "web-0", next, Call::Confirm).await?;
-    story_log.add_line(format!("held after the thaw {}", matches!(lock.body, Body::Confirmed { lock: Some(_), .. })));
+    trace.add_line(format!("held after the thaw {}", matches!(lock.body, Body::Confirmed { lock: Some(_), .. })));
     let other = etcd.keep_alive(next, ANSWER_TIMEOUT, LeaseId(1)).await?.map(|(_, seconds)| seconds);
-    story_log.add_line(format!("one that never was {:?}", other.map_err(|error| error.kind)));
+    trace.add_line(format!("one that never was {:?}", other.map_err(|error| error.kind)));
     Ok(())
 }

@@ -5,8 +5,8 @@ use bellwether::election::{Call, Identity, Revision, WatchTarget};
 use simulation::etcd::OperatorAction;
 
 use super::{LEASE, LONG, QUIET};
-use crate::story_log::{StoryLog, claim, expect_answer, grant};
 use crate::tested_etcd::TestedEtcd;
+use crate::trace::{Trace, claim, expect_answer, grant};
 
 fn by_hand() -> OperatorAction {
     OperatorAction::PutLock { holder: Identity::new("by-hand"), lease: None }
@@ -14,63 +14,62 @@ fn by_hand() -> OperatorAction {
 
 pub async fn a_watch_from_an_old_revision_reports_all_changes_in_order(
     etcd: &mut impl TestedEtcd,
-    story_log: &mut StoryLog,
+    trace: &mut Trace,
 ) -> Result<()> {
-    let base = story_log.set_base(etcd, 0).await?;
+    let base = trace.set_base(etcd, 0).await?;
     expect_answer(etcd, "web-0", 0, grant(LEASE, LONG)).await?;
     let first = expect_answer(etcd, "web-0", 0, claim(LEASE)).await?.header.revision;
     etcd.operate(by_hand()).await?;
     etcd.operate(OperatorAction::DeleteLock).await?;
     etcd.operate(OperatorAction::PutElsewhere).await?;
-    let past = story_log.open_lock_watch(etcd, 0, base).await?;
-    let middle = story_log.open_lock_watch(etcd, 0, Revision(first.0 + 1)).await?;
-    let future = story_log.open_lock_watch(etcd, 0, Revision(first.0 + 6)).await?;
-    let candidate =
-        story_log.open_watch(etcd, "web-1", 0, WatchTarget::Candidate(Identity::new("web-0")), base).await?;
-    let line = story_log.open_watch(etcd, "web-1", 0, WatchTarget::Line, base).await?;
-    story_log.log_watch(etcd, past, QUIET).await?;
-    story_log.call(etcd, "web-0", 0, claim(LEASE)).await?.ok();
-    story_log.call(etcd, "web-0", 0, Call::Revoke { lease: LEASE }).await?.ok();
+    let past = trace.open_lock_watch(etcd, 0, base).await?;
+    let middle = trace.open_lock_watch(etcd, 0, Revision(first.0 + 1)).await?;
+    let future = trace.open_lock_watch(etcd, 0, Revision(first.0 + 6)).await?;
+    let candidate = trace.open_watch(etcd, "web-1", 0, WatchTarget::Candidate(Identity::new("web-0")), base).await?;
+    let line = trace.open_watch(etcd, "web-1", 0, WatchTarget::Line, base).await?;
+    trace.log_watch(etcd, past, QUIET).await?;
+    trace.call(etcd, "web-0", 0, claim(LEASE)).await?.ok();
+    trace.call(etcd, "web-0", 0, Call::Revoke { lease: LEASE }).await?.ok();
     etcd.operate(by_hand()).await?;
     for watch in [past, middle, future, candidate, line] {
-        story_log.log_watch(etcd, watch, QUIET).await?;
+        trace.log_watch(etcd, watch, QUIET).await?;
     }
     Ok(())
 }
 
 pub async fn a_watch_from_before_a_compaction_ends_with_an_error(
     etcd: &mut impl TestedEtcd,
-    story_log: &mut StoryLog,
+    trace: &mut Trace,
 ) -> Result<()> {
-    let base = story_log.set_base(etcd, 0).await?;
+    let base = trace.set_base(etcd, 0).await?;
     for _ in 0..3 {
         etcd.operate(by_hand()).await?;
     }
-    let open = story_log.open_lock_watch(etcd, 0, base).await?;
-    story_log.log_watch(etcd, open, QUIET).await?;
+    let open = trace.open_lock_watch(etcd, 0, base).await?;
+    trace.log_watch(etcd, open, QUIET).await?;
     etcd.operate(OperatorAction::Compact(Revision(base.0 + 2))).await?;
     for from in 1..=4 {
-        let watch = story_log.open_lock_watch(etcd, 0, Revision(base.0 + from)).await?;
-        story_log.log_watch(etcd, watch, QUIET).await?;
+        let watch = trace.open_lock_watch(etcd, 0, Revision(base.0 + from)).await?;
+        trace.log_watch(etcd, watch, QUIET).await?;
     }
     // A compaction does not affect a watch that is up to date.
     etcd.operate(OperatorAction::DeleteLock).await?;
-    story_log.log_watch(etcd, open, QUIET).await?;
+    trace.log_watch(etcd, open, QUIET).await?;
     Ok(())
 }
 
 pub async fn the_version_decides_whether_a_watch_reports_a_compacted_deletion(
     etcd: &mut impl TestedEtcd,
-    story_log: &mut StoryLog,
+    trace: &mut Trace,
 ) -> Result<()> {
-    let base = story_log.set_base(etcd, 0).await?;
+    let base = trace.set_base(etcd, 0).await?;
     etcd.operate(by_hand()).await?;
     etcd.operate(OperatorAction::DeleteLock).await?;
     etcd.operate(OperatorAction::PutElsewhere).await?;
     etcd.operate(OperatorAction::Compact(Revision(base.0 + 2))).await?;
-    let watch = story_log.open_lock_watch(etcd, 0, Revision(base.0 + 2)).await?;
-    story_log.log_watch(etcd, watch, QUIET).await?;
+    let watch = trace.open_lock_watch(etcd, 0, Revision(base.0 + 2)).await?;
+    trace.log_watch(etcd, watch, QUIET).await?;
     etcd.operate(by_hand()).await?;
-    story_log.log_watch(etcd, watch, QUIET).await?;
+    trace.log_watch(etcd, watch, QUIET).await?;
     Ok(())
 }

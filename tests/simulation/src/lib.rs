@@ -1,7 +1,7 @@
 //! The simulation runs the shipped candidate code, unchanged, with modelled stores, networks, clocks and operators.
 //!
 //! One seed decides the whole run. [`run`] plays a [`Scenario`]. If an invariant does not hold, the outcome has a
-//! [`Violation`] and the story of the run, which is its event log. [`runner`] plays many.
+//! [`Violation`] and the trace of the run. [`runner`] plays many.
 //!
 //! `world` has the machines and the judge, which are the same for every lock. `etcd_lock`, [`lease`] and `row` each add a store,
 //! with its network, its faults and its invariants. `record` has what the last two share. [`etcd`] is the cluster of

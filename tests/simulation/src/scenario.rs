@@ -32,7 +32,7 @@ impl Lock {
         matches!(self, Self::Etcd | Self::Queue)
     }
 
-    /// The profiles in which this lock is played.
+    /// The fault profiles in which this lock is played.
     pub fn profiles(self) -> Vec<FaultProfile> {
         use FaultProfile::{Copies, Fading, Failovers, LongLines, OldRevokes, Overload, Updates};
         let of_others: &[FaultProfile] = match self {
@@ -181,16 +181,16 @@ impl fmt::Display for Violation {
 pub struct RunOutcome {
     /// Whether everything held.
     pub verdict: Result<(), Violation>,
-    /// The event log: one line for each important event, in order, with its time.
-    pub story: Vec<String>,
-    /// Figures.
+    /// One line for each important event, in order, with its time.
+    pub trace: Vec<String>,
+    /// What was counted and measured.
     pub tally: RunTally,
 }
 
 /// The figures of a run, or the sums of many.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RunTally {
-    /// Simulated time.
+    /// How much time has passed in the simulated world.
     pub simulated: Duration,
     /// How many inputs candidates have handled.
     pub turns: u64,

@@ -67,8 +67,8 @@ impl EtcdLock {
         }
     }
 
-    /// A read shows the lock free at this revision. If that is news, the read has overtaken the watch, which may not
-    /// have reported a successor yet.
+    /// A read shows the lock free at this revision. If that was not known, the read has overtaken the watch, which may
+    /// not have reported a successor yet.
     pub(super) fn note_free_lock_for_successor(&mut self, at: Revision) {
         let is_news = self.observed_lock.at() < Some(at) && !self.is_held() && !self.is_queue();
         let Some(lock) = self.observed_lock.lock().filter(|lock| is_news && lock.lease.is_some()) else { return };

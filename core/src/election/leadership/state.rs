@@ -19,7 +19,7 @@ use crate::election::view::PublicState;
 pub(super) enum CandidateState {
     /// Not ready yet to wait for the lock.
     Starting,
-    /// Does not lead: it waits for the lock, or only looks on.
+    /// Does not lead: it waits for the lock, or only observes.
     Standby,
     /// The leader of this term, until `until`.
     Leading { term: Term },

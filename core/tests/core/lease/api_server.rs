@@ -1,4 +1,4 @@
-//! What the stories do with the model of the API server's store.
+//! What the scenarios do with the model of the API server's store.
 
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
@@ -40,7 +40,7 @@ impl TestStore for ApiServerModel {
 }
 
 pub fn error(kind: RecordErrorKind) -> RecordError {
-    RecordError { kind, message: "as the story wants it".into(), retry_after: None }
+    RecordError { kind, message: "as the scenario wants it".into(), retry_after: None }
 }
 
 impl ApiServerModel {

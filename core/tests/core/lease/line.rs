@@ -97,7 +97,7 @@ fn a_former_leader_enters_the_list_as_soon_as_its_cool_down_is_over() {
 fn a_standby_that_stops_takes_only_its_own_name_from_the_list() {
     let mut stage = LeaseCandidateTest::standby();
     stage.api.edit(|object| object.note.standbys = ["a", ME, "b"].map(standby).to_vec());
-    stage.news();
+    stage.deliver_changes();
     stage.event(Event::Stop);
     stage.catch_up();
     assert!(stage.exited);

@@ -27,7 +27,7 @@ fn two_renewals_differ_by_a_second_however_soon_they_come() {
 fn a_leader_stops_at_once_when_the_object_names_another() {
     let mut stage = LeaseCandidateTest::leader();
     stage.api.rival_writes(RIVAL, T, 1);
-    stage.news();
+    stage.deliver_changes();
     assert!(!stage.leads());
     assert_eq!(stage.view().state, PublicState::Standby);
 }
@@ -138,7 +138,7 @@ fn a_change_by_another_program_confirms_no_renewal() {
     let until = stage.until();
     stage.pass(T / 3);
     stage.api.edit(|_| {});
-    stage.news();
+    stage.deliver_changes();
     assert_eq!(stage.until(), until);
 }
 
@@ -149,7 +149,7 @@ fn an_older_answer_does_not_undo_what_the_watch_has_shown() {
     let renewal = stage.take();
     let older = stage.carry_out(&renewal);
     stage.api.rival_writes(RIVAL, T, 1);
-    stage.news();
+    stage.deliver_changes();
     stage.event(older);
     assert!(!stage.leads() && stage.view().leader.is_some());
 }

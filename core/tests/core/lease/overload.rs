@@ -25,7 +25,7 @@ fn a_renewal_that_only_the_watch_shows_counts_from_when_it_was_sent() {
     assert_eq!(stage.requests().len(), 2);
     let first = stage.take();
     stage.carry_out(&first);
-    stage.news();
+    stage.deliver_changes();
     assert_eq!(stage.until(), before.after(T / 3));
 }
 
@@ -113,7 +113,7 @@ fn a_watch_that_reports_nothing_for_a_minute_is_replaced() {
     stage.silence_watch();
     stage.live(SECOND * 60);
     stage.api.rival_writes(RIVAL, T, 1);
-    stage.news();
+    stage.deliver_changes();
     assert!(stage.view().leader.is_some());
 }
 
@@ -138,7 +138,7 @@ fn a_release_does_not_wait_for_the_answer_to_a_renewal_that_the_watch_has_shown(
     stage.pass(T / 3);
     let renewal = stage.take();
     stage.carry_out(&renewal);
-    stage.news();
+    stage.deliver_changes();
     stage.event(Event::Stop);
     stage.settle_answers();
     stage.catch_up();
@@ -155,7 +155,7 @@ fn a_holder_that_learns_of_each_renewal_too_late_releases_the_lock_after_one_ttl
         stage.carry_out(&renewal);
         stage.pass(T - M);
         stage.lose_all();
-        stage.news();
+        stage.deliver_changes();
         assert!(!stage.leads());
         assert_eq!(stage.notices.contains(&Notice::RenewalsTooLate), gives_up);
     }

@@ -67,7 +67,7 @@ fn a_claim_that_fails_while_the_process_ends_ends_the_wait_for_it() {
             } else {
                 stage.api.rival_writes(RIVAL, T, 1);
             }
-            stage.news();
+            stage.deliver_changes();
             stage.event(Event::Record(RecordEvent::Answered { id: claim.id, result: Err(error(kind)) }));
             stage.live(Duration::from_secs(3));
             assert!(stage.exited, "{kind:?}: {:?}", stage.view().state);
@@ -105,7 +105,7 @@ fn without_answers_a_process_ends_after_one_attempt_and_a_standby_sooner() {
     listed.live(Duration::from_secs(1));
     let mut claiming = LeaseCandidateTest::standby();
     claiming.api.edit(|object| object.spec.holder = None);
-    claiming.news();
+    claiming.deliver_changes();
     claiming.pass(CLAIM_DELAY_MAX);
     for (mut stage, millis) in [(LeaseCandidateTest::leader(), 2500), (claiming, 2500), (listed, 500)] {
         stage.event(Event::Stop);

@@ -14,7 +14,7 @@ fn a_standby_says_who_or_what_keeps_it_from_leading() {
     assert_eq!(stage.last_reason(), Some(Reason::Registered));
     assert_eq!(stage.view().not_leading, Some(NotLeading::LockHeld(Identity::new("web-0"))));
     stage.api.rival_writes(&format!("{ME}_00000000deadbeef"), T, 2);
-    stage.news();
+    stage.deliver_changes();
     assert_eq!(stage.view().not_leading, Some(NotLeading::IdentityTaken));
     stage.api.edit(|object| (object.spec.holder, object.spec.is_coordinated) = (None, true));
     stage.live(T * 2);
@@ -59,7 +59,7 @@ fn a_claim_is_lost_only_if_another_was_first() {
     for (kind, is_lost) in [(RecordErrorKind::Conflict, true), (RecordErrorKind::Unknown, false)] {
         let mut stage = LeaseCandidateTest::standby();
         stage.api.edit(|object| object.spec.holder = None);
-        stage.news();
+        stage.deliver_changes();
         stage.pass(CLAIM_DELAY_MAX);
         stage.fail(error(kind));
         assert_eq!(stage.notices.contains(&Notice::ClaimAnswered(ClaimResult::Lost)), is_lost);
@@ -72,7 +72,7 @@ fn a_lock_that_has_expired_was_not_overwritten() {
         let mut stage = LeaseCandidateTest::leader();
         stage.pass(silence);
         stage.api.rival_writes(RIVAL, T, 1);
-        stage.news();
+        stage.deliver_changes();
         assert_eq!(stage.last_reason(), Some(reason));
     }
 }

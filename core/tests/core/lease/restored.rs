@@ -66,7 +66,7 @@ fn a_read_is_compared_with_what_the_watch_has_shown_while_it_was_under_way() {
     let read = stage.take();
     assert_eq!(read.call, RecordCall::Read);
     stage.api.rival_writes(RIVAL, T, 2);
-    stage.news();
+    stage.deliver_changes();
     stage.api.restore(backup, true);
     let answer = stage.carry_out(&read);
     stage.event(answer);

@@ -41,7 +41,7 @@ fn the_watch_may_tell_of_the_resumed_lock_before_the_answer_does() {
     let (term, mut stage) = successor();
     let request = stage.take();
     let answer = stage.carry_out(&request);
-    stage.news();
+    stage.deliver_changes();
     stage.event(answer);
     assert_goes_on(&stage, term);
 }

@@ -192,7 +192,7 @@ impl<S: TestStore> CandidateTest<S> {
     }
 
     /// The watch reports all changes that it has not reported yet.
-    pub fn news(&mut self) {
+    pub fn deliver_changes(&mut self) {
         while let Some((watch, from)) = self.watch {
             let Some((event, version)) = self.api.report(watch, from) else { return };
             self.watch = Some((watch, version));
@@ -223,10 +223,10 @@ impl<S: TestStore> CandidateTest<S> {
     }
 
     pub fn catch_up(&mut self) {
-        self.news();
+        self.deliver_changes();
         while !self.requests.is_empty() {
             self.answer();
-            self.news();
+            self.deliver_changes();
         }
     }
 

@@ -80,7 +80,7 @@ fn a_claim_whose_answer_is_lost_counts_when_the_object_shows_it() {
     assert!(stage.holds() && !stage.leads(), "it has not received the answer");
     let latest = stage.now().after(T - M);
     stage.pass(Duration::from_secs(1));
-    stage.news();
+    stage.deliver_changes();
     assert_eq!(stage.view().lead.expect("it leads").term.token, free.version);
     assert!(stage.until() <= latest);
 }
@@ -118,7 +118,7 @@ fn a_standby_that_waits_does_not_poll() {
     stage.live(T / 2);
     for stamp in 2..20 {
         stage.api.rival_writes(RIVAL, T, stamp);
-        stage.news();
+        stage.deliver_changes();
         stage.pass(T / 3);
         assert_eq!(stage.requests(), []);
     }

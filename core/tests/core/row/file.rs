@@ -51,12 +51,12 @@ fn a_change_that_is_reported_during_a_read_is_read_too() {
     let mut record = stage.record().clone();
     record.version.0 += 1;
     stage.api.put(Some(record.clone()));
-    stage.news();
+    stage.deliver_changes();
     let read = stage.take();
     let outdated = stage.carry_out(&read);
     (record.version.0, record.spec.holder) = (record.version.0 + 1, None);
     stage.api.put(Some(record));
-    stage.news();
+    stage.deliver_changes();
     stage.event(outdated);
     stage.live(MOMENT);
     assert!(stage.leads());

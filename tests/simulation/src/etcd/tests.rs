@@ -99,11 +99,11 @@ fn record() -> CandidateRecord {
 }
 
 /// Runs the test with every kind of cluster, and with 20 seeds of each.
-fn with_every_cluster(story: impl Fn(&mut TestCluster, Behaviour, LeaseExtension)) {
+fn with_every_cluster(scenario: impl Fn(&mut TestCluster, Behaviour, LeaseExtension)) {
     for behaviour in [Behaviour::WithStaleLeases, Behaviour::Current] {
         for extension in [LeaseExtension::Full, LeaseExtension::Checkpointed] {
             for seed in 0..20 {
-                story(&mut TestCluster::new(behaviour, extension, seed), behaviour, extension);
+                scenario(&mut TestCluster::new(behaviour, extension, seed), behaviour, extension);
             }
         }
     }

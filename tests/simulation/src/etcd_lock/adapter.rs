@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bellwether_core::election::{EtcdEffect, EtcdEvent, Event, OpId, PublicState, Revision, StreamId, WatchId};
 
 use super::EtcdWorld;
-use super::invariants::{queues_are_bounded, the_news_stops_the_work};
+use super::invariants::{queues_are_bounded, the_report_stops_the_work};
 use super::parallel_confirm::ParallelConfirm;
 use crate::Control;
 use crate::etcd::Ticket;
@@ -112,7 +112,7 @@ impl EtcdWorld {
     pub(super) fn check_after_effects(&mut self, node: usize) {
         let EtcdAdapter { calls, streams, watches, .. } = &self.store.adapters[node];
         let verdict =
-            the_news_stops_the_work(node, self.nodes[node].running_work(), self.store.judge.reported_end(node))
+            the_report_stops_the_work(node, self.nodes[node].running_work(), self.store.judge.reported_end(node))
                 .and_then(|()| queues_are_bounded(node, [calls.len(), streams.len(), watches.len()]));
         self.record_result(verdict);
     }

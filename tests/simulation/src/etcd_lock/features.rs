@@ -17,7 +17,7 @@ const NOTHING_ONE_IN: u64 = 5;
 /// The shortest time that work is given to stop.
 const STOP_TIME_MIN: Duration = Duration::from_millis(100);
 
-/// One letter for each feature, for the story.
+/// One letter for each feature, for the trace.
 pub(super) fn describe(it: CandidateFeatures) -> String {
     let has = [(it.works, 'w'), (it.remembers, 'r'), (it.is_checked(), 'a'), (it.observes, 'o')];
     let letters: String = has.into_iter().filter(|(has, _)| *has).map(|(_, letter)| letter).collect();

@@ -89,7 +89,7 @@ pub(super) fn plan(
     plan
 }
 
-/// The arms of [`draw`] that a profile chooses from.
+/// The arms of [`draw`] that are drawn in a fault profile.
 const fn kinds_of(profile: FaultProfile) -> &'static [usize] {
     match profile {
         FaultProfile::Operators => &[0, 1, 3, 4, 7, 8, 9, 10, 11, 17, 17, 18, 18, 19, 20, 21],

@@ -148,7 +148,7 @@ impl Store for Kubernetes {
             LeaseWorldEvent::Arrives(sent) => world.arrives(sent),
             LeaseWorldEvent::Fails(sent) => world.store_times_out(&sent),
             LeaseWorldEvent::Watches { node, life, id, from, server } => world.watches(node, life, id, from, server),
-            LeaseWorldEvent::Brings(news) => world.brings(news),
+            LeaseWorldEvent::Brings(change) => world.brings(change),
             LeaseWorldEvent::WatchExpires { node, life, id, server } => world.end_expired_watch(node, life, id, server),
             LeaseWorldEvent::RaisesEpoch => world.raises_epoch(),
             LeaseWorldEvent::ClientTurns { client, number } => world.client_turns(client, number),

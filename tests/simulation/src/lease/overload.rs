@@ -1,5 +1,5 @@
-//! The profile `overload`: one fault that lasts for the whole run, and the time without a leader that it may cost. All
-//! sidecars have the default timings.
+//! The fault profile `overload`: one fault that lasts for the whole run, and the time without a leader that it may
+//! cost. All sidecars have the default timings.
 
 use std::time::Duration;
 

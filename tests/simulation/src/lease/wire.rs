@@ -104,16 +104,16 @@ impl LeaseWorld {
         }
         self.store.backups.push((self.now, change.clone()));
         for server in 0..self.store.servers.len() {
-            let news = self.store.servers[server].changed(self.now, &change, &mut self.random);
-            self.bring(news);
+            let reports = self.store.servers[server].changed(self.now, &change, &mut self.random);
+            self.bring(reports);
         }
     }
 
-    fn bring(&mut self, news: Vec<LeaseChange>) {
-        for news in news {
+    fn bring(&mut self, reports: Vec<LeaseChange>) {
+        for report in reports {
             self.at(
-                news.at + self.store.sidecars.networks[news.machine].late.at(news.at),
-                LeaseWorldEvent::Brings(news),
+                report.at + self.store.sidecars.networks[report.machine].late.at(report.at),
+                LeaseWorldEvent::Brings(report),
             );
         }
     }
@@ -155,8 +155,9 @@ impl LeaseWorld {
             return self.ends_watch(node, life, id, fails);
         }
         let watch = ServerWatch::new(node, life, id, from);
-        let news = self.store.servers[server].watch(self.now, watch, missed.expect("checked above"), &mut self.random);
-        self.bring(news);
+        let reports =
+            self.store.servers[server].watch(self.now, watch, missed.expect("checked above"), &mut self.random);
+        self.bring(reports);
         let lasts = self.random.nanos(WATCH_TIME_MIN, WATCH_TIME_MAX);
         self.after(lasts, LeaseWorldEvent::WatchExpires { node, life, id, server });
     }
@@ -180,12 +181,12 @@ impl LeaseWorld {
     }
 
     /// A change has reached the machine of its watch. If the network is cut, it arrives after the cut.
-    pub(super) fn brings(&mut self, news: LeaseChange) {
-        let until = self.store.sidecars.networks[news.machine].cut_back_until;
+    pub(super) fn brings(&mut self, report: LeaseChange) {
+        let until = self.store.sidecars.networks[report.machine].cut_back_until;
         if until > self.now {
-            return self.at(until + 1, LeaseWorldEvent::Brings(news));
+            return self.at(until + 1, LeaseWorldEvent::Brings(report));
         }
-        let event = news.change.into_event(news.watch);
-        self.deliver_event(news.machine, news.life, Event::Record(event));
+        let event = report.change.into_event(report.watch);
+        self.deliver_event(report.machine, report.life, Event::Record(event));
     }
 }

@@ -52,7 +52,7 @@ impl SidecarFault {
     }
 }
 
-/// The kinds of [`SidecarFault`] that a profile chooses from.
+/// The kinds of [`SidecarFault`] that are drawn in a fault profile.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SidecarFaultKind {
     Pause,

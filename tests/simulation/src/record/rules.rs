@@ -52,7 +52,7 @@ pub(super) fn a_holder_is_replaced_after_its_time(
 
 /// Only candidates change the record. Observers do not.
 pub(super) fn observers_write_nothing(node: usize) -> InvariantResult {
-    broken("observers_write_nothing", format!("{node} looks on, and writes"))
+    broken("observers_write_nothing", format!("{node} is an observer, and writes"))
 }
 
 /// Work is asked to stop in time, and the candidate waits for its end. So the next leader begins later.

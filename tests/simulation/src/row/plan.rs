@@ -90,7 +90,7 @@ const fn cut(whom: MachineTarget, to: bool, lasts: u64) -> RowFault {
 const RESIGNS: RowFault = strike(Holder, MachineFault::Resign { cooldown: Duration::from_secs(1) });
 
 impl Planner {
-    /// What the profile chooses from, and how many at most.
+    /// The faults that are drawn in the fault profile, and how many at most.
     fn singles(&self) -> (Vec<Single>, usize) {
         use SidecarFaultKind::{
             AppIll, Cut, HearsLate, Kill, Pause, Resign, RestartsBriefly, Slow, StopGuest, Terminate, WallJump,

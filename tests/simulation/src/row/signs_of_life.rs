@@ -18,7 +18,7 @@ pub(super) struct SignsOfLife {
     processes: HashMap<Holder, (usize, u64)>,
     /// The last holder whose end the watches have reported.
     reported: Option<Holder>,
-    /// Whether the profile has no fault that may delay a claim.
+    /// Whether no fault of this run may delay a claim.
     claims_are_timed: bool,
     /// Since when each machine could claim the lock of this dead holder.
     could_claim: Vec<Option<(Holder, u64)>>,

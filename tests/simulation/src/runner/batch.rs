@@ -19,7 +19,7 @@ const PENDING_OUTCOMES_MAX: usize = 64;
 /// The runs to play.
 #[derive(Clone, Debug)]
 pub struct Batch {
-    /// The first run. The others differ from it only in seed and profile.
+    /// The first run. The others differ from it only in seed and fault profile.
     pub first: Scenario,
     /// Each seed is played once in each of these profiles.
     pub profiles: Vec<FaultProfile>,

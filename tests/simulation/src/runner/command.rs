@@ -27,17 +27,17 @@ const EXIT_INTERRUPTED: u8 = 130;
 #[derive(Debug, Parser)]
 #[command(name = "simulate", group = ArgGroup::new("which").required(true).args(["seeds", "seed"]))]
 struct SimulateArguments {
-    /// How many seeds, from 0 on (10000), or which ones (100..200). Each is played once in each profile.
+    /// How many seeds, from 0 on (10000), or which ones (100..200). Each is played once in each fault profile.
     #[arg(long, value_name = "NUMBER|FROM..TO", value_parser = parse_seeds)]
     seeds: Option<Range<u64>>,
-    /// Play one seed and print its story.
+    /// Play one seed and print its trace.
     #[arg(long, value_name = "NUMBER")]
     seed: Option<u64>,
     /// The lock of the elections.
     #[arg(long, value_name = "KIND", default_value = "etcd")]
     lock: Lock,
-    /// What goes wrong. Default: all profiles of the lock, or that of the control.
-    #[arg(long, value_name = "NAME")]
+    /// The fault profile. Default: all profiles of the lock, or that of the control.
+    #[arg(long, alias = "weather", value_name = "NAME")]
     profile: Option<FaultProfile>,
     /// Numbers of the faults to leave out of the seed's plan: 3,7-9. Shrinking prints such lists.
     #[arg(long, value_name = "NUMBERS", requires = "seed", requires = "profile")]
@@ -48,9 +48,9 @@ struct SimulateArguments {
     /// Remove a protection, and check that the simulation detects it. A wrong name prints the list.
     #[arg(long, value_name = "NAME")]
     control: Option<String>,
-    /// Show the whole story of a run, not only its end.
-    #[arg(long)]
-    whole_story: bool,
+    /// Show the whole trace of a run, not only its end.
+    #[arg(long, alias = "whole-story")]
+    whole_trace: bool,
     /// Do not search for the fewest faults that break the same invariant.
     #[arg(long)]
     no_shrink: bool,
@@ -65,7 +65,9 @@ impl SimulateArguments {
         let lock = if trial.as_ref().is_some_and(|trial| trial.lock == Lock::Queue) { Lock::Queue } else { self.lock };
         let profiles = match self.profile.or(trial.as_ref().map(|trial| trial.profile)) {
             Some(profile) if lock.profiles().contains(&profile) => vec![profile],
-            Some(profile) => return Err(format!("--lock {} has no profile '{}'", name_of(&lock), name_of(&profile))),
+            Some(profile) => {
+                return Err(format!("--lock {} has no fault profile '{}'", name_of(&lock), name_of(&profile)));
+            }
             None => lock.profiles(),
         };
         let one = |seed: u64| Some(seed..seed.checked_add(1)?);
@@ -100,12 +102,12 @@ pub fn command() -> ExitCode {
     let refuse = |why: String| SimulateArguments::command().error(ErrorKind::ValueValidation, why).exit();
     let batch = arguments.batch().unwrap_or_else(refuse);
     let stop = stopped_by_signals();
-    let summary = if arguments.seed.is_some() { replay(&batch, arguments.whole_story) } else { play(&batch, &stop) };
+    let summary = if arguments.seed.is_some() { replay(&batch, arguments.whole_trace) } else { play(&batch, &stop) };
     let interrupted = stop.load(Ordering::Relaxed);
     if let Some(failure) = &summary.failure {
-        report::failure(failure, arguments.whole_story);
+        report::failure(failure, arguments.whole_trace);
         if !arguments.no_shrink {
-            report::shrunk(&shrink(&run, failure, &stop), arguments.whole_story);
+            report::shrunk(&shrink(&run, failure, &stop), arguments.whole_trace);
         }
     }
     let passed = if let Some(control) = batch.first.control {
@@ -137,18 +139,18 @@ fn play(batch: &Batch, stop: &AtomicBool) -> Summary {
     summary
 }
 
-/// Plays one seed. Its story is printed even if all invariants held.
-fn replay(batch: &Batch, whole_story: bool) -> Summary {
+/// Plays one seed. Its trace is printed even if all invariants held.
+fn replay(batch: &Batch, whole_trace: bool) -> Summary {
     let mut summary = Summary::default();
     for place in 0..batch.runs() {
         let scenario = batch.scenario(place);
         let outcome = run(&scenario);
-        let (heading, story) =
-            (format!("Seed {} in {}:", scenario.seed, name_of(&scenario.profile)), outcome.story.clone());
+        let (heading, trace) =
+            (format!("Seed {} in {}:", scenario.seed, name_of(&scenario.profile)), outcome.trace.clone());
         summary.add_run(place, scenario, outcome);
         if summary.failure.as_ref().is_none_or(|failure| failure.place != place) {
             say(heading);
-            report::story(&story, whole_story);
+            report::trace(&trace, whole_trace);
         }
     }
     say(format!("digest of all effects: {}", summary.total().effects));

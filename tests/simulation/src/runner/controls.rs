@@ -20,7 +20,7 @@ pub struct ControlTrial {
     pub lock: Lock,
     /// The protection that is removed.
     pub control: Control,
-    /// The profile in which it must be detected.
+    /// The fault profile in which it must be detected.
     pub profile: FaultProfile,
     /// The seeds within which it must be detected: several times what is needed now, because every change of the
     /// simulation changes all runs. Where most runs find nothing, they begin shortly before the first that does.

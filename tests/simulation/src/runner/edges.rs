@@ -15,7 +15,7 @@ use crate::{FaultProfile, Lock};
 use FaultProfile::{Copies, Fading, Handovers, LongLines, OldRevokes, Operators, Restarts, Storm, Successors};
 use PublicState::{Jeopardy, Leading, Standby, StandingDown, Starting, Stopped};
 
-/// From this number of seeds on, every edge must be taken in each of its profiles.
+/// From this number of seeds on, every edge must be taken in each of its fault profiles.
 pub const SEEDS_FOR_ALL: u64 = 1000;
 
 /// The old state, the new state, and the reason.
@@ -26,7 +26,7 @@ pub type EdgeKey = (PublicState, PublicState, Reason);
 pub struct Edge {
     /// The old state, the new state, and the reason.
     pub key: EdgeKey,
-    /// The profiles that take this edge so often that it is required there. Others may take it, but rarely.
+    /// The profiles in which this edge is taken so often that it is required. In others it is rare.
     pub profiles: &'static [FaultProfile],
     /// The function that makes the transition, and when.
     pub origin: &'static str,
@@ -121,7 +121,7 @@ impl Edge {
 /// How the edges that were taken differ from the list.
 #[derive(Debug)]
 pub struct Coverage {
-    /// Edges that a played profile should have taken, but did not.
+    /// Edges that are required in a profile that was played, but were not taken in it.
     pub unseen: Vec<(FaultProfile, &'static Edge)>,
     /// Edges that were taken but are not in the list, each with the first seed.
     pub unlisted: Vec<(FaultProfile, EdgeKey, u64)>,

@@ -10,8 +10,8 @@ use super::{Batch, Coverage, FailedRun, Shrunk, Summary};
 use crate::scenario::name_of;
 use crate::{Control, Lock, Scenario};
 
-/// How many lines of the end of a story are shown.
-const STORY_LINES: usize = 40;
+/// How many lines of the end of a trace are shown.
+const TRACE_LINES: usize = 40;
 /// The time between two lines of progress on a terminal, where each replaces the one before…
 const TERMINAL_INTERVAL: Duration = Duration::from_millis(200);
 /// …and elsewhere, so that the log of a run of an hour stays readable.
@@ -58,7 +58,7 @@ pub(super) fn figures(batch: &Batch, summary: &Summary) {
     let total = summary.total();
     let line = |name: &str, value: String| say(format!("  {name:<44} {value:>16}"));
     let rest = if summary.runs() == batch.runs() { "" } else { ", not all played" };
-    say(format!("{} seeds in {} profiles{rest}", grouped(batch.seeds), batch.profiles.len()));
+    say(format!("{} seeds in {} fault profiles{rest}", grouped(batch.seeds), batch.profiles.len()));
     line("runs", grouped(summary.runs()));
     line("duration", format!("{:.1} s", summary.took.as_secs_f64()));
     line("simulated time", format!("{} h", grouped(total.simulated.as_secs() / 3600)));
@@ -119,30 +119,30 @@ pub(super) fn detection(control: Control, summary: &Summary) -> bool {
     proof.is_some()
 }
 
-/// Prints what broke, the story, and the command that plays it again.
-pub(super) fn failure(failure: &FailedRun, whole_story: bool) {
+/// Prints what broke, the trace, and the command that plays it again.
+pub(super) fn failure(failure: &FailedRun, whole_trace: bool) {
     let FailedRun { scenario, violation, .. } = failure;
     say(format!("\nSeed {} in {} broke {violation}", scenario.seed, name_of(&scenario.profile)));
-    story(&failure.story, whole_story);
+    trace(&failure.trace, whole_trace);
     say(format!("To repeat: {}", scenario.command()));
 }
 
-pub(super) fn shrunk(shrunk: &Shrunk, whole_story: bool) {
+pub(super) fn shrunk(shrunk: &Shrunk, whole_trace: bool) {
     let (runs, left, planned) = (shrunk.runs, shrunk.faults_left.len(), shrunk.failure.faults_planned);
     let sure = if shrunk.is_minimal { "all of them are needed" } else { "perhaps fewer are enough" };
     say(format!(
         "\nShrunk in {runs} runs to {left} of {planned} faults ({}), {sure}:",
         left_out_list(&shrunk.faults_left)
     ));
-    failure(&shrunk.failure, whole_story);
+    failure(&shrunk.failure, whole_trace);
 }
 
-pub(super) fn story(story: &[String], is_whole: bool) {
-    let skipped = if is_whole { 0 } else { story.len().saturating_sub(STORY_LINES) };
+pub(super) fn trace(trace: &[String], is_whole: bool) {
+    let skipped = if is_whole { 0 } else { trace.len().saturating_sub(TRACE_LINES) };
     if skipped > 0 {
-        say(format!("    … {skipped} lines before (--whole-story shows them)"));
+        say(format!("    … {skipped} lines before (--whole-trace shows them)"));
     }
-    for line in &story[skipped..] {
+    for line in &trace[skipped..] {
         say(format!("    {line}"));
     }
 }

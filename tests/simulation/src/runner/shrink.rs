@@ -77,7 +77,7 @@ impl Shrinking<'_> {
         let Err(violation) = outcome.verdict else { return Some(false) };
         let same = violation.invariant == self.best.violation.invariant;
         if same {
-            self.best = FailedRun { scenario, violation, story: outcome.story, ..self.best.clone() };
+            self.best = FailedRun { scenario, violation, trace: outcome.trace, ..self.best.clone() };
         }
         Some(same)
     }

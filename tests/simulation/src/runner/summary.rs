@@ -15,13 +15,13 @@ pub struct FailedRun {
     pub scenario: Scenario,
     /// What broke.
     pub violation: Violation,
-    /// The run's story.
-    pub story: Vec<String>,
+    /// The events up to the violation.
+    pub trace: Vec<String>,
     /// How many faults the plan has.
     pub faults_planned: usize,
 }
 
-/// The runs of one profile.
+/// The runs in one fault profile.
 #[derive(Clone, Debug, Default)]
 pub struct ProfileRuns {
     /// The number of runs.
@@ -53,8 +53,8 @@ impl Summary {
             *first = scenario.seed.min(*first);
         }
         if let Err(violation) = outcome.verdict {
-            let (story, faults_planned) = (outcome.story, outcome.tally.faults_planned);
-            let failure = FailedRun { place, scenario, violation, story, faults_planned };
+            let (trace, faults_planned) = (outcome.trace, outcome.tally.faults_planned);
+            let failure = FailedRun { place, scenario, violation, trace, faults_planned };
             if !failure.is_side_effect() && self.failure.as_ref().is_none_or(|first| place < first.place) {
                 self.failure = Some(failure);
             }

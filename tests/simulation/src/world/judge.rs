@@ -29,7 +29,7 @@ struct Promise {
 /// Which invariants apply to a process that answers 200.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Standing {
-    /// All of them.
+    /// It has no excuse, so all three apply.
     Holder,
     /// An operator has put its term back. It cannot know of later terms, but it must be the only leader.
     Revived,

@@ -149,13 +149,13 @@ pub(crate) struct World<S: Store> {
     pub(crate) random: SeededRandom,
     /// Random numbers for what candidates have besides their election.
     pub(crate) feature_random: SeededRandom,
-    /// Present in the profile `successors`.
+    /// Present in the fault profile `successors`.
     succession: Option<Succession>,
     seeds: SeededRandom,
     plan: Vec<PlannedFault<S::Fault>>,
     agenda: Agenda<WorldEvent<S::Event>>,
     events: u64,
-    story: Vec<String>,
+    trace: Vec<String>,
 }
 
 impl<S: Store> World<S> {
@@ -175,7 +175,7 @@ impl<S: Store> World<S> {
             plan: Vec::new(),
             agenda: Agenda::new(),
             events: 0,
-            story: Vec::new(),
+            trace: Vec::new(),
         }
     }
 
@@ -195,7 +195,7 @@ impl<S: Store> World<S> {
         });
         self.record_result(played);
         self.tally.simulated = Duration::from_nanos(self.now);
-        RunOutcome { verdict: self.broken.map_or(Ok(()), Err), story: self.story, tally: self.tally }
+        RunOutcome { verdict: self.broken.map_or(Ok(()), Err), trace: self.trace, tally: self.tally }
     }
 
     pub(crate) fn at(&mut self, at: u64, event: impl Into<WorldEvent<S::Event>>) {
@@ -208,7 +208,7 @@ impl<S: Store> World<S> {
 
     pub(crate) fn note(&mut self, what: impl AsRef<str>) {
         let seconds = Duration::from_nanos(self.now).as_secs_f64();
-        self.story.push(format!("{seconds:>10.4}s  {}", what.as_ref()));
+        self.trace.push(format!("{seconds:>10.4}s  {}", what.as_ref()));
     }
 
     /// Records the first violation, which ends the run.

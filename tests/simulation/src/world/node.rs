@@ -286,7 +286,7 @@ impl Node {
         running.map(|guardian| guardian.term)
     }
 
-    /// Its state, and whether it has contact with the store, for the story.
+    /// Its state, and whether it has contact with the store, for the trace.
     pub(crate) fn describe(&self) -> String {
         let Some(process) = &self.process else { return "not running".into() };
         format!("{} ({})", process.published.state.as_str(), process.published.contact.as_str())

@@ -20,7 +20,7 @@ fn bad_input_to_simulate_is_reported_with_a_hint() {
         ("--seeds ten", "'ten' is not a number: write 10000"),
         ("--seeds 9..3", "9..3 contains no seed"),
         ("--seeds 1 --profile rain", "possible values: storm, operators, old-revokes, fading"),
-        ("--seeds 1 --lock lease --profile old-revokes", "--lock lease has no profile 'old-revokes'"),
+        ("--seeds 1 --lock lease --profile old-revokes", "--lock lease has no fault profile 'old-revokes'"),
         ("--seeds 1 --control no-luck", "'no-luck' is not a control: choose one of no-request-check, no-margin"),
         ("--seed 1 --leave-out 3", "--profile <NAME>"),
         ("--seed 1 --profile storm --leave-out a", "'a' is not the number of a fault: write 3 or 3,7-9"),
@@ -35,11 +35,12 @@ fn bad_input_to_simulate_is_reported_with_a_hint() {
 }
 
 #[test]
-fn a_batch_prints_its_figures_and_a_single_seed_its_story() {
+fn a_batch_prints_its_figures_and_a_single_seed_its_trace() {
     for (arguments, says) in [
-        ("--seeds 1", ["1 seeds in 10 profiles", "Edges", "violations: 0 in 10 runs"]),
+        ("--seeds 1", ["1 seeds in 10 fault profiles", "Edges", "violations: 0 in 10 runs"]),
         ("--seeds 1 --lock lease", ["digest of all effects", "Faults by kind", "violations: 0 in 8 runs"]),
-        ("--seed 3 --profile storm --whole-story", ["Seed 3 in storm:\n    ", "0 starts", "violations: 0 in 1 runs"]),
+        ("--seed 3 --profile storm --whole-trace", ["Seed 3 in storm:\n    ", "0 starts", "violations: 0 in 1 runs"]),
+        ("--seed 3 --weather storm --whole-story", ["Seed 3 in storm:\n    ", "0 starts", "violations: 0 in 1 runs"]),
     ] {
         let output = simulate(arguments);
         let told = text(&output.stdout);

@@ -25,7 +25,7 @@ fn no_kept_seed_breaks_anything_again() {
         let scenario = line.split_once('#').and_then(|(plan, _)| parse(plan));
         let outcome = run(&scenario.unwrap_or_else(|| panic!("not of the form at the top of kept.txt: {line}")));
         if let Err(violation) = outcome.verdict {
-            panic!("{line}\nfails again: {violation}\n{}", outcome.story.join("\n"));
+            panic!("{line}\nfails again: {violation}\n{}", outcome.trace.join("\n"));
         }
     }
 }

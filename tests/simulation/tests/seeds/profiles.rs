@@ -1,4 +1,4 @@
-//! Each profile, with enough seeds to find rare errors.
+//! Each fault profile, with enough seeds to find rare errors.
 
 use std::ops::Range;
 
@@ -23,8 +23,8 @@ fn holds(lock: Lock, profile: FaultProfile) -> Result<()> {
     let batch = Batch::of(Scenario::of_seed(lock, 0, profile), seeds()?);
     let summary = batch.play(&run);
     if let Some(failure) = &summary.failure {
-        let (story, again) = (failure.story.join("\n"), failure.scenario.command());
-        bail!("{}\n{story}\nTo repeat and shrink it: {again}", failure.violation);
+        let (trace, again) = (failure.trace.join("\n"), failure.scenario.command());
+        bail!("{}\n{trace}\nTo repeat and shrink it: {again}", failure.violation);
     }
     let terms = summary.total().terms;
     ensure!(summary.runs() == batch.seeds, "{profile:?}: {} runs of {} seeds", summary.runs(), batch.seeds);
@@ -65,13 +65,13 @@ fn no_profile_breaks_an_invariant_of_the_file() -> Result<()> {
 }
 
 #[test]
-fn the_same_seed_tells_the_same_story_and_has_the_same_plan_without_its_faults() {
+fn the_same_seed_gives_the_same_trace_and_has_the_same_plan_without_its_faults() {
     for lock in [Lock::Etcd, Lock::Lease, Lock::Postgres, Lock::File] {
         for profile in lock.profiles() {
             let scenario = Scenario::of_seed(lock, 5, profile);
             let (first, again) = (run(&scenario), run(&scenario));
-            assert!(!first.story.is_empty() && !first.tally.faults.is_empty(), "nothing happens in {scenario:?}");
-            assert_eq!((&first.story, &first.tally), (&again.story, &again.tally), "{scenario:?}");
+            assert!(!first.trace.is_empty() && !first.tally.faults.is_empty(), "nothing happens in {scenario:?}");
+            assert_eq!((&first.trace, &first.tally), (&again.trace, &again.tally), "{scenario:?}");
             let calm = run(&Scenario { left_out: (0..first.tally.faults_planned).collect(), ..scenario });
             assert_eq!((calm.verdict, calm.tally.faults_planned), (Ok(()), first.tally.faults_planned));
             assert!(calm.tally.faults.is_empty());

@@ -14,7 +14,7 @@ const OPERATORS: Scenario = Scenario::of_seed(Lock::Etcd, 0, FaultProfile::Opera
 /// The outcome of a run with 40 faults, which breaks this invariant or none.
 fn outcome(broken: Option<&'static str>) -> RunOutcome {
     let verdict = broken.map_or(Ok(()), |invariant| Err(Violation { invariant, what: "on purpose".into() }));
-    RunOutcome { verdict, story: Vec::new(), tally: RunTally { faults_planned: 40, ..RunTally::default() } }
+    RunOutcome { verdict, trace: Vec::new(), tally: RunTally { faults_planned: 40, ..RunTally::default() } }
 }
 
 #[test]

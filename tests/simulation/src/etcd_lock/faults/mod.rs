@@ -48,7 +48,6 @@ pub(crate) enum WatchTrouble {
     Silent,
 }
 
-/// One fault.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SimulatedFault {
     // ---- the network

@@ -159,7 +159,7 @@ impl Planner {
             FaultProfile::Restarts | FaultProfile::Copies if self.random.once_in(3) => (ttl, ttl * 2),
             FaultProfile::Restarts | FaultProfile::Copies => (ttl / 20, ttl / 2),
             FaultProfile::Overload | FaultProfile::Failovers | FaultProfile::Successors => {
-                unreachable!("etcd has no plan for this profile")
+                unreachable!("etcd has no plan for this fault profile")
             }
             FaultProfile::Updates => (UPDATE_INTERVAL_MIN, UPDATE_INTERVAL_MAX),
         };
@@ -176,7 +176,7 @@ impl Planner {
             FaultProfile::Restarts => self.drawn_from(&RESTARTS),
             FaultProfile::Copies => self.drawn_from(&COPIES),
             FaultProfile::Overload | FaultProfile::Failovers | FaultProfile::Successors => {
-                unreachable!("etcd has no plan for this profile")
+                unreachable!("etcd has no plan for this fault profile")
             }
             FaultProfile::Updates => SimulatedFault::Update,
             FaultProfile::Operators if self.random.once_in(4) => self.operator(),

@@ -83,7 +83,7 @@ fn after_the_loss_of_the_lock_a_command_runs_no_longer_than_the_confirmed_lease(
     // The TTL, less three quarters of the margin.
     let most = nanos_of(12_750);
     look(&fixture, taken + most).unwrap();
-    assert_eq!(violated_invariant(&look(&fixture, taken + most + 1)), "work_ends_with_the_news_and_the_stop_time");
+    assert_eq!(violated_invariant(&look(&fixture, taken + most + 1)), "work_ends_with_the_report_and_the_stop_time");
 }
 
 fn nanos_of(milliseconds: u64) -> u64 {
@@ -112,10 +112,10 @@ fn releasing_the_lock_while_the_command_runs_is_a_violation() {
 
 #[test]
 fn a_command_that_runs_after_the_reported_end_of_its_term_is_a_violation() {
-    let name = "the_news_stops_the_work";
-    the_news_stops_the_work(0, Some(term(0, 10)), Some(Revision(9))).unwrap();
-    the_news_stops_the_work(0, None, Some(Revision(10))).unwrap();
-    assert_eq!(violated_invariant(&the_news_stops_the_work(0, Some(term(0, 10)), Some(Revision(10)))), name);
+    let name = "the_report_stops_the_work";
+    the_report_stops_the_work(0, Some(term(0, 10)), Some(Revision(9))).unwrap();
+    the_report_stops_the_work(0, None, Some(Revision(10))).unwrap();
+    assert_eq!(violated_invariant(&the_report_stops_the_work(0, Some(term(0, 10)), Some(Revision(10)))), name);
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn an_observer_reads_and_does_nothing_else() {
     judge(&Call::Observe { place: None }).unwrap();
     judge(&Call::Probe).unwrap();
     for call in [Call::Confirm, Call::Revoke { lease: lease(2) }, Call::Grant { lease: lease(2), ttl: STOP_TIME }] {
-        assert_eq!(violated_invariant(&judge(&call)), "observers_only_look_on", "{call:?}");
+        assert_eq!(violated_invariant(&judge(&call)), "observers_only_read", "{call:?}");
     }
 }
 

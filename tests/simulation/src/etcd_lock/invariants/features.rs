@@ -35,7 +35,7 @@ impl EtcdJudge {
         for one in alive(nodes) {
             let until = self.facts.superseded[one.node].or_else(|| self.facts.taken_away.get(&one.term.token).copied());
             if let Some(taken) = until {
-                work_ends_with_the_news_and_the_stop_time(now, one, taken, &nodes[one.node])?;
+                work_ends_with_the_report_and_the_stop_time(now, one, taken, &nodes[one.node])?;
             } else if now > nodes[one.node].guest_excused_until {
                 rightful.push(one);
             }
@@ -68,7 +68,7 @@ impl EtcdJudge {
     pub(crate) fn check_call(&self, nodes: &[Node], node: usize, call: &Call, now: u64) -> InvariantResult {
         let it = &nodes[node];
         if it.features.observes {
-            observers_only_look_on(node, call)?;
+            observers_only_read(node, call)?;
         }
         let lock = self.facts.lock.as_ref();
         let token = match call {
@@ -119,20 +119,21 @@ fn work_is_gone_before_the_lock(nodes: &[Node], node: usize, token: Revision) ->
 /// If another writer has removed the lock, the work stops when the watch reports it. If the report never comes, the
 /// work stops by itself before the confirmed lease would have ended. The limit is the same as for answers, because the
 /// answers of a candidate with work end earlier by the stop time.
-fn work_ends_with_the_news_and_the_stop_time(now: u64, one: Alive, taken_at: u64, node: &Node) -> InvariantResult {
+fn work_ends_with_the_report_and_the_stop_time(now: u64, one: Alive, taken_at: u64, node: &Node) -> InvariantResult {
     if now <= (taken_at + lead_time_max(node)).max(node.guest_excused_until) {
         return Ok(());
     }
     let since = Duration::from_nanos(now - taken_at);
-    broken("work_ends_with_the_news_and_the_stop_time", format!("{one:?}, taken away {since:?} ago"))
+    broken("work_ends_with_the_report_and_the_stop_time", format!("{one:?}, taken away {since:?} ago"))
 }
 
 /// The work is asked to stop in the same turn in which the watch reports the end of the term.
-pub(crate) fn the_news_stops_the_work(node: usize, running: Option<Term>, told: Option<Revision>) -> InvariantResult {
+pub(crate) fn the_report_stops_the_work(node: usize, running: Option<Term>, told: Option<Revision>) -> InvariantResult {
     match running {
-        Some(term) if told == Some(term.token) => {
-            broken("the_news_stops_the_work", format!("{node} has been told that {term} is over, and its command runs"))
-        }
+        Some(term) if told == Some(term.token) => broken(
+            "the_report_stops_the_work",
+            format!("{node} has been told that {term} is over, and its command runs"),
+        ),
         Some(_) | None => Ok(()),
     }
 }
@@ -164,7 +165,7 @@ fn lock_is_held_until_the_application_has_gone(it: &Node, node: usize, now: u64)
 }
 
 /// An observer sends only reads to etcd, and no candidate waits for it.
-fn observers_only_look_on(node: usize, call: &Call) -> InvariantResult {
+fn observers_only_read(node: usize, call: &Call) -> InvariantResult {
     match call {
         Call::Probe | Call::Observe { .. } | Call::Find { .. } => Ok(()),
         Call::Grant { .. }
@@ -180,7 +181,7 @@ fn observers_only_look_on(node: usize, call: &Call) -> InvariantResult {
         | Call::MarkReset { .. }
         | Call::Confirm
         | Call::DeleteLock { .. }
-        | Call::Revoke { .. } => broken("observers_only_look_on", format!("{node} sends {call:?}")),
+        | Call::Revoke { .. } => broken("observers_only_read", format!("{node} sends {call:?}")),
     }
 }
 

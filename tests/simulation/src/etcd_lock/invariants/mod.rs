@@ -21,7 +21,7 @@ mod updates;
 mod vetoes;
 
 pub(crate) use features::{
-    leader_works_at_rest, nobody_leads_when_all_are_ill, observers_name_the_leader, the_news_stops_the_work,
+    leader_works_at_rest, nobody_leads_when_all_are_ill, observers_name_the_leader, the_report_stops_the_work,
 };
 
 pub(crate) use updates::an_update_hands_over_twice_at_most;
@@ -114,7 +114,7 @@ impl EtcdJudge {
             if let Some(since) = self.facts.superseded[one.node] {
                 twins::superseded_ends_by_until(now, one, since, node)?;
             } else if let Some(&at) = self.facts.taken_away.get(&one.term.token) {
-                self.overlap_ends_with_the_news_and_by_until(now, one, at, node)?;
+                self.overlap_ends_with_the_report_and_by_until(now, one, at, node)?;
             } else {
                 no_leader_without_lease_and_key(one, node, lock, &has_lease)?;
             }
@@ -136,14 +136,14 @@ impl EtcdJudge {
     /// If another writer has removed the lock, the leader does not know it before its watch reports it. For that time
     /// two candidates may answer 200. If the report never comes, the old leader answers no longer than the lease that
     /// it had confirmed before, less the margin.
-    fn overlap_ends_with_the_news_and_by_until(
+    fn overlap_ends_with_the_report_and_by_until(
         &self,
         now: u64,
         one: Answering,
         at: u64,
         node: &Node,
     ) -> InvariantResult {
-        const NAME: &str = "overlap_ends_with_the_news_and_by_until";
+        const NAME: &str = "overlap_ends_with_the_report_and_by_until";
         if self.facts.reported_end[one.node] == Some(one.term.token) {
             return broken(NAME, format!("{} leads {}, and has been told that it is gone", one.node, one.term));
         }

@@ -324,25 +324,25 @@ fn a_candidate_may_release_only_its_own_key_and_lease() {
     }
 }
 
-// ---- overlap_ends_with_the_news_and_by_until
+// ---- overlap_ends_with_the_report_and_by_until
 
-const OVERLAP_INVARIANT: &str = "overlap_ends_with_the_news_and_by_until";
+const OVERLAP_INVARIANT: &str = "overlap_ends_with_the_report_and_by_until";
 
 #[test]
 fn a_leader_that_lost_the_lock_answers_only_until_its_watch_reports_it() {
     let put = |mod_revision| WatchedChange::LockPut(LockKey { mod_revision: Revision(mod_revision), ..key(1, 20) });
     for profile in [FaultProfile::Operators, FaultProfile::OldRevokes] {
-        for (news, old_news) in
+        for (report, old_report) in
             [(WatchedChange::Deleted(Revision(11)), WatchedChange::Deleted(Revision(9))), (put(20), put(10))]
         {
             let mut fixture = JudgeFixture::with_lock_taken_away(profile, 5 * SECOND + 1);
             fixture.look(5 * SECOND + 2).unwrap();
-            fixture.judge.record_lock_report(0, Some(term(0, 10)), &old_news);
-            fixture.judge.record_lock_report(0, None, &news);
-            fixture.judge.record_lock_report(1, Some(term(0, 10)), &news);
+            fixture.judge.record_lock_report(0, Some(term(0, 10)), &old_report);
+            fixture.judge.record_lock_report(0, None, &report);
+            fixture.judge.record_lock_report(1, Some(term(0, 10)), &report);
             fixture.look(5 * SECOND + 3).unwrap();
-            fixture.judge.record_lock_report(0, Some(term(0, 10)), &news);
-            assert_eq!(violated_invariant(&fixture.look(5 * SECOND + 4)), OVERLAP_INVARIANT, "{profile:?}, {news:?}");
+            fixture.judge.record_lock_report(0, Some(term(0, 10)), &report);
+            assert_eq!(violated_invariant(&fixture.look(5 * SECOND + 4)), OVERLAP_INVARIANT, "{profile:?}, {report:?}");
             fixture.judge.record_process_start(0);
             fixture.look(5 * SECOND + 5).unwrap();
             fixture.stop_leading(0);
@@ -465,8 +465,8 @@ fn no_leader_after_the_repair_is_a_violation() {
     someone_leads_after_heal(true, &fixture.nodes, None).unwrap();
     let verdict = someone_leads_after_heal(false, &fixture.nodes, Some(&key(2, 10)));
     assert_eq!(violated_invariant(&verdict), "someone_leads_after_heal");
-    let story = verdict.unwrap_err().what;
-    assert!(story.contains("not running") && story.contains("web-2"), "{story}");
+    let what = verdict.unwrap_err().what;
+    assert!(what.contains("not running") && what.contains("web-2"), "{what}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The profile `successors`: priorities, addresses, handovers and pods, on top of the faults of another profile.
+//! The fault profile `successors`: priorities, addresses, handovers and pods, added to the faults of another profile.
 
 mod pods;
 mod rules;

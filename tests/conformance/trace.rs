@@ -1,6 +1,6 @@
-//! The log of a story, so that the answers of two etcds can be compared.
+//! The trace of a scenario, so that the answers of two etcds can be compared.
 //!
-//! It leaves out what always differs between two clusters: revisions are relative to a base that the story sets, and
+//! It leaves out what always differs between two clusters: revisions are relative to a base that the scenario sets, and
 //! raft terms are only the same as before, earlier or later.
 
 use std::time::Duration;
@@ -17,13 +17,13 @@ use crate::tested_etcd::{SentCall, TestedEtcd, WatchReport};
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Default)]
-pub struct StoryLog {
+pub struct Trace {
     pub lines: Vec<String>,
     base: i64,
     raft_term: u64,
 }
 
-impl StoryLog {
+impl Trace {
     /// From here on revisions are relative to the store's current revision.
     pub async fn set_base(&mut self, etcd: &mut impl TestedEtcd, member: usize) -> Result<Revision> {
         let answer = ask(etcd, "web-0", member, Call::Confirm).await?.map_err(|error| anyhow!("{error:?}"))?;
@@ -213,7 +213,6 @@ impl StoryLog {
     }
 }
 
-/// Makes a call.
 pub async fn ask(
     etcd: &mut impl TestedEtcd,
     who: &'static str,
