@@ -52,7 +52,6 @@ pub struct Amount {
 /// The result of one election.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ApiLoad {
-    /// The contestant.
     pub contestant: Contestant,
     /// The number of candidates.
     pub candidates: usize,

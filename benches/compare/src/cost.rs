@@ -70,9 +70,7 @@ pub type Subject = (Contestant, Role);
 /// One idle process.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct IdleCost {
-    /// The contestant.
     pub contestant: Contestant,
-    /// Its role.
     pub role: Role,
     /// What it holds at the end.
     pub held: HeldResources,
@@ -85,7 +83,6 @@ pub struct IdleCost {
 /// A contestant's program.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Program {
-    /// The contestant.
     pub contestant: Contestant,
     /// Bytes of the program, and for Node.js also of the files that it loads.
     pub bytes: u64,
@@ -95,7 +92,6 @@ pub struct Program {
     pub to_first_200: Times,
 }
 
-/// All results.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Costs {
     /// Leader and standby of each.

@@ -15,7 +15,6 @@ use crate::watcher::Watcher;
 
 const ELECTION: &str = "deletion";
 
-/// The results.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Deletion {
     /// From sending the delete until an independent watcher saw the deletion.

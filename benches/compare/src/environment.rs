@@ -15,7 +15,6 @@ pub struct Programs {
     pub bellwether: PathBuf,
     /// A folder with the Go contestants of `benches/contestants/go`.
     pub go: PathBuf,
-    /// Node.js.
     pub node: PathBuf,
     /// A folder with `sidecar.js` and its `node_modules`.
     pub javascript: PathBuf,

@@ -54,7 +54,6 @@ impl Member {
         Ok(())
     }
 
-    /// Its process id.
     pub fn pid(&self) -> u32 {
         self.process.pid()
     }
@@ -84,7 +83,6 @@ impl Member {
 
 /// A contestant's processes. Dropping it kills them.
 pub struct Group<'a> {
-    /// The contestant.
     pub contestant: Contestant,
     programs: &'a Programs,
     stores: &'a Stores,

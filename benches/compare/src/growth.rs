@@ -56,9 +56,8 @@ pub const AMOUNTS: Amounts<Amount> = Amounts {
 /// The size of a measurement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Size {
-    /// Elections.
     pub elections: usize,
-    /// Candidates in each.
+    /// In each election.
     pub candidates: usize,
 }
 
@@ -78,7 +77,6 @@ impl fmt::Display for Size {
 /// The result for one size.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GrowthResult {
-    /// The size.
     pub size: Size,
     /// The failovers. If there are several elections, each failover is in another one.
     pub trials: Trials,
@@ -120,7 +118,6 @@ pub struct Amount {
 
 /// What happened with one size.
 pub enum SizeOutcome {
-    /// It was measured.
     Measured(GrowthResult),
     /// The machine cannot handle it. The text names the size and the reason.
     LeftOut(String),

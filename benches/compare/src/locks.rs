@@ -52,7 +52,6 @@ pub struct Amount {
     pub idle: Duration,
 }
 
-/// All results.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Locks {
     /// Only a running server reports it.

@@ -23,7 +23,6 @@ const APPENDS: usize = 200;
 const APPEND_BYTES: usize = 4096;
 const UNKNOWN: &str = "unknown";
 
-/// A machine.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Machine {
     /// The name of the processor, as the kernel reports it.

@@ -38,7 +38,6 @@ const PARTS: [u32; 4] = [10, 25, 50, 75];
 pub const AMOUNTS: Amounts<Amount> =
     Amounts { whole: Amount { rounds: 11, rounds_at_rate: 51 }, quick: Amount { rounds: 1, rounds_at_rate: 3 } };
 
-/// A server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Server {
     /// `/leader` of a sidecar that leads.
@@ -48,7 +47,6 @@ pub enum Server {
 }
 
 impl Server {
-    /// Both.
     pub const ALL: [Self; 2] = [Self::Bellwether, Self::GoHandler];
 
     /// The name in tables and plots.
@@ -63,7 +61,6 @@ impl Server {
 /// The highest rate that a server can answer.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct HighestRate {
-    /// The server.
     pub server: Server,
     /// How connections were used.
     pub connections: Connections,
@@ -76,7 +73,6 @@ pub struct HighestRate {
 /// Latencies at one rate.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RateLatencies {
-    /// The server.
     pub server: Server,
     /// How connections were used.
     pub connections: Connections,
@@ -106,7 +102,6 @@ impl RateLatencies {
     }
 }
 
-/// All results.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Polls {
     /// The highest rates, as medians of the rounds.

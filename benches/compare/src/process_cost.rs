@@ -35,7 +35,6 @@ pub struct HeldResources {
     pub resident: u64,
     /// The part of this memory that only this process can write. The rest are pages of its program file.
     pub anonymous: u64,
-    /// Threads.
     pub threads: usize,
     /// Established TCP connections. Listening sockets are not counted.
     pub connections: usize,

@@ -29,7 +29,6 @@ pub struct Results {
     pub quick: bool,
     /// How long it took.
     pub took: Duration,
-    /// The machine.
     pub machine: Machine,
     /// Names and versions of the measured programs.
     pub versions: Vec<(String, String)>,

@@ -62,7 +62,7 @@ pub enum Effect {
 pub struct Publication {
     /// Comes back in `Event::Published`.
     pub id: OpId,
-    /// The role.
+    /// What the label and the annotation must say.
     pub role: Role,
 }
 

@@ -17,7 +17,7 @@ pub enum Event {
     Record(RecordEvent),
     /// After `Effect::SettleAnswers`: every answer computed before it has been sent and has expired.
     AnswersSettled {
-        /// The request's id.
+        /// The id of the effect that this answers.
         id: OpId,
     },
     /// The role of this publication is visible in the cluster.
@@ -68,7 +68,7 @@ pub enum Event {
     HandOver {
         /// Comes back in the answer. A new request replaces one that has no answer yet.
         request: u64,
-        /// The successor.
+        /// The candidate that is to lead next.
         to: Identity,
         /// As for `Resign`.
         cooldown: Duration,
@@ -97,11 +97,11 @@ pub enum AppHealth {
 pub enum PodCondition {
     /// It is not known, or does not count.
     Unknown,
-    /// They do.
+    /// The Services send requests to the pod.
     Ready,
-    /// They do not, because a container or a readiness gate says so.
+    /// The Services send none, because a container or a readiness gate says so.
     NotReady,
-    /// They do not, although the containers claim to be ready. The pod's kubelet does not report any more.
+    /// The Services send none, although the containers claim to be ready. The pod's kubelet does not report any more.
     KubeletSilent,
 }
 

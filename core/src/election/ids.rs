@@ -31,7 +31,7 @@ macro_rules! text {
                 Self(text.into())
             }
 
-            /// The text.
+            /// The text as it was given.
             #[must_use]
             pub fn as_str(&self) -> &str {
                 &self.0

@@ -68,7 +68,7 @@ pub enum NotLeading {
     Coordinated,
     /// The Lease was deleted while it had a holder, which may not know that yet.
     LeaseDeleted {
-        /// That holder.
+        /// The candidate that may still lead.
         holder: Identity,
         /// How long this candidate waits, from when it learned of the deletion.
         wait: Duration,
@@ -79,7 +79,7 @@ pub enum NotLeading {
     StoreRefuses(Arc<str>),
     /// The file or the row was deleted while it had a holder, which may not know that yet.
     RecordDeleted {
-        /// That holder.
+        /// The candidate that may still lead.
         holder: Identity,
         /// How long this candidate waits, from when it learned of the deletion.
         wait: Duration,
@@ -91,7 +91,7 @@ pub enum NotLeading {
     },
     /// It would have to lead for an earlier, shorter lease, and could not stop its work within that.
     LeaseRaised {
-        /// That lease.
+        /// The duration of the earlier lease.
         from: Duration,
     },
 }

@@ -20,14 +20,14 @@ pub enum Notice {
         from: PublicState,
         /// The new state.
         to: PublicState,
-        /// Why.
+        /// What caused the change.
         reason: Reason,
         /// The term that begins, continues or ends.
         term: Option<Term>,
     },
     /// The known leader changed. `None`: no leader is known.
     LeaderChanged {
-        /// The leader.
+        /// The candidate that leads now.
         leader: Option<Identity>,
         /// Its term.
         term: Option<Term>,
@@ -44,21 +44,21 @@ pub enum Notice {
     HandingOver(Identity),
     /// This leader does not hand over to a candidate, and goes on leading.
     NotHandingOver {
-        /// That candidate.
+        /// The candidate that was to lead next.
         to: Identity,
-        /// Why not.
+        /// What prevents the handover.
         why: HandoverRefusal,
     },
     /// A candidate with a higher priority did not keep the lock that this one had left to it.
     PreferenceDelayed {
-        /// That candidate.
+        /// The candidate with the higher priority.
         successor: Identity,
         /// How long a higher candidate must be ready from now on.
         wait: Duration,
     },
     /// A call, stream or watch failed on an endpoint.
     EtcdFailed {
-        /// The endpoint.
+        /// Where the request was sent.
         endpoint: EndpointId,
         /// What failed.
         operation: Operation,
@@ -96,9 +96,9 @@ pub enum Notice {
     },
     /// The lock key has no lease, so it never expires.
     LockWithoutLease {
-        /// The key.
+        /// Which key has no lease.
         key: WatchTarget,
-        /// Its value.
+        /// The candidate that the key names.
         holder: Identity,
     },
     /// The store's revision went back, so the store was wiped or restored.
@@ -117,7 +117,7 @@ pub enum Notice {
     OtherLayout,
     /// An endpoint leads to another store.
     EndpointRefused {
-        /// The endpoint.
+        /// The endpoint that is not used any more.
         endpoint: EndpointId,
         /// The cluster that this candidate uses.
         pinned: ClusterId,
@@ -126,7 +126,7 @@ pub enum Notice {
     },
     /// A refused endpoint leads to this candidate's store again.
     EndpointReadmitted {
-        /// The endpoint.
+        /// The endpoint that is used again.
         endpoint: EndpointId,
     },
     /// At the start, the endpoints lead to more than one store. This candidate does not lead until that is corrected.
@@ -140,9 +140,9 @@ pub enum Notice {
     },
     /// A server reported its version.
     ServerVersion {
-        /// The endpoint.
+        /// Where the server answered.
         endpoint: EndpointId,
-        /// The version.
+        /// In the server's own format, such as `3.5.32`.
         version: String,
     },
     /// etcd's alarms have changed.
@@ -159,13 +159,13 @@ pub enum Notice {
     },
     /// This process tries to resume the term of an earlier process.
     Resuming {
-        /// The term.
+        /// The term in the saved state.
         term: Term,
     },
     /// The term of an earlier process cannot be resumed: the lock is free, another candidate holds it, or it is in
     /// another cluster.
     NotResumed {
-        /// The term.
+        /// The term in the saved state.
         term: Term,
     },
     /// Another process of this candidate has taken over this process's lease.

@@ -24,7 +24,7 @@ pub struct Settings {
     pub prefer_after: Option<Duration>,
     /// The address of its leader port. With one, it also finds out the address of the leader.
     pub address: Option<Address>,
-    /// The timings.
+    /// The lease TTL, and the intervals and limits that depend on it.
     pub timings: Timings,
     /// The kind of lock.
     pub lock: LockKind,
@@ -145,7 +145,7 @@ pub struct Memory {
     pub held: Held,
     /// How long the lock stays held after a renewal, in whole seconds.
     pub ttl: Duration,
-    /// The term.
+    /// The term that the process led.
     pub term: Term,
     /// When the last known renewal was sent. The lock is held for at least `ttl` after it.
     pub sent: Instant,
@@ -160,7 +160,7 @@ pub enum Held {
     EtcdLease {
         /// The cluster that the lease is in.
         cluster: ClusterId,
-        /// The lease.
+        /// Its id, which the next process renews or revokes.
         lease: LeaseId,
     },
     /// A shared record.

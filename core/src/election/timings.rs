@@ -58,7 +58,7 @@ pub enum StopTime {
     NoWork,
     /// What the other timings leave of the lease TTL, but 100 ms to 10 s.
     Default,
-    /// This time.
+    /// The value of `--stop-timeout`.
     Given(Duration),
 }
 
@@ -101,13 +101,13 @@ pub enum TimingFault {
          raise --lease-ttl or lower one of the others"
     )]
     RenewalDoesNotFit {
-        /// T
+        /// T: `--lease-ttl`
         lease_ttl: Duration,
-        /// K
+        /// K: `--keepalive-interval`
         keepalive_interval: Duration,
-        /// R
+        /// R: `--attempt-timeout`
         attempt_timeout: Duration,
-        /// M
+        /// M: `--safety-margin`
         safety_margin: Duration,
         /// K + 2R + M
         sum: Duration,
@@ -119,15 +119,15 @@ pub enum TimingFault {
          --lease-ttl {lease_ttl:?}; raise --lease-ttl or lower one of the others"
     )]
     StopDoesNotFit {
-        /// T
+        /// T: `--lease-ttl`
         lease_ttl: Duration,
-        /// K
+        /// K: `--keepalive-interval`
         keepalive_interval: Duration,
-        /// R
+        /// R: `--attempt-timeout`
         attempt_timeout: Duration,
-        /// M
+        /// M: `--safety-margin`
         safety_margin: Duration,
-        /// G
+        /// G: `--stop-timeout`
         stop_time: Duration,
         /// K + 2R + G + M
         sum: Duration,
@@ -139,7 +139,7 @@ pub enum TimingFault {
          --drain-timeout"
     )]
     ValidityOutlastsDrain {
-        /// V
+        /// V: `--answer-validity`
         answer_validity: Duration,
         /// `--drain-timeout`
         drain_timeout: Duration,

@@ -57,7 +57,7 @@ pub const RECENT_TERMS_MAX: usize = 16;
 /// The right to answer 200 on `/leader`, with its end.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Lead {
-    /// The term.
+    /// The term that the answers name.
     pub term: Term,
     /// The instant from which this candidate must not act as leader.
     pub until: Until,

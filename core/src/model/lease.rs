@@ -19,7 +19,7 @@ const CHANGES_KEPT: usize = 40;
 pub struct StoredChange {
     /// The version of the store.
     pub version: Revision,
-    /// The object.
+    /// The object after the change. `None`: it was deleted.
     pub object: Option<SharedRecord>,
 }
 

@@ -32,7 +32,7 @@ pub struct CandidateCall {
     pub identity: Identity,
     /// In a queue: the lease that the key is named after.
     pub queued: Option<LeaseId>,
-    /// The call.
+    /// What the store is asked to do.
     pub call: Call,
 }
 
@@ -68,7 +68,7 @@ pub enum OperatorAction {
     DeleteLock,
     /// Puts the lock key. An existing key keeps its create revision, and is detached from its lease.
     PutLock {
-        /// The value.
+        /// The candidate that the key names.
         holder: Identity,
         /// The lease to attach the key to.
         lease: Option<LeaseId>,

@@ -54,7 +54,7 @@ pub struct Request {
     pub timeout: Duration,
     /// In a queue: the lease after which my key is named.
     pub queued: Option<LeaseId>,
-    /// The call.
+    /// What etcd is asked to do.
     pub call: Call,
 }
 
@@ -83,7 +83,7 @@ pub enum Call {
     Register {
         /// The lease to attach the key to.
         lease: LeaseId,
-        /// The value.
+        /// The candidate key's value.
         record: CandidateRecord,
     },
     /// `TXN IF mod_revision(my candidate key)==replaces AND lease(it)==lease THEN put(it, record, lease)`. Both branches
@@ -98,7 +98,7 @@ pub enum Call {
     },
     /// The same for the key of the successor, so that it accepts the lock.
     Invite {
-        /// The successor.
+        /// The candidate whose key is written.
         to: Identity,
         /// The lease of its key.
         lease: LeaseId,
@@ -157,7 +157,7 @@ pub enum Call {
     },
     /// Read the key of one candidate, or the `CANDIDATES_FOUND_MAX` oldest.
     Find {
-        /// That one candidate.
+        /// The candidate whose key is read. `None`: the oldest ones.
         only: Option<Identity>,
     },
     /// Put the reset mark, without a lease.
@@ -177,7 +177,7 @@ pub enum Call {
     },
     /// Revoke the lease, which deletes every key attached to it. This also succeeds if the lease does not exist.
     Revoke {
-        /// The lease.
+        /// A lease of this process, or of an earlier one of this candidate.
         lease: LeaseId,
     },
 }

@@ -5,7 +5,7 @@ use strum::{IntoStaticStr, VariantNames};
 /// Why a call, a stream or a watch failed: a message for the log, and a kind for decisions and metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallError {
-    /// The kind.
+    /// Decides how the candidate reacts.
     pub kind: CallErrorKind,
     /// The message for people: that of the status, or the root cause of a transport error.
     pub message: String,

@@ -11,7 +11,7 @@ use crate::election::ids::{ClusterId, EndpointId, Identity, MemberId, OpId, Raft
 pub enum EtcdEvent {
     /// A request ended. Every request ends exactly once.
     Answered {
-        /// The request's id.
+        /// The id that the request had.
         id: OpId,
         /// The answer, or the error.
         result: Result<Answer, CallError>,
@@ -27,32 +27,32 @@ pub enum EtcdEvent {
     },
     /// A keep-alive stream ended, or could not be opened.
     StreamEnded {
-        /// The stream.
+        /// The id that its keep-alives had.
         stream: StreamId,
-        /// Why.
+        /// What ended the stream.
         error: CallError,
     },
     /// etcd has acknowledged a watch.
     WatchCreated {
-        /// The watch.
+        /// The id from `EtcdEffect::Watch`.
         watch: WatchId,
         /// The header of the acknowledgement.
         header: Header,
     },
     /// The watched key changed. One event per change, in order of revision.
     WatchChanged {
-        /// The watch.
+        /// The id from `EtcdEffect::Watch`.
         watch: WatchId,
         /// The header of the response that carried it.
         header: Header,
-        /// The change.
+        /// What was put or deleted, and at which revision.
         change: WatchedChange,
     },
     /// A watch ended: it was cancelled, its revision was compacted, or the connection was lost.
     WatchEnded {
-        /// The watch.
+        /// The id from `EtcdEffect::Watch`.
         watch: WatchId,
-        /// Why.
+        /// What ended the watch.
         error: CallError,
     },
     /// The certificates or the password have changed: replace the streams and watches.
@@ -95,7 +95,7 @@ pub struct Header {
 /// A response of etcd.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Answer {
-    /// Its header.
+    /// Who answered, and at which revision.
     pub header: Header,
     /// Its content, with one variant per [`Call`](super::Call).
     pub body: Body,
@@ -156,7 +156,7 @@ pub enum Body {
     Claimed {
         /// Whether this transaction created the key.
         won: bool,
-        /// The key.
+        /// The lock key after the transaction.
         lock: LockKey,
         /// What forbids leading.
         vetoes: Vetoes,
@@ -178,7 +178,7 @@ pub enum Body {
     Marked,
     /// To `Confirm`.
     Confirmed {
-        /// The lock key.
+        /// The lock key, if it exists.
         lock: Option<LockKey>,
         /// My candidate key, if it exists.
         candidate: Option<CandidateKey>,

@@ -27,21 +27,21 @@ pub enum RecordEffect {
 pub enum RecordEvent {
     /// A request ended. Every request ends exactly once.
     Answered {
-        /// The request's id.
+        /// The id that the request had.
         id: OpId,
         /// The answer, or why there is none.
         result: Result<RecordAnswer, RecordError>,
     },
     /// The watched record has changed. One event per change, in order.
     Changed {
-        /// The watch.
+        /// The id with which the watch was opened.
         watch: WatchId,
         /// The record after the change.
         record: SharedRecord,
     },
     /// The watched record was deleted.
     Deleted {
-        /// The watch.
+        /// The id with which the watch was opened.
         watch: WatchId,
         /// The version of the store at which it was deleted.
         at: Revision,
@@ -49,14 +49,14 @@ pub enum RecordEvent {
     /// Instead of `Changed` and `Deleted`, if the store is not a Lease: the record may have changed, so it must be read.
     /// Also sent once when the watch has begun to work.
     Notified {
-        /// The watch.
+        /// The id with which the watch was opened.
         watch: WatchId,
     },
     /// This process has ended, and so has all its work. Only a store on the same machine can know that.
     HolderGone(Holder),
     /// A watch ended.
     WatchEnded {
-        /// The watch.
+        /// The id with which the watch was opened.
         watch: WatchId,
         /// Why. `None` if the store ended it as usual, after some minutes.
         error: Option<RecordError>,
@@ -165,7 +165,7 @@ pub enum RecordAnswer {
 /// Why a request or a watch failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordError {
-    /// The kind.
+    /// Decides how the candidate reacts.
     pub kind: RecordErrorKind,
     /// The message of the store, or of the failed connection.
     pub message: Arc<str>,

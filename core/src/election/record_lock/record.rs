@@ -57,7 +57,7 @@ impl Server {
     }
 }
 
-/// A random text.
+/// A random text that tells a record from an earlier one with the same name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Uid(pub Arc<str>);
 
@@ -96,7 +96,7 @@ impl Holder {
         Self(format!("{identity}_{:016x}", nonce.0).into())
     }
 
-    /// The text.
+    /// The value as it is in the record.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0

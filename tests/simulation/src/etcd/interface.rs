@@ -45,7 +45,7 @@ pub enum ClientRequest {
         identity: Identity,
         /// In a queue: the lease that the key is named after.
         queued: Option<LeaseId>,
-        /// The call.
+        /// What the member is asked to do.
         call: Call,
     },
     /// One keep-alive on a stream.
@@ -79,7 +79,7 @@ pub enum ClusterOutput {
     StreamEnded {
         /// The ticket of the keep-alive.
         ticket: Ticket,
-        /// Why.
+        /// What ended the stream.
         error: CallError,
     },
     /// The answer to [`ModelledCluster::watch`].
@@ -95,14 +95,14 @@ pub enum ClusterOutput {
         ticket: Ticket,
         /// The header of the response.
         header: Header,
-        /// The change.
+        /// What was put or deleted, and at which revision.
         change: WatchedChange,
     },
     /// The watch is over: compacted, or the member has no leader.
     WatchEnded {
         /// The ticket of the watch.
         ticket: Ticket,
-        /// Why.
+        /// What ended the watch.
         error: CallError,
     },
 }

@@ -28,12 +28,12 @@ pub(super) enum EndpointStore {
 /// Whether all endpoints that can be reached belong to one store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::election) enum Agreement {
-    /// They do. Or more than half of all endpoints belong to this candidate's store, so that no other store can have as
-    /// many.
+    /// All belong to one store. Or more than half of all endpoints belong to this candidate's store, so that no other
+    /// store can have as many.
     Agreed,
     /// Some have not been checked yet.
     Pending,
-    /// They do not: another candidate may lead in the other store.
+    /// There are several stores: another candidate may lead in the other store.
     Disagreed,
 }
 
