@@ -9,8 +9,8 @@ use support::Moment;
 use support::kubernetes::{ApiServer, PodOptions};
 
 use crate::amounts::Amounts;
-use crate::contestant::Contestant::{self, BellwetherLeaseAtOnce, ClientGo};
-use crate::contestant::LEASE_TTL;
+use crate::elector::Elector::{self, BellwetherLeaseAtOnce, ClientGo};
+use crate::elector::LEASE_TTL;
 use crate::environment::{Programs, Stores};
 use crate::group::{Group, in_parallel};
 use crate::stats::median;
@@ -45,14 +45,14 @@ pub struct Amount {
     pub quiet: Duration,
     /// Failovers in each election.
     pub failovers: usize,
-    /// The contestants, and the number of candidates of each.
-    pub elections: &'static [(Contestant, usize)],
+    /// The electors, and the number of candidates of each.
+    pub elections: &'static [(Elector, usize)],
 }
 
 /// The result of one election.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ApiLoad {
-    pub contestant: Contestant,
+    pub elector: Elector,
     /// The number of candidates.
     pub candidates: usize,
     /// Requests while nothing happens.
@@ -79,9 +79,9 @@ pub fn measure(programs: &Programs, amount: Amount) -> Result<Vec<ApiLoad>> {
         postgres: None,
         lock_dir: None,
     };
-    in_parallel(amount.elections, |&(contestant, candidates)| {
-        measure_one(programs, &server, &stores, contestant, candidates, amount)
-            .with_context(|| format!("requests of {candidates} × {}", contestant.name()))
+    in_parallel(amount.elections, |&(elector, candidates)| {
+        measure_one(programs, &server, &stores, elector, candidates, amount)
+            .with_context(|| format!("requests of {candidates} × {}", elector.name()))
     })
 }
 
@@ -89,13 +89,13 @@ fn measure_one(
     programs: &Programs,
     server: &ApiServer,
     stores: &Stores,
-    contestant: Contestant,
+    elector: Elector,
     candidates: usize,
     amount: Amount,
 ) -> Result<ApiLoad> {
     let election = format!("asks-{candidates}");
-    let lease = contestant.election(&election);
-    let mut group = Group::start(contestant, programs, stores, &election, 1)?;
+    let lease = elector.election(&election);
+    let mut group = Group::start(elector, programs, stores, &election, 1)?;
     group.join(candidates - 1)?;
     std::thread::sleep(SETTLE);
 
@@ -116,8 +116,8 @@ fn measure_one(
         std::thread::sleep(SETTLE);
     }
     let per_failover = median(failovers).context("no failovers")?;
-    eprintln!("requests of {candidates} × {}: measured", contestant.name());
-    Ok(ApiLoad { contestant, candidates, per_hour: per_second * 3600.0, per_failover })
+    eprintln!("requests of {candidates} × {}: measured", elector.name());
+    Ok(ApiLoad { elector, candidates, per_hour: per_second * 3600.0, per_failover })
 }
 
 /// Requests for this Lease so far. Watches are not counted, because they stay open for minutes.

@@ -30,7 +30,7 @@ pub struct Args {
     /// Measures little of everything, to check that it works; prints it and leaves docs as they are
     #[arg(long, conflicts_with = "trials")]
     pub quick: bool,
-    /// Clean stops and crashes of each contestant [default: 50]
+    /// Clean stops and crashes of each elector [default: 50]
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=10_000))]
     pub trials: Option<u16>,
     /// In the failovers, measures only Bellwether and the floor, to see the effect of a change; leaves docs as they are

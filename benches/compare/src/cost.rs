@@ -11,22 +11,22 @@ use support::kubernetes::{ApiClient, ApiServer, PodOptions};
 use support::{HttpClient, Moment, Process};
 
 use crate::amounts::Amounts;
-use crate::contestant::Contestant;
+use crate::elector::Elector;
 use crate::environment::{Programs, Storage, Stores, start_etcd};
 use crate::group::{Group, WAIT_TIMEOUT};
 use crate::process_cost::{HeldResources, held, used};
 use crate::stats::Times;
 
-/// Contestants whose settings do not change their cost are left out.
-const CONTESTANTS: [Contestant; 8] = [
-    Contestant::Bellwether,
-    Contestant::BellwetherLease,
-    Contestant::EtcdElection,
-    Contestant::EtcdRecipe,
-    Contestant::Javascript,
-    Contestant::ClientGo,
-    Contestant::ClientGoFast,
-    Contestant::Elector,
+/// Electors whose settings do not change their cost are left out.
+const ELECTORS: [Elector; 8] = [
+    Elector::Bellwether,
+    Elector::BellwetherLease,
+    Elector::EtcdElection,
+    Elector::EtcdRecipe,
+    Elector::Javascript,
+    Elector::ClientGo,
+    Elector::ClientGoFast,
+    Elector::Nais,
 ];
 /// The namespace of all elections on the API server.
 const NAMESPACE: &str = "default";
@@ -40,7 +40,7 @@ const SETTLE: Duration = Duration::from_secs(30);
 const CONNECT_INTERVAL: Duration = Duration::from_micros(200);
 
 pub const AMOUNTS: Amounts<Amount> = Amounts {
-    // More than twice the longest time between two runs of Go's garbage collector, and the same for all contestants.
+    // More than twice the longest time between two runs of Go's garbage collector, and the same for all electors.
     whole: Amount { idle: Duration::from_mins(5), starts: 20 },
     quick: Amount { idle: Duration::from_secs(5), starts: 2 },
 };
@@ -64,13 +64,13 @@ impl Role {
     }
 }
 
-/// A contestant in one of the roles.
-pub type Subject = (Contestant, Role);
+/// An elector in one of the roles.
+pub type Subject = (Elector, Role);
 
 /// One idle process.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct IdleCost {
-    pub contestant: Contestant,
+    pub elector: Elector,
     pub role: Role,
     /// What it holds at the end.
     pub held: HeldResources,
@@ -80,10 +80,10 @@ pub struct IdleCost {
     pub context_switches: f64,
 }
 
-/// A contestant's program.
+/// An elector's program.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Program {
-    pub contestant: Contestant,
+    pub elector: Elector,
     /// Bytes of the program, and for Node.js also of the files that it loads.
     pub bytes: u64,
     /// From its start to its first answer, whatever the status.
@@ -124,22 +124,21 @@ pub fn measure(programs: &Programs, amount: Amount) -> Result<Costs> {
     let api_server = ApiServer::start()?;
     let etcd = start_etcd(Storage::Memory, ClientTls::Mutual)?;
     let stores = Stores::of(&etcd, Some(&api_server));
-    let contestants: Vec<_> =
-        CONTESTANTS.into_iter().filter(|it| *it != Contestant::Elector || programs.elector.is_some()).collect();
-    if contestants.contains(&Contestant::Elector) {
-        create_pods_of_elector(api_server.admin())?;
+    let electors: Vec<_> = ELECTORS.into_iter().filter(|it| *it != Elector::Nais || programs.nais.is_some()).collect();
+    if electors.contains(&Elector::Nais) {
+        create_pods_of_nais(api_server.admin())?;
     }
-    let (idle, ended) = idle(&contestants, programs, &stores, amount.idle)?;
-    let programs = starts(&contestants, programs, &stores, amount.starts)?;
+    let (idle, ended) = idle(&electors, programs, &stores, amount.idle)?;
+    let programs = starts(&electors, programs, &stores, amount.starts)?;
     Ok(Costs { idle, ended, idle_time: amount.idle, programs, image_bytes: image_bytes()? })
 }
 
-/// The elector looks for the pod that it runs in. A pod needs a service account, and an API server alone creates none.
-fn create_pods_of_elector(admin: &ApiClient) -> Result<()> {
+/// `nais/elector` looks for the pod that it runs in. A pod needs a service account, and an API server alone creates none.
+fn create_pods_of_nais(admin: &ApiClient) -> Result<()> {
     const ACCOUNT: &str = "default";
     admin.create_service_account(NAMESPACE, ACCOUNT)?;
     for member in 0..MEMBERS {
-        admin.create_pod(NAMESPACE, &PodOptions::new(&Contestant::Elector.identity(member), ACCOUNT))?;
+        admin.create_pod(NAMESPACE, &PodOptions::new(&Elector::Nais.identity(member), ACCOUNT))?;
     }
     Ok(())
 }
@@ -155,32 +154,32 @@ fn image_bytes() -> Result<Option<u64>> {
     if folder.exists() { folder_bytes(&folder).map(Some) } else { Ok(None) }
 }
 
-/// All contestants run at the same time, so that other load on the machine affects all of them.
+/// All electors run at the same time, so that other load on the machine affects all of them.
 fn idle(
-    contestants: &[Contestant],
+    electors: &[Elector],
     programs: &Programs,
     stores: &Stores,
     length: Duration,
 ) -> Result<(Vec<IdleCost>, Vec<Subject>)> {
-    let start = |&contestant: &Contestant| Group::start(contestant, programs, stores, "idle", MEMBERS);
-    let mut groups = contestants.iter().map(start).collect::<Result<Vec<_>>>()?;
+    let start = |&elector: &Elector| Group::start(elector, programs, stores, "idle", MEMBERS);
+    let mut groups = electors.iter().map(start).collect::<Result<Vec<_>>>()?;
     std::thread::sleep(SETTLE);
     let mut subjects = Vec::new();
     for group in &mut groups {
         let leader = group.wait_until_settled()?;
         for (role, member) in [(Role::Leader, leader), (Role::Standby, 1 - leader)] {
             let pid = group.members[member].pid();
-            subjects.push((group.contestant, role, pid));
+            subjects.push((group.elector, role, pid));
         }
     }
     let begun = Moment::now();
     let before = subjects.iter().map(|(_, _, pid)| used(*pid)).collect::<Result<Vec<_>>>()?;
     std::thread::sleep(length);
     let (mut rows, mut ended) = (Vec::new(), Vec::new());
-    for ((contestant, role, pid), before) in subjects.into_iter().zip(before) {
+    for ((elector, role, pid), before) in subjects.into_iter().zip(before) {
         // client-go with its shortest lease may end by itself, when it has reached its own limit of requests.
         let (Ok(after), Ok(held)) = (used(pid), held(pid)) else {
-            ended.push((contestant, role));
+            ended.push((elector, role));
             continue;
         };
         let spent = after.since(before);
@@ -188,7 +187,7 @@ fn idle(
         #[expect(clippy::cast_precision_loss, reason = "far below 2^53")]
         let switches = spent.context_switches as f64;
         rows.push(IdleCost {
-            contestant,
+            elector,
             role,
             held,
             cpu_percent: spent.cpu.as_secs_f64() / seconds * 100.0,
@@ -198,16 +197,16 @@ fn idle(
     Ok((rows, ended))
 }
 
-/// Starts the contestants in turn, each in its own election.
-fn starts(contestants: &[Contestant], programs: &Programs, stores: &Stores, amount: usize) -> Result<Vec<Program>> {
+/// Starts the electors in turn, each in its own election.
+fn starts(electors: &[Elector], programs: &Programs, stores: &Stores, amount: usize) -> Result<Vec<Program>> {
     let mut rows = Vec::new();
-    for &contestant in contestants {
-        let bytes = bytes_of(contestant, programs)?;
-        rows.push(Program { contestant, bytes, to_first_answer: Times::default(), to_first_200: Times::default() });
+    for &elector in electors {
+        let bytes = bytes_of(elector, programs)?;
+        rows.push(Program { elector, bytes, to_first_answer: Times::default(), to_first_200: Times::default() });
     }
     for turn in 0..amount {
         for row in &mut rows {
-            let (answered, led) = start(row.contestant, programs, stores, turn)?;
+            let (answered, led) = start(row.elector, programs, stores, turn)?;
             row.to_first_answer.push(answered);
             row.to_first_200.push(led);
         }
@@ -216,14 +215,9 @@ fn starts(contestants: &[Contestant], programs: &Programs, stores: &Stores, amou
 }
 
 /// The times from the start of a process in a new election to its first answer, and to its first 200.
-pub fn start(
-    contestant: Contestant,
-    programs: &Programs,
-    stores: &Stores,
-    turn: usize,
-) -> Result<(Duration, Duration)> {
-    let identity = contestant.identity(0);
-    let (mut command, address) = contestant.command(programs, stores, &format!("start-{turn}"), &identity)?;
+pub fn start(elector: Elector, programs: &Programs, stores: &Stores, turn: usize) -> Result<(Duration, Duration)> {
+    let identity = elector.identity(0);
+    let (mut command, address) = elector.command(programs, stores, &format!("start-{turn}"), &identity)?;
     command.stderr(std::process::Stdio::null());
     let begun = Moment::now();
     let _process = Process::spawn(command)?;
@@ -232,18 +226,18 @@ pub fn start(
     loop {
         if let Ok(answer) = client.get("/leader") {
             let first = *answered.get_or_insert(answer.received);
-            if contestant.reports_leading(&identity, &answer) {
+            if elector.reports_leading(&identity, &answer) {
                 return Ok((first.since(begun), answer.received.since(begun)));
             }
         }
-        ensure!(!begun.after(WAIT_TIMEOUT).passed(), "{}: no 200 in time", contestant.name());
+        ensure!(!begun.after(WAIT_TIMEOUT).passed(), "{}: no 200 in time", elector.name());
         std::thread::sleep(CONNECT_INTERVAL);
     }
 }
 
-fn bytes_of(contestant: Contestant, programs: &Programs) -> Result<u64> {
-    let modules = if contestant == Contestant::Javascript { folder_bytes(&programs.javascript)? } else { 0 };
-    Ok(std::fs::metadata(contestant.file(programs)?)?.len() + modules)
+fn bytes_of(elector: Elector, programs: &Programs) -> Result<u64> {
+    let modules = if elector == Elector::Javascript { folder_bytes(&programs.javascript)? } else { 0 };
+    Ok(std::fs::metadata(elector.file(programs)?)?.len() + modules)
 }
 
 fn folder_bytes(folder: &Path) -> Result<u64> {

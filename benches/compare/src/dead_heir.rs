@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 use support::Moment;
 use support::etcd::ClientTls;
 
-use crate::contestant::Contestant;
+use crate::elector::Elector;
 use crate::environment::{Programs, Storage, Stores, start_etcd};
 use crate::failover::{CRASH_POLL_INTERVAL, first_leading};
 use crate::group::{Group, in_parallel};
@@ -19,28 +19,23 @@ const LEADER: usize = 0;
 const HEIR: usize = 1;
 const NEXT: usize = 2;
 
-/// Measures this many trials for each contestant whose lock is on etcd. The contestants run in parallel, because most
+/// Measures this many trials for each elector whose lock is on etcd. The electors run in parallel, because most
 /// of the time is waiting.
 ///
 /// # Errors
 /// When a program does not start, or no other candidate takes over.
-pub fn measure(programs: &Programs, trials: usize) -> Result<Vec<(Contestant, Times)>> {
+pub fn measure(programs: &Programs, trials: usize) -> Result<Vec<(Elector, Times)>> {
     let etcd = start_etcd(Storage::Disk, ClientTls::Off)?;
     let stores = Stores::of(&etcd, None);
-    in_parallel(Contestant::ALL.into_iter().filter(|it| it.is_on_etcd()), |contestant| {
+    in_parallel(Elector::ALL.into_iter().filter(|it| it.is_on_etcd()), |elector| {
         let times =
-            (0..trials).map(|trial| stop_before_dead_heir(contestant, programs, &stores, &format!("heir-{trial}")));
-        Ok((contestant, times.collect::<Result<_>>().with_context(|| format!("{}, a dead heir", contestant.name()))?))
+            (0..trials).map(|trial| stop_before_dead_heir(elector, programs, &stores, &format!("heir-{trial}")));
+        Ok((elector, times.collect::<Result<_>>().with_context(|| format!("{}, a dead heir", elector.name()))?))
     })
 }
 
-fn stop_before_dead_heir(
-    contestant: Contestant,
-    programs: &Programs,
-    stores: &Stores,
-    election: &str,
-) -> Result<Duration> {
-    let mut group = Group::start(contestant, programs, stores, election, 1)?;
+fn stop_before_dead_heir(elector: Elector, programs: &Programs, stores: &Stores, election: &str) -> Result<Duration> {
+    let mut group = Group::start(elector, programs, stores, election, 1)?;
     for _ in [HEIR, NEXT] {
         group.join(1)?;
     }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use support::etcd::ClientTls;
 use support::{Moment, PollOutcome, Sample};
 
-use crate::contestant::Contestant;
+use crate::elector::Elector;
 use crate::environment::{Programs, Storage, Stores, runtime, start_etcd};
 use crate::failover::CLEAN_POLL_INTERVAL;
 use crate::group::{Group, WAIT_TIMEOUT};
@@ -30,8 +30,8 @@ pub struct Deletion {
 pub fn measure(programs: &Programs, trials: usize) -> Result<Deletion> {
     let etcd = start_etcd(Storage::Disk, ClientTls::Off)?;
     let stores = Stores::of(&etcd, None);
-    let mut group = Group::start(Contestant::Bellwether, programs, &stores, ELECTION, 2)?;
-    let lock = Contestant::Bellwether.lock(ELECTION).context("the lock is not on etcd")?;
+    let mut group = Group::start(Elector::Bellwether, programs, &stores, ELECTION, 2)?;
+    let lock = Elector::Bellwether.lock(ELECTION).context("the lock is not on etcd")?;
     let watcher = Watcher::start(&stores.etcd, &lock)?;
     let runtime = runtime()?;
     let mut client = runtime.block_on(Client::connect([stores.etcd.as_str()], None))?;

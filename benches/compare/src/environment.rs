@@ -13,15 +13,15 @@ use tokio::runtime::Runtime;
 pub struct Programs {
     /// The program that is released.
     pub bellwether: PathBuf,
-    /// A folder with the Go contestants of `benches/contestants/go`.
+    /// A folder with the Go electors of `benches/electors/go`.
     pub go: PathBuf,
     pub node: PathBuf,
     /// A folder with `sidecar.js` and its `node_modules`.
     pub javascript: PathBuf,
-    /// A folder with the jars of `benches/contestants/java`.
+    /// A folder with the jars of `benches/electors/java`.
     pub shedlock: PathBuf,
     /// An existing sidecar, `nais/elector`, if it was built.
-    pub elector: Option<PathBuf>,
+    pub nais: Option<PathBuf>,
 }
 
 impl Programs {
@@ -32,11 +32,11 @@ impl Programs {
     pub fn find() -> Result<Self> {
         Ok(Self {
             bellwether: named("BELLWETHER_BIN")?,
-            go: named("BELLWETHER_CONTESTANTS_GO")?,
+            go: named("BELLWETHER_ELECTORS_GO")?,
             node: named("BELLWETHER_NODE")?,
-            javascript: named("BELLWETHER_CONTESTANTS_JAVASCRIPT")?,
+            javascript: named("BELLWETHER_ELECTORS_JAVASCRIPT")?,
             shedlock: named("BELLWETHER_SHEDLOCK")?,
-            elector: std::env::var_os("BELLWETHER_ELECTOR").map(PathBuf::from),
+            nais: std::env::var_os("BELLWETHER_ELECTOR").map(PathBuf::from),
         })
     }
 }

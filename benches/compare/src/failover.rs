@@ -12,7 +12,7 @@ use support::kubernetes::ApiServer;
 use support::stall::DiskStall;
 use support::{Moment, Poller};
 
-use crate::contestant::Contestant;
+use crate::elector::Elector;
 use crate::environment::{Programs, Storage, Stores, start_etcd};
 use crate::floor::{self, Floor};
 use crate::group::{Group, Member, WAIT_TIMEOUT, in_parallel};
@@ -23,18 +23,18 @@ use crate::watcher::Watcher;
 /// average.
 pub const CLEAN_POLL_INTERVAL: Duration = Duration::from_micros(500);
 /// The interval after a crash until the lock is deleted, which takes as long as a lease. No watcher sees the release of
-/// a Lease object, so the times of contestants on a Lease are only exact to this.
+/// a Lease object, so the times of electors on a Lease are only exact to this.
 pub const CRASH_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often an application polls the leader's own sidecar. The next leader must wait until the last answer has
 /// expired.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// How many trials of one contestant run before the next contestant's turn.
+/// How many trials of one elector run before the next elector's turn.
 pub const TRIALS_IN_A_ROW: usize = 5;
 /// A standby of client-go tries again after its retry period of 2 s and a random time of up to 1.2 times as much.
 const ATTEMPT_INTERVAL_MAX: Duration = Duration::from_millis(4400);
 /// The time between two crashes, so that no two locks expire together.
 const STAGGER: Duration = Duration::from_millis(350);
-/// The number of elections of each contestant in which leaders crash at the same time. Most of a crash is waiting.
+/// The number of elections of each elector in which leaders crash at the same time. Most of a crash is waiting.
 const PARALLEL_CRASHES: usize = 2;
 /// On storage without requirements, only one of this many stops is measured.
 const REDUCED_STOPS_DIVISOR: usize = 5;
@@ -88,7 +88,7 @@ pub struct Failover {
     /// SIGTERM, by storage.
     pub clean: Vec<CleanStops>,
     /// kill -9, with etcd on disk.
-    pub crash: Vec<(Contestant, Trials)>,
+    pub crash: Vec<(Elector, Trials)>,
 }
 
 impl Failover {
@@ -105,11 +105,11 @@ pub struct CleanStops {
     pub storage: Storage,
     /// revoke → watch event → transaction, on one connection.
     pub floor: Floor,
-    /// The trials of each contestant.
-    pub trials: Vec<(Contestant, Trials)>,
+    /// The trials of each elector.
+    pub trials: Vec<(Elector, Trials)>,
 }
 
-/// How many trials each contestant gets.
+/// How many trials each elector gets.
 #[derive(Clone, Copy, Debug)]
 pub struct Amount {
     /// With SIGTERM, and as many with kill -9.
@@ -124,8 +124,8 @@ impl Amount {
         self.trials.div_ceil(REDUCED_STOPS_DIVISOR)
     }
 
-    fn contestants(self) -> impl Iterator<Item = Contestant> {
-        Contestant::ALL.into_iter().filter(move |it| it.is_ours() || !self.alone)
+    fn electors(self) -> impl Iterator<Item = Elector> {
+        Elector::ALL.into_iter().filter(move |it| it.is_ours() || !self.alone)
     }
 }
 
@@ -153,19 +153,19 @@ pub fn stops(programs: &Programs, amount: Amount) -> Result<Vec<CleanStops>> {
 
 fn clean(programs: &Programs, stores: &Stores, storage: Storage, amount: Amount) -> Result<CleanStops> {
     let mut floor = Floor::default();
-    let mut trials: BTreeMap<Contestant, Trials> = BTreeMap::new();
+    let mut trials: BTreeMap<Elector, Trials> = BTreeMap::new();
     let mut done = 0;
     while done < amount.trials {
         let in_a_row = TRIALS_IN_A_ROW.min(amount.trials - done);
-        // Contestants on the API server do not depend on etcd's storage.
-        for contestant in amount.contestants().filter(|it| it.is_on_etcd() || storage == Storage::Disk) {
+        // Electors on the API server do not depend on etcd's storage.
+        for elector in amount.electors().filter(|it| it.is_on_etcd() || storage == Storage::Disk) {
             floor.extend(&floor::measure(&stores.etcd, 1)?);
-            // Contestants that try all the time need no spread, and may lose their short lease while they wait.
-            let is_spread = !contestant.is_on_etcd() && !contestant.is_busy();
+            // Electors that try all the time need no spread, and may lose their short lease while they wait.
+            let is_spread = !elector.is_on_etcd() && !elector.is_busy();
             let spread = if is_spread { ATTEMPT_INTERVAL_MAX } else { Duration::ZERO };
-            let some = measure_clean_stops(contestant, programs, stores, spread, done, in_a_row)
-                .with_context(|| format!("{}, SIGTERM, {}", contestant.name(), storage.name()))?;
-            trials.entry(contestant).or_default().0.extend(some);
+            let some = measure_clean_stops(elector, programs, stores, spread, done, in_a_row)
+                .with_context(|| format!("{}, SIGTERM, {}", elector.name(), storage.name()))?;
+            trials.entry(elector).or_default().0.extend(some);
         }
         floor.extend(&floor::measure(&stores.etcd, in_a_row)?);
         done += in_a_row;
@@ -174,10 +174,10 @@ fn clean(programs: &Programs, stores: &Stores, storage: Storage, amount: Amount)
     Ok(CleanStops { storage, floor, trials: trials.into_iter().collect() })
 }
 
-/// Trials of one contestant. No other contestant runs at the same time. `spread` is the time between two
+/// Trials of one elector. No other elector runs at the same time. `spread` is the time between two
 /// attempts of a standby that polls.
 pub fn measure_clean_stops(
-    contestant: Contestant,
+    elector: Elector,
     programs: &Programs,
     stores: &Stores,
     spread: Duration,
@@ -185,8 +185,8 @@ pub fn measure_clean_stops(
     amount: usize,
 ) -> Result<Vec<Trial>> {
     let election = format!("clean-{done}");
-    let mut group = Group::start(contestant, programs, stores, &election, 3)?;
-    let watcher = contestant.lock(&election).map(|lock| Watcher::start(&stores.etcd, &lock)).transpose()?;
+    let mut group = Group::start(elector, programs, stores, &election, 3)?;
+    let watcher = elector.lock(&election).map(|lock| Watcher::start(&stores.etcd, &lock)).transpose()?;
     let mut trials = Vec::new();
     let mut stopped = None;
     for _ in 0..amount {
@@ -265,36 +265,36 @@ pub fn first_leading(pollers: &[Poller], since: Moment) -> Result<Moment> {
 ///
 /// # Errors
 /// When a program does not start, or no other candidate takes over.
-pub fn crashes(programs: &Programs, amount: Amount) -> Result<Vec<(Contestant, Trials)>> {
+pub fn crashes(programs: &Programs, amount: Amount) -> Result<Vec<(Elector, Trials)>> {
     let api_server = ApiServer::start()?;
     let etcd = start_etcd(Storage::Disk, ClientTls::Off)?;
     let stores = Stores::of(&etcd, Some(&api_server));
-    // Contestants that try a hundred times a second would disturb the others.
-    let (busy, quiet): (Vec<_>, Vec<_>) = amount.contestants().partition(|it| it.is_busy());
+    // Electors that try a hundred times a second would disturb the others.
+    let (busy, quiet): (Vec<_>, Vec<_>) = amount.electors().partition(|it| it.is_busy());
     let mut trials = crashes_of(&quiet, programs, &stores, "crash", amount.trials)?;
     trials.extend(crashes_of(&busy, programs, &stores, "crash-busy", amount.trials)?);
     Ok(trials.into_iter().collect())
 }
 
-/// Crashes of these contestants in parallel, in elections whose names begin with `name`.
+/// Crashes of these electors in parallel, in elections whose names begin with `name`.
 pub fn crashes_of(
-    contestants: &[Contestant],
+    electors: &[Elector],
     programs: &Programs,
     stores: &Stores,
     name: &str,
     amount: usize,
-) -> Result<BTreeMap<Contestant, Trials>> {
+) -> Result<BTreeMap<Elector, Trials>> {
     let mut groups = Vec::new();
     for election in 0..PARALLEL_CRASHES {
-        for &contestant in contestants {
-            groups.push(CrashGroup::start(contestant, programs, stores, &format!("{name}-{election}"))?);
+        for &elector in electors {
+            groups.push(CrashGroup::start(elector, programs, stores, &format!("{name}-{election}"))?);
         }
     }
-    let mut trials: BTreeMap<Contestant, Trials> = BTreeMap::new();
+    let mut trials: BTreeMap<Elector, Trials> = BTreeMap::new();
     let rounds = amount.div_ceil(PARALLEL_CRASHES);
     for done in 1..=rounds {
-        for (contestant, trial) in crash_round(&mut groups)? {
-            trials.entry(contestant).or_default().0.push(trial);
+        for (elector, trial) in crash_round(&mut groups)? {
+            trials.entry(elector).or_default().0.push(trial);
         }
         eprintln!("failover, kill -9 ({name}): round {done} of {rounds}");
     }
@@ -307,9 +307,9 @@ struct CrashGroup<'a> {
 }
 
 impl<'a> CrashGroup<'a> {
-    fn start(contestant: Contestant, programs: &'a Programs, stores: &'a Stores, election: &str) -> Result<Self> {
-        let group = Group::start(contestant, programs, stores, election, 3)?;
-        let watcher = contestant.lock(election).map(|lock| Watcher::start(&stores.etcd, &lock)).transpose()?;
+    fn start(elector: Elector, programs: &'a Programs, stores: &'a Stores, election: &str) -> Result<Self> {
+        let group = Group::start(elector, programs, stores, election, 3)?;
+        let watcher = elector.lock(election).map(|lock| Watcher::start(&stores.etcd, &lock)).transpose()?;
         Ok(Self { group, watcher })
     }
 
@@ -337,9 +337,9 @@ impl<'a> CrashGroup<'a> {
 }
 
 /// One crash in each group, in parallel but not at the same moment.
-fn crash_round(groups: &mut [CrashGroup<'_>]) -> Result<Vec<(Contestant, Trial)>> {
+fn crash_round(groups: &mut [CrashGroup<'_>]) -> Result<Vec<(Elector, Trial)>> {
     in_parallel((0..).zip(groups), |(turn, it)| {
-        let contestant = it.group.contestant;
-        Ok((contestant, it.crash(STAGGER * turn).with_context(|| format!("{}, kill -9", contestant.name()))?))
+        let elector = it.group.elector;
+        Ok((elector, it.crash(STAGGER * turn).with_context(|| format!("{}, kill -9", elector.name()))?))
     })
 }

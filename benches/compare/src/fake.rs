@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use crate::api_load::ApiLoad;
-use crate::contestant::Contestant::{
+use crate::cost::{Costs, IdleCost, Program, Role};
+use crate::deletion::Deletion;
+use crate::elector::Elector::{
     Bellwether, BellwetherAtOnce, BellwetherFile, BellwetherLease, BellwetherLeaseAtOnce, ClientGo, ClientGoFast,
     EtcdElection, EtcdRecipe, ShedLock,
 };
-use crate::cost::{Costs, IdleCost, Program, Role};
-use crate::deletion::Deletion;
 use crate::environment::Storage;
 use crate::failover::{CleanStops, Failover, Trial, Trials};
 use crate::floor::Floor;
@@ -24,7 +24,7 @@ use crate::stats::Times;
 
 pub fn results() -> Results {
     let on_a_lease =
-        |candidates, per_hour| ApiLoad { contestant: BellwetherLeaseAtOnce, candidates, per_hour, per_failover: 5.0 };
+        |candidates, per_hour| ApiLoad { elector: BellwetherLeaseAtOnce, candidates, per_hour, per_failover: 5.0 };
     Results {
         failover: failover(),
         deletion: Deletion { to_event: times(1.7), to_503: times(2.4) },
@@ -77,8 +77,8 @@ fn failover() -> Failover {
 fn locks() -> Locks {
     let load = DatabaseLoad { connections: 3, statements: 128.0, commits: 8.0 };
     let all = [(Bellwether, 20.0, 6.0, None), (BellwetherFile, 10.0, 2.0, None), (ShedLock, 900.0, 300.0, Some(load))];
-    let results = all.map(|(contestant, start, stop, load)| LockResult {
-        contestant,
+    let results = all.map(|(elector, start, stop, load)| LockResult {
+        elector,
         starts: times(start),
         stops: times(1000.0 + stop),
         stops_at_once: times(stop.min(5.0)),
@@ -108,9 +108,9 @@ fn polls() -> Polls {
 }
 
 fn costs() -> Costs {
-    let idle = |(contestant, role, mebibytes): (_, _, u64)| {
+    let idle = |(elector, role, mebibytes): (_, _, u64)| {
         let held = HeldResources { resident: mebibytes << 20, anonymous: 2 << 20, threads: 8, connections: 2 };
-        IdleCost { contestant, role, held, cpu_percent: 0.02, context_switches: 3.25 }
+        IdleCost { elector, role, held, cpu_percent: 0.02, context_switches: 3.25 }
     };
     let leaders = [(Bellwether, Role::Leader, 6), (EtcdRecipe, Role::Leader, 18), (ClientGo, Role::Leader, 25)];
     let standbys = [(Bellwether, Role::Standby, 5), (ClientGo, Role::Standby, 17)];
@@ -119,7 +119,7 @@ fn costs() -> Costs {
         idle: leaders.into_iter().chain(standbys).map(idle).collect(),
         ended: vec![(ClientGoFast, Role::Standby)],
         idle_time: Duration::from_mins(5),
-        programs: vec![Program { contestant: Bellwether, bytes: 7_654_321, to_first_answer, to_first_200 }],
+        programs: vec![Program { elector: Bellwether, bytes: 7_654_321, to_first_answer, to_first_200 }],
         image_bytes: Some(8_765_432),
     }
 }

@@ -1,7 +1,7 @@
 //! The shortest possible handover of a lock on etcd: a revoke, the watch event that it causes, and the transaction that
 //! creates the key again, one after another on one connection.
 //!
-//! A program that was just busy is faster, and so is etcd. The contestants are idle before the signal, so the floor to
+//! A program that was just busy is faster, and so is etcd. The electors are idle before the signal, so the floor to
 //! compare them with is measured after a pause. The other floor shows how much of the time is needed to wake up.
 
 use std::time::Duration;
@@ -22,7 +22,7 @@ const TTL_SECONDS: i64 = 60;
 /// The times of the handovers.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Floor {
-    /// After [`SETTLE`] without a request, like the contestants.
+    /// After [`SETTLE`] without a request, like the electors.
     pub settled: Times,
     /// Right after other requests.
     pub busy: Times,

@@ -1,4 +1,4 @@
-//! The processes of one contestant in one election.
+//! The processes of one elector in one election.
 
 use std::fs::File;
 use std::net::SocketAddr;
@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use nix::sys::signal::Signal;
 use support::{HttpClient, Moment, Poller, PollerOptions, Process, wait_for};
 
-use crate::contestant::Contestant;
+use crate::elector::Elector;
 use crate::environment::{Programs, Stores};
 
 /// The deadline for a start, an election or an exit, which take seconds on a busy machine.
@@ -23,7 +23,7 @@ pub const SETTLE: Duration = Duration::from_millis(500);
 
 /// One process.
 pub struct Member {
-    contestant: Contestant,
+    elector: Elector,
     election: String,
     pub identity: String,
     http: SocketAddr,
@@ -33,24 +33,24 @@ pub struct Member {
 impl Member {
     /// Starts it, with its log in target/bench/log.
     pub fn start(
-        contestant: Contestant,
+        elector: Elector,
         programs: &Programs,
         stores: &Stores,
         election: &str,
         identity: &str,
     ) -> Result<Self> {
-        let (mut command, http) = contestant.command(programs, stores, election, identity)?;
+        let (mut command, http) = elector.command(programs, stores, election, identity)?;
         let log = Path::new("target/bench/log");
         std::fs::create_dir_all(log)?;
         command.stderr(File::create(log.join(identity))?);
         let (election, identity) = (election.to_owned(), identity.to_owned());
-        Ok(Self { contestant, election, identity, http, process: Process::spawn(command)? })
+        Ok(Self { elector, election, identity, http, process: Process::spawn(command)? })
     }
 
     /// Waits until it has ended, and starts it again with the same name.
     pub fn restart(&mut self, programs: &Programs, stores: &Stores) -> Result<()> {
         self.process.wait_exit(WAIT_TIMEOUT).with_context(|| self.identity.clone())?;
-        *self = Self::start(self.contestant, programs, stores, &self.election, &self.identity)?;
+        *self = Self::start(self.elector, programs, stores, &self.election, &self.identity)?;
         Ok(())
     }
 
@@ -61,7 +61,7 @@ impl Member {
     /// Whether it says that it leads; `None` when it does not answer.
     pub fn leads(&self) -> Option<bool> {
         let answer = HttpClient::new(self.http, REQUEST_TIMEOUT).get("/leader").ok()?;
-        Some(self.contestant.reports_leading(&self.identity, &answer))
+        Some(self.elector.reports_leading(&self.identity, &answer))
     }
 
     /// Sends a signal.
@@ -81,9 +81,9 @@ impl Member {
     }
 }
 
-/// A contestant's processes. Dropping it kills them.
+/// An elector's processes. Dropping it kills them.
 pub struct Group<'a> {
-    pub contestant: Contestant,
+    pub elector: Elector,
     programs: &'a Programs,
     stores: &'a Stores,
     election: String,
@@ -97,13 +97,13 @@ impl<'a> Group<'a> {
     /// # Errors
     /// When this does not happen in time.
     pub fn start(
-        contestant: Contestant,
+        elector: Elector,
         programs: &'a Programs,
         stores: &'a Stores,
         election: &str,
         members: usize,
     ) -> Result<Self> {
-        let mut group = Self { contestant, programs, stores, election: election.to_owned(), members: Vec::new() };
+        let mut group = Self { elector, programs, stores, election: election.to_owned(), members: Vec::new() };
         for _ in 0..members {
             let started = group.next_member()?;
             group.members.push(started);
@@ -128,8 +128,8 @@ impl<'a> Group<'a> {
     }
 
     fn next_member(&self) -> Result<Member> {
-        let identity = self.contestant.identity(self.members.len());
-        Member::start(self.contestant, self.programs, self.stores, &self.election, &identity)
+        let identity = self.elector.identity(self.members.len());
+        Member::start(self.elector, self.programs, self.stores, &self.election, &identity)
     }
 
     /// Waits until exactly one process leads and all others answer, and then a little longer.
@@ -151,7 +151,7 @@ impl<'a> Group<'a> {
             if deadline.passed() {
                 bail!(
                     "{}: not exactly one leader, or no answer: {answers:?}; see target/bench/log",
-                    self.contestant.name()
+                    self.elector.name()
                 );
             }
             std::thread::sleep(CHECK_INTERVAL);
@@ -160,7 +160,7 @@ impl<'a> Group<'a> {
 
     /// client-go with a lease of one second exits when a single renewal is late. In a pod it would be restarted, too.
     fn restart_ended_peers(&mut self) -> Result<()> {
-        for member in self.members.iter_mut().filter(|it| it.contestant.is_busy()) {
+        for member in self.members.iter_mut().filter(|it| it.elector.is_busy()) {
             if member.process.exited()?.is_some() {
                 eprintln!("{} has ended by itself, and is started again", member.identity);
                 member.restart(self.programs, self.stores)?;

@@ -13,7 +13,7 @@ use support::etcd::ClientTls;
 use tokio::runtime::Runtime;
 
 use crate::amounts::Amounts;
-use crate::contestant::{Contestant, LEASE_TTL};
+use crate::elector::{Elector, LEASE_TTL};
 use crate::environment::{Programs, Storage, Stores, runtime, start_etcd};
 use crate::etcd_metrics::EtcdCounters;
 use crate::failover::{CLEAN_POLL_INTERVAL, Trial, Trials, poll_all, terminate};
@@ -257,7 +257,7 @@ impl<'a> RunningElections<'a> {
         let mut crowd = Self { programs, stores, runtime, client, elections };
         for started in 0..size.processes() {
             let (election, identity) = (started % size.elections, format!("web-{}", started / size.elections));
-            let member = Member::start(Contestant::BellwetherAtOnce, programs, stores, &name(election), &identity)?;
+            let member = Member::start(Elector::BellwetherAtOnce, programs, stores, &name(election), &identity)?;
             crowd.elections[election].push(member);
             if (started + 1).is_multiple_of(PARALLEL_STARTS_MAX) {
                 crowd.wait_until_in_line()?;
@@ -311,7 +311,7 @@ impl<'a> RunningElections<'a> {
 
     /// Stops the leader. Returns its place, and how long it took until another candidate led.
     fn fail_over(&mut self, election: usize) -> Result<(usize, Trial)> {
-        let lock = Contestant::BellwetherAtOnce.lock(&name(election)).context("the lock is not on etcd")?;
+        let lock = Elector::BellwetherAtOnce.lock(&name(election)).context("the lock is not on etcd")?;
         let (leader, standbys) = self.line(election, &lock.key)?;
         let watcher = Watcher::start(&self.stores.etcd, &lock)?;
         let members = &mut self.elections[election];

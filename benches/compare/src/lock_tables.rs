@@ -1,6 +1,6 @@
 //! The comparison of the locks as Markdown tables.
 
-use crate::contestant::Contestant;
+use crate::elector::Elector;
 use crate::locks::{LockResult, Locks};
 use crate::markdown::{percentile, table};
 use crate::stats::{Times, mebibytes, three_digits, whole, written};
@@ -14,7 +14,7 @@ pub fn all(locks: &Locks) -> Vec<(String, String)> {
 }
 
 fn name(result: &LockResult) -> String {
-    if result.contestant == Contestant::Bellwether { "Bellwether on etcd" } else { result.contestant.name() }.to_owned()
+    if result.elector == Elector::Bellwether { "Bellwether on etcd" } else { result.elector.name() }.to_owned()
 }
 
 fn times(results: &[LockResult], etcd: &LockResult) -> String {
@@ -39,8 +39,7 @@ fn times(results: &[LockResult], etcd: &LockResult) -> String {
 fn floors(results: &[LockResult]) -> String {
     let rows = results.iter().filter_map(|it| Some((it, it.floor.median()?, it.stops_at_once.median()?)));
     table(rows, |(it, floor, stop)| {
-        let what =
-            if it.contestant == Contestant::BellwetherFile { "write and rename of a file" } else { "durable commit" };
+        let what = if it.elector == Elector::BellwetherFile { "write and rename of a file" } else { "durable commit" };
         vec![
             ("", name(it)),
             ("floor", what.to_owned()),

@@ -11,12 +11,12 @@ use support::etcd::ClientTls;
 use support::kubernetes::ApiServer;
 
 use crate::amounts::Amounts;
-use crate::contestant::Contestant::{
+use crate::cost;
+use crate::elector::Elector::{
     self, Bellwether, BellwetherAtOnce, BellwetherFile, BellwetherFileAtOnce, BellwetherLease, BellwetherLeaseAtOnce,
     BellwetherPostgres, BellwetherPostgresAtOnce, ShedLock,
 };
-use crate::contestant::SHEDLOCK_RETRY;
-use crate::cost;
+use crate::elector::SHEDLOCK_RETRY;
 use crate::environment::{Programs, Storage, Stores, start_etcd};
 use crate::failover::{Origin, TRIALS_IN_A_ROW, Trials, crashes_of, measure_clean_stops};
 use crate::group::{Group, SETTLE};
@@ -24,8 +24,8 @@ use crate::postgres::{DatabaseLoad, Server};
 use crate::process_cost::held;
 use crate::stats::Times;
 
-/// Each contestant with its defaults, and with a release that does not wait. The ratios refer to the first one.
-const CONTESTANTS: [(Contestant, Contestant); 5] = [
+/// Each elector with its defaults, and with a release that does not wait. The ratios refer to the first one.
+const ELECTORS: [(Elector, Elector); 5] = [
     (Bellwether, BellwetherAtOnce),
     (BellwetherLease, BellwetherLeaseAtOnce),
     (BellwetherFile, BellwetherFileAtOnce),
@@ -38,7 +38,7 @@ const IDLE_SETTLE: Duration = Duration::from_secs(11);
 const RECORD_BYTES: usize = 1024;
 
 pub const AMOUNTS: Amounts<Amount> = Amounts {
-    // The idle time is a multiple of each contestant's interval of renewals.
+    // The idle time is a multiple of each elector's interval of renewals.
     whole: Amount { trials: 10, idle: Duration::from_mins(1) },
     quick: Amount { trials: 2, idle: Duration::from_secs(15) },
 };
@@ -46,7 +46,7 @@ pub const AMOUNTS: Amounts<Amount> = Amounts {
 /// How much to measure.
 #[derive(Clone, Copy, Debug)]
 pub struct Amount {
-    /// Starts, stops and crashes of each contestant.
+    /// Starts, stops and crashes of each elector.
     pub trials: usize,
     /// How long idle elections are watched.
     pub idle: Duration,
@@ -59,10 +59,10 @@ pub struct Locks {
     pub results: Vec<LockResult>,
 }
 
-/// The results of one contestant.
+/// The results of one elector.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LockResult {
-    pub contestant: Contestant,
+    pub elector: Elector,
     /// From its start to its first 200 in a new election.
     pub starts: Times,
     /// From SIGTERM to the next leader's first 200.
@@ -79,7 +79,7 @@ pub struct LockResult {
     pub load: Option<DatabaseLoad>,
 }
 
-/// Measures all contestants.
+/// Measures all electors.
 ///
 /// # Errors
 /// When a program does not start, or no other candidate takes over.
@@ -96,22 +96,22 @@ pub fn measure(programs: &Programs, amount: Amount) -> Result<Locks> {
     let mut results = idle(programs, &stores, &postgres, amount.idle)?;
     for turn in 0..amount.trials {
         for result in &mut results {
-            result.starts.push(cost::start(result.contestant, programs, &stores, turn)?.1);
+            result.starts.push(cost::start(result.elector, programs, &stores, turn)?.1);
         }
     }
     for done in (0..amount.trials).step_by(TRIALS_IN_A_ROW) {
         let in_a_row = TRIALS_IN_A_ROW.min(amount.trials - done);
-        let stops = |contestant: Contestant| {
-            let spread = if contestant == ShedLock { SHEDLOCK_RETRY } else { Duration::ZERO };
-            let trials = measure_clean_stops(contestant, programs, &stores, spread, done, in_a_row);
-            anyhow::Ok(Trials(trials.with_context(|| format!("{}, SIGTERM", contestant.name()))?).times(Origin::Signal))
+        let stops = |elector: Elector| {
+            let spread = if elector == ShedLock { SHEDLOCK_RETRY } else { Duration::ZERO };
+            let trials = measure_clean_stops(elector, programs, &stores, spread, done, in_a_row);
+            anyhow::Ok(Trials(trials.with_context(|| format!("{}, SIGTERM", elector.name()))?).times(Origin::Signal))
         };
         let commits = postgres.commits(SETTLE, in_a_row)?;
-        for (result, (contestant, at_once)) in results.iter_mut().zip(CONTESTANTS) {
-            let times = stops(contestant)?;
+        for (result, (elector, at_once)) in results.iter_mut().zip(ELECTORS) {
+            let times = stops(elector)?;
             result.stops.extend(&times);
-            result.stops_at_once.extend(&if at_once == contestant { times } else { stops(at_once)? });
-            result.floor.extend(&match contestant {
+            result.stops_at_once.extend(&if at_once == elector { times } else { stops(at_once)? });
+            result.floor.extend(&match elector {
                 BellwetherFile => (0..in_a_row).map(|_| write_and_rename(folder.path())).collect::<Result<_>>()?,
                 BellwetherPostgres | ShedLock => commits.clone(),
                 _ => Times::default(),
@@ -119,37 +119,37 @@ pub fn measure(programs: &Programs, amount: Amount) -> Result<Locks> {
         }
         eprintln!("locks, SIGTERM: {} of {}", done + in_a_row, amount.trials);
     }
-    let crashes = crashes_of(&CONTESTANTS.map(|(it, _)| it), programs, &stores, "locks", amount.trials)?;
+    let crashes = crashes_of(&ELECTORS.map(|(it, _)| it), programs, &stores, "locks", amount.trials)?;
     for result in &mut results {
-        result.crashes = crashes[&result.contestant].times(Origin::Signal);
+        result.crashes = crashes[&result.elector].times(Origin::Signal);
     }
     Ok(Locks { postgres_version: postgres.version()?, results })
 }
 
-/// Runs three candidates of each contestant at the same time. The results have no times yet.
+/// Runs three candidates of each elector at the same time. The results have no times yet.
 fn idle(programs: &Programs, stores: &Stores, postgres: &Server, length: Duration) -> Result<Vec<LockResult>> {
     eprintln!("locks: idle for {} s", (IDLE_SETTLE + length).as_secs());
-    let start = |&(contestant, _): &(Contestant, _)| Group::start(contestant, programs, stores, "idle", 3);
-    let mut groups = CONTESTANTS.iter().map(start).collect::<Result<Vec<_>>>()?;
+    let start = |&(elector, _): &(Elector, _)| Group::start(elector, programs, stores, "idle", 3);
+    let mut groups = ELECTORS.iter().map(start).collect::<Result<Vec<_>>>()?;
     std::thread::sleep(IDLE_SETTLE);
     let loads = postgres.loads(length)?;
     let result = |group: &mut Group<'_>| {
         let leader = group.wait_until_settled()?;
         Ok(LockResult {
-            contestant: group.contestant,
+            elector: group.elector,
             starts: Times::default(),
             stops: Times::default(),
             stops_at_once: Times::default(),
             crashes: Times::default(),
             floor: Times::default(),
             resident: held(group.members[leader].pid())?.resident,
-            load: loads.get(&group.contestant).copied(),
+            load: loads.get(&group.elector).copied(),
         })
     };
     groups.iter_mut().map(result).collect()
 }
 
-/// The shortest change of a file that no reader sees in part, after the same pause as the contestants have.
+/// The shortest change of a file that no reader sees in part, after the same pause as the electors have.
 fn write_and_rename(folder: &Path) -> Result<Duration> {
     let (new, file) = (folder.join("floor.new"), folder.join("floor"));
     std::thread::sleep(SETTLE);

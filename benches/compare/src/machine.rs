@@ -107,12 +107,12 @@ pub fn versions(programs: &Programs) -> Result<Vec<(String, String)>> {
     let etcd3: serde_json::Value = serde_json::from_str(&etcd3).context("etcd3's package.json")?;
     // It always exits with 1.
     let wrk = String::from_utf8(Command::new("wrk").arg("-v").output().context("wrk")?.stdout)?;
-    let elector = programs.elector.as_deref().map(build_info).transpose()?;
+    let nais = programs.nais.as_deref().map(build_info).transpose()?;
     let versions = [
         ("Bellwether", our_version(programs)?),
         ("etcd", version(&etcd_binary()?)?),
         ("kube-apiserver", version(&kubernetes_binary("kube-apiserver")?)?),
-        ("Go, of the contestants in Go", word_after(&of_client_go, ": go")),
+        ("Go, of the electors in Go", word_after(&of_client_go, ": go")),
         ("go.etcd.io/etcd/client/v3", word_after(&of_etcd_client, "\tgo.etcd.io/etcd/client/v3\t")),
         ("k8s.io/client-go", word_after(&of_client_go, "\tk8s.io/client-go\t")),
         ("Node.js", version(&programs.node)?),
@@ -123,8 +123,8 @@ pub fn versions(programs: &Programs) -> Result<Vec<(String, String)>> {
         ("HAProxy", word_after(&said(Command::new("haproxy").arg("-v"))?, "version ")),
     ];
     let main_module = |info: &str| word_after(info, &format!("\tmod\t{}\t", word_after(info, "\tmod\t")));
-    let elector = elector.map(|info| ("nais/elector", main_module(&info)));
-    Ok(versions.into_iter().chain(elector).map(written).collect())
+    let nais = nais.map(|info| ("nais/elector", main_module(&info)));
+    Ok(versions.into_iter().chain(nais).map(written).collect())
 }
 
 fn shedlock_version(programs: &Programs) -> Result<String> {

@@ -5,10 +5,10 @@
 mod amounts;
 mod api_load;
 mod args;
-mod contestant;
 mod cost;
 mod dead_heir;
 mod deletion;
+mod elector;
 mod environment;
 mod etcd_metrics;
 mod failover;

@@ -9,7 +9,7 @@ use plotters::coord::ranged1d::{AsRangedCoord, ValueFormatter};
 use plotters::element::DashedPathElement;
 use plotters::prelude::*;
 
-use crate::contestant::Contestant;
+use crate::elector::Elector;
 use crate::failover::{Origin, Trials};
 use crate::load::Connections;
 use crate::poll::{Polls, Server};
@@ -74,12 +74,12 @@ fn picture(panels: u32, draw: impl Fn(&[Area<'_>]) -> Result<()>) -> Result<Stri
 fn distributions(
     area: &Area<'_>,
     title: &str,
-    trials: &[(Contestant, Trials)],
+    trials: &[(Elector, Trials)],
     origin: Origin,
     floor: Option<&Times>,
 ) -> Result<()> {
-    let contestants = trials.iter().map(|(who, trials)| (who.name().to_owned(), steps(&trials.times(origin))));
-    let lines: Vec<Line> = contestants.chain(floor.map(|times| ("floor".to_owned(), steps(times)))).collect();
+    let electors = trials.iter().map(|(who, trials)| (who.name().to_owned(), steps(&trials.times(origin))));
+    let lines: Vec<Line> = electors.chain(floor.map(|times| ("floor".to_owned(), steps(times)))).collect();
     let x = decades(&lines, |point| point.0).log_scale();
     panel(area, title, (x, "ms, logarithmic"), (0.0..100.0, "trials that took no longer, %"), &lines)
 }
@@ -136,7 +136,7 @@ where
     let mut mesh = chart.configure_mesh();
     mesh.x_desc(x.1).x_labels(6).x_label_formatter(&tick).y_desc(y.1).y_labels(6).y_label_formatter(&tick);
     mesh.light_line_style(TRANSPARENT).label_style(FONT).draw()?;
-    // A contestant without points keeps its colour, so that the panels of a picture agree.
+    // An elector without points keeps its colour, so that the panels of a picture agree.
     let drawn = lines.iter().enumerate().filter(|(_, (_, points))| !points.is_empty());
     for (top, (place, (name, points))) in (44..).step_by(22).zip(drawn) {
         let style = COLOURS[place % COLOURS.len()].stroke_width(2);

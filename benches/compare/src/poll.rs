@@ -15,7 +15,7 @@ use support::ports::free_loopback_address;
 use support::{HttpClient, Process, wait_for};
 
 use crate::amounts::Amounts;
-use crate::contestant::Contestant;
+use crate::elector::Elector;
 use crate::environment::{Programs, Storage, Stores, start_etcd};
 use crate::group::WAIT_TIMEOUT;
 use crate::load::Connections;
@@ -42,7 +42,7 @@ pub const AMOUNTS: Amounts<Amount> =
 pub enum Server {
     /// `/leader` of a sidecar that leads.
     Bellwether,
-    /// `benches/contestants/go/handler`.
+    /// `benches/electors/go/handler`.
     GoHandler,
 }
 
@@ -159,7 +159,7 @@ struct RunningServer {
 impl RunningServer {
     fn start(server: Server, programs: &Programs, stores: &Stores) -> Result<Self> {
         let (command, address) = match server {
-            Server::Bellwether => Contestant::Bellwether.command(programs, stores, "poll", "web-0")?,
+            Server::Bellwether => Elector::Bellwether.command(programs, stores, "poll", "web-0")?,
             Server::GoHandler => {
                 let (mut handler, address) = (Command::new(programs.go.join("handler")), free_loopback_address()?);
                 handler.args(["--http", &address.to_string()]);

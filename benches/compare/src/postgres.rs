@@ -1,4 +1,4 @@
-//! The PostgreSQL of the contestants: what it counts, and how long a commit takes.
+//! The PostgreSQL of the electors: what it counts, and how long a commit takes.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -9,13 +9,12 @@ use serde::{Deserialize, Serialize};
 use support::Moment;
 use support::postgres::{Postgres, PostgresOptions, USER};
 
-use crate::contestant::Contestant;
+use crate::elector::Elector;
 use crate::machine::{file_system, said};
 use crate::stats::Times;
 
 /// Each has a database of its own, because the server counts by database.
-const CONTESTANTS: [Contestant; 3] =
-    [Contestant::BellwetherPostgres, Contestant::BellwetherPostgresAtOnce, Contestant::ShedLock];
+const ELECTORS: [Elector; 3] = [Elector::BellwetherPostgres, Elector::BellwetherPostgresAtOnce, Elector::ShedLock];
 /// Commits wait for the disk. Autovacuum would add its own connections and writes to the counts.
 const SETTINGS: [&str; 3] = ["fsync = on", "autovacuum = off", "shared_preload_libraries = 'pg_stat_statements'"];
 /// `ShedLock` does not create its table.
@@ -44,10 +43,10 @@ impl Server {
         server.sql(&format!(
             "CREATE EXTENSION pg_stat_statements; SET ROLE {USER}; CREATE TABLE floor AS SELECT 0 AS version"
         ))?;
-        for contestant in CONTESTANTS {
-            server.sql(&format!("CREATE DATABASE {} OWNER {USER}", contestant.slug()))?;
+        for elector in ELECTORS {
+            server.sql(&format!("CREATE DATABASE {} OWNER {USER}", elector.slug()))?;
         }
-        server.sql_in(&Contestant::ShedLock.slug(), &format!("SET ROLE {USER}; {SHEDLOCK_TABLE}"))?;
+        server.sql_in(&Elector::ShedLock.slug(), &format!("SET ROLE {USER}; {SHEDLOCK_TABLE}"))?;
         // Otherwise the server writes the new databases to the disk during the measurements.
         server.sql("CHECKPOINT")?;
         Ok(Self(server))
@@ -67,7 +66,7 @@ impl Server {
     pub fn commits(&self, pause: Duration, amount: usize) -> Result<Times> {
         let mut psql = self.0.psql("postgres");
         let (update, sleep) = ("UPDATE floor SET version = version + 1", format!("\\! sleep {}", pause.as_secs_f64()));
-        // The first statement of a connection is slower, and the contestants have already sent theirs.
+        // The first statement of a connection is slower, and the electors have already sent theirs.
         psql.args(["--dbname", &self.0.url(), "-c", update, "-c", "\\timing on"]);
         let output = said(psql.args(["-c", &sleep, "-c", update].repeat(amount)))?;
         let millis = output.lines().filter_map(|line| line.strip_prefix("Time: ")?.split(' ').next()?.parse().ok());
@@ -76,28 +75,28 @@ impl Server {
         Ok(times)
     }
 
-    /// Waits this long, and returns what each contestant has done meanwhile.
-    pub fn loads(&self, length: Duration) -> Result<BTreeMap<Contestant, DatabaseLoad>> {
+    /// Waits this long, and returns what each elector has done meanwhile.
+    pub fn loads(&self, length: Duration) -> Result<BTreeMap<Elector, DatabaseLoad>> {
         let count = |it| anyhow::Ok((it, Moment::now(), self.counters(it)?));
-        let before = CONTESTANTS.into_iter().map(count).collect::<Result<Vec<_>>>()?;
+        let before = ELECTORS.into_iter().map(count).collect::<Result<Vec<_>>>()?;
         std::thread::sleep(length);
-        let load = |(contestant, begun, [_, statements, rows]): (_, _, [u32; 3])| {
+        let load = |(elector, begun, [_, statements, rows]): (_, _, [u32; 3])| {
             let minutes = Moment::now().since(begun).as_secs_f64() / 60.0;
-            let [connections, statements_now, rows_now] = self.counters(contestant)?;
+            let [connections, statements_now, rows_now] = self.counters(elector)?;
             let [statements, commits] =
                 [statements_now - statements, rows_now - rows].map(|it| f64::from(it) / minutes);
-            Ok((contestant, DatabaseLoad { connections, statements, commits }))
+            Ok((elector, DatabaseLoad { connections, statements, commits }))
         };
         before.into_iter().map(load).collect()
     }
 
     /// Its open connections, and its statements and written rows so far.
-    fn counters(&self, contestant: Contestant) -> Result<[u32; 3]> {
+    fn counters(&self, elector: Elector) -> Result<[u32; 3]> {
         let row = self.0.sql(&format!(
             "SELECT numbackends, (SELECT coalesce(sum(calls), 0) FROM pg_stat_statements WHERE dbid = datid),
                 tup_inserted + tup_updated + tup_deleted
              FROM pg_stat_database WHERE datname = '{}'",
-            contestant.slug()
+            elector.slug()
         ))?;
         let numbers = row.split('|').map(str::parse).collect::<Result<Vec<u32>, _>>().with_context(|| row.clone())?;
         let Ok(numbers) = numbers.try_into() else { bail!("PostgreSQL has not sent three counters: {row}") };

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::contestant::Contestant::{
+use crate::cost::{Costs, Role};
+use crate::elector::Elector::{
     self, Bellwether, BellwetherAtOnce, BellwetherLease, BellwetherLeaseAtOnce, ClientGo, EtcdElection, EtcdRecipe,
 };
-use crate::cost::{Costs, Role};
 use crate::failover::{Failover, Origin, Trials};
 use crate::growth::Size;
 use crate::load::Connections;
@@ -157,14 +157,14 @@ impl Requirements {
     }
 
     fn costs(&mut self, costs: &Costs) {
-        let idle = |who, role| costs.idle.iter().find(move |it| (it.contestant, it.role) == (who, role));
+        let idle = |who, role| costs.idle.iter().find(move |it| (it.elector, it.role) == (who, role));
         for role in [Role::Leader, Role::Standby] {
             let what = format!("idle {}, resident memory: Bellwether", role.name());
             let ours = idle(Bellwether, role).map(|it| mebibytes(it.held.resident));
             // All Go sidecars, in the settings that people use.
             let go = [EtcdElection, EtcdRecipe, ClientGo].into_iter().filter_map(|go| idle(go, role));
             if let Some(leanest) = go.min_by_key(|it| it.held.resident) {
-                let what = format!("{what} ÷ {}, the smallest in Go", leanest.contestant.name());
+                let what = format!("{what} ÷ {}, the smallest in Go", leanest.elector.name());
                 self.ratio(&what, AtMost(0.5), ours, Some(mebibytes(leanest.held.resident)));
             }
             self.add(&what, AtMost(10.0), ours, " MiB");
@@ -181,7 +181,7 @@ impl Requirements {
         let what = "transactions per failover among 1,000 candidates";
         self.add(what, CALLS_PER_FAILOVER, on_etcd(1000).map(|it| it.transactions), "");
 
-        let ours = || results.api_load.iter().filter(|it| it.contestant == BellwetherLeaseAtOnce);
+        let ours = || results.api_load.iter().filter(|it| it.elector == BellwetherLeaseAtOnce);
         let [few, many] = [3, 1000].map(|candidates| ours().find(|it| it.candidates == candidates));
         let what = "requests to the API server per failover among 1,000 candidates on a Lease";
         self.add(what, CALLS_PER_FAILOVER, many.map(|it| it.per_failover), "");
@@ -190,8 +190,8 @@ impl Requirements {
     }
 }
 
-/// The contestant's name, and its median in seconds.
-fn median(trials: &[(Contestant, Trials)], who: Contestant, origin: Origin) -> (&'static str, Option<f64>) {
+/// The elector's name, and its median in seconds.
+fn median(trials: &[(Elector, Trials)], who: Elector, origin: Origin) -> (&'static str, Option<f64>) {
     let median = trials.iter().find(|(it, _)| *it == who).and_then(|(_, trials)| trials.times(origin).median());
     (who.name(), median.map(|it| it.as_secs_f64()))
 }

@@ -7,9 +7,9 @@ use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::api_load::ApiLoad;
-use crate::contestant::Contestant;
 use crate::cost::Costs;
 use crate::deletion::Deletion;
+use crate::elector::Elector;
 use crate::failover::Failover;
 use crate::growth::GrowthResult;
 use crate::locks::Locks;
@@ -37,7 +37,7 @@ pub struct Results {
     /// How soon a leader notices that its lock was deleted. This is measured with the failovers.
     pub deletion: Deletion,
     /// How long there is no leader if the heir is dead. This is measured with the failovers.
-    pub dead_heir: Vec<(Contestant, Times)>,
+    pub dead_heir: Vec<(Elector, Times)>,
     /// What polls cost.
     pub polls: Option<Polls>,
     /// What idle sidecars cost.

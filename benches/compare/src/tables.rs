@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::contestant::Contestant;
 use crate::cost::Costs;
+use crate::elector::Elector;
 use crate::failover::{Origin, Trials};
 use crate::floor::Floor;
 use crate::growth::GrowthResult;
@@ -108,12 +108,12 @@ fn percentiles(title: &'static str, name: &str, times: &Times) -> Row {
     ]
 }
 
-/// One row for each contestant that has such times, after the rows of the floor.
-fn failovers(trials: &[(Contestant, Trials)], origin: Origin, floor: Option<&Floor>) -> String {
+/// One row for each elector that has such times, after the rows of the floor.
+fn failovers(trials: &[(Elector, Trials)], origin: Origin, floor: Option<&Floor>) -> String {
     let floors =
         floor.map(|it| [("floor", it.settled.clone()), ("floor, right after other requests", it.busy.clone())]);
-    let contestants = trials.iter().map(|(who, trials)| (who.name(), trials.times(origin)));
-    let rows = floors.into_iter().flatten().chain(contestants).filter(|(_, times)| !times.is_empty());
+    let electors = trials.iter().map(|(who, trials)| (who.name(), trials.times(origin)));
+    let rows = floors.into_iter().flatten().chain(electors).filter(|(_, times)| !times.is_empty());
     table(rows, |(name, times)| {
         let mut row = percentiles("", name, &times);
         if let Some((median, floor)) = times.median().zip(floor.and_then(|floor| floor.settled.median())) {
@@ -159,7 +159,7 @@ fn latencies(polls: &Polls) -> String {
 fn idle(costs: &Costs) -> String {
     let table = table(&costs.idle, |it| {
         vec![
-            ("", it.contestant.name().to_owned()),
+            ("", it.elector.name().to_owned()),
             ("role", it.role.name().to_owned()),
             ("resident MiB", three_digits(mebibytes(it.held.resident))),
             ("of these anonymous", three_digits(mebibytes(it.held.anonymous))),
@@ -179,7 +179,7 @@ fn idle(costs: &Costs) -> String {
 fn programs(costs: &Costs) -> String {
     let table = table(&costs.programs, |it| {
         vec![
-            ("", it.contestant.name().to_owned()),
+            ("", it.elector.name().to_owned()),
             ("program MB", three_digits(megabytes(it.bytes))),
             ("first answer, median", percentile(&it.to_first_answer, 50.0)),
             ("p95", percentile(&it.to_first_answer, 95.0)),
@@ -224,7 +224,7 @@ fn growth_idle(it: &GrowthResult) -> Row {
 fn api_load(results: &Results) -> String {
     table(&results.api_load, |it| {
         vec![
-            ("contestant", it.contestant.name().to_owned()),
+            ("elector", it.elector.name().to_owned()),
             ("candidates", whole(it.candidates)),
             ("requests per hour", whole(it.per_hour)),
             ("requests per failover", three_digits(it.per_failover.max(0.0))),

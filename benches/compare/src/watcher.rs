@@ -9,7 +9,7 @@ use etcd_client::{Client, EventType, WatchOptions};
 use support::Moment;
 use tokio::sync::oneshot;
 
-use crate::contestant::Lock;
+use crate::elector::Lock;
 use crate::environment::runtime;
 
 /// Far more than a trial causes.

@@ -1,4 +1,4 @@
-// Package sidecar is what every Go contestant offers to the application beside it: an answer on /leader, and metrics.
+// Package sidecar is what every Go elector offers to the application beside it: an answer on /leader, and metrics.
 //
 // It is written as such a sidecar usually is: net/http with its default multiplexer, encoding/json, Prometheus' client.
 package sidecar
@@ -14,11 +14,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"bellwether.dev/benches/contestants/announce"
+	"bellwether.dev/benches/electors/announce"
 )
 
 var leadingMetric = promauto.NewGauge(prometheus.GaugeOpts{
-	Name: "contestant_leading",
+	Name: "elector_leading",
 	Help: "Whether this process leads.",
 })
 

@@ -8,7 +8,7 @@ import (
 	"net"
 	"net/http"
 
-	"bellwether.dev/benches/contestants/announce"
+	"bellwether.dev/benches/electors/announce"
 )
 
 type leader struct {

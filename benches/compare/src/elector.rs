@@ -1,4 +1,4 @@
-//! The contestants. Each one runs as three processes that answer `/leader`.
+//! The electors. Each one runs as three processes that answer `/leader`.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -20,7 +20,7 @@ pub const SHEDLOCK_RETRY: Duration = Duration::from_secs(1);
 
 /// A program with certain settings. docs/benchmarks.md describes each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
-pub enum Contestant {
+pub enum Elector {
     BellwetherAtOnce,
     Bellwether,
     BellwetherQueue,
@@ -42,10 +42,10 @@ pub enum Contestant {
     ClientGoUnlimited,
     /// An existing sidecar, `nais/elector`, with its defaults. No other candidate can lead before the leader's pod is
     /// deleted, and there is no kubelet here to do that. So its cost is measured, but not its failover.
-    Elector,
+    Nais,
 }
 
-/// What a contestant runs.
+/// What an elector runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Program {
     /// Its `--lock` and its `--answer-validity`.
@@ -56,7 +56,7 @@ enum Program {
     ShedLock,
     /// Its lease duration, renew deadline, retry period and requests per second.
     ClientGo([&'static str; 4]),
-    Elector,
+    Nais,
 }
 
 /// The lock, as a watcher of etcd sees it.
@@ -68,8 +68,8 @@ pub struct Lock {
     pub is_prefix: bool,
 }
 
-impl Contestant {
-    /// The contestants of the failovers on etcd and on the API server.
+impl Elector {
+    /// The electors of the failovers on etcd and on the API server.
     pub const ALL: [Self; 11] = [
         Self::BellwetherAtOnce,
         Self::Bellwether,
@@ -103,7 +103,7 @@ impl Contestant {
             Self::ClientGo => "client-go 15/10/2 s",
             Self::ClientGoFast => "client-go 1/0.6/0.2 s",
             Self::ClientGoUnlimited => "client-go 1/0.6/0.01 s, no request limit",
-            Self::Elector => "nais/elector",
+            Self::Nais => "nais/elector",
         }
     }
 
@@ -125,7 +125,7 @@ impl Contestant {
             Self::ClientGo => Program::ClientGo(["15s", "10s", "2s", "0"]),
             Self::ClientGoFast => Program::ClientGo(["1s", "600ms", "200ms", "0"]),
             Self::ClientGoUnlimited => Program::ClientGo(["1s", "600ms", "10ms", "-1"]),
-            Self::Elector => Program::Elector,
+            Self::Nais => Program::Nais,
         }
     }
 
@@ -171,7 +171,7 @@ impl Contestant {
             | Self::ClientGo
             | Self::ClientGoFast
             | Self::ClientGoUnlimited
-            | Self::Elector => None,
+            | Self::Nais => None,
         }
     }
 
@@ -197,7 +197,7 @@ impl Contestant {
             Program::Javascript => programs.node.clone(),
             Program::ShedLock => "java".into(),
             Program::ClientGo(_) => programs.go.join("client-go"),
-            Program::Elector => programs.elector.clone().context("BELLWETHER_ELECTOR is not set")?,
+            Program::Nais => programs.nais.clone().context("BELLWETHER_ELECTOR is not set")?,
         })
     }
 
@@ -255,7 +255,7 @@ impl Contestant {
                 command.args(["--lease-duration", lease, "--renew-deadline", deadline, "--retry-period", retry]);
                 command.args(["--requests-per-second", rate]);
             }
-            Program::Elector => {
+            Program::Nais => {
                 // Its identity is the host name, so `unshare` gives the process its own host name.
                 command = Command::new("unshare");
                 command
@@ -266,7 +266,7 @@ impl Contestant {
                 command.args(["--probe-address", "0"]).env("KUBECONFIG", kubeconfig()?);
             }
         }
-        if self != Self::Elector {
+        if self != Self::Nais {
             command.args(["--identity", identity]);
         }
         command.args(["--http", &http.to_string()]);
@@ -275,8 +275,8 @@ impl Contestant {
 
     /// Whether this answer of one of its processes says that this process leads.
     pub fn reports_leading(self, identity: &str, answer: &HttpResponse) -> bool {
-        // Every process of the elector names the leader, like the old sidecar.
-        if self == Self::Elector {
+        // Every process of `nais/elector` names the leader, like the old sidecar.
+        if self == Self::Nais {
             answer.text().contains(&format!(r#""name":"{identity}""#))
         } else {
             answer.status == 200

@@ -2,7 +2,7 @@
 <!-- What the programs in this folder need: scripts/tools.sh fetches it. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>dev.bellwether.contestants</groupId>
+  <groupId>dev.bellwether.electors</groupId>
   <artifactId>shedlock</artifactId>
   <version>1</version>
   <dependencies>

@@ -9,8 +9,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"bellwether.dev/benches/contestants/etcd"
-	"bellwether.dev/benches/contestants/sidecar"
+	"bellwether.dev/benches/electors/etcd"
+	"bellwether.dev/benches/electors/sidecar"
 )
 
 func main() { etcd.Main(run) }

@@ -8,8 +8,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
-	"bellwether.dev/benches/contestants/etcd"
-	"bellwether.dev/benches/contestants/sidecar"
+	"bellwether.dev/benches/electors/etcd"
+	"bellwether.dev/benches/electors/sidecar"
 )
 
 func main() { etcd.Main(run) }

@@ -1,5 +1,5 @@
 // What Bellwether is measured against (see docs/benchmarks.md): a module of its own, so that nothing else depends on it.
-module bellwether.dev/benches/contestants
+module bellwether.dev/benches/electors
 
 go 1.26.0
 

@@ -1,4 +1,4 @@
-// Package announce tells who started a contestant where it listens.
+// Package announce tells who started an elector where it listens.
 package announce
 
 import (

@@ -1,5 +1,5 @@
 // A sidecar on the election of `etcd3`, the most used etcd client for Node.js. Its flags and what it prints are those of the
-// Go contestants.
+// Go electors.
 'use strict';
 
 const fs = require('node:fs');

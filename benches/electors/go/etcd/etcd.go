@@ -1,4 +1,4 @@
-// Package etcd is what the contestants on etcd have in common: their flags, and how they start and connect.
+// Package etcd is what the electors on etcd have in common: their flags, and how they start and connect.
 package etcd
 
 import (
@@ -14,13 +14,13 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"bellwether.dev/benches/contestants/sidecar"
+	"bellwether.dev/benches/electors/sidecar"
 )
 
 // Patience is how long a release may take.
 const Patience = 5 * time.Second
 
-// Flags are those of the contestants on etcd.
+// Flags are those of the electors on etcd.
 type Flags struct {
 	Identity, Key               string
 	HTTP, Telemetry             string
@@ -28,7 +28,7 @@ type Flags struct {
 	endpoints, ca, cert, secret string
 }
 
-// Main runs a contestant until it is told to stop.
+// Main runs an elector until it is told to stop.
 func Main(run func(stop context.Context, client *clientv3.Client, flags *Flags, state *sidecar.State) error) {
 	flags := parseFlags()
 	stop, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)

@@ -16,7 +16,7 @@ import (
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 	"k8s.io/klog/v2"
 
-	"bellwether.dev/benches/contestants/sidecar"
+	"bellwether.dev/benches/electors/sidecar"
 )
 
 type options struct {
