@@ -31,7 +31,8 @@ fn play<S: Store>(scenario: &Scenario) -> RunOutcome {
     others.retain(|profile| {
         !matches!(profile, FaultProfile::Successors | FaultProfile::Updates | FaultProfile::Overload)
     });
-    let profile = others[SeededRandom::of(scenario.seed, "other profile").below(others.len())];
+    // The text is mixed into the seed. With another one, the kept seeds would play other faults.
+    let profile = others[SeededRandom::of(scenario.seed, "other weather").below(others.len())];
     let mut world = S::world(&Scenario { profile, ..scenario.clone() });
     world.note(format!("the other faults are those of {}", name_of(&profile)));
     world.add_succession(scenario);
