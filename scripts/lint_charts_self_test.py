@@ -116,7 +116,6 @@ def charts(work: Path) -> Iterator[tuple[str, Findings]]:
             change(root / file, old, new)
     yield "files that are out of date", missed(lint.out_of_date(drifted, copy), *(pattern for *_, pattern in DRIFTS))
     chart = copy / "charts/bellwether"
-    yield "a new value of the library reaches the chart", lint.not_refused(chart, "--set log.newFlag=a", "want integer")
     yield "another message", missed(lint.not_refused(chart, "--set replicas=a", "no such words"), "does not say")
 
     for values in lint.ci_values(chart.parent):

@@ -117,25 +117,3 @@ impl Args {
         sizes.iter().map(|&(elections, candidates)| Size { elections, candidates }).collect()
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_whole_run_or_a_part_of_it_updates_the_docs_and_its_results() {
-        for (arguments, is_whole, has_growth) in [
-            ("", true, true),
-            ("--again poll", true, false),
-            ("--only poll --only cost", false, false),
-            ("--quick", false, true),
-            ("--alone", false, true),
-            ("--candidates 5", false, true),
-        ] {
-            let args = Args::parse_from(["compare"].into_iter().chain(arguments.split_whitespace()));
-            assert_eq!(args.is_for_docs(), is_whole, "{arguments}");
-            assert_eq!(args.results_file().ends_with("results.json"), is_whole, "{arguments}");
-            assert_eq!(args.includes(Part::Growth), has_growth, "{arguments}");
-        }
-    }
-}

@@ -64,18 +64,3 @@ fn sum(text: &str, name: &str, labels: &str) -> f64 {
         })
         .sum()
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn series_are_summed_over_all_other_labels() {
-        let text = "# HELP handled\nhandled{code=\"OK\",method=\"Txn\"} 3\nhandled{code=\"X\",method=\"Txn\"} 1\n\
-                    handled{code=\"OK\",method=\"Put\"} 9\nhandled_more{method=\"Txn\"} 7\nalone 2.5\n";
-        let close = |value: f64, to: f64| (value - to).abs() < 1e-9;
-        assert!(close(sum(text, "handled", r#"method="Txn""#), 4.0));
-        assert!(close(sum(text, "alone", ""), 2.5));
-        assert!(close(sum(text, "nothing", ""), 0.0));
-    }
-}

@@ -1,25 +1,22 @@
-//! Invented results of a whole run, for tests: a real one takes most of an hour.
+//! Invented results, for the tests of the requirements: a real run takes most of an hour.
 
 use std::time::Duration;
 
 use crate::api_load::ApiLoad;
-use crate::cost::{Costs, IdleCost, Program, Role};
-use crate::deletion::Deletion;
+use crate::cost::{Costs, IdleCost, Role};
 use crate::elector::Elector::{
-    Bellwether, BellwetherAtOnce, BellwetherFile, BellwetherLease, BellwetherLeaseAtOnce, ClientGo, ClientGoFast,
-    EtcdElection, EtcdRecipe, ShedLock,
+    Bellwether, BellwetherAtOnce, BellwetherLease, BellwetherLeaseAtOnce, ClientGo, ClientGoFast, EtcdElection,
+    EtcdRecipe,
 };
 use crate::environment::Storage;
 use crate::failover::{CleanStops, Failover, Trial, Trials};
 use crate::floor::Floor;
 use crate::growth::{GrowthResult, Size};
 use crate::load::Connections;
-use crate::locks::{LockResult, Locks};
 use crate::poll::{HighestRate, Polls, RateLatencies, Server};
 use crate::port::PortResult;
-use crate::postgres::DatabaseLoad;
 use crate::process_cost::HeldResources;
-use crate::results::{RemeasuredPart, Results};
+use crate::results::Results;
 use crate::stats::Times;
 
 pub fn results() -> Results {
@@ -27,20 +24,15 @@ pub fn results() -> Results {
         |candidates, per_hour| ApiLoad { elector: BellwetherLeaseAtOnce, candidates, per_hour, per_failover: 5.0 };
     Results {
         failover: failover(),
-        deletion: Deletion { to_event: times(1.7), to_503: times(2.4) },
-        dead_heir: vec![(Bellwether, times(150.0))],
         polls: Some(polls()),
         costs: Some(costs()),
         growth: vec![growth(1, 3, 4.0), growth(1, 1000, 14.0), growth(1000, 3, 9.0)],
         api_load: vec![on_a_lease(3, 700.0), on_a_lease(1000, 770.0)],
-        locks: Some(locks()),
         port: vec![PortResult {
             protocol: "tcp".into(),
             rates: vec![("load".into(), [2.0, 1.0])],
             newcomers: Default::default(),
         }],
-        left_out: vec!["1 × 3000: too many".into()],
-        again: vec![RemeasuredPart { part: "poll".into(), date: "2026-02-01".into(), version: "0.2.0".into() }],
         ..Results::default()
     }
 }
@@ -74,22 +66,6 @@ fn failover() -> Failover {
     Failover { clean: clean.into(), crash: all(14_000.0) }
 }
 
-fn locks() -> Locks {
-    let load = DatabaseLoad { connections: 3, statements: 128.0, commits: 8.0 };
-    let all = [(Bellwether, 20.0, 6.0, None), (BellwetherFile, 10.0, 2.0, None), (ShedLock, 900.0, 300.0, Some(load))];
-    let results = all.map(|(elector, start, stop, load)| LockResult {
-        elector,
-        starts: times(start),
-        stops: times(1000.0 + stop),
-        stops_at_once: times(stop.min(5.0)),
-        crashes: times(12_000.0),
-        floor: times(0.5),
-        resident: 8 << 20,
-        load,
-    });
-    Locks { postgres_version: "15.1".into(), results: results.into() }
-}
-
 fn polls() -> Polls {
     let mut polls = Polls::default();
     for (server, connections, per_cpu_second, latency) in [
@@ -114,13 +90,12 @@ fn costs() -> Costs {
     };
     let leaders = [(Bellwether, Role::Leader, 6), (EtcdRecipe, Role::Leader, 18), (ClientGo, Role::Leader, 25)];
     let standbys = [(Bellwether, Role::Standby, 5), (ClientGo, Role::Standby, 17)];
-    let (to_first_answer, to_first_200) = (times(10.0), times(20.0));
     Costs {
         idle: leaders.into_iter().chain(standbys).map(idle).collect(),
-        ended: vec![(ClientGoFast, Role::Standby)],
+        ended: Vec::new(),
         idle_time: Duration::from_mins(5),
-        programs: vec![Program { elector: Bellwether, bytes: 7_654_321, to_first_answer, to_first_200 }],
-        image_bytes: Some(8_765_432),
+        programs: Vec::new(),
+        image_bytes: None,
     }
 }
 

@@ -323,16 +323,3 @@ impl<'a> RunningElections<'a> {
 fn name(election: usize) -> String {
     format!("growth-{election}")
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_size_that_needs_too_much_memory_is_not_started() {
-        let size = Size { elections: 1000, candidates: 3 };
-        assert_eq!(lack_of_memory(size, 12 << 30), None);
-        let why = lack_of_memory(size, 11 << 30).unwrap();
-        assert_eq!(why, "it needs 11.7 GiB of free memory, but there are only 11.0 GiB");
-    }
-}

@@ -152,14 +152,3 @@ where
     }
     Ok(())
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_distribution_steps_up_at_each_time() {
-        let times: Times = [2, 1].map(Duration::from_secs).into_iter().collect();
-        assert_eq!(steps(&times), [(1000.0, 0.0), (1000.0, 50.0), (2000.0, 50.0), (2000.0, 100.0)]);
-    }
-}

@@ -231,3 +231,12 @@ fn api_load(results: &Results) -> String {
         ]
     })
 }
+
+#[test]
+fn the_verdict_shows_a_requirement_that_is_missed() {
+    let text = verdict(&requirements::of(&crate::fake::results())).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(
+        text.starts_with("23 of 24 requirements hold.") && text.contains("| ≤ 3.00 × | 3.50 × | **NO** |"),
+        "{text}"
+    );
+}
