@@ -76,7 +76,8 @@ fn a_failing_seed_is_shrunk_and_fails_again_with_the_printed_command() {
     assert!(!whole.contains("LEAVE_OUT") && shrunk.contains("LEAVE_OUT"), "{commands:?}");
     for command in commands {
         // `make simulate` passes its variables on as flags.
-        let flags = format!("--{}", command.to_lowercase().replace('_', "-").replace(' ', " --"));
+        let variables = command.replace("FAULT_PROFILE", "PROFILE");
+        let flags = format!("--{}", variables.to_lowercase().replace('_', "-").replace(' ', " --"));
         let again = text(&simulate(&format!("{flags} --no-shrink")).stdout);
         assert!(again.contains(" broke ") && again.contains(command), "{command}\n{again}");
         let held = simulate(&flags.replace("--control=no-version-guard", ""));
