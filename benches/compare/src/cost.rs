@@ -133,7 +133,8 @@ pub fn measure(programs: &Programs, amount: Amount) -> Result<Costs> {
     Ok(Costs { idle, ended, idle_time: amount.idle, programs, image_bytes: image_bytes()? })
 }
 
-/// `nais/elector` looks for the pod that it runs in. A pod needs a service account, and an API server alone creates none.
+/// `nais/elector` looks for the pod that it runs in. A pod needs a service account, and an API server alone
+/// creates none.
 fn create_pods_of_nais(admin: &ApiClient) -> Result<()> {
     const ACCOUNT: &str = "default";
     admin.create_service_account(NAMESPACE, ACCOUNT)?;

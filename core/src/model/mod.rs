@@ -1,5 +1,5 @@
-//! Models of the stores, for tests. The core's scenarios and the simulation both use them, and `tests/conformance` compares
-//! them with real servers. The program does not use them.
+//! Models of the stores, for tests. The core's scenarios and the simulation both use them, and `tests/conformance`
+//! compares them with real servers. The program does not use them.
 //!
 //! etcd's has keys with their revisions, leases, the history of changes, and alarms. It has no clock: its user decides
 //! when a lease expires, and revokes it.

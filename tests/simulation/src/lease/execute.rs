@@ -69,7 +69,7 @@ impl LeaseWorld {
 
     fn takes_away(&mut self, from: &SharedRecord, deleted: bool) {
         let version = self.store.data.version();
-        self.store.sidecars.judge.is_off(self.now, version, from, deleted, &self.nodes);
+        self.store.sidecars.judge.record_lock_loss(self.now, version, from, deleted, &self.nodes);
         self.store.sidecars.judge.spec_changed(self.now, &self.nodes);
     }
 
@@ -107,7 +107,13 @@ impl LeaseWorld {
         self.note(format!("the store is back at version {}", self.store.data.version()));
         self.store.sidecars.judge.restored(self.now);
         if let Some(before) = before {
-            self.store.sidecars.judge.is_off(self.now, self.store.data.version(), &before, false, &self.nodes);
+            self.store.sidecars.judge.record_lock_loss(
+                self.now,
+                self.store.data.version(),
+                &before,
+                false,
+                &self.nodes,
+            );
         }
         self.store.backups.retain(|(at, _)| *at + age <= self.now);
         for server in 0..self.store.servers.len() {

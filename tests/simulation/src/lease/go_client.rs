@@ -293,7 +293,7 @@ impl LeaseWorld {
             && after.spec.holder.is_none()
         {
             self.note(format!("client {place} releases a lock that it has lost"));
-            self.store.sidecars.judge.is_off(self.now, after.version, &before, false, &self.nodes);
+            self.store.sidecars.judge.record_lock_loss(self.now, after.version, &before, false, &self.nodes);
         }
         self.store.sidecars.judge.spec_changed(self.now, &self.nodes);
         self.tell_of_change();

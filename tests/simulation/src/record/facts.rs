@@ -117,7 +117,7 @@ impl RecordJudge {
 
     /// An operator, or a program that breaks the rules, has taken the lock from its holder. If the record was deleted,
     /// a process that knows the holder must wait.
-    pub(crate) fn is_off(
+    pub(crate) fn record_lock_loss(
         &mut self,
         now: u64,
         version: Revision,

@@ -164,7 +164,7 @@ impl RowWorld {
         let Some(before) = store.data.record().cloned() else { return false };
         let copy = age.and_then(|age| store.data.log().iter().rev().nth(age).cloned().flatten());
         store.takings.0 += 1;
-        store.sidecars.judge.is_off(self.now, store.takings, &before, copy.is_none(), &self.nodes);
+        store.sidecars.judge.record_lock_loss(self.now, store.takings, &before, copy.is_none(), &self.nodes);
         if let Some(copy) = &copy {
             store.sidecars.judge.put_back(copy);
         }
