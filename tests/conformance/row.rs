@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, SystemTime};
 
-use crate::story_log::ANSWER_TIMEOUT;
+use crate::trace::ANSWER_TIMEOUT;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bellwether::election::{
     Effect, Epoch, Event, Holder, Identity, Nonce, NotedTerm, OpId, RecordAnswer, RecordCall, RecordCreation,

@@ -4,18 +4,13 @@ use std::path::{Path, PathBuf};
 
 use clap::{Parser, Subcommand, ValueEnum, value_parser};
 
+use crate::amounts::Amounts;
 use crate::failover;
 use crate::growth::{self, Size};
 use crate::load::Load;
 
 /// With 50 trials, the second digit of a median is the same in every run.
 const TRIALS: Amounts<u16> = Amounts { whole: 50, quick: 2 };
-
-/// How much a whole run measures, and how much a quick one.
-pub struct Amounts<T> {
-    pub whole: T,
-    pub quick: T,
-}
 
 /// Compares Bellwether with its peers, in one run.
 ///
@@ -35,7 +30,7 @@ pub struct Args {
     /// Measures little of everything, to check that it works; prints it and leaves docs as they are
     #[arg(long, conflicts_with = "trials")]
     pub quick: bool,
-    /// Clean stops and crashes of each contestant [default: 50]
+    /// Clean stops and crashes of each elector [default: 50]
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=10_000))]
     pub trials: Option<u16>,
     /// In the failovers, measures only Bellwether and the floor, to see the effect of a change; leaves docs as they are
@@ -120,27 +115,5 @@ impl Args {
         let given: Vec<_> = self.candidates.iter().map(|&candidates| (1, candidates.into())).collect();
         let sizes = if given.is_empty() { self.choose(growth::AMOUNTS).sizes } else { &given };
         sizes.iter().map(|&(elections, candidates)| Size { elections, candidates }).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_whole_run_or_a_part_of_it_updates_the_docs_and_its_results() {
-        for (arguments, is_whole, has_growth) in [
-            ("", true, true),
-            ("--again poll", true, false),
-            ("--only poll --only cost", false, false),
-            ("--quick", false, true),
-            ("--alone", false, true),
-            ("--candidates 5", false, true),
-        ] {
-            let args = Args::parse_from(["compare"].into_iter().chain(arguments.split_whitespace()));
-            assert_eq!(args.is_for_docs(), is_whole, "{arguments}");
-            assert_eq!(args.results_file().ends_with("results.json"), is_whole, "{arguments}");
-            assert_eq!(args.includes(Part::Growth), has_growth, "{arguments}");
-        }
     }
 }

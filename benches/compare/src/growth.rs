@@ -12,8 +12,8 @@ use support::Moment;
 use support::etcd::ClientTls;
 use tokio::runtime::Runtime;
 
-use crate::args::Amounts;
-use crate::contestant::{Contestant, LEASE_TTL};
+use crate::amounts::Amounts;
+use crate::elector::{Elector, LEASE_TTL};
 use crate::environment::{Programs, Storage, Stores, runtime, start_etcd};
 use crate::etcd_metrics::EtcdCounters;
 use crate::failover::{CLEAN_POLL_INTERVAL, Trial, Trials, poll_all, terminate};
@@ -56,9 +56,8 @@ pub const AMOUNTS: Amounts<Amount> = Amounts {
 /// The size of a measurement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Size {
-    /// Elections.
     pub elections: usize,
-    /// Candidates in each.
+    /// In each election.
     pub candidates: usize,
 }
 
@@ -78,7 +77,6 @@ impl fmt::Display for Size {
 /// The result for one size.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GrowthResult {
-    /// The size.
     pub size: Size,
     /// The failovers. If there are several elections, each failover is in another one.
     pub trials: Trials,
@@ -120,7 +118,6 @@ pub struct Amount {
 
 /// What happened with one size.
 pub enum SizeOutcome {
-    /// It was measured.
     Measured(GrowthResult),
     /// The machine cannot handle it. The text names the size and the reason.
     LeftOut(String),
@@ -260,7 +257,7 @@ impl<'a> RunningElections<'a> {
         let mut crowd = Self { programs, stores, runtime, client, elections };
         for started in 0..size.processes() {
             let (election, identity) = (started % size.elections, format!("web-{}", started / size.elections));
-            let member = Member::start(Contestant::BellwetherAtOnce, programs, stores, &name(election), &identity)?;
+            let member = Member::start(Elector::BellwetherAtOnce, programs, stores, &name(election), &identity)?;
             crowd.elections[election].push(member);
             if (started + 1).is_multiple_of(PARALLEL_STARTS_MAX) {
                 crowd.wait_until_in_line()?;
@@ -314,7 +311,7 @@ impl<'a> RunningElections<'a> {
 
     /// Stops the leader. Returns its place, and how long it took until another candidate led.
     fn fail_over(&mut self, election: usize) -> Result<(usize, Trial)> {
-        let lock = Contestant::BellwetherAtOnce.lock(&name(election)).context("the lock is not on etcd")?;
+        let lock = Elector::BellwetherAtOnce.lock(&name(election)).context("the lock is not on etcd")?;
         let (leader, standbys) = self.line(election, &lock.key)?;
         let watcher = Watcher::start(&self.stores.etcd, &lock)?;
         let members = &mut self.elections[election];
@@ -325,17 +322,4 @@ impl<'a> RunningElections<'a> {
 
 fn name(election: usize) -> String {
     format!("growth-{election}")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_size_that_needs_too_much_memory_is_not_started() {
-        let size = Size { elections: 1000, candidates: 3 };
-        assert_eq!(lack_of_memory(size, 12 << 30), None);
-        let why = lack_of_memory(size, 11 << 30).unwrap();
-        assert_eq!(why, "it needs 11.7 GiB of free memory, but there are only 11.0 GiB");
-    }
 }

@@ -2,12 +2,13 @@
 //!
 //! docs/benchmarks.md describes each method by hand, with its intervals and amounts. Change it together with them.
 
+mod amounts;
 mod api_load;
 mod args;
-mod contestant;
 mod cost;
 mod dead_heir;
 mod deletion;
+mod elector;
 mod environment;
 mod etcd_metrics;
 mod failover;
@@ -20,6 +21,7 @@ mod load;
 mod lock_tables;
 mod locks;
 mod machine;
+mod markdown;
 mod page;
 mod plot;
 mod poll;

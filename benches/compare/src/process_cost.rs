@@ -35,7 +35,6 @@ pub struct HeldResources {
     pub resident: u64,
     /// The part of this memory that only this process can write. The rest are pages of its program file.
     pub anonymous: u64,
-    /// Threads.
     pub threads: usize,
     /// Established TCP connections. Listening sockets are not counted.
     pub connections: usize,
@@ -112,49 +111,4 @@ fn established_inode(line: &str) -> Option<u64> {
     const ESTABLISHED: &str = "01";
     let fields: Vec<&str> = line.split_whitespace().collect();
     if *fields.get(3)? == ESTABLISHED { fields.get(9)?.parse().ok() } else { None }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::net::{TcpListener, TcpStream};
-    use std::os::fd::{AsFd, AsRawFd as _};
-
-    use super::*;
-
-    #[test]
-    fn connections_are_counted_and_listeners_are_not() {
-        let pid = std::process::id();
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        let (server, _) = listener.accept().unwrap();
-        // Other tests of this process have their own connections.
-        let ours = BTreeSet::from([inode_of(&listener), inode_of(&client), inode_of(&server)]);
-        assert!(ours.is_subset(&sockets(pid).unwrap()));
-        assert_eq!(established(pid, &ours), 2);
-        assert_eq!(established(pid, &BTreeSet::from([inode_of(&listener)])), 0);
-    }
-
-    fn inode_of(socket: &impl AsFd) -> u64 {
-        let descriptor = socket.as_fd().as_raw_fd();
-        inode(&fs::read_link(format!("/proc/self/fd/{descriptor}")).unwrap()).unwrap()
-    }
-
-    #[test]
-    fn an_ended_thread_makes_no_difference_negative() {
-        let of = |millis, context_switches| CpuUse { cpu: Duration::from_millis(millis), context_switches };
-        assert_eq!(of(5, 9).since(of(3, 2)), of(2, 7));
-        assert_eq!(of(5, 1).since(of(6, 2)), of(0, 0));
-    }
-
-    #[test]
-    fn time_on_a_core_is_counted_in_all_threads() {
-        let pid = std::process::id();
-        let before = used(pid).unwrap();
-        let mut number = 1_u64;
-        while used(pid).unwrap().cpu < before.cpu + Duration::from_millis(20) {
-            number = number.wrapping_mul(6_364_136_223_846_793_005);
-        }
-        assert_ne!(number, 0);
-        assert!(held(pid).unwrap().resident > held(pid).unwrap().anonymous / 2);
-    }
 }

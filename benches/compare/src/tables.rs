@@ -1,21 +1,19 @@
-//! The results as Markdown tables, which are also readable on a terminal.
+//! The results as Markdown tables.
 
 use std::time::Duration;
 
-use crate::contestant::Contestant;
 use crate::cost::Costs;
+use crate::elector::Elector;
 use crate::failover::{Origin, Trials};
 use crate::floor::Floor;
 use crate::growth::GrowthResult;
 use crate::lock_tables;
 use crate::machine::Machine;
+use crate::markdown::{Row, percentile, table};
 use crate::poll::Polls;
 use crate::requirements::{self, Requirement};
 use crate::results::Results;
 use crate::stats::{Times, mebibytes, megabytes, three_digits, whole, written};
-
-/// The cells of a row, each after the title of its column.
-type Row = Vec<(&'static str, String)>;
 
 /// Each table that has figures, with its name in docs/benchmarks.md.
 pub fn all(results: &Results) -> Vec<(String, String)> {
@@ -60,25 +58,6 @@ pub fn all(results: &Results) -> Vec<(String, String)> {
     all
 }
 
-/// Columns of numbers are aligned to the right. Without rows, the text is empty.
-pub fn table<T>(items: impl IntoIterator<Item = T>, row: impl Fn(T) -> Row) -> String {
-    let rows: Vec<Row> = items.into_iter().map(row).collect();
-    let Some(first) = rows.first() else { return String::new() };
-    let mut lines = vec![String::from("|"); rows.len() + 2];
-    for (column, (title, _)) in first.iter().enumerate() {
-        let cells: Vec<&str> = rows.iter().map(|row| row[column].1.as_str()).collect();
-        // The line below the titles has at least three characters in each column.
-        let width = cells.iter().chain([title]).map(|cell| cell.chars().count()).fold(3, usize::max);
-        let is_numbers = column > 0 && !cells.iter().any(|cell| cell.starts_with(char::is_alphabetic));
-        let rule = "-".repeat(width - 1) + if is_numbers { ":" } else { "-" };
-        for (line, cell) in lines.iter_mut().zip([*title, rule.as_str()].into_iter().chain(cells)) {
-            let cell = if is_numbers { format!(" {cell:>width$} |") } else { format!(" {cell:<width$} |") };
-            line.push_str(&cell);
-        }
-    }
-    lines.join("\n") + "\n"
-}
-
 /// Adds each note as a paragraph.
 fn with_notes(text: String, notes: impl IntoIterator<Item = String>) -> String {
     notes.into_iter().fold(text, |text, note| format!("{text}\n{note}\n"))
@@ -118,10 +97,6 @@ fn verdict(all: &[Requirement]) -> String {
     format!("{} of {} requirements hold.\n\n{table}", all.iter().filter(|it| it.holds()).count(), all.len())
 }
 
-pub fn percentile(times: &Times, percent: f64) -> String {
-    times.percentile(percent).map_or_else(String::new, written)
-}
-
 fn percentiles(title: &'static str, name: &str, times: &Times) -> Row {
     vec![
         (title, name.to_owned()),
@@ -133,12 +108,12 @@ fn percentiles(title: &'static str, name: &str, times: &Times) -> Row {
     ]
 }
 
-/// One row for each contestant that has such times, after the rows of the floor.
-fn failovers(trials: &[(Contestant, Trials)], origin: Origin, floor: Option<&Floor>) -> String {
+/// One row for each elector that has such times, after the rows of the floor.
+fn failovers(trials: &[(Elector, Trials)], origin: Origin, floor: Option<&Floor>) -> String {
     let floors =
         floor.map(|it| [("floor", it.settled.clone()), ("floor, right after other requests", it.busy.clone())]);
-    let contestants = trials.iter().map(|(who, trials)| (who.name(), trials.times(origin)));
-    let rows = floors.into_iter().flatten().chain(contestants).filter(|(_, times)| !times.is_empty());
+    let electors = trials.iter().map(|(who, trials)| (who.name(), trials.times(origin)));
+    let rows = floors.into_iter().flatten().chain(electors).filter(|(_, times)| !times.is_empty());
     table(rows, |(name, times)| {
         let mut row = percentiles("", name, &times);
         if let Some((median, floor)) = times.median().zip(floor.and_then(|floor| floor.settled.median())) {
@@ -184,7 +159,7 @@ fn latencies(polls: &Polls) -> String {
 fn idle(costs: &Costs) -> String {
     let table = table(&costs.idle, |it| {
         vec![
-            ("", it.contestant.name().to_owned()),
+            ("", it.elector.name().to_owned()),
             ("role", it.role.name().to_owned()),
             ("resident MiB", three_digits(mebibytes(it.held.resident))),
             ("of these anonymous", three_digits(mebibytes(it.held.anonymous))),
@@ -204,7 +179,7 @@ fn idle(costs: &Costs) -> String {
 fn programs(costs: &Costs) -> String {
     let table = table(&costs.programs, |it| {
         vec![
-            ("", it.contestant.name().to_owned()),
+            ("", it.elector.name().to_owned()),
             ("program MB", three_digits(megabytes(it.bytes))),
             ("first answer, median", percentile(&it.to_first_answer, 50.0)),
             ("p95", percentile(&it.to_first_answer, 95.0)),
@@ -249,10 +224,19 @@ fn growth_idle(it: &GrowthResult) -> Row {
 fn api_load(results: &Results) -> String {
     table(&results.api_load, |it| {
         vec![
-            ("contestant", it.contestant.name().to_owned()),
+            ("elector", it.elector.name().to_owned()),
             ("candidates", whole(it.candidates)),
             ("requests per hour", whole(it.per_hour)),
             ("requests per failover", three_digits(it.per_failover.max(0.0))),
         ]
     })
+}
+
+#[test]
+fn the_verdict_shows_a_requirement_that_is_missed() {
+    let text = verdict(&requirements::of(&crate::fake::results())).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(
+        text.starts_with("23 of 24 requirements hold.") && text.contains("| ≤ 3.00 × | 3.50 × | **NO** |"),
+        "{text}"
+    );
 }

@@ -57,7 +57,7 @@ pub const RECENT_TERMS_MAX: usize = 16;
 /// The right to answer 200 on `/leader`, with its end.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Lead {
-    /// The term.
+    /// The term that the answers name.
     pub term: Term,
     /// The instant from which this candidate must not act as leader.
     pub until: Until,
@@ -139,7 +139,7 @@ impl View {
 pub enum PublicState {
     /// Not ready yet: the lock's store was not reached, or the identity is taken.
     Starting,
-    /// Does not lead: it waits for the lock, or only looks on.
+    /// Does not lead: it waits for the lock, or only observes.
     Standby,
     /// The leader, as long as the view's `until` has not passed.
     Leading,

@@ -5,7 +5,7 @@ mod steps;
 mod tested_store;
 
 use crate::SEEDS;
-use crate::story_log::ANSWER_TIMEOUT;
+use crate::trace::ANSWER_TIMEOUT;
 use anyhow::{Context as _, Result, ensure};
 use bellwether::election::{
     Effect, Event, Holder, Identity, Nonce, RecordEffect, RecordEvent, Revision, Timings, TimingsRequest, WatchId,
