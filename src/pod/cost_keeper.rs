@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use tracing::info;
 
 use super::deletion_cost::CostPlan;
-use super::pod::PodMetadata;
+use super::metadata::PodMetadata;
 use super::pods::Pods;
 use crate::election::{Backoff, Term};
 use crate::stores::kubernetes::{ApiCode, ApiOperation};

@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-use super::pod::PodMetadata;
+use super::metadata::PodMetadata;
 use super::pods::Pods;
 use crate::election::{Identity, Role, Term, WallTime};
 use crate::stores::clock;

@@ -16,7 +16,7 @@ use tracing::warn;
 use super::backoff::ApiBackoff;
 use super::cost_keeper::LabelledPod;
 use super::labeller::TRIES_MAX;
-use super::pod::{LabelPlan, PodMetadata};
+use super::metadata::{LabelPlan, PodMetadata};
 use super::pods::Pods;
 use super::report::{KubernetesReport, ReportSender};
 use crate::election::{Backoff, LockCheck, Term, WallTime};

@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 
 use super::changes::ObjectChange;
 use super::labeller::{TRIES_MAX, WatchState};
-use super::pod::{LabelPlan, PodMetadata};
+use super::metadata::{LabelPlan, PodMetadata};
 use super::pods::{Pods, Selection};
 use super::report::{KubernetesReport, ReportSender};
 use crate::election::{Identity, Term};

@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::access::Access;
 use super::backoff::ApiBackoff;
 use super::changes::{ObjectChange, ObjectWatch, WatchDuration};
-use super::pod::PodMetadata;
+use super::metadata::PodMetadata;
 use super::report::{KubernetesReport, ReportSender};
 use crate::pod::{LabelConfig, Labels};
 use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation, Clients, with_timeout};

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::client::{Answer, Client};
+use crate::client::{Answer, Client, request};
 use anyhow::{Context, Error, Result};
 use bellwether::api::{Compat, HttpConfig, HttpListen, Limits, LocalApi, Shared, SidecarInfo, Telemetry};
 use bellwether::election::{

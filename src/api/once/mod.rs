@@ -123,7 +123,7 @@ pub(super) async fn forget(State(shared): State<Arc<Shared>>, Job(job): Job) -> 
 /// Why no run may start here now, if there is a reason.
 fn obstacle(shared: &Shared) -> Option<String> {
     let view = shared.view();
-    Some(shared.snapshot(&view).not_leading().filter(|why| why.forbids_jobs())?.sentence().to_string())
+    Some(shared.snapshot(&view).not_leading().filter(|why| why.forbids_jobs())?.sentence())
 }
 
 fn not_known(job: &JobName, fault: &impl Display) -> Refusal {

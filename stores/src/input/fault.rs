@@ -207,6 +207,9 @@ impl Faults {
 
     /// A setting that identifies the lock. Extra characters around it are refused and not removed: another program, or
     /// an older release, would keep them, and two replicas would contend for two locks.
+    ///
+    /// # Errors
+    /// A fault was added.
     pub fn name_of_lock(
         &mut self,
         flag: &str,
@@ -263,7 +266,10 @@ impl Faults {
         self.choice(flag, given, &[("true", true), ("false", false)], false)
     }
 
-    /// Returns `all`, or every fault.
+    /// Returns `all`, unless there is a fault.
+    ///
+    /// # Errors
+    /// Every fault.
     pub fn finish<T>(self, all: Option<T>) -> Result<T, Vec<ConfigFault>> {
         match all {
             Some(all) if self.list.is_empty() => Ok(all),

@@ -1,5 +1,7 @@
 //! Checks that names fit into keys, labels and host names.
 
+#![expect(clippy::missing_errors_doc, reason = "each check fails with why the name is not valid")]
+
 use crate::input::FaultPhrase;
 
 /// The longest label value and the longest DNS label in Kubernetes.
