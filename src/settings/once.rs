@@ -201,10 +201,13 @@ fn parse_times(flags: &OnceFlags, faults: &mut Faults) -> Option<JobTimes> {
 
 fn parse_schedule(text: &str, given: Option<&str>, faults: &mut Faults) -> Option<JobTimes> {
     let zone = match given {
-        Some(name) => faults.parsed("--timezone", name, |name| Ok(Zone::parse(name)?))?,
-        None => Zone::of_machine().map_err(|why| faults.push(&[], why)).ok()?,
+        Some(name) => {
+            faults.parsed("--timezone", name, |name| Zone::parse(name).map_err(|why| why.to_string().into()))?
+        }
+        None => Zone::of_machine().map_err(|why| faults.push(&[], why.to_string())).ok()?,
     };
-    let schedule = faults.parsed("--schedule", text, |text| Ok(Schedule::parse(text, zone)?))?;
+    let schedule =
+        faults.parsed("--schedule", text, |text| Schedule::parse(text, zone).map_err(|why| why.to_string().into()))?;
     if given.is_none() && !schedule.agrees_with_cron_tz(clock::now().wall) {
         faults.warn(
             "CRON_TZ: is set, but --schedule does not use it, because only some crons do. Machines in different zones \

@@ -7,7 +7,7 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
 fn parse(text: &str, zone: &str) -> Result<Schedule, String> {
-    Schedule::parse(text, Zone::parse(zone)?)
+    Zone::parse(zone).and_then(|zone| Schedule::parse(text, zone)).map_err(|why| why.to_string())
 }
 
 fn wall(time: Timestamp) -> WallTime {
@@ -86,7 +86,7 @@ fn a_refusal_names_its_cause() {
         }
     }
     for name in ["", "Berlin", "Europe", "+02:00", "Europe/../UTC", "localtime"] {
-        assert_eq!(Zone::parse(name).unwrap_err(), "is not a time zone; write it like Europe/Berlin");
+        assert_eq!(Zone::parse(name).unwrap_err().to_string(), "is not a time zone; write it like Europe/Berlin");
     }
 }
 

@@ -113,7 +113,8 @@ fn read_times(query: &Parameters, run: RunId, now: WallTime) -> Result<StartRequ
     let mut zone = query.read("timezone", Zone::parse)?;
     let schedule = query.read("schedule", |text| {
         let of_machine = || Zone::of_machine().map_err(|why| format!("needs the parameter timezone: {why}"));
-        let schedule = Schedule::parse(text, zone.take().map_or_else(of_machine, Ok)?)?;
+        let schedule =
+            Schedule::parse(text, zone.take().map_or_else(of_machine, Ok)?).map_err(|why| why.to_string())?;
         schedule.around(slot.unwrap_or(now)).ok_or_else(|| "has no time near this one; correct slot".to_owned())
     })?;
     match (schedule, every) {

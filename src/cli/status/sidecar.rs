@@ -70,6 +70,31 @@ struct SidecarStatus {
     candidates_total: Option<u64>,
     #[serde(default)]
     endpoints: Vec<SidecarEndpoint>,
+    /// The newest first.
+    #[serde(default)]
+    recent_terms: Vec<SidecarTerm>,
+}
+
+impl SidecarStatus {
+    /// The leader's own time, so that all replicas agree. `since` is when this sidecar first saw the leader. That is when
+    /// the term began only if the sidecar was there.
+    fn leading_since(&self) -> Option<String> {
+        let told = self.candidates.iter().find(|it| it.identity == self.name).and_then(|it| it.leading_since.as_ref());
+        let earlier = self.recent_terms.get(1);
+        // The list can be older than the term, and then has an earlier term of this leader. Such texts sort by time.
+        let is_of_earlier_term = |told: &&String| {
+            earlier.is_some_and(|it| **told < it.seen_at)
+                && self.recent_terms[1..].iter().any(|it| it.name == self.name)
+        };
+        let was_there = self.name.is_empty() || self.name == self.identity || earlier.is_some();
+        told.filter(|told| !is_of_earlier_term(told)).or(self.since.as_ref().filter(|_| was_there)).cloned()
+    }
+}
+
+#[derive(Deserialize)]
+struct SidecarTerm {
+    name: String,
+    seen_at: String,
 }
 
 #[derive(Deserialize)]
@@ -118,10 +143,8 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
         notes.push(format!("this sidecar gets no usable answer from {store}: this status is from its last contact"));
     }
     notes.extend(body.endpoints.iter().filter_map(endpoint_note));
+    let since = body.leading_since();
     let leader = (!body.name.is_empty()).then_some(body.name);
-    // The sidecar's `since` begins when it first saw the leader, which may be when the sidecar started.
-    let leads = |candidate: &&SidecarCandidate| Some(&candidate.identity) == leader.as_ref();
-    let leading_since = body.candidates.iter().find(leads).and_then(|candidate| candidate.leading_since.clone());
     let queue = body.candidates.into_iter().map(|candidate| RegisteredCandidate {
         identity: candidate.identity,
         at: candidate.registered_at,
@@ -134,7 +157,7 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
         election: body.election,
         lock: body.lock,
         record: body.record,
-        since: leading_since.or(body.since),
+        since,
         candidates,
         candidates_total: body.candidates_total,
         leader: leader.map(|identity| ReportedLeader {
@@ -178,5 +201,31 @@ fn endpoint_note(endpoint: &SidecarEndpoint) -> Option<String> {
         }
         // Other versions may send other values. They are not known to be a problem.
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn since_is_the_start_of_the_term_or_unknown() {
+        for (told, terms, since) in [
+            (Some("12:00"), &[("a", "12:30")][..], Some("12:00")),
+            (None, &[("a", "12:30")], None),
+            (None, &[("a", "12:30"), ("b", "12:20")], Some("12:30")),
+            (Some("12:29"), &[("a", "12:30"), ("b", "12:20"), ("a", "12:10")], Some("12:29")),
+            (Some("12:10"), &[("a", "12:30"), ("b", "12:20"), ("a", "12:10")], Some("12:30")),
+        ] {
+            let terms: Vec<_> = terms.iter().map(|(name, at)| json!({"name": name, "seen_at": at})).collect();
+            let body = json!({
+                "identity": "me", "election": "default/web", "state": "standby", "name": "a", "since": "12:30",
+                "candidates": [{"identity": "a", "leading_since": told}], "recent_terms": terms,
+            });
+            let body: SidecarStatus = serde_json::from_value(body).expect("it has all fields");
+            assert_eq!(body.leading_since().as_deref(), since, "{told:?} {terms:?}");
+        }
     }
 }

@@ -10,8 +10,7 @@ use croner::{CronComponent, CronPattern};
 use jiff::Timestamp;
 use jiff::tz::Offset;
 
-/// Limits the work for an HTTP request. A schedule that lists every value of every field is shorter.
-const TEXT_BYTES_MAX: usize = 512;
+use super::error::{ScheduleError, TEXT_BYTES_MAX};
 
 const SECONDS_PER_DAY: i64 = 24 * 3600;
 
@@ -57,11 +56,9 @@ pub(super) struct Fields {
 }
 
 impl Fields {
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(super) fn parse(text: &str) -> Result<Self, ScheduleError> {
         if text.len() > TEXT_BYTES_MAX {
-            return Err(format!(
-                "is longer than {TEXT_BYTES_MAX} bytes; give only the five time fields of the crontab"
-            ));
+            return Err(ScheduleError::TooLong);
         }
         let pattern = read(text).ok_or_else(|| fault(text))?;
         let [minute, hour, day, month, weekday] = words(pattern.as_str())[..] else { return Err(fault(text)) };
@@ -118,25 +115,20 @@ fn has_range_to_sun(text: &str) -> bool {
 }
 
 /// Why a text was refused. croner's errors do not name the field, so each field is tried alone.
-fn fault(text: &str) -> String {
+fn fault(text: &str) -> ScheduleError {
     let words = words(text);
     if text.trim_start().starts_with('@') {
-        return "names no times; use five fields, or @hourly, @daily, @weekly, @monthly or @yearly".to_owned();
+        return ScheduleError::UnknownWord;
     }
     if has_range_to_sun(text) {
-        return "has a range that ends with sun, which is day 0; end it with 7, like 6-7".to_owned();
+        return ScheduleError::RangeToSunday;
     }
     let wrong = (0..FIELDS.len()).filter(|_| words.len() == FIELDS.len()).find(|&index| {
         let mut alone = ["*"; FIELDS.len()];
         alone[index] = words[index];
         read(&alone.join(" ")).is_none()
     });
-    match wrong.map(|index| FIELDS[index]) {
-        Some((name, values)) => format!(
-            "has a wrong {name}; use {values} in the forms 1,3 or 1-5 or 1-5/2 or * or */2, without L, W, # and ?"
-        ),
-        None => "does not have five fields; give minute, hour, day of month, month and weekday, like '0 2 * * *', \
-                 without seconds, year or command"
-            .to_owned(),
-    }
+    wrong
+        .map(|index| FIELDS[index])
+        .map_or(ScheduleError::NotFiveFields, |(name, values)| ScheduleError::WrongField { name, values })
 }

@@ -2,11 +2,13 @@
 //!
 //! Plain numbers are seconds since 1970 in UTC. A *local* time is such a number plus the zone's offset.
 
+mod error;
 mod fields;
 mod zone;
 
 use std::ops::Range;
 
+pub use self::error::{MachineZoneError, ScheduleError};
 use self::fields::Fields;
 use self::zone::Period;
 pub use self::zone::Zone;
@@ -39,12 +41,10 @@ impl Schedule {
     /// Reads five fields, or a word like `@daily`.
     ///
     /// # Errors
-    /// A phrase to follow the quoted text, if it is no schedule or is never due.
-    pub fn parse(text: &str, zone: Zone) -> Result<Self, String> {
+    /// When the text is no schedule or is never due.
+    pub fn parse(text: &str, zone: Zone) -> Result<Self, ScheduleError> {
         let schedule = Self { fields: Fields::parse(text)?, zone };
-        schedule.after(YEAR_2200).ok_or(
-            "is never due; choose a day that the month has, and a time that daylight saving does not always skip",
-        )?;
+        schedule.after(YEAR_2200).ok_or(ScheduleError::NeverDue)?;
         Ok(schedule)
     }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use super::ALL_TIME;
+use super::{ALL_TIME, MachineZoneError, ScheduleError};
 use crate::stores::files;
 
 /// Where the C library, and so cron, finds zones by name.
@@ -44,16 +44,16 @@ impl Zone {
     /// The zone with this IANA name, in upper or lower case.
     ///
     /// # Errors
-    /// A phrase to follow the quoted name, if there is no such zone.
-    pub fn parse(name: &str) -> Result<Self, String> {
-        Self::named(name, Path::new(DATABASE)).ok_or_else(|| "is not a time zone; write it like Europe/Berlin".into())
+    /// When there is no such zone.
+    pub fn parse(name: &str) -> Result<Self, ScheduleError> {
+        Self::named(name, Path::new(DATABASE)).ok_or(ScheduleError::UnknownZone)
     }
 
     /// The zone of `TZ`, or else of `/etc/localtime`, or else UTC.
     ///
     /// # Errors
-    /// A sentence, if the variable or the file exists but gives no zone.
-    pub fn of_machine() -> Result<Self, String> {
+    /// When the variable or the file exists but gives no zone.
+    pub fn of_machine() -> Result<Self, MachineZoneError> {
         match env::var_os("TZ") {
             Some(value) => Self::of_variable(&value.to_string_lossy(), Path::new(DATABASE)),
             None => Self::of_localtime(Path::new(LOCALTIME)),
@@ -61,7 +61,7 @@ impl Zone {
     }
 
     /// The zone of `CRON_TZ`; `None`: it is not set.
-    pub(super) fn of_cron_tz() -> Option<Result<Self, String>> {
+    pub(super) fn of_cron_tz() -> Option<Result<Self, MachineZoneError>> {
         let value = env::var_os("CRON_TZ").filter(|value| !value.is_empty())?;
         Some(Self::of_variable(&value.to_string_lossy(), Path::new(DATABASE)))
     }
@@ -92,7 +92,7 @@ impl Zone {
     }
 
     /// Takes the forms of tzset(3): nothing, a name, a path, or a POSIX rule.
-    fn of_variable(value: &str, database: &Path) -> Result<Self, String> {
+    fn of_variable(value: &str, database: &Path) -> Result<Self, MachineZoneError> {
         let text = value.strip_prefix(':').unwrap_or(value);
         match text {
             "" => Ok(Self::utc()),
@@ -100,17 +100,15 @@ impl Zone {
             _ => Self::named(text, database)
                 .or_else(|| Self::of_file(&database.join(text)))
                 .or_else(|| Some(Self { rules: TimeZone::posix(text).ok()?, name: text.into() }))
-                .ok_or_else(|| format!("TZ={value:?} is not a time zone; write it like Europe/Berlin, or unset it")),
+                .ok_or_else(|| MachineZoneError::Variable(value.to_owned())),
         }
     }
 
-    fn of_localtime(path: &Path) -> Result<Self, String> {
+    fn of_localtime(path: &Path) -> Result<Self, MachineZoneError> {
         if matches!(path.try_exists(), Ok(false)) {
             return Ok(Self::utc());
         }
-        let file = Self::of_file(path).ok_or_else(|| {
-            format!("{} cannot be read as a time zone; repair it, or set TZ like TZ=Europe/Berlin", path.display())
-        })?;
+        let file = Self::of_file(path).ok_or_else(|| MachineZoneError::File(path.to_owned()))?;
         let linked = path.read_link().ok().and_then(|link| Self::built_in(link.to_str()?.split_once("zoneinfo/")?.1));
         Ok(match linked.filter(|linked| file.has_the_past_of(linked)) {
             Some(linked) => Self { name: linked.name, ..file },
@@ -197,7 +195,9 @@ mod tests {
             assert_eq!(hours_ahead(&Zone::of_variable(value, database.path()).unwrap()), hours, "{value}");
             assert!(Zone::named(value, database.path()).is_none(), "{value}");
         }
-        assert!(Zone::of_variable("Berlin", database.path()).unwrap_err().starts_with("TZ=\"Berlin\" is not"));
+        assert!(
+            Zone::of_variable("Berlin", database.path()).unwrap_err().to_string().starts_with("TZ=\"Berlin\" is not")
+        );
     }
 
     #[test]
@@ -208,7 +208,7 @@ mod tests {
         write_tokyo(&file);
         assert_eq!(hours_ahead(&Zone::of_localtime(&file).unwrap()), 9);
         fs::write(&file, "Asia/Tokyo").unwrap();
-        assert!(Zone::of_localtime(&file).unwrap_err().contains("localtime cannot be read as a time zone"));
+        assert!(Zone::of_localtime(&file).unwrap_err().to_string().contains("localtime cannot be read as a time zone"));
     }
 
     #[test]

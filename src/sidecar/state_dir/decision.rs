@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use super::record::{SavedTerm, StateOrigin};
+use super::record::{Damage, SavedTerm, StateOrigin};
 use crate::election::{Instant, Memory, Participation};
 use crate::stores::input::HumanDuration;
 
@@ -51,7 +51,7 @@ pub enum ReleaseReason {
 pub enum IgnoreReason {
     /// It cannot be read, or its values are impossible.
     #[error("it is damaged: {0}")]
-    Damaged(String),
+    Damaged(Damage),
     /// It is from another sidecar, folder or boot.
     #[error("it is foreign: {0}")]
     Foreign(Difference),
@@ -110,7 +110,7 @@ impl CurrentProcess {
             return ResumeDecision::Ignore(IgnoreReason::Foreign(difference));
         }
         if memory.sent > self.began || saved.began > self.began {
-            return ResumeDecision::Ignore(IgnoreReason::Damaged("its times are in the future".to_owned()));
+            return ResumeDecision::Ignore(IgnoreReason::Damaged(Damage::InFuture));
         }
         let age = self.began.since(memory.sent);
         if age >= memory.ttl {

@@ -38,7 +38,7 @@ mod tests;
 
 use decision::{CurrentProcess, IgnoreReason, ResumeDecision};
 use folder::{LockFile, OpenFolder};
-use record::{SavedTerm, StateOrigin};
+use record::{Damage, SavedTerm, StateOrigin};
 use writer::{StateWriter, WriteErrorLog};
 
 /// The kernel's id for this boot.
@@ -207,7 +207,7 @@ impl StateDir {
         let found = match self.folder.read() {
             Ok(None) => return Recovery::Nothing,
             Ok(Some(bytes)) => SavedTerm::parse(&bytes),
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(Damage::Unreadable(error.to_string())),
         };
         let (verdict, saved) = match found {
             Ok(saved) => (self.process.judge(&saved), saved),

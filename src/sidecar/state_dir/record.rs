@@ -123,15 +123,14 @@ impl SavedTerm {
     /// Reads the content of a file.
     ///
     /// # Errors
-    /// Why this program cannot have written it, as a clause.
-    pub fn parse(bytes: &[u8]) -> Result<Self, String> {
-        let Versioned { version } = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+    /// When this program cannot have written it.
+    pub fn parse(bytes: &[u8]) -> Result<Self, Damage> {
+        let not_json = |error: serde_json::Error| Damage::Unreadable(error.to_string());
+        let Versioned { version } = serde_json::from_slice(bytes).map_err(not_json)?;
         if !matches!(version, VERSION_OF_ETCD..=VERSION_OF_RECORD) {
-            return Err(format!(
-                "its version is {version}, and this program supports {VERSION_OF_ETCD} to {VERSION_OF_RECORD}"
-            ));
+            return Err(Damage::Version(version));
         }
-        let file: File = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+        let file: File = serde_json::from_slice(bytes).map_err(not_json)?;
         let ttl = Duration::from_nanos(file.lease_ttl_ns);
         let held = match (version, file.held) {
             (VERSION_OF_ETCD, HeldInFile::Etcd { cluster, lease }) if lease > 0 => {
@@ -145,17 +144,17 @@ impl SavedTerm {
                 }
             }
             (_, HeldInFile::Etcd { .. } | HeldInFile::Record { .. }) => {
-                return Err("it does not say which lease was held".to_owned());
+                return Err(Damage::NoLease);
             }
         };
         if file.store.is_some() != (version == VERSION_OF_RECORD) {
-            return Err("it does not say which store held the lock".to_owned());
+            return Err(Damage::NoStore);
         }
         if file.term <= 0 {
-            return Err("its term is not a positive number".to_owned());
+            return Err(Damage::Term);
         }
         if ttl.is_zero() || ttl > LEASE_TTL_MAX {
-            return Err(format!("a lease cannot last {ttl:?}"));
+            return Err(Damage::Ttl(ttl));
         }
         let lock = FileId { device: file.lock_device, inode: file.lock_inode };
         Ok(Self {
@@ -178,6 +177,26 @@ impl SavedTerm {
             },
         })
     }
+}
+
+/// Why saved state cannot be from this program, as a clause.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Damage {
+    /// The message of the system or of the parser.
+    #[error("{0}")]
+    Unreadable(String),
+    #[error("its version is {0}, and this program supports {VERSION_OF_ETCD} to {VERSION_OF_RECORD}")]
+    Version(u32),
+    #[error("it does not say which lease was held")]
+    NoLease,
+    #[error("it does not say which store held the lock")]
+    NoStore,
+    #[error("its term is not a positive number")]
+    Term,
+    #[error("a lease cannot last {0:?}")]
+    Ttl(Duration),
+    #[error("its times are in the future")]
+    InFuture,
 }
 
 /// A duration in nanoseconds. If it does not fit, it is longer than any machine runs.

@@ -126,7 +126,7 @@ mod tests {
 
     fn read(record: &Value) -> Result<SharedRecord, Failure> {
         let row = json!({
-            "job": "", "uid": "7a", "version": 9, "timeline": 2, "server_started": "2026-12-20T06:00:00.123456+01:00",
+            "namespace": "default", "election": "web", "job": "", "uid": "7a", "version": 9, "timeline": 2, "server_started": "2026-12-20T06:00:00.123456+01:00",
             "holder": "a_1", "epoch": 3, "term": 8, "record": record, "later": 1,
         });
         read_record(&serde_json::from_str(&row.to_string()).expect("the row has all columns"))

@@ -3,7 +3,8 @@
 {{- if eq (include "bellwether.app.hasTest" .) "true" -}}
 {{- $observes := not $settings.usesEtcd -}}
 {{- /*
-`status` can read only etcd. For other stores the test has its own sidecar: an observer without the application's settings.
+For other stores than etcd the test has its own sidecar: an observer without the application's settings. So it also works with the
+image of a release whose `status` reads only etcd.
 */ -}}
 {{- $watcher := dict -}}
 {{- if $observes -}}

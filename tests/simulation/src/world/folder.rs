@@ -1,4 +1,4 @@
-//! The folder in which a process saves its lock and term for the next process, as `src/state_dir/` does.
+//! The folder in which a process saves its lock and term for the next process, as `src/sidecar/state_dir/` does.
 
 use bellwether_core::election::{Epoch, Instant, Memory, Recovery};
 

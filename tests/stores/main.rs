@@ -1,0 +1,46 @@
+//! One suite for all stores: the contract of `stores/src/contract`, and `bellwether status` without a sidecar.
+//!
+//! A server takes seconds to start, so each store has one test that checks all claims.
+
+mod records;
+mod status;
+
+use std::time::Duration;
+
+use anyhow::Result;
+use support::etcd::EtcdOptions;
+use support::sidecar::{Lock, LockStore};
+
+/// Only a failing test waits this long.
+const PATIENCE: Duration = Duration::from_secs(90);
+
+async fn keeps_the_contract(lock: Lock) -> Result<()> {
+    let store = LockStore::start(lock, EtcdOptions::fast()).await?;
+    status::check(&store, lock)?;
+    records::check(&store).await
+}
+
+#[tokio::test]
+async fn etcd_keeps_the_contract() -> Result<()> {
+    keeps_the_contract(Lock::Etcd).await
+}
+
+#[tokio::test]
+async fn a_queue_in_etcd_keeps_the_contract() -> Result<()> {
+    keeps_the_contract(Lock::Queue).await
+}
+
+#[tokio::test]
+async fn leases_keep_the_contract() -> Result<()> {
+    keeps_the_contract(Lock::Lease).await
+}
+
+#[tokio::test]
+async fn postgres_keeps_the_contract() -> Result<()> {
+    keeps_the_contract(Lock::Postgres).await
+}
+
+#[tokio::test]
+async fn files_keep_the_contract() -> Result<()> {
+    keeps_the_contract(Lock::File).await
+}
