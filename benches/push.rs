@@ -121,10 +121,10 @@ fn serve() -> Result<()> {
                 }
             }
         });
-        let mut news = 0;
+        let mut changes = 0;
         while let Some(()) = lines.recv().await {
-            news += 1;
-            let drawn = Arc::new(view_after(news));
+            changes += 1;
+            let drawn = Arc::new(view_after(changes));
             let at = clock::now().boot;
             view.send_replace(drawn);
             println!("{}", at.nanos());
@@ -135,14 +135,14 @@ fn serve() -> Result<()> {
 }
 
 /// The view after this many changes. It leads at even numbers, and stands by at odd ones.
-fn view_after(news: u64) -> View {
+fn view_after(changes: u64) -> View {
     let now = clock::now();
-    let leads = news.is_multiple_of(2);
+    let leads = changes.is_multiple_of(2);
     let term = Term { epoch: Epoch(0), token: Revision(48_213) };
     let until = Until::from_renewal(now, Duration::from_hours(1), Duration::from_secs(3));
     View {
-        version: news,
-        answer_version: news,
+        version: changes,
+        answer_version: changes,
         state: if leads { PublicState::Leading } else { PublicState::Standby },
         lead: leads.then_some(Lead { term, until }),
         leader: leads.then(|| KnownLeader { identity: Identity::new("web-1"), term }),

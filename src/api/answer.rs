@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use super::Compat;
 use super::shared::SidecarInfo;
 use super::validity::AskedValidity;
 use super::version::{AnswerVersion, ProcessNonce};
-use crate::api::Compat;
 use crate::election::{
     CandidateView, ClockReading, EndpointHealth, EndpointView, Instant, KnownLeader, Named as _, NotLeading,
     Participation, PodRevision, PublicState, RecentTerm, Term, Timings, View, WallTime,

@@ -10,12 +10,11 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use axum::{Extension, Router};
 
-use super::Shared;
 use super::answer::{NameBody, ViewSnapshot};
 use super::events::{EventContent, stream};
 use super::local_api::{AnswerExtension, name, record_promise, with_term_headers, wrong_method};
 use super::validity::AskedValidity;
-use crate::api::Compat;
+use super::{Compat, Shared};
 use crate::telemetry::metrics::RequestPath;
 
 /// It has no empty line after it. Nais' elector sends no comments, so its clients may not know them. They would take

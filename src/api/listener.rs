@@ -15,9 +15,8 @@ use nix::{libc, setsockopt_impl};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
 
-use super::HttpError;
 use super::connection::Peer;
-use crate::api::HttpListen;
+use super::{HttpError, HttpListen};
 use crate::stores::clock;
 
 /// Every user who can reach the socket's directory may send requests, as every process in the pod may on loopback: the

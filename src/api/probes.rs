@@ -10,10 +10,9 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use serde::Serialize;
 
-use super::Shared;
 use super::local_api::{unknown_path, wrong_method};
 use super::refusal::{Refusal, json};
-use crate::api::Compat;
+use super::{Compat, Shared};
 
 #[derive(Serialize)]
 struct ProbeBody {

@@ -97,7 +97,7 @@ impl BoundServer {
             let mut names = Vec::with_capacity(listeners.len() + 1);
             if makes_promises {
                 let notifier = tasks.spawn(notify_of_changes(Arc::clone(&shared)));
-                names.push((notifier.id(), "the task that watches for news".to_owned()));
+                names.push((notifier.id(), "the task that watches for changes".to_owned()));
             }
             for listener in listeners {
                 let name = format!("the listener on {listener}");

@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 
-use super::Clock;
 use super::answer::ViewSnapshot;
 use super::cached_answer::CachedAnswer;
 use super::detached::PushSlots;
 use super::promises::{Promises, ReleaseHold};
 use super::version::{AnswerVersion, ProcessNonce};
-use crate::api::{Compat, HttpConfig};
+use super::{Clock, Compat, HttpConfig};
 use crate::driver::ElectionConfig;
 use crate::election::{ClockReading, Event, Identity, Instant, Participation, Timings, View};
 use crate::jobs::Jobs;

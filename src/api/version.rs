@@ -22,14 +22,14 @@ impl ProcessNonce {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct AnswerVersion {
     nonce: ProcessNonce,
-    news: u64,
+    changes: u64,
     /// `until` has passed, and the driver has not published that yet.
     expired: bool,
 }
 
 impl AnswerVersion {
     pub(super) fn of(nonce: ProcessNonce, view: &View, now: ClockReading) -> Self {
-        Self { nonce, news: view.answer_version, expired: view.lead.is_some() && !view.leads(now) }
+        Self { nonce, changes: view.answer_version, expired: view.lead.is_some() && !view.leads(now) }
     }
 
     /// Whether `text`, which a client has sent, is this version. The quotes of an `ETag` are allowed, but not needed.
@@ -41,6 +41,6 @@ impl AnswerVersion {
 
 impl fmt::Display for AnswerVersion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}-{}-{}", self.nonce.0, self.news, u8::from(self.expired))
+        write!(f, "{:016x}-{}-{}", self.nonce.0, self.changes, u8::from(self.expired))
     }
 }

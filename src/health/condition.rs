@@ -24,9 +24,9 @@ impl ConditionTracker {
         Self { prefers_ready, uid: None, condition: PodCondition::Unknown, deletion: None }
     }
 
-    /// The reports that follow from this news: only what has changed.
-    pub(super) fn take(&mut self, news: &PodUpdate, now: Instant) -> Vec<AppHealthReport> {
-        let (condition, grace_period) = match news {
+    /// The reports that follow from this update: only what has changed.
+    pub(super) fn take(&mut self, update: &PodUpdate, now: Instant) -> Vec<AppHealthReport> {
+        let (condition, grace_period) = match update {
             PodUpdate::Pod(pod) if *self.uid.get_or_insert_with(|| pod.uid.clone()) == pod.uid => {
                 (pod.condition, pod.grace_period)
             }
@@ -70,7 +70,7 @@ const KUBELET_SILENT: &str = "the pod is not ready although its containers are, 
                               kubelet of its node";
 
 /// The condition while the pod cannot be read. An outage of the API server must end no term. So no leader hands over
-/// because of old news, neither its own nor a standby's. And a pod that was not ready does not move ahead.
+/// because of an old state, neither its own nor a standby's. And a pod that was not ready does not move ahead.
 const fn outdated(condition: PodCondition) -> PodCondition {
     match condition {
         PodCondition::Unknown | PodCondition::Ready => PodCondition::Unknown,
@@ -95,24 +95,27 @@ mod tests {
         PodUpdate::Pod(PodState { grace_period, condition, ..pod_for_tests(&["app"], &Value::Null) })
     }
 
-    /// The reports for the candidate, if one piece of news arrives each second.
-    fn reports(prefers_ready: bool, news: &[PodUpdate]) -> Vec<AppHealthReport> {
+    /// The reports for the candidate, if one update arrives each second.
+    fn reports(prefers_ready: bool, updates: &[PodUpdate]) -> Vec<AppHealthReport> {
         let mut tracker = ConditionTracker::new(prefers_ready);
-        let reports = (0..).zip(news).flat_map(|(second, news)| tracker.take(news, at(second)));
+        let reports = (0..).zip(updates).flat_map(|(second, update)| tracker.take(update, at(second)));
         reports.filter(|report| !matches!(report, AppHealthReport::ApiServer(_))).collect()
     }
 
     #[test]
     fn an_unreadable_pod_is_neither_ready_nor_has_a_silent_kubelet() {
-        let news = [pod(Ready, None), PodUpdate::Unreadable, pod(KubeletSilent, None), PodUpdate::Unreadable];
-        assert_eq!(reports(true, &news), [Ready, Unknown, KubeletSilent, NotReady].map(AppHealthReport::PodCondition));
-        assert_eq!(reports(false, &news), []);
+        let updates = [pod(Ready, None), PodUpdate::Unreadable, pod(KubeletSilent, None), PodUpdate::Unreadable];
+        assert_eq!(
+            reports(true, &updates),
+            [Ready, Unknown, KubeletSilent, NotReady].map(AppHealthReport::PodCondition)
+        );
+        assert_eq!(reports(false, &updates), []);
     }
 
     #[test]
     fn the_deadline_of_a_deletion_counts_from_its_first_news() {
-        let news = [pod(NotReady, None), pod(NotReady, Some(30)), pod(NotReady, Some(30)), pod(NotReady, Some(5))];
-        assert_eq!(reports(true, &news)[1..], [at(31), at(6)].map(AppHealthReport::PodDeleted));
+        let updates = [pod(NotReady, None), pod(NotReady, Some(30)), pod(NotReady, Some(30)), pod(NotReady, Some(5))];
+        assert_eq!(reports(true, &updates)[1..], [at(31), at(6)].map(AppHealthReport::PodDeleted));
     }
 
     #[test]

@@ -7,8 +7,8 @@ use std::path::Path;
 use tokio::net::{TcpStream, UnixStream};
 use tokio::task::JoinSet;
 
+use super::HostPort;
 use super::probe_failure::{ProbeFailure, ensure_none_hangs};
-use crate::health::HostPort;
 
 /// Looks up host names, one at a time. A name server that does not answer blocks a thread for longer than a probe
 /// lasts.

@@ -219,7 +219,7 @@ mod tests {
     }
 
     /// The judgement after each of these statuses. Each arrives at its second.
-    fn story(rules: &HealthRules, statuses: &[(u64, Value)]) -> Vec<PodJudgement> {
+    fn judged(rules: &HealthRules, statuses: &[(u64, Value)]) -> Vec<PodJudgement> {
         let mut runs = ContainerRuns::default();
         let judge = |(place, (second, status)): (usize, &(u64, Value))| {
             let pod = pod(&["app"], &json!([status]));
@@ -234,14 +234,14 @@ mod tests {
         let restarted = || unhealthy("container app: restarted, and has not run for 10 s since");
         let crash = [(0, running("app", 0)), (5, running("app", 1)), (14, running("app", 1)), (15, running("app", 1))];
         assert_eq!(
-            story(&HealthRules::default(), &crash),
+            judged(&HealthRules::default(), &crash),
             [PodJudgement::Healthy, restarted(), restarted(), PodJudgement::Healthy],
             "the restart counts although the crash itself was not observed"
         );
         let seen_to_wait = [(0, waiting("app", "CrashLoopBackOff")), (5, running("app", 1))];
-        assert_eq!(story(&HealthRules::default(), &seen_to_wait)[1], restarted());
+        assert_eq!(judged(&HealthRules::default(), &seen_to_wait)[1], restarted());
         let first_start = [(0, waiting("app", "ContainerCreating")), (5, running("app", 0))];
-        assert_eq!(story(&HealthRules::default(), &first_start)[1], PodJudgement::Healthy, "it has never crashed");
+        assert_eq!(judged(&HealthRules::default(), &first_start)[1], PodJudgement::Healthy, "it has never crashed");
     }
 
     #[test]
@@ -265,8 +265,8 @@ mod tests {
         let rules = HealthRules { ready: true, ..HealthRules::default() };
         let changes = [(0, with(false, true)), (1, with(true, true)), (2, with(false, true))];
         let not_yet = not_started("container app: not ready yet");
-        assert_eq!(story(&rules, &changes), [not_yet, PodJudgement::Healthy, unhealthy("container app: not ready")]);
-        assert_eq!(story(&HealthRules::default(), &changes), vec![PodJudgement::Healthy; 3]);
+        assert_eq!(judged(&rules, &changes), [not_yet, PodJudgement::Healthy, unhealthy("container app: not ready")]);
+        assert_eq!(judged(&HealthRules::default(), &changes), vec![PodJudgement::Healthy; 3]);
     }
 
     #[test]
@@ -279,7 +279,7 @@ mod tests {
         let not_yet = || not_started("container app: its startup probe has not succeeded yet");
         let changes = [(0, with(false, 0)), (1, with(true, 0)), (2, with(false, 0)), (3, with(false, 1))];
         assert_eq!(
-            story(&HealthRules::default(), &changes),
+            judged(&HealthRules::default(), &changes),
             [not_yet(), PodJudgement::Healthy, PodJudgement::Healthy, not_yet()],
             "a restarted kubelet runs the startup probe again"
         );

@@ -1,7 +1,7 @@
 //! Turns single answers into a judgement, with thresholds and a grace period at the start. No IO, no clock.
 
+use super::Thresholds;
 use crate::election::{AppHealth, Instant};
-use crate::health::Thresholds;
 
 #[derive(Debug)]
 pub(super) struct HealthTracker {
@@ -71,7 +71,7 @@ mod tests {
 
     /// Counts one answer per second, beginning at the second `from`: `+` is good, `-` is bad. Returns each judgement
     /// with its second.
-    fn story(health_tracker: &mut HealthTracker, from: u64, answers: &str) -> Vec<(u64, AppHealth)> {
+    fn judged(health_tracker: &mut HealthTracker, from: u64, answers: &str) -> Vec<(u64, AppHealth)> {
         let at = |second: u64| START.after(Duration::from_secs(second));
         let heard = |(second, answer)| Some((second, health_tracker.record_answer(at(second), answer == '+')?));
         (from..).zip(answers.chars()).filter_map(heard).collect()
@@ -80,32 +80,32 @@ mod tests {
     #[test]
     fn failures_in_the_grace_do_not_count_and_the_first_success_ends_it() {
         let mut it = health_tracker(3, 1);
-        assert_eq!(story(&mut it, 0, "-----+"), [(5, Healthy)]);
-        assert_eq!(story(&mut it, 6, "---"), [(8, Unhealthy)], "the first success ends the grace period");
+        assert_eq!(judged(&mut it, 0, "-----+"), [(5, Healthy)]);
+        assert_eq!(judged(&mut it, 6, "---"), [(8, Unhealthy)], "the first success ends the grace period");
     }
 
     #[test]
     fn an_application_that_is_not_healthy_after_the_grace_period_is_unhealthy() {
         let mut it = health_tracker(3, 1);
-        assert_eq!(story(&mut it, 28, "--"), []);
-        assert_eq!(story(&mut it, 30, "---"), [(30, Unhealthy)], "it is reported only once");
-        assert_eq!(story(&mut it, 33, "+"), [(33, Healthy)]);
+        assert_eq!(judged(&mut it, 28, "--"), []);
+        assert_eq!(judged(&mut it, 30, "---"), [(30, Unhealthy)], "it is reported only once");
+        assert_eq!(judged(&mut it, 33, "+"), [(33, Healthy)]);
     }
 
     #[test]
     fn without_a_grace_the_first_answer_decides() {
         let mut it = HealthTracker::new(Thresholds { failures: 3, successes: 1, start_grace: Duration::ZERO }, START);
-        assert_eq!(story(&mut it, 0, "-"), [(0, Unhealthy)]);
+        assert_eq!(judged(&mut it, 0, "-"), [(0, Unhealthy)]);
     }
 
     #[test]
     fn answers_count_in_a_row_only() {
         let mut it = health_tracker(3, 2);
-        assert_eq!(story(&mut it, 0, "+-+-++"), [(5, Healthy)]);
-        assert_eq!(story(&mut it, 6, "--+--+--+"), [], "flapping below the threshold changes nothing");
-        assert_eq!(story(&mut it, 15, "---"), [(17, Unhealthy)]);
-        assert_eq!(story(&mut it, 18, "+-+-+-"), []);
-        assert_eq!(story(&mut it, 24, "++"), [(25, Healthy)]);
+        assert_eq!(judged(&mut it, 0, "+-+-++"), [(5, Healthy)]);
+        assert_eq!(judged(&mut it, 6, "--+--+--+"), [], "flapping below the threshold changes nothing");
+        assert_eq!(judged(&mut it, 15, "---"), [(17, Unhealthy)]);
+        assert_eq!(judged(&mut it, 18, "+-+-+-"), []);
+        assert_eq!(judged(&mut it, 24, "++"), [(25, Healthy)]);
     }
 
     proptest! {

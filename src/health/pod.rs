@@ -9,9 +9,8 @@ use tracing::{debug, info, warn};
 use super::clients::all_clients_have_ended;
 use super::condition::ConditionTracker;
 use super::containers::{ContainerRuns, HealthRules, PodJudgement, judge};
-use super::{AppHealthReport, StopReason};
+use super::{AppHealthReport, PodHealthConfig, StopReason};
 use crate::election::{AppHealth, Instant};
-use crate::health::PodHealthConfig;
 use crate::pod::{PodState, PodStateWatcher, PodUpdate};
 use crate::protections::Protection;
 use crate::stores::clock;
@@ -24,7 +23,7 @@ const FIRST_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// be late by this much.
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// How many messages about the pod can wait to be judged. Judging one takes microseconds.
-const NEWS_MAX: usize = 4;
+const UPDATES_MAX: usize = 4;
 
 /// Reports the health until this process is told to stop. The kubelet reports the end of a container too late to wait
 /// for it. But it ends containers in a certain order, and this may show that all others have ended.
@@ -33,13 +32,13 @@ pub(super) async fn check_health(
     mut stopping: watch::Receiver<Option<StopReason>>,
     reports: mpsc::Sender<AppHealthReport>,
 ) {
-    let (to_judge, news) = mpsc::channel(NEWS_MAX);
+    let (to_judge, updates) = mpsc::channel(UPDATES_MAX);
     let mut watcher = PodStateWatcher::new(config.pod.clone(), to_judge);
     let mut tracker = PodHealthTracker::new(&config, clock::now().boot);
     let conditions = ConditionTracker::new(config.options.prefers_ready);
     let why = tokio::select! {
         () = watcher.run() => None,
-        driver_gone = judge_news(&mut tracker, conditions, news, &reports) => return driver_gone,
+        driver_gone = judge_updates(&mut tracker, conditions, updates, &reports) => return driver_gone,
         told = stopping.wait_for(Option::is_some) => match told {
             Ok(why) => *why,
             Err(_) => return,
@@ -59,10 +58,10 @@ pub(super) async fn check_health(
 }
 
 /// Judges for ever, or until the driver is gone.
-async fn judge_news(
+async fn judge_updates(
     tracker: &mut PodHealthTracker,
     mut conditions: ConditionTracker,
-    mut news: mpsc::Receiver<PodUpdate>,
+    mut updates: mpsc::Receiver<PodUpdate>,
     reports: &mpsc::Sender<AppHealthReport>,
 ) {
     // The pod's condition comes before its health, so that the candidate registers with it.
@@ -76,9 +75,9 @@ async fn judge_news(
         }
         let due = tracker.due(now).map(|due| due.since(now).min(CHECK_INTERVAL_MAX));
         tokio::select! {
-            Some(news) = news.recv() => {
-                first = conditions.take(&news, clock::now().boot);
-                match news {
+            Some(update) = updates.recv() => {
+                first = conditions.take(&update, clock::now().boot);
+                match update {
                     PodUpdate::Pod(pod) => tracker.update_pod(pod, clock::now().boot),
                     PodUpdate::ApiServer(report) => first.push(AppHealthReport::ApiServer(report)),
                     PodUpdate::Missing | PodUpdate::Unreadable => {}

@@ -5,9 +5,8 @@ use std::time::Duration;
 use super::connect::{NameResolver, connect_unix};
 use super::exec::CommandRunner;
 use super::file::FileChecks;
-use super::http;
 use super::probe_failure::ProbeFailure;
-use crate::health::{ProbeConfig, Target};
+use super::{ProbeConfig, Target, http};
 
 /// Probes the target. It keeps track of calls to the kernel or to a name server that last longer than a probe.
 #[derive(Debug)]

@@ -12,9 +12,10 @@ use tokio::time::timeout;
 
 use super::probe_failure::ProbeFailure;
 use super::prober::Prober;
-use super::{AppHealthError, AppHealthReport, AppProbes, StopReason};
+use super::{
+    AppHealthConfig, AppHealthError, AppHealthReport, AppProbes, HostPort, ProbeConfig, StopReason, Target, Thresholds,
+};
 use crate::election::AppHealth;
-use crate::health::{AppHealthConfig, HostPort, ProbeConfig, Target, Thresholds};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 

@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
+use super::LeaderPortConfig;
 use super::buffers::{Buffer, Buffers};
 use super::dial::Dialer;
 use super::http::{Acceptances, Tasks};
@@ -20,7 +21,6 @@ use super::slots::Slots;
 use super::socket::{Socket, Traffic};
 use crate::api::{ReleaseHold, Shared};
 use crate::election::{Address, Backoff, Instant, Lead, View};
-use crate::leader_port::LeaderPortConfig;
 use crate::stores::clock;
 use crate::telemetry::metrics::PortMetrics;
 

@@ -3,9 +3,9 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Map, Value, json};
 
+use super::Labels;
 use super::deletion_cost::DeletionCost;
 use crate::election::{Epoch, Revision, Role, Term, WallTime};
-use crate::pod::Labels;
 use crate::protections::Protection;
 use crate::stores::timestamps::wall_time;
 

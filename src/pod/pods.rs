@@ -15,7 +15,7 @@ use super::backoff::ApiBackoff;
 use super::changes::{ObjectChange, ObjectWatch, WatchDuration};
 use super::metadata::PodMetadata;
 use super::report::{KubernetesReport, ReportSender};
-use crate::pod::{LabelConfig, Labels};
+use super::{LabelConfig, Labels};
 use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation, Clients, with_timeout};
 
 /// The most pods with the leader's label in one list. Normally there is one, or two after a crash. If another program

@@ -12,12 +12,12 @@ use serde::Deserialize;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
+use super::OwnPod;
 use super::access::Access;
 use super::backoff::ApiBackoff;
 use super::changes::{ObjectChange, ObjectWatch, WatchDuration};
 use super::report::KubernetesReport;
 use crate::election::{PodCondition, WallTime};
-use crate::pod::OwnPod;
 use crate::stores::kubernetes::{ApiFault, ApiOperation, Clients, with_timeout};
 
 /// The kind of all calls in this file, for logs and metrics.
@@ -26,7 +26,7 @@ const OPERATION: ApiOperation = ApiOperation::Status;
 /// long text, which is cut.
 const REASON_CHARS_MAX: usize = 64;
 
-/// News about the pod.
+/// What the watch has learnt about the pod.
 #[derive(Debug)]
 pub(crate) enum PodUpdate {
     /// The current state of the pod.
@@ -236,7 +236,7 @@ fn printable(reason: &str) -> String {
 /// Follows the state of this sidecar's pod.
 pub(crate) struct PodStateWatcher {
     access: Access,
-    news: mpsc::Sender<PodUpdate>,
+    updates: mpsc::Sender<PodUpdate>,
     backoff: ApiBackoff,
     /// For watches that can be opened but end too soon to be useful.
     watch_backoff: ApiBackoff,
@@ -247,11 +247,11 @@ pub(crate) struct PodStateWatcher {
 struct Useful(bool);
 
 impl PodStateWatcher {
-    pub(crate) fn new(pod: OwnPod, news: mpsc::Sender<PodUpdate>) -> Self {
+    pub(crate) fn new(pod: OwnPod, updates: mpsc::Sender<PodUpdate>) -> Self {
         // The right to read the pod may be missing on purpose. So a refused call is tried again only twice a minute.
         let backoff = || ApiBackoff::of(&pod, false);
         let (backoff, watch_backoff) = (backoff(), backoff());
-        Self { access: Access::new(pod), news, backoff, watch_backoff, is_failing: false }
+        Self { access: Access::new(pod), updates, backoff, watch_backoff, is_failing: false }
     }
 
     /// Reports the pod's state and its changes until this is dropped, which may happen at any time.
@@ -271,7 +271,7 @@ impl PodStateWatcher {
         }
     }
 
-    /// Reads the current state of the pod, which may be newer than the watch's last news. `None` when that fails.
+    /// Reads the current state of the pod, which may be newer than the watch's last update. `None` when that fails.
     pub(crate) async fn read_state(&mut self) -> Option<PodState> {
         self.read().await.ok()?.map(|(pod, _)| pod)
     }
@@ -323,8 +323,8 @@ impl PodStateWatcher {
     }
 
     /// If the receiver was dropped, this watcher is about to be dropped too.
-    async fn send(&self, news: PodUpdate) {
-        self.news.send(news).await.ok();
+    async fn send(&self, update: PodUpdate) {
+        self.updates.send(update).await.ok();
     }
 }
 

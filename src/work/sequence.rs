@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::protocol::ProcessExit;
+use super::{Restart, WorkConfig};
 use crate::election::{Backoff, Instant};
-use crate::work::{Restart, WorkConfig};
 
 /// The pause after the first run of the command. Its clients do not notice it, but it leaves the processor free if each run
 /// ends at once.

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use crate::tested_etcd::{ClusterShape, GrantedLeases, KeepAliveResult, SentCall, TestedEtcd, WatchReport};
 use anyhow::{Context as _, Result, bail, ensure};
 use bellwether::election::{
     Answer, Body, Call, CallError, CallErrorKind, EndpointId, EtcdEvent, Identity, Layout, LeaseId, OpId, Request,
@@ -15,6 +14,8 @@ use simulation::etcd::{Behaviour, OperatorAction};
 use support::DiskStall;
 use support::etcd::{EtcdCluster, EtcdOptions};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use crate::tested_etcd::{ClusterShape, GrantedLeases, KeepAliveResult, SentCall, TestedEtcd, WatchReport};
 
 const LOCK: &str = "/bellwether/default/web";
 /// Two of the values that fill the store fit into this quota.

@@ -4,7 +4,6 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, SystemTime};
 
-use crate::trace::ANSWER_TIMEOUT;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bellwether::election::{
     Effect, Epoch, Event, Holder, Identity, Nonce, NotedTerm, OpId, RecordAnswer, RecordCall, RecordCreation,
@@ -16,6 +15,8 @@ use bellwether::stores::settings::parse_store;
 use bellwether_core::model::RowStore;
 use support::Random;
 use support::postgres::{Postgres, PostgresOptions, url_of};
+
+use crate::trace::ANSWER_TIMEOUT;
 
 /// How many calls are compared between two faults.
 const CALLS: usize = 60;

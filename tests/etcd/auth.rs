@@ -2,13 +2,14 @@
 
 use std::fs;
 
-use crate::harness::{Adapter, CALL_TIMEOUT, LEASE, LOCK, ME, metric, plain};
-use crate::status_refuser::StatusRefuser;
 use anyhow::{Context as _, Result, bail, ensure};
 use bellwether::election::{Alarms, Body, Call, CallErrorKind, EtcdEvent, WatchTarget};
 use bellwether::stores::etcd::{AuthConfig, ClientCertificate, EtcdConfig, PasswordSource, TlsConfig};
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType};
 use support::etcd::{ClientTls, EtcdOptions, EtcdServer};
+
+use crate::harness::{Adapter, CALL_TIMEOUT, LEASE, LOCK, ME, metric, plain};
+use crate::status_refuser::StatusRefuser;
 
 const USER: &str = "bellwether";
 const PASSWORD: &str = "correct horse";

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use crate::harness::{Adapter, LEASE, LOCK, ME, TTL, lock_key, plain, read_election, record, server};
 use anyhow::{Context as _, Result, ensure};
 use bellwether::election::{Identity, Layout};
+
+use crate::harness::{Adapter, LEASE, LOCK, ME, TTL, lock_key, plain, read_election, record, server};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -4,13 +4,14 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::harness::{Adapter, LEASE, ME, TTL, plain};
 use anyhow::{Context as _, Result, ensure};
 use bellwether::election::{Call, CallError, CallErrorKind, EtcdEvent};
 use bellwether::stores::contract::Lock as _;
 use bellwether::stores::etcd::{ClientCertificate, EtcdConfig, TlsConfig};
 use support::certificates::Authority;
 use support::etcd::{ClientTls, EtcdOptions, EtcdServer};
+
+use crate::harness::{Adapter, LEASE, ME, TTL, plain};
 
 async fn server(tls: ClientTls) -> Result<EtcdServer> {
     EtcdServer::start_with(EtcdOptions { tls, ..EtcdOptions::fast() }).await

@@ -1,10 +1,11 @@
 //! Which keys count as those of the other layout, and what a user with few permissions sees.
 
-use crate::harness::{Adapter, CALL_TIMEOUT, LEASE, LOCK, ME, lock_key, plain, read_election, server};
 use anyhow::{Result, bail};
 use bellwether::election::{Body, Call, Epoch, Layout, Vetoes};
 use bellwether::stores::etcd::{AuthConfig, EtcdConfig, PasswordSource};
 use etcd_client::{LeaseGrantOptions, Permission};
+
+use crate::harness::{Adapter, CALL_TIMEOUT, LEASE, LOCK, ME, lock_key, plain, read_election, server};
 
 async fn vetoes(adapter: &mut Adapter) -> Result<Vetoes> {
     match adapter.call(Call::Confirm).await?.body {

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use crate::client::{Client, WAIT_TIMEOUT, get, request};
-use crate::sidecar::{Options, Sidecar, leading};
 use anyhow::Result;
 use bellwether::api::{Limits, LocalApi, REQUEST_HEAD_BYTES_MAX};
 use bellwether::election::Instant;
 use bellwether::stores::clock;
+
+use crate::client::{Client, WAIT_TIMEOUT, get, request};
+use crate::sidecar::{Options, Sidecar, leading};
 
 fn elapsed(since: Instant) -> Duration {
     clock::now().boot.since(since)

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use crate::client::Events;
-use crate::sidecar::{ME, OTHER, Options, Sidecar, jeopardy, leading, standby};
 use anyhow::Result;
 use bellwether::api::Compat;
 use bellwether::election::View;
+
+use crate::client::Events;
+use crate::sidecar::{ME, OTHER, Options, Sidecar, jeopardy, leading, standby};
 
 async fn start(view: View, compat: Compat) -> Result<Sidecar> {
     Sidecar::start_with(view, Options { compat: Some(compat), ..Options::default() }).await

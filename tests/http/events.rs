@@ -4,11 +4,13 @@ use std::io::{ErrorKind, Read};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use crate::client::{Client, Event, Events, get, sent_so_far};
-use crate::sidecar::{LEAD, Sidecar, advance, eventually, jeopardy, leading, pause_after_readings, standby};
 use anyhow::{Context, Result, ensure};
 use bellwether::api::{Limits, LocalApi};
 use bellwether::election::{StoreContact, View};
+
+use crate::client::{Client, Event, Events, get, sent_so_far};
+use crate::sidecar::{LEAD, Sidecar, advance, eventually, jeopardy, leading, pause_after_readings, standby};
+
 #[cfg(feature = "sabotage")]
 use bellwether::protections::Protection;
 use bellwether::stores::clock;

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use crate::client::{Client, get};
-use crate::sidecar::{LEAD, Sidecar, advance, eventually, jeopardy, leading, standby};
 use anyhow::Result;
 use bellwether::api::{Limits, LocalApi};
 use bellwether::stores::clock;
 use bellwether::telemetry::metrics::PushKind;
+
+use crate::client::{Client, get};
+use crate::sidecar::{LEAD, Sidecar, advance, eventually, jeopardy, leading, standby};
 
 /// The query of a long poll that waits for the next change.
 async fn next_change_query(sidecar: &Sidecar) -> Result<String> {

@@ -4,13 +4,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::client::{Answer, Client, Events};
-use crate::sidecar::{LEAD, Options, Sidecar, advance, jeopardy, leading, standby, starting, term};
 use anyhow::{Context, Result};
 use bellwether::api::PUSH_SLOTS_MAX;
 use bellwether::election::{HandoverAnswer, HandoverRefusal, Named as _, View};
 use bellwether::telemetry::metrics::RequestPath;
 use serde_json::{Value, json};
+
+use crate::client::{Answer, Client, Events};
+use crate::sidecar::{LEAD, Options, Sidecar, advance, jeopardy, leading, standby, starting, term};
 
 struct Document {
     root: Value,

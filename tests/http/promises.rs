@@ -4,10 +4,12 @@ use std::io::{ErrorKind, Write};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use crate::client::{Client, get, request, sent_so_far};
-use crate::sidecar::{LEAD, OTHER, Options, Sidecar, advance, leading, pause_after_readings, standby};
 use anyhow::Result;
 use bellwether::api::{Compat, Limits, LocalApi};
+
+use crate::client::{Client, get, request, sent_so_far};
+use crate::sidecar::{LEAD, OTHER, Options, Sidecar, advance, leading, pause_after_readings, standby};
+
 #[cfg(feature = "sabotage")]
 use bellwether::protections::Protection;
 

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::client::{Answer, Client, request};
 use anyhow::{Context, Error, Result};
 use bellwether::api::{Compat, HttpConfig, HttpListen, Limits, LocalApi, Shared, SidecarInfo, Telemetry};
 use bellwether::election::{
@@ -22,6 +21,8 @@ use futures_util::FutureExt;
 use tempfile::TempDir;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
+
+use crate::client::{Answer, Client, request};
 
 pub const ME: &str = "web-1";
 pub const OTHER: &str = "web-0";

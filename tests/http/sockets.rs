@@ -4,9 +4,10 @@ use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use crate::client::Client;
 use anyhow::Result;
 use bellwether::api::{HttpConfig, HttpError, HttpListen, LocalApi};
+
+use crate::client::Client;
 
 fn only(listen: HttpListen) -> HttpConfig {
     HttpConfig { listen: vec![listen], allow_remote_resign: false }

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use crate::client::{Client, Events, get};
-use crate::sidecar::{Sidecar, advance, eventually, leading, standby};
 use anyhow::Result;
 use bellwether::api::{Limits, LocalApi, PUSH_SLOTS_MAX};
 use bellwether::telemetry::metrics::PushKind;
+
+use crate::client::{Client, Events, get};
+use crate::sidecar::{Sidecar, advance, eventually, leading, standby};
 
 /// Few connections, and none is closed because it is slow. So a poll that has to wait for other clients gets no answer.
 const FEW_CONNECTIONS: Limits =

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use anyhow::Result;
+use bellwether::api::Compat;
+
 use crate::client::Events;
 use crate::promises::{REQUESTS, answered};
 use crate::sidecar::{LEAD, Options, Sidecar, advance, leading, standby};
-use anyhow::Result;
-use bellwether::api::Compat;
 
 const SHORT: Duration = Duration::from_millis(100);
 

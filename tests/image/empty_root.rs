@@ -16,12 +16,12 @@ const INSIDE: &str = "BELLWETHER_TEST_INSIDE";
 /// Runs the body of a test in a network that has only loopback. There, the test can bind port 53, and may mount.
 ///
 /// The test program starts itself again with only this test, because a process with threads cannot enter a namespace.
-pub fn in_own_network<Story: AsyncFnOnce() -> Result<()>>(story: Story) -> Result<()> {
+pub fn in_own_network<Test: AsyncFnOnce() -> Result<()>>(test: Test) -> Result<()> {
     if std::env::var_os(INSIDE).is_some() {
-        return tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(story());
+        return tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(test());
     }
     // "image::names::a_test::{{closure}}"
-    let path = std::any::type_name::<Story>();
+    let path = std::any::type_name::<Test>();
     let test = path.split("::").skip(1).take_while(|part| !part.starts_with('{')).collect::<Vec<_>>().join("::");
     let mut command = Command::new("unshare");
     command

@@ -215,7 +215,7 @@ impl Events {
                 Err(_elapsed) => return StreamEnd::Stalled,
             }
             tokio::select! {
-                news = timeout(limits.heartbeat, changes.changed()) => self.heartbeat_due |= news.is_err(),
+                changed = timeout(limits.heartbeat, changes.changed()) => self.heartbeat_due |= changed.is_err(),
                 end = poll_fn(|cx| poll_closed(&mut io, cx)) => return end,
             }
         }

@@ -21,10 +21,10 @@ use thiserror::Error;
 use tokio::task::JoinError;
 use tracing::{info, warn};
 
+use super::Config;
 use crate::driver::ElectionConfig;
 use crate::election::{Memory, Participation, Recovery, Term};
 use crate::protections::Protection;
-use crate::sidecar::Config;
 use crate::stores::clock;
 use crate::stores::input::HumanDuration;
 

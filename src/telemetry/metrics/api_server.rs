@@ -11,7 +11,7 @@ use crate::stores::kubernetes::{ApiCode, ApiOperation};
 /// What this sidecar uses the API server for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ApiServerUse {
-    /// Nothing.
+    /// The sidecar never calls it.
     Nothing,
     /// The state of the pod, or the Lease that is the lock, but not the label.
     Calls,

@@ -1,7 +1,8 @@
 //! Label values for requests and connections.
 
-use crate::election::Named as _;
 use strum::{IntoStaticStr, VariantArray};
+
+use crate::election::Named as _;
 
 /// The paths that are counted separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, VariantArray)]

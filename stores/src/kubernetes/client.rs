@@ -14,9 +14,9 @@ use serde_json::json;
 use tower::BoxError;
 use tower::util::{MapRequestLayer, MapResponseLayer};
 
+use super::ApiServerAccess;
 use super::token::Token;
 use crate::files::FileFault;
-use crate::kubernetes::ApiServerAccess;
 
 /// The time limit for a new connection. Within a cluster it takes a millisecond. A lost first packet is sent again
 /// after one second.

@@ -4,8 +4,9 @@ use std::error::Error;
 use std::fmt;
 use std::time::Duration;
 
-use crate::election::Named as _;
 use strum::{IntoStaticStr, VariantArray};
+
+use crate::election::Named as _;
 
 /// The kinds of call to the API server, for logs and metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr, VariantArray)]

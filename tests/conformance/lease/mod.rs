@@ -4,8 +4,6 @@
 mod steps;
 mod tested_store;
 
-use crate::SEEDS;
-use crate::trace::ANSWER_TIMEOUT;
 use anyhow::{Context as _, Result, ensure};
 use bellwether::election::{
     Effect, Event, Holder, Identity, Nonce, RecordEffect, RecordEvent, Revision, Timings, TimingsRequest, WatchId,
@@ -18,6 +16,9 @@ use steps::{StoreHistory, StoreStep, steps};
 use support::kubernetes::ApiServer;
 use tested_store::{LEASE, ModelLeaseStore, RealLeaseStore, TestedLeaseStore};
 use tokio::time::timeout;
+
+use crate::SEEDS;
+use crate::trace::ANSWER_TIMEOUT;
 
 const STEPS: usize = 400;
 /// Fewer changes than the model keeps for watches.
