@@ -215,7 +215,7 @@ impl Events {
                 Err(_elapsed) => return StreamEnd::Stalled,
             }
             tokio::select! {
-                changed = timeout(limits.heartbeat, changes.changed()) => self.heartbeat_due |= changed.is_err(),
+                waited = timeout(limits.heartbeat, changes.changed()) => self.heartbeat_due |= waited.is_err(),
                 end = poll_fn(|cx| poll_closed(&mut io, cx)) => return end,
             }
         }
