@@ -5,7 +5,7 @@ use support::postgres::{DATABASE, PASSWORD, PgBouncer, PoolMode, Postgres, USER}
 use support::tools::run_command;
 use support::{Sidecar, wait_for};
 
-use crate::harness::{WAIT_TIMEOUT, leading, once, refused, run_logged_sql, sidecar};
+use crate::harness::{WAIT_TIMEOUT, bellwether, leading, once, refused, run_logged_sql, sidecar};
 
 const SCHEMAS: &str = "SELECT string_agg(schemaname, ' ' ORDER BY schemaname) FROM pg_tables WHERE tablename = 'bellwether' AND schemaname !~ '^pg_'";
 const JOB: [&str; 5] = ["--every", "24h", "--", "echo", "ran"];
@@ -159,4 +159,29 @@ fn a_write_that_is_dropped_without_an_error_is_named_and_followed_by_a_pause() -
     assert_eq!(server.sql(pauses)?, "t");
     server.sql("DROP TRIGGER skip ON bellwether")?;
     sidecar.wait_until_leading(WAIT_TIMEOUT).map(drop)
+}
+
+#[test]
+fn status_creates_no_table_and_asks_only_for_the_right_to_read() -> Result<()> {
+    let server = Postgres::start()?;
+    server.create_user("monitor", PASSWORD)?;
+    let status = |url: &str| -> Result<(Option<i32>, String)> {
+        let flags = ["status", "--election", "test", "--timeout", "1m", "--postgres-url", url];
+        let ended = bellwether().args(flags).env("PGPASSWORD", PASSWORD).output()?;
+        Ok((ended.status.code(), String::from_utf8([ended.stdout, ended.stderr].concat())?))
+    };
+    assert!(status(&server.url())?.1.contains("is missing") && server.sql(SCHEMAS)?.is_empty());
+    let _leader = leading(sidecar("test", &server.url()).with(&["--lease-ttl", "1h"]))?;
+    server.sql(
+        "ALTER ROLE monitor SET default_transaction_read_only = on; ALTER TABLE bellwether ENABLE ROW LEVEL SECURITY",
+    )?;
+    let url = server.url().replacen(&format!("//{USER}@"), "//monitor@", 1);
+    for right in ["GRANT SELECT ON public.bellwether TO monitor;", "FOR SELECT TO monitor USING (true);"] {
+        let (code, said) = status(&url)?;
+        assert!(code == Some(2) && said.contains(right), "{said}");
+        server.sql(said.rsplit("run: ").next().unwrap_or_default())?;
+    }
+    let (code, said) = status(&url)?;
+    assert!(code == Some(0) && said.contains("Leader    test"), "{said}");
+    Ok(())
 }

@@ -84,6 +84,7 @@ fn all_lists_the_elections_with_their_leaders_and_jobs(store: &LockStore) -> Res
         json!([name, it["leader"]["identity"], it["jobs"][0]["job"], it["notes"]])
     };
     let rows: Vec<_> = list["elections"].as_array().context("no list")?.iter().map(row).collect();
+    assert_eq!(list["elections"][0]["lock"], store.arguments()[1]);
     assert_eq!(rows, [json!(["only.jobs", null, "report", []]), json!(["test", "one", "back_up", []])]);
     let (code, said) = table(store, &["--all", "--require-leader"])?;
     assert!(code == 1 && said.starts_with("ELECTION") && said.contains("back_up") && said.contains(" one "), "{said}");

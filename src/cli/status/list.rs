@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 
 use super::jobs;
-use super::report::{StatusReport, columns, with_age};
+use super::report::{ReportSource, StatusReport, columns, with_age};
 use crate::election::WallTime;
 use crate::stores::input::printable;
 
@@ -21,9 +21,11 @@ pub struct ElectionList {
 }
 
 impl ElectionList {
-    /// `false` for an empty list: whoever checks for leaders expects some.
+    /// `false` if the list may be incomplete, and if it is empty: whoever checks for leaders expects some.
     pub fn has_all_leaders(&self) -> bool {
-        !self.elections.is_empty() && self.elections.iter().all(|election| election.leader.is_some())
+        self.notes.is_empty()
+            && !self.elections.is_empty()
+            && self.elections.iter().all(|election| election.leader.is_some())
     }
 
     /// The elections, their jobs, and all notes, with ages as of `now`.
@@ -32,6 +34,7 @@ impl ElectionList {
             let dash = || "-".to_owned();
             [
                 printable(&it.election),
+                printable(&lock_of(it)),
                 it.leader.as_ref().map_or_else(|| "none".into(), |leader| printable(&leader.identity)),
                 it.leader.as_ref().map_or_else(dash, |leader| leader.term.to_string()),
                 it.leader.as_ref().and(it.since.as_deref()).map_or_else(dash, |since| with_age(since, now)),
@@ -42,7 +45,7 @@ impl ElectionList {
             (None, true) => "The store has no elections.\n".to_owned(),
             (Some(namespace), true) => format!("The store has no elections in the namespace {namespace}.\n"),
             (_, false) => {
-                let titles = ["ELECTION", "LEADER", "TERM", "SINCE", "JOBS"];
+                let titles = ["ELECTION", "LOCK", "LEADER", "TERM", "SINCE", "JOBS"];
                 columns(titles, self.elections.iter().map(election)).trim_start().to_owned()
             }
         };
@@ -61,5 +64,16 @@ impl ElectionList {
             let _infallible = writeln!(text, "{}Note  {}", if index == 0 { "\n" } else { "" }, printable(&note));
         }
         text
+    }
+}
+
+/// `--lock`, and the name of a Lease if that is not the election's.
+fn lock_of(election: &StatusReport) -> String {
+    let lock = election.lock.clone().unwrap_or_default();
+    match &election.told_by {
+        ReportSource::Store { place, .. } if lock == "lease" && *place != election.election => {
+            format!("{lock} {place}")
+        }
+        ReportSource::Store { .. } | ReportSource::Etcd { .. } | ReportSource::Sidecar { .. } => lock,
     }
 }

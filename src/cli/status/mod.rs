@@ -80,7 +80,16 @@ async fn read(source: StatusSource) -> anyhow::Result<Status> {
     };
     match (sidecar::read_status(&query).await, &query.otherwise) {
         (Ok(report), _) => Ok(Status::One(Box::new(report))),
-        (Err(_), Some(Ok(query))) => Ok(store::read_status(query).await?),
+        (Err(error), Some(Ok(query))) => match store::read_status(query).await {
+            // The sidecar may have other settings for the store than the defaults here.
+            Ok(Status::One(report)) if report.missing => Err(anyhow!(
+                "{error:#}. And the election {} is missing at {}",
+                report.election,
+                query.store.description().name()
+            )),
+            Ok(status) => Ok(status),
+            Err(of_store) => Err(anyhow!("{error:#}. The store cannot be read either: {of_store}")),
+        },
         (Err(error), Some(Err(faults))) => Err(anyhow!("{error:#}. The store cannot be read either: {}", faults[0])),
         (Err(error), None) => Err(error),
     }

@@ -7,19 +7,24 @@ use crate::election::WallTime;
 use crate::settings::StoreQuery;
 use crate::stores::clock;
 use crate::stores::contract::{ElectionState, LockState, StoreDescription, StoreError, Survey, SurveyScope};
+use crate::stores::formats::job::read_record;
 
-const MISSING: &str = "the store has no lock, candidate or job of this election; check --election, --namespace and --lock, \
-                       or list the elections with --all";
+const MISSING: &str = "the store has no lock, candidate or job of this election; check --election, --namespace, --lock \
+                       and the flags of the store, or list the elections with --all";
 
 pub async fn read_status(query: &StoreQuery) -> Result<Status, StoreError> {
     let StoreQuery { store, scope, timeout } = query;
-    let Survey { mut elections, notes } = store.survey(*scope, *timeout).await?;
+    let Survey { mut elections, is_cut, mut notes } = store.survey(*scope, *timeout).await?;
     let (store, now) = (store.description(), clock::now().wall);
     if *scope != SurveyScope::Election {
         elections.retain(|election| !election.is_missing());
         elections.sort_by(|one, other| (&one.name, one.kind).cmp(&(&other.name, other.kind)));
         let namespace = (*scope == SurveyScope::Namespace).then(|| store.election.namespace.clone());
-        let elections = elections.into_iter().map(|election| report(store, election, now)).collect();
+        let advice = if namespace.is_some() { "name one election instead" } else { "choose a part with --namespace" };
+        notes.extend(is_cut.then(|| format!("the list is cut, because the store has too many entries; {advice}")));
+        let with_lock =
+            |election: ElectionState| StatusReport { lock: Some(election.kind.into()), ..report(store, election, now) };
+        let elections = elections.into_iter().map(with_lock).collect();
         return Ok(Status::All(ElectionList { namespace, elections, notes }));
     }
     let election = elections.pop().unwrap_or_else(|| ElectionState {
@@ -50,9 +55,13 @@ fn report(store: &StoreDescription, election: ElectionState, now: WallTime) -> S
         Err(error) => StatusReport { notes: vec![format!("the lock cannot be read: {error}")], ..empty },
     };
     match records {
-        Ok(records) => report.jobs = jobs::of_records(records, now),
-        // Most elections have no jobs, and their users no right to read any.
-        Err(StoreError::Refused(_)) if !missing => {}
+        Ok(records) => {
+            let unreadable = records.iter().filter(|(_, stored)| read_record(&stored.content).is_err());
+            report.notes.extend(unreadable.map(|(job, _)| format!("the record of the job {job} cannot be read")));
+            report.jobs = jobs::of_records(records, now);
+        }
+        // The store's own advice is for those who run jobs, and asks for the right to write.
+        Err(StoreError::Refused(_)) => report.notes.push("this user may not read the jobs, if there are any".into()),
         Err(error) => report.notes.push(format!("the jobs cannot be read: {error}")),
     }
     report.notes.extend(missing.then(|| MISSING.to_owned()));

@@ -36,16 +36,10 @@ impl SurveyScope {
 pub struct Survey {
     /// In any order. An election without a lock and without records may be missing here, or be [empty](ElectionState::is_missing).
     pub elections: Vec<ElectionState>,
-    /// Why the list may be incomplete, one sentence each.
+    /// The store has more entries than were read.
+    pub is_cut: bool,
+    /// Other reasons why the list may be incomplete, one sentence each.
     pub notes: Vec<String>,
-}
-
-impl Survey {
-    /// Notes that the store has more than was read.
-    pub(crate) fn note_cut(&mut self) {
-        self.notes
-            .push("the list is cut, because the store has too many entries; choose a part with --namespace".into());
-    }
 }
 
 /// One election.

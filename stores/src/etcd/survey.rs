@@ -60,22 +60,23 @@ struct Reader<'a> {
 impl Reader<'_> {
     async fn one(self, election: &ElectionName, key: &LockKeyName) -> Result<Survey, CallError> {
         let keys = self.keys(key).await?;
-        Ok(Survey { elections: vec![self.with_records(election.clone(), key, Ok(keys)).await], notes: Vec::new() })
+        Ok(Survey { elections: vec![self.with_records(election.clone(), key, Ok(keys)).await], ..Survey::default() })
     }
 
     async fn all(self, prefix: &str) -> Result<Survey, CallError> {
-        let (found, is_complete) = self.find(prefix).await?;
+        let (found, is_complete) = self.find(prefix).await.map_err(|mut error| {
+            if error.kind == CallErrorKind::PermissionDenied {
+                error.message += &format!("; --all needs to read the keys below {prefix}, and fewer with --namespace");
+            }
+            error
+        })?;
         let read = |(election, is_queue): (ElectionName, bool)| async move {
             let layout = if is_queue { Layout::Queue } else { Layout::Key };
             let key = LockKeyName::default_of(&election.namespace, &election.name).with(layout);
             self.with_records(election, &key, self.keys(&key).await).await
         };
         let elections = futures_util::stream::iter(found).map(read).buffered(CONCURRENT_MAX).collect().await;
-        let mut survey = Survey { elections, notes: Vec::new() };
-        if !is_complete {
-            survey.note_cut();
-        }
-        Ok(survey)
+        Ok(Survey { elections, is_cut: !is_complete, notes: Vec::new() })
     }
 
     /// The elections that have keys with this prefix, each with whether it is a queue. And whether these are all.

@@ -91,9 +91,9 @@ impl Records for RecordFiles {
     }
 }
 
-/// The election's records among `files`. One that cannot be read is left out.
+/// The election's records among `files`. One that cannot be read has no content.
 pub(super) fn read_all(folder: &Folder<'_>, names: &Names, files: &[String]) -> Vec<NamedRecord> {
-    let read = |file: &String| Some((names.job_in(file)?, stored(folder.read(file).ok()??)));
+    let read = |file: &String| Some((names.job_in(file)?, stored(folder.read(file).unwrap_or(Some(Vec::new()))?)));
     files.iter().filter_map(read).take(RECORDS_LISTED_MAX).collect()
 }
 

@@ -1,8 +1,11 @@
 //! Reads the state of elections once, for the command line.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
+
+use nix::unistd::geteuid;
 
 use super::folder::{Folder, FolderFault};
 use super::location::Location;
@@ -25,9 +28,17 @@ pub(super) async fn survey(
 }
 
 fn read_folder(location: &Location, is_wanted: impl Fn(&ElectionName) -> bool) -> Result<Survey, FolderFault> {
+    // The usual advice is for a candidate. Whoever follows it could take the lock.
+    if std::fs::read_dir(&location.path).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied) {
+        let why = format!(
+            "cannot be read by user {}; let that user read and enter it, for example with setfacl -m u:USER:rx",
+            geteuid()
+        );
+        return Err(FolderFault::new(&location.path, &why));
+    }
     let Some(folder) = location.open_if_present()? else {
         let notes = vec![format!("the folder {} does not exist", location.path.display())];
-        return Ok(Survey { elections: Vec::new(), notes });
+        return Ok(Survey { notes, ..Survey::default() });
     };
     let mut found: BTreeMap<ElectionName, Vec<String>> = BTreeMap::new();
     for file in folder.list(|_| true)? {
@@ -35,10 +46,7 @@ fn read_folder(location: &Location, is_wanted: impl Fn(&ElectionName) -> bool) -
             found.entry(election).or_default().push(file);
         }
     }
-    let mut survey = Survey::default();
-    if found.len() > ELECTIONS_LISTED_MAX {
-        survey.note_cut();
-    }
+    let mut survey = Survey { is_cut: found.len() > ELECTIONS_LISTED_MAX, ..Survey::default() };
     for (name, files) in found.into_iter().take(ELECTIONS_LISTED_MAX) {
         let names = Names::of(&name);
         survey.elections.push(ElectionState {
@@ -54,10 +62,16 @@ fn read_folder(location: &Location, is_wanted: impl Fn(&ElectionName) -> bool) -
 
 fn read_lock(folder: &Folder<'_>, names: &Names) -> Result<LockState, FolderFault> {
     let file = names.record();
-    let Some(content) = folder.read(&file)?.filter(|content| !record::is_blank(content)) else {
+    let Some(content) = folder.read(&file)?.filter(|content| !record::is_blank(content) && !is_foreign(content)) else {
         return Ok(LockState::Missing);
     };
     let record = record::parse(&content).map_err(|why| folder.fault(&file, &why.to_string()))?;
     let holder_has_gone = record.spec.holder.as_ref().is_some_and(|holder| life::has_gone(folder, names, holder));
     Ok(LockState::Record { record: Box::new(record), holder_has_gone })
+}
+
+/// Another program's file can have the name of a lock, such as `package.lock.json`.
+fn is_foreign(content: &[u8]) -> bool {
+    let lacks_ours = |json: serde_json::Value| ["revision", "uid"].iter().all(|field| json.get(field).is_none());
+    serde_json::from_slice(content).is_ok_and(lacks_ours)
 }

@@ -38,7 +38,9 @@ pub(super) async fn survey(config: &LeaseConfig, scope: SurveyScope, timeout: Du
     read.map_err(|ApiFault { code, message, .. }| {
         if code == ApiCode::Forbidden {
             let right = format!("the right to list Leases in the namespace {namespace}");
-            return StoreError::Refused(format!("the API server refuses: {message}; this user needs {right}"));
+            return StoreError::Refused(format!(
+                "the API server refuses: {message}; this user needs {right}; --namespace chooses another"
+            ));
         }
         StoreError::Unavailable(format!("the API server: {message}"))
     })
@@ -50,7 +52,7 @@ async fn one(config: &LeaseConfig, leases: &Api<DynamicObject>, timeout: Duratio
     election.lock = found.items.first().map_or(Ok(LockState::Missing), lock_in);
     let records = list(leases, &list_params(config), timeout).await.map_err(|fault| store_error(&fault, config));
     election.records = records.map(|found| records_of(&config.name, &found.items));
-    Ok(Survey { elections: vec![election], notes: Vec::new() })
+    Ok(Survey { elections: vec![election], ..Survey::default() })
 }
 
 /// A lock has no label, so all Leases are read. Those that no sidecar has written belong to other programs.
@@ -81,11 +83,7 @@ async fn all(leases: &Api<DynamicObject>, timeout: Duration) -> Result<Survey, A
             break;
         }
     }
-    let mut survey = Survey { elections: found.into_values().collect(), notes: Vec::new() };
-    if params.continue_token.is_some() {
-        survey.note_cut();
-    }
-    Ok(survey)
+    Ok(Survey { elections: found.into_values().collect(), is_cut: params.continue_token.is_some(), notes: Vec::new() })
 }
 
 fn without_objects(name: ElectionName, lease: &str) -> ElectionState {

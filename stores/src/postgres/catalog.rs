@@ -42,9 +42,8 @@ const INSPECT: &str = "SELECT json_build_object(
     'has_term_key', EXISTS (SELECT FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY (indkey)
       WHERE indrelid = c.oid AND indisunique AND indpred IS NULL AND indexprs IS NULL AND attname = 'term'),
     'lacks', CASE WHEN NOT has_schema_privilege(n.oid, 'USAGE') THEN 'schema'
-      WHEN NOT (has_table_privilege(c.oid, 'SELECT') AND has_table_privilege(c.oid, 'INSERT')
-        AND has_table_privilege(c.oid, 'UPDATE')) THEN 'table'
-      WHEN row_security_active(c.oid) AND EXISTS (SELECT FROM unnest(ARRAY['r', 'a', 'w']) command WHERE NOT EXISTS (
+      WHEN NOT (SELECT bool_and(has_table_privilege(c.oid, it)) FROM unnest(ARRAY[{rights}]) it) THEN 'table'
+      WHEN row_security_active(c.oid) AND EXISTS (SELECT FROM unnest(ARRAY[{commands}]) command WHERE NOT EXISTS (
         SELECT FROM pg_policy, unnest(polroles) role WHERE polrelid = c.oid AND polpermissive
           AND polcmd::text IN ('*', command) AND CASE WHEN role = 0 THEN true ELSE pg_has_role(role, 'USAGE') END))
         THEN 'policy' END,
@@ -128,6 +127,8 @@ pub(super) async fn inspect(session: &mut Session, database: &Database) -> Resul
             "{publishes_schema}",
             if major >= Some(SCHEMA_PUBLICATIONS_VERSION) { PUBLISHES_SCHEMA } else { "false" },
         )
+        .replace("{rights}", if database.is_only_read { "'SELECT'" } else { "'SELECT', 'INSERT', 'UPDATE'" })
+        .replace("{commands}", if database.is_only_read { "'r'" } else { "'r', 'a', 'w'" })
         .replace("{is_ours}", IS_OURS)
         .replace("{tables_max}", &TABLES_MAX.to_string());
     let (settings, used) = (&database.settings, database.known().table.clone());

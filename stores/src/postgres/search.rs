@@ -18,7 +18,7 @@ use crate::clock;
 use crate::election::Instant;
 
 /// How long the other hosts may still answer after a primary has. A frozen host delays each new connection by this.
-const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many addresses of one name are tried. They share its time limit.
 const ADDRESSES_MAX: u32 = 8;
 

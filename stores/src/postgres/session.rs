@@ -28,6 +28,7 @@ use super::password::Found;
 use super::settings::{Host, Settings};
 use super::tls::{Outcome, SslMode};
 
+const READ_ONLY: &str = "READ ONLY";
 /// The message that asks a server for TLS: its length, and the code 1234.5679.
 const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 
@@ -185,6 +186,11 @@ impl Session {
         self.access = "READ WRITE";
     }
 
+    /// The server refuses every write of this session. Its role may be read-only, and the server still counts as a primary.
+    pub(super) const fn only_read(&mut self) {
+        self.access = READ_ONLY;
+    }
+
     /// Runs one statement in a transaction of its own, and returns its first column after the commit.
     pub(super) async fn run(&mut self, sql: &str, values: Values<'_>, limit: Duration) -> Result<Vec<String>, Failure> {
         let failure = match self.transaction(sql, values, limit).await {
@@ -212,11 +218,12 @@ impl Session {
         let begin = format!(
             "BEGIN ISOLATION LEVEL READ COMMITTED {}; SET LOCAL statement_timeout = {millis}; SET LOCAL lock_timeout = {}; \
              SET LOCAL idle_in_transaction_session_timeout = {}; SET LOCAL search_path TO DEFAULT; \
-             SET LOCAL role TO DEFAULT; SET LOCAL default_transaction_read_only TO DEFAULT; \
+             SET LOCAL role TO DEFAULT; SET LOCAL default_transaction_read_only TO {}; \
              SELECT set_config('synchronous_commit', {}, true) WHERE current_setting('synchronous_commit') <> 'remote_apply'",
             self.access,
             millis / 2,
             millis.max(1000),
+            if self.access == READ_ONLY { "off" } else { "DEFAULT" },
             self.set_commit
         );
         let encoding = self.encoding;

@@ -8,18 +8,21 @@ use super::link::{Link, Purpose};
 use super::record::read_record;
 use super::records::named;
 use super::rows::{Row, Rows};
+use super::search::COMPARISON_TIMEOUT;
 use crate::contract::{ElectionName, ElectionState, LockState, StoreError, Survey, SurveyScope};
 
-/// Ten elections with the most jobs, or the longest list of elections with nine jobs each. They take a few megabytes.
-const ROWS_MAX: usize = 10_010;
+/// The longest list of elections with nine jobs each. They take a few megabytes.
+const ROWS_MAX: usize = 10_000;
 
 pub(super) async fn survey(database: &Database, scope: SurveyScope, timeout: Duration) -> Result<Survey, StoreError> {
     let database = Arc::new(database.only_to_read());
     let rows = Rows { link: Link::new(&database, Purpose::Election), channel: None };
-    let rows = match rows.of_elections(scope, ROWS_MAX + 1, timeout).await {
+    // A silent host must not use up the time of one that has answered.
+    let limit = if database.settings.hosts.len() > 1 { timeout.saturating_add(COMPARISON_TIMEOUT) } else { timeout };
+    let rows = match rows.of_elections(scope, ROWS_MAX + 1, limit).await {
         Err(_) if database.known().lacks_table => {
             let notes = vec!["this database has no table bellwether that the user can see".into()];
-            return Ok(Survey { elections: Vec::new(), notes });
+            return Ok(Survey { notes, ..Survey::default() });
         }
         rows => rows?,
     };
@@ -36,9 +39,11 @@ pub(super) async fn survey(database: &Database, scope: SurveyScope, timeout: Dur
         }
     };
     let elections = rows.chunk_by(|one, next| (&one.namespace, &one.election) == (&next.namespace, &next.election));
-    let mut survey = Survey { elections: elections.map(election).collect(), notes: Vec::new() };
+    let mut survey = Survey { elections: elections.map(election).collect(), ..Survey::default() };
     if rows.len() > ROWS_MAX {
-        survey.note_cut();
+        // The last election may have more rows.
+        survey.elections.pop();
+        survey.is_cut = true;
     }
     Ok(survey)
 }

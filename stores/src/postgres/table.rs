@@ -40,8 +40,13 @@ pub(super) struct Table {
 }
 
 pub(super) async fn prepare(session: &mut Session, database: &Database) -> Result<Table, Failure> {
+    if database.is_only_read {
+        session.only_read();
+    }
     let mut catalog = inspect(session, database).await?;
-    session.insist_on_writing();
+    if !database.is_only_read {
+        session.insist_on_writing();
+    }
     let server = rows::server_of(session, database.settings.connect_timeout).await?;
     let mut choice = choose(session, database, &catalog).await?;
     let is_new = choice == TableChoice::Create;
@@ -65,9 +70,7 @@ pub(super) async fn prepare(session: &mut Session, database: &Database) -> Resul
             )));
         }
     };
-    if !database.is_only_read || missing_column(table).is_some() {
-        check(table, &catalog.user)?;
-    }
+    check(table, &catalog.user, database.is_only_read)?;
     database.known().table = Some(table.name());
     let mut warnings: Vec<_> = [choice_warning(table, &catalog), rights_warning(table, &catalog, is_new)].into();
     warnings.push(second_table_warning(&catalog).filter(|_| is_new));
@@ -106,8 +109,13 @@ fn missing_column(table: &CatalogTable) -> Option<&'static str> {
     COLUMNS.iter().map(|(column, _)| *column).find(|column| !table.columns.iter().any(|has| has == column))
 }
 
-fn check(table: &CatalogTable, user: &str) -> Result<(), Failure> {
+fn check(table: &CatalogTable, user: &str, is_only_read: bool) -> Result<(), Failure> {
     let name = table.name();
+    let (grant, command) = if is_only_read {
+        (format!("GRANT SELECT ON {name} TO {user};"), "FOR SELECT ")
+    } else {
+        (grant(&name, user), "")
+    };
     let fault = if let Some(column) = missing_column(table) {
         format!(
             "{name} is not Bellwether's table: it has no column \"{column}\"; rename it, or choose another schema with \
@@ -122,14 +130,13 @@ fn check(table: &CatalogTable, user: &str) -> Result<(), Failure> {
             None => return Ok(()),
             Some(Right::Schema) => format!(
                 "the user may not use the schema of {name}. If that table is another application's, name your own \
-                 schema with ?schema= in the URL; otherwise let its owner run: GRANT USAGE ON SCHEMA {} TO {user}; {}",
-                table.schema,
-                grant(&name, user)
+                 schema with ?schema= in the URL; otherwise let its owner run: GRANT USAGE ON SCHEMA {} TO {user}; {grant}",
+                table.schema
             ),
-            Some(Right::Table) => format!("the user may not use {name}; let its owner run: {}", grant(&name, user)),
+            Some(Right::Table) => format!("the user may not use {name}; let its owner run: {grant}"),
             Some(Right::Policy) => format!(
-                "row level security keeps the user from {name}; let its owner run: CREATE POLICY {user} ON {name} TO \
-                 {user} USING (true);"
+                "row level security keeps the user from {name}; let its owner run: CREATE POLICY {user} ON {name} \
+                 {command}TO {user} USING (true);"
             ),
         }
     };
