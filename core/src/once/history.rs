@@ -70,7 +70,9 @@ impl History {
 
     /// What this start must tell a person. If it is unknown whether another start tells the same, both do.
     pub fn reports(&mut self, job: &JobName, record: &JobRecord, start: RunId) -> Vec<Report> {
-        let unanswered = self.0.get_mut(job).and_then(|look| look.unanswered.take());
+        // The starts of a sidecar share this. The one that wrote the report may read only after it was replaced.
+        let is_for_another = |report: &Report| report.to != start && record.report.as_ref() == Some(report);
+        let unanswered = self.0.get_mut(job).and_then(|look| look.unanswered.take_if(|it| !is_for_another(it)));
         let finding = |report: &Report| (report.slot, report.trouble, report.up_to);
         let replaced = unanswered.filter(|report| record.report.as_ref().map(finding) != Some(finding(report)));
         replaced.into_iter().chain(record.report_to(start).cloned()).collect()
