@@ -135,6 +135,10 @@ pub enum Protection {
     NoRunReport,
     /// A start takes the current time as its scheduled time, although it knows the schedule.
     NoSchedule,
+    /// A process decides by a job's record as it is, although it has seen a later write that a failover has lost.
+    NoLostWrites,
+    /// A process that has noticed a failover begins a run at once.
+    NoFailoverWait,
 
     /// An event is sent although its term has ended while it waited for the socket.
     StaleEvents,

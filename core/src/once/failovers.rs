@@ -9,6 +9,7 @@ use super::history::JOBS_MAX;
 use super::job::JobName;
 use super::record::{JobRecord, RunState};
 use crate::election::{Instant, Server};
+use crate::protections::Protection;
 use crate::records::{Lookup, Stored};
 
 /// What one process has seen of the store's servers.
@@ -24,6 +25,9 @@ struct LastAnswer {
     found: Lookup<JobRecord>,
     /// A version from an earlier timeline, which this server lacks.
     lost: Option<Stored<JobRecord>>,
+    /// When the wait began, for a record that the new server has written since. That write does not end the wait: it
+    /// can be the end of an earlier run, or a report, while the command of a lost run still runs.
+    waits_since: Option<Instant>,
 }
 
 impl LastAnswer {
@@ -41,8 +45,13 @@ impl LastAnswer {
 impl Failovers {
     /// Notes an answer, and returns the record to decide by.
     pub(super) fn note(&mut self, job: &JobName, found: Lookup<JobRecord>, now: Instant) -> Option<JobRecord> {
-        let mut answer = LastAnswer { found, lost: None };
-        if let Some(before) = self.jobs.remove(job).filter(|_| answer.is_old()) {
+        let mut answer = LastAnswer { found, lost: None, waits_since: None };
+        let before = self.jobs.remove(job);
+        if let Some(before) = &before {
+            let follows_failover = before.is_old() || before.found.server.timeline < answer.found.server.timeline;
+            answer.waits_since = if follows_failover { self.disturbed_at } else { before.waits_since };
+        }
+        if let Some(before) = before.filter(|_| answer.is_old()) {
             let Lookup { server, stored } = &answer.found;
             let is_lost = |Stored { version: seen, .. }: &Stored<JobRecord>| {
                 let is_later = |it: &Stored<_>| it.version.uid == seen.uid && it.version.number < seen.number;
@@ -54,7 +63,8 @@ impl Failovers {
             }
         }
         // A missing record stays missing: someone may have removed it on purpose.
-        let record = answer.found.stored.as_ref().and(answer.newest()).cloned();
+        let lost = answer.lost.as_ref().filter(|_| !Protection::NoLostWrites.is_off());
+        let record = answer.found.stored.as_ref().map(|stored| lost.unwrap_or(stored).content.clone());
         // The store limits the number of jobs. There can be more here only if some were removed there.
         if self.jobs.len() >= JOBS_MAX {
             self.jobs.pop_first();
@@ -77,7 +87,8 @@ impl Failovers {
             return false;
         };
         let goes_on = answer.newest().is_some_and(|last| last.run == new.run);
-        answer.is_old() && !goes_on && self.disturbed_at.is_some_and(|at| now.since(at) < keep_alive.ttl())
+        let since = if answer.is_old() { self.disturbed_at } else { answer.waits_since };
+        !goes_on && since.is_some_and(|at| now.since(at) < keep_alive.ttl()) && !Protection::NoFailoverWait.is_off()
     }
 }
 
@@ -124,8 +135,12 @@ mod tests {
             let mut written = start(4);
             written.version.written_on = PROMOTED;
             let found = Lookup { server: PROMOTED, stored: Some(written.clone()) };
-            assert_eq!(seen.note(&job, found, NOW), Some(written.content));
-            assert!(!waits(&seen, 3, NOW));
+            assert_eq!(seen.note(&job, found.clone(), NOW), Some(written.content));
+            assert!(waits(&seen, 3, NOW) && !waits(&seen, 4, NOW));
+
+            seen.note_silence(NOW.after(TTL));
+            seen.note(&job, found, NOW.after(TTL));
+            assert!(!waits(&seen, 3, NOW.after(TTL)), "a later outage is no failover");
         }
     }
 }

@@ -1,4 +1,5 @@
 //! Scheduled jobs.
 
+mod request;
 mod rules;
 mod runner;

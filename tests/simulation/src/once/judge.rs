@@ -5,6 +5,7 @@ use std::time::Duration;
 use bellwether_core::election::WallTime;
 use bellwether_core::once::{Report, Trouble};
 
+use super::lost_writes::LostWrites;
 use super::plan::{JobPlan, true_wall};
 use crate::clock::nanos;
 
@@ -32,6 +33,14 @@ pub struct JobTally {
     pub taken_over: u64,
     /// Runs with `--again`.
     pub repeated: u64,
+    /// Failovers of the store.
+    pub failovers: u64,
+    /// Writes that went on from a lost one.
+    pub restored: u64,
+    /// Starts beyond what `--again` and `--take-over` allow, because a failover has lost an earlier one.
+    pub excused_starts: u64,
+    /// Commands that ran beside another one for the same reason.
+    pub excused_overlaps: u64,
 }
 
 impl std::ops::AddAssign for JobTally {
@@ -42,6 +51,10 @@ impl std::ops::AddAssign for JobTally {
         self.not_judged += other.not_judged;
         self.taken_over += other.taken_over;
         self.repeated += other.repeated;
+        self.failovers += other.failovers;
+        self.restored += other.restored;
+        self.excused_starts += other.excused_starts;
+        self.excused_overlaps += other.excused_overlaps;
     }
 }
 
@@ -58,6 +71,10 @@ struct ScheduledTime {
     failures_told: u64,
     is_told: bool,
     is_report_lost: bool,
+    /// Starts that the store has forgotten. Each can be given out again.
+    forgotten_starts: u64,
+    /// Reports of a failure that the store has forgotten. Each can be made again.
+    forgotten_failures: u64,
 }
 
 pub(super) struct JobJudge {
@@ -69,6 +86,12 @@ pub(super) struct JobJudge {
     times: Vec<ScheduledTime>,
     /// The runs whose command runs now.
     running: Vec<usize>,
+    /// The runs whose last renewal the store has forgotten.
+    forgotten_runs: Vec<usize>,
+    /// The store has forgotten the whole record at this scheduled time, so no start can report an earlier one.
+    first_on_record: usize,
+    pub(super) lost_writes: LostWrites,
+    pub(super) tally: JobTally,
     pub(super) broken: Option<JobViolation>,
 }
 
@@ -81,21 +104,27 @@ impl JobJudge {
             slots: plan.times.iter().copied().map(true_wall).collect(),
             times: vec![ScheduledTime::default(); plan.times.len() - 1],
             running: Vec::new(),
+            forgotten_runs: Vec::new(),
+            first_on_record: 0,
+            lost_writes: LostWrites::new(plan.lease_ttl),
+            tally: JobTally::default(),
             broken: None,
         }
     }
 
     /// The number of the scheduled time. With `--every`, a record's time is some seconds off.
-    fn time_of(&self, slot: WallTime) -> usize {
+    pub(super) fn time_of(&self, slot: WallTime) -> usize {
         let passed = self.slots.partition_point(|time| *time <= slot.after(Duration::from_secs(15)));
         passed.clamp(1, self.times.len()) - 1
     }
 
     /// A command begins to run, or continues.
     pub(super) fn runs(&mut self, run: usize, now: u64) {
-        if let Some(other) = self.running.first() {
+        let is_on_record = |run: &usize| !self.forgotten_runs.contains(run);
+        if let Some(other) = self.running.iter().find(|other| is_on_record(other) && is_on_record(&run)) {
             self.fail("commands_of_a_job_never_overlap", format!("run {run} at {now}, while {other} runs"));
         }
+        self.tally.excused_overlaps += u64::from(!self.running.is_empty());
         self.running.push(run);
     }
 
@@ -111,11 +140,39 @@ impl JobJudge {
 
     pub(super) fn started(&mut self, time: usize) {
         self.times[time].starts += 1;
-        let ScheduledTime { starts, repeated, .. } = self.times[time];
+        let ScheduledTime { starts, repeated, forgotten_starts, .. } = self.times[time];
         // Another invariant checks that the first command has ended or stands still.
-        if starts > (1 + repeated) * if self.take_over { 2 } else { 1 } {
+        if starts > self.starts_allowed(repeated) + forgotten_starts {
             self.fail("a_scheduled_time_is_taken_once", format!("time {time} had {starts} starts"));
         }
+    }
+
+    const fn starts_allowed(&self, repeated: u64) -> u64 {
+        (1 + repeated) * if self.take_over { 2 } else { 1 }
+    }
+
+    /// The store has forgotten that it gave this scheduled time to a start.
+    pub(super) fn start_forgotten(&mut self, time: usize) {
+        self.times[time].forgotten_starts += 1;
+    }
+
+    /// The store has forgotten a start or a renewal. The command can run beside another one until its next renewal.
+    pub(super) fn run_forgotten(&mut self, run: usize) {
+        self.forgotten_runs.push(run);
+    }
+
+    pub(super) fn run_recorded(&mut self, run: usize) {
+        self.forgotten_runs.retain(|other| *other != run);
+    }
+
+    pub(super) fn report_forgotten(&mut self, report: &Report) {
+        let time = self.time_of(report.slot);
+        self.times[time].forgotten_failures += u64::from(matches!(report.trouble, Some(Trouble::Failed(_))));
+    }
+
+    /// The record is created again, for this scheduled time.
+    pub(super) fn record_forgotten(&mut self, time: usize) {
+        self.first_on_record = self.first_on_record.max(time);
     }
 
     /// A command was ended from outside.
@@ -141,7 +198,7 @@ impl JobJudge {
         }
         let time = self.time_of(report.slot);
         self.times[time].failures_told += u64::from(is_new && matches!(report.trouble, Some(Trouble::Failed(_))));
-        if self.times[time].failures_told > self.times[time].failed {
+        if self.times[time].failures_told > self.times[time].failed + self.times[time].forgotten_failures {
             self.fail("a_failure_is_reported_once", format!("time {time}"));
         }
     }
@@ -169,7 +226,7 @@ impl JobJudge {
         }
     }
 
-    fn fail(&mut self, invariant: &'static str, what: String) {
+    pub(super) fn fail(&mut self, invariant: &'static str, what: String) {
         self.broken.get_or_insert(JobViolation { invariant, what });
     }
 
@@ -177,11 +234,14 @@ impl JobJudge {
     pub(super) fn finish(mut self) -> Result<JobTally, JobViolation> {
         let times = std::mem::take(&mut self.times);
         let has_run = |time: &ScheduledTime| time.starts > 0;
-        let judged = times.iter().position(has_run).unwrap_or(0)..times.iter().rposition(has_run).unwrap_or(0);
-        let mut tally = JobTally::default();
+        let first = times.iter().position(has_run).unwrap_or(0).max(self.first_on_record);
+        let judged = first..times.iter().rposition(has_run).unwrap_or(0);
+        let mut tally = self.tally;
         for (number, time) in times.iter().enumerate() {
             tally.repeated += time.repeated;
-            tally.taken_over += time.starts.saturating_sub(1 + time.repeated);
+            let excused = time.starts.saturating_sub(self.starts_allowed(time.repeated));
+            tally.excused_starts += excused;
+            tally.taken_over += (time.starts - excused).saturating_sub(1 + time.repeated);
             match time {
                 ScheduledTime { succeeded: 1.., .. } => tally.succeeded += 1,
                 ScheduledTime { is_told: true, .. } => tally.told += 1,

@@ -22,6 +22,10 @@ const LATE_MARGIN: Duration = Duration::from_secs(20);
 /// By how much the clocks of the machines may be wrong, in each direction. Half of the shortest interval is more than
 /// twice that.
 const CLOCK_ERROR_MAX: Duration = Duration::from_secs(3);
+/// Failovers in one plan at most. With one for each scheduled time, some follow each other within a TTL.
+const FAILOVERS_MAX: usize = TIMES;
+/// How many writes a failover loses at most: enough for a whole short run and the end of the one before.
+const LOST_WRITES_MAX: usize = 4;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum JobFault {
@@ -33,6 +37,8 @@ pub(super) enum JobFault {
     Cut { lasts: Duration },
     /// The store answers no machine.
     Outage { lasts: Duration },
+    /// The same, and then a server on the next timeline answers. It lacks the last `lost` writes.
+    Failover { lasts: Duration, lost: usize },
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -70,6 +76,8 @@ pub struct JobPlan {
     pub(super) loses_one_in: u64,
     /// One command in this many can run for longer than the usual gap.
     pub(super) hangs_one_in: u64,
+    /// The starts of a machine ask its sidecar, which remembers what all of them have read.
+    pub(super) has_sidecars: bool,
 }
 
 impl JobPlan {
@@ -84,6 +92,39 @@ impl JobPlan {
             None => (1..).take(TIMES + 1).map(|number| nanos(every) * number).collect(),
         };
         Self::draw(seed, &mut random, schedule, every, times, 200)
+    }
+
+    /// The short plan of this seed on PostgreSQL, with failovers that lose writes.
+    #[must_use]
+    pub fn failovers(seed: u64) -> Self {
+        let mut random = SeededRandom::of(seed, "once failovers");
+        let mut plan = Self { has_sidecars: random.coin(), ..Self::short(seed) };
+        for _ in 0..=random.below(FAILOVERS_MAX) {
+            plan.add_failover(&mut random);
+        }
+        plan
+    }
+
+    /// It comes while a run begins, is renewed, or is taken over.
+    fn add_failover(&mut self, random: &mut SeededRandom) {
+        let (due, ttl) = (self.times[random.below(TIMES)], self.lease_ttl);
+        let latest = [CLOCK_ERROR_MAX, ttl, ttl * 3][random.below(3)];
+        let after = random.between(Duration::ZERO, latest);
+        // Nobody may notice a short outage, and a long one stops commands.
+        let longest = [Duration::ZERO, ttl / 2, ttl * 2][random.below(3)];
+        let lasts = random.between(Duration::ZERO, longest);
+        let (machine, lost) = (random.below(MACHINES), random.below(LOST_WRITES_MAX + 1));
+        self.faults.push(PlannedJobFault {
+            at: due + nanos(after),
+            machine,
+            fault: JobFault::Failover { lasts, lost },
+        });
+        // A machine on the side of the replica server reaches no primary until the failover.
+        if random.once_in(3) {
+            let cut = random.between(Duration::ZERO, after.min(CLOCK_ERROR_MAX * 2));
+            let fault = JobFault::Cut { lasts: after.saturating_sub(cut) };
+            self.faults.push(PlannedJobFault { at: due + nanos(cut), machine, fault });
+        }
     }
 
     /// A year of one crontab. A time service keeps the clocks from drifting.
@@ -124,6 +165,7 @@ impl JobPlan {
             faults,
             loses_one_in,
             hangs_one_in: 8,
+            has_sidecars: false,
         }
     }
 }

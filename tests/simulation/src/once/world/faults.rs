@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{JobWorld, JobWorldEvent};
 use crate::clock::nanos;
-use crate::once::plan::JobFault;
+use crate::once::plan::{JobFault, true_wall};
 
 impl JobWorld {
     pub(super) fn breaks(&mut self, fault: usize) {
@@ -13,10 +13,13 @@ impl JobWorld {
         let lasts = match planned.fault {
             JobFault::Kill => Duration::ZERO,
             JobFault::Freeze { lasts, .. } | JobFault::Cut { lasts } | JobFault::Outage { lasts } => lasts,
+            // No run begins for one TTL after it.
+            JobFault::Failover { lasts, .. } => lasts + self.plan.lease_ttl,
         };
         self.calm_since = self.calm_since.max(now + nanos(lasts));
         match planned.fault {
             JobFault::Kill => {
+                self.sidecars[machine] = None;
                 let of_the_machine: Vec<usize> = (0..self.runs.len())
                     .filter(|run| self.runs[*run].machine == machine && self.runs[*run].is_alive)
                     .collect();
@@ -42,6 +45,10 @@ impl JobWorld {
             }
             JobFault::Cut { lasts } => self.cut_until[machine] = self.cut_until[machine].max(now + nanos(lasts)),
             JobFault::Outage { lasts } => self.down_until = self.down_until.max(now + nanos(lasts)),
+            JobFault::Failover { lasts, lost } => {
+                self.down_until = self.down_until.max(now + nanos(lasts));
+                self.judge.failed_over(self.primary.fail_over(lost, true_wall(now)));
+            }
         }
     }
 

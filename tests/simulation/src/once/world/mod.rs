@@ -2,6 +2,7 @@
 
 mod commands;
 mod faults;
+mod primary;
 mod store;
 
 use std::time::Duration;
@@ -11,15 +12,18 @@ use bellwether_core::once::{
     JobInterval, JobMemory, JobName, JobRecord, JobRequest, JobTask, JobWrite, KeepAlive, OnceResult, Report, RunId,
     RunLimits, Runner, RunnerAction, StartRequest,
 };
-use bellwether_core::records::{Lookup, Stored, Version};
 
+use self::primary::Primary;
 use super::judge::{JobJudge, JobTally, JobViolation};
+use super::lost_writes::Shown;
 use super::plan::{JobPlan, PlannedStart};
 use crate::agenda::Agenda;
 use crate::random::SeededRandom;
 
 /// How long a run waits for the answer to one request, with all its calls.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+/// The shortest delay of a message: that within one data centre.
+const MESSAGE_DELAY_MIN: Duration = Duration::from_micros(200);
 /// The longest delay of an ordinary message.
 const MESSAGE_DELAY_MAX: Duration = Duration::from_millis(40);
 /// The longest delay of a message that may arrive after its sender has given up.
@@ -36,7 +40,8 @@ struct JobRun {
     /// It has ended with the answer that another start has the run, or after its own command.
     has_finished: bool,
     runner: Runner,
-    memory: JobMemory,
+    /// The process that calls the store for it.
+    process: usize,
     request: Option<JobRequest>,
     /// The request writes the end of the run.
     is_ending: bool,
@@ -45,6 +50,20 @@ struct JobRun {
     call: u64,
     is_alive: bool,
     command: Option<RunningCommand>,
+}
+
+/// A process that calls the store: one `bellwether once`, or a sidecar.
+struct JobProcess {
+    memory: JobMemory,
+    /// When its last answer arrives.
+    answered_at: u64,
+}
+
+/// A write on its way to the store.
+struct SentWrite {
+    write: JobWrite,
+    /// The lost write that its process had to keep to, with its number.
+    goes_on_from: Option<(u64, JobRecord)>,
 }
 
 struct RunningCommand {
@@ -59,9 +78,9 @@ struct RunningCommand {
 }
 
 enum StoreAnswer {
-    Read(Box<Lookup<JobRecord>>),
+    Read(Box<Shown>),
     Counted,
-    Written(Option<Version>),
+    Written(Option<Box<Shown>>),
 }
 
 enum JobWorldEvent {
@@ -78,7 +97,7 @@ enum JobWorldEvent {
     Writes {
         run: usize,
         call: u64,
-        write: Box<JobWrite>,
+        write: Box<SentWrite>,
     },
     /// The store's answer arrives at the machine.
     IsAnswered {
@@ -112,8 +131,11 @@ struct JobWorld {
     random: SeededRandom,
     now: u64,
     agenda: Agenda<JobWorldEvent>,
-    record: Option<Stored<JobRecord>>,
+    primary: Primary,
     runs: Vec<JobRun>,
+    processes: Vec<JobProcess>,
+    /// The process of each machine's sidecar, while that runs.
+    sidecars: Vec<Option<usize>>,
     frozen_until: Vec<u64>,
     cut_until: Vec<u64>,
     down_until: u64,
@@ -140,8 +162,10 @@ pub fn play(plan: JobPlan) -> Result<JobTally, JobViolation> {
         plan,
         now: 0,
         agenda: Agenda::new(),
-        record: None,
+        primary: Primary::new(),
         runs: Vec::new(),
+        processes: Vec::new(),
+        sidecars: vec![None; machines],
         frozen_until: vec![0; machines],
         cut_until: vec![0; machines],
         down_until: 0,
@@ -173,11 +197,6 @@ impl JobWorld {
 
     fn at(&mut self, at: u64, event: JobWorldEvent) {
         self.agenda.add(at.max(self.now), event);
-    }
-
-    fn later(&mut self, most: Duration, event: JobWorldEvent) {
-        let after = self.random.nanos(Duration::from_micros(200), most);
-        self.at(self.now + after, event);
     }
 
     fn reading(&self, machine: usize) -> ClockReading {
@@ -262,13 +281,14 @@ impl JobWorld {
             None => StartRequest::every(RunId::random(bits), every),
         };
         let limits = RunLimits { keep_alive, timings: self.timings, wait: WAIT, max_run: None };
+        let process = self.process_for_a_start(machine);
         self.runs.push(JobRun {
             machine,
             start,
             unread: Vec::new(),
             has_finished: false,
             runner: Runner::new(StartRequest { again: start.again, ..ask }, limits, now),
-            memory: JobMemory::new(Identity::new(&format!("host-{machine}"))),
+            process,
             request: None,
             is_ending: false,
             job: JobName::parse("nightly").expect("the name is valid"),
@@ -277,6 +297,16 @@ impl JobWorld {
             command: None,
         });
         self.acts(self.runs.len() - 1);
+    }
+
+    fn process_for_a_start(&mut self, machine: usize) -> usize {
+        if let Some(sidecar) = self.sidecars[machine] {
+            return sidecar;
+        }
+        let (process, memory) = (self.processes.len(), JobMemory::new(Identity::new(&format!("host-{machine}"))));
+        self.processes.push(JobProcess { memory, answered_at: 0 });
+        self.sidecars[machine] = self.plan.has_sidecars.then_some(process);
+        process
     }
 
     /// Carries out what the runner requests.
@@ -308,7 +338,7 @@ impl JobWorld {
                     if !self.runs[run].has_finished {
                         self.judge.complained(time);
                     }
-                    let had_one_start = self.record.as_ref().is_some_and(|record| record.content.starts == 1);
+                    let had_one_start = self.primary.record().is_some_and(|record| record.starts == 1);
                     if how == OnceResult::Elsewhere && had_one_start {
                         self.judge.gave_up(time, self.now, self.calm_since.max(at));
                     }

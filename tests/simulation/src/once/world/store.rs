@@ -2,13 +2,17 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{ClockReading, Revision};
+use bellwether_core::election::ClockReading;
 use bellwether_core::once::{Grant, JobAnswer, JobRequest, JobStep, JobTask, JobWrite, Reply, RunState, StartDecision};
-use bellwether_core::protections::Protection;
-use bellwether_core::records::{Lookup, Stored, Version};
+use bellwether_core::records::Stored;
 
-use super::{ANSWER_TIMEOUT, JobWorld, JobWorldEvent, LATE_MESSAGE_DELAY_MAX, MESSAGE_DELAY_MAX, StoreAnswer};
+use super::{
+    ANSWER_TIMEOUT, JobRun, JobWorld, JobWorldEvent, LATE_MESSAGE_DELAY_MAX, MESSAGE_DELAY_MAX, MESSAGE_DELAY_MIN,
+    SentWrite, StoreAnswer,
+};
 use crate::clock::nanos;
+use crate::once::lost_writes::Written;
+use crate::once::plan::true_wall;
 
 impl JobWorld {
     pub(super) fn asks(&mut self, run: usize, task: JobTask) {
@@ -21,11 +25,16 @@ impl JobWorld {
         self.steps(run, JobStep::Read);
     }
 
-    /// Sends a message from or to a machine. Each one can be lost.
-    fn sends(&mut self, run: usize, most: Duration, event: JobWorldEvent) {
+    /// When a message from or to a machine arrives. `None`: it is lost.
+    fn arrival(&mut self, run: usize, most: Duration) -> Option<u64> {
         let is_cut = self.cut_until[self.runs[run].machine] > self.now || self.down_until > self.now;
-        if !is_cut && !self.random.once_in(self.plan.loses_one_in) {
-            self.later(most, event);
+        let arrives = !is_cut && !self.random.once_in(self.plan.loses_one_in);
+        arrives.then(|| self.now + self.random.nanos(MESSAGE_DELAY_MIN, most))
+    }
+
+    fn sends(&mut self, run: usize, most: Duration, event: JobWorldEvent) {
+        if let Some(at) = self.arrival(run, most) {
+            self.at(at, event);
         }
     }
 
@@ -35,10 +44,7 @@ impl JobWorld {
             JobStep::Read => self.sends(run, MESSAGE_DELAY_MAX, JobWorldEvent::Reads { run, call }),
             // The store has no other job.
             JobStep::Count => self.is_answered(run, StoreAnswer::Counted),
-            JobStep::Write(write) => {
-                let most = if self.random.once_in(10) { LATE_MESSAGE_DELAY_MAX } else { MESSAGE_DELAY_MAX };
-                self.sends(run, most, JobWorldEvent::Writes { run, call, write });
-            }
+            JobStep::Write(write) => self.sends_write(run, *write),
             JobStep::Done(Some(answer)) if !self.runs[run].is_ending => self.answers(run, &answer),
             JobStep::Done(_) => {
                 let now = self.closes_call(run);
@@ -48,38 +54,74 @@ impl JobWorld {
         }
     }
 
-    pub(super) fn reads(&mut self, run: usize, call: u64) {
-        let answer = StoreAnswer::Read(Box::new(Lookup::on_only_server(self.record.clone())));
-        self.sends(run, MESSAGE_DELAY_MAX, JobWorldEvent::IsAnswered { run, call, answer });
+    fn sends_write(&mut self, run: usize, write: JobWrite) {
+        let JobRun { machine, process, call, start, .. } = self.runs[run];
+        let now = self.reading(machine);
+        self.judge.a_process_keeps_to_a_lost_write_that_it_has_seen(process, &write, start.again);
+        self.judge.no_run_begins_for_one_ttl_after_a_noticed_failover(process, &write, now.boot);
+        let goes_on_from = write.unchanged.version.as_ref().and(self.judge.lost_writes.missed_by(process)).cloned();
+        let most = if self.random.once_in(10) { LATE_MESSAGE_DELAY_MAX } else { MESSAGE_DELAY_MAX };
+        self.sends(run, most, JobWorldEvent::Writes { run, call, write: Box::new(SentWrite { write, goes_on_from }) });
     }
 
-    pub(super) fn writes(&mut self, run: usize, call: u64, JobWrite { unchanged, record, .. }: JobWrite) {
-        let last = self.record.as_ref().map(|stored| &stored.version);
-        let version = Version::numbered(Revision(last.map_or(1, |last| last.number.0 + 1)));
-        let is_done = unchanged.version.as_ref() == last || Protection::NoRunCompare.is_off();
-        if is_done {
-            let last = self.record.replace(Stored { version: version.clone(), content: record.clone() });
-            let (last, it) = (last.map(|last| last.content), &mut self.runs[run]);
-            it.unread.extend(record.new_report(last.as_ref()));
-            if it.start.again
-                && record.starts == 1
-                && last.is_some_and(|last| last.run != record.run && last.slot == record.slot)
-            {
-                self.judge.repeats(it.start.time);
-            }
+    fn sends_answer(&mut self, run: usize, call: u64, answer: StoreAnswer) {
+        let Some(mut at) = self.arrival(run, MESSAGE_DELAY_MAX) else { return };
+        // The calls of a sidecar take turns on one connection to PostgreSQL, so no answer passes an earlier one.
+        if self.plan.has_sidecars {
+            let process = &mut self.processes[self.runs[run].process];
+            at = at.max(process.answered_at);
+            process.answered_at = at;
         }
-        let answer = StoreAnswer::Written(is_done.then_some(version));
-        self.sends(run, MESSAGE_DELAY_MAX, JobWorldEvent::IsAnswered { run, call, answer });
+        self.at(at, JobWorldEvent::IsAnswered { run, call, answer });
+    }
+
+    pub(super) fn reads(&mut self, run: usize, call: u64) {
+        self.sends_answer(run, call, StoreAnswer::Read(Box::new(self.primary.read())));
+    }
+
+    pub(super) fn writes(&mut self, run: usize, call: u64, SentWrite { write, goes_on_from }: SentWrite) {
+        let JobWrite { unchanged, record, begins_run } = write;
+        let Some((number, version)) = self.primary.admit(&unchanged, true_wall(self.now)) else {
+            return self.sends_answer(run, call, StoreAnswer::Written(None));
+        };
+        let (lost_number, missed) = goes_on_from.unzip();
+        let (last, it) = (missed.as_ref().or(self.primary.record()), &mut self.runs[run]);
+        let report = record.new_report(last);
+        it.unread.extend(report.clone());
+        if it.start.again
+            && record.starts == 1
+            && last.is_some_and(|last| last.run != record.run && last.slot == record.slot)
+        {
+            self.judge.repeats(it.start.time);
+        }
+        let gives_time = record.run == it.runner.ask().run && matches!(record.state, RunState::Running { .. });
+        let stored = Stored { version, content: record };
+        let written = Written { number, stored, run, time: it.start.time, begins_run, gives_time, report };
+        self.judge.written(&written, lost_number, last.is_none());
+        self.primary.append(written);
+        self.sends_answer(run, call, StoreAnswer::Written(Some(Box::new(self.primary.read()))));
     }
 
     pub(super) fn is_answered(&mut self, run: usize, answer: StoreAnswer) {
         let now = self.reading(self.runs[run].machine);
         let it = &mut self.runs[run];
-        let request = it.request.as_mut().expect("the call is open");
+        let (request, memory) =
+            (it.request.as_mut().expect("the call is open"), &mut self.processes[it.process].memory);
         let step = match answer {
-            StoreAnswer::Read(found) => request.on_read(&mut it.memory, *found, now),
-            StoreAnswer::Counted => request.on_count(&mut it.memory, 0),
-            StoreAnswer::Written(version) => request.on_written(&mut it.memory, version, now),
+            StoreAnswer::Read(shown) => {
+                self.judge.lost_writes.shown(it.process, &shown, now.boot);
+                let step = request.on_read(memory, shown.found, now);
+                if !it.is_ending {
+                    self.judge.a_lost_run_is_written_again_by_its_next_renewal(it.process, it.runner.ask().run, &step);
+                }
+                step
+            }
+            StoreAnswer::Counted => request.on_count(memory, 0),
+            StoreAnswer::Written(None) => request.on_written(memory, None, now),
+            StoreAnswer::Written(Some(shown)) => {
+                self.judge.lost_writes.shown(it.process, &shown, now.boot);
+                request.on_written(memory, shown.found.stored.map(|stored| stored.version), now)
+            }
         };
         self.steps(run, step);
     }
@@ -107,8 +149,10 @@ impl JobWorld {
     pub(super) fn times_out(&mut self, run: usize) {
         let now = self.reading(self.runs[run].machine);
         let it = &mut self.runs[run];
-        it.memory.note_silence(now);
-        it.request.as_mut().expect("the call is open").on_failure(&mut it.memory, true);
+        let memory = &mut self.processes[it.process].memory;
+        self.judge.lost_writes.silence(it.process, now.boot);
+        memory.note_silence(now);
+        it.request.as_mut().expect("the call is open").on_failure(memory, true);
         self.fails(run);
     }
 
