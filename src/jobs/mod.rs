@@ -56,6 +56,9 @@ pub enum JobError {
     /// Only that store has failovers that lose writes.
     #[error("PostgreSQL has failed over and may have lost a run; a new one can begin after one --lease-ttl")]
     Failover,
+    /// Another run has begun while the record was being removed.
+    #[error("its record has just changed; try again")]
+    JustChanged,
     /// The request has used up its tries.
     #[error("other requests changed its record at every attempt")]
     Contended,
@@ -138,8 +141,14 @@ impl Jobs {
     pub async fn forget(&self, job: &JobName) -> Result<bool, JobError> {
         self.memory().forget(job);
         self.in_time(async {
+            let mut first_run = None;
             for _ in 0..TRIES_MAX {
-                let Some(Stored { version, .. }) = self.records.read(job).await?.stored else { return Ok(false) };
+                let Some(Stored { version, content }) = self.records.read(job).await?.stored else { return Ok(false) };
+                // A renewal may come in between. But the caller does not know of a run that has just begun.
+                let run = read_record(&content).ok().map(|record| record.run);
+                if *first_run.get_or_insert(run) != run {
+                    return Err(JobError::JustChanged);
+                }
                 if self.records.delete(job, &version).await? {
                     return Ok(true);
                 }

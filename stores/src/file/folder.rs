@@ -2,6 +2,7 @@
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind, Read as _};
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
@@ -143,10 +144,21 @@ impl<'a> Folder<'a> {
         self.was_found(mkdirat(&self.folder, name, Mode::S_IRWXU))
     }
 
-    /// Does nothing if the folder is missing, or is not empty.
-    pub(super) fn remove_folder(&self, name: &str) -> Result<(), FolderFault> {
+    fn open_folder(&self, name: &str) -> nix::Result<OwnedFd> {
+        openat(&self.folder, name, OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC, Mode::empty())
+    }
+
+    /// `false`: the file or the folder is missing.
+    pub(super) fn move_into(&self, file: &str, folder: &str) -> Result<bool, FolderFault> {
+        self.was_found(self.open_folder(folder).and_then(|folder| renameat(&self.folder, file, folder, file)))
+    }
+
+    /// Removes a folder with its one file. If it is another user's and is not empty, it stays.
+    pub(super) fn remove_folder(&self, name: &str, file: &str) -> Result<(), FolderFault> {
+        self.open_folder(name).and_then(|folder| unlinkat(folder, file, UnlinkatFlags::NoRemoveDir)).ok();
         match unlinkat(&self.folder, name, UnlinkatFlags::RemoveDir) {
             Err(Errno::ENOTEMPTY | Errno::EEXIST) => Ok(()),
+            Err(Errno::ENOTDIR) => self.remove(name).map(drop),
             removed => self.was_found(removed).map(drop),
         }
     }

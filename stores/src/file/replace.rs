@@ -24,9 +24,6 @@ const TRIES_MAX: usize = 4;
 /// The longest random pause before another try. It is much longer than the steps take.
 const PAUSE_MICROS_MAX: u64 = 5_000;
 
-/// The name of the file in a bin.
-const REMOVED: &str = "removed";
-
 /// What a write must survive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Survives {
@@ -92,12 +89,8 @@ fn pause() {
 
 /// Once this returns, the draft or bin `name` can change the file no more.
 fn withdraw(folder: &Folder<'_>, name: &str, file: &str) -> Result<(), FolderFault> {
-    if !is_bin_of(name, file) {
-        return folder.remove(name).map(drop);
-    }
-    // A bin takes the file only once. So it does no harm if it is full, and belongs to another user.
-    folder.remove(&format!("{name}/{REMOVED}")).ok();
-    folder.remove_folder(name)
+    // A bin takes the file only once, so a full one does no harm.
+    if is_bin_of(name, file) { folder.remove_folder(name, file) } else { folder.remove(name).map(drop) }
 }
 
 /// The next content of a file, or a bin.
@@ -154,7 +147,7 @@ impl<'a> Draft<'a> {
     }
 
     fn take_file(&self) -> Result<bool, FolderFault> {
-        self.folder.rename(self.file, &format!("{}/{REMOVED}", self.name))
+        self.folder.move_into(self.file, &self.name)
     }
 }
 
@@ -206,6 +199,11 @@ mod tests {
         assert!(killed.take_file()?);
         assert!(replace(&folder, "f", None, b"next", Survives::Crash)?);
         assert_eq!(folder.list(|_| true)?, ["f"], "the next writer removes a full bin");
+
+        let elsewhere = tempfile::tempdir().expect("a temporary folder");
+        std::fs::write(elsewhere.path().join("f"), "").expect("the folder is writable");
+        std::os::unix::fs::symlink(elsewhere.path(), tmp.path().join(bin_of("f"))).expect("the folder is writable");
+        assert!(remove(&folder, "f", b"next")? && elsewhere.path().join("f").exists(), "no link is followed");
         Ok(())
     }
 
