@@ -8,11 +8,13 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use thiserror::Error;
+
 use super::exit::Exit;
 use super::output::fail;
 use super::run;
-use crate::settings::flags::ExecFlags;
-use crate::stores::input::{ConfigFault, Sources};
+use crate::settings::{CommandFlags, RunFlags};
+use crate::stores::input::ConfigFault;
 
 /// The usage line, with what every start needs: an election, a lock and a command.
 pub const USAGE: &str =
@@ -64,12 +66,46 @@ const FIRST_LINE_BYTES_MAX: u64 = 256;
 /// These refuse an argument that ends with a carriage return. Others, such as Perl, accept it.
 const SHELLS: [&str; 6] = ["ash", "bash", "dash", "ksh", "sh", "zsh"];
 
+/// The command line of `bellwether exec`.
+#[derive(clap::Args, Clone, Debug)]
+pub struct ExecFlags {
+    #[command(flatten)]
+    run: RunFlags,
+    #[command(flatten)]
+    command: CommandFlags,
+}
+
+/// Why a program cannot be executed.
+#[derive(Debug, Error)]
+enum ProgramError {
+    #[error("there is no such command")]
+    NotFound,
+    #[error("exists, but is not an executable file")]
+    NotExecutable,
+    #[error(
+        "its first line has a Windows line ending, which the system reads as part of the line's last word; save the \
+         script with Unix line endings"
+    )]
+    WindowsLineEnding,
+    #[error("its first line names the interpreter {}, which does not exist", .0.display())]
+    NoInterpreter(PathBuf),
+}
+
+impl ProgramError {
+    const fn exit(&self) -> Exit {
+        match self {
+            Self::NotFound => NOT_FOUND,
+            Self::NotExecutable | Self::WindowsLineEnding | Self::NoInterpreter(_) => NOT_EXECUTABLE,
+        }
+    }
+}
+
 /// Parses the configuration, looks for the command, then runs until a signal or until the command has ended.
 ///
 /// # Errors
 /// Every fault of the configuration.
-pub fn exec(flags: &ExecFlags, sources: &Sources) -> Result<Exit, Vec<ConfigFault>> {
-    let config = run::parse(&flags.run, Some(&flags.command), sources)?;
+pub fn exec(flags: &ExecFlags) -> Result<Exit, Vec<ConfigFault>> {
+    let config = run::parse(&flags.run, Some(&flags.command))?;
     match program_of(&flags.command.command) {
         Ok(_) => run::run_until_stopped(config),
         Err(exit) => Ok(exit),
@@ -81,13 +117,13 @@ pub(super) fn program_of(command: &[OsString]) -> Result<&OsStr, Exit> {
     let program = command.first().map_or(OsStr::new(""), OsString::as_os_str);
     match check_command(program, env::var_os("PATH").as_deref()) {
         Ok(()) => Ok(program),
-        Err((exit, why)) => Err(fail(exit, format!("{}: {why}", program.to_string_lossy()))),
+        Err(why) => Err(fail(why.exit(), format!("{}: {why}", program.to_string_lossy()))),
     }
 }
 
 /// Whether the program can be executed, as far as this can be checked without running it. A standby should find a fault
 /// before it becomes the leader.
-fn check_command(program: &OsStr, path: Option<&OsStr>) -> Result<(), (Exit, String)> {
+fn check_command(program: &OsStr, path: Option<&OsStr>) -> Result<(), ProgramError> {
     let places: Vec<PathBuf> = if program.as_encoded_bytes().contains(&b'/') {
         vec![program.into()]
     } else if program.is_empty() {
@@ -100,16 +136,16 @@ fn check_command(program: &OsStr, path: Option<&OsStr>) -> Result<(), (Exit, Str
     // The C library tries the next folder if an interpreter is missing.
     let checks = places.iter().filter(|place| is_executable(place)).map(|place| check_interpreter(place));
     if let Some(checked) = checks.reduce(|first, next| first.or_else(|why| next.or(Err(why)))) {
-        checked.map_err(|why| (NOT_EXECUTABLE, why))
+        checked
     } else if places.iter().any(|place| place.exists()) {
-        Err((NOT_EXECUTABLE, "exists, but is not an executable file".to_owned()))
+        Err(ProgramError::NotExecutable)
     } else {
-        Err((NOT_FOUND, "there is no such command".to_owned()))
+        Err(ProgramError::NotFound)
     }
 }
 
 /// Checks that a script's interpreter exists. If it does not, the system would report that the script does not exist.
-fn check_interpreter(program: &Path) -> Result<(), String> {
+fn check_interpreter(program: &Path) -> Result<(), ProgramError> {
     let mut head = Vec::new();
     let read = fs::File::open(program).and_then(|file| file.take(FIRST_LINE_BYTES_MAX).read_to_end(&mut head));
     let line = head.split(|byte| *byte == b'\n').next().and_then(|line| line.strip_prefix(b"#!"));
@@ -125,13 +161,11 @@ fn check_interpreter(program: &Path) -> Result<(), String> {
         Some(argument) => SHELLS.iter().any(is_called) || (is_called(&"env") && !argument.starts_with(b"-")),
     };
     if line.ends_with(b"\r") && fails_for_its_ending {
-        Err("its first line has a Windows line ending, which the system reads as part of the line's last word; save the \
-             script with Unix line endings"
-            .to_owned())
+        Err(ProgramError::WindowsLineEnding)
     } else if interpreter.exists() {
         Ok(())
     } else {
-        Err(format!("its first line names the interpreter {}, which does not exist", interpreter.display()))
+        Err(ProgramError::NoInterpreter(interpreter.to_owned()))
     }
 }
 
@@ -152,7 +186,7 @@ mod tests {
             fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("this process created the file");
         }
         let path = env::join_paths(["/nonexistent".as_ref(), folder.path()]).expect("the path contains no colon");
-        let exit = |name: &OsStr| check_command(name, Some(&path)).err().map(|(exit, _)| exit);
+        let exit = |name: &OsStr| check_command(name, Some(&path)).err().map(|why| why.exit());
         assert_eq!(exit(OsStr::new("program")), None);
         assert_eq!(exit(program.as_os_str()), None);
         assert_eq!(exit(OsStr::new("file")), Some(NOT_EXECUTABLE));

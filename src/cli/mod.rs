@@ -22,6 +22,7 @@ mod output;
 mod probe;
 mod resign;
 mod run;
+mod short_help;
 mod status;
 mod variables;
 
@@ -29,17 +30,16 @@ use std::ffi::OsString;
 use std::future::Future;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::parser::ValueSource;
-use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 pub use exit::Exit;
 
 use crate::api::block_sigcont;
-use crate::settings::flags::StatusFlags;
-use crate::settings::flags::{ExecFlags, OnceFlags, RunFlags};
-use crate::stores::input::{ConfigFault, PASSWORD_VARIABLE, Sources, printable, variable};
+use crate::settings::{OnceFlags, RunFlags, StatusFlags};
+use crate::stores::input::{ConfigFault, PASSWORD_VARIABLE, printable, variable};
+use exec::ExecFlags;
 use guard::GuardFlags;
-use output::{fail, print_error};
+use output::{fail, print, print_error};
 use probe::ProbeFlags;
 use resign::ResignFlags;
 
@@ -78,10 +78,10 @@ enum Command {
     Status(Box<StatusFlags>),
     /// Ask a sidecar to give up its term
     #[command(after_help = resign::AFTER_HELP)]
-    Resign(ResignFlags),
+    Resign(Box<ResignFlags>),
     /// Ask a sidecar one question; the exit code is the answer
     #[command(after_help = probe::AFTER_HELP)]
-    Probe(ProbeFlags),
+    Probe(Box<ProbeFlags>),
     /// The guardian of one run of a command, started by bellwether itself
     #[command(hide = true)]
     Guard(GuardFlags),
@@ -90,11 +90,16 @@ enum Command {
 /// Runs the command that the arguments name.
 #[must_use]
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
-    let matches = match command().try_get_matches_from(with_subcommand(arguments.into_iter().collect())) {
+    let arguments = with_subcommand(arguments.into_iter().collect());
+    let matches = match command().try_get_matches_from(&arguments) {
         Ok(matches) => matches,
-        Err(error) => return usage(&error),
+        Err(error) => {
+            let is_help = error.kind() == ErrorKind::DisplayHelp;
+            let Some(help) = is_help.then(|| short_help::if_asked(&arguments)).flatten() else { return usage(&error) };
+            print(&help);
+            return Exit::Done;
+        }
     };
-    let sources = sources(&matches);
     let cli = match Cli::from_arg_matches(&matches) {
         Ok(cli) => cli,
         Err(error) => return usage(&error),
@@ -105,13 +110,13 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
         warn_of_misspelt_variables();
     }
     let (name, outcome) = match cli.command {
-        Command::Run(flags) => ("run", run::run(&flags, &sources)),
-        Command::Exec(flags) => ("exec", exec::exec(&flags, &sources)),
+        Command::Run(flags) => ("run", run::run(&flags)),
+        Command::Exec(flags) => ("exec", exec::exec(&flags)),
         Command::Guard(flags) => return guard::guard(&flags),
-        Command::Once(flags) => ("once", in_runtime(once::run(&flags, &sources))),
-        Command::Status(flags) => ("status", in_runtime(status::run(&flags, &sources))),
-        Command::Resign(flags) => ("resign", in_runtime(resign::run(&flags, &sources))),
-        Command::Probe(flags) => ("probe", in_runtime(probe::run(&flags, &sources))),
+        Command::Once(flags) => ("once", in_runtime(once::run(&flags))),
+        Command::Status(flags) => ("status", in_runtime(status::run(&flags))),
+        Command::Resign(flags) => ("resign", in_runtime(resign::run(&flags))),
+        Command::Probe(flags) => ("probe", in_runtime(probe::run(&flags))),
     };
     if has_log && outcome.is_err() {
         warn_of_misspelt_variables();
@@ -147,16 +152,6 @@ fn with_subcommand(mut arguments: Vec<OsString>) -> Vec<OsString> {
 /// environment variables.
 pub fn command() -> clap::Command {
     Cli::command().mut_subcommands(|subcommand| subcommand.mut_args(|arg| arg.hide_env_values(true)))
-}
-
-/// Which flags of the subcommand were set by the environment.
-fn sources(matches: &ArgMatches) -> Sources {
-    let Some((_, matches)) = matches.subcommand() else {
-        return Sources::default();
-    };
-    let from_environment =
-        matches.ids().filter(|id| matches.value_source(id.as_str()) == Some(ValueSource::EnvVariable));
-    Sources::new(from_environment.map(|id| format!("--{}", id.as_str().replace('_', "-"))))
 }
 
 /// One line per fault.
@@ -239,8 +234,7 @@ mod tests {
                 }
                 let from = flag.get_env().map(|name| name.to_string_lossy().into_owned());
                 assert_eq!(from, Some(variable(&long)), "{long}");
-                assert_eq!(format!("--{}", flag.get_id().as_str().replace('_', "-")), long, "sources() relies on it");
-                assert!(flag.get_help().is_some(), "{long}");
+                assert!(flag.get_help().is_some_and(|help| !help.to_string().is_empty()), "{long}");
             }
         }
     }

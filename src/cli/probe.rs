@@ -13,7 +13,7 @@ use super::output::{no_answer, print, print_error};
 use crate::settings::client::{ApiFlags, TimeoutFlags};
 use crate::settings::{ApiAddress, default_telemetry};
 use crate::stores::clock;
-use crate::stores::input::{ConfigFault, Faults, Sources, printable};
+use crate::stores::input::{ConfigFault, Faults, Flag, Setting, Takes, flags, printable};
 
 /// Examples and exit codes, below the flags.
 pub const AFTER_HELP: &str = "\
@@ -30,38 +30,32 @@ Examples:
   bellwether probe leader --quiet && run-the-nightly-report       in a crontab
   bellwether probe leader --identity web-0 --api unix:/run/bellwether.sock";
 
-/// The flags.
+/// The command line of `bellwether probe`.
 #[derive(Args, Clone, Debug)]
 pub struct ProbeFlags {
     /// What to ask
     #[arg(value_enum)]
-    pub question: Question,
+    question: Question,
 
-    /// The address of the local API.
     #[command(flatten)]
-    pub api: ApiFlags,
+    flags: QuestionFlags,
+}
 
-    /// The address of the sidecar's telemetry, for livez and readyz: <host>:<port> [default: 127.0.0.1:4041]
-    #[arg(long, value_name = "ADDRESS", env = "BELLWETHER_TELEMETRY")]
-    pub telemetry: Option<String>,
-
-    /// For leader: answer no if the sidecar has another identity. With host networking, a sidecar of another pod may
-    /// own the port [default: any sidecar]
-    #[arg(long, value_name = "NAME", env = "BELLWETHER_IDENTITY", visible_alias = "id")]
-    pub identity: Option<String>,
-
-    /// For leader: the longest time for which a yes is valid. A resignation waits that long. 0s only reads the role [default and
-    /// maximum: the sidecar's --answer-validity]
-    #[arg(long, value_name = "DURATION", env = "BELLWETHER_VALID_FOR")]
-    pub valid_for: Option<String>,
-
-    /// Print only errors. The exit code has the answer, and cron sends no mail
-    #[arg(long, short)]
-    pub quiet: bool,
-
-    /// How long to wait for an answer.
-    #[command(flatten)]
-    pub timeout: TimeoutFlags,
+flags! {
+    pub struct QuestionFlags {
+        api: ApiFlags,
+        /// The address of the sidecar's telemetry, for livez and readyz: <host>:<port> [default: 127.0.0.1:4041]
+        telemetry: Flag<ApiAddress> = Takes::value("ADDRESS", ApiAddress::parse),
+        /// For leader: answer no if the sidecar has another identity. With host networking, a sidecar of another pod
+        /// may own the port [default: any sidecar]
+        identity: Flag<String> = Takes::text("NAME").alias("id"),
+        /// For leader: the longest time for which a yes is valid. A resignation waits that long. 0s only reads the role
+        /// [default and maximum: the sidecar's --answer-validity]
+        valid_for: Flag<Duration> = Takes::duration(),
+        /// Print only errors. The exit code has the answer, and cron sends no mail
+        quiet: Flag<bool> = Takes::nothing().with(|it| it.short('q')),
+        timeout: TimeoutFlags,
+    }
 }
 
 /// What can be asked about a sidecar.
@@ -79,18 +73,18 @@ pub enum Question {
 ///
 /// # Errors
 /// The faults of the flags.
-pub async fn run(flags: &ProbeFlags, sources: &Sources) -> Result<Exit, Vec<ConfigFault>> {
-    let mut faults = Faults::new(sources);
+pub async fn run(ProbeFlags { question, flags }: &ProbeFlags) -> Result<Exit, Vec<ConfigFault>> {
+    let mut faults = Faults::default();
     let timeout = flags.timeout.parse(&mut faults);
-    let target = parse_target(flags, &mut faults);
-    warn_of_unused_flags(flags, &faults);
+    let target = parse_target(*question, flags, &mut faults);
+    warn_of_unused_flags(*question, flags);
     let ((address, path), timeout) = faults.finish(target.zip(timeout))?;
     let asked_at = clock::now().boot;
     let answer = match ask(&address, Method::GET, &path, timeout).await {
         Ok(answer) => answer,
         Err(error) => return Ok(no_answer(error)),
     };
-    let verdict = match flags.question {
+    let verdict = match question {
         Question::Livez | Question::Readyz => judge_code(&answer),
         Question::Leader => judge_leader(&answer, clock::now().boot.since(asked_at)),
     };
@@ -104,37 +98,35 @@ pub async fn run(flags: &ProbeFlags, sources: &Sources) -> Result<Exit, Vec<Conf
     })
 }
 
-fn print_answer(flags: &ProbeFlags, exit: Exit, word: &str, why: &str) -> Exit {
-    if !flags.quiet {
+fn print_answer(flags: &QuestionFlags, exit: Exit, word: &str, why: &str) -> Exit {
+    if !flags.quiet.is_set() {
         print(&format!("{word}: {}\n", printable(why)));
     }
     exit
 }
 
 /// These are no faults, because a probe that fails can restart a container.
-fn warn_of_unused_flags(flags: &ProbeFlags, faults: &Faults) {
-    let (unused, question): (&[_], _) = match flags.question {
-        Question::Leader => (&[("--telemetry", &flags.telemetry)], "leader, which asks --api"),
-        Question::Livez | Question::Readyz => (
-            &[("--api", &flags.api.api), ("--identity", &flags.identity), ("--valid-for", &flags.valid_for)],
-            "livez and readyz, which ask --telemetry",
-        ),
+fn warn_of_unused_flags(question: Question, flags: &QuestionFlags) {
+    let (unused, question): (&[&Setting], _) = match question {
+        Question::Leader => (&[&flags.telemetry], "leader, which asks --api"),
+        Question::Livez | Question::Readyz => {
+            (&[&flags.api.api, &flags.identity, &flags.valid_for], "livez and readyz, which ask --telemetry")
+        }
     };
-    for (flag, _) in unused.iter().filter(|(flag, given)| faults.typed(flag, given.as_ref()).is_some()) {
+    for flag in unused.iter().filter(|flag| flag.is_typed()) {
         print_error(&format!("warning: {flag}: has no effect on {question}; leave it out\n"));
     }
 }
 
 /// The address and the path to ask.
-fn parse_target(flags: &ProbeFlags, faults: &mut Faults) -> Option<(ApiAddress, String)> {
+fn parse_target(question: Question, flags: &QuestionFlags, faults: &mut Faults) -> Option<(ApiAddress, String)> {
     let api = flags.api.parse(faults);
-    let default = ApiAddress::of(default_telemetry());
-    let telemetry = faults.parsed_or("--telemetry", flags.telemetry.as_ref(), default, ApiAddress::parse);
-    let valid_for = faults.duration_if_set("--valid-for", flags.valid_for.as_ref()).transpose().ok()?;
-    Some(match flags.question {
+    let telemetry = faults.read_or(&flags.telemetry, ApiAddress::of(default_telemetry()));
+    let valid_for = faults.read(&flags.valid_for).ok()?;
+    Some(match question {
         Question::Livez => (telemetry?, "/livez".into()),
         Question::Readyz => (telemetry?, "/readyz".into()),
-        Question::Leader => (api?, leader_path(faults.value("--identity", flags.identity.as_ref()), valid_for)),
+        Question::Leader => (api?, leader_path(flags.identity.text(), valid_for)),
     })
 }
 

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use clap::Args;
 use hyper::{Method, StatusCode};
 
 use super::ask::{HttpAnswer, ask};
@@ -12,7 +11,7 @@ use crate::api::{COOLDOWN_DEFAULT, parse_cooldown};
 use crate::election::SUCCESSOR_CHECK_TIMEOUT;
 use crate::settings::ApiAddress;
 use crate::settings::client::{ApiFlags, TimeoutFlags};
-use crate::stores::input::{ConfigFault, Faults, HumanDuration, Sources, check_identity};
+use crate::stores::input::{ConfigFault, Faults, Flag, HumanDuration, Takes, check_identity, flags};
 
 /// Examples and exit codes, below the flags.
 pub const AFTER_HELP: &str = "\
@@ -27,41 +26,30 @@ Examples:
   bellwether resign --to web-2
   kubectl exec web-0 -c bellwether -- bellwether resign --cooldown 5m";
 
-/// The flags.
-#[derive(Args, Clone, Debug, Default)]
-pub struct ResignFlags {
-    /// The candidate that leads next. The sidecar refuses if that one cannot lead, which takes up to 2s more than
-    /// --timeout. If it does not take over within a second, any other candidate does; in a queue, only after its lease
-    #[arg(long, value_name = "IDENTITY")]
-    pub to: Option<String>,
-
-    /// How long the sidecar does not claim the lock afterwards, at most 1h. It claims the lock sooner if no other
-    /// candidate does [default: 30s]
-    #[arg(long, value_name = "DURATION", env = "BELLWETHER_COOLDOWN")]
-    pub cooldown: Option<String>,
-
-    /// Exit with 0 also if the sidecar does not lead. This is for a preStop hook, which all replicas run
-    #[arg(long)]
-    pub if_leader: bool,
-
-    /// The address of the local API.
-    #[command(flatten)]
-    pub api: ApiFlags,
-
-    /// How long to wait for an answer.
-    #[command(flatten)]
-    pub timeout: TimeoutFlags,
+flags! {
+    pub struct ResignFlags {
+        /// The candidate that leads next. The sidecar refuses if that one cannot lead, which takes up to 2s more than
+        /// --timeout. If it does not take over within a second, any other candidate does; in a queue, only after its
+        /// lease
+        to: Flag<String> = Takes::name("IDENTITY", check_identity).for_one_call(),
+        /// How long the sidecar does not claim the lock afterwards, at most 1h. It claims the lock sooner if no other
+        /// candidate does [default: 30s]
+        cooldown: Flag<Duration> = Takes::value("DURATION", parse_cooldown),
+        /// Exit with 0 also if the sidecar does not lead. This is for a preStop hook, which all replicas run
+        if_leader: Flag<bool> = Takes::nothing(),
+        api: ApiFlags,
+        timeout: TimeoutFlags,
+    }
 }
 
 /// Sends the request and prints the result.
 ///
 /// # Errors
 /// The faults of the flags.
-pub async fn run(flags: &ResignFlags, sources: &Sources) -> Result<Exit, Vec<ConfigFault>> {
-    let mut faults = Faults::new(sources);
-    let cooldown = faults.parsed_or("--cooldown", flags.cooldown.as_ref(), COOLDOWN_DEFAULT, parse_cooldown);
-    let to =
-        faults.parsed_or("--to", flags.to.as_ref(), None, |text| check_identity(text).map(|()| Some(text.to_owned())));
+pub async fn run(flags: &ResignFlags) -> Result<Exit, Vec<ConfigFault>> {
+    let mut faults = Faults::default();
+    let cooldown = faults.read_or(&flags.cooldown, COOLDOWN_DEFAULT);
+    let to = faults.read(&flags.to).ok();
     let address = flags.api.parse(&mut faults);
     let timeout = flags.timeout.parse(&mut faults);
     let (((address, cooldown), mut timeout), to) = faults.finish(address.zip(cooldown).zip(timeout).zip(to))?;
@@ -72,7 +60,7 @@ pub async fn run(flags: &ResignFlags, sources: &Sources) -> Result<Exit, Vec<Con
         timeout += SUCCESSOR_CHECK_TIMEOUT;
     }
     Ok(match ask(&address, Method::POST, &path, timeout).await {
-        Ok(answer) if flags.if_leader && answer.status == StatusCode::CONFLICT => {
+        Ok(answer) if flags.if_leader.is_set() && answer.status == StatusCode::CONFLICT => {
             print("the sidecar does not lead, so there is nothing to resign\n");
             Exit::Done
         }

@@ -1,5 +1,7 @@
 //! `bellwether run`: takes part in an election until it is told to stop.
 
+use thiserror::Error;
+
 use super::exit::Exit;
 use super::in_runtime;
 use super::variables::misspelt;
@@ -8,10 +10,10 @@ use crate::leader_port::LeaderPortError;
 #[cfg(feature = "sabotage")]
 use crate::protections::Protection;
 use crate::settings::environment::ProcessEnvironment;
-use crate::settings::flags::{CommandFlags, RunFlags};
+use crate::settings::{CommandFlags, RunFlags};
 use crate::sidecar::{self, Config, SidecarError};
 use crate::stores::contract::StoreError;
-use crate::stores::input::{ConfigFault, Faults, Sources};
+use crate::stores::input::{ConfigFault, Faults};
 use crate::telemetry::logs;
 use crate::work::WorkError;
 
@@ -50,20 +52,20 @@ Examples:
 ///
 /// # Errors
 /// Every fault of the configuration.
-pub fn run(flags: &RunFlags, sources: &Sources) -> Result<Exit, Vec<ConfigFault>> {
-    parse(flags, None, sources).and_then(run_until_stopped)
+pub fn run(flags: &RunFlags) -> Result<Exit, Vec<ConfigFault>> {
+    parse(flags, None).and_then(run_until_stopped)
 }
 
 /// Parses the whole configuration, for `bellwether exec` with a command.
 ///
 /// # Errors
 /// Every fault of the configuration.
-pub fn parse(flags: &RunFlags, command: Option<&CommandFlags>, sources: &Sources) -> Result<Config, Vec<ConfigFault>> {
+pub fn parse(flags: &RunFlags, command: Option<&CommandFlags>) -> Result<Config, Vec<ConfigFault>> {
     let sabotaged = sabotage();
-    let mut faults = Faults::new(sources);
+    let mut faults = Faults::default();
     let config = Config::parse(flags, command, &ProcessEnvironment::read(), &mut faults);
-    if let Err(sentence) = sabotaged {
-        faults.push(&[], sentence);
+    if let Err(error) = sabotaged {
+        faults.push(&[], error.to_string());
     }
     let mut config = faults.finish(config)?;
     let set = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
@@ -130,16 +132,29 @@ fn exit_on_panic() {
     }));
 }
 
+/// Why the protection that `BELLWETHER_SABOTAGE` names stays on.
+#[derive(Debug, Error)]
+pub(super) enum SabotageError {
+    #[cfg(feature = "sabotage")]
+    #[error("BELLWETHER_SABOTAGE: {value:?} cannot be turned off in this build; choose one of {}", .known.join(", "))]
+    Unknown { value: String, known: Vec<&'static str> },
+    #[cfg(not(feature = "sabotage"))]
+    #[error(
+        "BELLWETHER_SABOTAGE: {0:?} cannot be turned off in this build; unset the variable, which is only for tests"
+    )]
+    NotBuiltIn(String),
+}
+
 /// Turns off the protection that `BELLWETHER_SABOTAGE` names.
 #[cfg(feature = "sabotage")]
-pub(super) fn sabotage() -> Result<(), String> {
+pub(super) fn sabotage() -> Result<(), SabotageError> {
     let Some(value) = sabotage_asked_for() else { return Ok(()) };
     let Some(protection) =
         <Protection as strum::VariantArray>::VARIANTS.iter().copied().find(|protection| protection.name() == value)
     else {
         let known: Vec<&str> =
             <Protection as strum::VariantArray>::VARIANTS.iter().map(|protection| protection.name()).collect();
-        return Err(cannot_be_taken_away(&value, &format!("choose one of {}", known.join(", "))));
+        return Err(SabotageError::Unknown { value, known });
     };
     super::output::print_error(&format!("BELLWETHER_SABOTAGE={value}: this process is unsafe on purpose\n"));
     Protection::turn_off(Some(protection));
@@ -148,13 +163,8 @@ pub(super) fn sabotage() -> Result<(), String> {
 
 /// No protection can be turned off in this build. A test that wants that must fail, not pass with the protection on.
 #[cfg(not(feature = "sabotage"))]
-pub(super) fn sabotage() -> Result<(), String> {
-    let refused = |value: String| Err(cannot_be_taken_away(&value, "unset the variable, which is only for tests"));
-    sabotage_asked_for().map_or(Ok(()), refused)
-}
-
-fn cannot_be_taken_away(value: &str, remedy: &str) -> String {
-    format!("BELLWETHER_SABOTAGE: {value:?} cannot be turned off in this build; {remedy}")
+pub(super) fn sabotage() -> Result<(), SabotageError> {
+    sabotage_asked_for().map_or(Ok(()), |value| Err(SabotageError::NotBuiltIn(value)))
 }
 
 fn sabotage_asked_for() -> Option<String> {

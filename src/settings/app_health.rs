@@ -6,8 +6,9 @@ use std::time::Duration;
 use super::listen::check_socket_path;
 use super::pod_health::{is_pod, parse_pod};
 use crate::health::{AppHealthConfig, HostPort, PodHealthConfig, PodOptions, ProbeConfig, Target, Thresholds};
-use crate::settings::flags::AppHealthFlags;
-use crate::stores::input::{AlreadyReported, FaultPhrase, Faults, HumanDuration, clean, parse_duration, whole_number};
+use crate::stores::input::{
+    FaultPhrase, Faults, Flag, Flags as _, HumanDuration, Takes, clean, flags, parse_duration, whole_number,
+};
 use crate::work::SHELL;
 use hyper::Uri;
 
@@ -25,11 +26,38 @@ const COUNT_MAX: u32 = 100;
 /// The default port of HTTP.
 const HTTP_PORT: u16 = 80;
 
-const FLAG: &str = "--app-health";
-
 const NO_PORT: FaultPhrase = FaultPhrase::Borrowed("has no valid port; write for example tcp://localhost:5432");
 const NOT_A_URL: FaultPhrase =
     FaultPhrase::Borrowed("is not a URL; write for example http://localhost:8080/healthz or tcp://localhost:5432");
+
+flags! {
+    pub struct AppHealthFlags under "Health of the application" {
+        /// Lead only while the application is healthy. http://<host>:<port>/<path>: it answers with 2xx or 3xx.
+        /// tcp://<host>:<port>: it accepts connections. unix:<socket>?path=/<path>: the same, over a unix socket.
+        /// exec:<command>: /bin/sh -c exits with 0. file:<path>?max-age=10s: the file exists and is not older. pod: in
+        /// Kubernetes, the pod's containers run. Ready pods then claim the lock first, unless it is
+        /// pod?prefer-ready=false. pod?ready=true: the containers must also be ready. With pod, leave out the flags
+        /// below [default: not checked]
+        app_health: Flag<String> = Takes::text("TARGET"),
+        probes: ProbeFlags,
+    }
+}
+
+flags! {
+    pub struct ProbeFlags {
+        /// The time from one probe to the next [default: 2s]
+        app_health_interval: Flag<Duration> = Takes::duration(),
+        /// How long a probe may take, at most the interval [default: 1s]
+        app_health_timeout: Flag<Duration> = Takes::duration(),
+        /// How many probes must fail in a row before the application counts as unhealthy [default: 3]
+        app_health_failures: Flag<u32> = Takes::value("NUMBER", parse_count),
+        /// How many probes must succeed in a row before the application counts as healthy [default: 1]
+        app_health_successes: Flag<u32> = Takes::value("NUMBER", parse_count),
+        /// How long the application may take to become healthy after its start. Failures during that time do not count
+        /// [default: 30s]
+        app_health_start_grace: Flag<Duration> = Takes::duration(),
+    }
+}
 
 /// `None`: the application's health is not checked, or a fault was added. `of_pod` returns the configuration for this
 /// sidecar's pod.
@@ -39,10 +67,9 @@ pub(super) fn parse_app_health(
     faults: &mut Faults,
 ) -> Option<AppHealthConfig> {
     // The text of a command is used unchanged.
-    let given = faults.raw_value(FLAG, flags.app_health.as_ref());
-    match given.map(|text| if text.starts_with("exec:") { text } else { clean(text) }) {
+    match flags.app_health.exact_text().map(|text| if text.starts_with("exec:") { text } else { clean(text) }) {
         Some(text) if is_pod(text) => {
-            let options = faults.parsed(FLAG, text, parse_pod);
+            let options = faults.parsed(&flags.app_health, text, parse_pod);
             let why = "is for probes, but --app-health pod reads the pod's status instead; leave it out";
             refuse_probe_settings(flags, why, faults);
             of_pod(options.unwrap_or_default(), faults).map(AppHealthConfig::Pod)
@@ -56,38 +83,31 @@ pub(super) fn parse_app_health(
 }
 
 fn parse_probe(text: &str, flags: &AppHealthFlags, faults: &mut Faults) -> Option<ProbeConfig> {
-    let target = faults.parsed(FLAG, text, |text| parse_target(text, Path::new(SHELL).exists()));
-    let mut duration = |flag: &'static str, given: &Option<String>, default, least, most| -> Option<Duration> {
-        match faults.duration_if_set(flag, given.as_ref()) {
-            None => Some(default),
-            Some(Err(AlreadyReported)) => None,
-            Some(Ok(value)) if (least..=most).contains(&value) => Some(value),
-            Some(Ok(value)) => {
-                let (value, least, most) = (HumanDuration(value), HumanDuration(least), HumanDuration(most));
-                faults.push(&[flag], format!("{flag}: {value} is out of range; choose {least} to {most}"));
-                None
-            }
+    let target = faults.parsed(&flags.app_health, text, |text| parse_target(text, Path::new(SHELL).exists()));
+    let flags = &flags.probes;
+    let mut duration = |flag: &Flag<Duration>, default, least, most| {
+        let value = faults.read_or(flag, default)?;
+        if !(least..=most).contains(&value) {
+            let (value, least, most) = (HumanDuration(value), HumanDuration(least), HumanDuration(most));
+            faults.refuse(&[flag], &format!("{value} is out of range; choose {least} to {most}"));
+            return None;
         }
+        Some(value)
     };
     let second = Duration::from_secs(1);
-    let interval = &flags.app_health_interval;
-    let interval = duration("--app-health-interval", interval, 2 * second, INTERVAL_MIN, INTERVAL_MAX);
-    let timeout = &flags.app_health_timeout;
-    let timeout = duration("--app-health-timeout", timeout, second, TIMEOUT_MIN, INTERVAL_MAX);
-    let grace = &flags.app_health_start_grace;
-    let start_grace = duration("--app-health-start-grace", grace, 30 * second, Duration::ZERO, START_GRACE_MAX);
-    let failures = faults.parsed_or("--app-health-failures", flags.app_health_failures.as_ref(), 3, parse_count);
-    let successes = faults.parsed_or("--app-health-successes", flags.app_health_successes.as_ref(), 1, parse_count);
+    let interval = duration(&flags.app_health_interval, 2 * second, INTERVAL_MIN, INTERVAL_MAX);
+    let timeout = duration(&flags.app_health_timeout, second, TIMEOUT_MIN, INTERVAL_MAX);
+    let start_grace = duration(&flags.app_health_start_grace, 30 * second, Duration::ZERO, START_GRACE_MAX);
+    let failures = faults.read_or(&flags.app_health_failures, 3);
+    let successes = faults.read_or(&flags.app_health_successes, 1);
     let (interval, timeout) = (interval?, timeout?);
     if timeout > interval {
         let (timeout, interval) = (HumanDuration(timeout), HumanDuration(interval));
-        faults.push(
-            &["--app-health-timeout", "--app-health-interval"],
-            format!(
-                "--app-health-timeout: {timeout} > --app-health-interval {interval}: a probe must end before the next \
-                 begins; lower --app-health-timeout or raise --app-health-interval"
-            ),
+        let why = format!(
+            "{timeout} > --app-health-interval {interval}: a probe must end before the next begins; lower \
+             --app-health-timeout or raise --app-health-interval"
         );
+        faults.refuse(&[&flags.app_health_timeout, &flags.app_health_interval], &why);
     }
     let thresholds = Thresholds { failures: failures?, successes: successes?, start_grace: start_grace? };
     Some(ProbeConfig { target: target?, interval, timeout, thresholds })
@@ -95,14 +115,8 @@ fn parse_probe(text: &str, flags: &AppHealthFlags, faults: &mut Faults) -> Optio
 
 /// Refuses the settings of probes, because nothing is probed.
 fn refuse_probe_settings(flags: &AppHealthFlags, why: &str, faults: &mut Faults) {
-    for (flag, given) in [
-        ("--app-health-interval", &flags.app_health_interval),
-        ("--app-health-timeout", &flags.app_health_timeout),
-        ("--app-health-failures", &flags.app_health_failures),
-        ("--app-health-successes", &flags.app_health_successes),
-        ("--app-health-start-grace", &flags.app_health_start_grace),
-    ] {
-        faults.refuse_if_set(&[flag], given.as_ref(), why);
+    for flag in flags.probes.settings() {
+        faults.refuse_if_set(&[flag], why);
     }
 }
 

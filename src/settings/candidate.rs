@@ -2,8 +2,21 @@
 
 use crate::election::{Epoch, Identity, PodRevision};
 use crate::settings::environment::ProcessEnvironment;
-use crate::settings::flags::CandidateFlags;
-use crate::stores::input::{FaultPhrase, Faults, check_identity, check_pod_revision, whole_number};
+use crate::stores::input::{FaultPhrase, Faults, Flag, Takes, check_identity, check_pod_revision, flags, whole_number};
+
+flags! {
+    pub struct CandidateFlags under "Election" {
+        /// The name of this replica, unique in the election [default: the host name, which is the pod's name]
+        identity: Flag<Identity> = takes_identity().alias("id"),
+        /// Raise this number on every sidecar after the lock's store was restored, wiped or changed. Then (epoch, term)
+        /// still only grows [default: 0]
+        epoch: Flag<Epoch> = Takes::value("NUMBER", parse_epoch),
+        /// The revision of this pod's workload, from the pod's label pod-template-hash (Deployment) or
+        /// controller-revision-hash (StatefulSet, DaemonSet). Pods of the newest revision claim the lock first, so a
+        /// rolling update changes the leader at most twice [default: unknown]
+        pod_revision: Flag<Option<PodRevision>> = Takes::value("TEXT", parse_pod_revision),
+    }
+}
 
 /// The settings that describe this candidate.
 pub(super) struct CandidateConfig {
@@ -17,33 +30,22 @@ pub(super) fn parse_candidate(
     environment: &ProcessEnvironment,
     faults: &mut Faults,
 ) -> Option<CandidateConfig> {
-    let identity = parse_identity(flags.identity.as_ref(), environment, faults);
-    let epoch = faults.parsed_or("--epoch", flags.epoch.as_ref(), 0, parse_epoch);
-    // The value is empty if the pod has no such label.
-    let pod_revision = match faults.value("--pod-revision", flags.pod_revision.as_ref()) {
-        Some("") | None => Some(None),
-        Some(text) => faults.name("--pod-revision", text, check_pod_revision).map(Some),
-    };
-    Some(CandidateConfig {
-        identity: identity?,
-        epoch: Epoch(epoch?),
-        pod_revision: pod_revision?.as_deref().map(PodRevision::new),
-    })
+    let identity = faults.read_or_host_name(&flags.identity, &environment.host_name);
+    let epoch = faults.read_or(&flags.epoch, Epoch(0));
+    let pod_revision = faults.read_or(&flags.pod_revision, None);
+    Some(CandidateConfig { identity: identity?, epoch: epoch?, pod_revision: pod_revision? })
 }
 
-fn parse_epoch(text: &str) -> Result<u64, FaultPhrase> {
-    whole_number(text)
-        .ok_or_else(|| format!("is not a whole number from 0 to {}; write for example 1", u64::MAX).into())
+pub(super) fn takes_identity() -> Takes<Identity> {
+    Takes::value("NAME", |text| check_identity(text).map(|()| Identity::new(text)))
 }
 
-pub(super) fn parse_identity(
-    given: Option<&String>,
-    environment: &ProcessEnvironment,
-    faults: &mut Faults,
-) -> Option<Identity> {
-    let name = match faults.value("--identity", given) {
-        Some(name) => faults.name("--identity", name, check_identity),
-        None => faults.host_name("--identity", &environment.host_name, check_identity),
-    };
-    name.as_deref().map(Identity::new)
+fn parse_epoch(text: &str) -> Result<Epoch, FaultPhrase> {
+    let epoch = whole_number(text).map(Epoch);
+    epoch.ok_or_else(|| format!("is not a whole number from 0 to {}; write for example 1", u64::MAX).into())
+}
+
+/// The text is empty if the pod has no such label.
+fn parse_pod_revision(text: &str) -> Result<Option<PodRevision>, FaultPhrase> {
+    (!text.is_empty()).then(|| check_pod_revision(text).map(|()| PodRevision::new(text))).transpose()
 }

@@ -1,58 +1,36 @@
 //! What the subcommands that send requests to a running sidecar have in common.
 
-#![expect(clippy::doc_markdown, reason = "these comments are shown on a terminal, where backticks are noise")]
-
-use std::iter::once;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use clap::Args;
-
 use crate::settings::{ApiAddress, HTTP_PORT, parse_http_item};
-use crate::stores::input::{Faults, GivenFlag, variable};
-
-/// The address of the local API.
-#[derive(Args, Clone, Debug, Default)]
-pub struct ApiFlags {
-    /// The address of the sidecar's local API: http://<host>:<port> or unix:<path> [default: the first address in
-    /// BELLWETHER_HTTP, which the sidecar's own container may have; else http://127.0.0.1:4040]
-    #[arg(long, value_name = "ADDRESS", env = "BELLWETHER_API")]
-    pub api: Option<String>,
-}
-
-/// How long to wait for an answer.
-#[derive(Args, Clone, Debug, Default)]
-pub struct TimeoutFlags {
-    /// How long to wait for an answer [default: 1s]
-    #[arg(long, value_name = "DURATION", env = "BELLWETHER_TIMEOUT")]
-    pub timeout: Option<String>,
-}
-
-/// `--from`: the API of a sidecar, or the store of the lock.
-#[derive(Clone, Copy)]
-pub(crate) enum Source {
-    Api,
-    Store,
-}
-
-/// The flags with which a command reaches the store without a sidecar.
-pub(crate) struct StoreFlags<'a> {
-    /// The values of `--from` that mean the store.
-    pub(crate) words: &'a [&'a str],
-    /// The flags that only the store needs.
-    pub(crate) all: Vec<GivenFlag<'a>>,
-    /// Those of them that select the store when they are typed.
-    pub(crate) selecting: &'a [&'a str],
-}
+use crate::stores::input::{Faults, Flag, Takes, flags, variable};
 
 /// On loopback an answer takes a millisecond. 1 s is also the default of Kubernetes for a probe.
-const TIMEOUT_DEFAULT: Duration = Duration::from_secs(1);
+pub(super) const SIDECAR_TIMEOUT: Duration = Duration::from_secs(1);
+
+flags! {
+    /// Which sidecar to ask.
+    pub struct ApiFlags {
+        /// The address of the sidecar's local API: http://<host>:<port> or unix:<path> [default: the first address in
+        /// BELLWETHER_HTTP, which the sidecar's own container may have; else http://127.0.0.1:4040]
+        api: Flag<ApiAddress> = Takes::value("ADDRESS", ApiAddress::parse),
+    }
+}
+
+flags! {
+    /// For a command that asks only a sidecar.
+    pub struct TimeoutFlags {
+        /// How long to wait for an answer [default: 1s]
+        timeout: Flag<Duration> = Takes::duration(),
+    }
+}
 
 impl ApiFlags {
     /// The address of the local API.
     pub(crate) fn parse(&self, faults: &mut Faults) -> Option<ApiAddress> {
-        if let Some(text) = faults.value("--api", self.api.as_ref()) {
-            return faults.parsed("--api", text, ApiAddress::parse);
+        if let Some(address) = faults.read(&self.api).ok()? {
+            return Some(address);
         }
         // In the sidecar's own container, this is where `run` listens. A faulty value is ignored here, because `run`
         // reports it.
@@ -63,44 +41,11 @@ impl ApiFlags {
             Some([]) | None => ApiAddress::of((Ipv4Addr::LOCALHOST, HTTP_PORT).into()),
         })
     }
-
-    /// Where to ask. What is typed wins over the variable of `--from`, and a typed flag of the other source is refused.
-    /// Variables of the store select nothing, because a sidecar's container has them. `None`: a fault was added.
-    pub(crate) fn source(&self, from: Option<&String>, store: &StoreFlags<'_>, faults: &mut Faults) -> Option<Source> {
-        let selects =
-            |(flag, given): &&GivenFlag<'_>| store.selecting.contains(flag) && faults.typed(flag, *given).is_some();
-        let typed = match (store.all.iter().find(selects), faults.typed("--api", self.api.as_ref())) {
-            (Some((flag, _)), Some(_)) => {
-                faults.push_conflict("--api", flag);
-                return None;
-            }
-            (Some(_), None) => Some(Source::Store),
-            (None, api) => api.map(|_| Source::Api),
-        };
-        let known: Vec<_> =
-            once(("api", Source::Api)).chain(store.words.iter().map(|word| (*word, Source::Store))).collect();
-        let given = faults.choice("--from", from, &known, Source::Api)?;
-        let source = typed.filter(|_| faults.typed("--from", from).is_none()).unwrap_or(given);
-        let word = store.words[0];
-        match source {
-            Source::Api => {
-                let why = format!("has no effect when a sidecar is asked; leave it out, or set --from {word}");
-                for (flag, given) in &store.all {
-                    faults.refuse_if_typed(flag, *given, &why);
-                }
-            }
-            Source::Store => {
-                let why = format!("has no effect with --from {word}; leave one of them out");
-                faults.refuse_if_typed("--api", self.api.as_ref(), &why);
-            }
-        }
-        Some(source)
-    }
 }
 
 impl TimeoutFlags {
     /// The time to wait.
     pub(crate) fn parse(&self, faults: &mut Faults) -> Option<Duration> {
-        faults.duration("--timeout", self.timeout.as_ref(), TIMEOUT_DEFAULT)
+        faults.read_or(&self.timeout, SIDECAR_TIMEOUT)
     }
 }

@@ -1,21 +1,42 @@
 //! `--compat`: translates the flags and variables of another sidecar into ours, before any setting is parsed.
 
-use super::default_telemetry;
+use super::{RunFlags, default_telemetry};
 use crate::api::Compat;
 use crate::settings::environment::ProcessEnvironment;
-use crate::settings::flags::{CompatFlags, RunFlags};
-use crate::stores::input::Faults;
+use crate::stores::input::{Faults, Flag, Setting, Takes, flags};
+
+const SIDECARS: [(&str, Compat); 3] =
+    [("leader-elector", Compat::LeaderElector), ("instana", Compat::Instana), ("nais", Compat::Nais)];
+
+flags! {
+    pub struct CompatFlags under "In place of another sidecar" {
+        /// Answer like another sidecar, and accept its flags: leader-elector, instana or nais. See docs/migration.md
+        /// for what stays and what changes [default: none]
+        compat: Flag<Compat> = Takes::word("SIDECAR", SIDECARS),
+        /// Accepted with --compat leader-elector and instana, without effect: --lock chooses where the election is
+        use_cluster_credentials: Flag<bool> = Takes::switch().hidden(),
+        /// Accepted with --compat leader-elector and instana, without effect: no candidate claims a lock that is still
+        /// held
+        initial_wait: Flag<bool> = Takes::switch().hidden(),
+        /// Accepted with --compat nais: the same as --telemetry
+        probe_address: Flag<String> = Takes::text("ADDRESS").hidden(),
+        /// Accepted with --compat nais: the same as --probe-address
+        metrics_address: Flag<String> = Takes::text("ADDRESS").hidden(),
+    }
+}
+
+type FlagOf = fn(&mut RunFlags) -> &mut Setting;
 
 /// The variables of nais' elector, and the flags that they set. `ELECTOR_PATH`, `ELECTOR_GET_URL` and `ELECTOR_SSE_URL`
 /// are missing, because they are for the application and not for the sidecar.
-pub(super) const NAIS_VARIABLES: [(&str, &str); 7] = [
-    ("ELECTOR_ELECTION", "--election"),
-    ("ELECTOR_ELECTION_NAMESPACE", "--namespace"),
-    ("ELECTOR_HTTP", "--http"),
-    ("ELECTOR_PROBE_ADDRESS", "--probe-address"),
-    ("ELECTOR_METRICS_ADDRESS", "--metrics-address"),
-    ("ELECTOR_LOG_FORMAT", "--log-format"),
-    ("ELECTOR_LOG_LEVEL", "--log-level"),
+pub(super) const NAIS_VARIABLES: [(&str, FlagOf); 7] = [
+    ("ELECTOR_ELECTION", |flags| &mut flags.lock.election),
+    ("ELECTOR_ELECTION_NAMESPACE", |flags| &mut flags.lock.namespace),
+    ("ELECTOR_HTTP", |flags| &mut flags.http.http),
+    ("ELECTOR_PROBE_ADDRESS", |flags| &mut flags.compat.probe_address),
+    ("ELECTOR_METRICS_ADDRESS", |flags| &mut flags.compat.metrics_address),
+    ("ELECTOR_LOG_FORMAT", |flags| &mut flags.log.log_format),
+    ("ELECTOR_LOG_LEVEL", |flags| &mut flags.log.log_level),
 ];
 
 /// The log levels of nais' elector that have another name here. Each becomes the nearest level that omits none of its
@@ -25,24 +46,19 @@ const NAIS_LEVELS: [(&str, &str); 4] =
 
 /// Writes the settings of the replaced sidecar into our flags, and returns which sidecar that is.
 pub(super) fn translate(flags: &mut RunFlags, environment: &ProcessEnvironment, faults: &mut Faults) -> Option<Compat> {
-    let known = [
-        ("leader-elector", Some(Compat::LeaderElector)),
-        ("instana", Some(Compat::Instana)),
-        ("nais", Some(Compat::Nais)),
-    ];
     // While it is unknown which sidecar is replaced, its other flags cannot be checked.
-    let compat = faults.choice("--compat", flags.compat.compat.as_ref(), &known, None)?;
+    let compat = faults.read(&flags.compat.compat).ok()?;
     check_flags_of_leader_elector(&flags.compat, compat, faults);
     if compat == Some(Compat::Nais) {
-        apply_variables(flags, environment, faults);
+        apply_variables(flags, environment);
         apply_addresses(flags, faults);
-        apply_log_level(flags);
+        apply_log_level(&mut flags.log.log_level);
     } else {
         let why = "is understood only with --compat nais; write --telemetry";
-        faults.refuse_if_set(&["--probe-address"], flags.compat.probe_address.as_ref(), why);
-        faults.refuse_if_set(&["--metrics-address"], flags.compat.metrics_address.as_ref(), why);
+        faults.refuse_if_set(&[&flags.compat.probe_address], why);
+        faults.refuse_if_set(&[&flags.compat.metrics_address], why);
     }
-    if compat.is_some() && faults.value("--answer-validity", flags.timings.answer_validity.as_ref()).is_none() {
+    if compat.is_some() && !flags.timings.answer_validity.is_set() {
         faults.warn(POLL_WARNING.to_owned());
     }
     compat
@@ -51,92 +67,60 @@ pub(super) fn translate(flags: &mut RunFlags, environment: &ProcessEnvironment, 
 fn check_flags_of_leader_elector(flags: &CompatFlags, compat: Option<Compat>, faults: &mut Faults) {
     let without_effect = [
         (
-            "--use-cluster-credentials",
-            flags.use_cluster_credentials.as_ref(),
+            &flags.use_cluster_credentials,
             "leave it out: --lock chooses where the election is, and the service account is used by default",
         ),
-        ("--initial-wait", flags.initial_wait.as_ref(), "leave it out: a lock that is held is never claimed"),
+        (&flags.initial_wait, "leave it out: a lock that is held is never claimed"),
     ];
-    for (flag, given, instead) in without_effect {
+    for (flag, instead) in without_effect {
         if !matches!(compat, Some(Compat::LeaderElector | Compat::Instana)) {
             let why = format!("is understood only with --compat leader-elector or instana; {instead}");
-            faults.refuse_if_set(&[flag], given, &why);
-        } else if faults.value(flag, given).is_some() {
+            faults.refuse_if_set(&[flag], &why);
+        } else if flag.is_set() {
             faults.warn(format!("{flag} has no effect here; {instead}"));
         }
     }
 }
 
 /// Uses each variable of nais' elector, unless the flag or its `BELLWETHER_…` variable is set.
-fn apply_variables(flags: &mut RunFlags, environment: &ProcessEnvironment, faults: &mut Faults) {
-    for (variable, value) in &environment.elector {
-        let Some((_, flag)) = NAIS_VARIABLES.into_iter().find(|(name, _)| name == variable) else { continue };
-        if flag == "--http" {
-            if !faults.values(flag, &flags.http.http).is_empty() {
-                continue;
-            }
-            flags.http.http = vec![value.clone()];
-        } else {
-            let Some(place) = field_of(flag, flags) else { continue };
-            if faults.value(flag, place.as_ref()).is_some() {
-                continue;
-            }
-            *place = Some(value.clone());
+fn apply_variables(flags: &mut RunFlags, environment: &ProcessEnvironment) {
+    for (variable, flag_of) in NAIS_VARIABLES {
+        let flag = flag_of(flags);
+        if let Some((_, value)) = environment.elector.iter().find(|(name, _)| *name == variable)
+            && !flag.is_set()
+        {
+            flag.set_by(variable, value);
         }
-        faults.set_by(flag, variable);
     }
 }
 
 /// Both `--probe-address` and `--metrics-address` set `--telemetry`.
 fn apply_addresses(flags: &mut RunFlags, faults: &mut Faults) {
-    let probes = faults.value("--probe-address", flags.compat.probe_address.as_ref());
-    let metrics = faults.value("--metrics-address", flags.compat.metrics_address.as_ref());
-    let ours = faults.value("--telemetry", flags.http.telemetry.as_ref()).map(str::to_owned);
-    match (probes, &ours) {
-        (Some(_), Some(_)) => faults.push_conflict("--probe-address", "--telemetry"),
-        (Some(probes), None) => {
-            faults.set_by("--telemetry", "--probe-address");
-            flags.http.telemetry = Some(probes.to_owned());
-        }
-        (None, _) => {}
+    let (CompatFlags { probe_address, metrics_address, .. }, telemetry) = (&flags.compat, &mut flags.http.telemetry);
+    let of_probes = probe_address.text().or(telemetry.text()).map(str::to_owned);
+    match probe_address.text() {
+        Some(_) if telemetry.is_set() => faults.push_conflict(probe_address, telemetry),
+        Some(address) => telemetry.set_by(probe_address.name(), address),
+        None => {}
     }
-    let Some(metrics) = metrics else { return };
-    match probes.or(ours.as_deref()) {
-        Some(telemetry) if telemetry != metrics => faults.push(
-            &["--metrics-address", "--probe-address"],
-            format!(
-                "--metrics-address: {metrics:?} is not {telemetry:?}, the address of the probes; metrics and probes \
-                 share one address here: leave --metrics-address out and scrape {telemetry}"
-            ),
-        ),
+    let Some(metrics) = metrics_address.text() else { return };
+    match of_probes {
+        Some(probes) if probes != metrics => {
+            let why = format!(
+                "{metrics:?} is not {probes:?}, the address of the probes; metrics and probes share one address here: \
+                 leave {metrics_address} out and scrape {probes}"
+            );
+            faults.refuse(&[metrics_address, probe_address], &why);
+        }
         Some(_) => {}
         None if metrics == default_telemetry().to_string() => {}
-        None => {
-            faults.set_by("--telemetry", "--metrics-address");
-            flags.http.telemetry = Some(metrics.to_owned());
-        }
+        None => telemetry.set_by(metrics_address.name(), metrics),
     }
 }
 
-fn apply_log_level(flags: &mut RunFlags) {
-    if let Some(level) = &mut flags.log.log_level
-        && let Some((_, ours)) = NAIS_LEVELS.into_iter().find(|(theirs, _)| theirs == level)
-    {
-        ours.clone_into(level);
-    }
-}
-
-/// The field for a flag that a variable of nais' elector can set. `--http` is not here, because it takes several
-/// values.
-fn field_of<'a>(flag: &str, flags: &'a mut RunFlags) -> Option<&'a mut Option<String>> {
-    match flag {
-        "--election" => Some(&mut flags.lock.election),
-        "--namespace" => Some(&mut flags.lock.namespace),
-        "--probe-address" => Some(&mut flags.compat.probe_address),
-        "--metrics-address" => Some(&mut flags.compat.metrics_address),
-        "--log-format" => Some(&mut flags.log.log_format),
-        "--log-level" => Some(&mut flags.log.log_level),
-        _ => None,
+fn apply_log_level(level: &mut Setting) {
+    if let Some((_, ours)) = NAIS_LEVELS.into_iter().find(|(theirs, _)| level.exact_text() == Some(theirs)) {
+        level.set(ours);
     }
 }
 

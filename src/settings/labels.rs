@@ -1,20 +1,19 @@
 //! The label of the pod: its key, its values, and the API server that stores it.
 
 use super::lock_label::{lock_label_key, lock_label_value};
-use super::own_pod::{PodNames, PodSettings};
+use super::own_pod::{PodFlags, PodNames, PodSettings};
 use crate::pod::{LabelConfig, LabelOffReason, Labels, PodLabelConfig};
-use crate::settings::flags::KubernetesFlags;
 use crate::stores::contract::StoreDescription;
-use crate::stores::input::{Faults, NameCheck, check_election, check_label_key, redacted_path};
+use crate::stores::input::{FaultPhrase, Faults, Flag, Takes, check_election, check_label_key, flags, redacted_path};
 use crate::stores::kubernetes::ApiServerAccess;
-use crate::stores::settings::{NoApiServer, find_api_server};
+use crate::stores::lease::{NoApiServer, find_api_server};
 
 pub(super) const ELECTION_KEY: &str = "bellwether.dev/election";
 const TERM_KEY: &str = "bellwether.dev/term";
 
 /// The role label of Bellwether, or of another tool that users may migrate from.
 #[derive(Clone, Copy)]
-struct Preset {
+pub struct Preset {
     key: &'static str,
     leader: &'static str,
     follower: &'static str,
@@ -32,30 +31,55 @@ const PRESETS: [(&str, Preset); 6] = [
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Mode {
+pub enum Mode {
     Auto,
     On,
     Off,
 }
 
+flags! {
+    pub struct LabelFlags under "Kubernetes: the pod's label and events" {
+        /// Label the pod with the role of this candidate: auto, on or off. auto is on in a pod with a mounted service
+        /// account token, and with --kubeconfig; outside a pod, --lock lease also needs --pod-name for that [default:
+        /// auto]
+        pod_label: Flag<Mode> = Takes::word("MODE", [("auto", Mode::Auto), ("on", Mode::On), ("off", Mode::Off)]),
+        pod: PodFlags,
+        /// Use the role label of another tool: bellwether, leader-labeler (is-leader: true|false), leader-elector
+        /// (role: leader|follower), patroni (role: primary|replica), spilo (spilo-role: master|replica), vault
+        /// (vault-active: true|false) [default: bellwether (bellwether.dev/role: leader|follower)]
+        label_preset: Flag<Preset> = Takes::word("NAME", PRESETS),
+        /// The key of the role label [default: the preset's]
+        label_key: Flag<String> = Takes::name("KEY", check_label_key),
+        /// The value of the role label on the leader [default: the preset's]
+        label_leader: Flag<String> = Takes::name("VALUE", check_election),
+        /// The value of the role label on all others. Empty (--label-follower=): they do not have this label [default:
+        /// the preset's]
+        label_follower: Flag<Option<String>> = Takes::value("VALUE", parse_follower),
+        /// The key of the label with the election's name [default: bellwether.dev/election]
+        election_label_key: Flag<String> = Takes::name("KEY", check_label_key),
+        /// The key of the annotation with the last term, written as <epoch>/<term> [default: bellwether.dev/term]
+        term_annotation_key: Flag<String> = Takes::name("KEY", check_label_key),
+    }
+}
+
 pub(super) fn parse_pod_label(
+    flags: &LabelFlags,
     pod: PodSettings<'_>,
     lock: Option<&StoreDescription>,
     faults: &mut Faults,
 ) -> Option<PodLabelConfig> {
-    let PodSettings { flags, lease, environment, .. } = pod;
-    let modes = [("auto", Mode::Auto), ("on", Mode::On), ("off", Mode::Off)];
-    let mode = faults.choice("--pod-label", flags.pod_label.as_ref(), &modes, Mode::Auto);
+    let PodSettings { lease, environment, .. } = pod;
+    let mode = faults.read_or(&flags.pod_label, Mode::Auto);
     let labels = parse_labels(flags, lock, faults);
-    let names = PodNames::parse(flags, faults);
+    let names = PodNames::parse(&flags.pod, faults);
     let found = match mode? {
         Mode::Off => Err(LabelOffReason::ByUser),
         // A kubeconfig that the lock needs is no sign that there is a pod.
-        Mode::Auto if lease.is_some() && !environment.store.in_cluster && !mentions_a_pod(flags, faults) => {
+        Mode::Auto if lease.is_some() && !environment.store.in_cluster && !mentions_a_pod(flags) => {
             Err(LabelOffReason::OutsideCluster)
         }
         Mode::Auto | Mode::On => {
-            find_api_server(flags.kubeconfig.as_ref(), &environment.store, faults)?.map_err(|why| match why {
+            find_api_server(&flags.pod.cluster.kubeconfig, &environment.store, faults)?.map_err(|why| match why {
                 NoApiServer::NoToken => LabelOffReason::NoToken,
                 NoApiServer::OutsideCluster => LabelOffReason::OutsideCluster,
             })
@@ -64,14 +88,12 @@ pub(super) fn parse_pod_label(
     let api_server = match found {
         Ok(api_server) => api_server,
         Err(_) if mode == Some(Mode::On) => {
-            faults.push(
-                &["--pod-label"],
-                format!(
-                    "--pod-label: on, but {}, the token for the API server, does not exist; mount the service account \
-                     token into this container, or give --kubeconfig",
-                    redacted_path(&environment.store.token_file)
-                ),
+            let why = format!(
+                "on, but {}, the token for the API server, does not exist; mount the service account token into this \
+                 container, or give --kubeconfig",
+                redacted_path(&environment.store.token_file)
             );
+            faults.refuse(&[&flags.pod_label], &why);
             return None;
         }
         Err(off) => return labels.zip(names).map(|_| PodLabelConfig::Off(off)),
@@ -82,51 +104,39 @@ pub(super) fn parse_pod_label(
 }
 
 /// Whether a setting names the pod or its label.
-fn mentions_a_pod(flags: &KubernetesFlags, faults: &Faults) -> bool {
-    let settings = [
-        ("--pod-name", &flags.pod_name),
-        ("--pod-namespace", &flags.pod_namespace),
-        ("--label-preset", &flags.label_preset),
-        ("--label-key", &flags.label_key),
-        ("--label-leader", &flags.label_leader),
-        ("--label-follower", &flags.label_follower),
-    ];
-    settings.iter().any(|(flag, given)| faults.value(flag, given.as_ref()).is_some())
+fn mentions_a_pod(flags: &LabelFlags) -> bool {
+    let LabelFlags { pod, label_preset, label_key, label_leader, label_follower, .. } = flags;
+    [&*pod.pod_name, &pod.pod_namespace, label_preset, label_key, label_leader, label_follower]
+        .iter()
+        .any(|flag| flag.is_set())
 }
 
-fn parse_labels(flags: &KubernetesFlags, lock: Option<&StoreDescription>, faults: &mut Faults) -> Option<Labels> {
-    let preset = faults.choice("--label-preset", flags.label_preset.as_ref(), &PRESETS, BELLWETHER);
-    let mut name = |flag, given: &Option<String>, default: &str, check: NameCheck| {
-        let value = faults.value(flag, given.as_ref()).unwrap_or(default);
-        faults.name(flag, value, check)
-    };
+fn parse_follower(text: &str) -> Result<Option<String>, FaultPhrase> {
+    (!text.is_empty()).then(|| check_election(text).map(|()| text.to_owned())).transpose()
+}
+
+fn parse_labels(flags: &LabelFlags, lock: Option<&StoreDescription>, faults: &mut Faults) -> Option<Labels> {
+    let preset = faults.read_or(&flags.label_preset, BELLWETHER);
     let own = preset.unwrap_or(BELLWETHER);
-    let role_key = name("--label-key", &flags.label_key, own.key, check_label_key);
-    let election_key = name("--election-label-key", &flags.election_label_key, ELECTION_KEY, check_label_key);
-    let term_key = name("--term-annotation-key", &flags.term_annotation_key, TERM_KEY, check_label_key);
-    let leader = name("--label-leader", &flags.label_leader, own.leader, check_election);
-    let follower = match faults.value("--label-follower", flags.label_follower.as_ref()) {
-        Some("") => Some(None),
-        Some(value) => faults.name("--label-follower", value, check_election).map(Some),
-        None => Some(Some(own.follower.to_owned())),
-    };
+    let role_key = faults.read_or(&flags.label_key, own.key.into());
+    let election_key = faults.read_or(&flags.election_label_key, ELECTION_KEY.into());
+    let term_key = faults.read_or(&flags.term_annotation_key, TERM_KEY.into());
+    let leader = faults.read_or(&flags.label_leader, own.leader.into());
+    let follower = faults.read_or(&flags.label_follower, Some(own.follower.into()));
     if let Some((role_key, _)) = role_key.as_ref().zip(election_key.as_ref()).filter(|(one, other)| one == other) {
         let why = "is also the value of --election-label-key; choose another for one of them";
-        faults.push(&["--label-key", "--election-label-key"], format!("--label-key: {role_key:?} {why}"));
+        faults.refuse(&[&flags.label_key, &flags.election_label_key], &format!("{role_key:?} {why}"));
         return None;
     }
     if let Some(leader) = leader.as_ref().filter(|leader| follower.as_ref().and_then(Option::as_ref) == Some(leader)) {
         let why =
             "is also the value of --label-leader, so the label does not show who leads; choose another for one of them";
-        faults.push(&["--label-follower", "--label-leader"], format!("--label-follower: {leader:?} {why}"));
+        faults.refuse(&[&flags.label_follower, &flags.label_leader], &format!("{leader:?} {why}"));
         return None;
     }
     let lock_key = lock_label_key(election_key.as_ref()?);
     if role_key.as_ref() == Some(&lock_key) {
-        faults.push(
-            &["--label-key"],
-            format!("--label-key: {lock_key:?} is the label that shows the lock; choose another"),
-        );
+        faults.refuse(&[&flags.label_key], &format!("{lock_key:?} is the label that shows the lock; choose another"));
         return None;
     }
     preset?;

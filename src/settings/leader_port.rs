@@ -7,18 +7,32 @@ use crate::api::HttpListen;
 use crate::election::{Address, Participation, Protocol};
 use crate::health::HostPort;
 use crate::leader_port::LeaderPortConfig;
+use crate::settings::RunFlags;
 use crate::settings::environment::ProcessEnvironment;
-use crate::settings::flags::RunFlags;
-use crate::stores::input::{FaultPhrase, Faults, whole_number};
-use crate::stores::settings::is_queue;
+use crate::stores::input::{FaultPhrase, Faults, Flag, Takes, flags, whole_number};
 
 /// The longest name that DNS allows.
 const NAME_BYTES_MAX: usize = 253;
 /// The longest part of a name that DNS allows.
 const LABEL_BYTES_MAX: usize = 63;
 
-const FLAG: &str = "--leader-port";
-const PROTOCOL: &str = "--forward-protocol";
+flags! {
+    pub struct LeaderPortFlags under "Leader port: passes connections to the leader's application" {
+        /// Accept TCP connections on this address, for example 0.0.0.0:4042, and pass them to the application of the
+        /// leader. While there is no leader, they wait for up to 5s. Set it on all replicas [default: off]
+        leader_port: Flag<SocketAddr> = Takes::value("ADDRESS", parse_leader_port),
+        /// The port on which this replica's application listens, on localhost [required with --leader-port, unless
+        /// --never-lead is set]
+        forward: Flag<u16> = Takes::value("PORT", parse_application_port),
+        /// What the application speaks. http: the port routes each request, so clients keep their connections when the
+        /// leader changes; for HTTP/1.1, WebSocket, and HTTP/2 and gRPC, all without TLS. tcp: it routes each
+        /// connection [default: tcp]
+        forward_protocol: Flag<Protocol> = Takes::word("PROTOCOL", [("tcp", Protocol::Tcp), ("http", Protocol::Http)]),
+        /// The name or IP address at which the other sidecars reach this leader port. Add :<port> if they reach it on
+        /// another port [default: in a pod, its IP address; required elsewhere]
+        advertise: Flag<(String, Option<u16>)> = Takes::value("HOST", parse_host),
+    }
+}
 
 /// `None`: the port is off, or a fault was added. `http` are the addresses of the local API.
 pub(super) fn parse_port(
@@ -29,41 +43,39 @@ pub(super) fn parse_port(
     faults: &mut Faults,
 ) -> Option<LeaderPortConfig> {
     let flags = &all.leader_port;
-    let of_candidates = [("--forward", flags.forward.as_ref()), ("--advertise", flags.advertise.as_ref())];
-    let is_from_variable = faults.variable_of(FLAG).is_some();
-    let given = faults.value(FLAG, flags.leader_port.as_ref());
-    let Some(given) = given.filter(|text| !(is_from_variable && environment.store.in_cluster && is_of_a_service(text)))
-    else {
-        for (flag, given) in of_candidates.into_iter().chain([(PROTOCOL, flags.forward_protocol.as_ref())]) {
+    let of_candidates = [&*flags.forward, &flags.advertise];
+    let may_be_of_a_service = flags.leader_port.origin().is_some() && environment.store.in_cluster;
+    let Some(given) = flags.leader_port.text().filter(|text| !(may_be_of_a_service && is_of_a_service(text))) else {
+        for flag in of_candidates.into_iter().chain([&*flags.forward_protocol]) {
             let why =
                 "has no effect without --leader-port; add for example --leader-port 0.0.0.0:4042, or leave it out";
-            faults.refuse_if_set(&[flag], given, why);
+            faults.refuse_if_set(&[flag], why);
         }
         return None;
     };
-    if is_queue(&all.kind, faults) {
+    if let Some(lock) = all.queue() {
         let why = "which cannot store the leader's address; leave it out, or use --lock etcd on all replicas";
-        faults.push(&[FLAG, "--lock"], format!("{FLAG}: cannot be used with --lock queue, {why}"));
+        faults.refuse(&[&flags.leader_port, lock], &format!("cannot be used with --lock queue, {why}"));
         return None;
     }
-    let listen = faults.parsed(FLAG, given, parse_leader_port);
-    let protocols = [("tcp", Protocol::Tcp), ("http", Protocol::Http)];
-    let protocol = faults.choice(PROTOCOL, flags.forward_protocol.as_ref(), &protocols, Protocol::Tcp);
+    let listen = faults.read_item(&flags.leader_port, given);
+    let protocol = faults.read_or(&flags.forward_protocol, Protocol::Tcp);
     if part == Some(Participation::Observer) {
-        for (flag, given) in of_candidates {
+        for flag in of_candidates {
             let why = "has no effect with --never-lead, which needs only --leader-port; leave it out";
-            faults.refuse_if_set(&[flag, "--never-lead"], given, why);
+            faults.refuse_if_set(&[flag, &all.part.never_lead], why);
         }
         return Some(LeaderPortConfig { listen: listen?, protocol: protocol?, forward: None, advertise: None });
     }
-    let forward = parse_forward(flags.forward.as_ref(), listen, http, faults);
-    let advertise = parse_advertise(flags.advertise.as_ref(), listen, environment, faults);
+    let forward = parse_forward(all, listen, http, faults);
+    let advertise = parse_advertise(flags, listen, environment, faults);
     let (listen, protocol, forward, advertise) = (listen?, protocol?, forward?, advertise?);
     // It is no fault, because a container's leader port can be published under that number.
     if advertise.port == forward && forward != listen.port() {
         faults.warn(format!(
-            "--advertise: has the application's port {forward}, so other sidecars would reach this application also \
-             while it does not lead. Leave the port out, unless it is mapped to {FLAG} {}",
+            "{}: has the application's port {forward}, so other sidecars would reach this application also \
+             while it does not lead. Leave the port out, unless it is mapped to --leader-port {}",
+            flags.advertise,
             listen.port()
         ));
     }
@@ -79,58 +91,57 @@ fn is_of_a_service(value: &str) -> bool {
         && address.parse::<SocketAddr>().is_ok_and(|address| !address.ip().is_unspecified())
 }
 
-fn parse_forward(
-    given: Option<&String>,
-    listen: Option<SocketAddr>,
-    http: &[HttpListen],
-    faults: &mut Faults,
-) -> Option<u16> {
-    let Some(text) = faults.value("--forward", given) else {
-        faults.missing("--forward", "--leader-port needs the port of the application, for example --forward 8080");
+fn parse_application_port(text: &str) -> Result<u16, FaultPhrase> {
+    let why = "is not a port; write only the number of the application's port on localhost, for example 8080";
+    port_number(text).ok_or(why.into())
+}
+
+fn parse_forward(all: &RunFlags, listen: Option<SocketAddr>, http: &[HttpListen], faults: &mut Faults) -> Option<u16> {
+    let flag = &all.leader_port.forward;
+    let Some(port) = faults.read(flag).ok()? else {
+        faults.missing(flag, "--leader-port needs the port of the application, for example --forward 8080");
         return None;
     };
-    let why = "is not a port; write only the number of the application's port on localhost, for example 8080";
-    let port = faults.parsed("--forward", text, |text| port_number(text).ok_or(why.into()))?;
     let is_reached = |listener: &HttpListen| loopbacks(port).iter().any(|target| target.collides_with(listener));
     let (other, what) = if listen.is_some_and(|listen| is_reached(&HttpListen::Tcp(listen))) {
-        (FLAG, "the leader port itself")
+        (&*all.leader_port.leader_port, "the leader port itself")
     } else if http.iter().any(is_reached) {
-        ("--http", "the local API, which would then accept POST /resign from other machines")
+        (&*all.http.http, "the local API, which would then accept POST /resign from other machines")
     } else {
         return Some(port);
     };
-    faults.push(&["--forward", other], format!("--forward: {port} is {what}; give the port of the application"));
+    faults.refuse(&[flag, other], &format!("{port} is {what}; give the port of the application"));
     None
 }
 
 fn parse_advertise(
-    given: Option<&String>,
+    flags: &LeaderPortFlags,
     listen: Option<SocketAddr>,
     environment: &ProcessEnvironment,
     faults: &mut Faults,
 ) -> Option<HostPort> {
-    let (host, port) = match faults.value("--advertise", given) {
-        Some(text) => faults.parsed("--advertise", text, parse_host)?,
+    let (host, port) = match faults.read(&flags.advertise).ok()? {
+        Some(given) => given,
         None if environment.store.in_cluster => {
             let ip = pod_ip(listen?.ip(), &(environment.own_ips)());
             if ip.is_none() {
                 let hint = "this pod has several IP addresses, or none that --leader-port listens on; set \
                             BELLWETHER_ADVERTISE from the pod's field status.podIP";
-                faults.missing("--advertise", hint);
+                faults.missing(&flags.advertise, hint);
             }
             (ip?.to_string(), None)
         }
         None => {
             let hint = "--leader-port needs the name or IP address at which the other sidecars reach this one, for \
                         example --advertise 192.0.2.7";
-            faults.missing("--advertise", hint);
+            faults.missing(&flags.advertise, hint);
             return None;
         }
     };
     let listen = listen?;
     if listen.is_ipv4() && port.is_none() && host.parse::<Ipv6Addr>().is_ok() {
-        let why = format!("is an IPv6 address, but {FLAG} accepts only IPv4; write {FLAG} [::]:{}", listen.port());
-        faults.push(&["--advertise", FLAG], format!("--advertise: {host} {why}"));
+        let why = format!("but --leader-port accepts only IPv4; write --leader-port [::]:{}", listen.port());
+        faults.refuse(&[&flags.advertise, &flags.leader_port], &format!("{host} is an IPv6 address, {why}"));
         return None;
     }
     Some(HostPort { host, port: port.unwrap_or(listen.port()) })
@@ -197,7 +208,6 @@ mod tests {
     use super::*;
     use crate::settings::testing::{config, fault, in_a_pod, outside_a_cluster, parse_in};
     use crate::sidecar::Config;
-    use crate::stores::input::Sources;
 
     const ON: &str = "--leader-port [::]:4042 --forward 8080";
 
@@ -253,9 +263,10 @@ mod tests {
     #[test]
     fn the_variable_of_a_service_does_not_turn_the_port_on() {
         let mut flags = RunFlags::default();
-        (flags.lock.election, flags.kind.lock) = (Some("web".into()), Some("lease".into()));
-        flags.leader_port.leader_port = Some("tcp://10.96.0.7:80".into());
-        let mut faults = Faults::new(&Sources::new([FLAG.to_owned()]));
+        flags.lock.election.set("web");
+        flags.lock.lock.set("lease");
+        flags.leader_port.leader_port.set_by("BELLWETHER_LEADER_PORT", "tcp://10.96.0.7:80");
+        let mut faults = Faults::default();
         let config = Config::parse(&flags, None, &in_a_pod(), &mut faults);
         assert_eq!(faults.finish(config).map(|config| config.leader_port), Ok(None));
     }

@@ -3,8 +3,9 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
+use super::RunFlags;
 use crate::api::HttpListen;
-use crate::stores::input::{FaultPhrase, whole_number};
+use crate::stores::input::{FaultPhrase, Faults, Flag, Setting, Takes, clean, flags, whole_number};
 
 /// The port of the local API.
 pub const HTTP_PORT: u16 = 4040;
@@ -14,6 +15,58 @@ pub const TELEMETRY_PORT: u16 = 4041;
 const LEADER_PORT: u16 = 4042;
 /// The path in a `sockaddr_un` has 108 bytes, of which the last is the terminating zero.
 const UNIX_PATH_BYTES_MAX: usize = 107;
+
+flags! {
+    pub struct HttpFlags under "Local API and telemetry" {
+        /// The addresses where the application asks who leads: <ip>:<port>, localhost:<port> or unix:<path>. Separate
+        /// them with commas, or repeat the flag [default: localhost:4040, IPv4 and, where there is one, IPv6]
+        http: Flag<Vec<HttpListen>> = Takes::value("ADDRESS,…", parse_http_item).repeated(),
+        /// Accept POST /resign, POST /once/<job> and DELETE /once/<job> from other machines too [default: only from
+        /// loopback and unix sockets]
+        allow_remote_resign: Flag<bool> = Takes::switch(),
+        /// The address of /livez, /readyz and /metrics [default: 0.0.0.0:4041]
+        telemetry: Flag<SocketAddr> = Takes::value("ADDRESS", parse_telemetry),
+    }
+}
+
+/// The valid addresses of `--http`, `--allow-remote-resign` and `--telemetry`.
+pub(super) fn parse_listeners(
+    flags: &HttpFlags,
+    faults: &mut Faults,
+) -> (Vec<HttpListen>, Option<bool>, Option<SocketAddr>) {
+    let mut listen = if flags.http.is_set() { Vec::new() } else { default_http() };
+    for item in flags.http.texts().flat_map(|list| list.split(',')).map(clean) {
+        listen.extend(faults.read_item(&flags.http, item).unwrap_or_default());
+    }
+    let telemetry = faults.read_or(&flags.telemetry, default_telemetry());
+    (listen, faults.read_or(&flags.allow_remote_resign, false), telemetry)
+}
+
+pub(super) fn find_collisions(
+    flags: &RunFlags,
+    listen: &[HttpListen],
+    telemetry: Option<SocketAddr>,
+    leader_port: Option<SocketAddr>,
+    faults: &mut Faults,
+) {
+    let mut seen: Vec<(&Setting, HttpListen)> = Vec::new();
+    let http = listen.iter().cloned().map(|address| (&*flags.http.http, address));
+    let telemetry = telemetry.map(|address| (&*flags.http.telemetry, HttpListen::Tcp(address)));
+    let leader_port = leader_port.map(|address| (&*flags.leader_port.leader_port, HttpListen::Tcp(address)));
+    for (flag, address) in http.chain(telemetry).chain(leader_port) {
+        match seen.iter().find(|(_, other)| address.collides_with(other)) {
+            Some((other_flag, other)) => {
+                let both = [flag, other_flag];
+                let remedy = "choose another address or port for one of them";
+                faults.push(
+                    if flag == *other_flag { &both[..1] } else { &both },
+                    format!("{flag}: {address} collides with {other_flag} {other}; {remedy}"),
+                );
+            }
+            None => seen.push((flag, address)),
+        }
+    }
+}
 
 /// The default of the local API: both loopback addresses. `[::1]` is skipped if the machine lacks it.
 #[must_use]
@@ -51,7 +104,7 @@ pub(super) fn check_socket_path(path: &str) -> Result<(), FaultPhrase> {
 }
 
 /// `--telemetry`: one TCP address.
-pub fn parse_telemetry(text: &str) -> Result<SocketAddr, FaultPhrase> {
+fn parse_telemetry(text: &str) -> Result<SocketAddr, FaultPhrase> {
     if text.starts_with("unix:") {
         return Err("is a unix socket; telemetry listens on TCP, for example 0.0.0.0:4041".into());
     }

@@ -1,26 +1,76 @@
 //! The settings of `bellwether once`.
 
 use std::ffi::OsString;
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::ApiAddress;
-use super::candidate::parse_identity;
-use super::parse::parse_timings;
+use super::candidate::takes_identity;
+use super::client::ApiFlags;
+use super::source::{Source, StoreSigns, refuse_unused_kubeconfig, takes_source};
+use super::timings::{TimingFlags, parse_timings};
 use crate::election::{Identity, StopTime};
 use crate::jobs::schedule::{Schedule, Zone};
 use crate::once::{JobInterval, JobName, KeepAlive, RunLimits};
-use crate::settings::client::{Source, StoreFlags};
 use crate::settings::environment::ProcessEnvironment;
-use crate::settings::flags::{OnceFlags, TimingFlags};
 use crate::settings::wanted::WantedSidecar;
 use crate::stores::clock;
 use crate::stores::contract::Store;
-use crate::stores::input::{ConfigFault, FaultPhrase, Faults, Sources, parse_duration, variable};
-use crate::stores::settings::{NAMING_FLAGS, parse_lock, settings_of_etcd, settings_of_kind};
+use crate::stores::input::{ConfigFault, FaultPhrase, Faults, Flag, Setting, Takes, flags, parse_duration, variable};
+use crate::stores::settings::StoreFlags;
 
 /// Long enough for an etcd member to restart, and short enough that cron soon sends its mail.
 const WAIT_DEFAULT: Duration = Duration::from_mins(1);
+
+/// The command line of `bellwether once`.
+#[derive(clap::Args, Clone, Debug)]
+pub struct OnceFlags {
+    /// The name of the job, the same on all machines: up to 63 lower-case letters, digits, '-' and '_'
+    #[arg(value_name = "JOB")]
+    job: String,
+
+    #[command(flatten)]
+    flags: JobFlags,
+
+    /// The command to run, with its arguments
+    #[arg(last = true, value_name = "COMMAND", help_heading = "Arguments")]
+    command: Vec<OsString>,
+}
+
+flags! {
+    pub struct JobFlags {
+        /// When the job runs: the five fields of its line in the crontab, in quotes, or a name such as @daily
+        schedule: Flag<String> = Takes::text("SCHEDULE"),
+        /// The time zone of the schedule, such as Europe/Berlin [default: that of this machine]
+        timezone: Flag<Zone> = Takes::value("ZONE", |name| Zone::parse(name).map_err(phrase)),
+        /// Instead of --schedule: how often the job runs, such as 90s or 1d. A start is a new run if half of that has
+        /// passed, so a late start can use up the next run
+        every: Flag<JobInterval> = Takes::value("DURATION", parse_interval),
+        /// Run the last scheduled time once more. The next one is not affected
+        again: Flag<bool> = Takes::nothing(),
+        /// Stop the command after this time, and exit with 124 [default: no limit]
+        max_run: Flag<Duration> = Takes::duration(),
+        /// The exit code if another start has the run: 0 to 255 [default: 0]
+        skipped_exit_code: Flag<u8> = Takes::value("NUMBER", parse_exit_code),
+        /// If the machine that runs the command dies, another machine runs the command again, from its beginning. With
+        /// this flag, an outage of the store stops the command, and it starts again afterwards [default: false]
+        take_over: Flag<bool> = Takes::switch(),
+        /// How long to retry if the store or the sidecar does not answer [default: 1m]
+        wait: Flag<Duration> = Takes::duration(),
+        /// Run no command, but delete the record of the job: its next run may start at once
+        forget: Flag<bool> = Takes::nothing(),
+        /// Where to ask. api: a running sidecar. store: the store of the lock, with the flags below [default: store
+        /// when --etcd-endpoints, --lock, --lock-dir or --postgres-url is on the command line, else api]
+        from: Flag<Source> = takes_source(),
+        api: ApiFlags,
+        /// How long the run stays with this machine after its last renewal: whole seconds, 2s to 1h [default: 15s]
+        lease_ttl: Flag<Duration> = Takes::duration(),
+        /// The name of this machine, unique in the election [default: the host name]
+        identity: Flag<Identity> = takes_identity(),
+        store: StoreFlags,
+    }
+}
 
 /// Everything `bellwether once` needs to know.
 #[derive(Clone, Debug)]
@@ -88,124 +138,100 @@ impl OnceConfig {
     /// # Errors
     /// All faults, not only the first.
     pub fn parse(
-        flags: &OnceFlags,
-        sources: &Sources,
+        OnceFlags { job, flags, command }: &OnceFlags,
         environment: &ProcessEnvironment,
     ) -> Result<Self, Vec<ConfigFault>> {
-        let mut faults = Faults::new(sources);
+        let mut faults = Faults::default();
         let name = |text: &str| JobName::parse(text).map_err(FaultPhrase::Borrowed);
-        let job = faults.parsed("JOB", &flags.job, name);
+        let job = faults.parsed(&Setting::named("JOB"), job, name);
         let target = parse_target(flags, environment, &mut faults);
         // cron mails each warning, so those that are meant for the log of a sidecar are left out.
         faults.take_warnings();
         warn_of_folder(flags, target.as_ref(), &mut faults);
-        let task = if flags.forget { parse_forget(flags, &mut faults) } else { parse_run(flags, &mut faults) };
+        let task = if flags.forget.is_set() {
+            parse_forget(flags, command, &mut faults)
+        } else {
+            parse_run(flags, command, &mut faults)
+        };
         let warnings = faults.take_warnings();
         let all = job.zip(target).zip(task).map(|((job, target), task)| Self { job, target, task, warnings });
         faults.finish(all)
     }
 }
 
-fn parse_target(flags: &OnceFlags, environment: &ProcessEnvironment, faults: &mut Faults) -> Option<OnceTarget> {
-    let kubeconfig = ("--kubeconfig", flags.kubeconfig.as_ref());
-    let store = StoreFlags {
-        // `bellwether status` calls the store `etcd`, and both commands read the same variable.
-        words: &["store", "etcd"],
-        all: [&settings_of_etcd(&flags.lock, &flags.etcd)[..], &settings_of_kind(&flags.kind), &[kubeconfig]].concat(),
-        selecting: &[["--etcd-endpoints", "--lock"], NAMING_FLAGS].concat(),
-    };
-    match flags.api.source(flags.from.as_ref(), &store, faults)? {
+fn parse_target(flags: &JobFlags, environment: &ProcessEnvironment, faults: &mut Faults) -> Option<OnceTarget> {
+    let signs = StoreSigns::of(&flags.store, &[&flags.store.lock.lock]);
+    match signs.source(&flags.from, &flags.api, faults)? {
         Source::Api => {
-            let mut wanted = WantedSidecar::of(&flags.lock, flags.identity.as_ref(), faults);
-            let mut set = store.all.iter().filter(|(flag, given)| faults.value(flag, *given).is_some());
-            wanted.store_variable =
-                set.find(|(flag, _)| store.selecting.contains(flag)).map(|(flag, _)| variable(flag));
+            let mut wanted = WantedSidecar::of(&flags.store.lock, Some(&flags.identity));
+            wanted.store_variable = signs.selecting().find(|flag| flag.is_set()).map(|flag| variable(flag.name()));
             Some(OnceTarget::Sidecar(flags.api.parse(faults)?, wanted))
         }
         Source::Store => {
-            let lock = parse_lock(
-                &flags.lock,
-                &flags.kind,
-                &flags.etcd,
-                flags.kubeconfig.as_ref(),
-                &environment.store,
-                faults,
-            );
-            let identity = parse_identity(flags.identity.as_ref(), environment, faults);
-            let store = lock?;
-            if store.description().api_server().is_none() {
-                faults.refuse_if_typed(kubeconfig.0, kubeconfig.1, "has no effect without --lock lease; leave it out");
-            }
+            let store = flags.store.parse(&environment.store, faults);
+            let identity = faults.read_or_host_name(&flags.identity, &environment.host_name);
+            let store = store?;
+            refuse_unused_kubeconfig(&flags.store, &*store, faults);
             Some(OnceTarget::Store { store, identity: identity? })
         }
     }
 }
 
-fn warn_of_folder(flags: &OnceFlags, target: Option<&OnceTarget>, faults: &mut Faults) {
+fn warn_of_folder(flags: &JobFlags, target: Option<&OnceTarget>, faults: &mut Faults) {
     if let Some(OnceTarget::Store { store, .. }) = target
         && let Some(folder) = store.description().folder()
     {
-        flags.kind.file.warn_job(folder, faults);
+        flags.store.lock.stores.file.warn_job(folder, faults);
     }
 }
 
-fn parse_forget(flags: &OnceFlags, faults: &mut Faults) -> Option<OnceTask> {
-    if flags.again {
-        faults.push_conflict("--forget", "--again");
+fn parse_forget(flags: &JobFlags, command: &[OsString], faults: &mut Faults) -> Option<OnceTask> {
+    if flags.again.is_set() {
+        faults.push_conflict(&flags.forget, &flags.again);
         return None;
     }
-    if !flags.command.is_empty() {
-        faults.push(&[], "--forget: is set, and so is a command, which would not run; leave one of them out");
+    if !command.is_empty() {
+        faults.refuse(&[&flags.forget], "is set, and so is a command, which would not run; leave one of them out");
         return None;
     }
     Some(OnceTask::Forget)
 }
 
-fn parse_run(flags: &OnceFlags, faults: &mut Faults) -> Option<OnceTask> {
+fn parse_run(flags: &JobFlags, command: &[OsString], faults: &mut Faults) -> Option<OnceTask> {
     let times = parse_times(flags, faults);
     let limits = parse_limits(flags, faults);
-    let skipped = faults.parsed_or("--skipped-exit-code", flags.skipped_exit_code.as_ref(), 0, |text| {
-        text.parse().map_err(|_why| "is not an exit code; choose 0 to 255".into())
-    });
-    let command = flags.command.clone();
+    let skipped = faults.read_or(&flags.skipped_exit_code, 0);
     if command.is_empty() {
         faults.push(&[], "COMMAND: is missing; write it after --, for example -- /usr/local/bin/backup");
         return None;
     }
-    let run = OnceRun { times: times?, again: flags.again, limits: limits?, skipped_exit_code: skipped?, command };
+    let (again, command) = (flags.again.is_set(), command.to_vec());
+    let run = OnceRun { times: times?, again, limits: limits?, skipped_exit_code: skipped?, command };
     Some(OnceTask::Run(Box::new(run)))
 }
 
 /// A variable in a crontab is for all its lines. So a flag wins over the variable of the other flag.
-fn parse_times(flags: &OnceFlags, faults: &mut Faults) -> Option<JobTimes> {
-    let schedule = faults.value("--schedule", flags.schedule.as_ref());
-    let every = faults.value("--every", flags.every.as_ref());
-    let zone = faults.value("--timezone", flags.timezone.as_ref());
-    let typed = |flag: &str, value: Option<&str>| value.is_some() && faults.variable_of(flag).is_none();
-    match (schedule, every) {
-        (Some(text), _) if !typed("--every", every) => return parse_schedule(text, zone, faults),
-        _ if typed("--schedule", schedule) => faults.push_conflict("--schedule", "--every"),
-        (_, Some(_)) if typed("--timezone", zone) => {
-            faults.push(&[], "--timezone: has no effect with --every; leave it out, or use --schedule");
+fn parse_times(flags: &JobFlags, faults: &mut Faults) -> Option<JobTimes> {
+    let JobFlags { schedule, every, timezone, .. } = flags;
+    match schedule.text() {
+        Some(text) if !every.is_typed() => return parse_schedule(text, flags, faults),
+        _ if schedule.is_typed() => faults.push_conflict(schedule, every),
+        _ if !every.is_set() => {
+            faults.missing(schedule, "say when the job runs, for example --schedule '0 2 * * *' or --every 24h");
         }
-        (_, Some(text)) => {
-            let interval = |text: &str| JobInterval::new(parse_duration(text)?).map_err(FaultPhrase::Borrowed);
-            return faults.parsed("--every", text, interval).map(JobTimes::Every);
+        _ if timezone.is_typed() => {
+            faults.refuse(&[timezone], "has no effect with --every; leave it out, or use --schedule");
         }
-        (_, None) => {
-            faults.missing("--schedule", "say when the job runs, for example --schedule '0 2 * * *' or --every 24h");
-        }
+        _ => return faults.read(every).ok()?.map(JobTimes::Every),
     }
     None
 }
 
-fn parse_schedule(text: &str, given: Option<&str>, faults: &mut Faults) -> Option<JobTimes> {
-    let zone = match given {
-        Some(name) => faults.parsed("--timezone", name, |name| Ok(Zone::parse(name)?))?,
-        None => Zone::of_machine().map_err(|why| faults.push(&[], why)).ok()?,
-    };
-    let schedule = faults.parsed("--schedule", text, |text| Ok(Schedule::parse(text, zone)?))?;
-    if given.is_none() && !schedule.agrees_with_cron_tz(clock::now().wall) {
+fn parse_schedule(text: &str, flags: &JobFlags, faults: &mut Faults) -> Option<JobTimes> {
+    let zone = faults.read(&flags.timezone).ok()?;
+    let zone = zone.or_else(|| Zone::of_machine().map_err(|why| faults.push(&[], phrase(why))).ok())?;
+    let schedule = faults.parsed(&flags.schedule, text, |text| Schedule::parse(text, zone).map_err(phrase))?;
+    if !flags.timezone.is_set() && !schedule.agrees_with_cron_tz(clock::now().wall) {
         faults.warn(
             "CRON_TZ: is set, but --schedule does not use it, because only some crons do. Machines in different zones \
              would each run the job. Set --timezone to the zone in which cron starts the line: that of CRON_TZ with \
@@ -216,13 +242,25 @@ fn parse_schedule(text: &str, given: Option<&str>, faults: &mut Faults) -> Optio
     Some(JobTimes::Schedule(schedule))
 }
 
-fn parse_limits(flags: &OnceFlags, faults: &mut Faults) -> Option<RunLimits> {
-    let take_over = faults.switch("--take-over", flags.take_over.as_ref());
-    let wait = faults.duration("--wait", flags.wait.as_ref(), WAIT_DEFAULT);
-    let max_run = faults.duration_if_set("--max-run", flags.max_run.as_ref()).transpose();
+fn parse_limits(flags: &JobFlags, faults: &mut Faults) -> Option<RunLimits> {
+    let take_over = faults.read_or(&flags.take_over, false);
+    let wait = faults.read_or(&flags.wait, WAIT_DEFAULT);
+    let max_run = faults.read(&flags.max_run);
     let timings = TimingFlags { lease_ttl: flags.lease_ttl.clone(), ..TimingFlags::default() };
-    let timings = parse_timings(&timings, StopTime::Default, faults)?;
+    let timings = parse_timings(&timings, StopTime::Default, None, faults)?;
     let keep_alive = KeepAlive::new(timings.lease_ttl(), take_over?).expect("a run has the limits of a lease");
     // As with timeout(1), 0 is no limit.
     Some(RunLimits { keep_alive, timings, wait: wait?, max_run: max_run.ok()?.filter(|most| !most.is_zero()) })
+}
+
+fn parse_interval(text: &str) -> Result<JobInterval, FaultPhrase> {
+    JobInterval::new(parse_duration(text)?).map_err(FaultPhrase::Borrowed)
+}
+
+fn parse_exit_code(text: &str) -> Result<u8, FaultPhrase> {
+    text.parse().map_err(|_why| "is not an exit code; choose 0 to 255".into())
+}
+
+fn phrase(why: impl Display) -> FaultPhrase {
+    why.to_string().into()
 }

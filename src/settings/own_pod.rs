@@ -2,10 +2,25 @@
 
 use crate::pod::{OwnPod, PodLabelConfig};
 use crate::settings::environment::ProcessEnvironment;
-use crate::settings::flags::KubernetesFlags;
-use crate::stores::input::{Faults, check_container_name, check_namespace, check_pod_name, redacted_path};
+use crate::stores::input::{
+    Faults, Flag, Setting, Takes, check_container_name, check_namespace, check_pod_name, flags, redacted_path,
+};
 use crate::stores::kubernetes::ApiServerAccess;
-use crate::stores::settings::{LeaseByKubeconfig, find_api_server};
+use crate::stores::lease::{KubeconfigFlags, LeaseByKubeconfig, find_api_server};
+
+flags! {
+    pub struct PodFlags {
+        cluster: KubeconfigFlags,
+        /// The name of this sidecar's pod [default: the identity if it can be a pod's name, else the host name]
+        pod_name: Flag<String> = Takes::name("NAME", check_pod_name),
+        /// The pod's namespace [default: the service account's; with --kubeconfig, that of the Lease or, for a lock in
+        /// etcd, of the context]
+        pod_namespace: Flag<String> = Takes::name("NAME", check_namespace),
+        /// The name of this sidecar's container. --app-health pod checks all other containers of the pod [default:
+        /// unknown; it is checked like the others]
+        container_name: Flag<String> = Takes::name("NAME", check_container_name),
+    }
+}
 
 /// The pod's namespace and this container's name. They are checked even if nothing uses the pod.
 pub(super) struct PodNames {
@@ -15,21 +30,16 @@ pub(super) struct PodNames {
 
 impl PodNames {
     /// `None`: a fault was added.
-    pub(super) fn parse(flags: &KubernetesFlags, faults: &mut Faults) -> Option<Self> {
-        let mut name = |flag, given: &Option<String>, check| match faults.value(flag, given.as_ref()) {
-            Some(name) => faults.name(flag, name, check).map(Some),
-            None => Some(None),
-        };
-        let namespace = name("--pod-namespace", &flags.pod_namespace, check_namespace);
-        let container = name("--container-name", &flags.container_name, check_container_name);
-        Some(Self { namespace: namespace?, container: container? })
+    pub(super) fn parse(flags: &PodFlags, faults: &mut Faults) -> Option<Self> {
+        let (namespace, container) = (faults.read(&flags.pod_namespace), faults.read(&flags.container_name));
+        Some(Self { namespace: namespace.ok()?, container: container.ok()? })
     }
 }
 
 /// What is needed to find the pod of this sidecar.
 #[derive(Clone, Copy)]
 pub(super) struct PodSettings<'a> {
-    pub(super) flags: &'a KubernetesFlags,
+    pub(super) flags: &'a PodFlags,
     /// `None`: a setting of the candidate is wrong.
     pub(super) identity: Option<&'a str>,
     pub(super) lease: Option<LeaseByKubeconfig<'a>>,
@@ -46,39 +56,38 @@ impl PodSettings<'_> {
     ) -> Option<OwnPod> {
         let name = self.pod_name(faults);
         let PodNames { namespace, container } = names?;
-        let namespace = namespace.or_else(|| self.lease.map(|lease| lease.default_pod_namespace(faults)));
+        let namespace = namespace
+            .or_else(|| self.lease.map(|lease| lease.default_pod_namespace(&self.flags.pod_namespace, faults)));
         Some(OwnPod { api_server, name: name?, namespace, container })
     }
 
     /// The pod whose status `--app-health pod` reads, whether the pod is labelled or not. `None`: a fault was added.
-    pub(super) fn pod_for_health(self, pod_label: &PodLabelConfig, faults: &mut Faults) -> Option<OwnPod> {
+    pub(super) fn pod_for_health(
+        self,
+        app_health: &Setting,
+        pod_label: &PodLabelConfig,
+        faults: &mut Faults,
+    ) -> Option<OwnPod> {
         if let PodLabelConfig::On(label) = pod_label {
             return Some(label.pod.clone());
         }
-        let Ok(api_server) = find_api_server(self.flags.kubeconfig.as_ref(), &self.environment.store, faults)? else {
-            faults.push(
-                &["--app-health"],
-                format!(
-                    "--app-health: pod reads the pod's status from the API server, but {}, the token for it, does not \
-                     exist; mount the service account token into this container, give --kubeconfig, or probe the \
-                     application itself, for example with http://localhost:8080/healthz",
-                    redacted_path(&self.environment.store.token_file)
-                ),
+        let Ok(api_server) = find_api_server(&self.flags.cluster.kubeconfig, &self.environment.store, faults)? else {
+            let why = format!(
+                "pod reads the pod's status from the API server, but {}, the token for it, does not exist; mount the \
+                 service account token into this container, give --kubeconfig, or probe the application itself, for \
+                 example with http://localhost:8080/healthz",
+                redacted_path(&self.environment.store.token_file)
             );
+            faults.refuse(&[app_health], &why);
             return None;
         };
         self.pod_at(api_server, PodNames::parse(self.flags, faults), faults)
     }
 
     fn pod_name(self, faults: &mut Faults) -> Option<String> {
-        if let Some(name) = faults.value("--pod-name", self.flags.pod_name.as_ref()) {
-            return faults.name("--pod-name", name, check_pod_name);
-        }
         // On the node's network the host name is the node's name. Then the user has set the identity, mostly to the
         // pod's name.
-        match self.identity.filter(|identity| check_pod_name(identity).is_ok()) {
-            Some(identity) => Some(identity.to_owned()),
-            None => faults.host_name("--pod-name", &self.environment.host_name, check_pod_name),
-        }
+        let identity = self.identity.filter(|identity| check_pod_name(identity).is_ok());
+        faults.read_or_host_name(&self.flags.pod_name, identity.unwrap_or(&self.environment.host_name))
     }
 }

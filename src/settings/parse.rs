@@ -1,31 +1,56 @@
 //! Turns flags and environment into a [`Config`], or reports every fault in them.
 
-use std::net::SocketAddr;
-use std::time::Duration;
-
-use super::app_health::parse_app_health;
-use super::candidate::parse_candidate;
-use super::compat::translate;
-use super::labels::parse_pod_label;
-use super::leader_port::parse_port;
-use super::listen::{default_http, default_telemetry, parse_http_item, parse_telemetry};
+use super::app_health::{AppHealthFlags, parse_app_health};
+use super::candidate::{CandidateFlags, parse_candidate};
+use super::compat::{CompatFlags, translate};
+use super::environment::ProcessEnvironment;
+use super::labels::{LabelFlags, parse_pod_label};
+use super::leader_port::{LeaderPortFlags, parse_port};
+use super::listen::{HttpFlags, find_collisions, parse_listeners};
+use super::log::{LogFlags, parse_log};
 use super::own_pod::PodSettings;
-use super::part::{observe_without_election_label, parse_part};
-use super::preference::parse_preference;
-use super::state_dir::parse_state_dir;
-use super::work::parse_work;
+use super::part::{PartFlags, observe_without_election_label, parse_part};
+use super::preference::{PreferenceFlags, parse_preference};
+use super::state_dir::{StateFlags, parse_state_dir};
+use super::timings::{TimingFlags, check_timings, parse_timings};
+use super::work::{CommandFlags, WorkFlags, parse_work};
 use crate::api::{HttpConfig, HttpListen};
 use crate::driver::ElectionConfig;
-use crate::election::{Participation, StopTime, TimingFault, Timings, TimingsRequest};
+use crate::election::{Participation, StopTime};
 use crate::health::PodHealthConfig;
 use crate::pod::PodLabelConfig;
-use crate::settings::environment::ProcessEnvironment;
-use crate::settings::flags::{CommandFlags, HttpFlags, LogFlags, RunFlags, TimingFlags};
 use crate::sidecar::Config;
 use crate::stores::contract::Store;
-use crate::stores::input::{AlreadyReported, Faults, clean};
-use crate::stores::settings::{LeaseByKubeconfig, check_timings, parse_lock};
-use crate::telemetry::logs::{LogConfig, LogFormat, LogLevel};
+use crate::stores::etcd::EtcdFlags;
+use crate::stores::input::{Faults, Setting, flags};
+use crate::stores::lease::LeaseByKubeconfig;
+use crate::stores::settings::LockFlags;
+
+flags! {
+    /// All flags of `bellwether run`, in the order of its help.
+    pub struct RunFlags {
+        lock: LockFlags,
+        candidate: CandidateFlags,
+        preference: PreferenceFlags,
+        part: PartFlags,
+        timings: TimingFlags,
+        app_health: AppHealthFlags,
+        http: HttpFlags,
+        leader_port: LeaderPortFlags,
+        work: WorkFlags,
+        compat: CompatFlags,
+        label: LabelFlags,
+        state: StateFlags,
+        log: LogFlags,
+    }
+}
+
+impl RunFlags {
+    /// `--lock` if it is `queue`, also if other settings of the lock are wrong.
+    pub(super) fn queue(&self) -> Option<&Setting> {
+        Some(&*self.lock.lock).filter(|lock| lock.text() == Some(EtcdFlags::QUEUE))
+    }
+}
 
 impl Config {
     /// Parses everything `bellwether run` was given, or with a command `bellwether exec`. It adds all faults, not only
@@ -38,34 +63,33 @@ impl Config {
     ) -> Option<Self> {
         let mut flags = flags.clone();
         let compat = translate(&mut flags, environment, faults);
-        let kubeconfig = flags.kubernetes.kubeconfig.as_ref();
-        let store = parse_lock(&flags.lock, &flags.kind, &flags.etcd, kubeconfig, &environment.store, faults);
+        let store = flags.lock.parse(&flags.label.pod.cluster.kubeconfig, &environment.store, faults);
         let lock = store.as_deref().map(Store::description);
         let candidate = parse_candidate(&flags.candidate, environment, faults);
         let work = parse_work(&flags.work, command, faults);
         let stop_time = work.as_ref().map_or(StopTime::NoWork, |(_, stop_time)| *stop_time);
-        let timings = parse_timings(&flags.timings, stop_time, faults);
+        let timings = parse_timings(&flags.timings, stop_time, Some(&flags.work.stop_timeout), faults);
         if let (Some(lock), Some(timings)) = (lock, &timings) {
-            check_timings(lock, timings, faults);
+            check_timings(&flags.timings, lock, timings, faults);
         }
-        let part = parse_part(&flags.part, &flags.app_health, &flags.work, faults);
+        let part = parse_part(&flags, faults);
         if command.is_some() && part == Some(Participation::Observer) {
             let why = "is set, and the command of bellwether exec would never run; leave it out, or use bellwether run";
-            faults.push(&["--never-lead"], format!("--never-lead: {why}"));
+            faults.refuse(&[&flags.part.never_lead], why);
         }
         let preference = parse_preference(&flags, part, faults);
         let (listen, allow_remote_resign, telemetry) = parse_listeners(&flags.http, faults);
         let leader_port = parse_port(&flags, part, &listen, environment, faults);
-        find_collisions(&listen, telemetry, leader_port.as_ref().map(|port| port.listen), faults);
+        find_collisions(&flags, &listen, telemetry, leader_port.as_ref().map(|port| port.listen), faults);
         let pod_settings = PodSettings {
-            flags: &flags.kubernetes,
+            flags: &flags.label.pod,
             identity: candidate.as_ref().map(|candidate| candidate.identity.as_str()),
             lease: lock.and_then(LeaseByKubeconfig::of),
             environment,
         };
-        let pod_label = parse_pod_label(pod_settings, lock, faults);
+        let pod_label = parse_pod_label(&flags.label, pod_settings, lock, faults);
         let of_pod = |options, faults: &mut Faults| {
-            let pod = pod_settings.pod_for_health(pod_label.as_ref()?, faults)?;
+            let pod = pod_settings.pod_for_health(&flags.app_health.app_health, pod_label.as_ref()?, faults)?;
             let local_api_is_loopback_only = listen.iter().all(HttpListen::is_loopback);
             Some(PodHealthConfig { pod, options, local_api_is_loopback_only })
         };
@@ -101,98 +125,6 @@ impl Config {
     }
 }
 
-pub(super) fn parse_timings(flags: &TimingFlags, stop_time: StopTime, faults: &mut Faults) -> Option<Timings> {
-    let mut unread: Vec<&'static str> = Vec::new();
-    let mut duration = |flag: &'static str, given: &Option<String>| -> Option<Duration> {
-        let read = faults.duration_if_set(flag, given.as_ref())?;
-        read.inspect_err(|AlreadyReported| unread.push(flag)).ok()
-    };
-    let request = TimingsRequest {
-        lease_ttl: duration("--lease-ttl", &flags.lease_ttl),
-        keepalive_interval: duration("--keepalive-interval", &flags.keepalive_interval),
-        attempt_timeout: duration("--attempt-timeout", &flags.attempt_timeout),
-        safety_margin: duration("--safety-margin", &flags.safety_margin),
-        reconnect_window: duration("--reconnect-window", &flags.reconnect_window),
-        answer_validity: duration("--answer-validity", &flags.answer_validity),
-        drain_timeout: duration("--drain-timeout", &flags.drain_timeout),
-        stop_time,
-    };
-    match Timings::new(request) {
-        Ok(timings) => unread.is_empty().then_some(timings),
-        Err(found) => {
-            // If one of the compared timings could not be read, the result of the comparison means nothing to the user.
-            for fault in found {
-                let flags = flags_of(&fault);
-                if !flags.iter().any(|flag| unread.contains(flag)) {
-                    faults.push(&flags, fault.to_string());
-                }
-            }
-            None
-        }
-    }
-}
-
-/// The flags whose values were compared.
-fn flags_of(fault: &TimingFault) -> Vec<&'static str> {
-    match fault {
-        TimingFault::LeaseTtlRange(_) | TimingFault::LeaseTtlFraction(..) => vec!["--lease-ttl"],
-        TimingFault::TooShort { flag, .. } => vec![flag],
-        TimingFault::RenewalDoesNotFit { .. } => {
-            vec!["--lease-ttl", "--keepalive-interval", "--attempt-timeout", "--safety-margin"]
-        }
-        TimingFault::StopDoesNotFit { .. } => {
-            vec!["--stop-timeout", "--lease-ttl", "--keepalive-interval", "--attempt-timeout", "--safety-margin"]
-        }
-        TimingFault::ValidityOutlastsDrain { .. } => vec!["--answer-validity", "--drain-timeout"],
-    }
-}
-
-/// The valid addresses of `--http`, `--allow-remote-resign` and `--telemetry`.
-fn parse_listeners(flags: &HttpFlags, faults: &mut Faults) -> (Vec<HttpListen>, Option<bool>, Option<SocketAddr>) {
-    let lists = faults.values("--http", &flags.http);
-    let mut listen = if lists.is_empty() { default_http() } else { Vec::new() };
-    for item in lists.iter().flat_map(|list| list.split(',')).map(clean) {
-        listen.extend(faults.parsed("--http", item, parse_http_item).unwrap_or_default());
-    }
-    let telemetry = faults.parsed_or("--telemetry", flags.telemetry.as_ref(), default_telemetry(), parse_telemetry);
-    let allow_remote_resign = faults.switch("--allow-remote-resign", flags.allow_remote_resign.as_ref());
-    (listen, allow_remote_resign, telemetry)
-}
-
-fn find_collisions(
-    listen: &[HttpListen],
-    telemetry: Option<SocketAddr>,
-    leader_port: Option<SocketAddr>,
-    faults: &mut Faults,
-) {
-    let mut seen: Vec<(&'static str, HttpListen)> = Vec::new();
-    let http = listen.iter().cloned().map(|address| ("--http", address));
-    let telemetry = telemetry.map(|address| ("--telemetry", HttpListen::Tcp(address)));
-    let leader_port = leader_port.map(|address| ("--leader-port", HttpListen::Tcp(address)));
-    for (flag, address) in http.chain(telemetry).chain(leader_port) {
-        match seen.iter().find(|(_, other)| address.collides_with(other)) {
-            Some((other_flag, other)) => {
-                let flags = [flag, other_flag];
-                let remedy = "choose another address or port for one of them";
-                faults.push(
-                    if flag == *other_flag { &flags[..1] } else { &flags },
-                    format!("{flag}: {address} collides with {other_flag} {other}; {remedy}"),
-                );
-            }
-            None => seen.push((flag, address)),
-        }
-    }
-}
-
-fn parse_log(flags: &LogFlags, faults: &mut Faults) -> Option<LogConfig> {
-    let formats = [("auto", LogFormat::Auto), ("text", LogFormat::Text), ("json", LogFormat::Json)];
-    let format = faults.choice("--log-format", flags.log_format.as_ref(), &formats, LogFormat::Auto);
-    let levels =
-        [("error", LogLevel::Error), ("warn", LogLevel::Warn), ("info", LogLevel::Info), ("debug", LogLevel::Debug)];
-    let level = faults.choice("--log-level", flags.log_level.as_ref(), &levels, LogLevel::Info);
-    Some(LogConfig { format: format?, level: level? })
-}
-
 /// Warnings about settings that are allowed but may cause trouble, one sentence each.
 fn warnings(config: &Config) -> Vec<String> {
     let mut warnings = Vec::new();
@@ -215,9 +147,13 @@ fn warnings(config: &Config) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
-    use crate::election::{Epoch, Identity, PodRevision};
+    use crate::election::{Epoch, Identity, PodRevision, Timings, TimingsRequest};
     use crate::settings::testing::{config, fault, outside_a_cluster, parse_in};
+    use crate::settings::{default_http, default_telemetry};
+    use crate::telemetry::logs::{LogConfig, LogFormat, LogLevel};
 
     #[test]
     fn two_flags_are_enough_and_everything_else_has_its_documented_default() {

@@ -2,27 +2,31 @@
 
 use crate::election::Participation;
 use crate::pod::{LabelOffReason, PodLabelConfig};
+use crate::settings::RunFlags;
 use crate::settings::environment::{POD_ELECTION_VARIABLE, ProcessEnvironment};
-use crate::settings::flags::{AppHealthFlags, PartFlags, WorkFlags};
 use crate::sidecar::Config;
-use crate::stores::input::Faults;
+use crate::stores::input::{Faults, Flag, Setting, Takes, flags};
 
-pub(super) fn parse_part(
-    flags: &PartFlags,
-    app_health: &AppHealthFlags,
-    work: &WorkFlags,
-    faults: &mut Faults,
-) -> Option<Participation> {
-    if !faults.switch("--never-lead", flags.never_lead.as_ref())? {
+flags! {
+    pub struct PartFlags under "Election" {
+        /// Only observe: report who leads, but never lead, take no lease and do not join the line of candidates
+        /// [default: false]
+        never_lead: Flag<bool> = Takes::switch(),
+    }
+}
+
+impl PartFlags {
+    pub(super) fn refuse_for_observer(&self, flag: &Setting, faults: &mut Faults) {
+        faults.refuse_if_set(&[flag, &self.never_lead], "has no effect with --never-lead; leave one of them out");
+    }
+}
+
+pub(super) fn parse_part(flags: &RunFlags, faults: &mut Faults) -> Option<Participation> {
+    if !faults.read_or(&flags.part.never_lead, false)? {
         return Some(Participation::Candidate);
     }
-    let of_leaders_only = [
-        ("--app-health", app_health.app_health.as_ref()),
-        ("--on-lead", work.on_lead.as_ref()),
-        ("--on-stand-down", work.on_stand_down.as_ref()),
-    ];
-    for (flag, given) in of_leaders_only {
-        faults.refuse_if_set(&[flag, "--never-lead"], given, "has no effect with --never-lead; leave one of them out");
+    for of_leaders_only in [&flags.app_health.app_health, &flags.work.on_lead, &flags.work.on_stand_down] {
+        flags.part.refuse_for_observer(of_leaders_only, faults);
     }
     Some(Participation::Observer)
 }

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use crate::election::{Participation, Priority};
-use crate::settings::flags::RunFlags;
+use crate::settings::RunFlags;
 use crate::sidecar::Preference;
-use crate::stores::input::{FaultPhrase, Faults, HumanDuration, parse_duration, whole_number};
-use crate::stores::settings::is_queue;
+use crate::stores::input::{FaultPhrase, Faults, Flag, HumanDuration, Takes, flags, parse_duration, whole_number};
 
 /// Enough for a priority for each candidate of the largest election.
 const PRIORITY_MAX: u16 = 1000;
@@ -15,24 +14,29 @@ const PREFER_AFTER_MIN: Duration = Duration::from_secs(1);
 /// A candidate that was ready for a day is stable. A longer time is more likely a wrong unit.
 const PREFER_AFTER_MAX: Duration = Duration::from_hours(24);
 
-pub(super) fn parse_preference(
-    flags: &RunFlags,
-    part: Option<Participation>,
-    faults: &mut Faults,
-) -> Option<Preference> {
-    let priority = faults.parsed_or("--priority", flags.candidate.priority.as_ref(), 0, parse_priority);
-    let prefer_after = faults.parsed_or("--prefer-after", flags.candidate.prefer_after.as_ref(), None, |text| {
-        parse_prefer_after(text).map(Some)
-    });
+flags! {
+    pub struct PreferenceFlags under "Election" {
+        /// From 0 to 1000. When the lock is free, the healthy candidate with the highest priority claims it first. A
+        /// newer --pod-revision counts more [default: 0]
+        priority: Flag<u16> = Takes::value("NUMBER", parse_priority),
+        /// A leader hands over to a candidate with a higher --priority that has been ready for this long: 1s to 24h.
+        /// Set it on all replicas [default: off, the leader stays]
+        prefer_after: Flag<Duration> = Takes::value("DURATION", parse_prefer_after),
+    }
+}
+
+pub(super) fn parse_preference(all: &RunFlags, part: Option<Participation>, faults: &mut Faults) -> Option<Preference> {
+    let flags = &all.preference;
+    let priority = faults.read_or(&flags.priority, 0);
+    let prefer_after = faults.read(&flags.prefer_after).ok();
     let in_use =
-        [("--priority", priority.is_some_and(|n| n > 0)), ("--prefer-after", prefer_after.flatten().is_some())];
+        [(&*flags.priority, priority.is_some_and(|n| n > 0)), (&*flags.prefer_after, prefer_after.flatten().is_some())];
     for (flag, _) in in_use.into_iter().filter(|(_, is_in_use)| *is_in_use) {
-        if is_queue(&flags.kind, faults) {
+        if let Some(lock) = all.queue() {
             let why = "in which the oldest key leads; leave it out, or use --lock etcd on all replicas";
-            faults.push(&[flag, "--lock"], format!("{flag}: cannot be used with --lock queue, {why}"));
+            faults.refuse(&[flag, lock], &format!("cannot be used with --lock queue, {why}"));
         } else if part == Some(Participation::Observer) {
-            let why = "has no effect with --never-lead; leave one of them out";
-            faults.push(&[flag, "--never-lead"], format!("{flag}: {why}"));
+            all.part.refuse_for_observer(flag, faults);
         }
     }
     Some(Preference { priority: Priority(priority?), prefer_after: prefer_after? })

@@ -4,13 +4,21 @@ use std::ffi::OsString;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::settings::flags::RunFlags;
+use crate::settings::RunFlags;
 use crate::stores::contract::StoreDescription;
-use crate::stores::input::Faults;
-use crate::stores::settings::is_queue;
+use crate::stores::input::{Faults, Flag, Takes, flags};
 
 /// The most symbolic links that Linux follows in one path.
 const LINKS_MAX: usize = 40;
+
+flags! {
+    pub struct StateFlags under "Restart without a failover" {
+        /// Folder in which lease and term are saved. A sidecar that has died and starts again before its lease has
+        /// expired resumes the same term. Only one sidecar at a time may use the folder. It must be on this machine: an
+        /// emptyDir, or a folder in /run [default: none]
+        state_dir: Flag<PathBuf> = Takes::path("DIR"),
+    }
+}
 
 /// The folder; `None`: not set, of no use, or wrong.
 pub(super) fn parse_state_dir(
@@ -18,27 +26,27 @@ pub(super) fn parse_state_dir(
     lock: Option<&StoreDescription>,
     faults: &mut Faults,
 ) -> Option<PathBuf> {
-    const FLAG: &str = "--state-dir";
-    let path = faults.path(FLAG, flags.state.state_dir.as_ref())?;
-    if is_queue(&flags.kind, faults) {
+    let flag = &flags.state.state_dir;
+    let path = flag.path()?;
+    if let Some(lock) = flags.queue() {
         let queue = "--lock queue, which cannot store which process leads";
         // The packaged service sets the variable for every kind of lock.
-        match faults.variable_of(FLAG) {
+        match flag.origin() {
             Some(variable) => faults.warn(format!("{variable}: has no effect with {queue}; set it to an empty value")),
-            None => faults.push(&[FLAG, "--lock"], format!("{FLAG}: cannot be used with {queue}; leave it out")),
+            None => faults.refuse(&[flag, lock], &format!("cannot be used with {queue}; leave it out")),
         }
         return None;
     }
     if path.is_relative() {
         let why = "is relative, and the next process may start in another folder; write for example /run/bellwether";
-        faults.refuse(FLAG, &path.to_string_lossy(), why);
+        faults.refuse_value(flag, &path.to_string_lossy(), why);
         return None;
     }
     let lock_dir = lock.and_then(StoreDescription::folder);
     if lock_dir.and_then(location).is_some_and(|lock_dir| Some(lock_dir) == location(&path)) {
         let why =
             "is the folder of the lock (--lock-dir), which all replicas share; give this sidecar a folder of its own";
-        faults.push(&[FLAG, "--lock-dir"], format!("{FLAG}: {why}"));
+        faults.refuse(&[flag, &flags.lock.stores.file.lock_dir], why);
         return None;
     }
     Some(path)

@@ -4,17 +4,39 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::ApiAddress;
-use super::client::{Source, StoreFlags};
-use super::flags::StatusFlags;
+use super::client::{ApiFlags, SIDECAR_TIMEOUT};
+use super::source::{Source, StoreSigns, refuse_unused_kubeconfig, takes_source};
 use super::wanted::WantedSidecar;
 use crate::stores::contract::{Store, SurveyScope};
-use crate::stores::input::{ConfigFault, Faults, Sources, StoreEnvironment};
-use crate::stores::settings::{KindFlags, LockFlags, NAMING_FLAGS, parse_lock, settings_of_etcd, settings_of_kind};
+use crate::stores::input::{ConfigFault, Faults, Flag, StoreEnvironment, Takes, flags};
+use crate::stores::settings::StoreFlags;
 
-/// On loopback an answer takes a millisecond.
-const SIDECAR_TIMEOUT: Duration = Duration::from_secs(1);
 /// For each server. It includes the connection, TLS and the slow hash of a password, across a network.
 const STORE_TIMEOUT: Duration = Duration::from_secs(3);
+
+const FORMATS: [(&str, StatusFormat); 2] = [("table", StatusFormat::Table), ("json", StatusFormat::Json)];
+
+flags! {
+    /// The command line of `bellwether status`.
+    pub struct StatusFlags {
+        /// List all elections of the store, with their leaders and jobs. --namespace limits the list. In etcd it has
+        /// only the elections with the default --lock-key
+        all: Flag<bool> = Takes::nothing(),
+        /// Where to read. api: a running sidecar. store: the store of the lock, with the flags below [default: store
+        /// when --all or a flag of a store is on the command line, else api; with only --lock, a sidecar and then the
+        /// store]
+        from: Flag<Source> = takes_source(),
+        /// table or json [default: table]
+        output: Flag<StatusFormat> = Takes::word("FORMAT", FORMATS).with(|it| it.short('o')),
+        /// Exit with 1 if there is no leader, or if it is not known. With --all: if that holds for any election
+        /// [default: false]
+        require_leader: Flag<bool> = Takes::switch(),
+        api: ApiFlags,
+        /// How long to wait for an answer [default: 1s; from each server of a store 3s]
+        timeout: Flag<Duration> = Takes::duration(),
+        store: StoreFlags,
+    }
+}
 
 /// How to read and print the status.
 pub struct StatusConfig {
@@ -72,39 +94,33 @@ impl StatusConfig {
     ///
     /// # Errors
     /// All faults, not only the first.
-    pub fn parse(flags: &StatusFlags, sources: &Sources) -> Result<Self, Vec<ConfigFault>> {
-        let mut faults = Faults::new(sources);
-        let formats = [("table", StatusFormat::Table), ("json", StatusFormat::Json)];
-        let format = faults.choice("--output", flags.output.as_ref(), &formats, StatusFormat::Table);
-        let requires_leader = faults.switch("--require-leader", flags.require_leader.as_ref());
-        let source = parse_source(flags, sources, &mut faults);
+    pub fn parse(flags: &StatusFlags) -> Result<Self, Vec<ConfigFault>> {
+        let mut faults = Faults::default();
+        let format = faults.read_or(&flags.output, StatusFormat::Table);
+        let requires_leader = faults.read_or(&flags.require_leader, false);
+        let source = parse_source(flags, &mut faults);
         let all = source.zip(format).zip(requires_leader);
         faults.finish(all.map(|((source, format), requires_leader)| Self { source, format, requires_leader }))
     }
 }
 
-fn parse_source(flags: &StatusFlags, sources: &Sources, faults: &mut Faults) -> Option<StatusSource> {
-    let is_all = flags.all.then(String::new);
-    let own = [("--kubeconfig", flags.kubeconfig.as_ref()), ("--all", is_all.as_ref())];
-    let mut all = [&settings_of_etcd(&flags.lock, &flags.etcd)[..], &settings_of_kind(&flags.kind), &own].concat();
+fn parse_source(flags: &StatusFlags, faults: &mut Faults) -> Option<StatusSource> {
+    let StoreFlags { lock, cluster } = &flags.store;
+    let mut signs = StoreSigns::of(&flags.store, &[&lock.stores.lease.lease_name, &cluster.kubeconfig, &flags.all]);
+    signs.all.push(&flags.all);
     // A sidecar is checked against it.
-    all.retain(|(flag, _)| *flag != "--lock");
-    let selecting = [&["--etcd-endpoints", "--lease-name", "--kubeconfig", "--all"][..], &NAMING_FLAGS].concat();
-    let store = StoreFlags { words: &["store", "etcd"], all, selecting: &selecting };
-    if let Source::Store = flags.api.source(flags.from.as_ref(), &store, faults)? {
+    signs.all.retain(|flag| **flag != *lock.lock);
+    if let Source::Store = signs.source(&flags.from, &flags.api, faults)? {
         return parse_store(flags, faults).map(StatusSource::Store);
     }
-    let lock = faults.typed("--lock", flags.kind.lock.as_ref()).map(str::to_owned);
-    let means_sidecar =
-        faults.typed("--api", flags.api.api.as_ref()).or(faults.typed("--from", flags.from.as_ref())).is_some();
+    let (wanted, lock) = (WantedSidecar::of(lock, None), lock.lock.typed().map(str::to_owned));
+    let means_sidecar = flags.api.api.is_typed() || flags.from.is_typed();
     let otherwise = (lock.is_some() && !means_sidecar).then(|| {
-        let mut of_store = Faults::new(sources);
+        let mut of_store = Faults::default();
         let query = parse_store(flags, &mut of_store);
         of_store.finish(query)
     });
-    let (address, timeout) =
-        (flags.api.parse(faults), faults.duration("--timeout", flags.timeout.as_ref(), SIDECAR_TIMEOUT));
-    let wanted = WantedSidecar::of(&flags.lock, None, faults);
+    let (address, timeout) = (flags.api.parse(faults), faults.read_or(&flags.timeout, SIDECAR_TIMEOUT));
     Some(StatusSource::Sidecar(Box::new(SidecarQuery {
         address: address?,
         timeout: timeout?,
@@ -115,30 +131,19 @@ fn parse_source(flags: &StatusFlags, sources: &Sources, faults: &mut Faults) -> 
 }
 
 fn parse_store(flags: &StatusFlags, faults: &mut Faults) -> Option<StoreQuery> {
-    let (mut lock, mut kind, mut scope) = (flags.lock.clone(), flags.kind.clone(), SurveyScope::Election);
-    if flags.all {
-        for (flag, given) in
-            [("--election", &lock.election), ("--lock-key", &lock.lock_key), ("--lease-name", &kind.lease_name)]
-        {
-            faults.refuse_if_typed(
-                flag,
-                given.as_ref(),
-                "names one election, and --all lists all; leave one of them out",
-            );
+    let (mut of_store, mut scope) = (flags.store.clone(), SurveyScope::Election);
+    if flags.all.is_set() {
+        let (lock, why) = (&mut of_store.lock, "names one election, and --all lists all; leave one of them out");
+        faults.refuse_if_typed(&lock.election, why);
+        lock.election.set("all");
+        for flag in lock.lock_names() {
+            faults.refuse_if_typed(flag, why);
+            flag.unset();
         }
-        let has_namespace = faults.value("--namespace", lock.namespace.as_ref()).is_some();
-        scope = if has_namespace { SurveyScope::Namespace } else { SurveyScope::Store };
-        lock = LockFlags { election: Some("all".into()), lock_key: None, ..lock };
-        kind = KindFlags { lease_name: None, ..kind };
+        scope = if lock.namespace.is_set() { SurveyScope::Namespace } else { SurveyScope::Store };
     }
-    let timeout = faults.duration("--timeout", flags.timeout.as_ref(), STORE_TIMEOUT);
-    let store = parse_lock(&lock, &kind, &flags.etcd, flags.kubeconfig.as_ref(), &StoreEnvironment::read(), faults)?;
-    if store.description().api_server().is_none() {
-        faults.refuse_if_typed(
-            "--kubeconfig",
-            flags.kubeconfig.as_ref(),
-            "has no effect without --lock lease; leave it out",
-        );
-    }
+    let timeout = faults.read_or(&flags.timeout, STORE_TIMEOUT);
+    let store = of_store.parse(&StoreEnvironment::read(), faults)?;
+    refuse_unused_kubeconfig(&of_store, &*store, faults);
     Some(StoreQuery { store, scope, timeout: timeout? })
 }

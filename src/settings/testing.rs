@@ -3,9 +3,9 @@
 use clap::{Args as _, FromArgMatches as _};
 
 use crate::settings::environment::ProcessEnvironment;
-use crate::settings::flags::{CommandFlags, RunFlags};
+use crate::settings::{CommandFlags, RunFlags};
 use crate::sidecar::Config;
-use crate::stores::input::{ElectionVariables, Faults, Sources, StoreEnvironment};
+use crate::stores::input::{ElectionVariables, Faults, StoreEnvironment};
 
 /// The host `web-0`, which is not in Kubernetes.
 pub(crate) fn outside_a_cluster() -> ProcessEnvironment {
@@ -50,7 +50,7 @@ pub(crate) fn parse_in(environment: &ProcessEnvironment, flags: &str) -> Result<
     let matches = parser.try_get_matches_from(line.split_whitespace()).expect("the flags exist");
     let run = RunFlags::from_arg_matches(&matches).expect("every value is text");
     let command = (subcommand == "exec").then(|| CommandFlags::from_arg_matches(&matches).expect("it has a command"));
-    let mut faults = Faults::new(&Sources::default());
+    let mut faults = Faults::default();
     let config = Config::parse(&run, command.as_ref(), environment, &mut faults);
     faults.finish(config).map_err(|faults| faults.iter().map(ToString::to_string).collect())
 }

@@ -2,40 +2,46 @@
 
 use std::cell::RefCell;
 
+use thiserror::Error;
+
 use super::ApiAddress;
-use crate::stores::input::{Faults, printable};
+use crate::stores::input::{Setting, printable};
 use crate::stores::settings::LockFlags;
 
 /// Only typed flags must match, because a container has the settings of its own sidecar in its environment.
 #[derive(Clone, Debug)]
 pub struct WantedSidecar {
-    election: Option<String>,
-    namespace: Option<String>,
-    identity: Option<String>,
+    /// The flags of the election, the namespace and the identity, with their values.
+    typed: Box<[Option<(String, String)>; 3]>,
     /// `BELLWETHER_ELECTION`, until it was compared.
     variable: RefCell<Option<String>>,
     /// A variable that names a store, and so suggests that no sidecar was meant.
     pub(crate) store_variable: Option<String>,
 }
 
+/// The sidecar that has answered is not the one that a flag names.
+#[derive(Debug, Error)]
+#[error("the sidecar at {address} does not have {flag} {wanted}: {identity} is in the election {election}")]
+pub(crate) struct OtherSidecar {
+    address: String,
+    flag: String,
+    wanted: String,
+    identity: String,
+    election: String,
+}
+
 impl WantedSidecar {
-    pub(crate) fn of(flags: &LockFlags, identity: Option<&String>, faults: &Faults) -> Self {
-        let typed = |flag, given| faults.typed(flag, given).map(str::to_owned);
+    pub(crate) fn of(LockFlags { election, namespace, .. }: &LockFlags, identity: Option<&Setting>) -> Self {
+        let typed = |flag: &Setting| Some((flag.name().to_owned(), flag.typed()?.to_owned()));
         Self {
-            election: typed("--election", flags.election.as_ref()),
-            namespace: typed("--namespace", flags.namespace.as_ref()),
-            identity: typed("--identity", identity),
-            variable: faults
-                .variable_of("--election")
-                .and(faults.value("--election", flags.election.as_ref()))
-                .map(str::to_owned)
-                .into(),
+            typed: Box::new([typed(election), typed(namespace), identity.and_then(typed)]),
+            variable: election.origin().and(election.text()).map(str::to_owned).into(),
             store_variable: None,
         }
     }
 
-    pub(crate) const fn is_any(&self) -> bool {
-        self.election.is_none() && self.namespace.is_none() && self.identity.is_none()
+    pub(crate) fn is_any(&self) -> bool {
+        self.typed.iter().all(Option::is_none)
     }
 
     pub(crate) fn has_variable(&self) -> bool {
@@ -53,17 +59,13 @@ impl WantedSidecar {
     }
 
     /// Refuses another sidecar. `election` and `identity` are the fields of its `/status`.
-    pub(crate) fn check(&self, address: &ApiAddress, election: &str, identity: &str) -> Result<(), String> {
+    pub(crate) fn check(&self, address: &ApiAddress, election: &str, identity: &str) -> Result<(), OtherSidecar> {
         let (namespace, name) = election.split_once('/').unwrap_or_default();
-        for (flag, wanted, found) in [
-            ("--election", &self.election, name),
-            ("--namespace", &self.namespace, namespace),
-            ("--identity", &self.identity, identity),
-        ] {
-            if let Some(wanted) = wanted.as_ref().filter(|wanted| *wanted != found) {
-                return Err(printable(&format!(
-                    "the sidecar at {address} does not have {flag} {wanted}: {identity} is in the election {election}"
-                )));
+        for (typed, found) in self.typed.iter().zip([name, namespace, identity]) {
+            if let Some((flag, wanted)) = typed.as_ref().filter(|(_, wanted)| wanted != found) {
+                let [address, flag, wanted, identity, election] =
+                    [&*address.to_string(), flag, wanted, identity, election].map(printable);
+                return Err(OtherSidecar { address, flag, wanted, identity, election });
             }
         }
         Ok(())

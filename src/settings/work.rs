@@ -1,11 +1,11 @@
 //! The work: the command of `bellwether exec`, and the hooks.
 
+use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
 use crate::election::StopTime;
-use crate::settings::flags::{CommandFlags, WorkFlags};
-use crate::stores::input::{AlreadyReported, Faults, HumanDuration};
+use crate::stores::input::{AlreadyReported, Faults, Flag, HumanDuration, Setting, Takes, flags};
 use crate::work::{Restart, SHELL, WorkConfig};
 
 /// The default time limit for a hook. It is long enough to move an IP address or to promote a database. It is short
@@ -14,48 +14,80 @@ const HOOK_TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 /// On a busy machine it takes longer than this to start a shell.
 const HOOK_TIMEOUT_MIN: Duration = Duration::from_millis(100);
 
+const POLICIES: [(&str, Restart); 3] =
+    [("never", Restart::Never), ("on-failure", Restart::OnFailure), ("always", Restart::Always)];
+
+flags! {
+    pub struct WorkFlags under "Work: what runs only while this candidate leads" {
+        /// Command line for /bin/sh. It runs when this candidate becomes the leader, before the command. If it does not
+        /// exit with 0 in time, this candidate gives up the leadership
+        on_lead: Flag<String> = Takes::text("COMMAND LINE"),
+        /// Command line for /bin/sh. It runs when this candidate no longer leads: after the command has ended, and
+        /// before the lock is released
+        on_stand_down: Flag<String> = Takes::text("COMMAND LINE"),
+        /// How long --on-lead and --on-stand-down may each take before they are stopped [default: 10s]
+        hook_timeout: Flag<Duration> = Takes::duration(),
+        /// How long the command and the hooks may take to end after SIGTERM, before SIGKILL. Every lease keeps this
+        /// time in reserve, so that they have ended before another candidate can lead. Interval + 2 × attempt timeout +
+        /// stop timeout + margin ≤ TTL [default: the rest of the TTL, at most 10s: 2s]
+        stop_timeout: Flag<Duration> = Takes::duration(),
+    }
+}
+
+flags! {
+    pub struct RestartFlags under "Work: what runs only while this candidate leads" {
+        /// What happens when the command ends by itself. never: bellwether stands down and exits with the command's
+        /// exit code. on-failure: the same after exit code 0, otherwise the command runs again. always: the command
+        /// runs again [default: never]
+        restart: Flag<Restart> = Takes::word("POLICY", POLICIES),
+    }
+}
+
+/// What `bellwether exec` takes besides the flags of `bellwether run`.
+#[derive(clap::Args, Clone, Debug)]
+pub struct CommandFlags {
+    #[command(flatten)]
+    policy: RestartFlags,
+
+    /// The command that runs only while this candidate leads, with its arguments
+    #[arg(last = true, required = true, value_name = "COMMAND", help_heading = "Arguments")]
+    pub command: Vec<OsString>,
+}
+
 /// Parses the work, and how much time it has to end.
 pub(super) fn parse_work(
     flags: &WorkFlags,
     command: Option<&CommandFlags>,
     faults: &mut Faults,
 ) -> Option<(Option<WorkConfig>, StopTime)> {
-    let on_lead = parse_hook("--on-lead", flags.on_lead.as_ref(), faults);
-    let on_stand_down = parse_hook("--on-stand-down", flags.on_stand_down.as_ref(), faults);
-    let hook_timeout = parse_hook_timeout(flags, faults);
-    let stop_time = faults.duration_if_set("--stop-timeout", flags.stop_timeout.as_ref());
-    let restart = command.map_or(Some(Restart::Never), |command| parse_restart(command, faults));
+    let on_lead = parse_hook(&flags.on_lead, faults);
+    let on_stand_down = parse_hook(&flags.on_stand_down, faults);
+    let hook_timeout = parse_hook_timeout(&flags.hook_timeout, faults);
+    let stop_time = faults.read(&flags.stop_timeout);
+    let restart = command.map_or(Some(Restart::Never), |it| faults.read_or(&it.policy.restart, Restart::Never));
     // A hook with a fault counts as set.
     let has_hooks = on_lead != Ok(None) || on_stand_down != Ok(None);
     let has_work = has_hooks || command.is_some();
     if !has_hooks {
         let why = "has no effect without --on-lead or --on-stand-down; leave it out";
-        faults.refuse_if_set(&["--hook-timeout"], flags.hook_timeout.as_ref(), why);
+        faults.refuse_if_set(&[&flags.hook_timeout], why);
     }
     if !has_work {
         let why = "has no effect without --on-lead, --on-stand-down or a command (bellwether exec); leave it out";
-        faults.refuse_if_set(&["--stop-timeout"], flags.stop_timeout.as_ref(), why);
+        faults.refuse_if_set(&[&flags.stop_timeout], why);
     }
     let (Ok(on_lead), Ok(on_stand_down)) = (on_lead, on_stand_down) else { return None };
     let (hook_timeout, restart) = (hook_timeout?, restart?);
     if !has_work {
         return Some((None, StopTime::NoWork));
     }
-    let stop_time = match stop_time {
-        None => StopTime::Default,
-        Some(Ok(time)) => StopTime::Given(time),
-        Some(Err(AlreadyReported)) => return None,
-    };
+    let stop_time = stop_time.ok()?.map_or(StopTime::Default, StopTime::Given);
     let command = command.map(|flags| flags.command.clone());
     Some((Some(WorkConfig { command, on_lead, on_stand_down, hook_timeout, restart }), stop_time))
 }
 
-fn parse_hook(
-    flag: &'static str,
-    given: Option<&String>,
-    faults: &mut Faults,
-) -> Result<Option<String>, AlreadyReported> {
-    let Some(line) = faults.raw_value(flag, given) else { return Ok(None) };
+fn parse_hook(flag: &Setting, faults: &mut Faults) -> Result<Option<String>, AlreadyReported> {
+    let Some(line) = flag.exact_text() else { return Ok(None) };
     let why = if line.trim().is_empty() {
         format!("is empty; give a command line for /bin/sh, or leave {flag} out")
     } else if !Path::new(SHELL).exists() {
@@ -63,24 +95,18 @@ fn parse_hook(
     } else {
         return Ok(Some(line.to_owned()));
     };
-    faults.push(&[flag], format!("{flag}: {why}"));
+    faults.refuse(&[flag], &why);
     Err(AlreadyReported)
 }
 
-fn parse_hook_timeout(flags: &WorkFlags, faults: &mut Faults) -> Option<Duration> {
-    const FLAG: &str = "--hook-timeout";
-    let timeout = faults.duration(FLAG, flags.hook_timeout.as_ref(), HOOK_TIMEOUT_DEFAULT)?;
+fn parse_hook_timeout(flag: &Flag<Duration>, faults: &mut Faults) -> Option<Duration> {
+    let timeout = faults.read_or(flag, HOOK_TIMEOUT_DEFAULT)?;
     if timeout < HOOK_TIMEOUT_MIN {
         let (timeout, least) = (HumanDuration(timeout), HumanDuration(HOOK_TIMEOUT_MIN));
-        faults.push(&[FLAG], format!("{FLAG}: {timeout} is too short; choose at least {least}"));
+        faults.refuse(&[flag], &format!("{timeout} is too short; choose at least {least}"));
         return None;
     }
     Some(timeout)
-}
-
-fn parse_restart(flags: &CommandFlags, faults: &mut Faults) -> Option<Restart> {
-    let policies = [("never", Restart::Never), ("on-failure", Restart::OnFailure), ("always", Restart::Always)];
-    faults.choice("--restart", flags.restart.as_ref(), &policies, Restart::Never)
 }
 
 #[cfg(test)]

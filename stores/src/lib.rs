@@ -1,4 +1,5 @@
-//! The stores of Bellwether. Each is one folder that implements [`contract`], and one line in [`settings`].
+//! The stores of Bellwether. Each is one folder that implements [`contract`] and has its own flags, and one line in
+//! [`settings`].
 
 // Lints for the product, not for its tests. The reasons are in Cargo.toml.
 #![cfg_attr(
@@ -26,6 +27,7 @@ pub mod formats;
 pub mod kubernetes;
 pub mod lock_key;
 mod record_lock;
+mod store_settings;
 
 pub mod clock;
 pub mod files;

@@ -33,6 +33,22 @@ fn the_help_of_exec() {
 }
 
 #[test]
+fn the_short_help_fits_on_one_screen() {
+    for subcommand in ["run", "exec", "once", "status"] {
+        let short = help(&[subcommand, "-h"]);
+        let rows: usize = short.lines().map(|line| line.chars().count().div_ceil(100).max(1)).sum();
+        assert!(rows <= 40, "{subcommand}: {rows} rows");
+        insta::assert_snapshot!(format!("the_short_help_of_{subcommand}"), short);
+    }
+}
+
+#[test]
+fn the_first_request_for_help_counts() {
+    assert_eq!(help(&["run", "--election", "web", "-h", "--help"]), help(&["run", "-h"]));
+    assert_eq!(help(&["once", "job", "--help", "--", "df", "-h"]), help(&["help", "once"]));
+}
+
+#[test]
 fn the_version_is_that_of_the_package() {
     let said = say(&["--version"]);
     assert_eq!((said.code, said.out), (Some(0), format!("bellwether {}\n", env!("CARGO_PKG_VERSION"))));

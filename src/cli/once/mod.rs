@@ -13,6 +13,7 @@ use std::time::Duration;
 use rustls::crypto::GetRandomFailed;
 use rustls::crypto::ring::default_provider;
 use signal_hook::consts::SIGHUP;
+use thiserror::Error;
 
 use self::job_client::{AskFault, JobClient, JobReply};
 use self::messages::Messages;
@@ -23,13 +24,12 @@ use crate::election::{Until, WallTime};
 use crate::jobs::RunJson;
 use crate::once::{CommandOutcome, RunId, Runner, RunnerAction, StartRequest};
 use crate::settings::environment::ProcessEnvironment;
-use crate::settings::flags::OnceFlags;
-use crate::settings::{JobTimes, OnceConfig, OnceRun, OnceTask};
+use crate::settings::{JobTimes, OnceConfig, OnceFlags, OnceRun, OnceTask};
 use crate::signals::{Signal, Signals, restore_default_sigchld};
 use crate::stores::clock;
-use crate::stores::input::{ConfigFault, Sources};
+use crate::stores::input::ConfigFault;
 use crate::telemetry::logs;
-use crate::work::{self, RepeatableInput, StandaloneCommand};
+use crate::work::{self, RepeatableInput, StandaloneCommand, WorkError};
 
 /// The time from SIGTERM to SIGKILL after `--max-run`, as with `docker stop`.
 const TIME_OUT_GRACE: Duration = Duration::from_secs(10);
@@ -64,12 +64,25 @@ Examples:
     --election web --etcd-endpoints http://etcd-0:2379 -- /usr/local/bin/backup
   bellwether once --forget backup";
 
+/// Why this machine cannot ask for a run.
+#[derive(Debug, Error)]
+enum StartError {
+    #[error("the clock is wrong by centuries; correct it")]
+    Clock,
+    #[error("the system gives no random numbers")]
+    NoRandomness,
+    #[error(transparent)]
+    Signals(io::Error),
+    #[error(transparent)]
+    Work(WorkError),
+}
+
 /// Asks whether the command may start, and runs it if so.
 ///
 /// # Errors
 /// Every fault of the configuration.
-pub async fn run(flags: &OnceFlags, sources: &Sources) -> Result<Exit, Vec<ConfigFault>> {
-    let config = OnceConfig::parse(flags, sources, &ProcessEnvironment::read())?;
+pub async fn run(flags: &OnceFlags) -> Result<Exit, Vec<ConfigFault>> {
+    let config = OnceConfig::parse(flags, &ProcessEnvironment::read())?;
     let client = JobClient::new(&config);
     let OnceTask::Run(run) = &config.task else { return Ok(forget(&client).await) };
     let program = match program_of(&run.command) {
@@ -85,13 +98,11 @@ pub async fn run(flags: &OnceFlags, sources: &Sources) -> Result<Exit, Vec<Confi
     }
 }
 
-fn start_request(run: &OnceRun, program: &OsStr, now: WallTime) -> Result<StartRequest, String> {
+fn start_request(run: &OnceRun, program: &OsStr, now: WallTime) -> Result<StartRequest, StartError> {
     let id = RunId::random(random()?);
     let ask = match &run.times {
         JobTimes::Every(every) => StartRequest::every(id, *every),
-        JobTimes::Schedule(schedule) => {
-            StartRequest::scheduled(id, schedule.around(now).ok_or("the clock is wrong by centuries; correct it")?)
-        }
+        JobTimes::Schedule(schedule) => StartRequest::scheduled(id, schedule.around(now).ok_or(StartError::Clock)?),
     };
     // Arguments can contain secrets, and folders can differ between machines.
     let program = Path::new(program).file_name().map(|name| name.to_string_lossy().into());
@@ -113,18 +124,18 @@ async fn forget(client: &JobClient) -> Exit {
     }
 }
 
-fn random() -> Result<u128, String> {
+fn random() -> Result<u128, StartError> {
     let mut bytes = [0; 16];
     let filled = default_provider().secure_random.fill(&mut bytes);
-    filled.map_err(|GetRandomFailed| "the system gives no random numbers".to_owned())?;
+    filled.map_err(|GetRandomFailed| StartError::NoRandomness)?;
     Ok(u128::from_ne_bytes(bytes))
 }
 
-fn prepare() -> Result<Signals, String> {
+fn prepare() -> Result<Signals, StartError> {
     logs::init_for_job();
-    restore_default_sigchld().map_err(|error| error.to_string())?;
-    work::prepare().map_err(|error| error.to_string())?;
-    Signals::listen(true).map_err(|error| error.to_string())
+    restore_default_sigchld().map_err(StartError::Signals)?;
+    work::prepare().map_err(StartError::Work)?;
+    Signals::listen(true).map_err(StartError::Signals)
 }
 
 /// What can wake the loop.

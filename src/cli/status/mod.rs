@@ -14,10 +14,9 @@ use self::list::ElectionList;
 use self::report::StatusReport;
 use super::exit::Exit;
 use super::output::{no_answer, print};
-use crate::settings::flags::StatusFlags;
-use crate::settings::{StatusConfig, StatusFormat, StatusSource};
+use crate::settings::{StatusConfig, StatusFlags, StatusFormat, StatusSource};
 use crate::stores::clock;
-use crate::stores::input::{ConfigFault, Sources};
+use crate::stores::input::ConfigFault;
 
 /// Examples and exit codes, below the flags.
 pub const AFTER_HELP: &str = "\
@@ -54,8 +53,8 @@ enum Status {
 ///
 /// # Errors
 /// The faults of the flags.
-pub async fn run(flags: &StatusFlags, sources: &Sources) -> Result<Exit, Vec<ConfigFault>> {
-    let StatusConfig { source, format, requires_leader } = StatusConfig::parse(flags, sources)?;
+pub async fn run(flags: &StatusFlags) -> Result<Exit, Vec<ConfigFault>> {
+    let StatusConfig { source, format, requires_leader } = StatusConfig::parse(flags)?;
     let status = match read(source).await {
         Ok(status) => status,
         Err(error) => return Ok(no_answer(format!("{error:#}"))),

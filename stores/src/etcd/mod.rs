@@ -12,6 +12,7 @@ mod keys;
 mod lock;
 mod probe;
 mod records;
+mod settings;
 mod survey;
 mod vetoes;
 mod watch;
@@ -22,6 +23,7 @@ pub use self::config::{AuthConfig, ClientCertificate, EtcdConfig, PasswordSource
 pub use self::error::EtcdError;
 pub use self::lock::Etcd;
 use self::records::RecordKeys;
+pub use self::settings::EtcdFlags;
 use crate::contract::{
     ElectionName, Lock, LockAddress, Records, Store, StoreCall, StoreDescription, StoreError, Survey, SurveyScope,
 };

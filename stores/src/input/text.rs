@@ -10,6 +10,8 @@
 use std::path::Path;
 use std::str::FromStr;
 
+use super::FaultPhrase;
+
 const BYTE_ORDER_MARK: char = '\u{feff}';
 const QUOTES: [char; 2] = ['"', '\''];
 
@@ -23,8 +25,23 @@ pub fn clean(text: &str) -> &str {
     unquoted.map_or(text, str::trim)
 }
 
+/// Refuses what only some sources of a setting would remove from it.
+pub(super) fn check_surroundings(text: &str) -> Result<(), FaultPhrase> {
+    if has_comment(text) {
+        let why = "has a comment, which some sources keep (systemd, docker --env-file) and a shell removes: two \
+                   replicas would contend for two locks; put the comment on its own line";
+        return Err(why.into());
+    }
+    let Some(what) = surrounding_characters(text) else { return Ok(()) };
+    let why = format!(
+        "has {what} around it, which some sources keep (docker --env-file, a Secret made from a file) and others \
+         remove: two replicas would contend for two locks; write the value without it"
+    );
+    Err(why.into())
+}
+
 /// What [`clean`] would remove from this value, if anything.
-pub(super) fn surrounding_characters(text: &str) -> Option<&'static str> {
+fn surrounding_characters(text: &str) -> Option<&'static str> {
     if text.starts_with(BYTE_ORDER_MARK) {
         return Some("a byte-order mark");
     }
@@ -36,7 +53,7 @@ pub(super) fn surrounding_characters(text: &str) -> Option<&'static str> {
 
 /// Whether the value has a `#` next to white space. systemd drops the white space before the `#` if the value in front
 /// of it is quoted or empty, so white space after the `#` counts, too.
-pub(super) fn has_comment(text: &str) -> bool {
+fn has_comment(text: &str) -> bool {
     text.match_indices('#')
         .any(|(at, _)| text[..at].ends_with(char::is_whitespace) || text[at + 1..].starts_with(char::is_whitespace))
 }

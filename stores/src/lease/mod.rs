@@ -3,6 +3,7 @@
 mod lock;
 mod object;
 mod records;
+mod settings;
 mod survey;
 
 use std::time::Duration;
@@ -13,6 +14,7 @@ use kube::{Api, Client};
 
 use self::lock::LeaseApi;
 use self::records::RecordLeases;
+pub use self::settings::{KubeconfigFlags, LeaseByKubeconfig, LeaseFlags, NoApiServer, find_api_server};
 use crate::contract::{
     ElectionName, Lock, LockAddress, Records, Store, StoreCall, StoreDescription, StoreError, Survey, SurveyScope,
 };

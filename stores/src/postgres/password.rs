@@ -3,12 +3,13 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use thiserror::Error;
+
 use super::parameters::Parameters;
-use super::settings::{Host, Settings};
+use super::settings::{Host, PostgresFlags, Settings};
 use super::url::is_in_name;
-use super::{PASSWORD_FILE, URL};
 use crate::files::{self, FileFault};
-use crate::input::{Faults, redacted_path};
+use crate::input::{Faults, Setting, redacted_path};
 
 pub(super) const MISPLACED: &str = "seems to contain a password behind a wrong separator, and is not shown; take the \
                                     password out, and give --postgres-password-file or set PGPASSWORD";
@@ -27,27 +28,41 @@ pub(super) enum Password {
 }
 
 /// The password, or why there is none. That matters only if the server asks for one.
-pub(super) type Found = Result<Vec<u8>, String>;
+pub(super) type Found = Result<Vec<u8>, NoPassword>;
+
+/// Why there is no password, as a phrase that follows "it asks for a password, but".
+#[derive(Debug, Error)]
+pub(super) enum NoPassword {
+    #[error("none is set; give --postgres-password-file, or set PGPASSWORD or PGPASSFILE")]
+    NotSet,
+    #[error("{path} {fault}", path = redacted_path(.0), fault = .1)]
+    Unusable(PathBuf, FileFault),
+    #[error("{path} is not used while others have access to it; run chmod 600 on it", path = redacted_path(.0))]
+    OpenToOthers(PathBuf),
+    #[error("{path} has no line for {wanted}; add one", path = redacted_path(.file))]
+    NoLine { file: PathBuf, wanted: String },
+}
 
 impl Password {
     pub(super) fn parse(
         given: &Parameters,
-        file: Option<PathBuf>,
+        flags: &PostgresFlags,
         home: Option<&Path>,
         faults: &mut Faults,
     ) -> Option<Self> {
+        let file = &flags.postgres_password_file;
         if let Some(password) = given.get("password").filter(|password| password.is_in_url()) {
-            if faults.variable_of(URL).is_none() {
+            if flags.postgres_url.is_typed() {
                 let why = "is not accepted here, because everyone on the machine can read command lines; give \
                            --postgres-password-file, or put the URL into BELLWETHER_POSTGRES_URL";
                 return password.refuse(why, faults);
             }
-            if file.is_some() {
-                return password.refuse(&format!("is set, and so is {PASSWORD_FILE}; keep one of them"), faults);
+            if file.is_set() {
+                return password.refuse(&format!("is set, and so is {file}; keep one of them"), faults);
             }
         }
-        if let Some(path) = file {
-            faults.file(PASSWORD_FILE, &path, read_password(&path).map(drop))?;
+        if let Some(path) = file.path() {
+            faults.file(file, &path, read_password(&path).map(drop))?;
             return Some(Self::File(path));
         }
         if let Some(password) = given.text("password") {
@@ -61,7 +76,7 @@ impl Password {
             return Some(default.map_or(Self::None, Self::Default));
         };
         let path = PathBuf::from(&named.value);
-        faults.file(&named.source, &path, read_lines(&path).map(drop))?;
+        faults.file(&Setting::named(&named.source), &path, read_lines(&path).map(drop))?;
         Some(Self::Named(path))
     }
 }
@@ -102,25 +117,26 @@ fn refuse_unnamed(given: &Parameters, faults: &mut Faults) -> Option<()> {
 
 /// Finds the password for this host. It reads files, so it blocks.
 pub(super) fn find(settings: &Settings, host: &Host) -> Found {
-    const NONE: &str = "none is set; give --postgres-password-file, or set PGPASSWORD or PGPASSFILE";
-    let about = |path: &Path, what: &dyn std::fmt::Display| format!("{} {what}", redacted_path(path));
     let path = match &settings.password {
-        Password::None => return Err(NONE.into()),
+        Password::None => return Err(NoPassword::NotSet),
         Password::Given(password) => return Ok(password.clone().into_bytes()),
-        Password::File(path) => return read_password(path).map_err(|fault| about(path, &fault)),
+        Password::File(path) => return read_password(path).map_err(|fault| NoPassword::Unusable(path.clone(), fault)),
         Password::Named(path) => path,
         Password::Default(path) => match path.metadata().map(|file| file.permissions().mode() & 0o077) {
             Ok(0) => path,
-            Ok(_) => return Err(about(path, &"is not used while others have access to it; run chmod 600 on it")),
-            Err(_) => return Err(NONE.into()),
+            Ok(_) => return Err(NoPassword::OpenToOthers(path.clone())),
+            Err(_) => return Err(NoPassword::NotSet),
         },
     };
-    let lines = read_lines(path).map_err(|fault| about(path, &fault))?;
+    let lines = read_lines(path).map_err(|fault| NoPassword::Unusable(path.clone(), fault))?;
     let (port, Settings { database, user, .. }) = (host.port.to_string(), settings);
     // psql looks for `localhost` if the socket is in its default folder, which depends on how it was built.
     let found = look_up(&lines, [&host.name, &port, database, user])
         .or_else(|| host.socket().and_then(|_| look_up(&lines, ["localhost", &port, database, user])));
-    found.ok_or_else(|| about(path, &format!("has no line for {}:{port}:{database}:{user}; add one", host.name)))
+    found.ok_or_else(|| NoPassword::NoLine {
+        file: path.clone(),
+        wanted: format!("{}:{port}:{database}:{user}", host.name),
+    })
 }
 
 fn read_password(path: &Path) -> Result<Vec<u8>, FileFault> {

@@ -16,7 +16,7 @@ use super::failure::Failure;
 use super::parameters::Parameters;
 use super::settings::Host;
 use crate::files::FileFault;
-use crate::input::{Faults, printable, redacted_path};
+use crate::input::{Faults, Setting, printable, redacted_path};
 use crate::pem::{PairFault, certified_key, read_certificates, read_key, root_store};
 
 /// `sslmode`, from the weakest to the strongest.
@@ -59,7 +59,7 @@ enum Authorities {
 
 /// A file, and the setting that names it.
 struct NamedFile {
-    setting: String,
+    setting: Setting,
     path: PathBuf,
 }
 
@@ -82,8 +82,8 @@ impl TlsSettings {
             return given.get("sslnegotiation")?.refuse("direct needs sslmode=require or a stronger mode", faults);
         }
         let file = |name: &str, default: &str| match given.get(name) {
-            Some(named) => Some(NamedFile { setting: named.source.clone(), path: named.value.clone().into() }),
-            None => Some(NamedFile { setting: name.into(), path: home?.join(".postgresql").join(default) })
+            Some(named) => Some(NamedFile { setting: Setting::named(&named.source), path: named.value.clone().into() }),
+            None => Some(NamedFile { setting: Setting::named(name), path: home?.join(".postgresql").join(default) })
                 .filter(|file| file.path.exists()),
         };
         let authorities = match system {
@@ -104,7 +104,7 @@ impl TlsSettings {
         }
         if let Some(list) = file("", "root.crl").filter(|_| authorities.is_some()) {
             let why = "is a list of revoked certificates, which is not supported; move it, or set another HOME";
-            return faults.file("sslcrl", &list.path, Err(FileFault::whole(why)));
+            return faults.file(&Setting::named("sslcrl"), &list.path, Err(FileFault::whole(why)));
         }
         let client = match (file("sslcert", "postgresql.crt"), file("sslkey", "postgresql.key")) {
             (Some(certificate), Some(key)) => Some((certificate, key)),

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use self::names::{Meaning, meaning_of};
-use super::{URL, password, url};
-use crate::input::Faults;
+use super::{password, url};
+use crate::input::{Faults, Setting};
 
 /// Looks up a variable of the environment.
 pub(super) type Variables<'a> = &'a dyn Fn(&str) -> Option<OsString>;
@@ -16,20 +16,23 @@ const UNSAFE_TO_IGNORE: &str = "is not supported, and it bears on which server i
                                 host, user, sslmode and sslrootcert instead, and leave it out";
 
 /// The value of one parameter.
+#[derive(Clone)]
 pub(super) struct Parameter {
     pub(super) value: String,
     /// Its variable, or its name in the connection string after that flag.
     pub(super) source: String,
+    /// The flag of the connection string, if the parameter is in that.
+    flag: Option<Setting>,
 }
 
 impl Parameter {
-    pub(super) fn is_in_url(&self) -> bool {
-        self.source.starts_with(URL)
+    pub(super) const fn is_in_url(&self) -> bool {
+        self.flag.is_some()
     }
 
     /// Adds a fault. It does not repeat the value, which may be a part of a password.
     pub(super) fn refuse<T>(&self, why: &str, faults: &mut Faults) -> Option<T> {
-        faults.push(if self.is_in_url() { &[URL] } else { &[] }, format!("{}: {why}", self.source));
+        faults.push(self.flag.as_ref().as_slice(), format!("{}: {why}", self.source));
         None
     }
 }
@@ -44,19 +47,20 @@ pub(super) struct Parameters {
 
 impl Parameters {
     /// The connection string wins over the variables. An empty value counts as not set.
-    pub(super) fn collect(text: Option<&str>, variables: Variables<'_>, faults: &mut Faults) -> Option<Self> {
+    pub(super) fn collect(flag: &Setting, variables: Variables<'_>, faults: &mut Faults) -> Option<Self> {
+        let text = flag.text();
         let pairs = text.map_or(Ok(Vec::new()), url::split);
-        let pairs = pairs.map_err(|why| faults.push(&[URL], format!("{URL}: {why}"))).ok()?;
+        let pairs = pairs.map_err(|why| faults.refuse(&[flag], why)).ok()?;
         let mut all = Self::default();
         // A password in the query ends at the next &, so the names after it may be the rest of it.
         let mut may_be_secret = false;
         let has_password_parameter = text.is_some_and(|text| text.contains("password"));
         for (name, value) in pairs {
             let Some(meaning) = meaning_of(&name) else {
-                faults.push(&[URL], unknown(&name, may_be_secret));
+                faults.refuse(&[flag], &unknown(&name, may_be_secret));
                 return None;
             };
-            all.add(meaning, Parameter { value, source: format!("{URL}: {name}") }, faults)?;
+            all.add(meaning, Parameter { value, source: format!("{flag}: {name}"), flag: Some(flag.clone()) }, faults)?;
             may_be_secret |= has_password_parameter && name.ends_with("password");
         }
         for (name, variable) in names::with_variables() {
@@ -67,7 +71,7 @@ impl Parameters {
             };
             let value = if name == "password" { crate::input::password_of(&text) } else { crate::input::clean(&text) };
             let meaning = meaning_of(name).expect("a name with a variable is known");
-            all.add(meaning, Parameter { value: value.to_owned(), source: variable.to_owned() }, faults)?;
+            all.add(meaning, Parameter { value: value.to_owned(), source: variable.to_owned(), flag: None }, faults)?;
         }
         all.obey_sslaccept(faults)?;
         Some(all)
@@ -139,14 +143,14 @@ impl Parameters {
 
     /// Only Prisma has `sslaccept`. Its `sslcert` is the authority, and without one it trusts those of the system.
     fn obey_sslaccept(&mut self, faults: &mut Faults) -> Option<()> {
-        let Some(source) = self.get("sslaccept").map(|accept| accept.source.clone()) else { return Some(()) };
+        let Some(accept) = self.get("sslaccept").cloned() else { return Some(()) };
         let is_strict = self.choice("sslaccept", &["accept_invalid_certs", "strict"], 0, faults)? == 1;
         let in_url = |name| self.get(name).filter(|parameter| parameter.is_in_url());
         let is_disabled = in_url("sslmode").is_some_and(|mode| mode.value == "disable");
         let names_authority = in_url("sslcert").is_some() && in_url("sslkey").or(in_url("sslrootcert")).is_none();
         let authority = if names_authority { self.by_name.remove("sslcert") } else { None };
         if is_strict && !is_disabled {
-            let implied = |value: &str| Parameter { value: value.into(), source: source.clone() };
+            let implied = |value: &str| Parameter { value: value.into(), ..accept.clone() };
             let authority = authority.or(self.by_name.remove("sslrootcert")).unwrap_or_else(|| implied("system"));
             self.by_name.extend([("sslrootcert", authority), ("sslmode", implied("verify-full"))]);
         }
@@ -175,7 +179,7 @@ impl Parameters {
     }
 }
 
-/// The fault for an unknown name. It shows the name only if no password can be in it.
+/// Why an unknown name is refused. It shows the name only if no password can be in it.
 fn unknown(name: &str, is_after_password: bool) -> String {
     let has_more_after_password =
         name.to_ascii_lowercase().split_once("password").is_some_and(|(_, it)| !it.is_empty());
@@ -186,7 +190,5 @@ fn unknown(name: &str, is_after_password: bool) -> String {
     } else {
         format!("the parameter {name:?}")
     };
-    format!(
-        "{URL}: {which} is not supported; correct its name, or leave it out if it only tunes the application's driver"
-    )
+    format!("{which} is not supported; correct its name, or leave it out if it only tunes the application's driver")
 }

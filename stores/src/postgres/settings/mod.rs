@@ -3,16 +3,19 @@
 use std::fmt;
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use nix::unistd::{Uid, User};
 use tokio_postgres::config::ChannelBinding;
 
+use super::PostgresStore;
 use super::parameters::{Parameters, Variables};
 use super::password::Password;
 use super::tls::TlsSettings;
-use super::{PASSWORD_FILE, PostgresFlags, URL};
-use crate::input::Faults;
+use crate::contract::Store;
+use crate::input::{Faults, Flag, Setting, Takes, flags};
+use crate::store_settings::{StoreRequest, StoreSettings};
 
 const PORT_DEFAULT: u16 = 5432;
 /// While there is no primary, all hosts are tried at the same time.
@@ -24,6 +27,34 @@ const WITH_PRIMARY: &[&str] =
 const SOCKET_NAME: &str = ".s.PGSQL.";
 /// psql waits for ever. A connection that takes longer than this is probably lost, and a new one is faster.
 const CONNECT_TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
+
+flags! {
+    /// Which database. The variables of psql fill the gaps.
+    pub struct PostgresFlags {
+        /// With --lock postgres: the database, as psql takes it, for example
+        /// postgresql://app@db-1,db-2/shop?sslmode=verify-full. It may contain a password only in the environment
+        /// variable [default: from PGHOST, PGDATABASE, PGUSER and the other variables of psql]
+        postgres_url: Flag<String> = Takes::text("URL"),
+        /// With --lock postgres: file with the password. One newline at its end is ignored [default: from PGPASSWORD,
+        /// PGPASSFILE or ~/.pgpass]
+        postgres_password_file: Flag<PathBuf> = Takes::path("FILE"),
+    }
+}
+
+impl StoreSettings for PostgresFlags {
+    fn kinds(&self) -> &'static [&'static str] {
+        &["postgres"]
+    }
+
+    fn parse(&self, request: &StoreRequest<'_>, faults: &mut Faults) -> Option<Arc<dyn Store>> {
+        let settings = Settings::parse(self, &|name| std::env::var_os(name), faults)?;
+        Some(Arc::new(PostgresStore::new(request.name?.clone(), settings)))
+    }
+
+    fn address(&self) -> Option<&Setting> {
+        Some(&self.postgres_url)
+    }
+}
 
 /// The parsed settings. They have no `Debug`, because they may contain the password.
 pub(super) struct Settings {
@@ -74,18 +105,18 @@ impl fmt::Display for Host {
 impl Settings {
     /// Also reads the files once, so that a bad one is refused at the start.
     pub(super) fn parse(flags: &PostgresFlags, variables: Variables<'_>, faults: &mut Faults) -> Option<Self> {
-        let given = Parameters::collect(faults.value(URL, flags.postgres_url.as_ref()), variables, faults)?;
+        let url = &flags.postgres_url;
+        let given = Parameters::collect(url, variables, faults)?;
         let account = || User::from_uid(Uid::effective()).ok().flatten();
         let home = variables("HOME").filter(|home| !home.is_empty()).map(PathBuf::from);
         let home = home.or_else(|| Some(account()?.dir));
-        let hosts = parse_hosts(&given, faults);
+        let hosts = parse_hosts(url, &given, faults);
         let user = given.text("user").map(str::to_owned).or_else(|| Some(account()?.name));
         if user.is_none() && hosts.is_some() {
             faults
-                .push(&[], format!("{URL}: names no user, and this process has no user name; name one, or set PGUSER"));
+                .push(&[], format!("{url}: names no user, and this process has no user name; name one, or set PGUSER"));
         }
-        let password_file = faults.path(PASSWORD_FILE, flags.postgres_password_file.as_ref());
-        let password = Password::parse(&given, password_file, home.as_deref(), faults);
+        let password = Password::parse(&given, flags, home.as_deref(), faults);
         let tls = TlsSettings::parse(&given, home.as_deref(), faults);
         given.choice("target_session_attrs", WITH_PRIMARY, 0, faults);
         let channel_binding = given.choice("channel_binding", &["disable", "prefer", "require"], 1, faults);
@@ -125,12 +156,12 @@ impl Settings {
 }
 
 /// There is no default host: replicas that each use the server of their own machine would each elect a leader.
-fn parse_hosts(given: &Parameters, faults: &mut Faults) -> Option<Vec<Host>> {
+fn parse_hosts(url: &Setting, given: &Parameters, faults: &mut Faults) -> Option<Vec<Host>> {
     let Some(hosts) = given.get("host") else {
         let example = "for example postgresql://app@db.example.com/shop";
         faults.push(
             &[],
-            format!("{URL}: is missing or names no host, and PGHOST is not set; name the server, {example}"),
+            format!("{url}: is missing or names no host, and PGHOST is not set; name the server, {example}"),
         );
         return None;
     };

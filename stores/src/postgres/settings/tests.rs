@@ -1,13 +1,16 @@
 //! Connection strings, as people and drivers write them.
 
 use super::*;
-use crate::input::Sources;
 use crate::postgres::tls::SslMode;
 
 /// The URL is from the environment, unless `variables` has none.
 fn parse(url: &str, variables: &[(&str, &str)]) -> Result<Settings, String> {
-    let flags = PostgresFlags { postgres_url: Some(url.into()), postgres_password_file: None };
-    let mut faults = Faults::new(&Sources::new(variables.first().map(|_| URL.to_owned())));
+    let (mut flags, mut faults) = (PostgresFlags::default(), Faults::default());
+    if variables.is_empty() {
+        flags.postgres_url.set(url);
+    } else {
+        flags.postgres_url.set_by("BELLWETHER_POSTGRES_URL", url);
+    }
     let all = [variables, &[("HOME", "/nonexistent"), ("PGUSER", "app")]].concat();
     let lookup = |name: &str| all.iter().find(|(known, _)| *known == name).map(|(_, value)| value.into());
     let settings = Settings::parse(&flags, &lookup, &mut faults);

@@ -4,10 +4,20 @@
 //! context's namespace can differ between machines, and release 0.2 does not use it for the Lease. So replicas with the
 //! same settings would each have their own Lease.
 
+use std::path::PathBuf;
+
 use crate::contract::StoreDescription;
-use crate::input::{Faults, StoreEnvironment, redacted, redacted_path};
+use crate::input::{Faults, Flag, Setting, StoreEnvironment, Takes, flags, redacted, redacted_path};
 use crate::kubernetes::{ApiServerAccess, KubeconfigFile};
-use crate::settings::LockFlags;
+use crate::store_settings::StoreRequest;
+
+flags! {
+    /// How to reach the API server.
+    pub struct KubeconfigFlags {
+        /// The kubeconfig file for the API server [default: the pod's service account]
+        kubeconfig: Flag<PathBuf> = Takes::path("FILE"),
+    }
+}
 
 /// A Lease that is reached with a kubeconfig.
 #[derive(Clone, Copy)]
@@ -24,29 +34,30 @@ impl<'a> LeaseByKubeconfig<'a> {
     }
 
     /// Warns if the Lease may be elsewhere than the user expects, now or after a restart.
-    pub(super) fn warn(self, flags: &LockFlags, faults: &mut Faults) {
+    pub(super) fn warn(self, request: &StoreRequest<'_>, faults: &mut Faults) {
         if self.file.has_several_clusters() {
             faults.warn(format!(
-                "--kubeconfig: {} has several clusters; this process stays with the context {}, but the next one takes \
+                "{}: {} has several clusters; this process stays with the context {}, but the next one takes \
                  the context that is current then, and could lead in another cluster; give the sidecar its own file: \
                  kubectl config view --minify --flatten",
+                request.kubeconfig,
                 redacted_path(self.file.path()),
                 redacted(self.file.context()),
             ));
         }
-        if faults.value("--namespace", flags.namespace.as_ref()).is_none() {
+        if !request.namespace.is_set() {
             let remedy = "set --namespace, and stop all sidecars of the election first if that moves the Lease";
-            self.warn_of_context("--namespace", "Lease is", remedy, faults);
+            self.warn_of_context(request.namespace, "Lease is", remedy, faults);
         }
     }
 
     /// The default of `--pod-namespace`.
-    pub fn default_pod_namespace(self, faults: &mut Faults) -> String {
-        self.warn_of_context("--pod-namespace", "pod must be", "set --pod-namespace", faults);
+    pub fn default_pod_namespace(self, flag: &Setting, faults: &mut Faults) -> String {
+        self.warn_of_context(flag, "pod must be", &format!("set {flag}"), faults);
         self.namespace.to_owned()
     }
 
-    fn warn_of_context(self, flag: &str, what: &str, remedy: &str, faults: &mut Faults) {
+    fn warn_of_context(self, flag: &Setting, what: &str, remedy: &str, faults: &mut Faults) {
         if let Some(unused) = self.file.namespace().filter(|namespace| *namespace != self.namespace) {
             faults.warn(format!(
                 "{flag}: is missing, so the {what} in the namespace {:?}; the namespace of the kubeconfig's \
@@ -69,13 +80,13 @@ pub enum NoApiServer {
 
 /// How to reach the API server, or why that is impossible. `None`: a fault was added.
 pub fn find_api_server(
-    kubeconfig: Option<&String>,
+    kubeconfig: &Flag<PathBuf>,
     environment: &StoreEnvironment,
     faults: &mut Faults,
 ) -> Option<Result<ApiServerAccess, NoApiServer>> {
-    if let Some(path) = faults.path("--kubeconfig", kubeconfig) {
+    if let Some(path) = kubeconfig.path() {
         return faults
-            .file("--kubeconfig", &path, KubeconfigFile::open(&path))
+            .file(kubeconfig, &path, KubeconfigFile::open(&path))
             .map(|file| Ok(ApiServerAccess::Kubeconfig(file)));
     }
     Some(match (environment.in_cluster, environment.token_file.exists()) {

@@ -1,6 +1,5 @@
-//! Where settings came from: the command line or the environment.
+//! The variables and files of this process that settings depend on.
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -21,28 +20,6 @@ const API_SERVER_VARIABLE: &str = "KUBERNETES_SERVICE_HOST";
 #[must_use]
 pub fn variable(flag: &str) -> String {
     format!("{VARIABLE_PREFIX}{}", flag.trim_start_matches('-').replace('-', "_").to_ascii_uppercase())
-}
-
-/// The flags that were set by the environment, each with its variable.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Sources(BTreeMap<String, String>);
-
-impl Sources {
-    /// Takes the flags that the environment set, for example `--lease-ttl`.
-    pub fn new(flags: impl IntoIterator<Item = String>) -> Self {
-        Self(flags.into_iter().map(|flag| (flag.clone(), variable(&flag))).collect())
-    }
-
-    /// Adds a flag that was set by a variable with another name.
-    pub fn add(&mut self, flag: &str, variable: &str) {
-        self.0.insert(flag.to_owned(), variable.to_owned());
-    }
-
-    /// The variable that set this flag, if one did.
-    #[must_use]
-    pub fn variable_of(&self, flag: &str) -> Option<String> {
-        self.0.get(flag).cloned()
-    }
 }
 
 /// What the settings of the stores depend on besides the flags: files and variables of this process.

@@ -1,0 +1,89 @@
+//! `-h`: the flags that most people need and the examples, on one screen.
+//!
+//! clap's own short help is not used, because with it `--help` would need nearly twice as many lines.
+
+use std::ffi::OsString;
+
+use clap::{Arg, Command};
+
+/// The field of a flag or argument, and what it is for in one line.
+type Line = (&'static str, &'static str);
+
+const ELECTION: &[Line] = &[
+    ("election", "The name of the election, the same for all replicas"),
+    ("lock", "Where the lock is: etcd, lease, postgres, file or queue"),
+    ("etcd_endpoints", "The URLs of etcd's members"),
+    ("postgres_url", "The database, as psql takes it"),
+    ("lock_dir", "The folder of a lock in a file"),
+];
+
+const CANDIDATE: &[Line] = &[
+    ("identity", "The name of this replica [default: the host name]"),
+    ("lease_ttl", "How long the lock stays after the last renewal [default: 15s]"),
+    ("app_health", "Lead only while this answers, for example tcp://localhost:8080"),
+    ("on_lead", "Runs when this replica becomes the leader"),
+    ("on_stand_down", "Runs when it no longer leads"),
+];
+
+const RUN: &[Line] = &[("http", "Where the application asks who leads [default: localhost:4040]")];
+
+const EXEC: &[Line] = &[
+    ("command", "Runs only while this replica leads"),
+    ("restart", "Run the command again: never, on-failure or always"),
+    ("stop_timeout", "The time from SIGTERM to SIGKILL"),
+];
+
+const ONCE: &[Line] = &[
+    ("job", "The name of the job, the same on all machines"),
+    ("command", "The command to run, with its arguments"),
+    ("schedule", "The five fields of the job's line in the crontab, or @daily"),
+    ("every", "Instead of --schedule: how often the job runs, such as 90s"),
+    ("max_run", "Stop the command after this time"),
+    ("take_over", "If the machine dies, another one runs the command again"),
+    ("again", "Run the last scheduled time once more"),
+    ("forget", "Run no command, but delete the record of the job"),
+];
+
+const STATUS: &[Line] = &[
+    ("all", "List all elections of the store, with their leaders and jobs"),
+    ("output", "table or json [default: table]"),
+    ("require_leader", "Exit with 1 if there is no leader"),
+];
+
+const SIDECAR: &[Line] = &[("api", "The sidecar to ask if no store is named")];
+
+/// The short help, if these arguments ask for help with `-h` and their subcommand has one. The whole help of the other
+/// subcommands is short.
+pub(super) fn if_asked(arguments: &[OsString]) -> Option<String> {
+    arguments.iter().find(|word| *word == "-h" || *word == "--help").filter(|word| *word == "-h")?;
+    let name = arguments.get(1)?.to_str()?;
+    let lines = match name {
+        "run" => [ELECTION, CANDIDATE, RUN],
+        "exec" => [ELECTION, CANDIDATE, EXEC],
+        "once" => [ONCE, SIDECAR, ELECTION],
+        "status" => [STATUS, SIDECAR, ELECTION],
+        _ => return None,
+    };
+    Some(render(super::command().find_subcommand(name)?, &lines.concat()))
+}
+
+fn render(whole: &Command, lines: &[Line]) -> String {
+    let name = format!("bellwether {}", whole.get_name());
+    let shortened = lines.iter().enumerate().map(|(place, (field, help))| {
+        let flag = whole.get_arguments().find(|flag| flag.get_id() == field).expect("the subcommand has this field");
+        Arg::clone(flag).help(help).help_heading(None).display_order(place).hide_env(true).visible_alias(None)
+    });
+    let mut short = Command::new(&name)
+        .about(whole.get_about().cloned().unwrap_or_default())
+        .override_usage(whole.get_overridden_usage().cloned().unwrap_or_else(|| format!("{name} [OPTIONS]").into()))
+        .max_term_width(super::HELP_WIDTH)
+        .disable_help_flag(true)
+        .args(shortened);
+    let after_help = whole.get_after_help().map(ToString::to_string).unwrap_or_default();
+    // clap would break a long example into two commands.
+    let (_, examples) = after_help.split_once("Examples:").expect("the help ends with examples");
+    format!(
+        "{}\nExamples:{examples}\n\nAll flags, their variables and the exit codes: {name} --help\n",
+        short.render_help()
+    )
+}

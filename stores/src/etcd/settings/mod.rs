@@ -1,0 +1,105 @@
+//! The flags of a lock in etcd.
+
+mod credentials;
+mod endpoints;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use self::credentials::{parse_auth, parse_tls};
+use self::endpoints::{Endpoints, parse_endpoints};
+use super::{EtcdConfig, EtcdStore};
+use crate::contract::{ElectionName, Store};
+use crate::election::Layout;
+use crate::input::{Faults, Flag, Setting, Takes, check_lock_key, flags};
+use crate::lock_key::LockKeyName;
+use crate::store_settings::{LockName, StoreRequest, StoreSettings};
+
+flags! {
+    /// The key of the lock, and how to reach etcd.
+    pub struct EtcdFlags under "etcd" {
+        /// The etcd key that is the lock. Candidates register below <KEY>/candidates/ [default:
+        /// /bellwether/<namespace>/<election>]
+        lock_key: Flag<String> = Takes::name_of_lock("KEY", check_lock_key).with(|it| it.help_heading("Election")),
+        /// The URLs of the members of one etcd cluster, at most 16, all http or all https. Separate them with commas,
+        /// or repeat the flag [required for a lock in etcd]
+        etcd_endpoints: Flag<String> = Takes::text("URL,…").repeated(),
+        /// PEM file with the certificate of the authority (CA) that signed etcd's certificates. Required with https
+        etcd_ca_file: Flag<PathBuf> = Takes::path("FILE"),
+        /// PEM file with the client certificate, for mutual TLS. Needs --etcd-key-file too
+        etcd_cert_file: Flag<PathBuf> = Takes::path("FILE"),
+        /// PEM file with the private key of the client certificate
+        etcd_key_file: Flag<PathBuf> = Takes::path("FILE"),
+        /// The name that etcd's certificate must contain [default: the host in the URL]
+        etcd_server_name: Flag<String> = Takes::name("NAME", credentials::check_server_name),
+        /// The etcd user. The password comes from --etcd-password-file or from the environment variable
+        /// BELLWETHER_ETCD_PASSWORD. There is no flag for it, because every user of the machine can read command lines
+        etcd_user: Flag<String> = Takes::text("NAME"),
+        /// File with the password. One newline at its end is ignored
+        etcd_password_file: Flag<PathBuf> = Takes::path("FILE"),
+    }
+}
+
+impl EtcdFlags {
+    /// The value of `--lock` with which the oldest key leads.
+    pub const QUEUE: &str = "queue";
+}
+
+impl StoreSettings for EtcdFlags {
+    fn kinds(&self) -> &'static [&'static str] {
+        &["etcd", Self::QUEUE]
+    }
+
+    fn parse(&self, request: &StoreRequest<'_>, faults: &mut Faults) -> Option<Arc<dyn Store>> {
+        let key = faults.read(&self.lock_key);
+        let endpoints = parse_endpoint_flag(&self.etcd_endpoints, faults);
+        let tls = parse_tls(self, endpoints.as_ref().map(|endpoints| endpoints.tls), faults);
+        let auth = parse_auth(self, request.environment, faults);
+        if auth.is_some() && tls.is_none() {
+            let why = "the password goes to etcd in clear text, because --etcd-endpoints is not https";
+            faults.warn_last(format!("{}: {why}", self.etcd_user));
+        }
+        let name = request.name?;
+        let layout = if request.kind == Self::QUEUE { Layout::Queue } else { Layout::Key };
+        let key = key.ok()?.map_or_else(|| default_key(name), LockKeyName::new).with(layout);
+        Some(Arc::new(EtcdStore::new(name.clone(), key, EtcdConfig { endpoints: endpoints?.urls, tls, auth })))
+    }
+
+    fn address(&self) -> Option<&Setting> {
+        Some(&self.etcd_endpoints)
+    }
+
+    fn lock_name(&mut self) -> Option<LockName<'_>> {
+        let default = |election: &ElectionName| default_key(election).as_str().to_owned();
+        Some(LockName { flag: &mut self.lock_key, default, spans_namespaces: true })
+    }
+
+    /// Most likely the user has not decided which lock to use.
+    fn refusal(&self, chosen: &str) -> Option<String> {
+        Some(format!("is for a lock in etcd, and --lock is {chosen}; leave one of them out"))
+    }
+}
+
+fn default_key(election: &ElectionName) -> LockKeyName {
+    LockKeyName::default_of(&election.namespace, &election.name)
+}
+
+fn parse_endpoint_flag(flag: &Setting, faults: &mut Faults) -> Option<Endpoints> {
+    let lists: Vec<_> = flag.texts().collect();
+    if lists.iter().all(|list| list.is_empty()) {
+        let hint = "list etcd's URLs, for example --etcd-endpoints https://etcd-0:2379,https://etcd-1:2379; in \
+                    Kubernetes without an etcd, use --lock lease; elsewhere --lock postgres, or on one machine --lock \
+                    file";
+        faults.missing(flag, hint);
+        return None;
+    }
+    match parse_endpoints(&lists) {
+        Ok(endpoints) => Some(endpoints),
+        Err(found) => {
+            for why in found {
+                faults.refuse(&[flag], &why);
+            }
+            None
+        }
+    }
+}
