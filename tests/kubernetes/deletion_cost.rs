@@ -6,11 +6,11 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::json;
 use support::kubernetes::{Content, LoggedRequest, PodView, manifests};
 
+use crate::admission::REFUSED;
 use crate::fixture::{
     ACCOUNT, COST, COST_RECEIPT, ELECTION, LONG_LEASE, PodFixture, ROLE, SHORT_VALIDITY, WAIT_TIMEOUT, wait_for,
 };
 use crate::gate::{Gate, GateAction, GateRequest};
-use crate::policy::REFUSED;
 use crate::wait::wait_until;
 
 const PODS: [&str; 3] = ["web-0", "web-1", "web-2"];

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use support::kubernetes::{ApiAnswer, ApiClient, ApiServer, Content, PodOptions, PodSecurity, TokenMount};
 use support::{Sidecar, SidecarOptions};
 
+use crate::admission::{ACCOUNT_FILE, POLICY_FILE, REFUSED, ROLE_FILE, apply_templates, each_rule_alone};
 use crate::fixture::{SHORT_VALIDITY, WAIT_TIMEOUT, wait_for};
-use crate::policy::{ACCOUNT_FILE, POLICY_FILE, REFUSED, ROLE_FILE, apply_templates, each_rule_alone};
 use crate::rights::{complaints, rule_in};
 use crate::wait::wait_until;
 
@@ -125,11 +125,11 @@ fn with_the_rights_and_the_policy_of_the_chart_sidecars_lead_and_hand_over() -> 
     second.wait_for(WAIT_TIMEOUT, |status, _| status == 200)?;
 
     // The pod of `helm test` does the same.
-    let (looks_on, _a_third_token) = fixture.sidecar("looks-on", &["--never-lead"])?;
-    looks_on.wait_for(WAIT_TIMEOUT, |_, body| body["name"] == "web-1")?;
+    let (observer, _a_third_token) = fixture.sidecar("observer", &["--never-lead"])?;
+    observer.wait_for(WAIT_TIMEOUT, |_, body| body["name"] == "web-1")?;
     let mut status = Command::new(env!("CARGO_BIN_EXE_bellwether"));
     let status =
-        status.args(["status", "--require-leader", "--api", &format!("http://{}", looks_on.http())]).output()?;
+        status.args(["status", "--require-leader", "--api", &format!("http://{}", observer.http())]).output()?;
     ensure!(status.status.success() && String::from_utf8_lossy(&status.stdout).contains("web-1"), "{status:?}");
 
     let requests = fixture.server.requests(&fixture.namespace)?;

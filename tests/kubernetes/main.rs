@@ -1,5 +1,6 @@
 //! Against a real kube-apiserver: the sidecar's label and events, the charts, the admission policy.
 
+mod admission;
 mod api_server_faults;
 mod application;
 mod chart_rendering;

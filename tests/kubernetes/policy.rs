@@ -11,15 +11,13 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use support::kubernetes::{ApiAnswer, ApiClient, ApiServer, Content, PodOptions, PodSecurity};
 
+use crate::admission::{ACCOUNT_FILE, POLICY_FILE, REFUSED, ROLE_FILE, apply_templates, each_rule_alone};
 use crate::fixture::{COST, COST_RECEIPT, ELECTION as ELECTION_KEY, ROLE, TERM};
-use crate::helm::Helm;
 use crate::lease::the_policy_of_the_manifests_guards_leases;
 use crate::wait::wait_until;
 
 const ELECTION: &str = "demo-bellwether";
 const ACCOUNT: &str = "demo-bellwether";
-/// The status of a refusal by the policy. Missing rights are a 403.
-pub const REFUSED: u16 = 422;
 /// The deletion cost that a user has given to `web-1`.
 const USERS_COST: &str = "1000000005";
 const LOCK: &str = "bellwether.dev/lock";
@@ -27,22 +25,9 @@ const LOCK_HASH: &str = "0123456789abcdef";
 /// The server remembers for less than this time that a token was valid.
 const TOKEN_CACHE_TIME: Duration = Duration::from_secs(10);
 
-pub const ACCOUNT_FILE: &str = "templates/serviceaccount.yaml";
-pub const ROLE_FILE: &str = "templates/role.yaml";
-pub const POLICY_FILE: &str = "templates/admissionpolicy.yaml";
-
-/// Applies the objects that these templates of the chart render with these arguments.
-pub fn apply_templates(server: &ApiServer, namespace: &str, templates: &[&str], arguments: &[&str]) -> Result<()> {
-    let mut arguments = arguments.to_vec();
-    arguments.extend(templates.iter().flat_map(|template| ["--show-only", template]));
-    let rendered = Helm::new(4, server)?.template(namespace, &arguments)?;
-    rendered.iter().try_for_each(|manifest| server.admin().apply(namespace, &manifest.text))
-}
-
 /// Which policy restricts the service account.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum PolicySource {
-    /// None.
     Nobody,
     /// The policy that comes with the release.
     Chart,
@@ -282,32 +267,6 @@ fn a_guard_and_its_control(guarded: &PolicyFixture, unguarded: &PolicyFixture) -
         ensure!(refused.message().contains(case.refusal), "{}: {refused}", case.what);
         let allowed = unguarded.patch(&without[&case.by], case.pod, &case.patch)?;
         ensure!(allowed.status == 200, "{} is refused without the policy: {allowed}", case.what);
-    }
-    Ok(())
-}
-
-/// Checks that each rule refuses something that no other rule refuses. For this, the manager name of a request switches
-/// off one rule at a time. `try_all` tries everything that is forbidden, with this manager name.
-pub fn each_rule_alone(admin: &ApiClient, name: &str, try_all: impl Fn(&str) -> Result<Vec<ApiAnswer>>) -> Result<()> {
-    const SIGN: &str = "the switches are there";
-    let path = format!("/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies/{name}");
-    let policy = admin.get(&path)?.ok()?;
-    let rules = policy["spec"]["validations"].as_array().context("a policy has rules")?;
-    let switched = |(index, rule): (usize, &Value)| {
-        let expression = rule["expression"].as_str().context("a rule has an expression")?;
-        let expression = format!("request.options.fieldManager == 'without-{index}' || ({expression})");
-        Ok(json!({"expression": expression, "message": rule["message"]}))
-    };
-    let mut switched = rules.iter().enumerate().map(switched).collect::<Result<Vec<_>>>()?;
-    switched.insert(0, json!({"expression": "request.options.fieldManager != 'sign'", "message": SIGN}));
-    admin.patch(&path, Content::MergePatch, &json!({"spec": {"validations": switched}}))?.ok()?;
-
-    wait_until(SIGN, || Ok(try_all("sign")?.swap_remove(0)), |answer| answer.message().contains(SIGN))?;
-    for (index, rule) in rules.iter().enumerate() {
-        let answers = try_all(&format!("without-{index}"))?;
-        let let_through = answers.iter().filter(|answer| answer.status != REFUSED).count();
-        ensure!(let_through > 0, "no case is refused by this rule alone: {rule:#}");
-        ensure!(let_through < answers.len(), "every case is accepted without this rule: {rule:#}");
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
 use support::amount::{number, time};
-use support::kubernetes::Replicas;
+use support::replicas::Replicas;
 use support::{Deck, Direction, Flow, Moment, Random};
 
 use crate::fixture::{Election, RULES, WAIT_TIMEOUT, figure};
@@ -114,10 +114,10 @@ fn under_random_faults_at_most_one_leads_and_the_election_recovers() -> Result<(
         let leader = election.next_leader(None)?;
         let faults = choose(&leader, &mut deck, &mut random);
         let lasts = random.between(Duration::from_millis(50), TTL + Duration::from_secs(2));
-        let story = format!("trial {trials}, seed {seed}: {faults:?} for {lasts:?}");
-        suffer(&mut election, &faults, lasts).with_context(|| story.clone())?;
+        let scenario = format!("trial {trials}, seed {seed}: {faults:?} for {lasts:?}");
+        suffer(&mut election, &faults, lasts).with_context(|| scenario.clone())?;
         thread::sleep(random.between(Duration::ZERO, Duration::from_secs(1)));
-        let audit = election.judge().with_context(|| story.clone())?;
+        let audit = election.judge().with_context(|| scenario.clone())?;
         trials += 1;
         requests += audit.samples;
         gap = gap.max(audit.longest_without_leader);

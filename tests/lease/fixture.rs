@@ -6,8 +6,9 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 pub use support::figure;
+use support::kubernetes::PodOptions;
 pub use support::kubernetes::WAIT_TIMEOUT;
-use support::kubernetes::{ACCOUNT, PodOptions, Replicas};
+use support::replicas::{ACCOUNT, Replicas};
 use support::{Audit, PollerOptions, Sidecar, SidecarOptions, wait_for};
 
 /// A lease that lasts longer than any test: nothing happens because it has expired.

@@ -3,6 +3,11 @@
 //! Most of it blocks and uses threads of its own. So it neither needs an async runtime nor disturbs the one of the
 //! test: a poller continues to poll, whatever the test waits for.
 
+#![expect(
+    missing_docs,
+    reason = "only tests read this crate: an item has a comment if there is more to say than its name"
+)]
+
 pub mod amount;
 pub mod audit;
 pub mod certificates;
@@ -24,6 +29,8 @@ pub mod postgres;
 pub mod process;
 pub mod proxy;
 pub mod random;
+#[cfg(feature = "kubernetes")]
+pub mod replicas;
 pub mod secrets;
 pub mod sidecar;
 mod skip;

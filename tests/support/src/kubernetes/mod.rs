@@ -34,7 +34,6 @@ pub mod helm;
 mod janitor;
 mod objects;
 mod pods;
-mod replicas;
 mod runtime;
 mod shared;
 mod timeline;
@@ -47,10 +46,12 @@ pub use controllers::{ControllerManager, Elector};
 pub use credentials::TokenMount;
 pub use objects::{Manifest, PodSecurity, manifests};
 pub use pods::{PodOptions, PodView};
-pub use replicas::{ACCOUNT, Replicas, WAIT_TIMEOUT};
 pub use shared::SharedServers;
 pub use timeline::{LabelChange, PodChange, PodTimeline};
 
+/// How long to wait for a condition that must become true. This is far more than a loaded machine needs: only failing
+/// tests reach it.
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a server may take until it is ready. It takes 2 to 4 s on an idle machine, with one second of processor
 /// time.
 const START_DEADLINE: Duration = Duration::from_secs(90);
@@ -169,7 +170,6 @@ impl ApiServer {
         self.address
     }
 
-    /// Its URL.
     #[must_use]
     pub fn url(&self) -> String {
         format!("https://{}", self.address)
@@ -245,8 +245,6 @@ impl ApiServer {
         Ok(())
     }
 
-    /// SIGCONT.
-    ///
     /// # Errors
     /// When it is not running.
     pub fn thaw(&mut self) -> Result<()> {

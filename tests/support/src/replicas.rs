@@ -4,19 +4,15 @@
 #![expect(clippy::missing_errors_doc, reason = "each method fails if the server refuses, or if there is no such pod")]
 
 use std::fmt::Write as _;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 
-use super::{ApiClient, ApiServer, LoggedRequest, PodOptions, PodSecurity, TokenMount};
+use crate::kubernetes::{ApiClient, ApiServer, LoggedRequest, PodOptions, PodSecurity, TokenMount, WAIT_TIMEOUT};
 use crate::{Audit, Poller, PollerOptions, Proxy, Sidecar, SidecarOptions, audit};
 
 /// The service account of every replica.
 pub const ACCOUNT: &str = "sidecar";
-/// How long to wait for a condition that must become true. This is far more than a loaded machine needs: only failing
-/// tests reach it.
-pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The pods and sidecars of one election.
 pub struct Replicas {
@@ -47,7 +43,6 @@ impl Replicas {
         Ok(Self { all: Vec::new(), namespace: prepare_namespace(&server, rules)?, own_server: Some(server) })
     }
 
-    /// The API server.
     pub fn server(&self) -> &ApiServer {
         self.own_server.as_ref().unwrap_or_else(|| ApiServer::shared().expect("the namespace was created on it"))
     }
