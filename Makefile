@@ -30,7 +30,7 @@ SEED ?=
 ONLY ?=
 # More arguments for the demo: `make demo ARGS='--ttl 15s --trials 20' SCENARIO=term`.
 
-# The simulation. SEEDS: how many seeds (10000) or which ones (100..200). SEED: play this one seed and print its story. LEAVE_OUT:
+# The simulation. SEEDS: how many seeds (10000) or which ones (100..200). SEED: play this one seed and print its events. LEAVE_OUT:
 # the numbers of faults to leave out of that seed (3,7-9). FAULT_PROFILE: what goes wrong. CONTROL: the protection to turn off.
 SEEDS ?= 1000
 # WEATHER is another name for it.
@@ -88,7 +88,7 @@ soak: ## Repeat the long tests with many trials and new seeds for DURATION (10m)
 	@ETCD='$(ETCD)' KUBERNETES='$(KUBERNETES)' POSTGRES='$(POSTGRES)' scripts/soak.sh '$(DURATION)' $(ONLY)
 
 .PHONY: simulate
-simulate: ## Simulate elections on all cores, for example SEEDS=10000 (SEED=17 FAULT_PROFILE=storm: one, with its story; ARGS=--help)
+simulate: ## Simulate elections on all cores, for example SEEDS=10000 (SEED=17 FAULT_PROFILE=storm: one, with its events; ARGS=--help)
 	@$(WITH) protoc -- cargo run --quiet --locked --profile simulate --package simulation --bin simulate \
 	  $(if $(CONTROL),--features sabotage) -- $(if $(SEED),--seed '$(SEED)',--seeds '$(SEEDS)') \
 	  $(if $(LOCK),--lock '$(LOCK)') $(if $(FAULT_PROFILE),--profile '$(FAULT_PROFILE)') $(if $(LEAVE_OUT),--leave-out '$(LEAVE_OUT)') \

@@ -106,14 +106,14 @@ nextest() {
   with_tools "${beside[@]}" cargo nextest run "${of_all[@]}" --profile "$profile" --no-tests pass "$@" 2>&1
 }
 
-# The stories on two real Kubernetes nodes. They mostly wait, so they run beside the other tests.
+# The scenarios on two real Kubernetes nodes. They mostly wait, so they run beside the other tests.
 # shellcheck disable=SC2329 # in_background calls it
 nodes() {
   local why
   # Without arguments it says whether this machine can run a cluster.
   if ! why=$(with_tools "$programs/cluster" 2>&1); then
     why=${why#*Error: }
-    why="no real nodes: ${why%%$'\n'*}" awk '{ print $NF "\t" ENVIRON["why"] }' "$work/stories" >"$work/not-started"
+    why="no real nodes: ${why%%$'\n'*}" awk '{ print $NF "\t" ENVIRON["why"] }' "$work/scenarios" >"$work/not-started"
     return
   fi
   # The bounds of `make soak` are those of the shipped program. A debug build can take 50 ms more for a handover.
@@ -126,12 +126,12 @@ nodes() {
   nextest "$node_profile" "$@"
 }
 
-# selects_nodes ARGUMENT…: whether the arguments select such a story, and lists them in a file. If an argument is for `run`
-# only, all stories count as one.
+# selects_nodes ARGUMENT…: whether the arguments select such a scenario, and lists them in a file. If an argument is for `run`
+# only, all scenarios count as one.
 selects_nodes() {
   scripts/tools.sh with nextest -- cargo nextest list "${of_all[@]}" --profile "$node_profile" --message-format oneline "$@" \
-    >"$work/stories" 2>/dev/null || echo tests/node >"$work/stories"
-  [[ -s $work/stories ]]
+    >"$work/scenarios" 2>/dev/null || echo tests/node >"$work/scenarios"
+  [[ -s $work/scenarios ]]
 }
 
 # Tools are fetched while the tests are compiled.

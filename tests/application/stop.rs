@@ -46,7 +46,7 @@ fn is_lock_held_until_application_ends(sabotage: Option<&str>) -> Result<bool> {
     let exit = fixture.group.sidecar("old")?.wait_exit(PATIENCE)?;
     ensure!(exit.code() == Some(0), "{exit}");
     let audit = fixture.group.end()?;
-    ensure!(audit.reigns.len() == 1 && audit.reigns[0].end_latest > old.sample.sent, "{audit}");
+    ensure!(audit.terms.len() == 1 && audit.terms[0].end_latest > old.sample.sent, "{audit}");
     Ok(!released_early)
 }
 

@@ -64,7 +64,7 @@ fn resign_once(group: SidecarGroup, target: &'static str, delay: Duration) -> Re
     let answers = old_application.stop();
     let last = answers.iter().rfind(|it| it.leading().is_some()).context("the application has got no 200")?;
     let resignation = Resignation {
-        without_leader: next.sample.received.since(group.last_of_reign(&old)?.received),
+        without_leader: next.sample.received.since(group.last_of_term(&old)?.received),
         since_last_answer: next.sample.received.since(last.sent),
         circumstances: group.circumstances(asked, &[&old, &next])?,
     };

@@ -41,7 +41,7 @@ async fn update(before: impl Fn(SidecarOptions) -> SidecarOptions, after: &[&str
 async fn a_rolling_update_changes_the_leader_twice_at_most() -> Result<()> {
     let before = |options: SidecarOptions| options.with(&["--pod-revision", "web-6c5b9d4f8d"]);
     let audit = update(before, &["--pod-revision", "web-7d8f4c6b9c"]).await?;
-    assert_eq!(audit.reigns.len(), 3, "one old pod takes over, then a new one, which stays: {audit}");
+    assert_eq!(audit.terms.len(), 3, "one old pod takes over, then a new one, which stays: {audit}");
     Ok(())
 }
 
@@ -51,13 +51,13 @@ async fn a_rolling_update_changes_the_leader_twice_at_most() -> Result<()> {
 async fn sidecars_that_know_no_revisions_can_be_replaced_by_some_that_do() -> Result<()> {
     let before = |options: SidecarOptions| options.with_env("BELLWETHER_SABOTAGE", "no-revision-order");
     let audit = update(before, &["--pod-revision", "web-7d8f4c6b9c"]).await?;
-    assert!((3..=4).contains(&audit.reigns.len()), "{audit}");
+    assert!((3..=4).contains(&audit.terms.len()), "{audit}");
     Ok(())
 }
 
 #[tokio::test]
 async fn without_revisions_every_pod_leads_until_it_is_replaced() -> Result<()> {
     let audit = update(|options| options, &[]).await?;
-    assert_eq!(audit.reigns.len(), 4, "{audit}");
+    assert_eq!(audit.terms.len(), 4, "{audit}");
     Ok(())
 }

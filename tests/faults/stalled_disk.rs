@@ -248,9 +248,9 @@ fn judge_revoke(revoke: Revoke) -> Result<bool> {
     let no = group.wait_for_not_leading(&old.name, back)?;
     let until = back.after(slowest).after(LEADS_ON);
     let audit = group.end_with_removed_lock()?;
-    let reign = |lead: &LeadingAnswer| audit.reigns.iter().find(|reign| reign.term == lead.term);
-    let first = reign(&old).context("the audit has no reign of this leader")?;
-    let second = reign(&new).context("the audit has no reign of this leader")?;
+    let term_of = |lead: &LeadingAnswer| audit.terms.iter().find(|seen| seen.term == lead.term);
+    let first = term_of(&old).context("the audit has no term of this leader")?;
+    let second = term_of(&new).context("the audit has no term of this leader")?;
     let overlap = first.end_latest.since(second.begin_earliest);
     figure(
         "live lease revoked by a stalled etcd leader: from its disk's return to",

@@ -83,7 +83,7 @@ async fn after_the_store_was_wiped_nobody_leads_until_restarted_with_a_higher_ep
     ensure!(new.term.0 == 1, "{new:?}");
     ensure!(new.term.1 < old.term.1, "the new token is not lower, so the epoch was not needed");
     let audit = group.end()?;
-    ensure!(audit.reigns.len() == 2, "{audit}");
+    ensure!(audit.terms.len() == 2, "{audit}");
     Ok(())
 }
 

@@ -81,7 +81,7 @@ fn recovers(mut fixture: PodFixture) -> Result<()> {
     judge_repair(took)?;
     check_kept_leading(&fixture, "web-1", ended)?;
     let audit = fixture.audit();
-    ensure!(audit.keeps_the_promise() && audit.reigns.len() == 2, "{audit}");
+    ensure!(audit.keeps_the_promise() && audit.terms.len() == 2, "{audit}");
     // No library may write a line about the failed requests. The sidecar reports them itself.
     for line in fixture.sidecar("web-1")?.log() {
         let line: Value = serde_json::from_str(&line).with_context(|| line.clone())?;

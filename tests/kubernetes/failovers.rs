@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 use support::amount::{number, soak_round, trials};
-use support::audit::Reign;
+use support::audit::ObservedTerm;
 use support::etcd::KeyChange;
 use support::kubernetes::LoggedRequest;
 use support::random::{Deck, Random};
@@ -291,22 +291,22 @@ fn nobody_was_labelled_in_a_term_that_it_did_not_lead(
 ) -> Result<()> {
     let audit = fixture.audit();
     ensure!(audit.terms_not_growing.is_empty(), "{audit}");
-    let is_stolen = |reign: &Reign| stolen.contains(&reign.term);
+    let is_stolen = |seen: &ObservedTerm| stolen.contains(&seen.term);
     let broken = audit.overlaps.iter().chain(&audit.broken_promises);
     let broken: Vec<_> = broken.filter(|(first, second)| !is_stolen(first) && !is_stolen(second)).collect();
     ensure!(broken.is_empty(), "{broken:?}");
     for change in fixture.timeline.changes().iter().filter(|it| !it.deleted && it.pod.label(ROLE) == Some("leader")) {
-        let is_its = |it: &Reign| {
+        let is_its = |it: &ObservedTerm| {
             it.leader == change.pod.name && change.pod.annotation(TERM) == Some(&format!("{}/{}", it.term.0, it.term.1))
         };
-        // If the pollers got no processor time during a short reign, only the lock shows it.
+        // If the pollers got no processor time during a short term, only the lock shows it.
         let had_the_lock = |it: &KeyChange| {
             it.value.as_deref() == Some(&change.pod.name)
                 && change.pod.annotation(TERM) == Some(&format!("0/{}", it.revision))
         };
-        let led = audit.reigns.iter().any(is_its) || fixture.lock.changes().iter().any(had_the_lock);
+        let led = audit.terms.iter().any(is_its) || fixture.lock.changes().iter().any(had_the_lock);
         ensure!(led, "{change:?}: the pod did not lead in this term");
     }
-    figure("reigns", audit.reigns.len());
+    figure("terms", audit.terms.len());
     Ok(())
 }

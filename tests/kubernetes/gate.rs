@@ -32,7 +32,6 @@ use crate::fixture::{LONG_LEASE, PodFixture, ROLE, SHORT_VALIDITY, WAIT_TIMEOUT,
 pub struct GateRequest {
     /// When it arrived.
     pub at: Moment,
-    /// Its method.
     pub method: Method,
     /// Its path and query.
     pub uri: String,

@@ -68,9 +68,9 @@ fn a_leader_whose_lease_is_taken_or_deleted_stops_and_leads_only_in_a_new_term()
 #[test]
 fn an_observer_and_a_candidate_without_rights_write_nothing() -> Result<()> {
     let mut election = Election::shared(&[])?;
-    election.join("looks-on", &["--never-lead"])?;
+    election.join("observer", &["--never-lead"])?;
     ensure!(election.admin().get(&election.path())?.status == 404, "the Lease object must not exist");
-    let status = election.sidecar("looks-on")?.status()?;
+    let status = election.sidecar("observer")?.status()?;
     ensure!(status["not_leading_reason"] == "never_leads" && status["store"] == "connected", "{status:#}");
     ensure!(status.get("etcd").is_none(), "{status:#}");
     Ok(())

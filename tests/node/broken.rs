@@ -53,7 +53,7 @@ fn leads_when_alone(title: &'static str, values: &[&str], changes: &[Change<'_>]
         watching.catch_up();
     }
     let uid = broken["metadata"]["uid"].as_str().context("a pod has a uid")?;
-    Ok(scenario.judge(watching)?.reigns.iter().any(|reign| reign.leader.contains(uid)))
+    Ok(scenario.judge(watching)?.terms.iter().any(|seen| seen.leader.contains(uid)))
 }
 
 /// Starts a rolling update that stops at its first pod, because a Secret is missing.

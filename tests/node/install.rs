@@ -10,7 +10,7 @@ use crate::requests::NodeClient;
 use crate::rollouts::replace_all_pods;
 use crate::scenario::{POLL_INTERVAL, Scenario};
 
-/// One test for all steps, because an installation takes longer than each of them. Most other stories have an etcd.
+/// One test for all steps, because an installation takes longer than each of them. Most other scenarios have an etcd.
 #[test]
 fn a_release_with_a_lease_has_one_leader_in_its_test_an_eviction_a_rolling_update_and_its_end() -> Result<()> {
     let mut scenario = Scenario::begin("install with lock.kind=lease, then `helm test`")?.with_a_lease();

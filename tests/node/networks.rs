@@ -56,15 +56,15 @@ fn install_and_update_in_a_mesh(title: &'static str, values: &[&str]) -> Result<
     let scenario = Scenario::begin(title)?.with_a_lease();
     let values = [&["--values", MESH_VALUES], values].concat();
     thread::scope(|scope| {
-        let story = scope.spawn(|| {
+        let steps = scope.spawn(|| {
             scenario.install(&values).with_context(|| scenario.describe().unwrap_or_default())?;
             replace_all_pods(&scenario, "deployment", &values)
         });
-        while !story.is_finished() {
+        while !steps.is_finished() {
             redirect_new_pods(&scenario)?;
             thread::sleep(CHECK_INTERVAL);
         }
-        story.join().map_err(|_panic| anyhow!("the story panicked"))?
+        steps.join().map_err(|_panic| anyhow!("the scenario panicked"))?
     })
 }
 

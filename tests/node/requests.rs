@@ -59,12 +59,12 @@ impl NodeClient {
         Cluster::node("node-1")?.within(|| self.request().ok())
     }
 
-    /// Sends requests until `story` has ended. A request does not wait for the one before it.
-    pub fn during(&self, story: impl FnOnce() -> Result<()>) -> Result<Tally> {
+    /// Sends requests until `steps` have ended. A request does not wait for the one before it.
+    pub fn during(&self, steps: impl FnOnce() -> Result<()>) -> Result<Tally> {
         thread::scope(|scope| {
             let (running, ended) = channel();
             let client = scope.spawn(move || self.send_until(&ended));
-            let outcome = story();
+            let outcome = steps();
             drop(running);
             outcome.and(client.join().map_err(|_panic| anyhow!("the client panicked"))?)
         })

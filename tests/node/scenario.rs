@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
-use support::audit::Reign;
+use support::audit::ObservedTerm;
 use support::cluster::Cluster;
 use support::kubernetes::helm::{Helm, HelmOutput, chart};
 use support::kubernetes::{ApiClient, ApiServer, PodSecurity, kubernetes_binary};
@@ -147,10 +147,10 @@ impl Scenario {
         // If a pod ends, another may lead before the last answer of the first has expired, because no application is
         // left that relies on it. The pollers of this test do not count.
         let pods = self.pods()?;
-        let lives = |reign: &Reign| {
+        let lives = |seen: &ObservedTerm| {
             pods.iter().any(|pod| {
                 let metadata = &pod["metadata"];
-                reign.leader == name_of(pod) && metadata["deletionTimestamp"].is_null()
+                seen.leader == name_of(pod) && metadata["deletionTimestamp"].is_null()
             })
         };
         ensure!(!audit.broken_promises.iter().any(|(first, _)| lives(first)), "{}: {audit}", self.title);
@@ -162,7 +162,7 @@ impl Scenario {
 
     /// Adds a line to the list of times.
     pub fn write_down(&self, what: &str) -> Result<()> {
-        let mut list = OpenOptions::new().append(true).create(true).open(Cluster::list_of_stories()?)?;
+        let mut list = OpenOptions::new().append(true).create(true).open(Cluster::list_of_results()?)?;
         Ok(writeln!(list, "{:<60} {what}", self.title)?)
     }
 }

@@ -16,7 +16,7 @@ const LEASE: Duration = Duration::from_secs(8);
 fn trial_etcd_on_a_volume_survives_its_pod_and_the_election_recovers() -> Result<()> {
     let scenario = Scenario::begin("the trial etcd's pod is deleted, its store is on a volume")?;
     let class = scenario.namespace.clone();
-    let path = Cluster::list_of_stories()?.with_file_name(&class);
+    let path = Cluster::list_of_results()?.with_file_name(&class);
     fs::create_dir(&path)?;
     let on_node = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": ["node-1"]});
     let volume = json!({"metadata": {"name": class}, "spec": {

@@ -56,7 +56,6 @@ pub fn wait_for<T>(what: &str, mut look: impl FnMut() -> Result<Option<T>>) -> R
     }
 }
 
-/// One election.
 pub struct WorkFixture {
     pub store: LockStore,
     folder: TempDir,

@@ -94,7 +94,6 @@ struct Control {
     strike: (StrikeKind, StrikePhase),
 }
 
-/// One election.
 struct TrialElection {
     folder: TempDir,
     sidecars: Vec<Sidecar>,

@@ -56,7 +56,7 @@ async fn the_leader_answers_200_throughout_each_time_all_connections_are_reset()
     let episodes = group.jeopardy_episodes()?;
     ensure!(episodes < 1.0, "{episodes} episodes of Jeopardy");
     let audit = group.end()?;
-    ensure!(audit.reigns.len() == 1, "{audit}");
+    ensure!(audit.terms.len() == 1, "{audit}");
     figures.judge()
 }
 

@@ -91,7 +91,7 @@ async fn the_leader_goes_on_without_jeopardy_each_time_the_etcd_leader_is_killed
     figure("etcd leader killed: ended the leader's keep-alive stream", format_args!("{struck} of {trials} times"));
     ensure!(struck > 0, "no kill has hit the member that the leader renewed with");
     let audit = stage.group.end()?;
-    ensure!(audit.reigns.len() == 1, "{audit}");
+    ensure!(audit.terms.len() == 1, "{audit}");
     figures.judge()
 }
 

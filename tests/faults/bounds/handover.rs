@@ -34,7 +34,7 @@ async fn leaders_are_told_to_stop(validity: Duration) -> Result<()> {
         let told = Moment::now();
         group.sidecar(&lead.name)?.signal(Signal::SIGTERM)?;
         let next = group.wait_for_next_term(&lead)?;
-        let without_leader = next.sample.received.since(group.last_of_reign(&lead)?.received);
+        let without_leader = next.sample.received.since(group.last_of_term(&lead)?.received);
         figures.add(without_leader, group.circumstances(told, &[&lead, &next])?);
         let status = group.sidecar(&lead.name)?.wait_exit(PATIENCE)?;
         ensure!(status.code() == Some(0), "{status}");

@@ -37,13 +37,13 @@ async fn the_leader_is_cut_off(how: &str, bound: Duration, cut: impl Fn(&Proxy))
         ensure!(new.name != old.name, "{} leads although it is cut off", new.name);
         ensure!(no.received < new.sample.sent, "the old leader had not answered 503 before {new:?}");
         figures.add(new.sample.received.since(begin), group.circumstances(begin, &[&old, &new])?);
-        stopped.add(group.last_of_reign(&old)?.sent.since(begin), group.circumstances(begin, &[&old, &new])?);
+        stopped.add(group.last_of_term(&old)?.sent.since(begin), group.circumstances(begin, &[&old, &new])?);
         proxies.iter().for_each(Proxy::heal);
         group.wait_for(&old.name, |_, body| body["state"] == "standby" && body["name"] == new.name.as_str())?;
         // What the proxies held back has arrived now. It must not end the term of the new leader.
         group.has_led_since(&new)?;
         let audit = group.end()?;
-        ensure!(audit.reigns.len() == 2, "{audit}");
+        ensure!(audit.terms.len() == 2, "{audit}");
     }
     stopped.judge()?;
     figures.judge()

@@ -50,11 +50,11 @@ pub fn five_with_the_leader_behind(
 }
 
 impl SidecarGroup {
-    /// The last 200 of this reign so far.
-    pub fn last_of_reign(&self, lead: &LeadingAnswer) -> Result<Sample> {
+    /// The last 200 of this term so far.
+    pub fn last_of_term(&self, lead: &LeadingAnswer) -> Result<Sample> {
         let leads = self.leading_answers(&lead.name)?;
         let last = leads.iter().filter(|later| later.term == lead.term).max_by_key(|later| later.sample.received);
-        Ok(last.context("the leader of this reign has never answered 200")?.sample)
+        Ok(last.context("the leader of this term has never answered 200")?.sample)
     }
 
     /// Starts a sidecar again that has exited or was killed, and waits until it is a standby.

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use support::audit::Reign;
+use support::audit::ObservedTerm;
 use support::{Audit, Moment, audit};
 
 use super::lane::{LeadingPeriod, SidecarLane};
@@ -16,9 +16,9 @@ use super::lane::{LeadingPeriod, SidecarLane};
 #[derive(Clone, Debug)]
 pub struct Overlap {
     /// The reign that began earlier.
-    pub first: Reign,
+    pub first: ObservedTerm,
     /// The reign that began later.
-    pub second: Reign,
+    pub second: ObservedTerm,
     /// Whether the reigns overlap for every choice of the moments.
     pub is_certain: bool,
     /// The shortest possible duration. Zero if the overlap is certain in one instant only.
@@ -28,7 +28,7 @@ pub struct Overlap {
 }
 
 impl Overlap {
-    fn of(a: &Reign, b: &Reign, is_certain: bool) -> Self {
+    fn of(a: &ObservedTerm, b: &ObservedTerm, is_certain: bool) -> Self {
         let (first, second) = if a.begin_earliest <= b.begin_earliest { (a, b) } else { (b, a) };
         let certain = first.end_earliest.min(second.end_earliest).since(first.begin_latest.max(second.begin_latest));
         let possible = first.end_latest.min(second.end_latest).since(second.begin_earliest);
@@ -84,8 +84,8 @@ fn overlaps(audit: &Audit) -> Vec<Overlap> {
     let is_known = |overlaps: &[Overlap], candidate: &Overlap| {
         overlaps.iter().any(|it| it.first == candidate.first && it.second == candidate.second)
     };
-    for (place, b) in audit.reigns.iter().enumerate() {
-        for a in audit.reigns[..place].iter().filter(|a| a.leader != b.leader) {
+    for (place, b) in audit.terms.iter().enumerate() {
+        for a in audit.terms[..place].iter().filter(|a| a.leader != b.leader) {
             let candidate = Overlap::of(a, b, false);
             if !candidate.possible.is_zero() && !is_known(&overlaps, &candidate) {
                 overlaps.push(candidate);
@@ -217,7 +217,7 @@ pub mod tests {
             let condensed = judged(&a, &b);
             let counts = |audit: &Audit| {
                 let pairs = [&audit.overlaps, &audit.broken_promises, &audit.terms_not_growing].map(Vec::len);
-                (pairs, audit.undecided, audit.reigns.len())
+                (pairs, audit.undecided, audit.terms.len())
             };
             assert_eq!(counts(&whole), counts(&condensed.audit), "{a:?}\n{b:?}");
             guilty += usize::from(!whole.keeps_the_promise());

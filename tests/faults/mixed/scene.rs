@@ -13,7 +13,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use support::audit::Reign;
+use support::audit::ObservedTerm;
 use support::etcd::{EtcdCluster, EtcdOptions};
 use support::{Host, Lab, Moment, Proxy, Sidecar, SidecarOptions, WallClock};
 
@@ -221,7 +221,7 @@ impl TestBed {
     }
 
     /// How the lock key of this reign ended. `None` while the key exists.
-    pub fn key_end(&self, reign: &Reign) -> Option<KeyEnd> {
+    pub fn key_end(&self, reign: &ObservedTerm) -> Option<KeyEnd> {
         let place = SIDECARS.iter().position(|name| *name == reign.leader)?;
         let witnesses: Vec<_> = self.stations.iter().map(|station| &station.witness).collect();
         end_of(reign.term.1, place, &witnesses)

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use support::audit::Reign;
+use support::audit::ObservedTerm;
 
 use super::scene::LEADS_ON;
 use super::verdict::who;
@@ -16,13 +16,13 @@ const VIEW: Duration = Duration::from_millis(50);
 const HELD: Duration = Duration::from_millis(100);
 
 /// Whether the leader still answered 200 when its key was deleted, or one of its answers was still valid.
-pub fn had_not_released(reign: &Reign, end: KeyEnd) -> bool {
+pub fn had_not_released(reign: &ObservedTerm, end: KeyEnd) -> bool {
     reign.promised_until.max(reign.end_latest.after(HELD)) >= end.gone
 }
 
 /// The last 200 of a reign whose key was deleted.
 pub struct LastAnswer<'a> {
-    reign: &'a Reign,
+    reign: &'a ObservedTerm,
     end: KeyEnd,
     /// The request of a 200 may be sent at most this long after the deletion.
     bound: Duration,
@@ -32,7 +32,7 @@ impl<'a> LastAnswer<'a> {
     /// `is_hit`: a fault keeps the leader from learning of the deletion, or from acting on it. Then `until` is the only
     /// bound, because no renewal after the deletion can count. `held_up`: for how long the machine had no processor for
     /// this process, and so for others.
-    pub fn of(reign: &'a Reign, end: KeyEnd, is_hit: bool, held_up: Duration) -> Self {
+    pub fn of(reign: &'a ObservedTerm, end: KeyEnd, is_hit: bool, held_up: Duration) -> Self {
         let told = end.news.filter(|_| !is_hit).map(|news| news.since(end.gone) + VIEW + held_up);
         Self { reign, end, bound: told.map_or(LEADS_ON, |told| told.min(LEADS_ON)) }
     }

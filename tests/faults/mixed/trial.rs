@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use support::Moment;
-use support::audit::Reign;
+use support::audit::ObservedTerm;
 
 use super::catalogue::FaultKind;
 use super::counter::IncrementGuard;
@@ -62,7 +62,7 @@ impl FaultTrial {
     /// Whether a fault removed the lock of this reign from a leader that had not released it. `end` tells how the lock
     /// key ended. The operator's faults record the terms whose lock they removed. An old etcd can remove a
     /// lock after it has been woken up.
-    pub fn took(&self, reign: &Reign, end: Option<KeyEnd>) -> bool {
+    pub fn took(&self, reign: &ObservedTerm, end: Option<KeyEnd>) -> bool {
         let Some(end) = end.filter(|_| self.promise == AnswerPromise::Bounded) else { return false };
         let woken = |part: &InjectedFault| {
             part.kind.wakes_up_late()
@@ -146,7 +146,7 @@ pub async fn trial(
     let seen = TrialFindings::default();
     let (number, security, end) = (terms.number, terms.security, Moment::now());
     let mut trial = FaultTrial { number, security, parts, begin, healed, end, bound, promise, seen };
-    let key_end = |reign: &Reign| scene.key_end(reign);
+    let key_end = |reign: &ObservedTerm| scene.key_end(reign);
     trial.seen = look_back(&trial, &scene.observers.judge(), key_end, scene.observers.held_up(begin, Moment::now()));
     count_losses(&mut trial, terms, scene).await?;
     Ok(trial)

@@ -103,7 +103,7 @@ async fn a_leader_that_is_killed_and_back_in_time_goes_on_with_its_term_and_leav
     ensure!(status.code() == Some(0), "{status}");
     ensure!(!folder.file().exists(), "{:?}", folder.state());
     let audit = group.end()?;
-    ensure!(audit.reigns.len() == 2, "{audit}");
+    ensure!(audit.terms.len() == 2, "{audit}");
     Ok(())
 }
 

@@ -36,6 +36,6 @@ async fn a_life_that_is_started_while_the_former_still_lives_waits_for_its_end_a
     let after = group.wait_for_lead_of("leader", dead)?;
     ensure!(after.term == before.term, "{after:?}");
     let audit = group.end()?;
-    ensure!(audit.reigns.len() == 1, "{audit}");
+    ensure!(audit.terms.len() == 1, "{audit}");
     Ok(())
 }

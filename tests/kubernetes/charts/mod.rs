@@ -1,6 +1,6 @@
 //! The chart, installed by real Helm into a real API server that enforces the restricted standard.
 //!
-//! Helm 3 and Helm 4 render the same, which `make lint` checks. So most stories need only one of them in `make test`, and
+//! Helm 3 and Helm 4 render the same, which `make lint` checks. So most scenarios need only one of them in `make test`, and
 //! both in `make soak`.
 //!
 //! There is no kubelet, so no container starts. The controllers create the pods, and the server admits them. The test
@@ -97,10 +97,10 @@ impl Release {
     }
 }
 
-/// Plays a story with the first of these versions of Helm, and in `make soak` also with the second.
-fn with_helm(majors: [u8; 2], story: fn(u8) -> Result<()>) -> Result<()> {
+/// Plays a scenario with the first of these versions of Helm, and in `make soak` also with the second.
+fn with_helm(majors: [u8; 2], scenario: fn(u8) -> Result<()>) -> Result<()> {
     let count = if soak_round()?.is_some() { 2 } else { 1 };
-    majors[..count].iter().try_for_each(|major| story(*major).with_context(|| format!("Helm {major}")))
+    majors[..count].iter().try_for_each(|major| scenario(*major).with_context(|| format!("Helm {major}")))
 }
 
 /// The error of an upgrade that must be refused.

@@ -33,7 +33,7 @@ struct Queue {
     sidecars: Vec<(Sidecar, Poller)>,
     others: Vec<Candidate>,
     /// When programs other than sidecars led.
-    reigns: Vec<ForeignLead>,
+    foreign_leads: Vec<ForeignLead>,
 }
 
 fn options(identity: &str, etcd: &EtcdServer) -> SidecarOptions {
@@ -47,7 +47,7 @@ impl Queue {
     }
 
     fn start_in(etcd: EtcdServer, sidecars: &[&str]) -> Result<Self> {
-        let mut queue = Self { etcd, sidecars: Vec::new(), others: Vec::new(), reigns: Vec::new() };
+        let mut queue = Self { etcd, sidecars: Vec::new(), others: Vec::new(), foreign_leads: Vec::new() };
         for identity in sidecars {
             let sidecar = Sidecar::start(&options(identity, &queue.etcd))?;
             let poller = sidecar.poll(PollerOptions::default())?;
@@ -112,7 +112,7 @@ impl Queue {
         let kind = other.kind();
         let (name, since) = (other.name().to_owned(), other.led_since());
         other.stop()?;
-        self.reigns.push(ForeignLead { name, since, until: told });
+        self.foreign_leads.push(ForeignLead { name, since, until: told });
         let next = self.next_leader(told)?;
         self.join(kind)?;
         Ok(next)
@@ -129,7 +129,7 @@ impl Queue {
             self.sidecars.into_iter().map(|(sidecar, poller)| (sidecar.identity().to_owned(), poller.stop())).collect();
         let audit = audit(samples.iter().map(|(name, samples)| (name.as_str(), samples.as_slice())));
         ensure!(audit.keeps_the_promise(), "{audit}");
-        for ForeignLead { name, since, until } in self.reigns {
+        for ForeignLead { name, since, until } in self.foreign_leads {
             for (identity, samples) in &samples {
                 let both = samples.iter().find(|it| it.leading().is_some() && it.sent >= since && it.received <= until);
                 ensure!(both.is_none(), "{identity} led while {name} did: {both:?}");

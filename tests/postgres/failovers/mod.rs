@@ -35,7 +35,7 @@ fn the_leader_keeps_its_term_through_a_restart_and_a_crash_of_the_server() -> Re
         server.wait_until(WRITTEN_HERE)?;
     }
     let audit = election.audit_since(since)?;
-    assert_eq!(audit.reigns.len(), 1, "{audit}");
+    assert_eq!(audit.terms.len(), 1, "{audit}");
     let mut answers = election.pollers[0].samples_since(since).into_iter().map(|sample| sample.outcome);
     assert_eq!(answers.find(|it| matches!(it, support::PollOutcome::Answered(it) if it.status != 200)), None);
 
@@ -74,7 +74,7 @@ fn lose_a_claim(protection_off: &str, time_to_claim: Duration) -> Result<Audit> 
     way.retarget(second.address());
     second.wait_until(WRITTEN_HERE)?;
     let audit = election.audit_since(since)?;
-    let (_, last_term) = audit.reigns.iter().map(|reign| reign.term).max().unwrap_or_default();
+    let (_, last_term) = audit.terms.iter().map(|seen| seen.term).max().unwrap_or_default();
     ensure!(second.sql("SELECT term FROM bellwether")? == last_term.to_string(), "the row has another term: {audit}");
     Ok(audit)
 }
@@ -83,7 +83,7 @@ fn lose_a_claim(protection_off: &str, time_to_claim: Duration) -> Result<Audit> 
 fn a_leader_whose_claim_was_lost_stays_the_only_one_and_keeps_its_term() -> Result<()> {
     let audit = lose_a_claim("", TIME_TO_CLAIM)?;
     assert!(audit.keeps_the_promise(), "{audit}");
-    assert_eq!(audit.reigns.iter().map(|reign| &reign.leader).collect::<Vec<_>>(), ["earlier", "leader"]);
+    assert_eq!(audit.terms.iter().map(|seen| &seen.leader).collect::<Vec<_>>(), ["earlier", "leader"]);
     Ok(())
 }
 

@@ -175,17 +175,17 @@ fn whatever_a_failover_loses_at_most_one_leads_and_terms_grow() -> Result<()> {
     let begin = Moment::now();
     let (mut pair, mut deck) = (Pair::start(Random::seeded(Random::new_seed()))?, Deck::of(&PRELUDES));
     let (mut lost_writes, mut lost_claims, mut lost_releases) = (0, 0, 0);
-    let (mut story, mut last_begin) = (Vec::new(), begin);
+    let (mut scenario, mut last_begin) = (Vec::new(), begin);
     for _ in 0..failovers {
         let (prelude, cut_off) = (deck.deal(&mut pair.random), pair.random.below(3) == 0);
-        story.push((prelude, cut_off));
+        scenario.push((prelude, cut_off));
         let since = std::mem::replace(&mut last_begin, Moment::now());
-        let (kept, last) = pair.fail_over(prelude, cut_off).with_context(|| format!("{story:?}"))?;
+        let (kept, last) = pair.fail_over(prelude, cut_off).with_context(|| format!("{scenario:?}"))?;
         lost_writes += usize::from(last.version > kept.version);
         lost_claims += usize::from(last.term > kept.term);
         lost_releases += usize::from(last.term.is_none() && kept.term.is_some());
         let audit = pair.election.audit_since(since)?;
-        ensure!(audit.keeps_the_promise(), "{audit}\nafter {story:?}\n{}", pair.election.logs());
+        ensure!(audit.keeps_the_promise(), "{audit}\nafter {scenario:?}\n{}", pair.election.logs());
     }
     // The last leader may still have its right from the old primary.
     pair.primary.wait_until(super::WRITTEN_HERE)?;
@@ -197,7 +197,7 @@ fn whatever_a_failover_loses_at_most_one_leads_and_terms_grow() -> Result<()> {
     figure("that lost a claim", lost_claims);
     figure("that lost a release, with no claim after it", lost_releases);
     figure("answers", &audit);
-    ensure!(audit.keeps_the_promise(), "{audit}\nafter {story:?}\n{}", pair.election.logs());
+    ensure!(audit.keeps_the_promise(), "{audit}\nafter {scenario:?}\n{}", pair.election.logs());
     // Two of the preludes lose a claim. Without lost claims this test proves little.
     assert!(lost_claims >= failovers / PRELUDES.len(), "too few claims were lost");
     Ok(())

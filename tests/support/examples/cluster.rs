@@ -32,7 +32,7 @@ fn serve(cgroups: &Cgroups) -> Result<ExitCode> {
         outsider(&program).args(words).env(name, value).status().with_context(|| format!("cannot start {program}"))?;
     #[expect(clippy::print_stdout, reason = "this is what they were measured for")]
     {
-        println!("{}", cluster.stories());
+        println!("{}", cluster.results());
     }
     // A command that was killed has no exit code.
     Ok(ExitCode::from(status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(1)))

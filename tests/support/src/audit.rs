@@ -3,8 +3,8 @@
 //! A sample proves only that the sidecar answered at *some* instant between sending and receiving. So a violation is
 //! reported only if there is one for every choice of these instants. Cases that remain open are counted separately.
 //!
-//! The audit compares reigns. A reign is all 200s of one sidecar in one term. The lock key of a term exists for one
-//! stretch of time. So one of two reigns must be over before the other begins, even if the sidecar was silent in
+//! The audit compares observed terms: all 200s of one sidecar in one term. The lock key of a term exists for one
+//! stretch of time. So one of two terms must be over before the other begins, even if the sidecar was silent in
 //! between.
 
 use std::collections::BTreeMap;
@@ -16,8 +16,7 @@ use crate::poller::Sample;
 
 /// All 200s of one sidecar in one term.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reign {
-    /// The sidecar.
+pub struct ObservedTerm {
     pub leader: String,
     /// Epoch, then term.
     pub term: (u64, u64),
@@ -36,7 +35,7 @@ pub struct Reign {
     pub promised_until: Moment,
 }
 
-impl Reign {
+impl ObservedTerm {
     fn of(leader: &str, term: (u64, u64), sample: &Sample, valid_for: Duration) -> Self {
         Self {
             leader: leader.to_owned(),
@@ -59,7 +58,7 @@ impl Reign {
         self.promised_until = self.promised_until.max(other.promised_until);
     }
 
-    /// Whether this reign can have been over before the other one began.
+    /// Whether this term can have been over before the other one began.
     fn can_precede(&self, other: &Self) -> bool {
         self.end_earliest < other.begin_latest
     }
@@ -70,14 +69,14 @@ impl Reign {
     }
 }
 
-impl fmt::Display for Reign {
+impl fmt::Display for ObservedTerm {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (epoch, term) = self.term;
         write!(f, "{} in term {epoch}.{term} ({} × 200)", self.leader, self.answers)
     }
 }
 
-/// One reign followed by another.
+/// One term followed by another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Takeover {
     /// The old leader.
@@ -95,17 +94,17 @@ pub struct Audit {
     pub samples: usize,
     /// The number of answers with status 200.
     pub leading_samples: usize,
-    /// The reigns, in order of time.
-    pub reigns: Vec<Reign>,
-    /// Pairs of reigns that cannot have been one after the other. This proves two leaders at one instant.
-    pub overlaps: Vec<(Reign, Reign)>,
-    /// Pairs of reigns that can have been one after the other, but whose samples are too coarse to prove it.
+    /// The terms, in order of time.
+    pub terms: Vec<ObservedTerm>,
+    /// Pairs of terms that cannot have been one after the other. This proves two leaders at one instant.
+    pub overlaps: Vec<(ObservedTerm, ObservedTerm)>,
+    /// Pairs of terms that can have been one after the other, but whose samples are too coarse to prove it.
     pub undecided: usize,
     /// Pairs in which the second sidecar answered 200 while a 200 of the first was still valid, proven. This is
     /// expected only if the holder did not release the lock, for example because an operator deleted the key.
-    pub broken_promises: Vec<(Reign, Reign)>,
-    /// A reign followed by one whose term is not higher.
-    pub terms_not_growing: Vec<(Reign, Reign)>,
+    pub broken_promises: Vec<(ObservedTerm, ObservedTerm)>,
+    /// A term followed by one whose number is not higher.
+    pub terms_not_growing: Vec<(ObservedTerm, ObservedTerm)>,
     /// The changes of leader.
     pub takeovers: Vec<Takeover>,
     /// The longest time between two 200s that a client received, from any sidecar. The time before the first and after
@@ -131,11 +130,11 @@ impl fmt::Display for Audit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} samples, {} of them 200, {} reigns; overlaps: {}, undecided: {}, broken promises: {}, \
+            "{} samples, {} of them 200, {} terms; overlaps: {}, undecided: {}, broken promises: {}, \
              terms not growing: {}; longest time between two 200s: {:.3} s",
             self.samples,
             self.leading_samples,
-            self.reigns.len(),
+            self.terms.len(),
             self.overlaps.len(),
             self.undecided,
             self.broken_promises.len(),
@@ -161,7 +160,7 @@ impl fmt::Display for Audit {
 #[must_use]
 pub fn audit<'a>(samples: impl IntoIterator<Item = (&'a str, &'a [Sample])>) -> Audit {
     let mut result = Audit::default();
-    let mut reigns: BTreeMap<(String, (u64, u64)), Reign> = BTreeMap::new();
+    let mut terms: BTreeMap<(String, (u64, u64)), ObservedTerm> = BTreeMap::new();
     let mut arrivals = Vec::new();
     for (leader, samples) in samples {
         result.samples += samples.len();
@@ -170,22 +169,22 @@ pub fn audit<'a>(samples: impl IntoIterator<Item = (&'a str, &'a [Sample])>) -> 
             result.leading_samples += 1;
             arrivals.push(sample.received);
             let term = (answer.epoch, answer.term);
-            let reign = Reign::of(leader, term, sample, answer.valid_for);
-            reigns.entry((leader.to_owned(), term)).and_modify(|known| known.add(&reign)).or_insert(reign);
+            let seen = ObservedTerm::of(leader, term, sample, answer.valid_for);
+            terms.entry((leader.to_owned(), term)).and_modify(|known| known.add(&seen)).or_insert(seen);
         }
     }
     arrivals.sort_unstable();
     result.longest_without_leader =
         arrivals.windows(2).map(|pair| pair[1].since(pair[0])).max().unwrap_or(Duration::ZERO);
-    result.reigns = reigns.into_values().collect();
-    result.reigns.sort_by_key(|reign| (reign.end_earliest, reign.begin_latest));
+    result.terms = terms.into_values().collect();
+    result.terms.sort_by_key(|seen| (seen.end_earliest, seen.begin_latest));
     judge_pairs(&mut result);
     result
 }
 
 fn judge_pairs(result: &mut Audit) {
-    for (place, second) in result.reigns.iter().enumerate() {
-        for first in &result.reigns[..place] {
+    for (place, second) in result.terms.iter().enumerate() {
+        for first in &result.terms[..place] {
             // Two terms of one sidecar cannot overlap. Only their order can be wrong.
             if first.leader != second.leader {
                 let pair = || (first.clone(), second.clone());
@@ -204,7 +203,7 @@ fn judge_pairs(result: &mut Audit) {
         }
     }
     result.takeovers = result
-        .reigns
+        .terms
         .windows(2)
         .map(|pair| Takeover {
             from: pair[0].leader.clone(),
@@ -266,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_request_around_a_whole_foreign_reign_is_undecided_not_proven() {
+    fn a_long_request_around_a_whole_foreign_term_is_undecided_not_proven() {
         let audit = judge(&[yes(5, 0, 100, 0)], &[yes(7, 40, 41, 0)]);
         assert!(audit.overlaps.is_empty(), "{audit}");
         assert_eq!(audit.undecided, 1);
@@ -287,9 +286,9 @@ mod tests {
     }
 
     #[test]
-    fn the_same_term_resumed_is_one_reign() {
+    fn a_resumed_term_counts_once() {
         let audit = judge(&[yes(5, 0, 1, 0), no(10, 11), yes(5, 20, 21, 0)], &[]);
-        assert_eq!(audit.reigns.len(), 1);
+        assert_eq!(audit.terms.len(), 1);
         assert!(audit.keeps_the_promise());
         assert!(audit.takeovers.is_empty());
     }
@@ -320,6 +319,6 @@ mod tests {
     #[test]
     fn nothing_seen_is_no_leader() {
         let audit = judge(&[], &[]);
-        assert_eq!((audit.samples, audit.reigns.len()), (0, 0));
+        assert_eq!((audit.samples, audit.terms.len()), (0, 0));
     }
 }

@@ -9,7 +9,6 @@ use rcgen::{
 
 use crate::secrets;
 
-/// A certificate authority.
 pub struct Authority {
     /// Its certificate, PEM.
     pub cert_pem: String,
@@ -18,9 +17,7 @@ pub struct Authority {
 
 /// A certificate and its key, PEM.
 pub struct Issued {
-    /// The certificate.
     pub cert_pem: String,
-    /// The private key.
     pub key_pem: String,
 }
 

@@ -29,11 +29,9 @@ pub struct HttpResponse {
     pub sent: Moment,
     /// After the last byte of the response was read.
     pub received: Moment,
-    /// The status code.
     pub status: u16,
     /// The headers, names in lower case.
     pub headers: Vec<(String, String)>,
-    /// The body.
     pub body: Vec<u8>,
 }
 

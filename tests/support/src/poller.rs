@@ -25,7 +25,6 @@ pub struct Sample {
     pub sent: Moment,
     /// After the answer, or the failure, arrived. The sidecar answered at some moment in between.
     pub received: Moment,
-    /// The result.
     pub outcome: PollOutcome,
 }
 
@@ -43,7 +42,6 @@ impl Sample {
 /// The result of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PollOutcome {
-    /// An answer.
     Answered(LeaderAnswer),
     /// Nothing listens: not the leader.
     Refused,

@@ -135,7 +135,6 @@ impl Process {
         Ok(Self { child, exited: None })
     }
 
-    /// The process id.
     #[must_use]
     pub fn pid(&self) -> u32 {
         self.child.id()

@@ -7,7 +7,7 @@ use std::ops::Add;
 use std::time::Duration;
 
 use support::Moment;
-use support::audit::Reign;
+use support::audit::ObservedTerm;
 
 use super::judge::{Gap, LeadershipJudgement, Overlap};
 use super::limits::BETWEEN_TRIALS;
@@ -86,8 +86,8 @@ enum ConflictKind {
 pub struct ReignConflict {
     charge: ConflictKind,
     /// The reign that began earlier. With a fallen term, it is the one that was over first.
-    first: Reign,
-    second: Reign,
+    first: ObservedTerm,
+    second: ObservedTerm,
     together: OverlapTime,
     /// When the answer was received that decided the pair. An answer that makes the pair worse moves this moment. An
     /// example is an answer of the old leader long after the first one of its successor.
@@ -104,14 +104,14 @@ impl ReignConflict {
         Self { charge, first, second, together: OverlapTime { certain, possible }, known }
     }
 
-    fn of_broken_promise((one, other): &(Reign, Reign)) -> Self {
+    fn of_broken_promise((one, other): &(ObservedTerm, ObservedTerm)) -> Self {
         let (first, second) = if one.begin_earliest <= other.begin_earliest { (one, other) } else { (other, one) };
         let (first, second) = (first.clone(), second.clone());
         let known = first.end_latest.max(second.begin_latest);
         Self { charge: ConflictKind::BrokenPromise, first, second, together: OverlapTime::default(), known }
     }
 
-    fn of_fallen_term((first, second): &(Reign, Reign)) -> Self {
+    fn of_fallen_term((first, second): &(ObservedTerm, ObservedTerm)) -> Self {
         let (first, second) = (first.clone(), second.clone());
         let known = second.begin_latest;
         Self { charge: ConflictKind::FallenTerm, first, second, together: OverlapTime::default(), known }
@@ -127,7 +127,7 @@ impl ReignConflict {
     /// Whether an earlier judgement found the same pair, and no answer has made it worse since.
     fn is_same_as(&self, earlier: &Self) -> bool {
         let id = |pair: &Self| {
-            let who = |reign: &Reign| (reign.leader.clone(), reign.term);
+            let who = |reign: &ObservedTerm| (reign.leader.clone(), reign.term);
             (pair.charge, who(&pair.first), who(&pair.second), pair.known)
         };
         id(self) == id(earlier)
@@ -166,10 +166,10 @@ impl ReignConflict {
 pub fn look_back(
     trial: &FaultTrial,
     judgement: &LeadershipJudgement,
-    key_end: impl Fn(&Reign) -> Option<KeyEnd>,
+    key_end: impl Fn(&ObservedTerm) -> Option<KeyEnd>,
     held_up: Duration,
 ) -> TrialFindings {
-    let failovers = judgement.audit.reigns.iter().filter(|reign| trial.covers(reign.begin_latest)).count();
+    let failovers = judgement.audit.terms.iter().filter(|reign| trial.covers(reign.begin_latest)).count();
     let mut seen = TrialFindings { failovers, ..TrialFindings::default() };
     for pair in ReignConflict::all(judgement).filter(|pair| trial.covers(pair.known)) {
         if pair.can_follow_lock_removal() && trial.took(&pair.first, key_end(&pair.first)) {
@@ -180,7 +180,7 @@ pub fn look_back(
         }
         seen.taken.push(pair);
     }
-    for reign in &judgement.audit.reigns {
+    for reign in &judgement.audit.terms {
         if let Some(end) = key_end(reign).filter(|end| trial.covers(last_known(reign, *end))) {
             let last = LastAnswer::of(reign, end, trial.hits(&reign.leader), held_up);
             seen.violations.extend(last.excess());
@@ -203,7 +203,7 @@ pub fn look_back(
 pub fn look_between(
     trials: &[FaultTrial],
     judgement: &LeadershipJudgement,
-    key_end: impl Fn(&Reign) -> Option<KeyEnd>,
+    key_end: impl Fn(&ObservedTerm) -> Option<KeyEnd>,
     held_up: impl Fn(Moment, Moment) -> Duration,
 ) -> FindingsBetweenTrials {
     let is_between = |moment: Moment| !trials.iter().any(|trial| trial.covers(moment));
@@ -216,7 +216,7 @@ pub fn look_between(
         between.together = between.together + pair.together;
         between.violations.extend(pair.violation().map(|violation| (pair.known, violation)));
     }
-    for reign in &judgement.audit.reigns {
+    for reign in &judgement.audit.terms {
         if let Some(end) = key_end(reign).filter(|end| is_between(last_known(reign, *end))) {
             // After-effects of the previous fault may still keep the news from the leader, so `until` is the bound.
             let last = LastAnswer::of(reign, end, true, Duration::ZERO);
@@ -233,11 +233,11 @@ pub fn look_between(
 }
 
 /// When it was known how long the leader led on after its key was deleted.
-fn last_known(reign: &Reign, end: KeyEnd) -> Moment {
+fn last_known(reign: &ObservedTerm, end: KeyEnd) -> Moment {
     reign.end_latest.max(end.gone)
 }
 
 /// A reign, as text.
-pub fn who(reign: &Reign) -> String {
+pub fn who(reign: &ObservedTerm) -> String {
     format!("{} in term {}.{}", reign.leader, reign.term.0, reign.term.1)
 }

@@ -54,7 +54,7 @@ fn look_with(
     gone: Option<(u64, Option<u64>)>,
 ) -> TrialFindings {
     let at = |millis: u64| Moment::from_nanos(millis * 1_000_000);
-    let key_end = |reign: &Reign| {
+    let key_end = |reign: &ObservedTerm| {
         let (gone, news) = gone.filter(|_| reign.leader == "a")?;
         Some(KeyEnd { gone: at(gone), news: news.map(|news| at(gone + news)) })
     };
@@ -169,7 +169,7 @@ fn a_leader_of_before_is_found_again_though_its_theft_was_excused() {
     let b = reign(7, 3_000, 39_000, 1000);
     let at = |millis: u64| Moment::from_nanos(millis * 1_000_000);
     let gone = KeyEnd { gone: at(2_995), news: Some(at(3_000)) };
-    let key_end = |reign: &Reign| (reign.leader == "a").then_some(gone);
+    let key_end = |reign: &ObservedTerm| (reign.leader == "a").then_some(gone);
     let [first, second] = trials.map(|trial| {
         let judgement = judged_by(&[("a", &a), ("b", &b)], trial.end);
         look_back(&trial, &judgement, key_end, Duration::ZERO)
@@ -230,7 +230,7 @@ fn what_becomes_certain_after_a_trial_has_looked_back_is_found_at_the_end() {
 fn a_lock_removal_excuses_only_the_conflicts_of_that_leader() {
     let trial = trial_of(&[FaultKind::KeyDeleted], AnswerPromise::Bounded);
     let at = |millis: u64| Moment::from_nanos(millis * 1_000_000);
-    let ends = |reign: &Reign| match reign.leader.as_str() {
+    let ends = |reign: &ObservedTerm| match reign.leader.as_str() {
         "a" => Some(KeyEnd { gone: at(2_000), news: Some(at(2_005)) }),
         // b released the lock, or its lease ended, well before its last answer had expired.
         "b" => Some(KeyEnd { gone: at(5_990), news: Some(at(5_995)) }),

@@ -37,7 +37,7 @@ pub use possible::possible;
 /// The variable with which a process finds the cluster that another process has started.
 const FOLDER: &str = "BELLWETHER_CLUSTER";
 /// The file in that folder for what tests have measured.
-const STORIES: &str = "stories";
+const RESULTS: &str = "results";
 /// Folders of this machine to which a kubelet, a container runtime and their plugins write under fixed names.
 const COVERED: [&str; 3] = ["/var/lib/kubelet", "/var/lib/cni", "/var/log"];
 /// How long a node may take until pods can run on it: 10 s on an idle machine.
@@ -107,14 +107,13 @@ impl Cluster {
 
     /// The lines that tests have written, sorted.
     #[must_use]
-    pub fn stories(&self) -> String {
-        let text = fs::read_to_string(self.folder.join(STORIES)).unwrap_or_default();
+    pub fn results(&self) -> String {
+        let text = fs::read_to_string(self.folder.join(RESULTS)).unwrap_or_default();
         let mut lines: Vec<&str> = text.lines().collect();
         lines.sort_unstable();
         lines.join("\n")
     }
 
-    /// Its API server.
     #[must_use]
     pub const fn server(&self) -> &ApiServer {
         &self.server
@@ -134,8 +133,8 @@ impl Cluster {
     ///
     /// # Errors
     /// When there is no cluster.
-    pub fn list_of_stories() -> Result<PathBuf> {
-        Ok(shared_folder()?.join(STORIES))
+    pub fn list_of_results() -> Result<PathBuf> {
+        Ok(shared_folder()?.join(RESULTS))
     }
 
     /// A node of the shared cluster.

@@ -248,8 +248,6 @@ impl EtcdCluster {
         Ok(())
     }
 
-    /// SIGCONT.
-    ///
     /// # Errors
     /// When it is not running.
     pub fn thaw(&self, member: usize) -> Result<()> {

@@ -37,7 +37,6 @@ pub struct EtcdOptions {
     /// Whether the cluster has an id of its own. All clusters that are started with etcd's default flags have the same
     /// id. Members on hosts of a lab, and clusters of several members, have their own id in any case.
     pub own_id: bool,
-    /// Further arguments.
     pub arguments: Vec<String>,
     /// The program; `None` takes [`etcd_binary`].
     pub binary: Option<PathBuf>,

@@ -24,7 +24,6 @@ impl EtcdServer {
         Ok(Self(EtcdCluster::start(EtcdOptions { members: 1, ..options }).await?))
     }
 
-    /// Its client URL.
     #[must_use]
     pub fn endpoint(&self) -> String {
         self.0.endpoint(0)
@@ -52,8 +51,6 @@ impl EtcdServer {
         self.0.freeze(0)
     }
 
-    /// SIGCONT.
-    ///
     /// # Errors
     /// When it is not running.
     pub fn thaw(&self) -> Result<()> {

@@ -144,8 +144,6 @@ impl EtcdCluster {
         revision(self.any_client().await?.delete(key, None).await?.header())
     }
 
-    /// Revokes a lease.
-    ///
     /// # Errors
     /// The error from etcd.
     pub async fn revoke(&self, lease: i64) -> Result<()> {

@@ -22,7 +22,6 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The type of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Content {
-    /// An object.
     Json,
     /// The fields to change; null removes one.
     MergePatch,
@@ -50,7 +49,6 @@ pub struct ApiClient {
 /// An answer of the server.
 #[derive(Clone, Debug)]
 pub struct ApiAnswer {
-    /// The status code.
     pub status: u16,
     /// The texts of the `Warning` headers, for example from pod security or about deprecations.
     pub warnings: Vec<String>,
@@ -131,8 +129,6 @@ impl ApiClient {
         self.request(Method::DELETE, path, Content::Json, body.to_string())
     }
 
-    /// Any request.
-    ///
     /// # Errors
     /// When it is not answered.
     pub fn request(&self, method: Method, path: &str, content: Content, body: String) -> Result<ApiAnswer> {

@@ -135,8 +135,6 @@ impl Elector {
         Ok(())
     }
 
-    /// Kills it.
-    ///
     /// # Errors
     /// When it has ended by itself.
     pub fn kill(&mut self) -> Result<()> {

@@ -16,7 +16,6 @@ const KUBE_VERSION: &str = "1.36.3";
 /// The output of a command.
 #[derive(Debug)]
 pub struct HelmOutput {
-    /// The standard output.
     pub stdout: String,
     /// The standard error output.
     pub stderr: String,

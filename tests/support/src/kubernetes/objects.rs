@@ -18,7 +18,7 @@ const RIGHTS_PATIENCE: Duration = Duration::from_secs(30);
 /// What pod security admission does in a namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PodSecurity {
-    /// Nothing.
+    /// No restriction.
     Privileged,
     /// Refuses pods that do not meet the restricted standard, and warns of templates that do not.
     Restricted,
@@ -35,7 +35,6 @@ pub struct Manifest {
 }
 
 impl Manifest {
-    /// Its API version.
     #[must_use]
     pub fn api_version(&self) -> &str {
         self.object["apiVersion"].as_str().unwrap_or_default()

@@ -14,13 +14,9 @@ const NODE: &str = "node";
 /// A pod to create. It meets the restricted standard.
 #[derive(Clone, Debug)]
 pub struct PodOptions {
-    /// Its name.
     pub name: String,
-    /// Its service account.
     pub service_account: String,
-    /// Its labels.
     pub labels: BTreeMap<String, String>,
-    /// Its annotations.
     pub annotations: BTreeMap<String, String>,
     /// Its init containers that continue to run next to the other containers.
     pub native_sidecars: Vec<String>,
@@ -91,15 +87,12 @@ impl PodOptions {
 /// What the tests of labels need to know about a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodView {
-    /// Its name.
     pub name: String,
     /// It differs from that of an earlier pod with the same name.
     pub uid: String,
     /// Its resourceVersion. On one server these numbers show the order of the changes of all pods.
     pub revision: u64,
-    /// Its labels.
     pub labels: BTreeMap<String, String>,
-    /// Its annotations.
     pub annotations: BTreeMap<String, String>,
 }
 

@@ -26,8 +26,6 @@ pub struct SharedServers {
 }
 
 impl SharedServers {
-    /// Starts them.
-    ///
     /// # Errors
     /// When one is missing, with what to do, or does not come up, with the end of its log.
     pub fn start() -> Result<Self> {

@@ -32,7 +32,6 @@ impl Host {
         Self(Arc::new(HostInner { name: name.to_owned(), address, namespace, port, ip }))
     }
 
-    /// Its name.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.0.name
@@ -64,8 +63,6 @@ impl Host {
         Ok(command)
     }
 
-    /// Its network.
-    ///
     /// # Errors
     /// When the host is gone.
     pub fn network(&self) -> Result<NetworkNamespace> {

@@ -117,7 +117,6 @@ impl Sidecar {
         }
     }
 
-    /// Its identity.
     #[must_use]
     pub fn identity(&self) -> &str {
         &self.options.identity
@@ -135,7 +134,6 @@ impl Sidecar {
         self.telemetry
     }
 
-    /// Its process id.
     #[must_use]
     pub fn pid(&self) -> u32 {
         self.process.pid()
@@ -236,8 +234,6 @@ impl Sidecar {
         Poller::start_on(network, self.http, options)
     }
 
-    /// Sends a signal.
-    ///
     /// # Errors
     /// When it has exited.
     pub fn signal(&mut self, signal: Signal) -> Result<()> {
@@ -252,8 +248,6 @@ impl Sidecar {
         self.signal(Signal::SIGSTOP)
     }
 
-    /// SIGCONT.
-    ///
     /// # Errors
     /// When it has exited.
     pub fn thaw(&mut self) -> Result<()> {

@@ -20,7 +20,6 @@ pub struct SidecarOptions {
     pub election: String,
     /// `--etcd-endpoints`, joined with commas. Empty for a lock that is not in etcd.
     pub etcd_endpoints: Vec<String>,
-    /// Further arguments.
     pub arguments: Vec<String>,
     /// Further environment variables. No variable called `BELLWETHER_…` is inherited.
     pub environment: Vec<(String, String)>,

@@ -22,7 +22,6 @@ const RECORD: &str = "default.test.json";
 #[derive(Clone, Copy, Debug, Display, EnumString, PartialEq, Eq)]
 #[strum(serialize_all = "lowercase")]
 pub enum Lock {
-    /// A file.
     File,
     /// A row in PostgreSQL.
     Postgres,
@@ -35,7 +34,6 @@ pub enum Lock {
 }
 
 impl Lock {
-    /// All of them.
     pub const ALL: [Self; 5] = [Self::File, Self::Postgres, Self::Queue, Self::Etcd, Self::Lease];
 
     /// Its store, for a sentence.
@@ -156,8 +154,6 @@ impl LockStore {
         Ok(self.record()?.context("the lock has no file")?["holder"].is_string())
     }
 
-    /// The etcd.
-    ///
     /// # Errors
     /// When the lock is not in etcd.
     pub fn etcd(&self) -> Result<&EtcdServer> {
