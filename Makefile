@@ -15,7 +15,7 @@ ETCD ?= etcd
 KUBERNETES ?= kubernetes
 # The PostgreSQL to test against: `postgres` is the machine's own or Debian's, `postgres-13` to `postgres-17` come from conda-forge.
 POSTGRES ?= postgres
-# The lock of `make demo` and `make simulate`: file, postgres, lease, queue. Empty: one key in etcd.
+# The lock of `make demo`, `make simulate` and `make faults`: file, postgres, lease, queue. Empty: one key in etcd.
 LOCK ?=
 # More arguments for the tests: `make test ARGS='--lib election'`.
 ARGS ?=
@@ -60,8 +60,8 @@ lint test: export GOGC ?= 300
 help: ## Show this help
 	@printf 'Bellwether: leader-election sidecar for Kubernetes\n\nUsage: make TARGET [VARIABLE=VALUE…]\n\n'
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
-	@printf '\nVariables: SCENARIO=kill|pause|resign|term|etcd-restart (demo)  ETCD=etcd|etcd-3.6 (demo, test, faults)  KUBERNETES=kubernetes|kubernetes-newest (demo, test)  DURATION=… SEED=… ONLY=… (faults, soak)\n'
-	@printf '           LOCK=file|postgres|lease|queue (demo, simulate)  POSTGRES=postgres|postgres-13…17 (demo, test, soak)\n'
+	@printf '\nVariables: SCENARIO=kill|pause|resign|term|etcd-restart (demo)  ETCD=etcd|etcd-3.6 (demo, test, faults)  KUBERNETES=kubernetes|kubernetes-newest (demo, test, faults)  DURATION=… SEED=… ONLY=… (faults, soak)\n'
+	@printf '           LOCK=file|postgres|lease|queue (demo, simulate, faults)  POSTGRES=postgres|postgres-13…17 (demo, test, soak, faults)\n'
 	@printf '           SEEDS=… SEED=… FAULT_PROFILE=storm|operators|old-revokes|fading|handovers|restarts|copies|long-lines|updates|overload|failovers|successors LEAVE_OUT=… CONTROL=… (simulate)\n'
 	@printf '           ARGS=… (demo, check, test, bench, bench-locks, bench-push, bench-once, simulate, mutants)  SHARD=0/40 (mutants)  IMAGE=name:tag ARCH=amd64|arm64 (image, image-archive)\n'
 	@printf '\nMissing tools are fetched, and kept in ~/.cache/bellwether.\n'
@@ -103,11 +103,17 @@ simulate-once: ## Simulate crontabs, for example SEEDS=10000 (ARGS=--help; CONTR
 mutants: ## Change the core in small ways, and list the changes that its tests miss (SHARD=0/40: one part; ARGS='--file rules.rs')
 	@$(WITH) mutants -- cargo mutants --package bellwether-core $(if $(SHARD),--shard $(SHARD)) $(ARGS)
 
+# The tools that the store of each lock needs.
+FAULT_TOOLS_etcd = $(ETCD) faults
+FAULT_TOOLS_queue = $(ETCD) faults
+FAULT_TOOLS_lease = $(ETCD) $(KUBERNETES)
+FAULT_TOOLS_postgres = $(POSTGRES)
+
 .PHONY: faults
-faults: ## Break sidecars and etcd at random for DURATION (10m); SEED repeats the order; report and picture in target/faults
-	@$(WITH) protoc $(ETCD) faults -- env BELLWETHER_FAULTS_DURATION=$(DURATION) BELLWETHER_FAULTS_SEED=$(SEED) \
-	  BELLWETHER_FAULTS_ONLY='$(ONLY)' \
-	  BELLWETHER_FAULTS_FOLDER=target/faults cargo test --quiet --locked --features sabotage --test faults -- \
+faults: ## Break sidecars and their store at random for DURATION (10m); LOCK=lease: another store; report and picture in target/faults
+	@$(WITH) protoc $(FAULT_TOOLS_$(or $(LOCK),etcd)) -- env BELLWETHER_FAULTS_LOCK='$(LOCK)' BELLWETHER_FAULTS_DURATION='$(DURATION)' \
+	  BELLWETHER_FAULTS_SEED='$(SEED)' BELLWETHER_FAULTS_ONLY='$(ONLY)' BELLWETHER_FAULTS_FOLDER=target/faults \
+	  cargo test --quiet --locked --workspace --features sabotage --test faults -- \
 	  --exact mixed::whatever_breaks_alone_or_together_at_most_one_leads_and_somebody_leads_again --nocapture
 
 .PHONY: lint

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use serde_json::Value;
+pub use support::etcd::security::LOCK_KEY;
 use support::etcd::{EtcdOptions, EtcdServer};
 use support::{Audit, Moment, Poller, PollerOptions, Sample, Sidecar, SidecarOptions, audit};
 pub use support::{figure, wait_until};
@@ -19,8 +20,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 const RENEWALS: &str = "bellwether_renewals_total{result=\"ok\"}";
 /// The metric of how often a candidate held the lock and could not renew in time.
 const JEOPARDY: &str = "bellwether_jeopardy_episodes_total";
-/// The lock key of the election `test`.
-pub const LOCK_KEY: &str = "/bellwether/default/test";
 /// With these flags every 200 is valid up to `until` itself. So a poller sees how far away `until` is, and the final
 /// judgement requires that the next leader does not answer 200 before it.
 pub const VALID_UNTIL_LEASE_END: [&str; 4] = ["--answer-validity", "60s", "--drain-timeout", "60s"];

@@ -4,9 +4,7 @@
 //! are never two leaders at one instant, every answer stays true for its validity, and terms only grow. The measured
 //! figures go to stderr, past the capture of the test harness.
 
-mod access;
 mod bounds;
-mod certificates;
 mod etcd_gone;
 mod group;
 mod handover;

@@ -5,11 +5,10 @@ use std::fs;
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use support::certificates::Authority;
+use support::etcd::security::{SIDECAR, Security, authority, renew_the_clients, renew_the_servers};
 use support::etcd::{EtcdOptions, EtcdServer};
 use support::{Moment, Proxy};
 
-use crate::access::{SIDECAR, Security};
-use crate::certificates::{authority, renew_the_clients, renew_the_servers};
 use crate::group::{LeadingAnswer, STEADY, SidecarGroup};
 
 /// The sidecars, in the order of joining.

@@ -214,26 +214,29 @@ fn judge_pairs(result: &mut Audit) {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
     use crate::poller::{LeaderAnswer, PollOutcome};
     use bellwether_core::election::PublicState;
 
     /// A 200 in this term. All times are in milliseconds.
-    fn yes(term: u64, sent: u64, received: u64, valid_for: u64) -> Sample {
+    pub fn yes(term: u64, sent: u64, received: u64, valid_for: u64) -> Sample {
         let valid_for = Duration::from_millis(valid_for);
         let answer = LeaderAnswer { status: 200, epoch: 0, term, valid_for, state: PublicState::Leading };
         sample(sent, received, PollOutcome::Answered(answer))
     }
 
-    fn no(sent: u64, received: u64) -> Sample {
+    pub fn no(sent: u64, received: u64) -> Sample {
         let valid_for = Duration::ZERO;
         let answer = LeaderAnswer { status: 503, epoch: 0, term: 9, valid_for, state: PublicState::Standby };
         sample(sent, received, PollOutcome::Answered(answer))
     }
 
-    fn sample(sent: u64, received: u64, outcome: PollOutcome) -> Sample {
-        let at = |millis| Moment::from_nanos(millis * 1_000_000);
+    pub const fn at(millis: u64) -> Moment {
+        Moment::from_nanos(millis * 1_000_000)
+    }
+
+    pub const fn sample(sent: u64, received: u64, outcome: PollOutcome) -> Sample {
         Sample { sent: at(sent), received: at(received), outcome }
     }
 

@@ -31,6 +31,8 @@ pub mod proxy;
 pub mod random;
 #[cfg(feature = "kubernetes")]
 pub mod replicas;
+#[cfg(feature = "kubernetes")]
+pub mod rig;
 pub mod secrets;
 pub mod sidecar;
 mod skip;

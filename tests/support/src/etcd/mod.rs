@@ -20,6 +20,7 @@ use crate::process::Process;
 mod key_timeline;
 mod membership;
 mod options;
+pub mod security;
 mod single;
 mod store;
 

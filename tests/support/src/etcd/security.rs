@@ -1,28 +1,22 @@
-//! How all clients connect to etcd: without TLS, or with a certificate and a password.
+//! How all clients connect to etcd: without TLS, or with a certificate and a password. Operators rotate the certificates.
 
 use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use etcd_client::{Certificate, Client, ConnectOptions, Identity, TlsOptions};
-use support::etcd::{ClientTls, EtcdCluster, EtcdOptions};
-use tokio::time::timeout;
+use etcd_client::{Certificate, ConnectOptions, Identity, TlsOptions};
 
-use crate::certificates::authority;
-use crate::group::LOCK_KEY;
+use super::{ClientTls, EtcdCluster, EtcdOptions};
+use crate::certificates::{Authority, Issued};
 
-/// The timeout for the connection, and for the first answer.
-const PATIENCE: Duration = Duration::from_millis(800);
-/// A connection that is silent for this long is checked with a ping. etcd allows a ping every 5 s at most.
-const ASK_AFTER: Duration = Duration::from_secs(6);
-/// If the ping is not answered within this time, the connection is closed.
-const GIVE_UP_AFTER: Duration = Duration::from_secs(2);
-
+/// The lock key of the election `test`.
+pub const LOCK_KEY: &str = "/bellwether/default/test";
 /// Shorter than a keep-alive interval. So a client finds at its next request that its token has expired.
 const TOKEN_TTL: Duration = Duration::from_secs(1);
 /// The user of the sidecars, and its password. It may access only the keys of the election.
 pub const SIDECAR: [&str; 2] = ["bellwether", "secret"];
-/// The user of applications and witnesses, and its password. It may access everything.
+/// The user of applications and watchers, and its password. It may access everything.
 const APPLICATION: [&str; 2] = ["application", "also-secret"];
 
 /// Whether the members authenticate their clients.
@@ -84,19 +78,19 @@ impl Security {
         }
     }
 
-    /// How applications and witnesses connect.
+    /// How applications and watchers connect.
     ///
     /// # Errors
     /// When their certificate cannot be read.
-    pub fn access(self, etcd: &EtcdCluster) -> Result<EtcdAccess> {
+    pub fn application(self, etcd: &EtcdCluster) -> Result<ConnectOptions> {
         match self {
-            Self::Open => Ok(EtcdAccess::with(ConnectOptions::new())),
+            Self::Open => Ok(ConnectOptions::new()),
             Self::Secured => {
                 let identity =
                     Identity::from_pem(fs::read(etcd.client_cert_file())?, fs::read(etcd.client_key_file())?);
                 let ca = Certificate::from_pem(&authority(etcd)?.cert_pem);
                 let tls = TlsOptions::new().ca_certificate(ca).identity(identity).domain_name("localhost");
-                Ok(EtcdAccess::with(ConnectOptions::new().with_tls(tls).with_user(APPLICATION[0], APPLICATION[1])))
+                Ok(ConnectOptions::new().with_tls(tls).with_user(APPLICATION[0], APPLICATION[1]))
             }
         }
     }
@@ -110,23 +104,40 @@ impl Security {
     }
 }
 
-/// What a client needs in addition to an address.
-#[derive(Clone)]
-pub struct EtcdAccess {
-    options: ConnectOptions,
+/// Replaces the certificate of the members with a new one from this authority. Each member uses it from the next
+/// connection on.
+///
+/// # Errors
+/// When it cannot be written.
+pub fn renew_the_servers(etcd: &EtcdCluster, by: &Authority, members: usize) -> Result<()> {
+    let hosts = (0..members).filter_map(|member| etcd.host(member)).map(|host| host.address().to_string());
+    let names: Vec<String> = ["127.0.0.1".to_owned(), "localhost".to_owned()].into_iter().chain(hosts).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    put(&by.server(&names)?, &etcd.path("server.crt"), &etcd.path("server.key"))
 }
 
-impl EtcdAccess {
-    fn with(options: ConnectOptions) -> Self {
-        let options = options.with_connect_timeout(PATIENCE).with_keep_alive(ASK_AFTER, GIVE_UP_AFTER);
-        Self { options: options.with_keep_alive_while_idle(true) }
-    }
+/// Replaces the certificate of the clients with a new one from this authority. Each sidecar uses it after SIGHUP.
+///
+/// # Errors
+/// When it cannot be written.
+pub fn renew_the_clients(etcd: &EtcdCluster, by: &Authority) -> Result<()> {
+    put(&by.client("rotated")?, &etcd.client_cert_file(), &etcd.client_key_file())
+}
 
-    /// A client of these endpoints.
-    ///
-    /// # Errors
-    /// When none of them answers in time.
-    pub async fn connect(&self, endpoints: &[String]) -> Result<Client> {
-        Ok(timeout(PATIENCE, Client::connect(endpoints, Some(self.options.clone()))).await??)
+/// The authority that the cluster was started with.
+///
+/// # Errors
+/// When it has none.
+pub fn authority(etcd: &EtcdCluster) -> Result<&Authority> {
+    etcd.authority.as_ref().context("the cluster was started without TLS")
+}
+
+fn put(issued: &Issued, certificate: &Path, key: &Path) -> Result<()> {
+    // Files are renamed into place, as by the tools that rotate certificates. So no process reads half a file.
+    for (pem, path) in [(&issued.cert_pem, certificate), (&issued.key_pem, key)] {
+        let fresh = path.with_extension("new");
+        fs::write(&fresh, pem)?;
+        fs::rename(fresh, path)?;
     }
+    Ok(())
 }

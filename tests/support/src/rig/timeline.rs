@@ -2,11 +2,11 @@
 //! trial is a band across all columns, with its summary to the right. The bar of a leader is wider than all others, so
 //! it can be seen without colour.
 
-use support::Moment;
+use std::collections::BTreeSet;
 
-use super::lane::{ObservedState, StateSpan};
-use super::run::RunResults;
-use super::scene::SIDECARS;
+use super::lane::ObservedState;
+use super::{Results, report};
+use crate::Moment;
 
 /// The height of one second, in the units of the picture. The shortest trial then has room for a line of text.
 const SECOND: f64 = 10.0;
@@ -14,7 +14,7 @@ const SECOND: f64 = 10.0;
 const TOP: f64 = 50.0;
 /// The width of a sidecar's column.
 const COLUMN: u32 = 30;
-/// Where the summaries begin: to the right of the five columns.
+/// Where the summaries begin: to the right of five columns.
 const SUMMARIES: u32 = 6 * COLUMN;
 /// Enough for the summary of three faults.
 const WIDTH: u32 = 1400;
@@ -24,34 +24,30 @@ const STYLE: &str = "text { font: 11px sans-serif } .trial { fill: #fbf1d0 } .vi
 .Leading { fill: #0969da } .Standby { fill: #b6c8da } .Jeopardy { fill: #e16f24 } .StandingDown { fill: #a475f9 }
 .Starting { fill: #b09a30 } .Silent { fill: #24292f } .Down { fill: none; stroke: #57606a; stroke-dasharray: 2 2 }";
 
-/// The picture.
-pub fn svg(story: &RunResults) -> String {
-    let y = |moment: Moment| TOP + moment.since(story.begin).as_secs_f64() * SECOND;
-    let height = y(story.end);
+pub fn svg(results: &Results) -> String {
+    let y = |moment: Moment| TOP + moment.since(results.begin).as_secs_f64() * SECOND;
+    let height = y(Moment::now());
     let mut shapes = vec![r#"<rect fill="white" width="100%" height="100%"/>"#.to_owned()];
     for (state, x) in ObservedState::ALL.into_iter().zip((0..).step_by(120)) {
         shapes.push(bar(&format!("{state:?}"), x + 10, 10, (10.0, 20.0), ""));
         shapes.push(text(x + 25, 19.0, &format!("{state:?}")));
     }
-    for trial in &story.trials {
+    for trial in &results.trials {
         let violations = &trial.seen.violations;
         let class = if violations.is_empty() { "trial" } else { "violation" };
         shapes.push(bar(class, 0, WIDTH, (y(trial.begin), y(trial.healed)), &violations.join("\n")));
-        let at = trial.begin.since(story.begin);
-        shapes.push(text(SUMMARIES, y(trial.begin) + 10.0, &format!("{at:.0?}: {}", trial.summary())));
+        let at = trial.begin.since(results.begin);
+        shapes.push(text(SUMMARIES, y(trial.begin) + 10.0, &format!("{at:.0?}: {}", report::summary(trial))));
     }
-    for (name, column) in SIDECARS.into_iter().zip(0..) {
-        let x = 10 + column * COLUMN;
+    let names: BTreeSet<_> = results.lanes.iter().map(|lane| &lane.name).collect();
+    for (name, x) in names.into_iter().zip((0..).map(|column| 10 + column * COLUMN)) {
         shapes.push(text(x, TOP - 8.0, name));
         // A sidecar has one lane for each act.
-        for span in story.lanes.iter().filter(|lane| lane.name == name).flat_map(|lane| &lane.spans) {
-            let StateSpan { state, term, begin, end } = *span;
-            let (width, note) = match state {
-                ObservedState::Leading => (20, format!("term {}", term.1)),
-                _ => (8, format!("{state:?}")),
-            };
-            let title = format!("{note}: {:.2?} to {:.2?}", begin.since(story.begin), end.since(story.begin));
-            shapes.push(bar(&format!("{state:?}"), x, width, (y(begin), y(end)), &title));
+        for span in results.lanes.iter().filter(|lane| lane.name == *name).flat_map(|lane| &lane.spans) {
+            let (state, begin, end) = (format!("{:?}", span.state), span.first.sent, span.last.received);
+            let (width, note) = span.last.leading().map_or((8, state.clone()), |it| (20, format!("term {}", it.term)));
+            let title = format!("{note}: {:.2?} to {:.2?}", begin.since(results.begin), end.since(results.begin));
+            shapes.push(bar(&state, x, width, (y(begin), y(end)), &title));
         }
     }
     let head = format!(r#"<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height:.0}">"#);
