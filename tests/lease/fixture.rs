@@ -9,16 +9,13 @@ pub use support::figure;
 use support::kubernetes::PodOptions;
 pub use support::kubernetes::WAIT_TIMEOUT;
 use support::replicas::{ACCOUNT, Replicas};
+pub use support::rig::stores::lease::RULES;
 use support::{Audit, PollerOptions, Sidecar, SidecarOptions, wait_for};
 
 /// A lease that lasts longer than any test: nothing happens because it has expired.
 pub const LONG: [&str; 2] = ["--lease-ttl", "60s"];
 /// The name of the Lease and of the election.
 pub const LEASE: &str = "test";
-/// The rights that the sidecar needs, and no others.
-pub const RULES: &str = "[{apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, list, watch, update],
-      resourceNames: [test]},
-    {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}]";
 
 /// The sidecars of one election.
 pub struct Election {
@@ -45,12 +42,8 @@ impl DerefMut for Election {
 impl Election {
     /// On the API server that all tests share. The sidecars are started with these arguments.
     pub fn shared(arguments: &[&str]) -> Result<Self> {
-        Ok(Self::of(Replicas::shared(RULES)?, arguments))
-    }
-
-    pub fn of(replicas: Replicas, arguments: &[&str]) -> Self {
         let arguments = arguments.iter().map(ToString::to_string).collect();
-        Self { replicas, arguments, ask_every: PollerOptions::default().interval }
+        Ok(Self { replicas: Replicas::shared(RULES)?, arguments, ask_every: PollerOptions::default().interval })
     }
 
     /// Starts a sidecar and waits until it has read the lock.

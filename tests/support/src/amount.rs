@@ -34,6 +34,14 @@ pub fn time(test: Duration, soak: Duration) -> Result<Duration> {
     Ok(if soak_round()?.is_some() { soak } else { test })
 }
 
+/// The duration in an environment variable that counts minutes.
+///
+/// # Errors
+/// When it is no number.
+pub fn minutes(variable: &str) -> Result<Option<Duration>> {
+    Ok(number(variable)?.map(Duration::from_mins))
+}
+
 /// The number in an environment variable. An empty variable counts as not set.
 ///
 /// # Errors
