@@ -47,7 +47,7 @@ impl Election {
         Ok(audit(self.sidecars.iter().map(Sidecar::identity).zip(samples.iter().map(Vec::as_slice))))
     }
 
-    pub fn logs(&self) -> String {
+    fn logs(&self) -> String {
         let log = |sidecar: &Sidecar| format!("--- {}\n{}", sidecar.identity(), sidecar.log_tail());
         self.sidecars.iter().map(log).collect::<Vec<_>>().join("\n")
     }

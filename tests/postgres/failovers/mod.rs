@@ -10,14 +10,13 @@ use anyhow::{Result, ensure};
 use election::Election;
 use nix::sys::signal::Signal;
 use support::postgres::{Postgres, url_of};
+use support::rig::stores::postgres::WRITTEN_HERE;
 use support::{Audit, Moment, Proxy};
 
 use crate::harness::{WAIT_TIMEOUT, sidecar};
 
 /// A lease that lasts longer than any test, and is renewed often.
 const LONG: [&str; 4] = ["--lease-ttl", "600s", "--keepalive-interval", "200ms"];
-/// Whether the server that runs now wrote the row.
-const WRITTEN_HERE: &str = "SELECT server_started = pg_postmaster_start_time() FROM bellwether";
 /// How long a candidate gets for a claim that it must not make. A shorter time could only make the test pass wrongly.
 const TIME_TO_CLAIM: Duration = Duration::from_millis(1500);
 
