@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
 
-use super::{Fault, Scenario};
+use super::{Fault, Scenario, block_on};
 use crate::Random;
 use crate::amount::number;
-use crate::sidecar::Lock;
+use crate::etcd::EtcdOptions;
+use crate::sidecar::{Lock, LockStore};
 
 /// The validity of an answer is longer than this, so the answers leave no gap in which another leader could hide.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -90,6 +91,11 @@ impl Plan {
             folder: Some(PathBuf::from(root).join(variable("FOLDER").as_deref().unwrap_or("target/faults/short"))),
             ..Self::new(binary, lock)?.polled_fast()
         })
+    }
+
+    /// A plain store for the plan's lock, with one server at most.
+    pub fn start_store(&self) -> Result<LockStore> {
+        block_on(LockStore::start(self.lock, EtcdOptions::fast()))
     }
 
     /// The command that repeats this order of faults.

@@ -19,7 +19,7 @@ pub fn run_on_its_store(plan: &Plan) -> Result<Results> {
         Lock::Etcd | Lock::Queue => etcd::run_in_acts(plan),
         Lock::Lease => run(plan, |_| lease::Lease::start()),
         Lock::Postgres => run(plan, |_| postgres::Pair::start()),
-        Lock::File => run(plan, |_| LockStore::file().map(File)),
+        Lock::File => run(plan, |_| plan.start_store().map(File)),
     }
 }
 
