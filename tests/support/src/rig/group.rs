@@ -142,6 +142,10 @@ impl<S: Scenario> Rig<S> {
         &mut self.candidates[place].sidecar
     }
 
+    pub fn sidecars(&self) -> Vec<&Sidecar> {
+        self.candidates.iter().map(|candidate| &candidate.sidecar).collect()
+    }
+
     /// Sleeps for a random time up to `most`.
     pub fn pause(&mut self, most: Duration) {
         thread::sleep(self.random.between(Duration::ZERO, most));
@@ -200,10 +204,10 @@ impl<S: Scenario> Rig<S> {
 
     /// Makes the leader resign. Returns the term that ends.
     pub fn resign(&mut self) -> Result<u64> {
-        // On a busy machine, the leader can lose a short lease just before the request.
+        // On a busy machine, the leader can lose a short lease, or end, just before the request.
         self.wait_for("a leader resigns", |rig| {
             let (leader, term) = rig.leader_after(0)?;
-            Ok((rig.sidecar(leader).resign("1s")? == 202).then_some(term))
+            Ok(rig.sidecar(leader).resign("1s").is_ok_and(|status| status == 202).then_some(term))
         })
     }
 
