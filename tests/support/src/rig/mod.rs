@@ -32,7 +32,7 @@ pub mod stores;
 mod timeline;
 
 pub use fault::Fault;
-pub use group::{PATIENCE, Rig};
+pub use group::{Candidate, PATIENCE, Rig};
 pub use judge::LockEnd;
 pub use plan::Plan;
 pub use run::{Results, run};
