@@ -54,11 +54,6 @@ impl<T: Copy> Deck<T> {
         Self { cards: cards.to_vec(), left: Vec::new() }
     }
 
-    /// Whether it has no cards at all.
-    pub const fn is_empty(&self) -> bool {
-        self.cards.is_empty()
-    }
-
     /// The next card, at random. When none is left, all cards can be dealt again.
     pub fn deal(&mut self, random: &mut Random) -> T {
         if self.left.is_empty() {

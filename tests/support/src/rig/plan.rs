@@ -23,7 +23,7 @@ const SOAK_TIME: Duration = Duration::from_secs(600);
 pub struct Plan {
     pub binary: PathBuf,
     pub lock: Lock,
-    /// The flags of every sidecar. The bounds are made for these timings: [`LEASE_TTL`](super::fault::LEASE_TTL).
+    /// The flags of every sidecar. The bounds are made for the default: a lease of 5 s.
     pub flags: &'static [&'static str],
     /// The protection that every sidecar runs without, for a control.
     pub sabotage: Option<&'static str>,

@@ -20,7 +20,7 @@ use crate::{Audit, Moment};
 #[cfg(test)]
 mod tests;
 
-/// [`LEASE_TTL`](super::fault::LEASE_TTL) less its margin: for this long a leader can lead after its last renewal.
+/// A lease of 5 s less its margin: for this long a leader can lead after its last renewal.
 const LEADS_ON: Duration = Duration::from_secs(4);
 /// How long a sidecar may take from the event that its lock is deleted to its last 200. Measurements show 1 to 5 ms. The
 /// rest is for a machine with more processes than processors.
