@@ -3,6 +3,7 @@
 //! `make soak ONLY=nothing_is_ever_alive` is the long run.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -65,7 +66,8 @@ enum Phase {
 }
 
 struct Commands {
-    store: LockStore,
+    /// All elections share it.
+    store: Arc<LockStore>,
     folder: TempDir,
     /// The terms that were struck, and when the remaining processes of each are killed.
     deadlines: Vec<(u64, Moment)>,
@@ -97,6 +99,7 @@ impl Scenario for Commands {
         for name in ["one", "two", "three"] {
             let behaviour = if name == "one" { SigtermBehaviour::Ends } else { SigtermBehaviour::Ignores };
             let mut options = rig.options(name).with(&rig.scenario.store.arguments());
+            options.election = format!("trials-{}", rig.number);
             options.command = witness(&rig.scenario.book(), behaviour)?;
             // The on-stand-down hook may still run after the term, so it is no witness. The on-lead hook may not.
             let hooks = ["--on-lead", &hook(&rig.scenario.book())?, "--on-stand-down", "sleep 0.05"];
@@ -188,7 +191,8 @@ fn plan() -> Result<Plan> {
 }
 
 fn play(plan: &Plan) -> Result<Results> {
-    run(plan, |_| Ok(Commands { store: plan.start_store()?, folder: TempDir::new()?, deadlines: Vec::new() }))
+    let store = Arc::new(plan.start_store()?);
+    run(plan, |_| Ok(Commands { store: Arc::clone(&store), folder: TempDir::new()?, deadlines: Vec::new() }))
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Kills a leader with kill -9 at the worst moments and restarts it on the same folder, again and again.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -32,7 +33,8 @@ const RESUMED: &str = "terms that were resumed";
 type Kill = fn(&mut Rig, usize) -> Result<Moment>;
 
 struct Restarts {
-    store: LockStore,
+    /// All elections share it.
+    store: Arc<LockStore>,
     has_resumed: bool,
 }
 
@@ -52,7 +54,8 @@ impl Scenario for Restarts {
     fn begin(rig: &mut Rig) -> Result<()> {
         // Elections of two and of three sidecars differ: with three, one standby is not the heir.
         for name in ["one", "two", "three"].into_iter().take(2 + rig.number % 2) {
-            let options = rig.options(name).with(&rig.scenario.store.arguments());
+            let mut options = rig.options(name).with(&rig.scenario.store.arguments());
+            options.election = format!("kills-{}", rig.number);
             rig.join(options.with(&["--state-dir", &rig.state_dir(name)?]), Vec::new())?;
         }
         Ok(())
@@ -137,7 +140,8 @@ fn everybody(rig: &mut Rig, leader: usize) -> Result<Moment> {
 fn whenever_a_leader_is_killed_and_started_again_never_two_lead_and_terms_only_grow() -> Result<()> {
     let plan = Plan::new(env!("CARGO_BIN_EXE_bellwether"), Lock::Etcd)?.polled_fast();
     let plan = Plan { flags: TIMINGS, trials: trials(TRIALS, SOAK_TRIALS)?, elections: ELECTIONS, ..plan };
-    let start = |_| Ok(Restarts { store: plan.start_store()?, has_resumed: false });
+    let store = Arc::new(plan.start_store()?);
+    let start = |_| Ok(Restarts { store: Arc::clone(&store), has_resumed: false });
     let resumed = run(&plan, start)?.count(RESUMED);
     ensure!(soak_round()?.is_none() || resumed > plan.trials / 10, "only {resumed} terms were resumed");
     if resumed == 0 {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use std::{fs, thread};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 use tempfile::TempDir;
 
 use super::fault::{Needs, Strike};
@@ -104,7 +104,7 @@ impl<S: Scenario> Rig<S> {
             held_up: measure_delays()?,
             folder: TempDir::with_prefix("bellwether-rig-")?,
         };
-        S::begin(&mut rig).and_then(|()| rig.settle()).with_context(|| rig.logs())?;
+        S::begin(&mut rig).and_then(|()| rig.settle()).map_err(|error| anyhow!("{error:#}\n{}", rig.logs()))?;
         Ok(rig)
     }
 
@@ -182,7 +182,8 @@ impl<S: Scenario> Rig<S> {
         let (begin, calm) = (Moment::now(), if self.plan.has_bounds { CALM } else { Duration::ZERO });
         self.wait_for("one sidecar leads and all others stand by", |rig| {
             let count = |state| rig.lanes.iter().filter(|lane| lane.has_been(state, begin, calm)).count();
-            let are_well = count(ObservedState::Leading) == 1 && count(ObservedState::Standby) + 1 == rig.lanes.len();
+            let stand_by = S::IS_SUPERVISED || count(ObservedState::Standby) + 1 == rig.lanes.len();
+            let are_well = count(ObservedState::Leading) == 1 && stand_by;
             Ok((are_well && (!rig.plan.has_bounds || rig.scenario.has_recovered()?)).then_some(()))
         })
     }

@@ -39,7 +39,8 @@ pub use run::{Results, run};
 
 /// What differs between the users of the rig.
 pub trait Scenario: Sized + 'static {
-    /// Whether a sidecar that has ended is started again at once, as by a service manager.
+    /// Whether a sidecar that has ended is started again at once, as by a service manager. Then sidecars may end
+    /// at any time, so a trial waits only for a leader and not for the standbys.
     const IS_SUPERVISED: bool = false;
 
     /// What can strike. [`common`] has the faults that need no knowledge of the store.
