@@ -20,6 +20,7 @@ use crate::process::Process;
 mod key_timeline;
 mod membership;
 mod options;
+pub mod security;
 mod single;
 mod store;
 
@@ -248,8 +249,6 @@ impl EtcdCluster {
         Ok(())
     }
 
-    /// SIGCONT.
-    ///
     /// # Errors
     /// When it is not running.
     pub fn thaw(&self, member: usize) -> Result<()> {
