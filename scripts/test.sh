@@ -55,6 +55,7 @@ if runs manifests "$@"; then tools+=('kubectl?'); fi
 if [[ $profile == release ]]; then tools+=('helm?' 'faults?' 'wheel?'); fi
 if runs peers "$@"; then tools+=('peers?' 'faults?'); fi
 if runs postgres "$@" || runs peers "$@" || runs conformance "$@" || runs once "$@" || runs work "$@"; then tools+=("$postgres"); fi
+if runs stores "$@"; then tools+=("$kubernetes?" "$postgres"); fi
 if runs leader_port "$@"; then tools+=('released?' 'clients?' "$postgres"); fi
 if runs once "$@"; then tools+=("$kubernetes?"); fi
 if runs postgres "$@"; then tools+=('pgbouncer?'); fi

@@ -143,7 +143,7 @@ fn parse_store(flags: &StatusFlags, faults: &mut Faults) -> Option<StoreQuery> {
         scope = if lock.namespace.is_set() { SurveyScope::Namespace } else { SurveyScope::Store };
     }
     let timeout = faults.read_or(&flags.timeout, STORE_TIMEOUT);
-    let store = of_store.parse(&StoreEnvironment::read(), faults)?;
+    let store = of_store.parse_to_read(&StoreEnvironment::read(), faults)?;
     refuse_unused_kubeconfig(&of_store, &*store, faults);
     Some(StoreQuery { store, scope, timeout: timeout? })
 }

@@ -18,7 +18,7 @@ const SHORT_VALIDITY: [&str; 2] = ["--answer-validity", "100ms"];
 
 /// Sidecars whose leases never expire: nothing happens because a lease has expired.
 ///
-/// An application is a file that exists while it runs. The other kinds of probes are tested in `src/app_health/`.
+/// An application is a file that exists while it runs. The other kinds of probes are tested in `src/health/`.
 pub struct HealthFixture {
     pub store: LockStore,
     pub group: SidecarGroup,

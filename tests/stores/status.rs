@@ -13,7 +13,14 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
 
 /// The exit code and stdout.
 fn run(arguments: &[&[&str]]) -> Result<(i32, String)> {
-    let output = Command::new(PROGRAM).env_clear().args(arguments.concat()).output()?;
+    let mut command = Command::new(PROGRAM);
+    command.env_clear().args(arguments.concat());
+    if arguments[0][0] == "status" {
+        // A variable of another store must not keep it from reading.
+        let is_etcd = arguments.concat().contains(&"--etcd-endpoints");
+        command.env(if is_etcd { "BELLWETHER_POSTGRES_URL" } else { "BELLWETHER_ETCD_ENDPOINTS" }, "unused");
+    }
+    let output = command.output()?;
     let code = output.status.code().context("a signal has ended it")?;
     ensure!(code <= 1, "{arguments:?}: {code} {}", String::from_utf8_lossy(&output.stderr));
     Ok((code, String::from_utf8(output.stdout)?))

@@ -91,6 +91,11 @@ impl StoreFlags {
         self.lock.parse(&self.cluster.kubeconfig, environment, faults)
     }
 
+    /// The same for a command that only reads. A wrong store does no harm then, so the variables of others are ignored.
+    pub fn parse_to_read(&self, environment: &StoreEnvironment, faults: &mut Faults) -> Option<Arc<dyn Store>> {
+        self.lock.parse_refusing(Setting::is_typed, &self.cluster.kubeconfig, environment, faults)
+    }
+
     /// The flags that choose a store or reach it: all but the election's name and namespace.
     pub fn of_stores(&self) -> Vec<&Setting> {
         let mut all: Vec<_> = self.lock.stores.all().into_iter().map(|store| store.settings()).collect();
@@ -114,6 +119,17 @@ impl LockFlags {
         environment: &StoreEnvironment,
         faults: &mut Faults,
     ) -> Option<Arc<dyn Store>> {
+        self.parse_refusing(Setting::is_set, kubeconfig, environment, faults)
+    }
+
+    /// `is_refused` judges the flags of the stores that are not chosen.
+    fn parse_refusing(
+        &self,
+        is_refused: fn(&Setting) -> bool,
+        kubeconfig: &Flag<PathBuf>,
+        environment: &StoreEnvironment,
+        faults: &mut Faults,
+    ) -> Option<Arc<dyn Store>> {
         let mut own = self.stores.clone();
         let mut stores = own.all_mut();
         // The faults of the default store come last.
@@ -127,7 +143,7 @@ impl LockFlags {
         let (chosen, others): (Vec<_>, Vec<_>) = stores.into_iter().partition(|store| store.kinds().contains(&kind));
         for other in others {
             let Some(why) = other.refusal(kind) else { continue };
-            for flag in other.settings() {
+            for flag in other.settings().into_iter().filter(|flag| is_refused(flag)) {
                 faults.refuse_if_set(&[flag, &self.lock], &why);
             }
         }
