@@ -2,6 +2,7 @@
 """Fails if top-level modules of a crate import each other in a circle. `make lint` runs this for the whole workspace."""
 
 import graphlib
+import itertools
 import json
 import re
 import subprocess
@@ -67,7 +68,7 @@ def main() -> int:
             circles += 1
             circle = error.args[1][::-1]
             print(f"{root}: these modules import each other; move what they share into a module below them")
-            for module, imported in zip(circle, circle[1:]):
+            for module, imported in itertools.pairwise(circle):
                 print(f"  {module} imports {imported} in {found[module][imported].relative_to(root.parent)}")
     return 1 if circles else 0
 

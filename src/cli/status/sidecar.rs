@@ -86,7 +86,7 @@ impl SidecarStatus {
             earlier.is_some_and(|it| **told < it.seen_at)
                 && self.recent_terms[1..].iter().any(|it| it.name == self.name)
         };
-        let was_there = self.name.is_empty() || self.name == self.identity || earlier.is_some();
+        let was_there = self.name.is_empty() || self.name == self.identity || self.recent_terms.len() != 1;
         told.filter(|told| !is_of_earlier_term(told)).or(self.since.as_ref().filter(|_| was_there)).cloned()
     }
 }

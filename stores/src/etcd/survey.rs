@@ -66,7 +66,8 @@ impl Reader<'_> {
     async fn all(self, prefix: &str) -> Result<Survey, CallError> {
         let (found, is_complete) = self.find(prefix).await.map_err(|mut error| {
             if error.kind == CallErrorKind::PermissionDenied {
-                error.message += &format!("; --all needs to read the keys below {prefix}, and fewer with --namespace");
+                let fix = format!("--all needs to read the keys below {prefix}, and fewer with --namespace");
+                error.message = format!("{}; {fix}", error.message);
             }
             error
         })?;
