@@ -46,19 +46,26 @@ IMAGE_BUILDER ?= docker build
 IMAGE ?= bellwether:$(VERSION)
 ARCH ?= $(patsubst x86_64,amd64,$(patsubst aarch64,arm64,$(shell uname -m)))
 
+# A release: its tag, the address of the repository, the registry with its path, and the folders that `make dist` wrote.
+TAG ?=
+SOURCE ?=
+REGISTRY ?=
+BUILT ?= target/dist/bellwether-$(VERSION)
+
 WITH := scripts/tools.sh with
 VERSION = $(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
+RUST_VERSION = $(shell sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
 # The program that the image, the packages and the wheel contain.
 STATIC_PROGRAM = target/image/$(ARCH)/root/bellwether
 IMAGE_ARGS = --tag '$(IMAGE)' --build-arg VERSION=$(VERSION) --build-arg REVISION=$$(git rev-parse HEAD) \
-  --build-arg CREATED=$$(git log -1 --format=%cI)
+  --build-arg CREATED=$$(git log -1 --format=%cI) --build-arg SOURCE='$(SOURCE)'
 
 # Helm, Kubernetes and Go's compiler then collect garbage less often, which leaves more processor time for the rest.
 lint test: export GOGC ?= 300
 
 .PHONY: help
 help: ## Show this help
-	@printf 'Bellwether: leader-election sidecar for Kubernetes\n\nUsage: make TARGET [VARIABLE=VALUE…]\n\n'
+	@printf 'Bellwether: leader election for the replicas of an application\n\nUsage: make TARGET [VARIABLE=VALUE…]\n\n'
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@printf '\nVariables: SCENARIO=kill|pause|resign|term|etcd-restart (demo)  ETCD=etcd|etcd-3.6 (demo, test, faults)  KUBERNETES=kubernetes|kubernetes-newest (demo, test, faults)  DURATION=… SEED=… ONLY=… (faults, soak)\n'
 	@printf '           LOCK=file|postgres|lease|queue (demo, simulate, faults)  POSTGRES=postgres|postgres-13…17 (demo, test, soak, faults)\n'
@@ -117,8 +124,12 @@ faults: ## Break sidecars and their store at random for DURATION (10m); LOCK=lea
 	  --exact mixed::whatever_breaks_alone_or_together_at_most_one_leads_and_somebody_leads_again --nocapture
 
 .PHONY: lint
-lint: ## Check formatting, clippy, dependencies, scripts, YAML, charts and manifests, spelling
-	@$(WITH) protoc helm kubectl lint -- scripts/lint.sh
+lint: ## Check formatting, clippy, dependencies, scripts, YAML, charts and manifests, workflows, links, spelling
+	@$(WITH) protoc helm kubectl lint actionlint lychee -- scripts/lint.sh
+
+.PHONY: advisories
+advisories: ## Look the crates up in the RustSec database of vulnerabilities (needs the network)
+	@$(WITH) lint -- cargo-deny --locked check advisories
 
 .PHONY: generate
 generate: ## Update the generated files that `make lint` compares: the charts' values, schemas and READMEs, and the manifests
@@ -172,6 +183,24 @@ image-archive: ## Write an image file without Docker, for docker load, podman lo
 .PHONY: dist
 dist: ## Build and test all release files: archive, Debian package, wheel, image, charts, SBOM, checksums; prints their folder
 	@$(WITH) protoc helm packaging wheel -- scripts/dist.sh '$(ARCH)'
+
+.PHONY: publish
+publish: ## Push the image and the charts to REGISTRY=host/path, and collect the release's files in target/publish
+	@$(WITH) crane helm -- scripts/publish.sh '$(REGISTRY)' target/publish $(BUILT)
+
+.PHONY: release-notes
+release-notes: ## Print the changelog's section for TAG=v1.2.3; fails if that is not this commit's version
+	@SOURCE='$(SOURCE)' scripts/release-notes.sh '$(TAG)'
+
+.PHONY: release
+release: ## Create the GitHub release of TAG with the files of `make publish` (needs gh)
+	@SOURCE='$(SOURCE)' scripts/release-notes.sh '$(TAG)' >target/publish/notes.md
+	gh release create '$(TAG)' --verify-tag --title 'Bellwether $(VERSION)' --notes-file target/publish/notes.md target/publish/files/*
+
+.PHONY: toolchain
+toolchain: ## Install the Rust version of Cargo.toml with rustup, and use it in this folder
+	rustup toolchain install $(RUST_VERSION) --profile minimal --component clippy,rustfmt --no-self-update
+	rustup override set $(RUST_VERSION)
 
 .PHONY: clean
 clean: ## Remove the build output
