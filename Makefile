@@ -15,7 +15,8 @@ ETCD ?= etcd
 KUBERNETES ?= kubernetes
 # The PostgreSQL to test against: `postgres` is the machine's own or Debian's, `postgres-13` to `postgres-17` come from conda-forge.
 POSTGRES ?= postgres
-# The lock of `make demo`, `make simulate` and `make faults`: file, postgres, lease, queue. Empty: one key in etcd.
+# The lock of `make demo`, `make simulate` and `make faults`: file, postgres, lease, etcd, queue. Empty: a file for the demo, etcd for
+# the others.
 LOCK ?=
 # More arguments for the tests: `make test ARGS='--lib election'`.
 ARGS ?=
@@ -73,10 +74,17 @@ help: ## Show this help
 	@printf '           ARGS=… (demo, check, test, bench, bench-locks, bench-push, bench-once, simulate, mutants)  SHARD=0/40 (mutants)  IMAGE=name:tag ARCH=amd64|arm64 (image, image-archive)\n'
 	@printf '\nMissing tools are fetched, and kept in ~/.cache/bellwether.\n'
 
+# Without LOCK the demo needs no server, unless it is told to restart one, or which etcd to use.
+DEMO_LOCK = $(if $(findstring etcd-restart,$(SCENARIO) $(ARGS))$(filter-out file,$(origin ETCD)),etcd,file)
+
 .PHONY: demo
-demo: ## Watch three sidecars elect a leader on a real etcd; curl and kill them (LOCK=file: another lock; SCENARIO=kill: unattended)
-	@ETCD='$(ETCD)' KUBERNETES='$(KUBERNETES)' POSTGRES='$(POSTGRES)' scripts/demo.sh '$(or $(LOCK),etcd)' \
+demo: ## Watch three replicas send invoices, one at a time, and crash the leader (LOCK=etcd: another lock; SCENARIO=kill: unattended)
+	@ETCD='$(ETCD)' KUBERNETES='$(KUBERNETES)' POSTGRES='$(POSTGRES)' scripts/demo.sh '$(or $(LOCK),$(DEMO_LOCK))' \
 	  $(if $(SCENARIO),--scenario $(SCENARIO)) $(ARGS)
+
+.PHONY: picture
+picture: ## Run the demo unattended, and draw that run as docs/election.svg
+	@scripts/demo.sh file --scenario kill | scripts/election-picture.py docs/election.svg
 
 .PHONY: demo-kubernetes
 demo-kubernetes: ## Start two real Kubernetes nodes on this machine with the chart installed, and a shell to try it (needs root)
