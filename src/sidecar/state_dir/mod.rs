@@ -3,12 +3,27 @@
 //! If a sidecar dies and starts again before its lease has expired, it resumes the same term, without a failover. Two
 //! processes never act at the same time. This does not depend on the content of the file, but on these rules:
 //!
-//! * The folder is locked (`flock`) while the process lives, and while the guardian of its command lives.
-//! * A state is ignored if it was written in another boot or in another copy of the folder, or for another election,
-//!   lock key, identity or epoch.
-//! * The core only tries to use the state: see [`Recovery`](crate::election::Recovery).
+//! 1. **The earlier process is dead.** The folder is locked (`flock`) while the process lives, even if it is stopped or
+//!    stuck in a system call. The guardian that ends its work holds the lock too, but the commands do not.
+//! 2. **It is the same folder, in the same boot.** A state is ignored if it was written in another boot or in a copy of
+//!    the folder, or for another election, lock, identity or epoch. So is one that another user could have written,
+//!    because it decides which lease is revoked.
+//! 3. **The store agrees.** The core only tries to use the state: see [`Recovery`](crate::election::Recovery). A record
+//!    must still name the saved holder, and one write replaces that by the new process. A row from before a restart or
+//!    failover of PostgreSQL does not count. In etcd, one transaction writes the new process's nonce into the candidate
+//!    key, if both keys still belong to the saved lease and the lock key is of the saved term. Then a renewal must be
+//!    confirmed, as for any leader.
+//! 4. **A process that was replaced stops.** Each renewal checks the holder or the nonce. So if two processes share a
+//!    lease in spite of 1 and 2, the earlier one stops at its next renewal at the latest. Until then it can release the
+//!    lock while the other one leads, which has the same effect as an operator who deletes the lock.
 //!
-//! `docs/state-dir.md` has the whole argument and its limits.
+//! The file can be out of date, but never ahead: see `writer.rs`. The answers of the dead process stay valid for up to
+//! `--answer-validity`. Until then the next process neither releases the lock nor writes a shorter lease into a record.
+//!
+//! A term is resumed only if the earlier process led until it was older than one lease, so that a crash loop does not
+//! hold the lock. A process saves its own start before it sends anything, so one that dies while starting counts too.
+//!
+//! `docs/state-dir.md` has the limits.
 
 use std::fs;
 use std::io;
