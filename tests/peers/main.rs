@@ -1,5 +1,5 @@
 //! Bellwether in place of other sidecars, the check of the term at a resource, and traffic to the leader. The tests do
-//! what `docs/migration.md`, `docs/fencing.md` and `docs/load-balancers.md` say, with the real binary, a real etcd and
+//! what `docs/migration.md`, `docs/fencing.md` and `docs/routing.md` say, with the real binary, a real etcd and
 //! the programs that users have.
 
 #![expect(

@@ -1,4 +1,4 @@
-//! `docs/load-balancers.md`: each recipe runs in a lab, where every replica has a machine. The test is the client.
+//! `docs/routing.md`: each recipe runs in a lab, where every replica has a machine. The test is the client.
 
 mod floating_ip;
 mod haproxy;
@@ -21,7 +21,7 @@ const SILENCE: Duration = Duration::from_millis(500);
 
 /// A recipe of the page, without the lines that contain one of the words in `left_out`.
 fn recipe(name: &str, left_out: &[&str]) -> Result<String> {
-    let document = Document::read("load-balancers.md")?;
+    let document = Document::read("routing.md")?;
     let lines = document.example(name)?.split_inclusive('\n');
     Ok(lines.filter(|line| !left_out.iter().any(|word| line.contains(word))).collect())
 }
