@@ -140,17 +140,17 @@ advisories: ## Look the crates up in the RustSec database of vulnerabilities (ne
 	@$(WITH) lint -- cargo-deny --locked check advisories
 
 .PHONY: generate
-generate: ## Update the generated files that `make lint` compares: the charts' values, schemas and READMEs, and the manifests
+generate: ## Update the generated files that `make lint` compares: the charts' values and schemas, docs/values.md, the manifests
 	@$(WITH) helm kubectl lint -- scripts/lint-charts.sh --write
 
 .PHONY: bench
-bench: image-binary ## Compare with peers in an hour: writes the figures of docs/benchmarks.md (ARGS=--quick: short test; ARGS=--help)
+bench: image-binary ## Compare with peers in over an hour: updates docs/benchmarks.md, writes target/bench/report.md (ARGS=--quick: short test; ARGS=--help)
 	@$(WITH) protoc etcd-3.6 kubernetes electors postgres shedlock faults peers clients -- env BELLWETHER_BIN=$(STATIC_PROGRAM) \
 	  cargo run --quiet --locked --profile measure --package compare -- $(ARGS)
 
 # The program that measures is built like the tests, so that no further profile has to be compiled.
 .PHONY: bench-locks
-bench-locks: image-binary ## Compare the locks and ShedLock in six minutes: prints the figures (ARGS=--quick: short test)
+bench-locks: image-binary ## Compare the locks and ShedLock in six minutes: writes target/bench/partial/report.md (ARGS=--quick: short test)
 	@$(WITH) protoc -- cargo build --quiet --locked --workspace --features sabotage --bin compare
 	@$(WITH) etcd-3.6 kubernetes electors postgres shedlock -- env BELLWETHER_BIN=$(STATIC_PROGRAM) \
 	  $${CARGO_TARGET_DIR:-target}/debug/compare --only locks $(ARGS)

@@ -27,7 +27,7 @@ check_rust() {
   # CONTRIBUTING.md allows `cargo test` without that feature, so the code must compile without it, too.
   check "clippy, without those switches" cargo clippy --workspace --all-targets --locked --quiet -- -D warnings
   check "no circle of imports" scripts/check_imports.py
-  # Advisories come from a database on the network, so lint does not check them: run `cargo deny check advisories`.
+  # Advisories come from a database on the network, so lint does not check them: `make advisories` does.
   check "licences, sources and banned crates" cargo-deny --log-level warn --locked check bans licenses sources
   # nextest does not run the examples in comments.
   check "the example on the core's first page" cargo test --doc --package bellwether-core --locked --quiet
@@ -51,6 +51,8 @@ check_texts() {
   check "YAML" yamllint --strict .
   check "charts, manifests, rules, dashboard, Dockerfile" scripts/lint-charts.sh
   check "their checks bite" scripts/lint-charts.sh --self-test
+  check "workflows" actionlint
+  check "links and anchors" scripts/check-links.sh
   check "spelling" typos --quiet
 }
 

@@ -52,7 +52,7 @@ fi
 if runs faults "$@" || runs conformance "$@" || [[ " $* " == *" --lib "* ]]; then tools+=('faults?'); fi
 if [[ $profile != check ]] && runs faults "$@"; then tools+=("$kubernetes?" "$postgres"); fi
 if runs manifests "$@"; then tools+=('kubectl?'); fi
-if [[ $profile == release ]]; then tools+=('helm?' 'faults?' 'wheel?'); fi
+if [[ $profile == release ]]; then tools+=('helm?' 'faults?' 'wheel?' 'crane?'); fi
 if runs peers "$@"; then tools+=('peers?' 'faults?'); fi
 if runs postgres "$@" || runs peers "$@" || runs conformance "$@" || runs once "$@" || runs work "$@"; then tools+=("$postgres"); fi
 if runs stores "$@"; then tools+=("$kubernetes?" "$postgres"); fi

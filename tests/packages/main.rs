@@ -3,6 +3,7 @@
 //!
 //! `BELLWETHER_RELEASE` names the folder with the files. scripts/test.sh sets it.
 
+mod publish;
 mod wheel;
 
 use std::collections::BTreeSet;

@@ -4,6 +4,9 @@
 {{- $registry := $image.registry -}}
 {{- if not (or $registry (regexMatch "^([^/]*[.][^/]*|localhost)/" $image.repository)) -}}
   {{- $registry = include "bellwether.globalRegistry" . -}}
+  {{- if and (not $registry) (eq $image.repository "bellwether") -}}
+    {{- $registry = include "bellwether.releaseRegistry" . -}}
+  {{- end -}}
 {{- end -}}
 {{- $repository := list $registry $image.repository | compact | join "/" -}}
 {{- if $image.digest -}}

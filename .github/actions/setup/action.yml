@@ -1,0 +1,13 @@
+name: Set up
+description: Installs the Rust of Cargo.toml, and Go. The Makefile fetches all other tools.
+
+runs:
+  using: composite
+  steps:
+    - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e  # v7.0.0
+      with:
+        go-version-file: scripts/go/kubernetes/go.mod
+        # Root fills Go's cache, and the runner's user cannot save it.
+        cache: false
+    - run: make toolchain
+      shell: bash

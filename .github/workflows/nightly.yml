@@ -1,0 +1,30 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: 17 2 * * *
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  make:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {target: advisories, runner: ubuntu-24.04}
+          - {target: soak DURATION=2h, runner: ubuntu-24.04}
+          - {target: dist, runner: ubuntu-24.04}
+          - {target: dist, runner: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.runner }}
+    # The last round of the soak may start just before its two hours end.
+    timeout-minutes: 300
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1  # v7.0.1
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - run: sudo --preserve-env env "PATH=$PATH" make ${{ matrix.target }}
