@@ -1,4 +1,4 @@
-//! Bellwether: a leader-election sidecar for Kubernetes. See ARCHITECTURE.md.
+//! Bellwether: a leader-election sidecar. See ARCHITECTURE.md.
 
 // Lints for the product, not for its tests. The reasons are in Cargo.toml.
 #![cfg_attr(

@@ -1,5 +1,5 @@
 # Two replicas of an application, each with its sidecar. The lock is a file in a shared volume.
-# docs/quick-start.md says how to start them.
+# docs/machines.md says how to start them.
 
 name: bellwether-demo
 

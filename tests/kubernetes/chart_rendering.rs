@@ -40,7 +40,7 @@ fn on_kubernetes_1_28_a_native_sidecar_has_no_quick_release() -> Result<()> {
     Ok(())
 }
 
-/// The rules of docs/kubernetes.md. The tests of the label and of the Lease show that each of them is needed.
+/// The rules of docs/kubernetes-rights.md. The tests of the label and of the Lease show that each of them is needed.
 #[test]
 fn the_sidecar_gets_the_documented_rights_and_no_others() -> Result<()> {
     let pods = json!({"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "list", "watch", "patch"]});

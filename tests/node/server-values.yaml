@@ -1,4 +1,4 @@
-# A web application that stops as docs/kubernetes.md asks for. It answers 200 after 20 ms, if its sidecar still holds the lock.
+# A web application that stops as docs/routing.md asks for. It answers 200 after 20 ms, if its sidecar still holds the lock.
 podSecurityContext: {runAsUser: 1000}
 containers:
   - name: app

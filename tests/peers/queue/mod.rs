@@ -181,7 +181,7 @@ async fn three_sidecars_and_two_programs_hand_over_repeatedly() -> Result<()> {
 }
 
 /// The lease of the Go program has expired and a sidecar leads, but the Go program does not know it yet. This lasts no
-/// longer than `docs/locks.md` says.
+/// longer than `docs/etcd.md` says.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_go_program_that_is_cut_off_continues_for_a_second_at_most() -> Result<()> {
     let etcd = EtcdServer::start().await?;
