@@ -1,13 +1,15 @@
-"""Writes the charts' values and schemas, so that a value and its description are written by hand only once.
+"""Writes the charts' values, their schemas and docs/values.md, so that a value and its description are written by hand only once.
 
 The library's values.schema.json gets its descriptions from the comments in its values.yaml. A value that it lacks is added with
 the type of the default. Patterns and other limits are written by hand, and stay.
 
-The application chart's values.yaml and values.schema.json are the library's, merged with its values.own.*.
+The application chart's values.yaml and values.schema.json are the library's, merged with its values.own.*. The page
+has one table for both charts.
 """
 
 import json
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -20,6 +22,24 @@ HEADER = """\
 # `make generate` writes this file from the library's values.yaml and from values.own.yaml.
 
 """
+PAGE = Path("docs/values.md")
+PAGE_HEADER = """\
+# Chart values
+
+The values of the chart [bellwether](../charts/bellwether/README.md). The library [bellwether-lib](../charts/bellwether-lib/README.md) has
+the same keys and defaults, **except the keys marked †**. The charts refuse unknown keys and values that contradict each other.
+
+"Default:" says what an empty value means. The *full name* is `<release>-<chart>`, or the `name` that you pass to the library.
+[values.yaml](../charts/bellwether/values.yaml) has details in its comments, and the long defaults (…). `make generate` writes this page.
+
+Both charts also read `global.imageRegistry`, for each of their images that has no registry of its own (never for your containers), and
+`global.imagePullSecrets`, for all pods.
+
+| key | default | description |
+|---|---|---|
+"""
+# Longer lists and maps would make the table too wide.
+LONGEST_DEFAULT = 30
 # Helm adds these to the values, so only the schemas have them.
 HELMS_OWN = ("global", "bellwether-lib", "enabled")
 TYPES = {bool: "boolean", int: "integer", str: "string", list: "array", dict: "object"}
@@ -33,10 +53,13 @@ class Entry:
     lines: list[str]
 
     def description(self) -> str | None:
-        """The comment from `# --` on, as helm-docs reads it. A group of values has none."""
-        comments = [line.strip() for line in self.above if "# @default" not in line]
-        _, marker, text = " ".join(comment.removeprefix("# ") for comment in comments).partition("-- ")
-        return text if marker else None
+        """The line that starts with `# --`. Other comments are only for the readers of the file. A group of values has none."""
+        found = re.search(r"^ *# -- (.+)", "".join(self.above), flags=re.MULTILINE)
+        return found[1] if found else None
+
+    def default(self) -> Any:
+        [value] = yaml.safe_load("".join(self.lines)).values()
+        return value
 
     def children(self) -> dict[str, "Entry"]:
         return entries(self.lines[1:])
@@ -96,8 +119,7 @@ def completed(group: Any, values: dict[str, Entry]) -> Any:
             properties[key] = completed(schema or {"type": "object", "additionalProperties": False}, entry.children())
             continue
         if schema is None:
-            default = yaml.safe_load("".join(entry.lines))[key]
-            if default is None:
+            if (default := entry.default()) is None:
                 raise SystemExit(f"the default of {key} is null, which has no type: add {key} to the schema")
             schema = {"type": TYPES[type(default)]}
         properties[key] = {"description": description} | {name: part for name, part in schema.items() if name != "description"}
@@ -114,8 +136,35 @@ def write_schema(chart: Path, schema: Any, values: dict[str, Entry]) -> Any:
     return schema
 
 
-def write(charts: Path) -> None:
-    library, application = charts / "bellwether-lib", charts / "bellwether"
+def described(values: dict[str, Entry], prefix: str = "") -> Iterator[tuple[str, Entry]]:
+    """The values that have a description, each with its whole key."""
+    for key, entry in values.items():
+        if entry.description() is None:
+            yield from described(entry.children(), f"{prefix}{key}.")
+        else:
+            yield prefix + key, entry
+
+
+def default_cell(default: Any) -> str:
+    text = json.dumps(default, ensure_ascii=False)
+    return "…" if isinstance(default, list | dict) and len(text) > LONGEST_DEFAULT else f"`{text}`"
+
+
+def page(application: dict[str, Entry], library: dict[str, Entry]) -> str:
+    """The charts have the same defaults (see `merged`), but an empty value can mean something else in the library."""
+    theirs = dict(described(library))
+    rows = []
+    for key, entry in described(application):
+        description = str(entry.description())
+        if key in theirs and (other := theirs[key].description()) != description:
+            description += f". **In the library:** {other}"
+        cells = [f"`{key}`" if key in theirs else f"`{key}`†", default_cell(entry.default()), description]
+        rows.append("| " + " | ".join(cell.replace("|", r"\|") for cell in cells) + " |\n")
+    return PAGE_HEADER + "".join(rows)
+
+
+def write(root: Path) -> None:
+    library, application = root / "charts/bellwether-lib", root / "charts/bellwether"
     theirs, own = read(library / "values.yaml"), read(application / "values.own.yaml")
     schema = write_schema(library, json.loads((library / "values.schema.json").read_text()), theirs)
     # The chart's own sections come first, because most users change those.
@@ -124,3 +173,4 @@ def write(charts: Path) -> None:
     (application / "values.yaml").write_text("".join([HEADER, *as_lines(first), "\n", *as_lines(rest)]))
     own_schema = json.loads((application / "values.own.schema.json").read_text())
     write_schema(application, merged_schema(schema, own_schema) | {"title": own_schema["title"]}, first | rest)
+    (root / PAGE).write_text(page(first | rest, theirs))

@@ -62,6 +62,7 @@ def load(file: Path) -> Any:
 def copy_sources(to: Path) -> Path:
     for folder in ("charts", "manifests"):
         shutil.copytree(folder, to / folder, symlinks=True)
+    (to / chart_values.PAGE).parent.mkdir()
     return to
 
 
@@ -69,18 +70,15 @@ def copy_sources(to: Path) -> Path:
 
 
 def generate(root: Path) -> Findings:
-    chart_values.write(root / "charts")
-    for chart in ("bellwether", "bellwether-lib"):
-        yield from fails("helm-docs", "--chart-search-root", root / "charts", "--chart-to-generate", root / "charts" / chart,
-                         "--template-files", "README.md.gotmpl", "--sort-values-order", "file", "--log-level", "error")
+    chart_values.write(root)
     yield from fails("scripts/render-manifests.sh", root)
 
 
 def out_of_date(root: Path, copy: Path) -> Findings:
     """Generates the files in the copy, and compares them."""
     yield from generate(copy)
-    for folder in ("charts", "manifests"):
-        for finding in fails("diff", "--recursive", "--unified", "--no-dereference", root / folder, copy / folder):
+    for path in (Path("charts"), Path("manifests"), chart_values.PAGE):
+        for finding in fails("diff", "--recursive", "--unified", "--no-dereference", root / path, copy / path):
             yield f"run `make generate`: {finding}"
 
 

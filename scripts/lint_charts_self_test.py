@@ -1,10 +1,12 @@
 """Gives each check of lint_charts.py a bad input, and fails unless the check finds it."""
 
 import re
+import shutil
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+import chart_values
 import lint_charts as lint
 from lint_charts import Findings, fails
 from validate_manifests import validate
@@ -75,10 +77,13 @@ BAD_MANIFESTS = [
 ]
 # The same for generated files and their sources, with the file in place of the check.
 DRIFTS = [
-    ("charts/bellwether/README.md", "\n", "\nDrifted README\n", "-Drifted README"),
+    ("docs/values.md", "\n", "\nDrifted page\n", "-Drifted page"),
     ("charts/bellwether/values.yaml", "  epoch: 0", "  epoch: 7", "-  epoch: 7"),
     ("charts/bellwether/values.schema.json", '"maxItems": 16', '"maxItems": 17', '- +"maxItems": 17'),
-    ("charts/bellwether-lib/values.yaml", "log:\n", "log:\n  # -- A new flag\n  newFlag: 1\n", r"\+\| log.newFlag .*A new flag"),
+    # The page gets a row without the plain comment, a mark if the library lacks the key, and the library's description if it differs.
+    ("charts/bellwether-lib/values.yaml", "log:\n", "log:\n  # -- A | B\n  # More\n  new: 1\n", r"\+\| `log.new` \| `1` \| A \\\| B \|\n"),
+    ("charts/bellwether/values.own.yaml", "test:\n", f"test:\n  # -- Long\n  new: [{'a' * 40}]\n", r"\+\| `test.new`† \| … \| Long \|"),
+    ("charts/bellwether-lib/values.yaml", "# -- Up to 16", "# -- Up to 17", r"\+\| `etcd.endpoints` .*16.*In the library.*Up to 17"),
     ("manifests/trial.yaml", "\n", "\ndrifted: true\n", "-drifted: true"),
 ]
 
@@ -112,6 +117,7 @@ def manifests(work: Path) -> Iterator[tuple[str, Findings]]:
 def charts(work: Path) -> Iterator[tuple[str, Findings]]:
     drifted, copy = lint.copy_sources(work / "drifted"), lint.copy_sources(work / "copy")
     for root in (drifted, copy):
+        shutil.copy(chart_values.PAGE, root / chart_values.PAGE)
         for file, old, new, _ in DRIFTS:
             change(root / file, old, new)
     yield "files that are out of date", missed(lint.out_of_date(drifted, copy), *(pattern for *_, pattern in DRIFTS))

@@ -1,222 +1,243 @@
 # Values of the sidecar. In a chart that depends on bellwether-lib with `alias: bellwether`, they are under the key `bellwether`, with
 # these defaults and this schema. charts/bellwether has the same values at its top level.
+# The line with `--` above a key is its description in docs/values.md and in the schema. The lines after it stand only here.
 
 image:
-  # -- Registry host, which is put before the repository. If empty, `global.imageRegistry`, or else the node's default registry
+  # -- Registry of the sidecar's image. Default: `global.imageRegistry`, else that of a released chart, else the node's
+  # It is put before the repository. A released chart knows the registry of its release, and uses it only with the default `repository`. A
+  # chart from a clone knows none: docs/install.md#your-own-image.
   registry: ""
-  # -- Repository of the sidecar's image
+  # -- The image's repository
   repository: bellwether
-  # -- Tag. If empty, the version for which these charts were made
+  # -- Tag. Default: the version of Bellwether that the chart was made for
   tag: ""
-  # -- Digest, as `sha256:…`. The node verifies it. It takes precedence over the tag
+  # -- Digest (`sha256:…`). Overrides the tag
   digest: ""
-  # -- When the node pulls the image: Always, IfNotPresent or Never
+  # -- Always, IfNotPresent or Never
   pullPolicy: IfNotPresent
-  # -- Secrets with the registry's credentials, each as `{name: …}`. Those of `global.imagePullSecrets` are added
+  # -- Registry credentials, each as `{name: …}`
+  # Those of `global.imagePullSecrets` are added.
   pullSecrets: []
 
 election:
-  # -- Name of the election in which the replicas take part, a valid label value. If empty, the release's full name
+  # -- The election's name, a label value. Default: the full name
   name: ""
-  # -- Namespace of the election, a part of the lock's name. If empty, the pod's. Leave it empty with `lock.kind: lease`. If several
-  # Kubernetes clusters share an etcd or a database, give each its own value: otherwise releases with the same namespace and name
-  # share one lock
+  # -- Part of the lock's name. Default: the pod's namespace. Leave it empty with a Lease
+  # If several Kubernetes clusters share an etcd or a database, give each its own value. Otherwise releases with the same namespace and
+  # name share one lock.
   namespace: ""
-  # -- With `lock.kind: etcd`: the key that is the lock. If empty, `/bellwether/<namespace>/<election>`
+  # -- The lock's key, with `lock.kind` etcd or queue. Default: `/bellwether/<namespace>/<election>`
   lockKey: ""
-  # -- Raise it after etcd was restored or wiped, and when `lock.kind` changes, while all sidecars are stopped. So the pair (epoch,
-  # term) never decreases
+  # -- Raise it, with all sidecars stopped, after the store was restored, wiped or changed
+  # So the pair (epoch, term) never decreases: docs/locks.md#a-restored-store.
   epoch: 0
-  # -- Only observe the election and never lead, for a workload that only needs to know the leader
+  # -- Only observe the election
   neverLead: false
-  # -- Priority of this release's replicas, from 0 to 1000, for an election with several releases or clusters. Of two candidates of one
-  # revision the higher one claims the lock first. Across releases, also set `preferAfter`
+  # -- Priority of this release's replicas, 0 to 1000
+  # For an election with several releases or clusters. Of two candidates of one revision the higher one claims the lock first. Across
+  # releases, also set `preferAfter`.
   priority: 0
-  # -- A leader hands over to a candidate with a higher priority that has been ready for this long, such as 5m. Set it in all releases
-  # of the election. If empty, a leader keeps the lock
+  # -- Hand over to a candidate of higher priority that has been ready this long. Default: never
+  # For example 5m. Set it in all releases of the election.
   preferAfter: ""
 
 lock:
-  # -- What the lock is. `etcd`: a key in etcd. `lease`: a Lease object of Kubernetes, for clusters whose etcd cannot be reached. The
-  # lock is then as available as the API server. `postgres`: a row in PostgreSQL. `queue`: the oldest key in etcd under
-  # `election.lockKey`, to share an election with Go programs and `etcdctl elect`. All replicas must use the same kind: stop all of them
-  # before you change it
+  # -- lease, postgres, etcd or queue. Stop all pods before you change it
+  # `lease`: a Lease object of Kubernetes, which is as available as the API server. `postgres`: a row in PostgreSQL. `etcd`: a key in
+  # etcd. `queue`: the oldest key in etcd under `election.lockKey`, to share an election with Go programs and `etcdctl elect`. All
+  # replicas must use the same kind: docs/locks.md.
   kind: etcd
-  # -- With `lock.kind: lease`: name of the Lease object in the release's namespace. If empty, the election's name
+  # -- The Lease's name. Default: the election's
+  # The Lease is in the release's namespace.
   leaseName: ""
   flowSchema:
-    # -- With `lock.kind: lease`: create a FlowSchema, so that a busy API server gives the sidecars' requests the same priority as its
-    # own leader elections. Needs Kubernetes 1.29 (omitted on older versions) and, at installation, the right to create cluster-scoped
-    # objects
+    # -- With a Lease: a FlowSchema gives the sidecars priority at a busy API server. Needs Kubernetes 1.29 and cluster-wide rights
+    # They get the priority of the cluster's own leader elections. The FlowSchema is omitted on older versions. The installation needs the
+    # right to create cluster-scoped objects.
     enabled: false
 
-# For `lock.kind: etcd`.
+# For `lock.kind` etcd and queue: docs/etcd.md.
 etcd:
-  # -- URLs of the members of one cluster, at most 16, all http or all https: `[https://etcd-0.etcd:2379, …]`
+  # -- Up to 16 URLs of one cluster, all http or all https
+  # For example `[https://etcd-0.etcd:2379, …]`.
   endpoints: []
   tls:
     # The certificate of the CA that signed etcd's certificates. Required with https endpoints. Set one of the three sources.
     ca:
-      # -- Secret with the CA certificate
+      # -- Secret with the CA certificate, for https
       existingSecret: ""
-      # -- ConfigMap with the CA certificate
+      # -- Or a ConfigMap with the CA certificate
       existingConfigMap: ""
       # -- Key of the certificate in the Secret or ConfigMap
       key: ca.crt
-      # -- File with the CA certificate that already exists in the sidecar's container (from `sidecar.extraVolumeMounts`, for example
-      # with a CSI driver)
+      # -- Or a file with the CA certificate in the sidecar's container
+      # Mount it with `sidecar.extraVolumeMounts`, for example from a CSI driver.
       file: ""
     # The sidecar's own certificate, for mutual TLS. It may be in the same Secret as the CA certificate, as with cert-manager.
     client:
-      # -- Secret with the certificate and its private key
+      # -- Secret with the client certificate and private key
       existingSecret: ""
       # -- Key of the certificate in the Secret
       certKey: tls.crt
       # -- Key of the private key in the Secret
       keyKey: tls.key
-      # -- In place of the Secret: file with the certificate that already exists in the sidecar's container
+      # -- Or a certificate file in the sidecar's container
       certFile: ""
-      # -- In place of the Secret: file with the private key, also in the sidecar's container
+      # -- The file with its private key
       keyFile: ""
-    # -- Name that etcd's certificate must contain. If empty, the host of each endpoint
+    # -- Name in etcd's certificate. Default: each endpoint's host
     serverName: ""
   # User and password, if etcd's authentication is on. The user needs read and write permission on the lock key and below it.
   auth:
-    # -- Secret with the user's name and password
+    # -- Secret with etcd's user and password
     existingSecret: ""
-    # -- Key of the user's name in the Secret
+    # -- Key of the user in the Secret
     userKey: username
     # -- Key of the password in the Secret
     passwordKey: password
-    # -- In place of the Secret: the user's name
+    # -- The user, without a Secret
     user: ""
-    # -- In place of the Secret: file with the password that already exists in the sidecar's container
+    # -- That user's password file in the sidecar's container
     passwordFile: ""
 
 # For `lock.kind: postgres`: docs/postgres.md. Other settings of psql, such as a client certificate, go into `sidecar.extraEnv`.
 postgres:
-  # -- URL without a password: `postgres://bellwether@db.shop:5432/shop`. Separate several hosts with commas
+  # -- URL without a password: `postgres://bellwether@db.shop:5432/shop`
+  # Separate several hosts with commas.
   url: ""
-  # -- In place of `url`: Secret with the URL, which may contain the password. A pod reads it only when it starts
+  # -- Or a Secret with the URL, read when a pod starts
+  # This URL may contain the password.
   existingSecret: ""
-  # -- Key of the URL in that Secret
+  # -- Key of the URL in the Secret
   urlKey: uri
   auth:
-    # -- Secret with the password. The sidecar uses a changed password without a restart
+    # -- Secret with the password. A change needs no restart
     existingSecret: ""
     # -- Key of the password in the Secret
     passwordKey: password
   tls:
     # The certificate of the CA that signed the server's. With it, `sslmode` is `verify-full`, unless the URL has another.
     ca:
-      # -- Secret with the CA certificate
+      # -- Secret with the CA certificate. `sslmode` then defaults to `verify-full`
       existingSecret: ""
-      # -- ConfigMap with the CA certificate
+      # -- Or a ConfigMap with the CA certificate
       existingConfigMap: ""
       # -- Key of the certificate in the Secret or ConfigMap
       key: ca.crt
 
-# Durations, such as 15s, 500ms or 1m30s. If empty, the sidecar's default, in brackets below. The chart checks before the installation
-# that keepaliveInterval + 2 × attemptTimeout + safetyMargin ≤ leaseTtl, and answerValidity ≤ drainTimeout.
+# Durations, such as 15s, 500ms or 1m30s. If empty, the sidecar's default holds: docs/locks.md#timings. The chart checks before the
+# installation that keepaliveInterval + 2 × attemptTimeout + safetyMargin ≤ leaseTtl, and answerValidity ≤ drainTimeout.
 timings:
-  # -- How long the lock is kept after the last renewal. After a crash, no replica leads for at most this time [15s]
+  # -- How long the lock stays after the last renewal. Default: 15s
+  # After a crash, no replica leads for at most this time.
   leaseTtl: ""
-  # -- Time from one renewal to the next [a third of the TTL]
+  # -- Time between renewals. Default: a third of `leaseTtl`
   keepaliveInterval: ""
-  # -- Timeout of one attempt at a renewal [a sixth of the TTL, at most 3s]
+  # -- Timeout of one renewal attempt. Default: a sixth of `leaseTtl`, at most 3s
   attemptTimeout: ""
-  # -- A leader that cannot renew stops leading this long before its lease ends, because clocks run at different rates [a fifth of the
-  # TTL, at least 500ms]
+  # -- A leader stops this long before its lease ends. Default: a fifth of `leaseTtl`, at least 500ms
+  # The margin is for clocks that run at different rates.
   safetyMargin: ""
-  # -- How long a leader still leads after it has lost the connection to etcd, but never longer than its lease [5s]
+  # -- How long a leader still leads without a connection to etcd. Default: 5s
+  # It never leads longer than its lease.
   reconnectWindow: ""
-  # -- How long the application may rely on a 200, at most. A release of the lock waits until that time is over [1s]
+  # -- Longest validity of a 200. Default: 1s
+  # A release of the lock waits until that time is over.
   answerValidity: ""
-  # -- How long a release of the lock may wait for earlier answers to expire and for the application [10s]
+  # -- Longest wait before the lock is released. Default: 10s
+  # The sidecar waits for earlier answers to expire, and for the application.
   drainTimeout: ""
 
 # The label that marks the leader's pod. It only routes traffic: it does not stop a former leader from acting.
 label:
-  # -- Label the pods. If false, the leader's Service needs the leader port. Without `lock.kind: lease` there is then also no token, Role
-  # or policy
+  # -- Label the leader's pod. If false, the leader's Service needs the leader port
+  # If false and the lock is not a Lease, there is also no token, Role or policy.
   enabled: true
-  # -- Use the label key and values of this tool: bellwether, leader-labeler, leader-elector, patroni, spilo or vault
+  # -- Use the label of this tool: bellwether, leader-labeler, leader-elector, patroni, spilo or vault
   preset: bellwether
-  # -- Key of the role label. If empty, the preset's (bellwether.dev/role)
+  # -- The role label. Default: the preset's, `bellwether.dev/role`
   key: ""
-  # -- Value on the leader's pod. If empty, the preset's (leader)
+  # -- The label's value on the leader. Default: the preset's, `leader`
   leader: ""
-  # -- Value on the other pods. If null, the preset's (follower). If "", the other pods have no role label
+  # -- The label's value on standbys, or `""` for none. Default: the preset's, `follower`
   follower: null
-  # -- Key of the label that all pods of the election have
+  # -- Label on all pods of the election
   electionKey: bellwether.dev/election
-  # -- Key of the annotation with the term
+  # -- Annotation with the term
   termAnnotationKey: bellwether.dev/term
 
 http:
-  # -- Addresses where the application asks whether it leads. If empty, localhost:4040. `unix:<path>` needs a volume that both
-  # containers mount
+  # -- Addresses of the local API. Default: `localhost:4040`
+  # `unix:<path>` needs a volume that both containers mount.
   listen: []
-  # -- Accept POST /resign from other machines, too
+  # -- Accept `POST /resign` from other machines
   allowRemoteResign: false
 
 telemetry:
-  # -- Address of /livez, /readyz and /metrics. The kubelet connects to the pod's address. `[::]` is IPv6 and IPv4, `0.0.0.0` only IPv4
+  # -- Address of `/livez`, `/readyz` and `/metrics`
+  # The kubelet connects to the pod's address. `[::]` is IPv6 and IPv4, `0.0.0.0` only IPv4.
   host: "[::]"
-  # -- Port of /livez, /readyz and /metrics
+  # -- Port of `/livez`, `/readyz` and `/metrics`
   port: 4041
 
-# A replica leads only while its application is healthy, and releases the lock when the application has ended: docs/application.md. With
+# A replica leads only while its application is healthy, and releases the lock when the application has ended: docs/health.md. With
 # an empty target the sidecar does not check the application, and can lead without it.
 appHealth:
-  # -- What the sidecar checks. `pod`: whether the pod's containers run, as the API server reports. A pod whose image is missing, or
-  # that crashes again and again, then does not lead, and ready pods claim the lock first. `pod?prefer-ready=false`: readiness does not
-  # change the order. `pod?ready=true`: only a pod with ready containers leads. Join both options with `&`. `pod` needs an API token, which
-  # comes with `label.enabled` or `lock.kind: lease`. Without both, or with `election.neverLead`, the default `pod` checks nothing. A
-  # probe: `http://localhost:8080/healthz`, `tcp://localhost:5432`, `unix:<socket>?path=/healthz` or `file:<path>`. The last two need a
-  # volume that both containers mount. `exec:<command>` needs a shell, which the sidecar's image does not have
+  # -- What must be healthy for a replica to lead: `pod` (its containers run) or a probe's URL. Empty: no check
+  # With `pod` the sidecar asks the API server. A pod whose image is missing, or that crashes again and again, does not lead, and ready
+  # pods claim the lock first. `pod?prefer-ready=false`: readiness does not change the order. `pod?ready=true`: only a pod with ready
+  # containers leads. Join both options with `&`.
+  # `pod` needs an API token, which comes with `label.enabled` or `lock.kind: lease`. Without both, or with `election.neverLead`, the
+  # default `pod` checks nothing.
+  # A probe: `http://localhost:8080/healthz`, `tcp://localhost:5432`, `unix:<socket>?path=/healthz` or `file:<path>`. The last two need a
+  # volume that both containers mount. `exec:<command>` needs a shell, which the sidecar's image does not have.
   target: pod
-  # -- Time from one probe to the next. This and the following values are for probes, not for `pod` [2s]
+  # -- Time between probes. Default: 2s
+  # This and the following values are for probes, not for `pod`.
   interval: ""
-  # -- Timeout of a probe, at most the interval [1s]
+  # -- A probe's timeout, at most the interval. Default: 1s
   timeout: ""
-  # -- Number of failures in a row that make the application unhealthy
+  # -- Failed probes in a row that make the application unhealthy
   failures: 3
-  # -- Number of successes in a row that make the application healthy
+  # -- Successful probes in a row that make the application healthy
   successes: 1
-  # -- How long an application that has just started may take to become healthy [30s]
+  # -- Time to become healthy after a start. Default: 30s
   startGrace: ""
 
 # A folder that keeps the lease and the term when the sidecar's container restarts, for example after a crash or because of too little
 # memory. If the sidecar is back before its lease expires, the same pod still leads in the same term: docs/state-dir.md.
 stateDir:
-  # -- Mount the folder: an emptyDir in memory that only the sidecar mounts
+  # -- Keep the term when the sidecar's container restarts
+  # The folder is an emptyDir in memory that only the sidecar mounts. So `kubectl drain` needs `--delete-emptydir-data`.
   enabled: true
 
 log:
-  # -- auto, text or json. In a container, auto is json
+  # -- auto (json in a container), text or json
   format: auto
-  # -- error, warn, info (one line per change of state) or debug (every request for the lock)
+  # -- error, warn, info or debug
+  # info logs one line per change of state, debug every request for the lock.
   level: info
 
 sidecar:
-  # -- auto, native or classic. Native: the last init container, which keeps running. It starts before the application and ends after
-  # it. This needs Kubernetes 1.29; on 1.28 pods hang without the feature gate SidecarContainers, and with it both end together.
-  # Classic: a container next to the application. Auto: native from Kubernetes 1.29 on, classic before. In a service mesh, see
-  # docs/kubernetes.md
+  # -- native, classic or auto (native from Kubernetes 1.29)
+  # Native: the last init container, which keeps running. It starts before the application and ends after it. On 1.28 such pods hang
+  # without the feature gate SidecarContainers, and with it both end together. Classic: a container next to the application. In a service
+  # mesh, see docs/kubernetes.md#service-meshes.
   mode: auto
-  # -- Name of the container
+  # -- The container's name
   name: bellwether
-  # -- Resources. There is no CPU limit, because throttling delays renewals and the sidecar needs very little CPU. If a ResourceQuota
-  # has `limits.cpu`, set one here and for all other containers, or no pod is created
+  # -- The sidecar's resources, without a CPU limit
+  # Throttling delays renewals, and the sidecar needs very little CPU. If a ResourceQuota has `limits.cpu`, set one here and for all other
+  # containers, or no pod is created.
   resources:
     requests:
       cpu: 10m
       memory: 16Mi
     limits:
       memory: 64Mi
-  # -- Security context of the container. It meets the restricted Pod Security Standard, whatever the pod's security context says. On
-  # OpenShift the id 65532 is omitted, and OpenShift assigns one from the namespace's range
+  # -- The sidecar's security context, which meets the restricted standard
+  # It does so whatever the pod's security context says. On OpenShift the id 65532 is omitted, and OpenShift assigns one from the
+  # namespace's range.
   securityContext:
     runAsNonRoot: true
     runAsUser: 65532
@@ -227,13 +248,14 @@ sidecar:
       drop: [ALL]
     seccompProfile:
       type: RuntimeDefault
-  # -- Startup probe. Unless you add a handler such as `httpGet`, it runs `/bellwether probe readyz`, which a service mesh cannot
-  # redirect. That reports that the sidecar listens. It does not depend on etcd or on leading
+  # -- The sidecar's startup probe. Without a handler it runs `/bellwether probe readyz`
+  # A service mesh cannot redirect that command. It reports that the sidecar listens, and does not depend on the store or on leading.
   startupProbe:
     periodSeconds: 1
     timeoutSeconds: 2
     failureThreshold: 60
-  # -- Liveness probe. /livez fails only if the sidecar's main loop is stuck, never because of etcd
+  # -- The sidecar's liveness probe
+  # /livez fails only if the sidecar's main loop is stuck, never because of the store.
   livenessProbe:
     httpGet:
       path: /livez
@@ -241,106 +263,119 @@ sidecar:
     periodSeconds: 10
     timeoutSeconds: 5
     failureThreshold: 3
-  # -- More arguments for `bellwether run`. A flag takes precedence over the value for the same setting
+  # -- More flags for `bellwether run`. They override values
   extraArgs: []
-  # -- More environment variables, as in a container. The chart refuses variables that it sets itself
+  # -- More variables, except those that the chart sets
   extraEnv: []
-  # -- More volume mounts, as in a container
+  # -- More volume mounts
   extraVolumeMounts: []
 
-# -- Maximum number of seconds from the pod's deletion to its end. If null, 15 for the application + drainTimeout + 5 for the release of
-# the lock: 30. The leader port adds 5
+# -- Time for the application and the sidecar to end. Default: 30, or 35 with the leader port
+# The default is 15 for the application + drainTimeout + 5 for the release of the lock. The chart refuses a value that leaves the sidecar
+# too little time.
 terminationGracePeriodSeconds: null
 
 serviceAccount:
-  # -- Create a service account. Each election needs its own, because the admission policy is for one account
+  # -- Create a service account. Each election needs its own
+  # The reason is that the admission policy is for one account.
   create: true
-  # -- Name of the service account. If empty, the release's full name. Required if `create` is false
+  # -- The account's name, required if `create` is false. Default: the full name
   name: ""
-  # -- Annotations of the service account
+  # -- The account's annotations
   annotations: {}
 
 rbac:
-  # -- Create the Role and its binding, in this namespace: pods get, list, watch, patch; events create. With `lock.kind: lease` also:
-  # that Lease get, list, watch, update; leases create. There are no other rights, unless `jobs` is true
+  # -- Create the sidecar's Role and its binding
+  # The rights, in this namespace: pods get, list, watch, patch; events create. With `lock.kind: lease` also: that Lease get, list, watch,
+  # update; leases create. There are no other rights, unless `jobs` is true.
   create: true
-  # -- With `lock.kind: lease`: add the rights for scheduled jobs (docs/once.md). These are get, list and update for every Lease in the
-  # namespace. The admission policy limits writes to the Leases of this election. With other locks, jobs need no rights
+  # -- With a Lease: add the rights for scheduled jobs
+  # These are get, list and update for every Lease in the namespace: docs/once.md#rights. The admission policy limits writes to the Leases
+  # of this election. With other locks, jobs need no rights.
   jobs: false
-  # -- More service accounts of this namespace that get these rights: those of workloads that this release does not create. Not `default`
+  # -- More accounts of this namespace that get the rights. Not `default`
+  # For workloads that this release does not create.
   serviceAccounts: []
 
 # A ValidatingAdmissionPolicy. With it the sidecar's token can patch only the sidecar's labels and annotations of this election's
 # pods, and can set the leader's value only on its own pod. Without it, the right to patch pods includes the image of any pod.
 # With `lock.kind: lease` a second policy limits writes to the Lease that is the lock and to those of its jobs.
 # The policies need Kubernetes 1.30 (omitted on older versions). They apply only to this namespace, but are cluster-scoped objects. If you
-# may not create those, set `enabled` to false, and ask a cluster administrator to create the policies.
+# may not create those, set `enabled` to false, and ask a cluster administrator to create the policies:
+# docs/kubernetes-rights.md.
 admissionPolicy:
-  # -- Create the policies and their bindings
+  # -- Limit what the sidecar's token can change. Needs Kubernetes 1.30 and cluster-wide rights
   enabled: true
-  # -- Keys of labels and annotations that other admission rules, such as Kyverno's, add to a pod when it is updated: `[team]`. The policy
-  # takes such a change for the sidecar's, and refuses the whole patch unless the key is here. The sidecar's token can then change it, too
+  # -- Labels and annotations that other admission rules add when a pod is updated
+  # For example `[team]`, if Kyverno adds that label. The policy takes such a change for the sidecar's, and refuses the whole patch unless
+  # the key is here. The sidecar's token can then change it, too.
   allowedKeys: []
-  # -- Also limit the accounts of `rbac.serviceAccounts`. Set it unless their application itself changes pods or Leases, as operators do:
-  # the policies would refuse that
+  # -- Also limit `rbac.serviceAccounts`. Set it unless their application changes pods or Leases
+  # Operators do that, and the policies would refuse it.
   allAccounts: false
 
 # A port of every sidecar that passes connections to the application of the leader. While no replica leads, connections wait. So the
-# leader's Service keeps working in a rollout: docs/kubernetes.md. Not with `lock.kind: queue`.
+# leader's Service keeps working in a rollout: docs/routing.md#the-leader-port.
 leaderPort:
-  # -- Open the port. In a running release, upgrade with `leaderPort.service: false` first, and then again with true. In one step the
-  # leader's Service does not work until a new pod leads
+  # -- Open a port that forwards to the leader. Not with `lock.kind: queue`
+  # In a running release, upgrade with `leaderPort.service: false` first, and then again with true. In one step the leader's Service does
+  # not work until a new pod leads.
   enabled: false
-  # -- What the application speaks. With http the port routes each request, so clients keep their connections when the leader changes:
-  # for HTTP/1.1, WebSocket, HTTP/2 and gRPC, all without TLS. It raises the sidecar's default memory limit to 384Mi. With tcp the port
-  # routes each connection
+  # -- tcp routes each connection, http each request (without TLS)
+  # With http, clients keep their connections when the leader changes. It is for HTTP/1.1, WebSocket, HTTP/2 and gRPC, and raises the
+  # sidecar's default memory limit to 384Mi.
   protocol: tcp
-  # -- Number of the port. It listens on the address `telemetry.host`
+  # -- The port, on `telemetry.host`
   port: 4042
-  # -- The application's port. If null, the target port of the leader's Service. The library needs it if that is a name
+  # -- The application's port. Default: the target port of the leader's Service
+  # The library needs this value if the target port is a name.
   forward: null
-  # -- Let the leader's Service send to the leader port of all replicas. It must then have one port. If false, it selects the label
+  # -- Route the leader's Service through the port. The Service must then have only one port
+  # If false, the Service selects the label.
   service: true
-  # -- The leader resigns when its pod's end begins, so that connections do not wait until its application has ended. `/leader` is then
-  # 503 while the application ends. If false, a native sidecar leads until then. A classic sidecar always stands down at once. An image
-  # before 0.3.0 does not resign, and causes the event FailedPreStopHook
+  # -- Resign as soon as the pod begins to end
+  # So connections do not wait until the application has ended, and `/leader` is 503 meanwhile. If false, a native sidecar leads until
+  # then. A classic sidecar always stands down at once. An image before 0.3.0 does not resign, and causes the event FailedPreStopHook.
   resignOnStop: true
 
 service:
   # A Service that selects the leader's pod by its label, or uses the leader port. This only routes traffic. The label can be out of
   # date, for 40 to 50 s if a node is lost, and established connections are not cut. So the application must check the term.
   leader:
-    # -- Create the Service
+    # -- Create the leader's Service
     enabled: true
-    # -- Name of the Service. If empty, the release's full name with `-leader`
+    # -- The Service's name. Default: `<full name>-leader`
     name: ""
     # -- ClusterIP, NodePort or LoadBalancer
     type: ClusterIP
-    # -- Ports, as in a Service: `[{name: http, port: 80, targetPort: http}]`. If empty, there is no Service
+    # -- Without ports there is no Service
+    # As in a Service: `[{name: http, port: 80, targetPort: http}]`.
     ports: []
-    # -- More labels of the Service
+    # -- The Service's labels
     labels: {}
-    # -- Annotations of the Service
+    # -- The Service's annotations
     annotations: {}
-    # -- More fields of the Service's spec, such as `loadBalancerClass` or `externalTrafficPolicy`
+    # -- More fields of the Service's spec
+    # For example `loadBalancerClass` or `externalTrafficPolicy`.
     extraSpec: {}
 
 metrics:
-  # -- Annotate the pods with prometheus.io/scrape, port and path, for a Prometheus that finds pods by annotations. VictoriaMetrics'
-  # usual job for them ignores init containers, and so native sidecars: use `podMonitor` there
+  # -- Add the `prometheus.io` annotations to the pods
+  # They are scrape, port and path. VictoriaMetrics' usual job for them ignores init containers, and so native sidecars: use `podMonitor`
+  # there.
   scrapeAnnotations: false
   podMonitor:
-    # -- Create a PodMonitor (needs the Prometheus operator's CRDs in the cluster)
+    # -- Create a PodMonitor. Needs the Prometheus operator's CRDs
     enabled: false
-    # -- Labels by which your Prometheus selects PodMonitors
+    # -- Labels by which Prometheus selects the PodMonitor
     labels: {}
-    # -- Annotations of the PodMonitor
+    # -- The PodMonitor's annotations
     annotations: {}
-    # -- Scrape interval. If empty, Prometheus' default
+    # -- Scrape interval. Default: that of Prometheus
     interval: ""
-    # -- Scrape timeout. If empty, Prometheus' default
+    # -- Scrape timeout. Default: that of Prometheus
     scrapeTimeout: ""
-    # -- Relabelings of the target, as in a PodMonitor
+    # -- Relabelings of the target
     relabelings: []
-    # -- Relabelings of the metrics, as in a PodMonitor
+    # -- Relabelings of the metrics
     metricRelabelings: []

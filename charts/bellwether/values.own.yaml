@@ -1,46 +1,49 @@
 # The values that only this chart has, and the descriptions that differ from the library's. `make generate` merges them with the
 # library's values into values.yaml, and values.own.schema.json with the library's schema into values.schema.json.
+# A description is the one line with `--`.
 
-# -- Replaces the chart's name in the names of objects, and so the election's name. If you change it later, set `election.name` to the
-# old full name to keep the election
+# -- Replaces `<chart>` in the full name
 nameOverride: ""
-# -- Replaces the whole name of objects, `<release>-<chart>`, and so the election's name
+# -- Replaces the full name. Both overrides rename the election, unless `election.name` is set
+# If you change either later, set `election.name` to the old full name to keep the election.
 fullnameOverride: ""
 # -- More labels for every object
 commonLabels: {}
 
 workload:
-  # -- Deployment, StatefulSet or None. With None the release has only the rights, the policies and the leader's Service, for a workload
-  # that exists already: docs/add-to-a-workload.md. It has no PodDisruptionBudget, and refuses values for its own pods
+  # -- Deployment, StatefulSet, or None for a workload that exists already
+  # With None the release has only the rights, the policies and the leader's Service: docs/add-to-a-workload.md. It has no
+  # PodDisruptionBudget, and refuses values for its own pods.
   kind: Deployment
-  # -- Annotations of the Deployment or StatefulSet
+  # -- The workload's annotations
   annotations: {}
-  # -- How pods are replaced, as in the Deployment's `strategy` or the StatefulSet's `updateStrategy`. If empty, one after the other: a
-  # Deployment starts the new pod first. On the node's network it removes the old pod first, because the ports are in use
+  # -- The workload's `strategy` or `updateStrategy`. Default: one pod after another
+  # By default a Deployment starts the new pod first. On the node's network it removes the old pod first, because the ports are in use.
   strategy: {}
-  # -- Seconds that a new pod must be ready before the next one is replaced
+  # -- As in a Deployment or StatefulSet
   minReadySeconds: 0
-  # -- Number of old ReplicaSets or revisions that are kept for a rollback
+  # -- As in a Deployment or StatefulSet
   revisionHistoryLimit: 3
-  # -- StatefulSet only: Parallel or OrderedReady. The election does not depend on the order, so the pods need not wait for each other
+  # -- As in a StatefulSet
+  # Parallel or OrderedReady. The election does not depend on the order, so the pods need not wait for each other.
   podManagementPolicy: Parallel
-  # -- StatefulSet only: as in a StatefulSet
+  # -- As in a StatefulSet
   volumeClaimTemplates: []
-  # -- StatefulSet only: as in a StatefulSet
+  # -- As in a StatefulSet
   persistentVolumeClaimRetentionPolicy: {}
 
 injection:
-  # -- With `workload.kind: None`: add the sidecar to each new pod of this namespace that has the election's label. This is a
-  # MutatingAdmissionPolicy, which needs Kubernetes 1.36, or 1.34 with its feature gate, and the right to create cluster-scoped objects
+  # -- With `workload.kind: None`: add the sidecar to new pods with the election's label. Needs Kubernetes 1.36 and cluster-wide rights
+  # This is a MutatingAdmissionPolicy for this namespace. Kubernetes 1.34 has it behind a feature gate. The installation needs the right
+  # to create cluster-scoped objects.
   enabled: false
 
-# -- Number of replicas. With two, one stands by. With three, one still stands by while a node is drained. With one, no other replica
-# can take over. If null, an autoscaler sets the number
+# -- Number of replicas, or null for an autoscaler
+# With one, no other replica can take over. With two, one stands by. With three, one still stands by while a node is drained.
 replicas: 3
 
-# -- Your containers, as in a pod. A container without a securityContext gets `containerSecurityContext`. The default is a small program
-# for you to replace. It asks its sidecar every second, prints a line per change and serves that line on port 8080
-# @default -- a poller, see values.yaml
+# -- Your containers. The default is a demo program
+# It asks its sidecar every second, prints a line per change and serves that line on port 8080.
 containers:
   - name: poller
     image: busybox:1.37
@@ -88,176 +91,186 @@ containers:
       readOnlyRootFilesystem: true
       allowPrivilegeEscalation: false
       capabilities: {drop: [ALL]}
-# -- Your init containers, as in a pod. They run before the sidecar starts
+# -- Your init containers. They run before the sidecar
 initContainers: []
-# -- Volumes of the pod. If one of your containers needs an API token, add a volume for it: the pod's own token is not mounted into your
-# containers
+# -- The pod's volumes
+# If one of your containers needs an API token, add a volume for it: the pod's own token is not mounted into your containers.
 volumes: []
 
-# -- Labels of the pods
+# -- The pods' labels
 podLabels: {}
-# -- Annotations of the pods
+# -- The pods' annotations
 podAnnotations: {}
-# -- Limit your containers to what the restricted Pod Security Standard allows. Most images run as root, and Kubernetes refuses those
-# with `CreateContainerConfigError`. If false, your image and your values decide what your containers may do. The sidecar keeps its own
-# strict settings
+# -- Limit your containers to the restricted Pod Security Standard. Set false for images that run as root
+# Most images run as root, and Kubernetes refuses those with `CreateContainerConfigError`. If false, your image and your values decide
+# what your containers may do. The sidecar keeps its own strict settings.
 restrictContainers: true
-# -- Security context of the pod. Set an `fsGroup` if your containers need it: the sidecar does not. `runAsNonRoot` is omitted with
-# `restrictContainers: false`
+# -- The pod's security context
+# Set an `fsGroup` if your containers need it: the sidecar does not. `runAsNonRoot` is omitted with `restrictContainers: false`.
 podSecurityContext:
   runAsNonRoot: true
   seccompProfile:
     type: RuntimeDefault
-# -- Security context of each of your containers that has none. Together with the pod's it meets the restricted standard. Not used with
-# `restrictContainers: false`
+# -- Security context of your containers that have none
+# Together with the pod's it meets the restricted standard. It is not used with `restrictContainers: false`.
 containerSecurityContext:
   allowPrivilegeEscalation: false
   capabilities:
     drop: [ALL]
-# -- Use the node's network. The restricted standard refuses this. Two pods with the same ports cannot share a node, so the chart places
-# them on different nodes, unless you set a `podAntiAffinity`. You need a node for each replica: with fewer nodes a rolling update never
-# ends
+# -- Use the node's network. Needs a node for each replica
+# The restricted standard refuses this. Two pods with the same ports cannot share a node, so the chart places them on different nodes,
+# unless you set a `podAntiAffinity`. With fewer nodes than replicas a rolling update never ends.
 hostNetwork: false
-# -- DNS policy of the pod. If empty, ClusterFirst, or ClusterFirstWithHostNet on the node's network
+# -- Default: ClusterFirst, or ClusterFirstWithHostNet with `hostNetwork`
 dnsPolicy: ""
-# -- Node selector of the pods
+# -- As in a pod
 nodeSelector: {}
-# -- Affinity of the pods. Without a `podAntiAffinity` the pods prefer different zones, and on the node's network require different
-# nodes
+# -- As in a pod. By default the pods prefer different zones
+# That holds unless you set a `podAntiAffinity`. On the node's network they also require different nodes.
 affinity: {}
-# -- Tolerations of the pods
+# -- As in a pod
 tolerations: []
-# -- How the pods are spread, so that only a minority is on a node that is lost. A constraint without a labelSelector gets the pods'
-# own. The scheduler skips a node that lacks the topology label of any constraint: add one for zones only if every node has a zone
+# -- As in a pod. By default the pods prefer different nodes
+# So only a minority is on a node that is lost. A constraint without a labelSelector gets the pods' own. The scheduler skips a node that
+# lacks the topology label of any constraint: add one for zones only if every node has a zone.
 topologySpreadConstraints:
   - maxSkew: 1
     topologyKey: kubernetes.io/hostname
     whenUnsatisfiable: ScheduleAnyway
-# -- Priority class of the pods
+# -- As in a pod
 priorityClassName: ""
-# -- Runtime class of the pods
+# -- As in a pod
 runtimeClassName: ""
-# -- More fields of the pod's spec, such as `hostAliases` or `dnsConfig`
+# -- More fields of the pod's spec
+# For example `hostAliases` or `dnsConfig`.
 extraPodSpec: {}
 
 podDisruptionBudget:
-  # -- Create a PodDisruptionBudget, so that drains do not evict several pods at once
+  # -- Create a PodDisruptionBudget
+  # With it, drains do not evict several pods at once.
   enabled: true
-  # -- How many pods may be unavailable, a number or a percentage
+  # -- A number or a percentage
   maxUnavailable: 1
-  # -- How many pods must be available, a number or a percentage. Takes precedence over `maxUnavailable`
+  # -- A number or a percentage. Overrides `maxUnavailable`
   minAvailable: ""
 
 networkPolicy:
-  # -- Create NetworkPolicies for the pods and for the trial etcd, if there is one. They refuse all traffic that is not allowed below.
-  # They need a network that enforces them. Kubelets can always connect
+  # -- Refuse all traffic that the next values do not allow
+  # Creates NetworkPolicies for the pods and for the trial etcd, if there is one. They need a network that enforces them. Kubelets can
+  # always connect. Write peers as in the `from` and `to` of a NetworkPolicy: `[{namespaceSelector: {…}}]`.
   enabled: false
-  # -- Peers that may scrape the sidecar, as in `from`: `[{namespaceSelector: {…}}]`. If empty, none
+  # -- Peers that may scrape the sidecar. Default: none
   telemetryFrom: []
-  # -- Peers that may reach the ports of your containers and the leader port, as in `from`. If empty, all
+  # -- Peers that may reach your containers and the leader port. Default: all
   appFrom: []
-  # -- Peers where etcd runs, as in `to`. If empty, all. Only the ports of `etcd.endpoints` are allowed, so a Service in between must
-  # not translate them
+  # -- Peers where etcd runs. Default: all
+  # Only the ports of `etcd.endpoints` are allowed, so a Service in between must not translate them.
   etcdTo: []
-  # -- With `lock.kind: postgres`: peers where PostgreSQL runs, as in `to`. If empty, all
+  # -- Peers where PostgreSQL runs. Default: all
   postgresTo: []
-  # -- With `lock.kind: postgres`: its ports besides those in `postgres.url` or `PGPORT`. Add the port of a URL that is in a Secret, and
-  # the one to which a Service translates. 6432 is PgBouncer's
+  # -- PostgreSQL's ports, besides those in `postgres.url` or `PGPORT`
+  # Add the port of a URL that is in a Secret, and the one to which a Service translates. 6432 is PgBouncer's.
   postgresPorts: [5432, 6432]
-  # -- Peers where the API server runs, as in `to`. Use an ipBlock, because it is not a pod. If empty, all
+  # -- The API server, as an ipBlock. Default: all
   apiServerTo: []
-  # -- Ports of the API server, both before and after the Service's translation
+  # -- The API server's ports, before and after the Service's translation
   apiServerPorts: [443, 6443]
-  # -- More ingress rules, as in a NetworkPolicy
+  # -- More ingress rules
   extraIngress: []
-  # -- More egress rules, as in a NetworkPolicy: for your containers, and for DNS if it is not on port 53 (OpenShift: 5353)
+  # -- More egress rules, such as for your containers
+  # DNS needs one if it is not on port 53 (OpenShift: 5353).
   extraEgress: []
 
 test:
-  # -- Seconds that `helm test` waits for a leader
+  # -- How long `helm test` waits for a leader
   timeoutSeconds: 60
 
 etcd:
-  # -- URLs of the members of one cluster, at most 16, all http or all https: `[https://etcd-0.etcd:2379, …]`. If empty, see
-  # `etcd.trial`
+  # -- Up to 16 URLs of one cluster, all http or all https
+  # For example `[https://etcd-0.etcd:2379, …]`. If empty, see `etcd.trial`.
   endpoints: []
   # Without endpoints the chart runs one etcd member, only for trying things out. When its pod ends, the election has an outage. Its data
   # is lost with the pod, unless `persistence` is on. It has no TLS and no password.
   trial:
-    # -- Run the trial member if `etcd.endpoints` is empty
+    # -- Run one etcd member if the lock is in etcd and `etcd.endpoints` is empty. Not for production
     enabled: true
     image:
-      # -- Registry host. If empty, `global.imageRegistry`, or else the one in `repository`
+      # -- The image's registry. Default: `global.imageRegistry`, else the one in `repository`
       registry: ""
-      # -- Repository of etcd's image. The default includes a registry, which `registry` replaces
+      # -- The image's repository
+      # The default includes a registry, which `registry` replaces.
       repository: quay.io/coreos/etcd
-      # -- Tag: 3.5.32, 3.6.12 or later
+      # -- 3.5.32, 3.6.12 or later
       tag: v3.5.32
-      # -- Digest, as `sha256:…`. It takes precedence over the tag
+      # -- Digest (`sha256:…`). Overrides the tag
       digest: ""
-      # -- When the node pulls the image: Always, IfNotPresent or Never
+      # -- Always, IfNotPresent or Never
       pullPolicy: IfNotPresent
     persistence:
-      # -- Store the data in a PersistentVolumeClaim, so that it survives the pod. Set this when you install the release. To change it
-      # later you must stop all pods, see the README
+      # -- Keep the member's data in a PersistentVolumeClaim. Set it at installation
+      # To change it later you must stop all pods: docs/kubernetes.md#the-trial-etcd.
       enabled: false
-      # -- Size of the claim, or limit of the emptyDir
+      # -- Size of the claim or emptyDir
       size: 1Gi
-      # -- Storage class. If empty, the cluster's default
+      # -- Storage class. Default: the cluster's
       storageClassName: ""
-    # -- Address on which etcd listens. For etcd, 0.0.0.0 includes IPv6
+    # -- The member's address
+    # For etcd, 0.0.0.0 includes IPv6.
     listenHost: 0.0.0.0
-    # -- Resources of the trial member
+    # -- The member's resources
     resources:
       requests:
         cpu: 50m
         memory: 64Mi
       limits:
         memory: 256Mi
-    # -- Node selector of the trial member's pod
+    # -- The member's node selector
     nodeSelector: {}
-    # -- Tolerations of the trial member's pod
+    # -- The member's tolerations
     tolerations: []
 
 service:
   leader:
-    # -- Ports, as in a Service: `[{name: http, port: 80, targetPort: http}]`. If empty, the TCP ports of your containers. Without any
-    # port there is no Service
+    # -- The Service's ports. Default: your containers' TCP ports
+    # As in a Service: `[{name: http, port: 80, targetPort: http}]`. Without any port there is no Service.
     ports: []
   # A headless Service for the StatefulSet, which gives each pod its own DNS name. There is none for a Deployment.
   headless:
-    # -- Create the Service
+    # -- Create a headless Service for a StatefulSet
     enabled: true
-    # -- Name of the Service. If `enabled` is false, name an existing one. If empty, the full name with `-pods`
+    # -- The headless Service's name, or an existing Service's. Default: `<full name>-pods`
+    # Name an existing one if `enabled` is false.
     name: ""
-    # -- Publish pods that are not ready, too, so that peers can find each other earlier
+    # -- Also publish pods that are not ready
+    # So peers can find each other earlier.
     publishNotReadyAddresses: true
-    # -- Annotations of the Service
+    # -- The headless Service's annotations
     annotations: {}
 
 metrics:
   prometheusRule:
-    # -- Create a PrometheusRule with alerts (needs the Prometheus operator's CRDs in the cluster)
+    # -- Create the alerts. Needs the Prometheus operator's CRDs
     enabled: false
-    # -- Labels by which your Prometheus selects rules
+    # -- Labels by which Prometheus selects the PrometheusRule
     labels: {}
-    # -- Annotations of the PrometheusRule
+    # -- The PrometheusRule's annotations
     annotations: {}
-    # -- Which elections the alerts watch: election (this release's), namespace (all in the namespace) or all. With namespace, enable
-    # the rules in one release per namespace; with all, in one release per Prometheus
+    # -- What the alerts watch: election, namespace or all. With the last two, enable them in only one release
+    # election is this release's. With namespace, enable the rules in one release per namespace; with all, in one release per Prometheus.
     scope: election
-    # -- Names of alerts to leave out
+    # -- Alerts to leave out
     disabled: []
-    # -- More labels of every alert, such as a team. A `severity` here replaces that of the rules
+    # -- More labels of every alert
+    # For example a team. A `severity` here replaces that of the rules.
     alertLabels: {}
-    # -- URL of the folder docs/runbooks, with a slash at its end, for the links in alerts. If empty, the links are relative and cannot
-    # be opened
+    # -- URL of docs/runbooks, with a final slash, for the alerts' links
+    # If empty, the links are relative and cannot be opened.
     runbookUrlPrefix: ""
   dashboard:
     # -- Create a ConfigMap with a Grafana dashboard
     enabled: false
-    # -- Labels by which Grafana's sidecar finds the dashboard
+    # -- Labels by which Grafana finds the dashboard
     labels:
       grafana_dashboard: "1"
-    # -- Annotations of the ConfigMap
+    # -- The ConfigMap's annotations
     annotations: {}

@@ -95,7 +95,7 @@ groups:
           runbook_url: docs/runbooks/BellwetherElectionVanished.md
 
       # More terms have begun than there were sidecars. A rolling update causes at most one handover per pod (as that of a StatefulSet
-      # does, see docs/kubernetes.md), and each new pod counts as one more sidecar. Rounded, because increase() extrapolates.
+      # does, see docs/kubernetes-pods.md), and each new pod counts as one more sidecar. Rounded, because increase() extrapolates.
       - alert: BellwetherLeaderFlapping
         expr: |
           (
