@@ -9,8 +9,17 @@ static class Leader
     static readonly string Sidecar = Environment.GetEnvironmentVariable("SIDECAR") ?? "http://localhost:4040";
     static readonly HttpClient Client = new(new SocketsHttpHandler { UseProxy = false }); // Not the proxy in $http_proxy.
     static readonly TimeSpan LongestPiece = TimeSpan.FromMilliseconds(50);
-    // The request needs time too. A resignation waits this long. At most the sidecar's --answer-validity, which is 1 s.
+    // The request needs time too. A resignation waits this long.
     static readonly TimeSpan ValidFor = LongestPiece + TimeSpan.FromMilliseconds(50);
+    static readonly TimeSpan AnswerValidity = TimeSpan.FromSeconds(1); // The sidecar's --answer-validity.
+
+    static Leader()
+    {
+        if (ValidFor > AnswerValidity)
+        {
+            throw new InvalidOperationException("a piece of work is too long for an answer: split it, or see docs/application.md#long-work");
+        }
+    }
 
     /// <summary>Whether this replica leads, and the sidecar's answer. Without an answer it does not lead.</summary>
     static async Task<(bool Leads, JsonNode? Answer)> Ask(string query, TimeSpan timeout)
@@ -33,7 +42,17 @@ static class Leader
     {
         var sent = Stopwatch.StartNew();
         var (leads, answer) = await Ask($"?valid_for={(long)ValidFor.TotalMilliseconds}ms", TimeSpan.FromSeconds(1));
-        return leads ? TimeSpan.FromMilliseconds((int)answer!["valid_for_ms"]!) - sent.Elapsed : TimeSpan.Zero;
+        if (!leads)
+        {
+            return TimeSpan.Zero;
+        }
+        var validForMs = (int)answer!["valid_for_ms"]!;
+        if (validForMs <= LongestPiece.TotalMilliseconds)
+        {
+            // Normal just before a lease ends. If it lasts, the sidecar's --answer-validity is too short.
+            Console.Error.WriteLine($"no work: the answer is valid for only {validForMs} ms");
+        }
+        return TimeSpan.FromMilliseconds(validForMs) - sent.Elapsed;
     }
 
     /// <summary>Asks before each piece of work.</summary>

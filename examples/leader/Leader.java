@@ -11,8 +11,15 @@ class Leader {
     static final String SIDECAR = System.getenv().getOrDefault("SIDECAR", "http://localhost:4040");
     static final HttpClient CLIENT = HttpClient.newHttpClient();
     static final Duration LONGEST_PIECE = Duration.ofMillis(50);
-    // The request needs time too. A resignation waits this long. At most the sidecar's --answer-validity, which is 1 s.
+    // The request needs time too. A resignation waits this long.
     static final Duration VALID_FOR = LONGEST_PIECE.plusMillis(50);
+    static final Duration ANSWER_VALIDITY = Duration.ofSeconds(1); // The sidecar's --answer-validity.
+
+    static {
+        if (VALID_FOR.compareTo(ANSWER_VALIDITY) > 0) {
+            throw new IllegalStateException("a piece of work is too long for an answer: split it, or see docs/application.md#long-work");
+        }
+    }
 
     /** Whether this replica leads, and the sidecar's answer as JSON. */
     record Answer(boolean leads, String json) {
@@ -41,7 +48,12 @@ class Leader {
         if (!answer.leads()) {
             return Duration.ZERO;
         }
-        return Duration.ofMillis(Long.parseLong(answer.get("valid_for_ms"))).minusNanos(System.nanoTime() - sent);
+        long validForMs = Long.parseLong(answer.get("valid_for_ms"));
+        if (validForMs <= LONGEST_PIECE.toMillis()) {
+            // Normal just before a lease ends. If it lasts, the sidecar's --answer-validity is too short.
+            System.err.println("no work: the answer is valid for only " + validForMs + " ms");
+        }
+        return Duration.ofMillis(validForMs).minusNanos(System.nanoTime() - sent);
     }
 
     /** Asks before each piece of work, until the thread is interrupted. */

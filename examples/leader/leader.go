@@ -14,8 +14,16 @@ import (
 
 const longestPiece = 50 * time.Millisecond
 
-// The request needs time too. A resignation waits this long. At most the sidecar's --answer-validity, which is 1 s.
+// The request needs time too. A resignation waits this long.
 const validFor = longestPiece + 50*time.Millisecond
+
+const answerValidity = time.Second // The sidecar's --answer-validity.
+
+func init() {
+	if validFor > answerValidity {
+		panic("a piece of work is too long for an answer: split it, or see docs/application.md#long-work")
+	}
+}
 
 var sidecar = cmp.Or(os.Getenv("SIDECAR"), "http://localhost:4040")
 
@@ -46,6 +54,10 @@ func leadsFor() time.Duration {
 	body, leads := ask(fmt.Sprintf("?valid_for=%dms", validFor.Milliseconds()), time.Second)
 	if !leads {
 		return 0
+	}
+	if body.ValidForMS <= longestPiece.Milliseconds() {
+		// Normal just before a lease ends. If it lasts, the sidecar's --answer-validity is too short.
+		fmt.Fprintf(os.Stderr, "no work: the answer is valid for only %d ms\n", body.ValidForMS)
 	}
 	return time.Duration(body.ValidForMS)*time.Millisecond - time.Since(sent)
 }

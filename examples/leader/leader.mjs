@@ -1,10 +1,16 @@
 // Work that only the leader does. The sidecar says whether this replica leads.
+import { existsSync, realpathSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 
 const SIDECAR = process.env.SIDECAR ?? "http://localhost:4040";
 const LONGEST_PIECE_MS = 50;
-// The request needs time too. A resignation waits this long. At most the sidecar's --answer-validity, which is 1 s.
+// The request needs time too. A resignation waits this long.
 const VALID_FOR_MS = LONGEST_PIECE_MS + 50;
+const ANSWER_VALIDITY_MS = 1000; // The sidecar's --answer-validity.
+if (VALID_FOR_MS > ANSWER_VALIDITY_MS) {
+  throw new Error("a piece of work is too long for an answer: split it, or see docs/application.md#long-work");
+}
 
 /** Whether this replica leads, and the sidecar's answer. Without an answer it does not lead. */
 async function ask(query, timeoutMs) {
@@ -17,14 +23,19 @@ async function ask(query, timeoutMs) {
 }
 
 /** How many milliseconds are left in which this replica surely leads. */
-async function leadsForMs() {
+export async function leadsForMs() {
   const sent = performance.now();
   const { answer, leads } = await ask(`?valid_for=${VALID_FOR_MS}ms`, 1000);
-  return leads ? sent + answer.valid_for_ms - performance.now() : 0;
+  if (!leads) return 0;
+  if (answer.valid_for_ms <= LONGEST_PIECE_MS) {
+    // Normal just before a lease ends. If it lasts, the sidecar's --answer-validity is too short.
+    console.error(`no work: the answer is valid for only ${answer.valid_for_ms} ms`);
+  }
+  return sent + answer.valid_for_ms - performance.now();
 }
 
 /** Asks before each piece of work. */
-async function work(stop) {
+export async function work(stop) {
   console.log("the work starts");
   while (!stop.aborted) {
     if ((await leadsForMs()) > LONGEST_PIECE_MS) console.log("one piece of work");
@@ -34,7 +45,7 @@ async function work(stop) {
 }
 
 /** Starts the work when this replica becomes the leader, and stops it when it no longer leads. */
-async function follow() {
+export async function follow() {
   let seen = "", term = 0, stop, worker;
   for (;;) {
     // This answer permits no work, so it needs no validity.
@@ -52,4 +63,6 @@ async function follow() {
   }
 }
 
-await follow();
+// Only if this file is the program, not if it is imported.
+const program = process.argv[1] ?? "";
+if (existsSync(program) && realpathSync(program) === fileURLToPath(import.meta.url)) await follow();

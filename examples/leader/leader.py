@@ -3,6 +3,7 @@
 import http.client
 import json
 import os
+import sys
 import threading
 import time
 from contextlib import closing
@@ -11,8 +12,11 @@ from urllib.parse import urlsplit
 
 SIDECAR = urlsplit(os.environ.get("SIDECAR", "http://localhost:4040"))
 LONGEST_PIECE_MS = 50
-# The request needs time too. A resignation waits this long. At most the sidecar's --answer-validity, which is 1 s.
+# The request needs time too. A resignation waits this long.
 VALID_FOR_MS = LONGEST_PIECE_MS + 50
+ANSWER_VALIDITY_MS = 1000  # The sidecar's --answer-validity.
+if VALID_FOR_MS > ANSWER_VALIDITY_MS:
+    raise ValueError("a piece of work is too long for an answer: split it, or see docs/application.md#long-work")
 
 
 def ask(query: str, timeout: float) -> tuple[bool, dict[str, Any]]:
@@ -30,7 +34,12 @@ def leads_for_ms() -> float:
     """How many milliseconds are left in which this replica surely leads."""
     sent = time.monotonic()
     leads, answer = ask(f"?valid_for={VALID_FOR_MS}ms", timeout=1)
-    return answer["valid_for_ms"] - (time.monotonic() - sent) * 1000 if leads else 0
+    if not leads:
+        return 0
+    if answer["valid_for_ms"] <= LONGEST_PIECE_MS:
+        # Normal just before a lease ends. If it lasts, the sidecar's --answer-validity is too short.
+        print(f"no work: the answer is valid for only {answer['valid_for_ms']} ms", file=sys.stderr)
+    return answer["valid_for_ms"] - (time.monotonic() - sent) * 1000
 
 
 def work(stop: threading.Event) -> None:

@@ -10,9 +10,10 @@ static class Once
     };
 
     /// <summary>Whether to start this run here. False: another replica has it. Throws if that is not known.</summary>
-    static async Task<bool> IsMine(string job, string every, TimeSpan giveUpAfter)
+    static async Task<bool> IsMine(string job, string schedule, string timezone, TimeSpan giveUpAfter)
     {
-        var url = $"{Sidecar}/once/{job}?every={every}&run={Guid.NewGuid()}";
+        var times = $"schedule={Uri.EscapeDataString(schedule)}&timezone={Uri.EscapeDataString(timezone)}";
+        var url = $"{Sidecar}/once/{job}?{times}&run={Guid.NewGuid()}";
         var began = Stopwatch.StartNew();
         while (true)
         {
@@ -42,8 +43,8 @@ static class Once
 
     static async Task Main()
     {
-        // In place of your scheduler: every day at 02:00, on every replica.
-        if (await IsMine("nightly-report", "24h", TimeSpan.FromSeconds(60)))
+        // In place of your scheduler: every day at 02:00 UTC, on every replica.
+        if (await IsMine("nightly-report", "0 2 * * *", "UTC", TimeSpan.FromSeconds(60)))
         {
             Console.WriteLine("the report runs here");
         }

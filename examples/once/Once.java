@@ -1,5 +1,8 @@
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import java.io.IOException;
 import java.net.URI;
+import java.net.URLEncoder;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse.BodyHandlers;
@@ -12,8 +15,9 @@ class Once {
     static final HttpClient CLIENT = HttpClient.newBuilder().proxy(HttpClient.Builder.NO_PROXY).connectTimeout(Duration.ofSeconds(5)).build();
 
     /** Whether to start this run here. False: another replica has it. Throws if that is not known. */
-    static boolean isMine(String job, String every, Duration giveUpAfter) throws IOException, InterruptedException {
-        var uri = URI.create(SIDECAR + "/once/" + job + "?every=" + every + "&run=" + UUID.randomUUID());
+    static boolean isMine(String job, String schedule, String timezone, Duration giveUpAfter) throws IOException, InterruptedException {
+        var times = "schedule=" + URLEncoder.encode(schedule, UTF_8) + "&timezone=" + URLEncoder.encode(timezone, UTF_8);
+        var uri = URI.create(SIDECAR + "/once/" + job + "?" + times + "&run=" + UUID.randomUUID());
         var request = HttpRequest.newBuilder(uri).POST(HttpRequest.BodyPublishers.noBody()).timeout(Duration.ofSeconds(5)).build();
         long began = System.nanoTime();
         while (true) {
@@ -37,8 +41,8 @@ class Once {
     }
 
     public static void main(String[] arguments) throws IOException, InterruptedException {
-        // In place of your scheduler: every day at 02:00, on every replica.
-        if (isMine("nightly-report", "24h", Duration.ofSeconds(60))) {
+        // In place of your scheduler: every day at 02:00 UTC, on every replica.
+        if (isMine("nightly-report", "0 2 * * *", "UTC", Duration.ofSeconds(60))) {
             System.out.println("the report runs here");
         }
     }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log"
 	"net/http"
+	"net/url"
 	"os"
 	"time"
 )
@@ -22,8 +23,8 @@ func sidecar() string {
 }
 
 // post returns the status 0 if there is no answer.
-func post(url string) (status int, reason string) {
-	answer, err := client.Post(url, "", nil)
+func post(target string) (status int, reason string) {
+	answer, err := client.Post(target, "", nil)
 	if err != nil {
 		return 0, "no answer: " + err.Error()
 	}
@@ -33,14 +34,15 @@ func post(url string) (status int, reason string) {
 }
 
 // isMine says whether to start this run here. False without an error: another replica has it.
-func isMine(job, every string, giveUpAfter time.Duration) (bool, error) {
+func isMine(job, schedule, timezone string, giveUpAfter time.Duration) (bool, error) {
 	id := make([]byte, 16)
 	rand.Read(id)
 	run := fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
-	url := fmt.Sprintf("%s/once/%s?every=%s&run=%s", sidecar(), job, every, run)
+	query := url.Values{"schedule": {schedule}, "timezone": {timezone}, "run": {run}}
+	target := fmt.Sprintf("%s/once/%s?%s", sidecar(), job, query.Encode())
 	deadline := time.Now().Add(giveUpAfter)
 	for {
-		status, reason := post(url)
+		status, reason := post(target)
 		if status == 200 || status == 409 {
 			return status == 200, nil
 		}
@@ -52,8 +54,8 @@ func isMine(job, every string, giveUpAfter time.Duration) (bool, error) {
 }
 
 func main() {
-	// In place of your scheduler: every day at 02:00, on every replica.
-	mine, err := isMine("nightly-report", "24h", 60*time.Second)
+	// In place of your scheduler: every day at 02:00 UTC, on every replica.
+	mine, err := isMine("nightly-report", "0 2 * * *", "UTC", 60*time.Second)
 	if err != nil {
 		log.Fatal(err)
 	}

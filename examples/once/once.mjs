@@ -1,8 +1,10 @@
 // A scheduler inside the application. Each scheduled run starts on one replica, and the sidecar says on which.
 import { randomUUID } from "node:crypto";
+import { existsSync, realpathSync } from "node:fs";
 import { request } from "node:http";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 
 const SIDECAR = process.env.SIDECAR ?? "http://localhost:4040";
 
@@ -14,8 +16,8 @@ async function post(url) {
 }
 
 /** Whether to start this run here. False: another replica has it. Throws if that is not known. */
-export async function isMine(job, every, giveUpAfterMs = 60 * 1000) {
-  const url = `${SIDECAR}/once/${job}?every=${every}&run=${randomUUID()}`;
+export async function isMine(job, schedule, timezone, giveUpAfterMs = 60 * 1000) {
+  const url = `${SIDECAR}/once/${job}?${new URLSearchParams({ schedule, timezone, run: randomUUID() })}`;
   const deadline = performance.now() + giveUpAfterMs;
   for (;;) {
     const { status, reason } = await post(url).catch((error) => ({ reason: `no answer: ${error.code ?? error}` }));
@@ -27,5 +29,9 @@ export async function isMine(job, every, giveUpAfterMs = 60 * 1000) {
   }
 }
 
-// In place of your scheduler: every day at 02:00, on every replica.
-if (await isMine("nightly-report", "24h")) console.log("the report runs here");
+// Only if this file is the program, not if it is imported.
+const program = process.argv[1] ?? "";
+if (existsSync(program) && realpathSync(program) === fileURLToPath(import.meta.url)) {
+  // In place of your scheduler: every day at 02:00 UTC, on every replica.
+  if (await isMine("nightly-report", "0 2 * * *", "UTC")) console.log("the report runs here");
+}

@@ -5,14 +5,14 @@ import os
 import time
 import uuid
 from contextlib import closing
-from urllib.parse import urlsplit
+from urllib.parse import urlencode, urlsplit
 
 SIDECAR = os.environ.get("SIDECAR", "http://localhost:4040")
 
 
-def is_mine(job: str, every: str, give_up_after: float = 60) -> bool:
+def is_mine(job: str, schedule: str, timezone: str, give_up_after: float = 60) -> bool:
     """Whether to start this run here. False: another replica has it. Raises an error if that is not known."""
-    path = f"/once/{job}?every={every}&run={uuid.uuid4()}"
+    path = f"/once/{job}?" + urlencode({"schedule": schedule, "timezone": timezone, "run": uuid.uuid4()})
     deadline = time.monotonic() + give_up_after
     while True:
         try:
@@ -31,6 +31,6 @@ def is_mine(job: str, every: str, give_up_after: float = 60) -> bool:
 
 
 if __name__ == "__main__":
-    # In place of your scheduler: every day at 02:00, on every replica.
-    if is_mine("nightly-report", every="24h"):
+    # In place of your scheduler: every day at 02:00 UTC, on every replica.
+    if is_mine("nightly-report", schedule="0 2 * * *", timezone="UTC"):
         print("the report runs here")

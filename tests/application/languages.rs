@@ -1,4 +1,4 @@
-//! The programs of docs/languages.md, with real sidecars.
+//! The programs of docs/application.md, with real sidecars.
 
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -35,6 +35,7 @@ const REQUEST_IS_OVER: Duration = Duration::from_secs(2);
 const STARTS: &str = "the work starts";
 const PIECE: &str = "one piece of work";
 const STOPS: &str = "the work stops";
+const TOO_BRIEF: &str = "no work: the answer is valid for only 40 ms";
 
 fn is_installed(runtime: &str) -> bool {
     let argument = if runtime == "go" { "version" } else { "--version" };
@@ -112,7 +113,8 @@ impl Program {
     fn start(runtime: &'static str, folder: &Path, sidecar: &Sidecar) -> Result<Self> {
         let mut command = command(runtime, "leader", folder)?;
         let output = folder.join(format!("{runtime}.out"));
-        command.env("SIDECAR", address(sidecar)).stdout(File::create(&output)?);
+        let file = File::create(&output)?;
+        command.env("SIDECAR", address(sidecar)).stderr(file.try_clone()?).stdout(file);
         Ok(Self { runtime, output, _process: Process::spawn(command)? })
     }
 
@@ -139,6 +141,7 @@ fn every_program_works_only_while_its_replica_leads_and_every_job_runs_on_one_re
     ensure!(!runtimes.is_empty(), "none of {RUNTIMES:?} is installed");
     let folder = tempfile::TempDir::new()?;
     every_program_works_only_while_its_replica_leads(&runtimes, folder.path())?;
+    every_program_refuses_a_piece_that_is_too_long(&runtimes)?;
     every_job_runs_on_one_replica(&runtimes, folder.path())?;
     if !missing.is_empty() {
         return skip(&format!("not installed or too old: {}; passed with {}", missing.join(", "), runtimes.join(", ")));
@@ -194,12 +197,32 @@ fn every_program_works_only_while_its_replica_leads(runtimes: &[&'static str], f
         programs.iter().try_fold(true, |all, program| Ok(all && program.count(STARTS)? >= 3))
     })?;
     let mut answered = 0;
-    wait_for("the programs ask before their pieces", PATIENCE, || {
+    wait_for("the programs ask before their pieces, and say why they do no work", PATIENCE, || {
         answered += answer_too_briefly(&listener)?;
-        Ok(answered >= 5 * programs.len())
+        let enough = answered >= 5 * programs.len();
+        programs.iter().try_fold(enough, |all, program| Ok(all && program.count(TOO_BRIEF)? >= 1))
     })?;
     let after = pieces()?;
     ensure!(after == before, "pieces of work without enough time: {before:?}, then {after:?}");
+    Ok(())
+}
+
+/// Runs copies of the programs whose longest piece, which is their first `50`, takes 2 s.
+fn every_program_refuses_a_piece_that_is_too_long(runtimes: &[&str]) -> Result<()> {
+    let copies = tempfile::TempDir::new()?;
+    let folder = copies.path();
+    for entry in fs::read_dir(format!("{EXAMPLES}/leader"))? {
+        let entry = entry?;
+        fs::write(folder.join(entry.file_name()), fs::read_to_string(entry.path())?.replacen("50", "2000", 1))?;
+    }
+    for runtime in runtimes {
+        let stderr = tempfile::NamedTempFile::new()?;
+        let mut program = command_in(folder, runtime, "leader", folder)?;
+        program.stderr(stderr.reopen()?);
+        let mut process = Process::spawn(program)?;
+        let (exit, said) = (process.wait_exit(PATIENCE)?, fs::read_to_string(stderr.path())?);
+        ensure!(!exit.success() && said.contains("too long for an answer"), "{runtime}: {exit}: {said}");
+    }
     Ok(())
 }
 
@@ -295,14 +318,51 @@ fn fails_after(mut program: Command, statuses: &[Option<u16>]) -> Result<()> {
 }
 
 #[test]
+fn the_long_job_runs_on_one_replica_and_reports_its_end() -> Result<()> {
+    if !is_installed("python3") {
+        return skip("not installed: python3");
+    }
+    let store = LockStore::file()?;
+    let sidecars = [start_sidecar("web-0", &store)?, start_sidecar("web-1", &store)?];
+    let mut program = Command::new("python3");
+    program.arg(format!("{EXAMPLES}/once/long_job.py"));
+    let mut printed = String::new();
+    for sidecar in &sidecars {
+        printed += &run(program.env("SIDECAR", address(sidecar)))?;
+    }
+    ensure!(printed == "one step of the export\n".repeat(3), "{printed:?}");
+    let jobs = sidecars[1].request("GET", "/once", &[])?.json();
+    ensure!(jobs["jobs"][0]["state"] == "ended" && jobs["jobs"][0]["exit_code"] == 0, "{jobs}");
+    Ok(())
+}
+
+#[test]
+fn an_import_of_the_node_files_gives_their_functions_and_starts_nothing() -> Result<()> {
+    const IMPORT: &str = "import { follow, leadsForMs, work } from './leader/leader.mjs'; \
+                          import { isMine } from './once/once.mjs';";
+    if !is_installed("node") {
+        return skip("not installed: node");
+    }
+    let store = LockStore::file()?;
+    let sidecar = start_sidecar("web-0", &store)?;
+    sidecar.wait_until_leading(PATIENCE)?;
+    let mut node = Command::new("node");
+    node.args(["--input-type=module", "--eval", IMPORT]).current_dir(EXAMPLES).env("SIDECAR", address(&sidecar));
+    let mut process = Process::spawn(node)?;
+    ensure!(process.wait_exit(PATIENCE)?.success(), "the import fails");
+    ensure!(sidecar.request("DELETE", "/once/nightly-report", &[])?.status == 404, "the import has taken a run");
+    Ok(())
+}
+
+#[test]
 fn the_page_links_to_every_program() -> Result<()> {
-    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/languages.md"))?;
+    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/application.md"))?;
     for folder in ["leader", "once"] {
         for entry in fs::read_dir(format!("{EXAMPLES}/{folder}"))? {
             let file = entry?.file_name();
             let name = file.to_str().context("a file's name is not UTF-8")?;
             let link = format!("[{name}](../examples/{folder}/{name})");
-            ensure!(page.contains(&link), "docs/languages.md has no link to examples/{folder}/{name}");
+            ensure!(page.contains(&link), "docs/application.md has no link to examples/{folder}/{name}");
         }
     }
     Ok(())
