@@ -14,8 +14,9 @@ const TRIALS: Amounts<u16> = Amounts { whole: 50, quick: 2 };
 
 /// Compares Bellwether with its peers, in one run.
 ///
-/// Without arguments it measures everything and writes target/bench/results.json, the tables of docs/benchmarks.md and
-/// its plots. `make bench` builds and finds the programs that it needs.
+/// Without arguments it measures everything, writes report.md and results.json to target/bench, and updates the tables
+/// of docs/benchmarks.md. A run that leaves docs as they are writes to target/bench/partial or target/bench/quick.
+/// `make bench` builds and finds the programs that it needs.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "compare", bin_name = "make bench", override_usage = "make bench [ARGS='OPTIONS']")]
 #[command(after_help = "BELLWETHER_ELECTOR=PATH: measures the cost of nais/elector as well, built from its source")]
@@ -39,11 +40,11 @@ pub struct Args {
     /// In the growth, measures only one election with this many candidates, may be repeated; leaves docs as they are
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(2..=3000))]
     pub candidates: Vec<u16>,
-    /// Measures nothing: writes docs and plots again from the results of a whole run, target/bench/results.json
+    /// Measures nothing: writes the report and docs again from the results of a whole run, target/bench/results.json
     #[arg(long, value_name = "FILE", conflicts_with_all = ["only", "quick", "trials", "alone", "candidates"])]
     pub report_from: Option<PathBuf>,
-    /// Measures this part again, puts it into the results of a whole run, target/bench/results.json, and writes docs
-    /// again
+    /// Measures this part again, puts it into the results of a whole run, target/bench/results.json, and writes the
+    /// report and docs again
     #[arg(long, value_enum, value_name = "PART")]
     #[arg(conflicts_with_all = ["only", "quick", "alone", "candidates", "report_from"])]
     pub again: Option<Part>,
@@ -93,13 +94,14 @@ impl Args {
         self.only.is_empty() && !self.quick && !self.alone && self.candidates.is_empty()
     }
 
-    /// The file for the results. Quick and partial runs do not overwrite the results of a whole run.
-    pub fn results_file(&self) -> &'static Path {
-        Path::new(match (self.quick, self.is_for_docs()) {
-            (true, _) => "target/bench/results-quick.json",
-            (false, false) => "target/bench/results-partial.json",
+    /// The file for the results. The report goes beside it. Quick and partial runs do not overwrite a whole run.
+    pub fn results_file(&self) -> &Path {
+        let file = match (self.quick, self.is_for_docs()) {
+            (true, _) => "target/bench/quick/results.json",
+            (false, false) => "target/bench/partial/results.json",
             (false, true) => "target/bench/results.json",
-        })
+        };
+        self.report_from.as_deref().unwrap_or_else(|| Path::new(file))
     }
 
     /// The amount for this run.

@@ -18,7 +18,7 @@ pub const LEASE_TTL: Duration = Duration::from_secs(15);
 /// their watch fails.
 pub const SHEDLOCK_RETRY: Duration = Duration::from_secs(1);
 
-/// A program with certain settings. docs/benchmarks.md describes each.
+/// A program with certain settings. benches/compare/methods.md describes each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub enum Elector {
     BellwetherAtOnce,

@@ -1,20 +1,23 @@
-//! Invented results, for the tests of the requirements: a real run takes most of an hour.
+//! Invented results, for the tests: a real run takes an hour.
 
 use std::time::Duration;
 
 use crate::api_load::ApiLoad;
 use crate::cost::{Costs, IdleCost, Role};
+use crate::deletion::Deletion;
 use crate::elector::Elector::{
-    Bellwether, BellwetherAtOnce, BellwetherLease, BellwetherLeaseAtOnce, ClientGo, ClientGoFast, EtcdElection,
-    EtcdRecipe,
+    Bellwether, BellwetherAtOnce, BellwetherLease, BellwetherLeaseAtOnce, BellwetherPostgres, ClientGo, ClientGoFast,
+    EtcdElection, EtcdRecipe,
 };
 use crate::environment::Storage;
 use crate::failover::{CleanStops, Failover, Trial, Trials};
 use crate::floor::Floor;
 use crate::growth::{GrowthResult, Size};
 use crate::load::Connections;
+use crate::locks::{LockResult, Locks};
 use crate::poll::{HighestRate, Polls, RateLatencies, Server};
 use crate::port::PortResult;
+use crate::postgres::DatabaseLoad;
 use crate::process_cost::HeldResources;
 use crate::results::Results;
 use crate::stats::Times;
@@ -24,6 +27,9 @@ pub fn results() -> Results {
         |candidates, per_hour| ApiLoad { elector: BellwetherLeaseAtOnce, candidates, per_hour, per_failover: 5.0 };
     Results {
         failover: failover(),
+        deletion: Deletion { to_event: times(2.0), to_503: times(3.0) },
+        dead_heir: vec![(Bellwether, times(600.0))],
+        locks: Some(locks()),
         polls: Some(polls()),
         costs: Some(costs()),
         growth: vec![growth(1, 3, 4.0), growth(1, 1000, 14.0), growth(1000, 3, 9.0)],
@@ -64,6 +70,20 @@ fn failover() -> Failover {
     let clean = [(Storage::Memory, 2.0), (Storage::Disk, 4.0), (Storage::SlowDisk, 15.0)];
     let clean = clean.map(|(storage, median)| CleanStops { storage, floor: floor(median), trials: all(0.0) });
     Failover { clean: clean.into(), crash: all(14_000.0) }
+}
+
+fn locks() -> Locks {
+    let result = |elector| LockResult {
+        elector,
+        starts: times(40.0),
+        stops: times(1020.0),
+        stops_at_once: times(20.0),
+        crashes: times(12_000.0),
+        floor: times(1.0),
+        resident: 8 << 20,
+        load: Some(DatabaseLoad { connections: 6, statements: 500.0, commits: 12.0 }),
+    };
+    Locks { postgres_version: "15".into(), results: [Bellwether, BellwetherPostgres].map(result).into() }
 }
 
 fn polls() -> Polls {

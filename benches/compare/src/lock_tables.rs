@@ -5,7 +5,7 @@ use crate::locks::{LockResult, Locks};
 use crate::markdown::{percentile, table};
 use crate::stats::{Times, mebibytes, three_digits, whole, written};
 
-/// Each table, with its name in docs/benchmarks.md.
+/// Each table, with the name of its marker in benches/compare/methods.md.
 pub fn all(locks: &Locks) -> Vec<(String, String)> {
     let results = &locks.results;
     let Some(etcd) = results.first() else { return Vec::new() };
@@ -13,8 +13,9 @@ pub fn all(locks: &Locks) -> Vec<(String, String)> {
     all.map(|(name, text)| (format!("locks, {name}"), text)).into()
 }
 
-fn name(result: &LockResult) -> String {
-    if result.elector == Elector::Bellwether { "Bellwether on etcd" } else { result.elector.name() }.to_owned()
+/// The name beside other locks.
+pub fn name(who: Elector) -> String {
+    if who == Elector::Bellwether { "Bellwether on etcd" } else { who.name() }.to_owned()
 }
 
 fn times(results: &[LockResult], etcd: &LockResult) -> String {
@@ -25,7 +26,7 @@ fn times(results: &[LockResult], etcd: &LockResult) -> String {
     table(results, |it| {
         let [memory, of_etcd] = [it.resident, etcd.resident].map(mebibytes);
         vec![
-            ("", name(it)),
+            ("", name(it.elector)),
             ("first leader", median(&it.starts, &etcd.starts)),
             ("SIGTERM", median(&it.stops, &etcd.stops)),
             ("SIGTERM, at once", median(&it.stops_at_once, &etcd.stops_at_once)),
@@ -41,7 +42,7 @@ fn floors(results: &[LockResult]) -> String {
     table(rows, |(it, floor, stop)| {
         let what = if it.elector == Elector::BellwetherFile { "write and rename of a file" } else { "durable commit" };
         vec![
-            ("", name(it)),
+            ("", name(it.elector)),
             ("floor", what.to_owned()),
             ("floor's median", written(floor)),
             ("SIGTERM, at once ÷ floor", three_digits(stop.div_duration_f64(floor))),
@@ -49,10 +50,10 @@ fn floors(results: &[LockResult]) -> String {
     })
 }
 
-fn load(results: &[LockResult]) -> String {
+pub fn load(results: &[LockResult]) -> String {
     table(results.iter().filter_map(|it| Some((it, it.load?))), |(it, load)| {
         vec![
-            ("", name(it)),
+            ("", name(it.elector)),
             ("connections", load.connections.to_string()),
             ("statements per minute", whole(load.statements)),
             ("commits that write, per minute", whole(load.commits)),

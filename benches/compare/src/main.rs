@@ -1,6 +1,7 @@
 //! `make bench`: Bellwether and its peers, measured side by side in one run.
 //!
-//! docs/benchmarks.md describes each method by hand, with its intervals and amounts. Change it together with them.
+//! benches/compare/methods.md and, in short, docs/benchmarks.md describe each method by hand, with its intervals and
+//! amounts. Change them together with the code.
 
 mod amounts;
 mod api_load;
@@ -23,11 +24,13 @@ mod locks;
 mod machine;
 mod markdown;
 mod page;
+mod page_tables;
 mod plot;
 mod poll;
 mod port;
 mod postgres;
 mod process_cost;
+mod report;
 mod requirements;
 mod results;
 mod stats;
@@ -53,15 +56,14 @@ fn main() -> Result<()> {
         println!("{}", serde_json::to_string(&load::run(load)?)?);
         return Ok(());
     }
-    let results = match &args.report_from {
-        Some(file) => Results::load(file)?,
-        None => measure(&args)?,
-    };
+    let results = if args.report_from.is_some() { Results::load(args.results_file())? } else { measure(&args)? };
     for (name, table) in tables::all(&results) {
         println!("## {name}\n\n{table}");
     }
+    let folder = args.results_file().parent().context("the results are in no folder")?;
+    eprintln!("The report is in {}", report::write(folder, &results)?.display());
     if args.is_for_docs() {
-        page::write(Path::new("docs"), &results)?;
+        page::write(Path::new("docs/benchmarks.md"), &results)?;
     }
     Ok(())
 }

@@ -2,6 +2,9 @@
 
 use crate::stats::{Times, written};
 
+/// Begins the line that marks the place of a table in a text. The table's name and ` -->` follow.
+pub const MARKER: &str = "<!-- make bench: ";
+
 /// The cells of a row, each after the title of its column.
 pub type Row = Vec<(&'static str, String)>;
 
@@ -22,6 +25,17 @@ pub fn table<T>(items: impl IntoIterator<Item = T>, row: impl Fn(T) -> Row) -> S
         }
     }
     lines.join("\n") + "\n"
+}
+
+/// Removes the padding from the tables of a text, so that a new figure changes only its own line.
+pub fn unpadded(text: &str) -> String {
+    let line = |line: &str| match line.split_whitespace().collect::<Vec<_>>() {
+        words if line.starts_with("| --") => {
+            words.iter().map(|word| &word[word.len().saturating_sub(3)..]).collect::<String>() + "\n"
+        }
+        words => words.join(" ") + "\n",
+    };
+    text.lines().map(line).collect()
 }
 
 pub fn percentile(times: &Times, percent: f64) -> String {

@@ -1,9 +1,9 @@
-//! The results as pictures: docs/benchmarks/*.svg.
+//! The plots of the report.
 
 use std::ops::Range;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use plotters::coord::Shift;
 use plotters::coord::ranged1d::{AsRangedCoord, ValueFormatter};
 use plotters::element::DashedPathElement;
@@ -38,25 +38,34 @@ type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 /// A name for the legend, and points.
 type Line = (String, Vec<(f64, f64)>);
 
-/// All plots with their file names.
+/// The plots of what was measured, with their file names.
 ///
 /// # Errors
-/// When the results are not those of a whole run.
-pub fn all(results: &Results) -> Result<[(&'static str, String); 3]> {
-    let (clean, polls) = results.failover.on_disk().zip(results.polls.as_ref()).context("plots need a whole run")?;
-    let (crash, floor) = (&results.failover.crash, Some(&clean.floor.settled));
-    let stops = picture(1, |panels| {
-        distributions(&panels[0], "From SIGTERM to the next leader's first 200", &clean.trials, Origin::Signal, floor)
-    })?;
-    let crashes = picture(2, |panels| {
-        distributions(&panels[0], "From kill -9 to the next leader's first 200", crash, Origin::Signal, None)?;
-        distributions(&panels[1], "From the lock's deletion to that 200", crash, Origin::Release, floor)
-    })?;
-    let latency = picture(2, |panels| {
-        latencies(&panels[0], polls, Connections::Kept)?;
-        latencies(&panels[1], polls, Connections::Fresh)
-    })?;
-    Ok([("failover.svg", stops), ("failover-crash.svg", crashes), ("latency.svg", latency)])
+/// When a plot cannot be drawn.
+pub fn all(results: &Results) -> Result<Vec<(&'static str, String)>> {
+    let (clean, crash) = (results.failover.on_disk(), &results.failover.crash);
+    let floor = clean.map(|it| &it.floor.settled);
+    let mut all = Vec::new();
+    if let Some(clean) = clean {
+        let title = "From SIGTERM to the next leader's first 200";
+        let svg = picture(1, |panels| distributions(&panels[0], title, &clean.trials, Origin::Signal, floor))?;
+        all.push(("failover.svg", svg));
+    }
+    if !crash.is_empty() {
+        let svg = picture(2, |panels| {
+            distributions(&panels[0], "From kill -9 to the next leader's first 200", crash, Origin::Signal, None)?;
+            distributions(&panels[1], "From the lock's deletion to that 200", crash, Origin::Release, floor)
+        })?;
+        all.push(("failover-crash.svg", svg));
+    }
+    if let Some(polls) = &results.polls {
+        let svg = picture(2, |panels| {
+            latencies(&panels[0], polls, Connections::Kept)?;
+            latencies(&panels[1], polls, Connections::Fresh)
+        })?;
+        all.push(("latency.svg", svg));
+    }
+    Ok(all)
 }
 
 /// This many panels, one below the other.

@@ -112,6 +112,13 @@ pub struct Polls {
     pub answer_bytes: Vec<(Server, usize)>,
 }
 
+impl Polls {
+    /// The latencies at half of the Go handler's highest rate.
+    pub fn at_half_load(&self, server: Server, connections: Connections) -> Option<&RateLatencies> {
+        self.at_rate.iter().find(|it| (it.server, it.connections, it.part) == (server, connections, 50))
+    }
+}
+
 /// How long to measure.
 #[derive(Clone, Copy, Debug)]
 pub struct Amount {

@@ -142,10 +142,10 @@ impl Proxy {
     }
 }
 
-/// Each table, with its name in docs/benchmarks.md.
-pub fn tables(results: &[PortResult]) -> Vec<(String, String)> {
+/// The table of the rates.
+pub fn rates(results: &[PortResult]) -> String {
     let rates = results.iter().flat_map(|it| it.rates.iter().map(move |rate| (it, rate)));
-    let rates = table(rates, |(it, (load, [ours, haproxy]))| {
+    table(rates, |(it, (load, [ours, haproxy]))| {
         vec![
             ("protocol", it.protocol.clone()),
             ("load", load.clone()),
@@ -153,10 +153,13 @@ pub fn tables(results: &[PortResult]) -> Vec<(String, String)> {
             ("HAProxy", whole(*haproxy)),
             ("ratio", three_digits(ours / haproxy)),
         ]
-    });
-    let newcomers = table(results, |it| {
+    })
+}
+
+/// The table of the times of new connections.
+pub fn newcomers(results: &[PortResult]) -> String {
+    table(results, |it| {
         let [ours, haproxy] = it.newcomers.each_ref().map(|times| times.median().map(written).unwrap_or_default());
         vec![("protocol", it.protocol.clone()), ("Bellwether", ours), ("HAProxy", haproxy)]
-    });
-    vec![("leader port, rates".to_owned(), rates), ("leader port, new connections".to_owned(), newcomers)]
+    })
 }

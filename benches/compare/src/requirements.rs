@@ -146,11 +146,8 @@ impl Requirements {
             self.ratio(&what, AtLeast(1.5), ours, go);
         }
         for connections in Connections::ALL {
-            let [ours, go] = Server::ALL.map(|server| {
-                let half =
-                    polls.at_rate.iter().find(|it| (it.server, it.connections, it.part) == (server, connections, 50));
-                Some(half?.latency(99.0)?.as_secs_f64())
-            });
+            let [ours, go] =
+                Server::ALL.map(|server| Some(polls.at_half_load(server, connections)?.latency(99.0)?.as_secs_f64()));
             let what = format!("/leader, {}, p99 at half load: Bellwether ÷ Go handler", connections.name());
             self.ratio(&what, AtMost(1.0), ours, go);
         }

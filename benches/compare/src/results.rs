@@ -1,4 +1,4 @@
-//! All results of one run, as they are saved. The docs can be written again from them.
+//! All results of one run, as they are saved. The report and the docs can be written again from them.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The results as Markdown tables.
+//! The tables of the report.
 
 use std::time::Duration;
 
@@ -7,21 +7,20 @@ use crate::elector::Elector;
 use crate::failover::{Origin, Trials};
 use crate::floor::Floor;
 use crate::growth::GrowthResult;
-use crate::lock_tables;
 use crate::machine::Machine;
 use crate::markdown::{Row, percentile, table};
 use crate::poll::Polls;
 use crate::requirements::{self, Requirement};
 use crate::results::Results;
 use crate::stats::{Times, mebibytes, megabytes, three_digits, whole, written};
+use crate::{lock_tables, port};
 
-/// Each table that has figures, with its name in docs/benchmarks.md.
+/// Each table that has figures, with the name of its marker in benches/compare/methods.md.
 pub fn all(results: &Results) -> Vec<(String, String)> {
     let postgres = results.locks.as_ref().map(|locks| ("PostgreSQL".to_owned(), locks.postgres_version.clone()));
     let machine = machine(&results.machine, results.versions.iter().cloned().chain(postgres));
     let mut all = vec![("run".to_owned(), run(results)), ("machine".to_owned(), machine)];
     all.extend(results.locks.iter().flat_map(lock_tables::all));
-    all.extend(crate::port::tables(&results.port).into_iter().filter(|_| !results.port.is_empty()));
     let mut add = |name: &str, text: String| all.push((name.to_owned(), text));
     for clean in &results.failover.clean {
         for origin in [Origin::Signal, Origin::Release] {
@@ -53,13 +52,15 @@ pub fn all(results: &Results) -> Vec<(String, String)> {
     let left_out = results.left_out.iter().map(|why| format!("left out: {why}"));
     add("many candidates, idle", with_notes(table(&results.growth, growth_idle), left_out));
     add("requests to the API server", api_load(results));
+    add("leader port, rates", port::rates(&results.port));
+    add("leader port, new connections", port::newcomers(&results.port));
     add("requirements", verdict(&requirements::of(results)));
     all.retain(|(_, text)| !text.is_empty());
     all
 }
 
 /// Adds each note as a paragraph.
-fn with_notes(text: String, notes: impl IntoIterator<Item = String>) -> String {
+pub fn with_notes(text: String, notes: impl IntoIterator<Item = String>) -> String {
     notes.into_iter().fold(text, |text, note| format!("{text}\n{note}\n"))
 }
 
@@ -69,7 +70,9 @@ fn run(results: &Results) -> String {
         .again
         .iter()
         .map(|it| format!("The part `{}` was measured again on {}, with Bellwether {}.", it.part, it.date, it.version));
-    with_notes(format!("This run began on {date}, and took {minutes} minutes:\n\n```sh\n{command}\n```\n"), again)
+    let quick = results.quick.then(|| "It was a quick run, so its figures mean nothing.".to_owned());
+    let text = format!("This run began on {date}, and took {minutes} min:\n\n```sh\n{command}\n```\n");
+    with_notes(text, again.chain(quick))
 }
 
 fn machine(machine: &Machine, versions: impl Iterator<Item = (String, String)>) -> String {
@@ -136,21 +139,25 @@ fn highest_rates(polls: &Polls) -> String {
     with_notes(table, [format!("Bytes of an answer, headers included: {}.", bytes.join(", "))])
 }
 
-fn latencies(polls: &Polls) -> String {
-    let short = |time: Option<Duration>| match time {
+/// In microseconds below a millisecond.
+pub fn latency(time: Option<Duration>) -> String {
+    match time {
         Some(time) if time.as_millis() == 0 => format!("{} µs", three_digits(time.as_secs_f64() * 1e6)),
         time => time.map_or_else(String::new, written),
-    };
+    }
+}
+
+fn latencies(polls: &Polls) -> String {
     table(&polls.at_rate, |it| {
         vec![
             ("", it.server.name().to_owned()),
             ("connections", it.connections.name().to_owned()),
             ("load", format!("{} %", it.part)),
             ("requests per second", whole(it.rate)),
-            ("p50", short(it.latency(50.0))),
-            ("p99", short(it.latency(99.0))),
-            ("p99.9", short(it.latency(99.9))),
-            ("longest of all", short(it.longest())),
+            ("p50", latency(it.latency(50.0))),
+            ("p99", latency(it.latency(99.0))),
+            ("p99.9", latency(it.latency(99.9))),
+            ("longest of all", latency(it.longest())),
             ("requests", whole(it.requests())),
         ]
     })
@@ -221,11 +228,11 @@ fn growth_idle(it: &GrowthResult) -> Row {
     ]
 }
 
-fn api_load(results: &Results) -> String {
+pub fn api_load(results: &Results) -> String {
     table(&results.api_load, |it| {
         vec![
-            ("elector", it.elector.name().to_owned()),
-            ("candidates", whole(it.candidates)),
+            ("", it.elector.name().to_owned()),
+            ("replicas", whole(it.candidates)),
             ("requests per hour", whole(it.per_hour)),
             ("requests per failover", three_digits(it.per_failover.max(0.0))),
         ]

@@ -1,0 +1,155 @@
+//! The short tables of docs/benchmarks.md.
+//!
+//! A figure stands there once. etcd and a Lease are measured with the peers, and again with the other locks. The page
+//! shows the first, which has more trials.
+
+use crate::cost::{Costs, Role};
+use crate::elector::Elector::{
+    self, Bellwether, BellwetherAtOnce, BellwetherFile, BellwetherLease, BellwetherLeaseAtOnce, BellwetherPostgres,
+    BellwetherQueue, ClientGo, ClientGoFast, EtcdElection, Javascript, ShedLock,
+};
+use crate::failover::{Origin, Trials};
+use crate::growth::GrowthResult;
+use crate::locks::{LockResult, Locks};
+use crate::markdown::{Row, percentile, table};
+use crate::poll::Polls;
+use crate::results::Results;
+use crate::stats::{Times, mebibytes, megabytes, three_digits, whole, written};
+use crate::{lock_tables, port, tables};
+
+/// The electors of the page, in the order of its rows.
+const ELECTORS: [Elector; 10] = [
+    BellwetherFile,
+    BellwetherPostgres,
+    BellwetherLease,
+    Bellwether,
+    BellwetherQueue,
+    ShedLock,
+    ClientGo,
+    ClientGoFast,
+    EtcdElection,
+    Javascript,
+];
+
+/// Each table with the name of its marker. `None` if a part of the run is missing.
+pub fn all(results: &Results) -> Option<Vec<(&'static str, String)>> {
+    let (locks, crashes) = (results.locks.as_ref()?, &results.failover.crash);
+    // The smallest size, and those with a thousand replicas or more.
+    let sizes = results.growth.iter().filter(|it| !(4..1000).contains(&it.size.processes()));
+    let all = vec![
+        ("machine", machine(results, locks)),
+        ("time without a leader", failovers(&results.failover.on_disk()?.trials, crashes, locks)),
+        ("answers", answers(results.polls.as_ref()?)),
+        ("idle sidecar", idle(results.costs.as_ref()?, locks)),
+        ("load on etcd", table(sizes, load_on_etcd)),
+        ("load on the API server", tables::api_load(results)),
+        ("load on PostgreSQL", lock_tables::load(&locks.results)),
+        ("leader port", port::rates(&results.port)),
+    ];
+    (!crashes.is_empty() && all.iter().all(|(_, text)| !text.is_empty())).then_some(all)
+}
+
+fn name(who: Elector) -> String {
+    if who == BellwetherQueue { "Bellwether on etcd, queue".to_owned() } else { lock_tables::name(who) }
+}
+
+/// The results of an elector that is measured only in the comparison of the locks.
+fn only_in(locks: &Locks, who: Elector) -> Option<&LockResult> {
+    locks.results.iter().find(|it| it.elector == who && !Elector::ALL.contains(&who))
+}
+
+fn machine(results: &Results, locks: &Locks) -> String {
+    let it = &results.machine;
+    let (memory, append) = (three_digits(mebibytes(it.memory) / 1024.0), written(it.append));
+    let versions = results.versions.iter().map(|(name, version)| format!("{name} {version}"));
+    let versions: Vec<_> = versions.chain([format!("PostgreSQL {}", locks.postgres_version)]).collect();
+    let again = results.again.iter().map(|it| (format!("part `{}`", it.part), format!("{}, {}", it.date, it.version)));
+    let facts = [
+        ("date", results.date.clone()),
+        ("machine", format!("{}, {} cores, {memory} GiB, Linux {}", it.processor, it.cores, it.kernel)),
+        ("disk", format!("{}, {append} to append and flush 4 KiB", it.file_system)),
+        ("versions", versions.join("; ")),
+    ];
+    let facts = facts.into_iter().map(|(what, fact)| (what.to_owned(), fact)).chain(again);
+    table(facts, |(what, fact)| vec![("", what), ("run", fact)])
+}
+
+fn failovers(stops: &[(Elector, Trials)], crashes: &[(Elector, Trials)], locks: &Locks) -> String {
+    let times = |all: &[(Elector, Trials)], who| {
+        all.iter().find(|(it, _)| *it == who).map(|(_, trials)| trials.times(Origin::Signal)).unwrap_or_default()
+    };
+    table(ELECTORS, |who| {
+        let other = only_in(locks, who);
+        let (default, at_once) = match (who, other) {
+            (ShedLock, Some(it)) => (it.stops.clone(), Times::default()),
+            (_, Some(it)) => (it.stops.clone(), it.stops_at_once.clone()),
+            (Bellwether, _) => (times(stops, who), times(stops, BellwetherAtOnce)),
+            (BellwetherLease, _) => (times(stops, who), times(stops, BellwetherLeaseAtOnce)),
+            (BellwetherQueue, _) => (Times::default(), times(stops, who)),
+            _ => (times(stops, who), Times::default()),
+        };
+        let crashes = other.map_or_else(|| times(crashes, who), |it| it.crashes.clone());
+        vec![
+            ("", name(who)),
+            ("trials", crashes.len().to_string()),
+            ("SIGTERM", percentile(&default, 50.0)),
+            ("with `--answer-validity 0s`", percentile(&at_once, 50.0)),
+            ("`kill -9`", percentile(&crashes, 50.0)),
+            ("longest", percentile(&crashes, 100.0)),
+        ]
+    })
+}
+
+fn answers(polls: &Polls) -> String {
+    table(&polls.most, |it| {
+        let half = polls.at_half_load(it.server, it.connections);
+        let latency = |percent| tables::latency(half.and_then(|half| half.latency(percent)));
+        vec![
+            ("", it.server.name().to_owned()),
+            ("connections", it.connections.name().to_owned()),
+            ("answers per second", whole(it.per_second)),
+            ("median", latency(50.0)),
+            ("p99", latency(99.0)),
+        ]
+    })
+}
+
+fn idle(costs: &Costs, locks: &Locks) -> String {
+    let rows = ELECTORS.into_iter().filter(|who| *who != ClientGoFast).filter_map(|who| {
+        let leader = costs.idle.iter().find(|it| (it.elector, it.role) == (who, Role::Leader));
+        let resident = leader.map(|it| it.held.resident).or_else(|| Some(only_in(locks, who)?.resident))?;
+        Some((who, resident, leader.map(|it| it.cpu_percent)))
+    });
+    let table = table(rows, |(who, resident, cpu)| {
+        vec![
+            ("", name(who)),
+            ("resident MiB", three_digits(mebibytes(resident))),
+            ("CPU, % of a core", cpu.map(three_digits).unwrap_or_default()),
+        ]
+    });
+    let image = costs.image_bytes.map(|bytes| format!("The image holds {} MB.", three_digits(megabytes(bytes))));
+    tables::with_notes(table, image)
+}
+
+fn load_on_etcd(it: &GrowthResult) -> Row {
+    vec![
+        ("elections × replicas", it.size.to_string()),
+        ("keep-alives per s", three_digits(it.keep_alives)),
+        ("transactions per s", three_digits(it.idle_transactions)),
+        ("etcd's CPU, % of a core", three_digits(it.etcd_cpu_percent)),
+        ("etcd's MiB", three_digits(mebibytes(it.etcd.resident))),
+        ("no leader for", percentile(&it.trials.times(Origin::Signal), 50.0)),
+    ]
+}
+
+#[test]
+fn each_row_of_the_failovers_comes_from_the_part_with_more_trials() {
+    let text = crate::markdown::unpadded(&all(&crate::fake::results()).unwrap()[1].1);
+    for row in [
+        "| Bellwether on etcd | 3 | 1006 ms | 5.00 ms | 15.0 s | 30.0 s |",
+        "| Bellwether on PostgreSQL | 3 | 1020 ms | 20.0 ms | 12.0 s | 24.0 s |",
+        "| client-go 15/10/2 s | 3 | 1200 ms | | 15.2 s | 30.4 s |",
+    ] {
+        assert!(text.contains(row), "{row} is not in\n{text}");
+    }
+}
