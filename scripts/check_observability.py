@@ -2,8 +2,9 @@
 
     check_observability.py [--self-test]
 
-The tables have every metric with its type, its labels and their values, and the alerts that use it. A test of the sidecar
-compares them with a real scrape. --self-test makes one fault at a time, and fails unless it is found.
+The tables have every metric with its type, its labels and their values, and the alerts that use it. The reasons not to lead and
+the error codes are in the tables of docs/runbooks/README.md. A test of the sidecar compares both pages with a real scrape.
+--self-test makes one fault at a time, and fails unless it is found.
 """
 
 import json
@@ -21,7 +22,12 @@ RULE_TESTS = "charts/bellwether/rules/tests"
 DASHBOARD = "charts/bellwether/dashboards/bellwether.json"
 METRICS_PAGE = "docs/metrics.md"
 RUNBOOKS = "docs/runbooks"
+RUNBOOKS_PAGE = f"{RUNBOOKS}/README.md"
 CONTRACT = "docs/openapi.yaml"
+
+# The headings in RUNBOOKS_PAGE above the tables of reasons and codes.
+TABLES_IN_CONTRACT = ("Reasons not to lead", "etcd")
+API_SERVER_TABLE = "The API server"
 
 # The labels that Prometheus adds to every series, and the series that Prometheus makes itself.
 TARGET_LABELS = {"namespace", "pod", "container", "job", "instance"}
@@ -99,10 +105,18 @@ def read_page(files: Files, faults: Faults) -> dict[str, Metric]:
     return metrics
 
 
+def explained_words(files: Files, heading: str) -> list[tuple[str, list[str]]]:
+    """The words in the first column of a table of RUNBOOKS_PAGE, each with the other cells of its row. A row may have several."""
+    section = files[RUNBOOKS_PAGE].partition(f"# {heading}\n")[2].partition("\n#")[0]
+    rows = [[cell.strip() for cell in line.split("|")[1:-1]] for line in section.splitlines() if line.startswith("| ")]
+    return [(word, row[1:]) for row in rows[1:] for word in row[0].split(", ")]
+
+
 def label_values(files: Files) -> set[str]:
-    """The words in the tables of docs/metrics.md. Each value of a label is one of them."""
+    """The words in the tables of docs/metrics.md, and the reasons and codes. Each value of a label is one of them."""
     rows = [line for line in files[METRICS_PAGE].splitlines() if line.startswith("| ")]
-    return {word for row in rows for word in re.findall(r"/?\w+", row)}
+    explained = {word for heading in (*TABLES_IN_CONTRACT, API_SERVER_TABLE) for word, _ in explained_words(files, heading)}
+    return explained | {word for row in rows for word in re.findall(r"/?\w+", row)}
 
 
 # --- the rules, the pages and the dashboard --------------------------------------------------------------------------
@@ -154,7 +168,7 @@ def check_expr(where: str, expr: str, series: Series, values: set[str], faults: 
             elif label not in TARGET_LABELS | EVERYWHERE | {"le", "alertname", "alertstate"}:
                 for each in value.split("|"):
                     if each not in values:
-                        faults.add(where, f'{name}{{{label}}}: "{each}" is in no table of {METRICS_PAGE}')
+                        faults.add(where, f'{name}{{{label}}}: "{each}" is in no table of {METRICS_PAGE} or {RUNBOOKS_PAGE}')
     for label in grouped - known - {"epoch"}:
         faults.add(where, f"groups by {label}, which none of its metrics has")
     return found
@@ -195,7 +209,7 @@ def check_runbooks(files: Files, alerts: set[str], faults: Faults) -> None:
     pages = {Path(path).stem: text for path, text in files.items() if path.startswith(f"{RUNBOOKS}/")}
     listed = re.findall(r"\]\((\w+)\.md\)", pages.pop("README", ""))
     if sorted(listed) != sorted(alerts):
-        faults.add(f"{RUNBOOKS}/README.md", f"does not list each alert once: {sorted(set(listed) ^ alerts)}")
+        faults.add(RUNBOOKS_PAGE, f"does not list each alert once: {sorted(set(listed) ^ alerts)}")
     for name in sorted(alerts - pages.keys()):
         faults.add(RUNBOOKS, f"{name} has no page")
     for name in sorted(pages.keys() - alerts):
@@ -203,33 +217,33 @@ def check_runbooks(files: Files, alerts: set[str], faults: Faults) -> None:
     for name in sorted(alerts & pages.keys()):
         if not pages[name].startswith(f"# {name}\n"):
             faults.add(f"{RUNBOOKS}/{name}.md", f"its title is not {name}")
-        for heading in ("What it means", "What users notice", "What is safe, what is not", "Find out", "Mend", "Prevent"):
+        for heading in ("What it means", "Check", "Fix"):
             if f"\n## {heading}\n" not in pages[name]:
                 faults.add(f"{RUNBOOKS}/{name}.md", f"no section {heading!r}")
-
-
-def words_of_table(text: str, heading: str) -> dict[str, str]:
-    """The words in the first column of the table below a heading, each with the last cell of its row. A row may have several."""
-    section = text.split(f"\n## {heading}\n")[1].split("\n## ")[0]
-    rows = [line.strip().strip("|").split("|") for line in section.splitlines() if line.startswith("| ")]
-    return {word.strip(): row[-1].strip() for row in rows[1:] for word in row[0].split(",")}
+        if "](README.md#first-steps)" not in pages[name]:
+            faults.add(f"{RUNBOOKS}/{name}.md", "no link to the first steps")
 
 
 def check_reasons(files: Files, faults: Faults) -> None:
-    """Each reason and code must be in the API's contract. A runbook must explain it, unless it is ordinary."""
-    for heading in ("Reasons not to lead", "etcd codes"):
-        for word, last_cell in words_of_table(files[METRICS_PAGE], heading).items():
-            if not re.search(rf"^ +- {word}$", files[CONTRACT], flags=re.MULTILINE):
+    """Each reason and code must have one row, with a cause and a cure. Those that /status shows must be in the API's contract."""
+    for heading in (*TABLES_IN_CONTRACT, API_SERVER_TABLE):
+        rows = explained_words(files, heading)
+        words = [word for word, _ in rows]
+        if not rows:
+            faults.add(RUNBOOKS_PAGE, f"no table below {heading!r}")
+        for word, cells in rows:
+            if len(cells) != 2 or not all(cells):
+                faults.add(RUNBOOKS_PAGE, f"{heading}: {word} needs a cause and a cure")
+            if words.count(word) > 1:
+                faults.add(RUNBOOKS_PAGE, f"{heading}: {word} has two rows")
+            if heading in TABLES_IN_CONTRACT and not re.search(rf"^ +- {word}$", files[CONTRACT], flags=re.MULTILINE):
                 faults.add(CONTRACT, f"{heading}: {word} is not listed")
-            is_ordinary = last_cell.startswith("no")
-            if not is_ordinary and not re.search(rf"\b{word}\b", texts_in(files, RUNBOOKS)):
-                faults.add(RUNBOOKS, f"{word} is explained nowhere")
 
 
 def check_pages_name_metrics(files: Files, series: Series, faults: Faults) -> None:
-    """Every metric that the runbooks and the other pages name must exist."""
+    """Every metric that the runbooks and the other pages name must exist. A name with a version is a file, such as the wheel."""
     for path in (path for path in files if path.endswith(".md")):
-        for name in sorted(set(re.findall(r"\b((?:bellwether|leader_election)_[a-z_]+[a-z])\b", files[path]))):
+        for name in sorted(set(re.findall(r"\b((?:bellwether|leader_election)_[a-z_]+[a-z])\b(?!-\d+\.\d)", files[path]))):
             if name not in series and f"{name}_count" not in series:
                 faults.add(path, f"{name} is not a metric of the sidecar")
 
@@ -313,11 +327,16 @@ SPOILED = [
     (RULES, "- alert: BellwetherJeopardy\n", "- alert: BellwetherInJeopardy\n", "BellwetherInJeopardy has no page"),
     (RULES, "- alert: BellwetherJeopardy\n", "- alert: BellwetherInJeopardy\n", "BellwetherJeopardy.md has no alert"),
     (RULES, "- alert: BellwetherJeopardy\n", "- alert: BellwetherInJeopardy\n", "no test in"),
-    (f"{RUNBOOKS}/BellwetherNoLeader.md", "\n## Mend\n", "\n## Cure\n", "no section 'Mend'"),
+    (f"{RUNBOOKS}/BellwetherNoLeader.md", "\n## Fix\n", "\n## Cure\n", "no section 'Fix'"),
+    (f"{RUNBOOKS}/BellwetherNoLeader.md", "#first-steps", "", "no link to the first steps"),
     (f"{RUNBOOKS}/BellwetherNoLeader.md", "# BellwetherNoLeader\n", "# No leader\n", "its title is not"),
     (f"{RUNBOOKS}/BellwetherNoLeader.md", "bellwether_not_leading", "bellwether_why_not", "bellwether_why_not is not a metric"),
-    (f"{RUNBOOKS}/README.md", "(BellwetherNoLeader.md)", "(BellwetherTwoLeaders.md)", "does not list each alert once"),
-    (METRICS_PAGE, "| store_reset |", "| store_set_back |", "store_set_back is explained nowhere"),
+    (RUNBOOKS_PAGE, "(BellwetherNoLeader.md)", "(BellwetherTwoLeaders.md)", "does not list each alert once"),
+    (RUNBOOKS_PAGE, "| store_reset |", "| store_set_back |", "store_set_back is not listed"),
+    (RUNBOOKS_PAGE, "| wait one lease |", "| |", "server_changed needs a cause and a cure"),
+    (RUNBOOKS_PAGE, "| lock_free |", "| lock_held |", "lock_held has two rows"),
+    (RUNBOOKS_PAGE, "| forbidden |", "| denied |", '"forbidden" is in no table'),
+    (RUNBOOKS_PAGE, "# etcd\n", "# Codes\n", "no table below 'etcd'"),
     (CONTRACT, "- lock_without_lease\n", "- lock_with_lease\n", "lock_without_lease is not listed"),
     (METRICS_PAGE, "[BellwetherJeopardy]", "[BellwetherNoLeader]", "and those that use it ['BellwetherJeopardy']"),
     (DASHBOARD, "bellwether_claims_total{", "bellwether_bids_total{", "bellwether_bids_total is not a metric"),

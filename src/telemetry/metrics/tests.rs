@@ -1,5 +1,6 @@
-//! docs/metrics.md describes the metrics that exist. Label values are derived from the names of variants, so these tests
-//! also fail when a renamed variant would change a released name.
+//! docs/metrics.md describes the metrics that exist, and docs/runbooks/README.md their reasons and codes. Label values
+//! are derived from the names of variants, so these tests also fail when a renamed variant would change a released
+//! name.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +12,7 @@ use crate::once::{JobInterval, JobName, JobRecord, RunId, RunState};
 use crate::pod::KubernetesReport;
 
 const PAGE: &str = include_str!("../../../docs/metrics.md");
+const RUNBOOKS: &str = include_str!("../../../docs/runbooks/README.md");
 
 /// The cells of each row of the tables in this text.
 fn rows(text: &str) -> impl Iterator<Item = Vec<&str>> {
@@ -18,9 +20,10 @@ fn rows(text: &str) -> impl Iterator<Item = Vec<&str>> {
     rows.map(|row| row.split('|').map(|cell| cell.trim().trim_matches('`')).collect())
 }
 
-/// The words in the first column of the table below this heading.
+/// The words in the first column of the table below this heading of the runbooks.
 fn first_column(heading: &str) -> BTreeSet<&'static str> {
-    let section = PAGE.split("\n## ").find(|section| section.starts_with(heading)).expect("the page has the heading");
+    let has_heading = |section: &&str| section.trim_start_matches(['#', ' ']).lines().next() == Some(heading);
+    let section = RUNBOOKS.split("\n#").find(has_heading).expect("the page has the heading");
     rows(section).skip(1).flat_map(|row| row[0].split(", ")).collect()
 }
 
@@ -66,8 +69,9 @@ fn the_page_has_every_metric_with_its_type_and_its_labels() {
 }
 
 #[test]
-fn the_page_has_every_value_of_a_label() {
-    let words: BTreeSet<&str> = PAGE.split(|c: char| !c.is_alphanumeric() && c != '_').collect();
+fn the_pages_have_every_value_of_a_label() {
+    let mut words: BTreeSet<&str> = PAGE.split(|c: char| !c.is_alphanumeric() && c != '_').collect();
+    words.extend(["Reasons not to lead", "etcd", "The API server"].into_iter().flat_map(first_column));
     // Users and clients choose these, or docs/openapi.yaml lists them.
     let is_free = |metric: &str, label: &str| {
         matches!(label, "election" | "name" | "job_name" | "version") || metric == "bellwether_http_requests_total"
@@ -81,7 +85,7 @@ fn the_page_has_every_value_of_a_label() {
 }
 
 #[test]
-fn the_page_explains_every_reason_not_to_lead_and_every_code_of_etcd() {
+fn the_runbooks_explain_every_reason_not_to_lead_and_every_code_of_etcd() {
     assert_eq!(first_column("Reasons not to lead"), NotLeading::VARIANTS.iter().copied().collect());
-    assert_eq!(first_column("etcd codes"), CallErrorKind::VARIANTS.iter().copied().collect());
+    assert_eq!(first_column("etcd"), CallErrorKind::VARIANTS.iter().copied().collect());
 }
