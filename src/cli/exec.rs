@@ -26,7 +26,8 @@ pub const AFTER_HELP: &str = concat!(
     "
 
 The command and the hooks have these environment variables: BELLWETHER_TERM, BELLWETHER_EPOCH,
-BELLWETHER_ELECTION, BELLWETHER_NAMESPACE, BELLWETHER_IDENTITY, and BELLWETHER_LOCK_KEY or BELLWETHER_LEASE_NAME.
+BELLWETHER_ELECTION, BELLWETHER_NAMESPACE, and BELLWETHER_IDENTITY. With etcd they also have BELLWETHER_LOCK_KEY, \
+and with a Lease BELLWETHER_LEASE_NAME.
 
 Signals:
   TERM, INT, QUIT  sent to the command first; when it has ended, bellwether stands down in order;
@@ -46,11 +47,11 @@ Exit codes:
   128+n  signal n ended the command; or a second signal n ended bellwether
   other  the command ended by itself, with this code
 
-Use this for commands that run permanently. A command that ends by itself would run on each replica in turn: for cron \
-jobs, use bellwether once.
+A command that ends by itself runs on each replica in turn, which suits a database migration. For cron jobs, use \
+bellwether once.
 
 Examples:
-  bellwether exec --election mail --etcd-endpoints http://localhost:2379 -- /usr/local/bin/send-mail --forever
+  bellwether exec --election mail --lock file -- /usr/local/bin/send-mail --forever
   bellwether exec --election web --ttl 30s --stop-timeout 5s --restart always \\
     --etcd-endpoints http://localhost:2379 --on-lead 'ip address add 192.0.2.7/24 dev eth0' \\
     --on-stand-down 'ip address del 192.0.2.7/24 dev eth0' -- /usr/sbin/nginx -g 'daemon off;'"

@@ -61,7 +61,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Take part in an election: the command of a sidecar's container
+    /// Take part in an election, and tell the application whether it leads
     #[command(after_help = run::AFTER_HELP, override_usage = run::USAGE)]
     Run(Box<RunFlags>),
     /// Take part in an election, and run a command only while leading

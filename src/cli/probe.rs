@@ -27,7 +27,7 @@ Every exit code except 0 is a failure for Kubernetes, and means \"not leader\" f
 
 Examples:
   bellwether probe livez
-  bellwether probe leader --quiet && run-the-nightly-report       in a crontab
+  bellwether probe leader --quiet && echo 'this replica leads'
   bellwether probe leader --identity web-0 --api unix:/run/bellwether.sock";
 
 /// The command line of `bellwether probe`.

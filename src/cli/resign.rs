@@ -78,7 +78,7 @@ fn print_result(address: &ApiAddress, answer: &HttpAnswer, cooldown: Duration, t
                 || "If no other candidate takes the lock within a second, it leads again".to_owned(),
                 |to| {
                     format!(
-                        "{to} leads next. If it has died, another one does after a second; in a queue, after a lease"
+                        "{to} leads next. If it has died, another one does after a second (--lock queue: after a lease)"
                     )
                 },
             );

@@ -33,7 +33,7 @@ const NOT_A_URL: FaultPhrase =
 flags! {
     pub struct AppHealthFlags under "Health of the application" {
         /// Lead only while the application is healthy. http://<host>:<port>/<path>: it answers with 2xx or 3xx.
-        /// tcp://<host>:<port>: it accepts connections. unix:<socket>?path=/<path>: the same, over a unix socket.
+        /// unix:<socket>?path=/<path>: the same, over a unix socket. tcp://<host>:<port>: it accepts connections.
         /// exec:<command>: /bin/sh -c exits with 0. file:<path>?max-age=10s: the file exists and is not older. pod: in
         /// Kubernetes, the pod's containers run. Ready pods then claim the lock first, unless it is
         /// pod?prefer-ready=false. pod?ready=true: the containers must also be ready. With pod, leave out the flags

@@ -27,7 +27,7 @@ const WAIT_DEFAULT: Duration = Duration::from_mins(1);
 #[derive(clap::Args, Clone, Debug)]
 pub struct OnceFlags {
     /// The name of the job, the same on all machines: up to 63 lower-case letters, digits, '-' and '_'
-    #[arg(value_name = "JOB")]
+    #[arg(value_name = "JOB", help_heading = "Arguments")]
     job: String,
 
     #[command(flatten)]
@@ -44,8 +44,8 @@ flags! {
         schedule: Flag<String> = Takes::text("SCHEDULE"),
         /// The time zone of the schedule, such as Europe/Berlin [default: that of this machine]
         timezone: Flag<Zone> = Takes::value("ZONE", |name| Zone::parse(name).map_err(phrase)),
-        /// Instead of --schedule: how often the job runs, such as 90s or 1d. A start is a new run if half of that has
-        /// passed, so a late start can use up the next run
+        /// Instead of --schedule: how often the job runs, such as 90s or 1d; at least 10s. A start is a new run if half
+        /// of that has passed, so a late start can use up the next run
         every: Flag<JobInterval> = Takes::value("DURATION", parse_interval),
         /// Run the last scheduled time once more. The next one is not affected
         again: Flag<bool> = Takes::nothing(),

@@ -37,7 +37,7 @@ Exit codes:
 
 Examples:
   bellwether status
-  bellwether status --api http://localhost:4050
+  bellwether status --api http://localhost:5040
   kubectl exec web-0 -c bellwether -- bellwether status --output json
   bellwether status --election web --etcd-endpoints http://localhost:2379
   bellwether status --election web --postgres-url postgresql://app@db/shop

@@ -145,7 +145,7 @@ impl Reporter {
                 others = hex(pinned),
                 found = hex(found),
                 "--etcd-endpoints names more than one etcd cluster{}; each would have its own leader, so this sidecar \
-                 does not lead; name the members of one cluster",
+                 leads only if more than half of the list agree; name the members of one cluster",
                 same_id(pinned, found)
             );
         }

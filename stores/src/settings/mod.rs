@@ -46,8 +46,8 @@ stores! {
 flags! {
     /// Which election, and in which store.
     pub struct LockFlags under "Election" {
-        /// The name of the election, the same for all replicas. It must be a Kubernetes label value: up to 63 letters,
-        /// digits, '-', '_' and '.' [required]
+        /// The name of the election, the same for all replicas: up to 63 letters, digits, '-', '_' and '.'
+        /// [required, unless a sidecar is asked]
         election: Flag<String> = Takes::name_of_lock("NAME", check_election),
         /// The namespace of the election [default: the pod's, from its service account; else "default"]
         namespace: Flag<String> = Takes::name_of_lock("NAME", check_namespace).alias("election-namespace"),

@@ -24,7 +24,7 @@ impl EtcdJudge {
 
     /// Each of two processes with one lease can release it while the other one leads. This is what the folder is for: a
     /// process releases the lease of an earlier one. No condition of a revoke tells the two apart
-    /// (src/sidecar/state_dir/mod.rs).
+    /// (`src/sidecar/state_dir/mod.rs`).
     pub(super) const fn has_twin(&self, sidecar: usize) -> bool {
         self.facts.twin.is_some() && sidecar == 0
     }
