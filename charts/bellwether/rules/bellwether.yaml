@@ -239,8 +239,8 @@ groups:
           summary: The store with the lock of {{ $labels.namespace }}/{{ $labels.election }} was restored or wiped.
           description: >-
             The revision of the store with the lock of {{ $labels.namespace }}/{{ $labels.election }} decreased. Sidecars that notice
-            this no longer lead, because terms would not increase: {{ $value }} so far. Stop all sidecars of the election, then start
-            them with a higher epoch.
+            this no longer lead, because terms would not increase: {{ $value }} so far. Restart none before you have read the
+            runbook.
           runbook_url: docs/runbooks/BellwetherStoreReset.md
 
       # The window of increase() is shorter than `for`. So errors at the start of a release (the role binding is created after the pod) and

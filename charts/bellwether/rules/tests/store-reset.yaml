@@ -20,7 +20,7 @@ tests:
               summary: The store with the lock of shop/web was restored or wiped.
               description: >-
                 The revision of the store with the lock of shop/web decreased. Sidecars that notice this no longer lead, because
-                terms would not increase: 2 so far. Stop all sidecars of the election, then start them with a higher epoch.
+                terms would not increase: 2 so far. Restart none before you have read the runbook.
               runbook_url: docs/runbooks/BellwetherStoreReset.md
       - alertname: BellwetherStoreReset
         eval_time: 5m
@@ -30,7 +30,7 @@ tests:
               summary: The store with the lock of shop/web was restored or wiped.
               description: >-
                 The revision of the store with the lock of shop/web decreased. Sidecars that notice this no longer lead, because
-                terms would not increase: 1 so far. Stop all sidecars of the election, then start them with a higher epoch.
+                terms would not increase: 1 so far. Restart none before you have read the runbook.
               runbook_url: docs/runbooks/BellwetherStoreReset.md
       - {alertname: BellwetherStoreReset, eval_time: 6m, exp_alerts: []}
 
