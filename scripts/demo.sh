@@ -15,7 +15,7 @@ case ${1:-} in
   postgres) tools+=("${POSTGRES:-postgres}") ;;
   lease) tools+=("${ETCD:-etcd}" "${KUBERNETES:-kubernetes}") features=support/kubernetes ;;
   *)
-    echo "LOCK=${1:-} is not a lock: choose file, postgres, lease, queue or etcd" >&2
+    echo "LOCK=${1:-} is not a lock: choose file, postgres, lease, etcd or queue" >&2
     exit 64
     ;;
 esac

@@ -1,22 +1,26 @@
-//! One store, three sidecars, and a poller on each.
+//! One store, and three replicas: each an application with its sidecar, and a poller on that sidecar.
 
 use std::fmt;
+use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::thread;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+use nix::sys::signal::Signal;
 use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
-use support::{Audit, LeaderAnswer, Moment, Poller, PollerOptions, Sidecar, audit};
+use support::{Audit, LeaderAnswer, Moment, Poller, PollerOptions, Process, Sidecar, audit};
+use tempfile::NamedTempFile;
 use tokio::runtime::Runtime;
 
+use crate::application::invoice_time;
+use crate::invoices::{Invoice, Invoices, NAMES};
 use crate::log::EventLog;
 
-/// The number of sidecars: one leads, one is the heir, and one shows that the others wait.
-const SIDECARS: usize = 3;
 /// The time between two requests to `/leader`. It is short enough to measure a takeover of some milliseconds.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// Longer than any freeze of the demo, so that the poller sees the answer after it, on the same connection.
@@ -25,7 +29,7 @@ const POLL_TIMEOUT: Duration = Duration::from_mins(2);
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// How much a loaded machine may add to any wait of the demo.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long samples are kept while no scenario is played. The next audit starts with them.
+/// How long samples and invoices are kept while no scenario is played: longer than the timeline of the live view.
 const SAMPLES_KEPT: Duration = Duration::from_secs(10);
 
 /// The demo was ended by a signal or by `q`: not a failure.
@@ -54,10 +58,7 @@ pub(crate) struct DemoOptions {
 /// A sidecar as seen from outside.
 #[derive(Debug)]
 pub(crate) struct WatchedSidecar {
-    pub(crate) identity: String,
     pub(crate) http: std::net::SocketAddr,
-    pub(crate) telemetry: std::net::SocketAddr,
-    pub(crate) pid: AtomicU32,
     pub(crate) poller: Poller,
 }
 
@@ -77,39 +78,91 @@ impl Leader {
     }
 }
 
-/// The store, the sidecars and their pollers. The fields are dropped in this order, so that clients end before their
+/// An application's process, and the thread that reads its invoices. Dropping it ends both.
+struct RunningApplication {
+    process: Process,
+    reader: Option<JoinHandle<()>>,
+}
+
+impl Drop for RunningApplication {
+    fn drop(&mut self) {
+        // This fails if it has ended already.
+        self.process.signal(Signal::SIGKILL).ok();
+        if let Some(reader) = self.reader.take() {
+            // The thread's own panic has been printed already.
+            reader.join().ok();
+        }
+    }
+}
+
+/// The store, the replicas and their pollers. The fields are dropped in this order, so that clients end before their
 /// servers.
 pub(crate) struct DemoCluster {
+    applications: Vec<RunningApplication>,
     watched: Vec<Arc<WatchedSidecar>>,
     sidecars: Vec<Sidecar>,
     store: LockStore,
     runtime: Runtime,
+    /// The number of the last invoice, for the applications.
+    counter: NamedTempFile,
     options: DemoOptions,
+    pub(crate) invoices: Invoices,
     pub(crate) log: EventLog,
 }
 
 impl DemoCluster {
     /// Starts everything and waits for the first leader.
     pub(crate) fn start(options: DemoOptions, log: EventLog) -> Result<Self> {
-        log.add(&format!(
-            "starting {SIDECARS} sidecars of the election 'demo', with {}: exactly one of them will lead",
-            options.lock.store()
-        ));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let store = runtime.block_on(LockStore::start(options.lock, EtcdOptions::default()));
         let store = store.with_context(|| format!("cannot set up {}", options.lock.store()))?;
-        log.add(&format!("the lock, with temporary data: {}", store.arguments().join(" ")));
-        let mut cluster = Self { watched: Vec::new(), sidecars: Vec::new(), store, runtime, options, log };
-        for number in 0..SIDECARS {
+        log.add(&format!("The sidecars' flags: --election demo {}", store.arguments().join(" ")));
+        if invoice_time(options.answer_validity).is_zero() {
+            log.add("No work fits into so short an --answer-validity, so an invoice takes no time in this run.");
+        }
+        let mut cluster = Self {
+            applications: Vec::new(),
+            watched: Vec::new(),
+            sidecars: Vec::new(),
+            store,
+            runtime,
+            counter: NamedTempFile::with_prefix("bellwether-invoices-").context("cannot create a temporary file")?,
+            options,
+            invoices: Invoices::default(),
+            log,
+        };
+        for name in NAMES {
             cluster.check_interrupted()?;
-            cluster.add_sidecar(&format!("web-{number}"))?;
+            cluster.add_sidecar(name)?;
         }
         let leader = cluster.wait_for_leader()?;
-        let (name, term) = (cluster.name(leader.place), leader.term.1);
-        cluster.log.add(&format!("{name} leads, term {term}; the others stand by"));
-        let url = format!("http://{}", cluster.watched[leader.place].http);
-        cluster.log.add(&format!("try: curl -si {url}/leader   curl -s {url}/status   curl -s {url}/"));
+        let (name, address) = (NAMES[leader.place], cluster.watched[leader.place].http);
+        cluster
+            .log
+            .add(&format!("{name} leads. Ask a sidecar yourself (200 is yes, 503 is no):\ncurl -i {address}/leader"));
+        for place in 0..NAMES.len() {
+            let application = cluster.start_application(place)?;
+            cluster.applications.push(application);
+        }
         Ok(cluster)
+    }
+
+    fn start_application(&self, place: usize) -> Result<RunningApplication> {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.arg("application").arg(self.watched[place].http.to_string()).arg(self.counter.path());
+        command.arg(invoice_time(self.options.answer_validity).as_millis().to_string());
+        command.stdin(Stdio::null()).stdout(Stdio::piped());
+        let mut process = Process::spawn(command)?;
+        let stdout = BufReader::new(process.child_mut().stdout.take().context("stdout is not piped")?);
+        let (invoices, log) = (self.invoices.clone(), self.log.clone());
+        let read = move || {
+            for invoice in stdout.lines().map_while(Result::ok).filter_map(|line| Invoice::parse(place, &line)) {
+                log.add_invoice(invoice);
+                invoices.add(invoice);
+            }
+        };
+        let reader = thread::Builder::new().name("invoices".to_owned()).spawn(read).context("cannot read invoices")?;
+        Ok(RunningApplication { process, reader: Some(reader) })
     }
 
     fn add_sidecar(&mut self, identity: &str) -> Result<()> {
@@ -126,9 +179,9 @@ impl DemoCluster {
             timeout: POLL_TIMEOUT,
             ..PollerOptions::default()
         })?;
-        let (http, telemetry, pid) = (sidecar.http(), sidecar.telemetry(), AtomicU32::new(sidecar.pid()));
-        self.log.add(&format!("{identity} listens on http://{http}, metrics on http://{telemetry}/metrics"));
-        self.watched.push(Arc::new(WatchedSidecar { identity: identity.to_owned(), http, telemetry, pid, poller }));
+        let (http, telemetry, pid) = (sidecar.http(), sidecar.telemetry().port(), sidecar.pid());
+        self.log.add(&format!("{identity}'s sidecar: {http}, metrics on port {telemetry}, pid {pid}"));
+        self.watched.push(Arc::new(WatchedSidecar { http, poller }));
         self.sidecars.push(sidecar);
         Ok(())
     }
@@ -145,8 +198,8 @@ impl DemoCluster {
         self.options.ttl
     }
 
-    pub(crate) fn name(&self, place: usize) -> &str {
-        &self.watched[place].identity
+    pub(crate) const fn answer_validity(&self) -> Duration {
+        self.options.answer_validity
     }
 
     pub(crate) fn sidecar(&mut self, place: usize) -> &mut Sidecar {
@@ -208,11 +261,44 @@ impl DemoCluster {
         self.wait_for_leading(Moment::now(), None, self.options.ttl)
     }
 
+    /// Waits until this replica has sent an invoice that it began at or after `since`.
+    pub(crate) fn wait_for_invoice(&self, place: usize, since: Moment) -> Result<()> {
+        let deadline = Moment::now().after(WAIT_TIMEOUT);
+        while !self.invoices.of(place, since).iter().any(|invoice| invoice.begin >= since) {
+            if deadline.passed() {
+                bail!("{} led, but its application has sent no invoice in {WAIT_TIMEOUT:?}", NAMES[place]);
+            }
+            self.pause(CHECK_INTERVAL)?;
+        }
+        Ok(())
+    }
+
+    /// Fails if two applications have worked at the same time.
+    pub(crate) fn check_invoices(&self) -> Result<()> {
+        match self.invoices.overlap() {
+            Some((first, second)) => bail!("two applications worked at once: on {first} and {second}"),
+            None => Ok(()),
+        }
+    }
+
+    /// Kills the application and the sidecar of a replica.
+    pub(crate) fn crash(&mut self, place: usize) -> Result<()> {
+        self.applications[place].process.signal(Signal::SIGKILL)?;
+        self.sidecars[place].signal(Signal::SIGKILL)
+    }
+
     /// Restarts a sidecar that has ended.
     pub(crate) fn restart_sidecar(&mut self, place: usize) -> Result<()> {
         self.sidecars[place].restart()?;
-        self.watched[place].pid.store(self.sidecars[place].pid(), Ordering::Relaxed);
-        self.log.add(&format!("{} started again, pid {}", self.name(place), self.sidecars[place].pid()));
+        self.log.add(&format!("{}'s sidecar runs again, pid {}.", NAMES[place], self.sidecars[place].pid()));
+        Ok(())
+    }
+
+    /// Restarts both processes of a replica that has crashed.
+    pub(crate) fn restart_replica(&mut self, place: usize) -> Result<()> {
+        self.sidecars[place].restart()?;
+        self.applications[place] = self.start_application(place)?;
+        self.log.add(&format!("{} runs again, and waits for its turn.", NAMES[place]));
         Ok(())
     }
 
@@ -226,7 +312,7 @@ impl DemoCluster {
                 return Ok(());
             }
             if deadline.passed() {
-                bail!("not every sidecar is a leader or standby again: {states:?}");
+                bail!("not every sidecar can lead again; they report {states:?}");
             }
             thread::sleep(CHECK_INTERVAL);
         }
@@ -248,16 +334,13 @@ impl DemoCluster {
 
     /// Checks everything that the pollers saw since this moment.
     pub(crate) fn audit_since(&self, since: Moment) -> Audit {
-        let samples: Vec<_> = self
-            .watched
-            .iter()
-            .map(|watched| (watched.identity.as_str(), watched.poller.samples_since(since)))
-            .collect();
-        audit(samples.iter().map(|(identity, samples)| (*identity, samples.as_slice())))
+        let samples: Vec<_> = self.watched.iter().map(|watched| watched.poller.samples_since(since)).collect();
+        audit(NAMES.into_iter().zip(samples.iter().map(Vec::as_slice)))
     }
 
-    /// Drops old samples, so that a demo that runs for hours needs little memory.
+    /// Drops old samples and invoices, so that a demo that runs for hours needs little memory.
     pub(crate) fn forget_old_samples(&self) {
+        self.invoices.forget_before(Moment::now().before(SAMPLES_KEPT));
         for watched in &self.watched {
             if let Some(last) = watched.poller.last() {
                 watched.poller.forget_before(last.sent.before(SAMPLES_KEPT));

@@ -1,9 +1,11 @@
-//! `make demo`: three sidecars elect a leader with a real store; break something and watch another take over.
+//! `make demo`: three replicas of an application work one at a time; break the leader and watch another continue.
 //!
 //! On a terminal it shows a live view and takes key presses. With `--scenario`, or without a terminal, it plays one
 //! failure unattended, and exits 0 only if the election kept its promises. However it ends, it leaves nothing behind.
 
+mod application;
 mod cluster;
+mod invoices;
 mod keys;
 mod log;
 mod scenario;
@@ -11,6 +13,7 @@ mod screen;
 mod statistics;
 mod table;
 mod terminal;
+mod text;
 
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
@@ -19,36 +22,44 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use crate::application::Application;
 use crate::cluster::{DemoCluster, DemoOptions, Interrupted};
 use crate::log::EventLog;
 use crate::scenario::Scenario;
 use crate::screen::Screen;
 use crate::statistics::Statistics;
+use crate::text::{WIDTH, introduction, wrap};
 use anyhow::{Result, ensure};
 use bellwether::stores::input::parse_duration;
-use clap::Parser;
+use clap::{Parser, Subcommand};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::flag;
 use support::sidecar::Lock;
 
 /// What a shell reports for a program ended by Ctrl-C.
 const EXIT_INTERRUPTED: u8 = 130;
+/// What clap returns for wrong arguments.
+const EXIT_USAGE: u8 = 2;
+/// How long a single trial shows the undisturbed work, before the fault and after the repair.
+const WORK_SHOWN: Duration = Duration::from_millis(1500);
 /// The time between two trials. It is long enough for all sidecars to renew and register again.
 const TRIAL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Three Bellwether sidecars with a real store, and ways to break them.
+/// Three copies of an application, each with a Bellwether process as its sidecar, and ways to break the leader.
 #[derive(Debug, Parser)]
+#[command(max_term_width = WIDTH, disable_help_subcommand = true)]
 struct Arguments {
-    /// The sidecars' `--lock`: etcd, queue, lease, postgres or file. The demo starts the server that it needs.
-    #[arg(long, value_name = "KIND", default_value = "etcd")]
+    /// The sidecars' `--lock`: file, postgres, lease, etcd or queue. The demo starts the server that it needs.
+    #[arg(long, value_name = "KIND", default_value = "file")]
     lock: Lock,
-    /// Break this, unattended, and exit 0 only if the election kept its promise. Default without a terminal: kill.
+    /// Break this, unattended, and fail if no replica takes over, or if two lead or work at once. Default without a
+    /// terminal: kill.
     #[arg(long, value_enum, value_name = "NAME")]
     scenario: Option<Scenario>,
-    /// The sidecars' `--lease-ttl`.
+    /// The sidecars' `--lease-ttl`: how long the lock stays if its holder does not renew it.
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = |text: &str| parse_duration(text))]
     ttl: Duration,
-    /// The sidecars' `--answer-validity`.
+    /// The sidecars' `--answer-validity`: how long their yes is valid.
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = |text: &str| parse_duration(text))]
     answer_validity: Duration,
     /// Play the scenario this often and print how the takeover times are distributed.
@@ -57,24 +68,40 @@ struct Arguments {
     /// The sidecar's binary. Default: `bellwether` in the folder of this program.
     #[arg(long, value_name = "FILE", env = "BELLWETHER_BIN")]
     binary: Option<PathBuf>,
+    #[command(subcommand)]
+    part: Option<Part>,
+}
+
+/// The demo starts its own program again for these.
+#[derive(Debug, Subcommand)]
+enum Part {
+    #[command(hide = true)]
+    Application(Application),
 }
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse();
+    let arguments = match Arguments::try_parse() {
+        Ok(arguments) => arguments,
+        Err(error) if error.use_stderr() => return fail(&error.to_string(), ExitCode::from(EXIT_USAGE)),
+        Err(help) => help.exit(),
+    };
     match run(&arguments) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) if error.is::<Interrupted>() => ExitCode::from(EXIT_INTERRUPTED),
-        Err(error) => {
-            #[expect(clippy::print_stderr, reason = "the last word of a program for people")]
-            {
-                eprintln!("demo: {error:#}");
-            }
-            ExitCode::FAILURE
-        }
+        Err(error) => fail(&format!("demo: {error:#}"), ExitCode::FAILURE),
     }
 }
 
+#[expect(clippy::print_stderr, reason = "the last word of a program for people")]
+fn fail(why: &str, code: ExitCode) -> ExitCode {
+    eprintln!("{}", wrap(why, WIDTH).join("\n"));
+    code
+}
+
 fn run(arguments: &Arguments) -> Result<()> {
+    if let Some(Part::Application(application)) = &arguments.part {
+        return application.run();
+    }
     let options = DemoOptions {
         binary: sidecar_binary(arguments)?,
         lock: arguments.lock,
@@ -114,20 +141,23 @@ fn sidecar_binary(arguments: &Arguments) -> Result<PathBuf> {
 
 fn unattended(options: DemoOptions, scenario: Scenario, trials: u32) -> Result<()> {
     scenario.check_possible_with(options.lock)?;
-    let log = EventLog::plain();
+    let log = EventLog::plain(&introduction(options.lock, options.ttl), trials == 1);
     let mut cluster = DemoCluster::start(options, log.clone())?;
     let mut takeovers = Vec::new();
     for trial in 1..=trials {
         if trials > 1 {
             log.add(&format!("--- trial {trial} of {trials}"));
+        } else {
+            cluster.pause(WORK_SHOWN)?;
         }
         takeovers.push(scenario::play_and_check(&mut cluster, scenario)?);
-        if trial < trials {
-            cluster.pause(TRIAL_INTERVAL)?;
-        }
+        cluster.pause(if trials > 1 { TRIAL_INTERVAL } else { WORK_SHOWN })?;
     }
+    cluster.check_invoices()?;
+    // No invoice may be printed after the result.
+    drop(cluster);
     if let Some(statistics) = Statistics::of(&takeovers).filter(|_| trials > 1) {
-        log.add(&format!("{} over {trials} trials: {statistics}", scenario.measures()));
+        log.add(&format!("{}, in {trials} trials:\n{statistics}", scenario.measures()));
     }
     log.add(&format!("PASS {}", scenario.name()));
     Ok(())
@@ -147,7 +177,7 @@ fn play_by_keys(options: DemoOptions) -> Result<()> {
     let mut cluster = DemoCluster::start(options, log.clone())?;
     // The order matters at the end: the screen must restore the terminal before the cluster is stopped.
     let keys = keys::Keys::read(interrupted)?;
-    let _screen = Screen::start(cluster.watched().to_vec(), lines)?;
+    let _screen = Screen::start(&cluster, lines)?;
     loop {
         cluster.check_interrupted()?;
         cluster.forget_old_samples();

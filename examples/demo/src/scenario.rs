@@ -9,6 +9,8 @@ use support::Moment;
 use support::sidecar::Lock;
 
 use crate::cluster::{DemoCluster, Leader};
+use crate::invoices::NAMES;
+use crate::text::cost_of_a_crash;
 
 /// How long a sidecar may take to stop: its `--drain-timeout` and some reserve.
 const STOP_PATIENCE: Duration = Duration::from_secs(15);
@@ -18,19 +20,19 @@ const COOLDOWN: &str = "1s";
 const STORE_DOWNTIME: Duration = Duration::from_millis(500);
 /// How long a sidecar is watched after SIGCONT. A stale answer would come in the first milliseconds.
 const WATCH_AFTER_THAW: Duration = Duration::from_secs(1);
-/// How long everything is watched before it is broken, so that the answers of the old leader are recorded.
-const WATCH_BEFORE: Duration = Duration::from_millis(500);
+/// Only the report of a failure needs this word.
+const TERM: &str = "the term (the number of a leader's turn)";
 
 /// What is broken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Scenario {
-    /// SIGKILL to the leader: another leads when the lease has run out; with a file, when the answers have expired.
+    /// kill -9 of the leader's application and sidecar.
     Kill,
-    /// SIGSTOP to the leader for longer than the lease, then SIGCONT: it must not answer 200 again.
+    /// SIGSTOP to the leader's sidecar until it has lost the lock, then SIGCONT: it must not say yes again.
     Pause,
-    /// POST /resign to the leader.
+    /// POST /resign asks the leader's sidecar to give up the lock.
     Resign,
-    /// SIGTERM to the leader.
+    /// SIGTERM to the leader's sidecar.
     Term,
     /// The lock's server, whichever it is, is killed and started again with its data.
     EtcdRestart,
@@ -63,7 +65,7 @@ impl Scenario {
     pub(crate) fn check_possible_with(self, lock: Lock) -> Result<()> {
         ensure!(
             (self, lock) != (Self::EtcdRestart, Lock::File),
-            "etcd-restart restarts the lock's server, and a file has none: choose another scenario or another lock"
+            "A file has no server to restart. Try: make demo LOCK=etcd"
         );
         Ok(())
     }
@@ -71,74 +73,87 @@ impl Scenario {
     /// What the printed time means.
     pub(crate) const fn measures(self) -> &'static str {
         match self {
-            Self::Kill => "from SIGKILL to the next leader's 200",
-            Self::Pause => "from SIGSTOP to the next leader's 200",
-            Self::Resign => "from POST /resign to the next leader's 200",
-            Self::Term => "from SIGTERM to the next leader's 200",
-            Self::EtcdRestart => "from the server's death to a leader with a confirmed renewal",
+            Self::Kill => "From kill -9 to the next leader's first yes",
+            Self::Pause => "From SIGSTOP to the next leader's first yes",
+            Self::Resign => "From POST /resign to the next leader's first yes",
+            Self::Term => "From SIGTERM to the next leader's first yes",
+            Self::EtcdRestart => "From the server's crash to a renewed lease",
         }
     }
 }
 
-/// Plays a scenario, repairs what it broke, and checks what the pollers saw. Returns the time that the scenario
-/// measures. An error names the promise that was not kept.
+/// Plays a scenario, repairs what it broke, and checks the invoices and what the pollers saw. Returns the time that the
+/// scenario measures. An error names the promise that was not kept.
+///
+/// scripts/election-picture.py reads the lines about the crash and the gap.
 pub(crate) fn play_and_check(cluster: &mut DemoCluster, scenario: Scenario) -> Result<Duration> {
     let began = Moment::now();
-    cluster.pause(WATCH_BEFORE)?;
     let old = cluster.wait_for_leader()?;
-    let (new, took) = play(cluster, scenario, old)?;
-    let resumed = new.place == old.place && new.term == old.term;
-    let (name, seconds) = (cluster.name(new.place).to_owned(), took.as_secs_f64());
-    if scenario == Scenario::EtcdRestart && resumed {
-        cluster.log.add(&format!(
-            "{name} continues to lead in term {}: confirmed {seconds:.3} s after the server's death",
-            new.term.1
-        ));
+    // The work and the answers of the old leader must be on record before anything is broken.
+    cluster.wait_for_invoice(old.place, began)?;
+    cluster.check_invoices()?;
+    cluster.log.add(&announcement(cluster, scenario, old));
+    let broken = Moment::now();
+    let (new, took) = play(cluster, scenario, old, broken)?;
+    let resumed = scenario == Scenario::EtcdRestart && new.place == old.place && new.term == old.term;
+    let (name, seconds) = (NAMES[new.place], took.as_secs_f64());
+    if resumed {
+        cluster.log.add(&format!("{name} still leads. It renewed its lease {seconds:.3} s after the crash."));
     } else {
-        ensure!(new.term > old.term, "the term did not grow: {:?} after {:?}", new.term, old.term);
-        cluster
-            .log
-            .add(&format!("{name} took over: term {} after {}, takeover time {seconds:.3} s", new.term.1, old.term.1));
+        cluster.log.add(&format!("{name} leads, {seconds:.3} s later."));
     }
-    repair(cluster, scenario, old)?;
+    cluster.wait_for_invoice(new.place, broken.after(took))?;
+    if let Some((gap, before, after)) = cluster.invoices.longest_gap(broken) {
+        let (seconds, before, after) = (gap.as_secs_f64(), before.number, after.number);
+        cluster.log.add(&format!("Longest gap in the work: {seconds:.3} s, between invoices {before} and {after}."));
+    }
+    repair(cluster, scenario, old, broken)?;
+    cluster.check_invoices()?;
+    ensure!(resumed || new.term > old.term, "{TERM} did not grow: {:?} after {:?}", new.term, old.term);
     let audit = cluster.audit_since(began);
-    cluster.log.add(&format!("audit: {audit}"));
-    ensure!(audit.keeps_the_promise(), "the guarantee of at most one leader was broken: {audit}");
+    ensure!(audit.keeps_the_promise(), "two sidecars led at once, or {TERM} did not grow: {audit}");
     ensure!(audit.leading_samples > 0, "no sidecar led");
+    cluster.log.add("Checked: no two replicas led at once, and no two worked at once.");
     Ok(took)
 }
 
-/// Breaks the election, and waits for the next leader.
-fn play(cluster: &mut DemoCluster, scenario: Scenario, old: Leader) -> Result<(Leader, Duration)> {
-    let (name, pid) = (cluster.name(old.place).to_owned(), cluster.sidecar(old.place).pid());
-    let ttl = cluster.ttl();
-    cluster.log.add(&match scenario {
-        Scenario::Kill if cluster.lock() == Lock::File => {
-            format!("kill -9 of {name}, pid {pid}: only its last answers must expire")
-        }
-        Scenario::Kill => format!("kill -9 of {name}, pid {pid}: the lease of {ttl:?} must expire"),
-        Scenario::Pause => format!("SIGSTOP to {name}, pid {pid}, for longer than the lease of {ttl:?}"),
-        Scenario::Resign => format!("POST /resign to {name}"),
-        Scenario::Term => format!("SIGTERM to {name}, pid {pid}"),
-        Scenario::EtcdRestart => format!("kill -9 of {}, and a start with its data", cluster.lock().store()),
-    });
-    let broken = Moment::now();
-    let sidecar = cluster.sidecar(old.place);
+fn announcement(cluster: &DemoCluster, scenario: Scenario, old: Leader) -> String {
+    let name = NAMES[old.place];
     match scenario {
-        Scenario::Kill => sidecar.signal(Signal::SIGKILL)?,
-        Scenario::Pause => sidecar.freeze()?,
-        Scenario::Term => sidecar.signal(Signal::SIGTERM)?,
+        Scenario::Kill => format!(
+            "{name} crashes: kill -9 of its application and its sidecar.\n{}",
+            cost_of_a_crash(cluster.lock(), cluster.answer_validity())
+        ),
+        Scenario::Pause => format!(
+            "{name}'s sidecar is paused (SIGSTOP). Its application gets no answer and stops working. The others wait \
+             until the lease ends."
+        ),
         Scenario::Resign => {
-            let status = sidecar.resign(COOLDOWN)?;
+            format!("{name} is asked to give up the lock (POST /resign). It does so when its last yes has expired.")
+        }
+        Scenario::Term => {
+            format!("{name}'s sidecar is stopped (SIGTERM). It gives up the lock when its last yes has expired.")
+        }
+        Scenario::EtcdRestart => format!(
+            "The lock's server, {}, crashes (kill -9) and starts again. The leader may work while its lease lasts.",
+            cluster.lock().store()
+        ),
+    }
+}
+
+/// Breaks the election, and waits for the next leader.
+fn play(cluster: &mut DemoCluster, scenario: Scenario, old: Leader, broken: Moment) -> Result<(Leader, Duration)> {
+    match scenario {
+        Scenario::Kill => cluster.crash(old.place)?,
+        Scenario::Pause => cluster.sidecar(old.place).freeze()?,
+        Scenario::Term => cluster.sidecar(old.place).signal(Signal::SIGTERM)?,
+        Scenario::Resign => {
+            let status = cluster.sidecar(old.place).resign(COOLDOWN)?;
             ensure!(status == 202, "POST /resign was answered with {status}");
         }
         Scenario::EtcdRestart => return restart_store(cluster, broken),
     }
-    let new = cluster.wait_for_leading(broken, Some(old.place), ttl)?;
-    if scenario == Scenario::Pause {
-        // Until long after the end of its lease: what it believed before the freeze must not matter.
-        cluster.pause(broken.after(ttl + ttl / 2).remaining())?;
-    }
+    let new = cluster.wait_for_leading(broken, Some(old.place), cluster.ttl())?;
     Ok((new, new.received.since(broken)))
 }
 
@@ -149,7 +164,7 @@ fn restart_store(cluster: &mut DemoCluster, broken: Moment) -> Result<(Leader, D
     cluster.restart_store()?;
     let back = Moment::now();
     let seconds = back.since(broken).as_secs_f64();
-    cluster.log.add(&format!("{} answers again, {seconds:.3} s after its death", cluster.lock().store()));
+    cluster.log.add(&format!("The server answers again, {seconds:.3} s after its crash."));
     loop {
         // A leader may still answer 200 because of its old lease, so wait for one that has renewed since.
         let leader = cluster.wait_for_leading(Moment::now(), None, cluster.ttl())?;
@@ -160,19 +175,23 @@ fn restart_store(cluster: &mut DemoCluster, broken: Moment) -> Result<(Leader, D
 }
 
 /// Repairs what was broken, and waits until all sidecars take part again.
-fn repair(cluster: &mut DemoCluster, scenario: Scenario, old: Leader) -> Result<()> {
-    let name = cluster.name(old.place).to_owned();
+fn repair(cluster: &mut DemoCluster, scenario: Scenario, old: Leader, broken: Moment) -> Result<()> {
+    let name = NAMES[old.place];
     match scenario {
         Scenario::Kill => {
             cluster.sidecar(old.place).wait_exit(STOP_PATIENCE)?;
-            cluster.restart_sidecar(old.place)?;
+            cluster.restart_replica(old.place)?;
         }
         Scenario::Term => {
             let status = cluster.sidecar(old.place).wait_exit(STOP_PATIENCE)?;
-            ensure!(status.success(), "{name} ended with {status} after SIGTERM");
+            ensure!(status.success(), "{name}'s sidecar ended with {status} after SIGTERM");
             cluster.restart_sidecar(old.place)?;
         }
-        Scenario::Pause => thaw(cluster, old.place)?,
+        Scenario::Pause => {
+            // Until long after the end of its lease: what it believed before the freeze must not matter.
+            cluster.pause(broken.after(cluster.ttl() * 3 / 2).remaining())?;
+            thaw(cluster, old.place)?;
+        }
         Scenario::Resign | Scenario::EtcdRestart => {}
     }
     cluster.wait_until_all_take_part()
@@ -181,17 +200,14 @@ fn repair(cluster: &mut DemoCluster, scenario: Scenario, old: Leader) -> Result<
 fn thaw(cluster: &mut DemoCluster, place: usize) -> Result<()> {
     let thawed = Moment::now();
     cluster.sidecar(place).thaw()?;
-    cluster.log.add(&format!("SIGCONT to {}", cluster.name(place)));
+    let name = NAMES[place];
+    cluster.log.add(&format!("{name}'s sidecar continues (SIGCONT). It must not say yes any more."));
     cluster.pause(WATCH_AFTER_THAW)?;
     // A request that was sent during the freeze is answered after it.
     let answers = cluster.watched()[place].poller.samples_received_since(thawed);
     let wrong = answers.iter().filter(|sample| sample.leading().is_some()).count();
-    cluster.log.add(&format!(
-        "{} answered {} times after the thaw, {wrong} of them 200",
-        cluster.name(place),
-        answers.len()
-    ));
-    ensure!(wrong == 0, "{} answered 200 after its lease had expired", cluster.name(place));
+    cluster.log.add(&format!("{name}'s sidecar has answered {} times since, {wrong} times with yes.", answers.len()));
+    ensure!(wrong == 0, "{name}'s sidecar said yes after its lease had ended");
     Ok(())
 }
 

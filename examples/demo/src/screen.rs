@@ -7,20 +7,21 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use serde_json::Value;
-use support::{HttpClient, Moment};
+use support::sidecar::Lock;
+use support::{Moment, PollOutcome};
 
-use crate::cluster::WatchedSidecar;
-use crate::table::{Row, SidecarReport, lines};
+use crate::cluster::{DemoCluster, WatchedSidecar};
+use crate::invoices::Invoices;
+use crate::table::{Row, lines};
 use crate::terminal::draw;
+use crate::text::introduction;
 
 /// Five views a second look live and are still readable.
 const REDRAW: Duration = Duration::from_millis(200);
-/// How long the view waits for one sidecar. A slower sidecar is shown as silent.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(100);
-/// If a poller has had no answer for this long, the sidecar is frozen, and the view sends it no request.
+/// If a poller has had no answer for this long, the sidecar is frozen.
 const SILENCE_TIMEOUT: Duration = Duration::from_millis(300);
-const HELP: &str = "  k kill -9 the leader   p pause it   r resign   t SIGTERM   e restart the store   q quit\x1b[K";
+/// Erases the rest of the line, because each view is drawn over the last one.
+const CLEAR_TO_END: &str = "\x1b[K";
 
 /// A thread that draws. Dropping it stops it.
 #[derive(Debug)]
@@ -30,12 +31,18 @@ pub(crate) struct Screen {
 }
 
 impl Screen {
-    pub(crate) fn start(watched: Vec<Arc<WatchedSidecar>>, log: Receiver<String>) -> Result<Self> {
+    pub(crate) fn start(cluster: &DemoCluster, log: Receiver<String>) -> Result<Self> {
+        let view = View {
+            introduction: introduction(cluster.lock(), cluster.ttl()),
+            watched: cluster.watched().to_vec(),
+            invoices: cluster.invoices.clone(),
+            lock: cluster.lock(),
+        };
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = Arc::clone(&stop);
         let thread = thread::Builder::new()
             .name("screen".to_owned())
-            .spawn(move || show(watched, &log, &stopped))
+            .spawn(move || show(&view, &log, &stopped))
             .context("cannot start a thread for the screen")?;
         Ok(Self { stop, thread: Some(thread) })
     }
@@ -51,23 +58,19 @@ impl Drop for Screen {
     }
 }
 
-fn show(watched: Vec<Arc<WatchedSidecar>>, log: &Receiver<String>, stopped: &AtomicBool) {
-    let mut windows: Vec<_> = watched.into_iter().map(SidecarView::new).collect();
+fn show(view: &View, log: &Receiver<String>, stopped: &AtomicBool) {
     let mut drawn = 0;
     while !stopped.load(Ordering::Relaxed) {
-        let rows: Vec<_> = windows.iter_mut().map(SidecarView::row).collect();
-        let mut view = lines(&rows);
-        view.push(HELP.to_owned());
-        let mut told: Vec<String> = log.try_iter().collect();
         // Move up to the first line of the last view. The new lines of the log replace it, and the new view comes
         // below.
-        let up = if drawn == 0 { String::new() } else { format!("\x1b[{drawn}A") };
-        for line in &mut told {
-            line.push_str("\x1b[K");
-        }
+        let mut text = if drawn == 0 { "\r".to_owned() } else { format!("\x1b[{drawn}A\r") };
+        let view = view.lines();
         drawn = view.len();
-        told.append(&mut view);
-        draw(&format!("{up}\r{}\n", told.join("\n")));
+        for line in log.try_iter().chain(view) {
+            // After a full line the cursor stands on its last character, so erasing must come first.
+            text.extend([CLEAR_TO_END, &line, "\n"]);
+        }
+        draw(&text);
         thread::sleep(REDRAW);
     }
     // The lines that arrived after the last view.
@@ -76,50 +79,24 @@ fn show(watched: Vec<Arc<WatchedSidecar>>, log: &Receiver<String>, stopped: &Ato
     }
 }
 
-/// The view's own connections to one sidecar.
-struct SidecarView {
-    watched: Arc<WatchedSidecar>,
-    local: HttpClient,
-    telemetry: HttpClient,
+/// What the view is made from.
+struct View {
+    introduction: Vec<String>,
+    watched: Vec<Arc<WatchedSidecar>>,
+    invoices: Invoices,
+    lock: Lock,
 }
 
-impl SidecarView {
-    fn new(watched: Arc<WatchedSidecar>) -> Self {
-        let local = HttpClient::new(watched.http, ANSWER_TIMEOUT);
-        let telemetry = HttpClient::new(watched.telemetry, ANSWER_TIMEOUT);
-        Self { watched, local, telemetry }
-    }
-
-    fn row(&mut self) -> Row {
-        let silent_since = Moment::now().before(SILENCE_TIMEOUT);
-        let silent = self.watched.poller.last().is_none_or(|sample| sample.received < silent_since);
-        let answer = if silent { None } else { self.ask() };
-        let renewals = answer.as_ref().and_then(|_| self.renewals());
-        Row {
-            identity: self.watched.identity.clone(),
-            pid: self.watched.pid.load(Ordering::Relaxed),
-            url: format!("http://{}", self.watched.http),
-            answer,
-            renewals,
-        }
-    }
-
-    fn ask(&mut self) -> Option<SidecarReport> {
-        let response = self.local.get("/leader").ok()?;
-        let body = response.json();
-        let text = |value: &Value| value.as_str().unwrap_or("-").to_owned();
-        Some(SidecarReport {
-            status: response.status,
-            state: text(&body["state"]),
-            term: body["term"].as_u64().unwrap_or(0),
-            valid_for_ms: body["valid_for_ms"].as_u64().unwrap_or(0),
-            store: text(body.get("store").unwrap_or(&body["etcd"])),
-        })
-    }
-
-    fn renewals(&mut self) -> Option<u64> {
-        let text = self.telemetry.get("/metrics").ok()?.text();
-        let text = support::without_election(&text);
-        text.lines().find_map(|line| line.strip_prefix("bellwether_renewals_total{result=\"ok\"} ")?.parse().ok())
+impl View {
+    fn lines(&self) -> Vec<String> {
+        let now = Moment::now();
+        let row = |(place, watched): (usize, &Arc<WatchedSidecar>)| {
+            let answered = watched.poller.last().filter(|sample| {
+                matches!(sample.outcome, PollOutcome::Answered(_)) && sample.received >= now.before(SILENCE_TIMEOUT)
+            });
+            Row { place, sidecar: watched.http, leads: answered.map(|sample| sample.leading().is_some()) }
+        };
+        let rows: Vec<_> = self.watched.iter().enumerate().map(row).collect();
+        lines(&self.introduction, &rows, &self.invoices, self.lock, now)
     }
 }

@@ -25,7 +25,7 @@ impl fmt::Display for Statistics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let millis = |time: Duration| time.as_secs_f64() * 1e3;
         let (median, p95, max) = (millis(self.median), millis(self.p95), millis(self.max));
-        write!(f, "median {median:.1} ms, p95 {p95:.1} ms, max {max:.1} ms")
+        write!(f, "median {median:.1} ms, 95th percentile {p95:.1} ms, max {max:.1} ms")
     }
 }
 
@@ -37,13 +37,13 @@ mod tests {
     fn percentiles_are_times_that_were_measured() {
         let times: Vec<_> = (1..=20).rev().map(Duration::from_millis).collect();
         let statistics = Statistics::of(&times).unwrap();
-        assert_eq!(statistics.to_string(), "median 10.0 ms, p95 19.0 ms, max 20.0 ms");
+        assert_eq!(statistics.to_string(), "median 10.0 ms, 95th percentile 19.0 ms, max 20.0 ms");
     }
 
     #[test]
     fn one_time_is_every_percentile_and_none_has_no_statistics() {
         let one = Statistics::of(&[Duration::from_millis(7)]).unwrap();
-        assert_eq!(one.to_string(), "median 7.0 ms, p95 7.0 ms, max 7.0 ms");
+        assert_eq!(one.to_string(), "median 7.0 ms, 95th percentile 7.0 ms, max 7.0 ms");
         assert_eq!(Statistics::of(&[]), None);
     }
 }
