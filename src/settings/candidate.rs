@@ -13,7 +13,7 @@ flags! {
         epoch: Flag<Epoch> = Takes::value("NUMBER", parse_epoch),
         /// The revision of this pod's workload, from the pod's label pod-template-hash (Deployment) or
         /// controller-revision-hash (StatefulSet, DaemonSet). Pods of the newest revision claim the lock first, so a
-        /// rolling update changes the leader at most twice [default: unknown]
+        /// rolling update usually changes the leader once or twice [default: unknown]
         pod_revision: Flag<Option<PodRevision>> = Takes::value("TEXT", parse_pod_revision),
     }
 }

@@ -27,14 +27,14 @@ const WAIT_DEFAULT: Duration = Duration::from_mins(1);
 #[derive(clap::Args, Clone, Debug)]
 pub struct OnceFlags {
     /// The name of the job, the same on all machines: up to 63 lower-case letters, digits, '-' and '_'
-    #[arg(value_name = "JOB", help_heading = "Arguments")]
+    #[arg(value_name = "JOB")]
     job: String,
 
     #[command(flatten)]
     flags: JobFlags,
 
     /// The command to run, with its arguments
-    #[arg(last = true, value_name = "COMMAND", help_heading = "Arguments")]
+    #[arg(last = true, value_name = "COMMAND", help_heading = None)]
     command: Vec<OsString>,
 }
 

@@ -25,7 +25,7 @@ rolling update, the heir is the first pod of the newest --pod-revision. Observer
 application is not healthy, do not wait for the lock.
 
 With a lock in etcd, candidates are listed in the order of their registration. A sidecar shows them as it last read \
-them, at most one lease TTL ago. etcd shows the current ones.
+them, at most one lease TTL ago for every 32 candidates. etcd shows the current ones.
 
 A Lease, a file and PostgreSQL name only the leader and up to three standbys.
 
