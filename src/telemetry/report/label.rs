@@ -217,7 +217,7 @@ impl LabelReporter {
             ),
             ApiOperation::Lease | ApiOperation::LeaseWatch => (
                 r#"{apiGroups: ["coordination.k8s.io"], resources: ["leases"], verbs: ["get", "list", "watch", "create", "update"]}"#,
-                "use a lock in etcd",
+                "restore its RoleBinding",
             ),
         };
         format!("give the pod's service account a Role in {place} with the rule {rule}, or {instead}")
