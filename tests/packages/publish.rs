@@ -71,6 +71,8 @@ fn the_published_chart_names_an_image_for_both_architectures() -> Result<()> {
         run("helm-4", ["template", "demo", &chart, "--version", VERSION, "--plain-http", "--set", values])
     };
     ensure!(render("lock.kind=lease")?.contains(&format!("image: \"{image}\"")));
+    let notes = run("helm-4", ["install", "demo", &chart, "--version", VERSION, "--plain-http", "--dry-run=client"])?;
+    ensure!(notes.contains(&format!("upgrade demo {chart} --version {VERSION} ")), "{notes}");
     for value in ["image.registry", "global.imageRegistry"] {
         let mirrored = render(&format!("lock.kind=lease,{value}=mirror.example.com"))?;
         ensure!(mirrored.contains(&format!("mirror.example.com/bellwether:{VERSION}")), "{value}");

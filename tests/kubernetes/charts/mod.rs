@@ -160,7 +160,7 @@ fn the_notes_lead_out(major: u8) -> Result<()> {
     let [scale, wait, raise, delete, keep] = commands[..] else { bail!("{notes}") };
     release.replicas(3)?;
     let early = refusal(release.put("upgrade", &["--set", "etcd.trial.persistence.enabled=true"]))?;
-    ensure!(early.contains("The trial etcd's store"), "{early}");
+    ensure!(early.contains("\"The trial etcd\" in docs/kubernetes.md"), "{early}");
 
     for command in [scale, wait, raise] {
         release.helm.shell(command)?;
