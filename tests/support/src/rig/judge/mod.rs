@@ -5,7 +5,8 @@
 //! for some choice. [`audit`](crate::audit) compares the terms. This module measures the pairs that it finds.
 //!
 //! Each review sees all answers, and reports what no earlier review has reported. A pair of terms counts as new when an
-//! answer has made it worse. Only the faults since the last review can excuse it.
+//! answer has made it worse. Only the faults since the last review can excuse it, with one exception: the
+//! last answer of a leader whose lock was removed can still be valid in the next trial.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -159,9 +160,13 @@ impl<'a> Conflict<'a> {
     }
 }
 
-/// Remembers what it has judged, each with the moment at which it became known.
 #[derive(Default)]
-pub struct Judge(BTreeSet<(Subject, Moment)>);
+pub struct Judge {
+    /// Each with the moment at which it became known.
+    judged: BTreeSet<(Subject, Moment)>,
+    /// The terms whose lock a fault has removed, each with its last answer. A later answer has no such excuse.
+    stolen: BTreeSet<((u64, u64), Moment)>,
+}
 
 impl Judge {
     /// `faults` have struck since the last review. `held_up`: for how long the machine had no processor for this process
@@ -175,15 +180,18 @@ impl Judge {
         lock_end: impl Fn(&ObservedTerm) -> Option<LockEnd>,
     ) -> Findings {
         let (audit, mut seen) = (audit_of(lanes), Findings::default());
-        let mut is_new = |subject, known| self.0.insert((subject, known));
+        let mut is_new = |subject, known| self.judged.insert((subject, known));
         for pair in Conflict::all(&audit) {
             if !is_new(Subject::Conflict(pair.kind, pair.first.term, pair.second.term), pair.known) {
                 continue;
             }
             // The time for which a leader without its lock leads on has its own bound. A term must grow in any case.
             let older = if pair.first.term <= pair.second.term { pair.first } else { pair.second };
-            if pair.kind != ConflictKind::FallenTerm && lock_end(older).is_some_and(|end| is_stolen(older, end, faults))
-            {
+            let last_answer = (older.term, older.end_latest);
+            let is_excused = lock_end(older).is_some_and(|end| is_stolen(older, end, faults))
+                || (pair.kind == ConflictKind::BrokenPromise && self.stolen.contains(&last_answer));
+            if pair.kind != ConflictKind::FallenTerm && is_excused {
+                self.stolen.insert(last_answer);
                 seen.stolen += pair.together;
             } else {
                 seen.together += pair.together;

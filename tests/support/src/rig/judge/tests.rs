@@ -152,6 +152,18 @@ fn a_former_leader_that_answers_in_a_later_trial_is_found_even_if_its_theft_was_
 }
 
 #[test]
+fn the_last_answer_before_a_theft_binds_no_leader_of_a_later_trial() {
+    let (a, b, c) = (led(5, 1000, 3000, 4000), led(7, 3000, 6000, 0), led(9, 6500, 9000, 0));
+    let judged = |faults| reviews(&[&a, &b, &c], &[(2995, Some(5))], [(6000, faults), (10_000, &[Strike::default()])]);
+    let stolen = [theft()];
+    let [first, second] = judged(&stolen);
+    has(&first, &[]);
+    has(&second, &[]);
+    let [_, without_theft] = judged(&[]);
+    has(&without_theft, &["a promise was broken: c"]);
+}
+
+#[test]
 fn what_becomes_certain_after_a_review_is_found_by_the_next() {
     // Until the second answer of b arrives, its only answer may have come before the first one of a.
     let a = [yes(5, 14_100, 14_600, 0), yes(5, 19_000, 19_950, 0)];
