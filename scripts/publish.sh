@@ -53,10 +53,13 @@ push_image() {
     layout=$work/${archive##*-}
     mkdir "$layout" && tar --extract --file "$archive" --directory "$layout"
     pushed=$(grep -o 'sha256:[0-9a-f]*' "$layout/index.json")
-    if published=$(crane manifest "$image:$version" 2>/dev/null) && [[ $published != *"$pushed"* ]]; then
-      die "$image:$version exists with other contents: release a new version"
-    fi
+    # This sets no tag. It creates the repository, so that the registry can say that the version is missing.
     crane push "$layout" "$image@$pushed"
+    if published=$(crane manifest "$image:$version" 2>&1); then
+      [[ $published == *"$pushed"* ]] || die "$image:$version exists with other contents: release a new version"
+    elif [[ $published != *MANIFEST_UNKNOWN* ]]; then
+      die "cannot tell whether $image:$version exists, so try again: $published"
+    fi
     manifests+=(--manifest "$image@$pushed")
   done
   crane index append "${manifests[@]}" --tag "$image:$version"
