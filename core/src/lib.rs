@@ -1,4 +1,5 @@
-//! Bellwether's rules as state machines: who leads ([`election`]), and who runs a scheduled job ([`once`]).
+//! Bellwether's rules as state machines: who leads ([`election`]), who runs a scheduled job ([`once`]), and who holds a
+//! lock by name ([`locks`]).
 //!
 //! This crate does no IO, reads no clock, starts no thread and has no randomness of its own. `clippy.toml` forbids all
 //! of that. So the same input always gives the same output, and the tests run the code that is shipped.
@@ -61,6 +62,7 @@
 )]
 
 pub mod election;
+pub mod locks;
 pub mod model;
 pub mod once;
 pub mod protections;

@@ -140,6 +140,27 @@ pub enum Protection {
     /// A process that has noticed a failover begins a run at once.
     NoFailoverWait,
 
+    /// A lock by name is taken from a session that has expired, but was not ended.
+    NoSessionEnd,
+    /// A session is ended at once, although its right may last.
+    NoSessionWait,
+    /// A claim is deleted because its session is missing in a list that was read before the claim.
+    SessionReadFirst,
+    /// Locks by name are claimed at once on a new server.
+    NoServerWait,
+    /// The wait on a new server is the own lease, although others have a longer one.
+    NoLongestLease,
+    /// A session on a new server extends the right to locks that were not written there.
+    NoRewrite,
+    /// A claim that is written again on a new server counts although the old right ended before the answer.
+    LateRewriteCounts,
+    /// The locks of a session that has ended count under the next session.
+    LocksOutliveSession,
+    /// A lock by name is released after the last request's `valid_for`, although an earlier answer is valid for longer.
+    NoAnswerWait,
+    /// A process does not compare its locks with the store, so it misses deleted records and late claims.
+    NoAudit,
+
     /// An event is sent although its term has ended while it waited for the socket.
     StaleEvents,
     /// The lock is released, or claimed again, although the work may still run.

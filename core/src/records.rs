@@ -3,7 +3,7 @@
 use crate::election::{Revision, Server, Uid};
 
 /// One state of a record. A name never has the same version twice, also not after its record was deleted.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Version {
     /// Tells it from all other records of this name that have had the same number. Empty if there are none.
     pub uid: Uid,
@@ -22,7 +22,7 @@ impl Version {
 }
 
 /// A record as it was read.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Stored<T> {
     /// What a write must name to replace it.
     pub version: Version,
@@ -31,7 +31,7 @@ pub struct Stored<T> {
 }
 
 /// The answer to a read.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Lookup<T> {
     /// The server that answered.
     pub server: Server,
@@ -54,7 +54,7 @@ impl<T> Lookup<T> {
 }
 
 /// The condition of a write.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Unchanged {
     /// No other server may carry it out.
     pub server: Server,

@@ -13,7 +13,7 @@
     )
 )]
 
-use bellwether_core::{election, once, protections, records};
+use bellwether_core::{election, locks, once, protections, records};
 
 pub mod contract;
 pub mod settings;

@@ -2,6 +2,7 @@
 //!
 //! A server takes seconds to start, so each store has one test that checks all claims.
 
+mod claims;
 mod records;
 mod status;
 
@@ -17,7 +18,8 @@ const PATIENCE: Duration = Duration::from_secs(90);
 async fn keeps_the_contract(lock: Lock) -> Result<()> {
     let store = LockStore::start(lock, EtcdOptions::fast()).await?;
     status::check(&store, lock)?;
-    records::check(&store).await
+    records::check(&store).await?;
+    claims::check(&store).await
 }
 
 #[tokio::test]

@@ -83,7 +83,7 @@ impl WallTime {
 }
 
 /// Both clocks, read at the same moment by `clock.rs` and passed to the core with every input.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ClockReading {
     /// The boot clock. Every deadline is measured on it.
     pub boot: Instant,
@@ -105,7 +105,7 @@ impl ClockReading {
 /// It has passed when the boot clock has reached it. It has also passed when the wall clock has gained more than the
 /// safety margin on the boot clock since the renewal was sent. The reason: a hypervisor can stop a guest together with
 /// its boot clock (live migration, snapshot), while the lease continues to expire.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Until {
     boot: Instant,
     wall_lead: i128,

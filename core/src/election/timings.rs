@@ -63,7 +63,7 @@ pub enum StopTime {
 }
 
 /// Consistent timings. The fields are private, so that no other code can make them inconsistent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Timings {
     lease_ttl: Duration,
     keepalive_interval: Duration,

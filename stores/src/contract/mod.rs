@@ -1,16 +1,19 @@
-//! What every store offers: the lock of an election, records by name, and a view for people.
+//! What every store offers: the lock of an election, records by name, locks by name, and a view for people.
 
+mod claims;
 mod description;
 mod records;
 mod survey;
 
 use std::fmt::Debug;
 use std::os::fd::BorrowedFd;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use thiserror::Error;
 
+pub use self::claims::{Claims, ClaimsUser, Releases};
 pub use self::description::{ElectionName, LockAddress, StoreDescription};
 pub use self::records::{Changes, NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, WritePurpose};
 pub use self::survey::{ELECTIONS_LISTED_MAX, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope};
@@ -30,6 +33,12 @@ pub trait Store: Debug + Send + Sync {
 
     /// The records of the election. They have connections of their own, so that they never delay a renewal of the lock.
     fn records(&self) -> Box<dyn Records>;
+
+    /// The records of the election's locks by name. It opens nothing before the first call.
+    fn claims(&self, user: ClaimsUser) -> Arc<dyn Claims> {
+        // OUTLINE: this default goes when all four stores have the method.
+        unreachable!("{user:?}")
+    }
 
     /// Reads elections, and changes nothing: it creates no table and no folder. `timeout` is for each server.
     fn survey(&self, scope: SurveyScope, timeout: Duration) -> StoreCall<'_, Survey>;

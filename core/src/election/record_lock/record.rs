@@ -25,7 +25,7 @@ pub struct SharedRecord {
 }
 
 /// One primary server of a store, from its start or promotion to its end. No write is lost in that time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Server {
     /// 1 at first. It grows when a replica server is promoted.
     pub timeline: u32,

@@ -1,0 +1,181 @@
+//! The calls to a store, and their answers. `tests/stores` checks all that is promised here, against every store.
+//!
+//! Each call is atomic, and each read shows all writes that were answered before it was sent. A call that has failed
+//! may still be carried out later, but only once.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::ids::{LockName, SessionId, Slot};
+use crate::election::{Epoch, Identity, RaftTerm, Revision, Server, WallTime};
+use crate::records::{Lookup, Stored, Version};
+
+/// The longest answer to [`Operation::ListClaims`] and [`Operation::ListSessions`]. It stays below a megabyte.
+pub const LISTED_MAX: usize = 1000;
+
+/// Who has claimed a slot.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Claimant {
+    /// The claim counts as long as this session exists.
+    pub session: SessionId,
+    /// `--identity`, for people.
+    pub identity: Identity,
+    /// `--epoch`
+    pub epoch: Epoch,
+    /// When it first claimed, by its own clock. For people.
+    pub since: WallTime,
+}
+
+/// The record of a slot. It exists from the claim to the release.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Claim {
+    /// Who wrote it.
+    pub by: Claimant,
+    /// The token of its term.
+    pub token: Revision,
+}
+
+/// The record of a session. Only its process writes it. Others can only delete it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct SessionRecord {
+    /// `--identity`, for people.
+    pub identity: Identity,
+    /// Others may end the session when they have seen one version for this long.
+    pub lease: Duration,
+    /// By the clock of its process. It only tells others which sessions are worth watching.
+    pub renewed: WallTime,
+    /// The store knows that the process and all that relied on the session have ended. Writes ignore this.
+    pub has_gone: bool,
+}
+
+/// The one permanent record of an election's locks, in a store that can lose writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct ServerRecord {
+    /// On this server, all rights from earlier servers have ended.
+    pub open_on: Server,
+    /// No session has had a longer lease.
+    pub longest_lease: Duration,
+}
+
+/// What a call is about. There is at most one open call for each.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Subject {
+    /// The session of this process. No other call may delay these, so they have a connection of their own.
+    Session,
+    /// The lists that find deleted and forgotten records.
+    Upkeep,
+    /// The session of another process.
+    Peer(SessionId),
+    /// A lock.
+    Name(LockName),
+}
+
+/// One call.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Call {
+    /// Comes back with the result.
+    pub subject: Subject,
+    /// Any other server answers [`Failure::OtherServer`], except to [`Operation::ReadServer`].
+    pub server: Server,
+    /// What to do.
+    pub operation: Operation,
+}
+
+/// What a store can do. A write whose condition does not hold changes nothing, and gets [`Answer::Conflict`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Operation {
+    /// Creates the record of a slot if there is none: [`Answer::Claimed`]. Its token is above those of all claims of the
+    /// election that were answered before this one was sent, and above all earlier ones of this slot.
+    ///
+    /// In etcd it is attached to the session's lease, and is a conflict without that lease.
+    Claim(Slot, Claimant),
+    /// Deletes this version of a slot's record: [`Answer::Deleted`].
+    Release(Slot, Version),
+    /// Reads the first `slots` slots of a name: [`Answer::Claims`].
+    Read {
+        /// The lock.
+        name: LockName,
+        /// At least 1.
+        slots: u16,
+        /// The watch must report the release of these claims.
+        waits: bool,
+    },
+    /// Lists all slots whose records name this session: [`Answer::Slots`]. The list may be a moment old.
+    ListOwn(SessionId),
+    /// Lists up to [`LISTED_MAX`] claims of any other sessions than these: [`Answer::Claims`].
+    ListClaims(Vec<SessionId>),
+
+    /// Creates a session: [`Answer::Written`]. In etcd that is a lease, with one key attached to it.
+    OpenSession(SessionId, SessionRecord),
+    /// Deletes this version of a session: [`Answer::Deleted`]. In etcd it revokes the lease, whatever the version is.
+    EndSession(SessionId, Version),
+
+    /// Not in etcd. Gives this version of a session a new one: [`Answer::Written`]. Only `renewed` differs.
+    RenewSession(SessionId, Version, SessionRecord),
+    /// Not in etcd. Reads a session: [`Answer::Sessions`], with one or none.
+    ReadSession(SessionId),
+    /// Not in etcd. Lists up to [`LISTED_MAX`] sessions: [`Answer::Sessions`].
+    ListSessions,
+
+    /// Only in etcd. Renews the lease: [`Answer::Alive`], or a conflict if there is no such lease.
+    KeepAlive(SessionId),
+    /// Only in etcd. Reads the key of the session: [`Answer::Alive`], or a conflict if there is no such key.
+    Confirm(SessionId),
+
+    /// Only in PostgreSQL. Reads the server record: [`Answer::Server`].
+    ReadServer,
+    /// Only in PostgreSQL. Replaces this version of the server record, or creates it: [`Answer::Written`]. Claims do not
+    /// change that version. Later tokens are above all tokens of earlier servers, also the lost ones.
+    WriteServer(Option<Version>, ServerRecord),
+    /// Only in PostgreSQL. Replaces this version of a slot's record, or creates it, with the token of an earlier claim:
+    /// [`Answer::Written`].
+    Rewrite(Slot, Option<Version>, Claim),
+}
+
+/// An answer of the store.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Answer {
+    /// The condition did not hold.
+    Conflict,
+    /// The new version. A read shows the same one until the next write of Bellwether.
+    Written(Version),
+    /// The version of the new record, and the token of its term.
+    Claimed(Version, Revision),
+    /// The record is deleted.
+    Deleted {
+        /// A process has read it with `waits`. Only a store whose watch may fail for good needs to know that.
+        was_wanted: bool,
+    },
+    /// In any order.
+    Claims(Vec<(Slot, Stored<Claim>)>),
+    /// In any order.
+    Slots(Vec<Slot>),
+    /// In any order.
+    Sessions(Vec<(SessionId, Stored<SessionRecord>)>),
+    /// The session exists. This is the raft term in the answer's header.
+    Alive(RaftTerm),
+    /// The server that has answered, and its server record.
+    Server(Lookup<ServerRecord>),
+}
+
+/// Why a call has no answer. Each text names the store, the cause and, if there is one, the fix.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Failure {
+    /// Another server got the call, and has changed nothing.
+    OtherServer,
+    /// A later call may succeed.
+    Unavailable(Arc<str>),
+    /// Such calls fail until a person corrects a right, a record or a setting.
+    Refused(Arc<str>),
+}
+
+/// What a watch reports. It may fall silent, so it only makes waiters faster.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum WatchReport {
+    /// Releases are reported from now on, or some were missed: waiters must read again.
+    Began,
+    /// The record of a slot was deleted. It named this session, if the store can tell.
+    Released(Slot, Option<SessionId>),
+    /// The watch has ended or could not begin. Nothing follows.
+    Ended,
+}

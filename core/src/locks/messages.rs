@@ -1,0 +1,191 @@
+//! What [`Locks`](super::Locks) gets from its driver, and what it orders.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::calls::{Answer, Call, Failure, Subject, WatchReport};
+use super::ids::{LockName, Owner, SessionId, Slot, Ticket};
+use super::kind::StoreKind;
+use crate::election::{Epoch, Identity, Revision, Term, Timings};
+
+/// Long enough for a client that renews once a second, and short enough that a dead client blocks nobody for long.
+pub const VALID_FOR_DEFAULT: Duration = Duration::from_secs(5);
+/// A shorter answer would arrive expired on a busy machine.
+pub const VALID_FOR_MIN: Duration = Duration::from_millis(10);
+/// A dead client blocks its lock for this long.
+pub const VALID_FOR_MAX: Duration = Duration::from_hours(1);
+/// How many requests may wait in one process. Each has a connection.
+pub const WAITERS_MAX: usize = 1000;
+/// A request gets its reply after this time, or after its `wait` if that is longer. It is enough to try another endpoint.
+pub const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The settings of a process. They do not change while it runs.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct LockSettings {
+    /// `--identity`
+    pub identity: Identity,
+    /// `--epoch`
+    pub epoch: Epoch,
+    /// The session has the lease, the interval and the margin of the election.
+    pub timings: Timings,
+    /// The store.
+    pub kind: StoreKind,
+    /// A random number, from which the ids of its sessions count up.
+    pub seed: u64,
+}
+
+/// A request of a client.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Request {
+    /// The lock.
+    pub name: LockName,
+    /// Who asks.
+    pub owner: Owner,
+    /// What it wants.
+    pub wish: Wish,
+}
+
+/// What a client wants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Wish {
+    /// To get the lock. An owner that holds it gets the same term again.
+    Take {
+        /// Any one of this many slots: 1 to [`SLOTS_MAX`](super::SLOTS_MAX).
+        of: u16,
+        /// How long to wait while others hold it.
+        wait: Duration,
+        /// The lock is kept for this long after the reply.
+        valid_for: Duration,
+    },
+    /// To keep this term. That needs no call to the store.
+    Keep {
+        /// The token of the term.
+        token: Revision,
+        /// The lock is kept for this long after the reply.
+        valid_for: Duration,
+    },
+    /// To give up the lock, all its answers, and its requests that wait.
+    Release,
+}
+
+/// The right to act. It ends `waited + valid_for` after the client sent its request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Grant {
+    /// The slot.
+    pub index: u16,
+    /// It is above all earlier terms of this slot.
+    pub term: Term,
+    /// From the arrival of the request to the reply.
+    pub waited: Duration,
+    /// At least a millisecond.
+    pub valid_for: Duration,
+}
+
+/// The reply to a request. Each request gets exactly one, unless it is cancelled.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Reply {
+    /// The owner holds the lock.
+    Granted(Grant),
+    /// Others hold it. This replica holds the first slot.
+    Held(Identity),
+    /// The term is over, or the owner has released the lock while this request waited.
+    Over,
+    /// The owner holds the lock no more.
+    Released,
+    /// The client must not act on this reply, and may ask again.
+    Unknown(Doubt),
+    /// It is useless to ask again until a person has acted. The text says why, and what to do.
+    Refused(Arc<str>),
+}
+
+/// Why it is not known whether an owner can have a lock.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
+pub enum Doubt {
+    /// The store has not answered in time. This is its last failure.
+    #[error("{0}")]
+    Store(Arc<str>),
+    /// The session was not renewed in time, but may still exist.
+    #[error("the session of this process was not renewed in time; the lock may still be held")]
+    Jeopardy,
+    /// The holder may have died. That is known after this time.
+    #[error("its holder {0} may have died; that is known within {secs}s", secs = .1.as_secs() + 1)]
+    SilentHolder(Identity, Duration),
+    /// Claims are possible again after this time.
+    #[error("PostgreSQL has restarted or failed over; locks can be taken again within {}s", .0.as_secs() + 1)]
+    NewServer(Duration),
+    /// The process is ending.
+    #[error("this sidecar is stopping")]
+    Stopping,
+}
+
+impl Doubt {
+    /// The time after which the doubt ends without anybody's help.
+    pub const fn ends_in(&self) -> Option<Duration> {
+        match self {
+            Self::SilentHolder(_, time) | Self::NewServer(time) => Some(*time),
+            Self::Store(_) | Self::Jeopardy | Self::Stopping => None,
+        }
+    }
+}
+
+/// One thing that happened.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum LockEvent {
+    /// A client asks.
+    Request(Ticket, Request),
+    /// The client of this request has gone.
+    Cancel(Ticket, LockName),
+    /// A call has ended. Each call ends exactly once, after `--attempt-timeout` at the latest.
+    Answered(Subject, Result<Answer, Failure>),
+    /// From the watch that is open.
+    Watch(WatchReport),
+    /// The process is to end.
+    Stop,
+}
+
+/// One thing that the driver must do.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum LockEffect {
+    /// Send this call once.
+    Call(Call),
+    /// Answer a client.
+    Reply(Ticket, Reply),
+    /// Open the watch.
+    Watch,
+    /// Close the watch, and report nothing more from it.
+    Unwatch,
+    /// Write this to the log and the metrics.
+    Tell(LockNotice),
+    /// After [`LockEvent::Stop`]: no answer is valid any more, and the session is released or will expire.
+    Exit,
+}
+
+/// What an operator may want to know.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum LockNotice {
+    /// This process has a new session.
+    SessionOpened(SessionId),
+    /// Its session has ended, and with it this many locks.
+    SessionLost(usize),
+    /// It has ended the session of this replica, which had not renewed it.
+    PeerEnded(Identity),
+    /// Another server answers, so claims must wait for this long.
+    NewServer(Duration),
+    /// The owner has neither renewed nor released the lock, so it was released.
+    OwnerSilent(Slot),
+    /// Somebody has deleted or replaced the record of a lock that was held.
+    ClaimDeleted(Slot),
+    /// The lock could not be written on the new server in time.
+    NotRewritten(Slot),
+    /// A call has failed.
+    Failed(Arc<str>),
+}
+
+/// For the metrics.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Counts {
+    /// The slots that owners hold through this process.
+    pub held: usize,
+    /// The requests to take a lock that have no reply yet.
+    pub waiting: usize,
+}

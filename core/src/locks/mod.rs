@@ -1,0 +1,32 @@
+//! Locks by name: an owner takes one, works, and releases it. Start with [`Locks`].
+//!
+//! A process has one *session*, and renews only that. A *claim* is the record of one held lock, and names its session.
+//! It is created when the lock is taken, and deleted when it is released. An answer needs a claim that this process saw
+//! succeed, and ends with the session's right at the latest.
+//!
+//! etcd deletes the claims of a session that has expired. In the other stores the processes follow these rules:
+//!
+//! 1. To take a lock from another session, see that session unchanged for its lease, and then delete that version. Seeing
+//!    it expire is not enough, because a holder in jeopardy resumes (`peers.rs`).
+//! 2. A session counts as missing only by a read that was sent after its claim was seen (`peers.rs`, `upkeep.rs`).
+//! 3. A new server may have lost claims. So nobody claims there until the longest lease has passed (`server.rs`).
+//! 4. A session and its claims count only on the server that wrote them. On the next one, a holder opens a new session
+//!    and writes its claims again, with their terms (`session.rs`).
+//! 5. That write counts only if its answer arrives while the right from the old server lasts (`name/`).
+
+mod calls;
+mod ids;
+mod kind;
+mod messages;
+mod process;
+
+pub use calls::{
+    Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, ServerRecord, SessionRecord, Subject, WatchReport,
+};
+pub use ids::{LockName, NAME_BYTES_MAX, OWNER_BYTES_MAX, Owner, SLOTS_MAX, SessionId, Slot, Ticket};
+pub use kind::StoreKind;
+pub use messages::{
+    Counts, Doubt, Grant, LockEffect, LockEvent, LockNotice, LockSettings, REPLY_TIMEOUT, Reply, Request,
+    VALID_FOR_DEFAULT, VALID_FOR_MAX, VALID_FOR_MIN, WAITERS_MAX, Wish,
+};
+pub use process::Locks;

@@ -1,0 +1,53 @@
+//! Locks by name. [`Operation`](crate::locks::Operation) says what each call must do.
+
+use std::fmt::Debug;
+use std::os::fd::BorrowedFd;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::BoxStream;
+
+use super::StoreError;
+use crate::locks::{Answer, Call, Failure, StoreKind, WatchReport};
+
+/// The claims and sessions of one election. They have connections of their own, so that they never delay the election.
+pub trait Claims: Debug + Send + Sync {
+    /// Which rules the core applies.
+    fn kind(&self) -> StoreKind;
+
+    /// Sends one call once, and ends within `timeout`. Up to [`StoreKind::calls_max`] calls about names and peers run
+    /// at a time, and a few lists. None of them delays a call about [`Subject::Session`](crate::locks::Subject::Session).
+    fn call(&self, call: Call, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>>;
+
+    /// Reports [`WatchReport::Began`], and then releases. The stream ends when the watch ends or cannot begin.
+    fn watch(&self) -> Releases<'_>;
+
+    /// For [`ClaimsUser::Command`], once it has a session: a file that guardians must keep open. The session
+    /// [has gone](crate::locks::SessionRecord::has_gone) when the last process has closed it.
+    fn sign_of_life(&self) -> Option<BorrowedFd<'_>> {
+        None
+    }
+}
+
+/// The reports of a watch.
+pub type Releases<'a> = BoxStream<'a, WatchReport>;
+
+/// What kind of process makes the calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClaimsUser {
+    /// A sidecar. Its answers stay valid after its death. Its election finds out whether others use another `--lock`.
+    Sidecar,
+    /// `bellwether lock` without a sidecar. Only its own command relies on its session.
+    Command,
+    /// `bellwether status`. It only reads, and creates no table and no folder.
+    Reader,
+}
+
+impl From<StoreError> for Failure {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::Unavailable(why) | StoreError::Bug(why) => Self::Unavailable(why.into()),
+            StoreError::Refused(why) | StoreError::OtherLock(why) => Self::Refused(why.into()),
+        }
+    }
+}

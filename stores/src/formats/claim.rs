@@ -1,0 +1,113 @@
+//! The claims and sessions of locks by name as JSON. Every later version must be able to read them.
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::election::{Epoch, Identity, LEASE_TTL_MAX, LEASE_TTL_MIN};
+use crate::locks::{Claimant, LockName, SLOTS_MAX, SessionId, SessionRecord, Slot};
+use crate::timestamps::{millis, timestamp, wall_time};
+
+/// It is raised whenever an older program would misread what a newer one writes.
+const VERSION: u32 = 1;
+
+/// Why a record cannot be read, as a phrase that follows its place. Such a record is never overwritten.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Unreadable {
+    #[error("has the format {0} of a newer Bellwether; update this one")]
+    Newer(u32),
+    #[error("was not written by Bellwether, or was edited; remove it when nobody holds that lock")]
+    Foreign,
+}
+
+/// The term is not in it, because the store chooses that when it writes the record.
+#[derive(Deserialize, Serialize)]
+struct ClaimJson {
+    version: u32,
+    name: String,
+    index: u16,
+    session: String,
+    identity: String,
+    epoch: u64,
+    since: Timestamp,
+}
+
+#[derive(Deserialize, Serialize)]
+struct SessionJson {
+    version: u32,
+    identity: String,
+    lease_ms: u64,
+    renewed_at: Timestamp,
+}
+
+pub(crate) fn claim_json(slot: &Slot, by: &Claimant) -> String {
+    let json = ClaimJson {
+        version: VERSION,
+        name: slot.name.to_string(),
+        index: slot.index,
+        session: by.session.to_string(),
+        identity: by.identity.to_string(),
+        epoch: by.epoch.0,
+        since: timestamp(by.since),
+    };
+    serde_json::to_string(&json).expect("numbers, texts and timestamps can be written")
+}
+
+pub(crate) fn read_claim(text: &[u8]) -> Result<(Slot, Claimant), Unreadable> {
+    read(text, |json: ClaimJson| {
+        let slot =
+            Slot { name: LockName::parse(&json.name).ok()?, index: Some(json.index).filter(|it| *it < SLOTS_MAX)? };
+        let (session, since) = (SessionId::parse(&json.session)?, wall_time(json.since)?);
+        Some((slot, Claimant { session, identity: Identity::new(&json.identity), epoch: Epoch(json.epoch), since }))
+    })
+}
+
+pub(crate) fn session_json(session: &SessionRecord) -> String {
+    let json = SessionJson {
+        version: VERSION,
+        identity: session.identity.to_string(),
+        lease_ms: millis(session.lease),
+        renewed_at: timestamp(session.renewed),
+    };
+    serde_json::to_string(&json).expect("numbers, texts and timestamps can be written")
+}
+
+pub(crate) fn read_session(text: &[u8]) -> Result<SessionRecord, Unreadable> {
+    read(text, |json: SessionJson| {
+        let lease =
+            Some(Duration::from_millis(json.lease_ms)).filter(|it| (LEASE_TTL_MIN..=LEASE_TTL_MAX).contains(it))?;
+        let (identity, renewed) = (Identity::new(&json.identity), wall_time(json.renewed_at)?);
+        Some(SessionRecord { identity, lease, renewed, has_gone: false })
+    })
+}
+
+/// Checks the format's version, and then converts the JSON.
+pub(crate) fn read<Json: DeserializeOwned, T>(
+    text: &[u8],
+    convert: impl FnOnce(Json) -> Option<T>,
+) -> Result<T, Unreadable> {
+    #[derive(Deserialize)]
+    struct VersionOnly {
+        version: u32,
+    }
+    match serde_json::from_slice(text) {
+        Ok(VersionOnly { version: VERSION }) => {
+            serde_json::from_slice(text).ok().and_then(convert).ok_or(Unreadable::Foreign)
+        }
+        Ok(VersionOnly { version }) if version > VERSION => Err(Unreadable::Newer(version)),
+        Ok(_) | Err(_) => Err(Unreadable::Foreign),
+    }
+}
+
+/// 32 hexadecimal digits that stand for a text where a store allows only short or simple names. All versions must agree
+/// on them.
+pub(crate) fn short_hash(text: &str) -> String {
+    let hash = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
+    hash.as_ref()[..16].iter().fold(String::new(), |mut text, byte| {
+        write!(text, "{byte:02x}").expect("a text can be written to");
+        text
+    })
+}

@@ -1,0 +1,271 @@
+//! The calls of locks by name.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use bellwether::election::{Epoch, Identity, Revision, Server, WallTime};
+use bellwether::records::{Stored, Version};
+use bellwether::stores::contract::{Claims, ClaimsUser};
+use bellwether::stores::settings::parse_store;
+use bellwether_core::locks::{
+    Answer, Call, Claim, Claimant, Failure, LockName, Operation, ServerRecord, SessionId, SessionRecord, Slot,
+    StoreKind, Subject, WatchReport,
+};
+use futures_util::StreamExt as _;
+use futures_util::future::try_join_all;
+use support::sidecar::LockStore;
+use tokio::time::timeout;
+
+use crate::PATIENCE;
+
+/// Nobody renews the sessions of this test.
+const LEASE: Duration = Duration::from_mins(10);
+
+/// One process with its session.
+struct Client {
+    claims: Arc<dyn Claims>,
+    server: Server,
+    by: Claimant,
+    session: Version,
+}
+
+fn slot(name: &str, index: u16) -> Slot {
+    Slot { name: LockName::parse(name).expect("the name is valid"), index }
+}
+
+fn session_record(identity: &Identity, second: i64) -> SessionRecord {
+    let renewed = WallTime::from_unix_nanos((1_800_000_000 + second) * 1_000_000_000);
+    SessionRecord { identity: identity.clone(), lease: LEASE, renewed, has_gone: false }
+}
+
+impl Client {
+    async fn new(store: &LockStore, election: &str, id: i64) -> Result<Self> {
+        let arguments = [&["--election", election], &store.arguments()[..]].concat();
+        let claims = parse_store(&arguments).map_err(|faults| anyhow!("{faults:?}"))?.claims(ClaimsUser::Sidecar);
+        let (identity, since) = (Identity::new(&format!("replica-{id}")), WallTime::from_unix_nanos(1 << 60));
+        let by = Claimant { session: SessionId(id), identity, epoch: Epoch(3), since };
+        let mut client = Self { claims, server: Server::ONLY, by, session: Version::numbered(Revision(0)) };
+        if client.claims.kind() == StoreKind::Postgres {
+            let Answer::Server(found) = client.call(Operation::ReadServer).await? else { bail!("no server") };
+            client.server = found.server;
+            let record = ServerRecord { open_on: found.server, longest_lease: LEASE };
+            client.written(Operation::WriteServer(found.unchanged().version, record)).await?;
+        }
+        client.session =
+            client.written(Operation::OpenSession(SessionId(id), session_record(&client.by.identity, 0))).await?;
+        Ok(client)
+    }
+
+    async fn try_on(&self, server: Server, operation: Operation) -> Result<Answer, Failure> {
+        let subject = match &operation {
+            Operation::Claim(slot, _) | Operation::Release(slot, _) => Subject::Name(slot.name.clone()),
+            _ => Subject::Session,
+        };
+        self.claims.call(Call { subject, server, operation }, PATIENCE).await
+    }
+
+    async fn call(&self, operation: Operation) -> Result<Answer> {
+        self.try_on(self.server, operation.clone()).await.map_err(|failure| anyhow!("{operation:?}: {failure:?}"))
+    }
+
+    async fn written(&self, operation: Operation) -> Result<Version> {
+        match self.call(operation.clone()).await? {
+            Answer::Written(version) => Ok(version),
+            other => bail!("{operation:?}: {other:?}"),
+        }
+    }
+
+    async fn try_claim(&self, slot: &Slot) -> Result<Option<Stored<Claim>>> {
+        match self.call(Operation::Claim(slot.clone(), self.by.clone())).await? {
+            Answer::Claimed(version, token) => {
+                Ok(Some(Stored { version, content: Claim { by: self.by.clone(), token } }))
+            }
+            Answer::Conflict => Ok(None),
+            other => bail!("{other:?}"),
+        }
+    }
+
+    async fn claim(&self, slot: &Slot) -> Result<Stored<Claim>> {
+        self.try_claim(slot).await?.with_context(|| format!("{slot:?} is taken"))
+    }
+
+    async fn release(&self, slot: &Slot, claim: &Stored<Claim>) -> Result<bool> {
+        Ok(matches!(self.call(Operation::Release(slot.clone(), claim.version.clone())).await?, Answer::Deleted { .. }))
+    }
+
+    async fn claims(&self, operation: Operation) -> Result<Vec<(Slot, Stored<Claim>)>> {
+        let Answer::Claims(mut claims) = self.call(operation).await? else { bail!("no claims") };
+        claims.sort_by(|one, other| one.0.cmp(&other.0));
+        Ok(claims)
+    }
+
+    async fn read(&self, name: &LockName, slots: u16) -> Result<Vec<(Slot, Stored<Claim>)>> {
+        self.claims(Operation::Read { name: name.clone(), slots, waits: true }).await
+    }
+}
+
+pub async fn check(store: &LockStore) -> Result<()> {
+    let (a, b) = (Client::new(store, "claims", 1).await?, Client::new(store, "claims", 2).await?);
+    a_slot_has_one_claim_and_its_terms_grow(&a, &b).await?;
+    one_of_many_claims_wins(&a, &b).await?;
+    releases_are_reported(&a, &b).await?;
+    names_stay_distinct(&a, &b, &Client::new(store, "claims-2", 3).await?).await?;
+    if a.claims.kind() == StoreKind::Postgres {
+        claims_are_written_again_and_only_on_their_server(&a, &b).await?;
+    }
+    if a.claims.kind() == StoreKind::Etcd {
+        a_session_ends_with_its_claims(&a, &b).await
+    } else {
+        sessions_have_versions(&a, &b).await
+    }
+}
+
+async fn a_slot_has_one_claim_and_its_terms_grow(a: &Client, b: &Client) -> Result<()> {
+    let slot = slot("import", 0);
+    let first = a.claim(&slot).await?;
+    ensure!(a.try_claim(&slot).await?.is_none() && b.try_claim(&slot).await?.is_none());
+    ensure!(b.read(&slot.name, 1).await? == [(slot.clone(), first.clone())]);
+    ensure!(b.release(&slot, &first).await? && !a.release(&slot, &first).await?);
+    let mut last = first.content.token;
+    for client in [a, b].into_iter().cycle().take(20) {
+        let claim = client.claim(&slot).await?;
+        ensure!(claim.content.token > last && claim.content.token.0 < 1 << 53, "{claim:?} after {last}");
+        ensure!(!a.release(&slot, &first).await?, "a late release has deleted a later claim");
+        ensure!(client.release(&slot, &claim).await?);
+        last = claim.content.token;
+    }
+    ensure!(a.read(&slot.name, 1).await?.is_empty());
+    Ok(())
+}
+
+async fn one_of_many_claims_wins(a: &Client, b: &Client) -> Result<()> {
+    let slot = slot("race", 0);
+    for _ in 0..10 {
+        let all = try_join_all([a, b, a, b].map(|client| client.try_claim(&slot))).await?;
+        let [won] = &all.into_iter().flatten().collect::<Vec<_>>()[..] else { bail!("not exactly one has won") };
+        ensure!(a.release(&slot, won).await?);
+    }
+    Ok(())
+}
+
+async fn releases_are_reported(a: &Client, b: &Client) -> Result<()> {
+    let (slot, mut watch) = (slot("watched/é", 2), b.claims.watch());
+    ensure!(timeout(PATIENCE, watch.next()).await? == Some(WatchReport::Began));
+    let claim = a.claim(&slot).await?;
+    ensure!(b.read(&slot.name, 3).await?.len() == 1 && a.release(&slot, &claim).await?);
+    match timeout(PATIENCE, watch.next()).await? {
+        Some(WatchReport::Released(released, by)) if released == slot && by.is_none_or(|by| by == a.by.session) => {
+            Ok(())
+        }
+        other => bail!("{other:?}"),
+    }
+}
+
+async fn names_stay_distinct(a: &Client, b: &Client, of_other_election: &Client) -> Result<()> {
+    let (longest, widest) = ("x".repeat(200), "語".repeat(66));
+    let names = [
+        "a",
+        "A",
+        "a/",
+        "/a",
+        "a/0",
+        "a/1",
+        "a.b",
+        "a-b",
+        "a_b",
+        "a%2Fb",
+        "a/b",
+        ".",
+        "..",
+        "/",
+        " ",
+        "a b",
+        "'\"\\",
+        "%",
+        "é",
+        "e\u{301}",
+        "замок",
+        "🔒",
+        &longest,
+        &widest,
+    ];
+    let mut slots: BTreeSet<_> = names.iter().map(|name| slot(name, 0)).collect();
+    slots.extend([slot("a", 1), slot("a", 10), slot("a", 1023)]);
+    let mut claims = Vec::new();
+    for slot in &slots {
+        claims.push((slot.clone(), a.claim(slot).await?));
+    }
+    let of_b = (slot("b", 0), b.claim(&slot("b", 0)).await?);
+    of_other_election.claim(&slot("a", 0)).await?;
+    for (count, indexes) in [(1, &[0][..]), (10, &[0, 1]), (1024, &[0, 1, 10, 1023])] {
+        let read = b.read(&slot("a", 0).name, count).await?;
+        ensure!(read.iter().map(|(slot, _)| slot).eq(&indexes.iter().map(|it| slot("a", *it)).collect::<Vec<_>>()));
+    }
+    ensure!(b.claims(Operation::ListClaims(vec![b.by.session])).await? == claims);
+    ensure!(b.claims(Operation::ListClaims(vec![a.by.session])).await? == [of_b.clone()]);
+    ensure!(b.claims(Operation::ListClaims(Vec::new())).await?.len() == claims.len() + 1);
+    let Answer::Slots(own) = a.call(Operation::ListOwn(a.by.session)).await? else { bail!("no slots") };
+    ensure!(own.len() == slots.len() && own.into_iter().collect::<BTreeSet<_>>() == slots);
+    for (slot, claim) in claims.iter().chain([&of_b]) {
+        ensure!(b.release(slot, claim).await?);
+    }
+    Ok(())
+}
+
+async fn claims_are_written_again_and_only_on_their_server(a: &Client, b: &Client) -> Result<()> {
+    let (slot, other) = (slot("carried", 0), Server { timeline: 7, ..a.server });
+    let first = a.claim(&slot).await?;
+    let carried = Claim { by: b.by.clone(), token: first.content.token };
+    let rewrite = |version: Option<&Version>| Operation::Rewrite(slot.clone(), version.cloned(), carried.clone());
+    for operation in [
+        rewrite(Some(&first.version)),
+        Operation::Claim(self::slot("elsewhere", 0), a.by.clone()),
+        Operation::Release(slot.clone(), first.version.clone()),
+        Operation::Read { name: slot.name.clone(), slots: 1, waits: false },
+        Operation::ReadSession(a.by.session),
+        Operation::EndSession(a.by.session, a.session.clone()),
+    ] {
+        ensure!(a.try_on(other, operation.clone()).await == Err(Failure::OtherServer), "{operation:?}");
+    }
+    ensure!(b.call(rewrite(None)).await? == Answer::Conflict);
+    let second = Stored { version: b.written(rewrite(Some(&first.version))).await?, content: carried.clone() };
+    ensure!(b.call(rewrite(Some(&first.version))).await? == Answer::Conflict && !a.release(&slot, &first).await?);
+    ensure!(second.version.written_on == a.server && a.read(&slot.name, 1).await? == [(slot.clone(), second.clone())]);
+    ensure!(b.release(&slot, &second).await?);
+    let third = Stored { version: b.written(rewrite(None)).await?, content: carried.clone() };
+    ensure!(!b.release(&slot, &second).await? && b.release(&slot, &third).await?);
+    Ok(())
+}
+
+async fn a_session_ends_with_its_claims(a: &Client, b: &Client) -> Result<()> {
+    let (slot, id) = (slot("leased", 0), a.by.session);
+    a.claim(&slot).await?;
+    for operation in [Operation::KeepAlive(id), Operation::Confirm(id)] {
+        ensure!(matches!(a.call(operation).await?, Answer::Alive(_)));
+    }
+    a.call(Operation::EndSession(id, a.session.clone())).await?;
+    for operation in [Operation::KeepAlive(id), Operation::Confirm(id), Operation::Claim(slot.clone(), a.by.clone())] {
+        ensure!(a.call(operation).await? == Answer::Conflict);
+    }
+    b.claim(&slot).await.map(drop)
+}
+
+async fn sessions_have_versions(a: &Client, b: &Client) -> Result<()> {
+    let id = a.by.session;
+    let renew = |version: &Version| Operation::RenewSession(id, version.clone(), session_record(&a.by.identity, 5));
+    let second = a.written(renew(&a.session)).await?;
+    ensure!(second != a.session && a.call(renew(&a.session)).await? == Answer::Conflict);
+    let stored = (id, Stored { version: second.clone(), content: session_record(&a.by.identity, 5) });
+    ensure!(b.call(Operation::ReadSession(id)).await? == Answer::Sessions(vec![stored.clone()]));
+    let Answer::Sessions(all) = b.call(Operation::ListSessions).await? else { bail!("no sessions") };
+    ensure!(all.len() == 2 && all.contains(&stored), "{all:?}");
+    // A clock that stands still must not hide a renewal.
+    let third = a.written(renew(&second)).await?;
+    ensure!(b.call(Operation::EndSession(id, second)).await? == Answer::Conflict);
+    ensure!(matches!(b.call(Operation::EndSession(id, third.clone())).await?, Answer::Deleted { .. }));
+    ensure!(a.call(renew(&third)).await? == Answer::Conflict, "an ended session has returned");
+    ensure!(a.call(Operation::ReadSession(id)).await? == Answer::Sessions(Vec::new()));
+    Ok(())
+}
