@@ -23,7 +23,7 @@ use crate::stores::contract::{ElectionName, Lock, LockReport, Store, StoreDescri
 
 /// The loop turns at least this often. Timers do not run while the machine sleeps, so a deadline can pass before its
 /// timer fires. `/livez` also needs a recent turn.
-const TURN_INTERVAL_MAX: Duration = Duration::from_secs(1);
+pub(crate) const TURN_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 /// An election, and this process's part in it.
 #[derive(Clone, Debug)]

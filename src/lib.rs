@@ -21,6 +21,7 @@ pub mod driver;
 pub mod health;
 pub mod jobs;
 pub mod leader_port;
+pub mod locks;
 pub mod pod;
 pub mod settings;
 pub mod sidecar;

@@ -1,0 +1,95 @@
+//! Runs the calls, the watch and the timer of the locks.
+
+use std::pin::pin;
+use std::sync::{Arc, MutexGuard};
+use std::time::Duration;
+
+use futures_util::future::OptionFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use tokio::time::Sleep;
+
+use super::state::{Order, SharedLocks, State};
+use super::{LockEvent, LockNotice, WatchReport};
+use crate::driver::TURN_INTERVAL_MAX;
+use crate::stores::clock;
+use crate::stores::contract::Releases;
+
+/// Does the IO of the locks. When it is dropped, all open and later requests are told that the process is stopping.
+#[derive(Debug)]
+#[must_use = "no request that needs the store gets a reply unless the driver runs"]
+pub struct LockDriver(pub(super) Arc<SharedLocks>);
+
+impl LockDriver {
+    /// Runs until [`LockClient::stop`](super::LockClient::stop) was called and no answer is valid any more. It must
+    /// run on the thread of its clients.
+    pub async fn run(self, mut on_notice: impl FnMut(LockNotice)) {
+        let SharedLocks { claims, attempt_timeout, wake_driver, .. } = &*self.0;
+        let mut calls = FuturesUnordered::new();
+        let mut watch: Option<Releases<'_>> = None;
+        let mut timer = pin!(None::<Sleep>);
+        loop {
+            let orders = std::mem::take(&mut self.state().orders);
+            for order in orders {
+                match order {
+                    Order::Call(call) => {
+                        let subject = call.subject.clone();
+                        calls.push(claims.call(call, *attempt_timeout).map(|it| LockEvent::Answered(subject, it)));
+                    }
+                    Order::Watch => watch = Some(claims.watch()),
+                    Order::Unwatch => watch = None,
+                    Order::Tell(notice) => on_notice(notice),
+                    Order::Exit => return,
+                }
+            }
+            if let Some(due_in) = self.earlier_wake_up() {
+                timer.set(Some(tokio::time::sleep(due_in)));
+            }
+            // A flood of answers that are ready must not keep the election from its turn.
+            tokio::task::coop::consume_budget().await;
+            let event = tokio::select! {
+                // The orders come first, so that a closed watch reports nothing more.
+                biased;
+                () = wake_driver.notified() => continue,
+                Some(()) = OptionFuture::from(timer.as_mut().as_pin_mut()) => {
+                    timer.set(None);
+                    self.state().timer = None;
+                    None
+                }
+                Some(answered) = calls.next() => Some(answered),
+                Some(report) = OptionFuture::from(watch.as_mut().map(|reports| reports.next())) => {
+                    let report = report.unwrap_or(WatchReport::Ended);
+                    if report == WatchReport::Ended {
+                        watch = None;
+                    }
+                    Some(LockEvent::Watch(report))
+                }
+            };
+            self.state().turn(event);
+        }
+    }
+
+    /// The time to which the timer must be set, if it is not set or would fire too late. A timer that fires too early
+    /// stays, because that costs less than to set it for each request.
+    fn earlier_wake_up(&self) -> Option<Duration> {
+        let mut state = self.state();
+        let deadline = state.deadline_before_timer()?;
+        let now = clock::now().boot;
+        let at = deadline.min(now.after(TURN_INTERVAL_MAX));
+        state.timer = Some(at);
+        Some(at.since(now))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.state().expect("the core has not panicked in the turn of a client")
+    }
+}
+
+impl Drop for LockDriver {
+    fn drop(&mut self) {
+        if let Some(mut state) = self.0.state() {
+            state.has_ended = true;
+            state.open.clear();
+        }
+    }
+}

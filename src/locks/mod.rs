@@ -1,0 +1,28 @@
+//! Locks by name: connects the core's [`Locks`] with a store and the clock. The sidecar's `/locks` uses this, and so
+//! does `bellwether lock` without a sidecar.
+//!
+//! A [`LockClient`] hands its request to the core itself, so no queue can grow, and a reply that needs no store wakes no
+//! other task. The [`LockDriver`] does all that takes time: the calls, the watch and the timer.
+
+mod client;
+mod driver;
+mod holders;
+mod json;
+mod state;
+
+use std::sync::Arc;
+
+pub use bellwether_core::locks::*;
+
+pub use self::client::LockClient;
+pub use self::driver::LockDriver;
+pub use self::holders::list_holders;
+pub use self::json::{DoubtJson, GrantJson, HeldJson, HolderJson, HoldersJson};
+use self::state::SharedLocks;
+use crate::stores::contract::Claims;
+
+/// The locks of one process. They send nothing and set no timer before the first request.
+pub fn start(claims: Arc<dyn Claims>, settings: LockSettings) -> (LockClient, LockDriver) {
+    let shared = Arc::new(SharedLocks::new(claims, settings));
+    (LockClient(Arc::clone(&shared)), LockDriver(shared))
+}
