@@ -1,22 +1,26 @@
 //! `--lock lease`: the lock and each record are Lease objects of Kubernetes.
 
+mod claims;
 mod lock;
 mod object;
 mod records;
 mod settings;
 mod survey;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::api::coordination::v1::Lease as ApiLease;
 use kube::api::{ApiResource, DynamicObject};
 use kube::{Api, Client};
 
+use self::claims::ClaimLeases;
 use self::lock::LeaseApi;
 use self::records::RecordLeases;
 pub use self::settings::{KubeconfigFlags, LeaseByKubeconfig, LeaseFlags, NoApiServer, find_api_server};
 use crate::contract::{
-    ElectionName, Lock, LockAddress, Records, Store, StoreCall, StoreDescription, StoreError, Survey, SurveyScope,
+    Claims, ClaimsUser, ElectionName, Lock, LockAddress, Records, Store, StoreCall, StoreDescription, StoreError,
+    Survey, SurveyScope,
 };
 use crate::election::{Identity, Nonce, Timings};
 use crate::kubernetes::{ApiOperation, ApiServerAccess};
@@ -77,6 +81,10 @@ impl Store for LeaseStore {
 
     fn records(&self) -> Box<dyn Records> {
         Box::new(RecordLeases::new(&self.config))
+    }
+
+    fn claims(&self, _: ClaimsUser) -> Arc<dyn Claims> {
+        Arc::new(ClaimLeases::new(&self.config))
     }
 
     fn survey(&self, scope: SurveyScope, timeout: Duration) -> StoreCall<'_, Survey> {

@@ -176,7 +176,7 @@ fn wall_time(at: Timestamp) -> WallTime {
 }
 
 /// With six decimals, the format of Kubernetes' `MicroTime`.
-fn time(at: Option<WallTime>) -> Value {
+pub(super) fn time(at: Option<WallTime>) -> Value {
     at.map_or(Value::Null, |at| json!(format!("{:.6}", timestamp(at))))
 }
 

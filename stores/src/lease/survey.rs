@@ -6,6 +6,7 @@ use std::time::Duration;
 use kube::api::{DynamicObject, ListParams, ObjectList};
 use kube::{Api, ResourceExt as _};
 
+use super::claims::SESSION_LABEL;
 use super::object::{self, NOTE_KEY};
 use super::records::{ELECTION_LABEL, list_params, record_in, records_of, store_error};
 use super::{LeaseConfig, OPERATION, lease_resource};
@@ -58,7 +59,8 @@ async fn one(config: &LeaseConfig, leases: &Api<DynamicObject>, timeout: Duratio
 /// A lock has no label, so all Leases are read. Those that no sidecar has written belong to other programs.
 async fn all(leases: &Api<DynamicObject>, timeout: Duration) -> Result<Survey, ApiFault> {
     let mut found: BTreeMap<(String, String), ElectionState> = BTreeMap::new();
-    let mut params = ListParams::default().limit(PAGE_OBJECTS_MAX);
+    // Locks by name can have thousands of Leases.
+    let mut params = ListParams::default().labels(&format!("!{SESSION_LABEL}")).limit(PAGE_OBJECTS_MAX);
     for _ in 0..PAGES_MAX {
         let page = list(leases, &params, timeout).await?;
         for object in &page.items {
