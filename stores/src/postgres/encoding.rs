@@ -40,6 +40,11 @@ impl Encoding {
     }
 }
 
+/// A text in SQL, for statements that cannot have parameters.
+pub(super) fn literal(text: &str) -> String {
+    format!("E'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
+}
+
 /// Only the characters that `encode` writes: a quotation mark would break the JSON around it.
 fn leading_character(part: &str) -> Option<(char, &str)> {
     let (number, rest) = part.split_once(';')?;

@@ -50,7 +50,7 @@ impl Failure {
         let fix = match code {
             LOCK_TIMEOUT => {
                 "another transaction has locked the row or the table; find it in pg_stat_activity. For example, a claim \
-                 waits for each transaction that has checked the term FOR KEY SHARE"
+                 or a release waits for each transaction that has checked the term FOR KEY SHARE"
             }
             NO_TABLE => "it was dropped or moved, so it is looked for again",
             NO_PRIVILEGE => &missing_right(text),

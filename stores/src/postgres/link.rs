@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use serde::de::DeserializeOwned;
 use strum::IntoStaticStr;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
@@ -11,7 +12,7 @@ use tracing::{info, warn};
 
 use super::database::Database;
 use super::failure::{Failure, LOCK_TIMEOUT, NOT_PRIMARY, TABLE, USER};
-use super::rows::Answer;
+use super::rows::{Answer, Row};
 use super::search::{Primary, Search, connect};
 use super::session::{Session, Values};
 use crate::clock;
@@ -29,12 +30,17 @@ const REFUSAL_PAUSE: Duration = Duration::from_secs(2);
 pub(super) enum Purpose {
     Election,
     Jobs,
+    /// The session of locks by name.
+    Session,
+    /// All other calls about locks by name.
+    Locks,
 }
 
 #[derive(Clone, Copy)]
 enum Request<'a> {
     Run(&'a str, Values<'a>),
-    Notify(&'a str),
+    /// A channel and a payload.
+    Notify(&'a str, &'a str),
 }
 
 pub(super) struct Link {
@@ -67,12 +73,24 @@ impl Link {
     }
 
     /// Runs a statement whose rows are [`Answer`]s, and ends within `limit`.
-    pub(super) async fn run(&self, sql: &str, values: Values<'_>, limit: Duration) -> Result<Vec<Answer>, Failure> {
+    pub(super) async fn run<R: DeserializeOwned + Send>(
+        &self,
+        sql: &str,
+        values: Values<'_>,
+        limit: Duration,
+    ) -> Result<Vec<Answer<R>>, Failure> {
         self.call(Request::Run(sql, values), limit).await
     }
 
-    pub(super) async fn notify(&self, channel: &str, limit: Duration) -> Result<(), Failure> {
-        self.call(Request::Notify(channel), limit).await.map(drop)
+    pub(super) async fn notify(&self, channel: &str, payload: &str, limit: Duration) -> Result<(), Failure> {
+        self.call::<Row>(Request::Notify(channel, payload), limit).await.map(drop)
+    }
+
+    /// Closes a connection that the next call would not use.
+    pub(super) fn close_if_idle(&self) {
+        if let Ok(mut state) = self.state.try_lock() {
+            state.idle.take_if(|(_, used)| clock::now().boot.since(*used) >= IDLE_MAX);
+        }
     }
 
     /// The next call searches for the primary again.
@@ -88,7 +106,11 @@ impl Link {
         self.fail(&mut state, &[(host, Failure::refused(why))])
     }
 
-    async fn call(&self, request: Request<'_>, limit: Duration) -> Result<Vec<Answer>, Failure> {
+    async fn call<R: DeserializeOwned + Send>(
+        &self,
+        request: Request<'_>,
+        limit: Duration,
+    ) -> Result<Vec<Answer<R>>, Failure> {
         // What the hosts have said so far, for the message after a timeout.
         let mut failures = Vec::new();
         let mut asked = None;
@@ -99,13 +121,16 @@ impl Link {
             let Connected { session, table } = &mut connected;
             let rows = match request {
                 Request::Run(sql, values) => session.run(&sql.replace(TABLE, table), values, limit).await,
-                Request::Notify(channel) => session.notify(channel, limit).await.map(|()| Vec::new()),
+                Request::Notify(channel, payload) => session.notify(channel, payload, limit).await.map(|()| Vec::new()),
             };
             let result = rows.and_then(|rows| {
                 rows.iter().map(|row| Answer::parse(row)?.ok_or_else(|| Failure::passing(NOT_PRIMARY))).collect()
             });
             if result.as_ref().err().is_none_or(|failure| failure.code == LOCK_TIMEOUT) {
                 state.idle = Some((connected, clock::now().boot));
+                if self.purpose == Purpose::Session {
+                    self.database.known().session_host = Some(host);
+                }
             }
             result.map_err(|failure| self.fail(&mut state, &[(host, failure)]))
         };
@@ -126,16 +151,21 @@ impl Link {
 
     /// Another connection to the host that answered last.
     pub(super) async fn second_session(&self) -> Result<Session, Failure> {
-        let host = self.state.lock().await.host;
+        let last = self.state.lock().await.host;
+        let host = self.only_host().unwrap_or(last);
         let connected = connect(Arc::clone(&self.database), host).await;
         connected.map(|primary| primary.session).map_err(|failure| self.summary(&[(host, failure)]))
     }
 
+    fn only_host(&self) -> Option<usize> {
+        self.database.known().session_host.filter(|_| self.purpose == Purpose::Locks)
+    }
+
     async fn connection(&self, state: &mut State, failures: &mut Vec<(usize, Failure)>) -> Result<Connected, Failure> {
-        let now = clock::now().boot;
+        let (now, only) = (clock::now().boot, self.only_host());
         if let Some((mut connected, used)) = state.idle.take()
             && now.since(used) < IDLE_MAX
-            && self.database.known().host.is_none_or(|host| host == state.host)
+            && only.or_else(|| self.database.known().host).is_none_or(|host| host == state.host)
             && connected.session.is_open()
         {
             return Ok(connected);
@@ -143,7 +173,7 @@ impl Link {
         if let Some((refusal, _)) = state.refusal.as_ref().filter(|(_, at)| now.since(*at) < REFUSAL_PAUSE) {
             return Err(refusal.clone());
         }
-        let Some(primary) = state.search.primary(&self.database, failures).await else {
+        let Some(primary) = state.search.primary(&self.database, only, failures).await else {
             return Err(self.fail(state, failures));
         };
         self.log_change(state, &primary);
@@ -152,6 +182,10 @@ impl Link {
             Purpose::Election => self.database.known().host = Some(host),
             // Only a lost write of a job can make something happen twice.
             Purpose::Jobs => session.insist_on_replica(),
+            Purpose::Session | Purpose::Locks => {
+                let ready = session.use_for_claims(self.database.settings.connect_timeout).await;
+                ready.map_err(|failure| self.fail(state, &[(host, failure)]))?;
+            }
         }
         state.host = host;
         Ok(Connected { session, table: table.name })
@@ -170,7 +204,7 @@ impl Link {
         let (host, name) = (primary.host, &primary.table.name);
         let hosts = &self.database.settings.hosts;
         let (table, purpose) = (printable(name), <&str>::from(self.purpose));
-        if state.logged.replace((host, name.clone())) == state.logged {
+        if self.purpose == Purpose::Locks || state.logged.replace((host, name.clone())) == state.logged {
             return;
         }
         info!(host = %hosts[host], %table, purpose, "connected to PostgreSQL");

@@ -1,12 +1,17 @@
-//! `--lock postgres`: each election and each job is one row of a table in PostgreSQL.
+//! `--lock postgres`: each election, each job and each held lock by name is one row of a table in PostgreSQL.
 
 mod catalog;
 mod certificate;
+mod claim_rows;
+mod claim_statements;
+mod claims;
 mod database;
+mod direct;
 mod election;
 mod encoding;
 mod failure;
 mod link;
+mod listener;
 mod parameters;
 mod password;
 mod record;
@@ -19,6 +24,7 @@ mod survey;
 mod table;
 mod tls;
 mod url;
+mod wire;
 
 use std::fmt;
 use std::sync::Arc;
@@ -28,7 +34,8 @@ use self::database::Database;
 pub use self::settings::PostgresFlags;
 use self::settings::Settings;
 use crate::contract::{
-    ElectionName, Lock, LockAddress, Records, Store, StoreCall, StoreDescription, StoreError, Survey, SurveyScope,
+    Claims, ClaimsUser, ElectionName, Lock, LockAddress, Records, Store, StoreCall, StoreDescription, StoreError,
+    Survey, SurveyScope,
 };
 use crate::election::{Holder, Identity, Nonce, RecordKind, Timings};
 use crate::record_lock::RecordLock;
@@ -64,6 +71,14 @@ impl Store for PostgresStore {
 
     fn records(&self) -> Box<dyn Records> {
         Box::new(records::RecordRows::new(&self.database))
+    }
+
+    fn claims(&self, user: ClaimsUser) -> Arc<dyn Claims> {
+        let database = match user {
+            ClaimsUser::Sidecar | ClaimsUser::Command => Arc::clone(&self.database),
+            ClaimsUser::Reader => Arc::new(self.database.only_to_read()),
+        };
+        Arc::new(claims::PostgresClaims::new(&database))
     }
 
     fn survey(&self, scope: SurveyScope, timeout: Duration) -> StoreCall<'_, Survey> {

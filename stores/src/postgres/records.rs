@@ -10,7 +10,6 @@ use super::database::Database;
 use super::link::{Link, Purpose};
 use super::rows::{Change, Row, Rows};
 use crate::contract::{Changes, NamedRecord, RecordWrite, Records, StoreCall, StoreError};
-use crate::election::{Revision, Uid};
 use crate::once::JobName;
 use crate::records::{Lookup, Stored, Unchanged, Version};
 
@@ -60,7 +59,7 @@ impl Records for RecordRows {
             } else {
                 self.0.create(name.as_str(), [server; 2], &record, CALL_TIMEOUT).await?
             };
-            Ok(written.map(|row| stored(&row).version))
+            Ok(written.map(|row| row.version()))
         })
     }
 
@@ -89,7 +88,5 @@ pub(super) fn named(row: &Row) -> Option<NamedRecord> {
 }
 
 fn stored(row: &Row) -> Stored<Vec<u8>> {
-    let version =
-        Version { uid: Uid(row.uid.as_str().into()), number: Revision(row.version), written_on: row.written_on() };
-    Stored { version, content: row.record.to_string().into_bytes() }
+    Stored { version: row.version(), content: row.record.to_string().into_bytes() }
 }

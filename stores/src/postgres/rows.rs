@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::failure::{Failure, NOT_PRIMARY, TABLE};
@@ -12,33 +13,33 @@ use super::link::Link;
 use super::session::Session;
 use crate::clock;
 use crate::contract::{RECORDS_LISTED_MAX, SurveyScope};
-use crate::election::{Instant, NotedTerm, Revision, Server, WallTime};
+use crate::election::{Instant, NotedTerm, Revision, Server, Uid, WallTime};
 use crate::records::Version;
 use crate::timestamps::{timestamp, wall_time};
 
 /// The timeline is NULL on a server that accepts no writes. The name of the current WAL file shows a new timeline at
 /// once, but `pg_control_checkpoint()` only after the next checkpoint.
-const SERVER: &str = "WITH s AS MATERIALIZED (SELECT
+pub(super) const SERVER: &str = "WITH s AS MATERIALIZED (SELECT
   CASE WHEN NOT pg_is_in_recovery() AND current_setting('default_transaction_read_only') = 'off'
     THEN ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint END AS timeline,
   pg_postmaster_start_time() AS started, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint AS clock)";
-const ANSWER: &str = "SELECT json_build_object('timeline', s.timeline, 'started', s.started, 'row', found.row)::text
+pub(super) const ANSWER: &str =
+    "SELECT json_build_object('timeline', s.timeline, 'started', s.started, 'row', found.row)::text
   FROM s LEFT JOIN found ON true";
-const IS_ROW: &str = "r.namespace = $1 AND r.election = $2 AND r.job = $3";
-const IS_SERVER: &str = "s.timeline = $4::bigint AND s.started = $5::timestamptz";
-const RETURNING: &str = "RETURNING to_json(r) AS row";
-const IS_DROPPED: &str = "the table has dropped a write without an error; remove what does that: a policy of row level \
+pub(super) const IS_ROW: &str = "r.namespace = $1 AND r.election = $2 AND r.job = $3";
+pub(super) const IS_SERVER: &str = "s.timeline = $4::bigint AND s.started = $5::timestamptz";
+pub(super) const RETURNING: &str = "RETURNING to_json(r) AS row";
+pub(super) const IS_DROPPED: &str = "the table has dropped a write without an error; remove what does that: a policy of row level \
                           security, a trigger or a rule";
-/// The bits from 42 on count the failovers, and the others are the server's clock in milliseconds. A version
-/// is also above the term that is written, because that may be the version of a lost write.
-const NEXT_VERSION: &str = "greatest(r.version + 1, $11::bigint + 1,
+/// The bits from 42 on count the failovers, and the others are the server's clock in milliseconds.
+pub(super) const NEXT_VERSION: &str = "greatest(r.version + 1,
   (((r.version >> 42) + greatest(s.timeline - r.timeline, 0)) << 42) + s.clock)";
 
 /// What a primary has answered.
-pub(super) struct Answer {
+pub(super) struct Answer<R = Row> {
     pub(super) server: Server,
     /// `None`: it is missing, or the condition of a write did not hold.
-    pub(super) row: Option<Row>,
+    pub(super) row: Option<R>,
 }
 
 #[derive(Deserialize)]
@@ -57,23 +58,27 @@ pub(super) struct Row {
 }
 
 impl Row {
+    pub(super) fn version(&self) -> Version {
+        Version { uid: Uid(self.uid.as_str().into()), number: Revision(self.version), written_on: self.written_on() }
+    }
+
     pub(super) fn written_on(&self) -> Server {
         server(self.timeline, self.server_started)
     }
 }
 
-fn server(timeline: u32, started: Timestamp) -> Server {
+pub(super) fn server(timeline: u32, started: Timestamp) -> Server {
     Server { timeline, started: wall_time(started).unwrap_or(WallTime::from_unix_nanos(0)) }
 }
 
-impl Answer {
+impl<R: DeserializeOwned> Answer<R> {
     /// `None`: the server is no primary.
     pub(super) fn parse(text: &str) -> Result<Option<Self>, Failure> {
         #[derive(Deserialize)]
-        struct Json {
+        struct Json<R> {
             timeline: Option<u32>,
             started: Timestamp,
-            row: Option<Row>,
+            row: Option<R>,
         }
         let Json { timeline, started, row } = serde_json::from_str(text).map_err(|error| unreadable(&error))?;
         Ok(timeline.map(|timeline| Self { server: server(timeline, started), row }))
@@ -83,7 +88,7 @@ impl Answer {
 /// The primary at the other end of a session.
 pub(super) async fn server_of(session: &mut Session, limit: Duration) -> Result<Server, Failure> {
     let rows = session.run(&format!("{SERVER}, found AS (SELECT NULL::json AS row) {ANSWER}"), &[], limit).await?;
-    Answer::parse(&rows.concat())?.map(|answer| answer.server).ok_or_else(|| Failure::passing(NOT_PRIMARY))
+    <Answer>::parse(&rows.concat())?.map(|answer| answer.server).ok_or_else(|| Failure::passing(NOT_PRIMARY))
 }
 
 pub(super) fn unreadable(error: &serde_json::Error) -> Failure {
@@ -148,10 +153,12 @@ impl Rows {
 
     /// A renewal sets the term to the value that it has. PostgreSQL does not count that as a change of the key.
     pub(super) async fn write(&self, job: &str, change: &Change<'_>, limit: Duration) -> Result<Option<Row>, Failure> {
+        // A version is also above the term that is written, because that may be the version of a lost write.
+        let next = format!("greatest({NEXT_VERSION}, $11::bigint + 1)");
         let update = format!(
-            "UPDATE {TABLE} r SET version = {NEXT_VERSION}, timeline = s.timeline, server_started = s.started,
+            "UPDATE {TABLE} r SET version = {next}, timeline = s.timeline, server_started = s.started,
                record = $6::jsonb, holder = $9, epoch = coalesce($10::bigint, r.epoch),
-               term = CASE WHEN $11 IS NOT NULL AND $12::boolean THEN {NEXT_VERSION} ELSE coalesce($11::bigint, r.term) END
+               term = CASE WHEN $11 IS NOT NULL AND $12::boolean THEN {next} ELSE coalesce($11::bigint, r.term) END
              FROM s WHERE {IS_ROW} AND {IS_SERVER} AND r.uid::text = $7 AND r.version = $8::bigint {RETURNING}"
         );
         let Change { server, uid, version, holder, term, begins_term, record } = change;
@@ -193,7 +200,7 @@ impl Rows {
             }
         } else if let Some(channel) = &self.channel {
             // The write has succeeded. Standbys read the row when a renewal is missing.
-            self.link.notify(channel, rest(limit, began)).await.ok();
+            self.link.notify(channel, "", rest(limit, began)).await.ok();
         }
         Ok(written)
     }
@@ -206,7 +213,7 @@ impl Rows {
         Ok(self.run_one(&delete, &[Some(job), Some(&version.uid.0), Some(&number)], limit).await?.row.is_some())
     }
 
-    /// The first `most` rows. Those of one election follow each other.
+    /// The first `most` rows. Those of one election follow each other. A slash marks the rows of locks by name.
     pub(super) async fn of_elections(
         &self,
         scope: SurveyScope,
@@ -216,7 +223,8 @@ impl Rows {
         let (all_namespaces, all_elections) = (scope == SurveyScope::Store, scope != SurveyScope::Election);
         let select = format!(
             "SELECT to_json(r) AS row FROM {TABLE} r WHERE (namespace = $1 OR {all_namespaces})
-             AND (election = $2 OR {all_elections}) ORDER BY namespace, election, job LIMIT {most}"
+             AND (election = $2 OR {all_elections}) AND election NOT LIKE '%/%'
+             ORDER BY namespace, election, job LIMIT {most}"
         );
         let mut rows: Vec<_> =
             self.run(&select, &[], limit).await?.into_iter().filter_map(|answer| answer.row).collect();
@@ -234,10 +242,10 @@ impl Rows {
 }
 
 /// What is left of the time for a call.
-fn rest(limit: Duration, began: Instant) -> Duration {
+pub(super) fn rest(limit: Duration, began: Instant) -> Duration {
     limit.saturating_sub(clock::now().boot.since(began))
 }
 
-fn texts(server: Server) -> [String; 2] {
+pub(super) fn texts(server: Server) -> [String; 2] {
     [server.timeline.to_string(), timestamp(server.started).to_string()]
 }

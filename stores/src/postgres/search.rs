@@ -47,15 +47,16 @@ struct Attempt {
 }
 
 impl Search {
-    /// Adds what the other hosts have said to `failures`. Cancel-safe.
+    /// Adds what the other hosts have said to `failures`. Cancel-safe. With `only`, no other host is asked.
     pub(super) async fn primary(
         &mut self,
         database: &Arc<Database>,
+        only: Option<usize>,
         failures: &mut Vec<(usize, Failure)>,
     ) -> Option<Primary> {
-        if self.best.as_mut().is_none_or(|(best, _)| !best.session.is_open()) {
+        if self.best.as_mut().is_none_or(|(best, _)| only.is_some() || !best.session.is_open()) {
             self.best = None;
-            self.begin_attempts(database);
+            self.begin_attempts(database, only);
         }
         while !self.attempts.is_empty() {
             let left = self.best.as_ref().map_or(Duration::MAX, |(_, until)| until.since(clock::now().boot));
@@ -75,10 +76,10 @@ impl Search {
     }
 
     /// Begins an attempt for each host that has none.
-    fn begin_attempts(&mut self, database: &Arc<Database>) {
-        let now = clock::now().boot;
-        self.attempts.retain(|attempt| now < attempt.ends);
-        for host in 0..database.settings.hosts.len() {
+    fn begin_attempts(&mut self, database: &Arc<Database>, only: Option<usize>) {
+        let (now, is_asked) = (clock::now().boot, |host: &usize| only.is_none_or(|only| only == *host));
+        self.attempts.retain(|attempt| now < attempt.ends && is_asked(&attempt.host));
+        for host in (0..database.settings.hosts.len()).filter(is_asked) {
             if self.attempts.iter().all(|attempt| attempt.host != host) {
                 let ends = now.after(database.settings.connect_timeout);
                 self.attempts.push(Attempt { host, ends, future: connect(Arc::clone(database), host) });

@@ -1,10 +1,7 @@
 //! One connection to one server. It has no task: it does its IO while a caller waits for it.
 
-use std::convert::Infallible;
-use std::future::{Ready, poll_fn, ready};
-use std::io;
+use std::future::poll_fn;
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -13,20 +10,21 @@ use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, try_join3};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_postgres::config::SslNegotiation;
-use tokio_postgres::tls::{ChannelBinding, TlsConnect, TlsStream};
 use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{AsyncMessage, Client, Connection};
+use tokio_postgres::{AsyncMessage, Client, Connection, Row};
 use tokio_rustls::TlsConnector;
 
 use super::certificate::channel_binding;
-use super::encoding::Encoding;
+use super::direct::{self, Direct};
+use super::encoding::{Encoding, literal};
 use super::failure::{Failure, LOCK_TIMEOUT, NO_ENTRY_IN_HBA, UNTRANSLATABLE, WAITS_FOR_REPLICA};
 use super::password::Found;
 use super::settings::{Host, Settings};
 use super::tls::{Outcome, SslMode};
+use super::wire::{Established, Wire};
 
 const READ_ONLY: &str = "READ ONLY";
 /// The message that asks a server for TLS: its length, and the code 1234.5679.
@@ -41,6 +39,9 @@ const AS_APPLICATION: &str = "CASE WHEN current_setting('synchronous_standby_nam
 const WAITING_COMMITS: &str = "SELECT '' FROM pg_stat_activity \
     WHERE wait_event = 'SyncRep' AND query_start < now() - interval '200 ms' LIMIT 1";
 
+/// How many notifications are kept until somebody asks. They take less than 100 kilobytes.
+pub(super) const NOTIFICATIONS_MAX: usize = 256;
+
 /// The parameters of a statement. All are text, and the statement converts them.
 pub(super) type Values<'a> = &'a [Option<&'a str>];
 
@@ -53,11 +54,15 @@ pub(super) struct Session {
     set_commit: &'static str,
     /// The access mode of transactions, as SQL.
     access: &'static str,
+    /// The local port, if it is TCP.
+    port: Option<u16>,
+    /// `None`: a pooler may give each transaction to another process of the server.
+    direct: Option<Direct>,
 }
 
 struct Io {
     connection: Connection<Wire, Wire>,
-    is_notified: bool,
+    payloads: Vec<String>,
 }
 
 /// What is needed to log in to one host.
@@ -104,6 +109,7 @@ impl Login<'_> {
             Some(address) => self.dial(address, has_tls).await?,
             None => Wire::plain(UnixStream::connect(self.host.socket().unwrap_or_default()).await?),
         };
+        let port = wire.port;
         let Settings { user, database, application_name, options, .. } = self.settings;
         let mut config = tokio_postgres::Config::new();
         config.user(user).dbname(database).application_name(application_name);
@@ -134,16 +140,19 @@ impl Login<'_> {
         let encoding = Encoding::of_server(connection.parameter("server_encoding"));
         Ok(Session {
             client: Some(client),
-            io: Io { connection, is_notified: false },
+            io: Io { connection, payloads: Vec::new() },
             encoding,
             set_commit: AS_APPLICATION,
             access: "",
+            port,
+            direct: None,
         })
     }
 
     async fn dial(&self, address: SocketAddr, has_tls: &mut bool) -> Result<Wire, Failure> {
         let mut tcp = TcpStream::connect(address).await?;
         tcp.set_nodelay(true)?;
+        let port = Some(tcp.local_addr()?.port());
         if *has_tls && !self.settings.tls.is_direct {
             tcp.write_all(&TLS_REQUEST).await?;
             match tcp.read_u8().await? {
@@ -154,14 +163,14 @@ impl Login<'_> {
             }
         }
         if !*has_tls {
-            return Ok(Wire::plain(tcp));
+            return Ok(Wire { port, ..Wire::plain(tcp) });
         }
         let name = ServerName::try_from(self.host.name.clone()).map_err(|_why| {
             Failure::refused("TLS cannot be used with this host name; use another name of the server")
         })?;
         let stream = TlsConnector::from(Arc::clone(&self.tls)).connect(name, tcp).await?;
         let binding = stream.get_ref().1.peer_certificates().and_then(|chain| channel_binding(chain.first()?));
-        Ok(Wire { stream: Box::new(stream), binding })
+        Ok(Wire { stream: Box::new(stream), binding, port })
     }
 }
 
@@ -191,6 +200,23 @@ impl Session {
         self.access = READ_ONLY;
     }
 
+    /// Makes the session fit for locks by name. A name must be the same key for all processes, whatever other text they
+    /// have sent. And their statements take longer to plan than to run, so they are prepared unless there is a pooler.
+    pub(super) async fn use_for_claims(&mut self, limit: Duration) -> Result<(), Failure> {
+        if self.encoding == Encoding::Other {
+            self.encoding = Encoding::AsciiOnly;
+        }
+        if self.access == READ_ONLY {
+            return Ok(());
+        }
+        let client = self.client.as_ref().expect("the session is not being dropped");
+        let (process, port) = (direct::announced_process(client).await, self.port.map(|port| port.to_string()));
+        if !self.run(direct::IS_DIRECT, &[process.as_deref(), port.as_deref()], limit).await?.is_empty() {
+            self.direct = Some(Direct::new(&choose_commit(self.set_commit, false)));
+        }
+        Ok(())
+    }
+
     /// Runs one statement in a transaction of its own, and returns its first column after the commit.
     pub(super) async fn run(&mut self, sql: &str, values: Values<'_>, limit: Duration) -> Result<Vec<String>, Failure> {
         let failure = match self.transaction(sql, values, limit).await {
@@ -214,34 +240,37 @@ impl Session {
     /// what another client of a pooler has set. The server gives up after `limit`: otherwise the statements of clients
     /// that have gone would pile up behind a lock.
     async fn transaction(&mut self, sql: &str, values: Values<'_>, limit: Duration) -> Result<Vec<String>, Failure> {
-        let millis = millis(limit);
+        let (millis, encoding) = (millis(limit), self.encoding);
+        let values: Vec<_> = values.iter().map(|value| value.map(|text| encoding.encode(text))).collect();
+        let client = self.client.as_ref().expect("the session is not being dropped");
+        let texts = |rows: Vec<Row>| rows.iter().map(|row| Ok(encoding.decode(row.try_get(0)?))).collect();
+        if let Some(direct) = &mut self.direct {
+            return self.io.drive(async { texts(direct.query(client, sql, &values, millis).await?) }.boxed()).await;
+        }
         let begin = format!(
             "BEGIN ISOLATION LEVEL READ COMMITTED {}; SET LOCAL statement_timeout = {millis}; SET LOCAL lock_timeout = {}; \
              SET LOCAL idle_in_transaction_session_timeout = {}; SET LOCAL search_path TO DEFAULT; \
-             SET LOCAL role TO DEFAULT; SET LOCAL default_transaction_read_only TO {}; \
-             SELECT set_config('synchronous_commit', {}, true) WHERE current_setting('synchronous_commit') <> 'remote_apply'",
+             SET LOCAL role TO DEFAULT; SET LOCAL default_transaction_read_only TO {}; {}",
             self.access,
             millis / 2,
             millis.max(1000),
             if self.access == READ_ONLY { "off" } else { "DEFAULT" },
-            self.set_commit
+            choose_commit(self.set_commit, true)
         );
-        let encoding = self.encoding;
-        let values: Vec<_> = values.iter().map(|value| value.map(|text| encoding.encode(text))).collect();
         let values: Vec<_> = values.iter().map(|value| (value as &(dyn ToSql + Sync), Type::TEXT)).collect();
-        let client = self.client.as_ref().expect("the session is not being dropped");
         let all =
             try_join3(client.batch_execute(&begin), client.query_typed(sql, &values), client.batch_execute("COMMIT"));
-        let texts = async { all.await?.1.iter().map(|row| Ok(encoding.decode(row.try_get(0)?))).collect() };
-        self.io.drive(texts.boxed()).await
+        self.io.drive(async { texts(all.await?.1) }.boxed()).await
     }
 
     /// A transaction that notifies holds a lock of the whole cluster until its commit is answered. So this one writes
     /// nothing, and waits for no replica server.
-    pub(super) async fn notify(&mut self, channel: &str, limit: Duration) -> Result<(), Failure> {
-        let wait = millis(limit) / 2;
-        self.execute(&format!("SET LOCAL lock_timeout = {wait}; SET LOCAL synchronous_commit = off; NOTIFY {channel}"))
-            .await
+    pub(super) async fn notify(&mut self, channel: &str, payload: &str, limit: Duration) -> Result<(), Failure> {
+        let (wait, payload) = (millis(limit) / 2, literal(&self.encoding.encode(payload)));
+        self.execute(&format!(
+            "SET LOCAL lock_timeout = {wait}; SET LOCAL synchronous_commit = off; NOTIFY {channel}, {payload}"
+        ))
+        .await
     }
 
     /// Runs statements without parameters. They are one transaction.
@@ -250,15 +279,23 @@ impl Session {
         self.io.drive(client.batch_execute(sql).map(|done| done.map(|()| Vec::new())).boxed()).await.map(drop)
     }
 
-    /// Waits until at least one notification has arrived since the last call.
-    pub(super) async fn notified(&mut self) -> Result<(), Failure> {
+    /// Waits until at least one notification has arrived since the last call. Returns the payloads of the first
+    /// [`NOTIFICATIONS_MAX`].
+    pub(super) async fn notified(&mut self) -> Result<Vec<String>, Failure> {
         poll_fn(|context| match self.io.poll(context) {
             Poll::Ready(failure) => Poll::Ready(Err(failure)),
-            Poll::Pending if std::mem::take(&mut self.io.is_notified) => Poll::Ready(Ok(())),
-            Poll::Pending => Poll::Pending,
+            Poll::Pending if self.io.payloads.is_empty() => Poll::Pending,
+            Poll::Pending => Poll::Ready(Ok(self.io.payloads.drain(..).map(|it| self.encoding.decode(it)).collect())),
         })
         .await
     }
+}
+
+/// The statement that sets `synchronous_commit`, for the transaction or else for the session.
+fn choose_commit(value: &str, is_local: bool) -> String {
+    format!(
+        "SELECT set_config('synchronous_commit', {value}, {is_local}) WHERE current_setting('synchronous_commit') <> 'remote_apply'"
+    )
 }
 
 /// Half of it is at least 1, because 0 would mean no limit.
@@ -279,7 +316,10 @@ impl Io {
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Failure> {
         loop {
             match std::task::ready!(self.connection.poll_message(context)) {
-                Some(Ok(message)) => self.is_notified |= matches!(message, AsyncMessage::Notification(_)),
+                Some(Ok(AsyncMessage::Notification(it))) if self.payloads.len() < NOTIFICATIONS_MAX => {
+                    self.payloads.push(it.payload().to_owned());
+                }
+                Some(Ok(_)) => {}
                 Some(Err(error)) => return Poll::Ready(error.into()),
                 None => return Poll::Ready(Failure::passing("connection closed")),
             }
@@ -299,60 +339,5 @@ impl Io {
             }
         })
         .await
-    }
-}
-
-trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
-
-/// Any kind of connection as one type, so that the program contains the library only once.
-struct Wire {
-    stream: Box<dyn ByteStream>,
-    binding: Option<Vec<u8>>,
-}
-
-impl Wire {
-    fn plain(stream: impl ByteStream + 'static) -> Self {
-        Self { stream: Box::new(stream), binding: None }
-    }
-}
-
-/// Tells the library that the connection needs no further handshake.
-struct Established;
-
-impl TlsConnect<Wire> for Established {
-    type Stream = Wire;
-    type Error = Infallible;
-    type Future = Ready<Result<Wire, Infallible>>;
-
-    fn connect(self, wire: Wire) -> Self::Future {
-        ready(Ok(wire))
-    }
-}
-
-impl TlsStream for Wire {
-    fn channel_binding(&self) -> ChannelBinding {
-        self.binding.clone().map_or_else(ChannelBinding::none, ChannelBinding::tls_server_end_point)
-    }
-}
-
-impl AsyncRead for Wire {
-    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(context, into)
-    }
-}
-
-impl AsyncWrite for Wire {
-    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, bytes)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
     }
 }

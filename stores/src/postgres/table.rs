@@ -1,7 +1,9 @@
 //! Chooses and checks the table on each new connection, and creates it if the database has none.
 
 use super::catalog::{Catalog, CatalogTable, IS_OURS, Right, inspect};
+use super::claim_rows::LOCKS;
 use super::database::Database;
+use super::encoding::literal;
 use super::failure::{Failure, NO_PRIVILEGE};
 use super::rows;
 use super::session::Session;
@@ -87,8 +89,10 @@ async fn choose(session: &mut Session, database: &Database, catalog: &Catalog) -
     let mut with_election = Vec::new();
     if used.is_none() && tables.len() > 1 {
         let ask = |(at, table): (usize, &CatalogTable)| {
-            let select =
-                format!("(SELECT '{at}' FROM {} WHERE namespace = $1 AND election = $2 LIMIT 1)", table.name());
+            let select = format!(
+                "(SELECT '{at}' FROM {} WHERE namespace = $1 AND election IN ($2, $2 || '{LOCKS}') LIMIT 1)",
+                table.name()
+            );
             (table.lacks.is_none() && missing_column(table).is_none()).then_some(select)
         };
         let selects: Vec<_> = tables.iter().enumerate().filter_map(ask).collect();
@@ -235,10 +239,6 @@ async fn create(session: &mut Session, database: &Database, catalog: &Catalog) -
         Err(failure) if failure.code == NO_PRIVILEGE => Err(forbidden()),
         Err(failure) => Err(failure),
     }
-}
-
-fn literal(text: &str) -> String {
-    format!("E'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
 
 fn definition(name: &str) -> String {

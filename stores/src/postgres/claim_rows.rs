@@ -1,0 +1,136 @@
+//! The rows of locks by name, and their notifications. Every later version must be able to read them.
+//!
+//! No election has a slash in its name, and no job has. So older programs take these rows for neither.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::rows::{Row, server};
+use crate::election::{Revision, Server};
+use crate::formats::claim::{Unreadable, read, read_claim, read_session};
+use crate::input::printable;
+use crate::locks::{
+    Answer, Claim, Failure, LockName, Operation, SLOTS_MAX, ServerRecord, SessionId, SessionRecord, Slot, WatchReport,
+};
+use crate::records::{Lookup, Stored, Version};
+use crate::timestamps::{millis, timestamp};
+
+/// In the column `election` of the claims and the server row, this follows the election's name.
+pub(super) const LOCKS: &str = "/locks";
+/// The same for the sessions.
+pub(super) const SESSIONS: &str = "/sessions";
+/// The column `job` of the server row. No claim has it, because no name is empty.
+pub(super) const SERVER_JOB: &str = "/";
+
+#[derive(Deserialize, Serialize)]
+struct ServerJson {
+    version: u32,
+    timeline: u32,
+    started: Timestamp,
+    longest_lease_ms: u64,
+}
+
+pub(super) fn server_json(record: &ServerRecord) -> String {
+    let json = ServerJson {
+        version: 1,
+        timeline: record.open_on.timeline,
+        started: timestamp(record.open_on.started),
+        longest_lease_ms: millis(record.longest_lease),
+    };
+    serde_json::to_string(&json).expect("numbers and timestamps can be written")
+}
+
+pub(super) fn slot_job(slot: &Slot) -> String {
+    format!("{}/{}", slot.name, slot.index)
+}
+
+fn slot_of(job: &str) -> Option<Slot> {
+    let (name, index) = job.rsplit_once('/')?;
+    Some(Slot { name: LockName::parse(name).ok()?, index: index.parse().ok().filter(|index| *index < SLOTS_MAX)? })
+}
+
+pub(super) fn session_job(id: SessionId) -> String {
+    format!("/{id}")
+}
+
+pub(super) fn release_payload(holder: &str, slot: &Slot) -> String {
+    format!("{holder} {}", slot_job(slot))
+}
+
+/// After a payload that cannot be read, waiters read again.
+pub(super) fn read_payload(payload: &str) -> WatchReport {
+    let released = |(holder, job)| Some(WatchReport::Released(slot_of(job)?, SessionId::parse(holder)));
+    payload.split_once(' ').and_then(released).unwrap_or(WatchReport::Began)
+}
+
+/// What the rows of an operation's statement mean.
+pub(super) fn answer(operation: &Operation, server: Server, found: &[Value]) -> Result<Answer, Failure> {
+    let mut rows = found.iter().map(|row| {
+        Row::deserialize(row).map_err(|error| Failure::Refused(super::rows::unreadable(&error).message.into()))
+    });
+    Ok(match (operation, found.first()) {
+        (Operation::Read { .. }, _) => Answer::Claims(rows.map(|row| claim(&row?)).collect::<Result<_, _>>()?),
+        // A row that cannot be read blocks only its own name.
+        (Operation::ListClaims(_), _) => Answer::Claims(rows.filter_map(|row| claim(&row.ok()?).ok()).collect()),
+        (Operation::ListOwn(_), jobs) => {
+            let jobs = jobs.and_then(Value::as_array).into_iter().flatten();
+            Answer::Slots(jobs.filter_map(|job| slot_of(job.as_str()?)).collect())
+        }
+        // No session is left out, because a missing one counts as ended.
+        (Operation::ReadSession(_) | Operation::ListSessions, _) => {
+            Answer::Sessions(rows.map(|row| session(&row?)).collect::<Result<_, _>>()?)
+        }
+        (Operation::ReadServer, _) => {
+            Answer::Server(Lookup { server, stored: rows.next().map(|row| server_record(&row?)).transpose()? })
+        }
+        (Operation::Release(..) | Operation::EndSession(..), Some(holder)) => {
+            Answer::Deleted { was_wanted: holder.is_string() }
+        }
+        // The core then reads the server row again, and creates it.
+        (Operation::Claim(..), Some(Value::Bool(false))) => return Err(Failure::OtherServer),
+        _ => match (operation, rows.next().transpose()?) {
+            (_, None) => Answer::Conflict,
+            (Operation::Claim(..), Some(row)) => Answer::Claimed(row.version(), Revision(row.version)),
+            (Operation::WriteServer(..), Some(row)) => Answer::Written(server_version(&row)),
+            (_, Some(row)) => Answer::Written(row.version()),
+        },
+    })
+}
+
+fn claim(row: &Row) -> Result<(Slot, Stored<Claim>), Failure> {
+    content(row, |text| {
+        let (slot, by) = read_claim(text)?;
+        let token = row.term.filter(|_| slot_job(&slot) == row.job).map(Revision).ok_or(Unreadable::Foreign)?;
+        Ok((slot, Stored { version: row.version(), content: Claim { by, token } }))
+    })
+}
+
+fn session(row: &Row) -> Result<(SessionId, Stored<SessionRecord>), Failure> {
+    content(row, |text| {
+        let id = row.job.strip_prefix('/').and_then(SessionId::parse).ok_or(Unreadable::Foreign)?;
+        Ok((id, Stored { version: row.version(), content: read_session(text)? }))
+    })
+}
+
+fn server_record(row: &Row) -> Result<Stored<ServerRecord>, Failure> {
+    let convert = |json: ServerJson| {
+        let longest_lease = Duration::from_millis(json.longest_lease_ms);
+        Some(ServerRecord { open_on: server(json.timeline, json.started), longest_lease })
+    };
+    Ok(Stored { version: server_version(row), content: content(row, |text| read(text, convert))? })
+}
+
+/// Only the uid, because each claim writes the other columns.
+fn server_version(row: &Row) -> Version {
+    Version { uid: row.version().uid, ..Version::numbered(Revision(0)) }
+}
+
+fn content<T>(row: &Row, read: impl FnOnce(&[u8]) -> Result<T, Unreadable>) -> Result<T, Failure> {
+    read(row.record.to_string().as_bytes()).map_err(|why| {
+        let key = printable(&format!("election '{}' and job '{}'", row.election, row.job));
+        Failure::Refused(format!("in PostgreSQL's table bellwether, the row with {key} {why}").into())
+    })
+}

@@ -1,0 +1,191 @@
+//! The statement of each operation on locks by name.
+//!
+//! `$1` to `$3` are the key of a row, and `$4` and `$5` the server. A statement that locks the server row and a claim
+//! locks the server row first, so there is no deadlock.
+
+use super::claim_rows::{LOCKS, SERVER_JOB, SESSIONS, server_json, session_job, slot_job};
+use super::failure::TABLE;
+use super::rows::{IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING};
+use crate::formats::claim::{claim_json, session_json};
+use crate::locks::{Claim, Claimant, LISTED_MAX, LockName, Operation, ServerRecord, SessionId, Slot, StoreKind};
+use crate::records::Version;
+
+const IN_ELECTION: &str = "r.namespace = $1 AND r.election = $2";
+const COLUMNS: &str = "namespace, election, job, uid, timeline, server_started, version, record, holder, epoch, term";
+/// The values of the first six [`COLUMNS`].
+const NEW_ROW: &str = "$1, $2, $3, gen_random_uuid(), s.timeline, s.started";
+const IF_MISSING: &str = "ON CONFLICT (namespace, election, job) DO NOTHING";
+const WRITTEN_HERE: &str = "timeline = s.timeline, server_started = s.started";
+/// A condition that always holds. An application's transaction can lock a claim for long, and a call that waits for it
+/// takes a connection from the other names. The time is enough for a short transaction.
+const WAITS_BRIEFLY: &str = "set_config('lock_timeout', '50ms', true) <> ''";
+/// A condition that always holds. If the mark of a waiter is lost, only a notification is missing.
+const COMMITS_AT_ONCE: &str = "set_config('synchronous_commit', 'off', true) <> ''";
+
+pub(super) struct Statement {
+    /// What follows the election's name in `$2`.
+    pub(super) part: &'static str,
+    pub(super) job: String,
+    /// Queries for `WITH`. The last one is `found`, with the column `row`.
+    pub(super) queries: String,
+    /// The parameters from `$6` on.
+    pub(super) values: Vec<String>,
+}
+
+impl Statement {
+    fn new(part: &'static str, job: String, found: &str, values: Vec<String>) -> Self {
+        Self { part, job, queries: format!("found AS ({found})"), values }
+    }
+
+    fn after(self, queries: &str) -> Self {
+        Self { queries: format!("{queries}, {}", self.queries), ..self }
+    }
+
+    pub(super) fn read_row(part: &'static str, job: String) -> Self {
+        Self::new(part, job, &format!("SELECT to_json(r) AS row FROM {TABLE} r WHERE {IS_ROW}"), Vec::new())
+    }
+
+    /// `None`: only etcd has this operation.
+    pub(super) fn of(operation: &Operation) -> Option<Self> {
+        Some(match operation {
+            Operation::Claim(slot, by) => claim(slot, by),
+            Operation::Release(slot, version) => delete(LOCKS, slot_job(slot), version),
+            Operation::Rewrite(slot, version, claim) => rewrite(slot, version.as_ref(), claim),
+            Operation::Read { name, slots, waits } => read(name, *slots, *waits),
+            Operation::ListOwn(session) => list_own(*session),
+            Operation::ListClaims(except) => {
+                let except: Vec<_> = except.iter().map(SessionId::to_string).collect();
+                let others = "r.holder IS NOT NULL AND r.holder <> ALL (string_to_array($6, ' '))";
+                list(LOCKS, others, vec![except.join(" ")])
+            }
+            Operation::OpenSession(id, record) => create(SESSIONS, session_job(*id), session_json(record)),
+            Operation::RenewSession(id, version, record) => {
+                let update = format!(
+                    "UPDATE {TABLE} r SET version = {NEXT_VERSION}, {WRITTEN_HERE}, record = $8::jsonb
+                     FROM s WHERE {IS_ROW} AND {IS_SERVER} AND r.uid::text = $6 AND r.version = $7::bigint {RETURNING}"
+                );
+                let values = vec![version.uid.0.to_string(), version.number.0.to_string(), session_json(record)];
+                Self::new(SESSIONS, session_job(*id), &update, values)
+            }
+            Operation::EndSession(id, version) => delete(SESSIONS, session_job(*id), version),
+            Operation::ReadSession(id) => Self::read_row(SESSIONS, session_job(*id)),
+            Operation::ListSessions => list(SESSIONS, "true", Vec::new()),
+            Operation::ReadServer => Self::read_row(LOCKS, SERVER_JOB.to_owned()),
+            Operation::WriteServer(version, record) => write_server(version.as_ref(), record),
+            Operation::KeepAlive(_) | Operation::Confirm(_) => return None,
+        })
+    }
+}
+
+/// The token is the next version of the server row. That row stays locked until the commit, so claims have an order.
+/// No indexed column of it changes. The answer is `false` if there is no such row.
+fn claim(slot: &Slot, by: &Claimant) -> Statement {
+    let is_counter = format!("{IN_ELECTION} AND r.job = '{SERVER_JOB}'");
+    let queries = format!(
+        "counter AS (UPDATE {TABLE} r SET version = {NEXT_VERSION}, {WRITTEN_HERE} FROM s
+           WHERE {is_counter} AND {IS_SERVER} AND NOT EXISTS (SELECT FROM {TABLE} r WHERE {IS_ROW})
+           RETURNING r.version, s.timeline, s.started),
+         claimed AS (INSERT INTO {TABLE} AS r ({COLUMNS})
+           SELECT {NEW_ROW}, s.version, $6::jsonb, $7, $8::bigint, s.version FROM counter s {IF_MISSING} {RETURNING})"
+    );
+    let found = format!(
+        "SELECT coalesce((SELECT row FROM claimed),
+           CASE WHEN NOT EXISTS (SELECT FROM {TABLE} r WHERE {is_counter}) THEN 'false'::json END) AS row"
+    );
+    Statement::new(LOCKS, slot_job(slot), &found, claim_values(slot, by)).after(&queries)
+}
+
+fn claim_values(slot: &Slot, by: &Claimant) -> Vec<String> {
+    vec![claim_json(slot, by), by.session.to_string(), by.epoch.0.to_string()]
+}
+
+/// It locks the server row only if that has lost the token. With the same term, it changes no key of the claim, and so
+/// waits for no application.
+fn rewrite(slot: &Slot, version: Option<&Version>, claim: &Claim) -> Statement {
+    let raise = format!(
+        "raised AS (UPDATE {TABLE} r SET version = $9::bigint FROM s
+           WHERE {IN_ELECTION} AND r.job = '{SERVER_JOB}' AND {IS_SERVER} AND r.version < $9::bigint RETURNING 1)"
+    );
+    let condition = format!("{IS_SERVER} AND (SELECT count(*) FROM raised) >= 0 AND {WAITS_BRIEFLY}");
+    let write = if version.is_some() {
+        format!(
+            "UPDATE {TABLE} r SET uid = gen_random_uuid(), version = r.version + 1, {WRITTEN_HERE}, record = $6::jsonb,
+               holder = $7, epoch = $8::bigint, term = $9::bigint
+             FROM s WHERE {IS_ROW} AND r.uid::text = $10 AND {condition} {RETURNING}"
+        )
+    } else {
+        format!(
+            "INSERT INTO {TABLE} AS r ({COLUMNS}) SELECT {NEW_ROW}, $9::bigint, $6::jsonb, $7, $8::bigint, $9::bigint
+             FROM s WHERE {condition} {IF_MISSING} {RETURNING}"
+        )
+    };
+    let mut values = claim_values(slot, &claim.by);
+    values.push(claim.token.0.to_string());
+    values.extend(version.map(|version| version.uid.0.to_string()));
+    Statement::new(LOCKS, slot_job(slot), &write, values).after(&raise)
+}
+
+/// The answer is the holder if a waiter has marked the row, and otherwise `true`.
+fn delete(part: &'static str, job: String, version: &Version) -> Statement {
+    let delete = format!(
+        "DELETE FROM {TABLE} r USING s WHERE {IS_ROW} AND {IS_SERVER} AND r.uid::text = $6 AND r.version = $7::bigint
+           AND {WAITS_BRIEFLY}
+         RETURNING CASE WHEN r.record ? 'wanted' THEN to_json(coalesce(r.holder, '')) ELSE 'true' END AS row"
+    );
+    Statement::new(part, job, &delete, vec![version.uid.0.to_string(), version.number.0.to_string()])
+}
+
+/// A waiter gets only claims that have the mark. One that is released before it can be marked is left out, because no
+/// notification would follow. All waiters lock the rows in the same order.
+fn read(name: &LockName, slots: u16, waits: bool) -> Statement {
+    let is_slot = format!("{IN_ELECTION} AND r.job = ANY (ARRAY(SELECT $3 || '/' || generate_series(0, $6::int - 1)))");
+    let with = |found: &str| Statement::new(LOCKS, name.to_string(), found, vec![slots.to_string()]);
+    if !waits {
+        return with(&format!("SELECT to_json(r) AS row FROM {TABLE} r WHERE {is_slot}"));
+    }
+    with("SELECT to_json(seen) AS row FROM seen WHERE record ? 'wanted' UNION ALL SELECT row FROM marked").after(
+        &format!(
+            "seen AS (SELECT * FROM {TABLE} r WHERE {is_slot}),
+         marked AS (UPDATE {TABLE} r SET record = r.record || '{{\"wanted\": true}}' FROM s
+           WHERE {IN_ELECTION} AND {IS_SERVER} AND {COMMITS_AT_ONCE} AND r.job = ANY (ARRAY(
+             SELECT job FROM {TABLE} r
+             WHERE {IN_ELECTION} AND r.job = ANY (ARRAY(SELECT job FROM seen WHERE NOT record ? 'wanted'))
+             ORDER BY job FOR NO KEY UPDATE))
+           {RETURNING})"
+        ),
+    )
+}
+
+/// Only the keys, because there can be many. Claims that the core has given up can come on top of those that it holds.
+fn list_own(session: SessionId) -> Statement {
+    let most = 2 * StoreKind::Postgres.held_max();
+    let select = format!(
+        "SELECT to_json(ARRAY(SELECT job FROM {TABLE} r WHERE {IN_ELECTION} AND r.holder = $6 LIMIT {most})) AS row"
+    );
+    Statement::new(LOCKS, String::new(), &select, vec![session.to_string()])
+}
+
+fn list(part: &'static str, condition: &str, values: Vec<String>) -> Statement {
+    let select =
+        format!("SELECT to_json(r) AS row FROM {TABLE} r WHERE {IN_ELECTION} AND {condition} LIMIT {LISTED_MAX}");
+    Statement::new(part, String::new(), &select, values)
+}
+
+/// An earlier row may have been lost, so the version counts each earlier timeline as a failover.
+fn create(part: &'static str, job: String, record: String) -> Statement {
+    let insert = format!(
+        "INSERT INTO {TABLE} AS r ({COLUMNS}) SELECT {NEW_ROW}, ((s.timeline - 1) << 42) + s.clock, $6::jsonb, NULL, NULL, NULL
+         FROM s WHERE {IS_SERVER} {IF_MISSING} {RETURNING}"
+    );
+    Statement::new(part, job, &insert, vec![record])
+}
+
+fn write_server(version: Option<&Version>, record: &ServerRecord) -> Statement {
+    let (job, record) = (SERVER_JOB.to_owned(), server_json(record));
+    let Some(version) = version else { return create(LOCKS, job, record) };
+    let update = format!(
+        "UPDATE {TABLE} r SET uid = gen_random_uuid(), version = {NEXT_VERSION}, {WRITTEN_HERE}, record = $6::jsonb
+         FROM s WHERE {IS_ROW} AND {IS_SERVER} AND r.uid::text = $7 {RETURNING}"
+    );
+    Statement::new(LOCKS, job, &update, vec![record, version.uid.0.to_string()])
+}

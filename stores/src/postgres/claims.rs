@@ -1,0 +1,154 @@
+//! Locks by name: the connections that carry their calls, and the watch.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, select_all};
+use futures_util::{FutureExt as _, StreamExt as _, stream};
+use serde_json::Value;
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+
+use super::claim_rows::{LOCKS, answer, read_payload, release_payload};
+use super::claim_statements::Statement;
+use super::database::Database;
+use super::link::{Link, Purpose};
+use super::listener::{Listener, channel};
+use super::rows::{ANSWER, IS_DROPPED, SERVER, rest, texts};
+use super::session::{NOTIFICATIONS_MAX, Session};
+use crate::clock;
+use crate::contract::{Claims, Releases, StoreError};
+use crate::election::Server;
+use crate::locks::{Answer, Call, Failure, Operation, StoreKind, Subject, WatchReport};
+use crate::random::random;
+
+/// How long the notification may delay the answer to a release. Waiters also read without one.
+const NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
+
+pub(super) struct PostgresClaims {
+    session: Link,
+    /// A call takes the first link whose mutex is free. So the others connect only when calls overlap.
+    pool: [(Mutex<()>, Link); StoreKind::Postgres.calls_max()],
+    listener: Listener,
+    /// Where releases of wanted claims are announced.
+    channel: String,
+}
+
+impl PostgresClaims {
+    pub(super) fn new(database: &Arc<Database>) -> Self {
+        Self {
+            session: Link::new(database, Purpose::Session),
+            pool: std::array::from_fn(|_| (Mutex::new(()), Link::new(database, Purpose::Locks))),
+            listener: Listener::new(&random().to_string()),
+            channel: channel(&format!("{}{LOCKS}", database.election)),
+        }
+    }
+
+    async fn call_in_pool(&self, call: &Call, limit: Duration) -> Result<Answer, Failure> {
+        let began = clock::now().boot;
+        let free = select_all(self.pool.iter().map(|(turn, _)| turn.lock().boxed())).map(|(turn, at, _)| (turn, at));
+        let (_turn, at) = timeout(limit, free).await.map_err(|_elapsed| {
+            Failure::Unavailable(format!("all connections to PostgreSQL were busy for {limit:?}").into())
+        })?;
+        // Calls that have hardly waited get equal limits, so the server need not be told a new one each time.
+        let limit = rest(limit, began).min(limit * 19 / 20);
+        let link = &self.pool[at].1;
+        let result = self.carry_out(link, call, limit).await;
+        match result {
+            // Its address may lead to the session's server by now.
+            Err(Failure::OtherServer) => link.disconnect().await,
+            Err(Failure::Unavailable(_) | Failure::Refused(_)) => link.database.known().session_host = None,
+            Ok(_) => {}
+        }
+        result
+    }
+
+    async fn carry_out(&self, link: &Link, call: &Call, limit: Duration) -> Result<Answer, Failure> {
+        let (began, operation) = (clock::now().boot, &call.operation);
+        let statement =
+            Statement::of(operation).ok_or_else(|| Failure::Refused("PostgreSQL has no leases of etcd".into()))?;
+        let (server, found) = match run(link, &statement, call.server, limit).await {
+            // A reader creates no table, and nobody holds a lock without one.
+            Err(_) if link.database.known().lacks_table => (call.server, Vec::new()),
+            result => result?,
+        };
+        if server != call.server && *operation != Operation::ReadServer {
+            return Err(Failure::OtherServer);
+        }
+        match (operation, found.first()) {
+            (Operation::Release(slot, _), Some(Value::String(holder))) => {
+                let limit = rest(limit, began).min(NOTIFY_TIMEOUT);
+                link.notify(&self.channel, &release_payload(holder, slot), limit).await.ok();
+            }
+            // Each process begins with these two, and they rarely conflict. So only they look for the cause.
+            (Operation::OpenSession(..) | Operation::WriteServer(..), None) => {
+                let replaced =
+                    if let Operation::WriteServer(Some(it), _) = operation { Some(&*it.uid.0) } else { None };
+                let now =
+                    run(link, &Statement::read_row(statement.part, statement.job), server, rest(limit, began)).await;
+                if now
+                    .is_ok_and(|(on, rows)| on == server && rows.first().and_then(|it| it["uid"].as_str()) == replaced)
+                {
+                    return Err(StoreError::from(link.refuse(IS_DROPPED).await).into());
+                }
+            }
+            _ => {}
+        }
+        answer(operation, server, &found)
+    }
+}
+
+/// Returns the server that has answered, and the rows. Only `server` carries out a write.
+async fn run(
+    link: &Link,
+    statement: &Statement,
+    server: Server,
+    limit: Duration,
+) -> Result<(Server, Vec<Value>), StoreError> {
+    let Statement { part, job, queries, values } = statement;
+    let (election, [timeline, started]) = (&link.database.election, texts(server));
+    let name = format!("{}{part}", election.name);
+    let values = [&election.namespace, &name, job, &timeline, &started].into_iter().chain(values);
+    let values: Vec<_> = values.map(|value| Some(value.as_str())).collect();
+    let answers = link.run(&format!("{SERVER}, {queries} {ANSWER}"), &values, limit).await?;
+    let answered = answers.first().map(|answer| answer.server);
+    let answered = answered.ok_or_else(|| StoreError::Bug("PostgreSQL has not named its server".to_owned()))?;
+    Ok((answered, answers.into_iter().filter_map(|answer| answer.row).collect()))
+}
+
+fn reports(session: Session) -> Releases<'static> {
+    let next = |mut session: Session| async move {
+        let payloads = session.notified().await.ok()?;
+        let missed = (payloads.len() == NOTIFICATIONS_MAX).then_some(WatchReport::Began);
+        Some((stream::iter(payloads.into_iter().map(|payload| read_payload(&payload)).chain(missed)), session))
+    };
+    stream::iter([WatchReport::Began]).chain(stream::unfold(session, next).flatten()).boxed()
+}
+
+impl fmt::Debug for PostgresClaims {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PostgresClaims").finish_non_exhaustive()
+    }
+}
+
+impl Claims for PostgresClaims {
+    fn kind(&self) -> StoreKind {
+        StoreKind::Postgres
+    }
+
+    fn call(&self, call: Call, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
+        Box::pin(async move {
+            if call.subject != Subject::Session {
+                return self.call_in_pool(&call, timeout).await;
+            }
+            self.pool.iter().for_each(|(_, link)| link.close_if_idle());
+            self.carry_out(&self.session, &call, timeout).await
+        })
+    }
+
+    fn watch(&self) -> Releases<'_> {
+        let session = self.listener.listen(&self.pool[0].1, &self.channel);
+        stream::once(session).flat_map(|session| stream::iter(session.ok()).flat_map(reports)).boxed()
+    }
+}
