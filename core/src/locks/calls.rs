@@ -169,6 +169,18 @@ pub enum Failure {
     Refused(Arc<str>),
 }
 
+impl Failure {
+    /// How long to wait before such a call is sent again.
+    pub(super) const fn pause(&self) -> Duration {
+        match self {
+            // Most failures are one broken connection, and the next call goes to another endpoint.
+            Self::OtherServer | Self::Unavailable(_) => Duration::from_millis(200),
+            // Each one is a line in the store's log.
+            Self::Refused(_) => Duration::from_secs(2),
+        }
+    }
+}
+
 /// What a watch reports. It may fall silent, so it only makes waiters faster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum WatchReport {

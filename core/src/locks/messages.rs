@@ -16,7 +16,7 @@ pub const VALID_FOR_MIN: Duration = Duration::from_millis(10);
 pub const VALID_FOR_MAX: Duration = Duration::from_hours(1);
 /// How many requests may wait in one process. Each has a connection.
 pub const WAITERS_MAX: usize = 1000;
-/// A request gets its reply after this time, or after its `wait` if that is longer. It is enough to try another endpoint.
+/// A request gets its reply this long after its `wait` at the latest. That is enough to try another endpoint.
 pub const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The settings of a process. They do not change while it runs.

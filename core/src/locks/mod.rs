@@ -15,10 +15,18 @@
 //! 5. That write counts only if its answer arrives while the right from the old server lasts (`name/`).
 
 mod calls;
+mod context;
 mod ids;
 mod kind;
 mod messages;
+mod name;
+mod peers;
 mod process;
+mod schedule;
+mod server;
+mod session;
+mod upkeep;
+mod watch;
 
 pub use calls::{
     Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, ServerRecord, SessionRecord, Subject, WatchReport,

@@ -1,0 +1,120 @@
+//! What all names of a process share.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::calls::{Call, Operation, Subject};
+use super::ids::{SessionId, Ticket};
+use super::messages::{Counts, Doubt, LockEffect, LockNotice, LockSettings, Reply};
+use super::peers::Peers;
+use super::schedule::Schedule;
+use super::session::Session;
+use super::upkeep::Upkeep;
+use super::watch::Watch;
+use crate::election::{ClockReading, Instant, Revision};
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Context {
+    pub(super) settings: LockSettings,
+    pub(super) phase: Phase,
+    pub(super) session: Session,
+    pub(super) peers: Peers,
+    pub(super) upkeep: Upkeep,
+    pub(super) watch: Watch,
+    pub(super) schedule: Schedule,
+    pub(super) counts: Counts,
+    /// The highest token that a claim of this process has got.
+    pub(super) highest_token: Revision,
+    /// The text of the last failure, until the session gets an answer.
+    pub(super) failure: Option<Arc<str>>,
+    pub(super) effects: VecDeque<LockEffect>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Phase {
+    Running,
+    Stopping,
+    Stopped,
+}
+
+impl Context {
+    pub(super) fn new(settings: LockSettings) -> Self {
+        Self {
+            phase: Phase::Running,
+            session: Session::new(&settings),
+            peers: Peers::default(),
+            upkeep: Upkeep::new(),
+            watch: Watch::UNUSED,
+            schedule: Schedule::default(),
+            counts: Counts::default(),
+            highest_token: Revision(0),
+            failure: None,
+            effects: VecDeque::new(),
+            settings,
+        }
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.phase == Phase::Running
+    }
+
+    pub(super) fn send(&mut self, subject: Subject, operation: Operation) {
+        self.effects.push_back(LockEffect::Call(Call { subject, server: self.session.server.server(), operation }));
+    }
+
+    pub(super) fn reply(&mut self, ticket: Ticket, reply: Reply) {
+        self.effects.push_back(LockEffect::Reply(ticket, reply));
+    }
+
+    pub(super) fn tell(&mut self, notice: LockNotice) {
+        self.effects.push_back(LockEffect::Tell(notice));
+    }
+
+    /// Lets a name or a peer take its turn if its call is due. Otherwise returns when it will be.
+    pub(super) fn queue_if_due(&mut self, now: Instant, subject: &Subject, due: Option<Instant>) -> Option<Instant> {
+        if due.is_some_and(|at| at <= now) {
+            self.schedule.enqueue(subject.clone());
+        }
+        due.filter(|at| *at > now)
+    }
+
+    /// Sends a call that waits for no others if it is due, and returns it. Otherwise sets its timer.
+    pub(super) fn send_if_due(
+        &mut self,
+        now: Instant,
+        subject: Subject,
+        next: Option<(Instant, Operation)>,
+    ) -> Option<Operation> {
+        self.schedule.wake(subject.clone(), next.as_ref().map(|(at, _)| *at).filter(|at| *at > now));
+        let (_, operation) = next.filter(|(at, _)| *at <= now)?;
+        self.send(subject, operation.clone());
+        Some(operation)
+    }
+
+    /// Plans the next call about another session.
+    pub(super) fn settle_peer(&mut self, now: Instant, id: SessionId) {
+        let due = self.peers.next_call(id).filter(|_| self.is_running()).map(|(at, _)| at);
+        let later = self.queue_if_due(now, &Subject::Peer(id), due);
+        self.schedule.wake(Subject::Peer(id), later);
+    }
+
+    /// It is the turn of this session's call.
+    pub(super) fn send_for_peer(&mut self, now: Instant, id: SessionId) {
+        let next = self.peers.next_call(id).filter(|_| self.is_running());
+        if self.send_if_due(now, Subject::Peer(id), next).is_some() {
+            self.peers.on_sent(id);
+            self.schedule.open_calls += 1;
+        }
+    }
+
+    /// The wait for a new server, if there is one.
+    pub(super) fn server_wait(&self, now: ClockReading) -> Option<Duration> {
+        self.session.server.opens_at(self.settings.timings.lease_ttl()).map(|at| at.since(now.boot))
+    }
+
+    /// Why a request has had no result in time.
+    pub(super) fn store_doubt(&self) -> Doubt {
+        Doubt::Store(self.failure.clone().unwrap_or_else(|| "the store has not answered in time".into()))
+    }
+}

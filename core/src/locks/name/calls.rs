@@ -1,0 +1,188 @@
+//! The calls about a name, and their answers.
+
+use std::collections::BTreeMap;
+
+use super::{HeldRecord, Hold, Name, SlotState};
+use crate::election::{ClockReading, Instant, Revision};
+use crate::locks::calls::{Answer, Claim, Claimant, Failure, Operation, Subject};
+use crate::locks::context::Context;
+use crate::locks::ids::{SessionId, Slot};
+use crate::locks::messages::{LockNotice, Reply};
+use crate::records::Stored;
+
+const TERMS_WENT_BACK: &str = "the store gives lower terms than before, so it was restored or is another one; check \
+                               that, then raise --epoch on all replicas";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct OpenCall {
+    step: Step,
+    /// The answer counts only while this session does.
+    session: SessionId,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Step {
+    Read {
+        slots: u16,
+        sent: Instant,
+    },
+    /// The token must be above `floor`.
+    Claim {
+        index: u16,
+        floor: Revision,
+    },
+    Release(u16),
+    Rewrite(u16),
+}
+
+impl OpenCall {
+    pub(super) const fn is_read(&self) -> bool {
+        matches!(self.step, Step::Read { .. })
+    }
+}
+
+impl Name {
+    /// The next call, and when it is due. A session in jeopardy sends none, so a store in trouble gets only its renewals.
+    pub(super) fn next_call(&self, now: ClockReading, cx: &Context) -> Option<(Instant, Step)> {
+        cx.session.valid(now).filter(|_| self.call.is_none())?;
+        let find = |is_wanted: fn(&SlotState) -> bool| {
+            self.slots.iter().find(|(_, it)| is_wanted(it)).map(|(index, _)| *index)
+        };
+        let read = Step::Read { slots: self.width, sent: now.boot };
+        let old = find(|it| matches!(it, SlotState::Held(Hold { record: HeldRecord::Old { .. }, .. })));
+        let (at, step) = match (find(SlotState::is_unused), old.filter(|_| cx.is_running())) {
+            (Some(index), _) => (now.boot, Step::Release(index)),
+            (None, _) if self.must_read => (now.boot, read),
+            (None, Some(index)) => (now.boot, Step::Rewrite(index)),
+            (None, None) if !cx.session.server.allows_claims() => return None,
+            (None, None) => match self.free_slot() {
+                Some(index) => (self.line.claim_at, Step::Claim { index, floor: cx.highest_token }),
+                None => (self.next_poll(cx)?, read),
+            },
+        };
+        Some((at.max(self.pause_until), step))
+    }
+
+    /// The lowest slot that may be free, if a request can use it.
+    fn free_slot(&self) -> Option<u16> {
+        let of = self.waiters.iter().map(|waiter| waiter.of).max()?;
+        (0..of).find(|index| self.slots.get(usize::from(*index)).is_none_or(|(known, _)| known != index))
+    }
+
+    /// Waiters also read while they have a watch, because it may have fallen silent.
+    fn next_poll(&self, cx: &Context) -> Option<Instant> {
+        self.foreign(self.waiters.iter().map(|waiter| waiter.of).max()?).next()?;
+        let (settings, has_watch) = (&cx.settings, cx.watch.has_begun());
+        let interval = if has_watch { settings.timings.keepalive_interval() } else { settings.kind.poll_interval() };
+        Some(self.last_read.map_or(self.pause_until, |sent| sent.after(interval)))
+    }
+
+    /// Sends the next call, if it is still due.
+    pub(in crate::locks) fn send(&mut self, now: ClockReading, cx: &mut Context) {
+        let due = self.next_call(now, cx).filter(|(at, _)| *at <= now.boot);
+        let (Some((_, step)), Some(session)) = (due, cx.session.id()) else { return };
+        let by = |since| Claimant { session, identity: cx.settings.identity.clone(), epoch: cx.settings.epoch, since };
+        let operation = match step {
+            Step::Read { slots, .. } => {
+                self.must_read = false;
+                Operation::Read { name: self.key.clone(), slots, waits: self.waits(now.boot) }
+            }
+            Step::Claim { index, .. } => Operation::Claim(self.slot(index), by(now.wall)),
+            Step::Release(index) | Step::Rewrite(index) => match self.get(index) {
+                Some(SlotState::Unused { version, .. }) => Operation::Release(self.slot(index), version.clone()),
+                Some(SlotState::Held(Hold { record: HeldRecord::Old { found, .. }, token, since, .. })) => {
+                    Operation::Rewrite(self.slot(index), found.clone(), Claim { by: by(*since), token: *token })
+                }
+                state => unreachable!("{step:?} is not for {state:?}"),
+            },
+        };
+        self.call = Some(OpenCall { step, session });
+        cx.schedule.open_calls += 1;
+        cx.send(Subject::Name(self.key.clone()), operation);
+    }
+
+    pub(in crate::locks) fn on_result(&mut self, now: ClockReading, cx: &mut Context, result: Result<Answer, Failure>) {
+        let Some(OpenCall { step, session }) = self.call.take().filter(|call| Some(call.session) == cx.session.id())
+        else {
+            return;
+        };
+        match (step, result) {
+            (Step::Read { slots, sent }, Ok(Answer::Claims(found))) => {
+                self.last_read = Some(sent);
+                self.on_read(now, cx, slots, found);
+            }
+            (Step::Claim { index, floor }, Ok(Answer::Claimed(version, token))) => {
+                if token <= floor {
+                    self.reply_to_all(cx, &Reply::Refused(TERMS_WENT_BACK.into()));
+                }
+                cx.highest_token = cx.highest_token.max(token);
+                self.line.move_to_end(session);
+                self.grant(now, cx, index, version, token);
+            }
+            // A lock whose old right has ended is gone by now: `expire` has run.
+            (Step::Rewrite(index), Ok(Answer::Written(version))) => match self.hold_mut(|its, _| its == index) {
+                Some((_, hold)) => hold.record = HeldRecord::Written(version),
+                None => self.set(index, Some(SlotState::Unused { version, was_held: false })),
+            },
+            (Step::Release(index), Ok(answer)) => {
+                if let Some(SlotState::Unused { was_held: true, .. }) = self.get(index) {
+                    let was_wanted = answer == Answer::Deleted { was_wanted: true };
+                    self.line.on_own_release(now.boot, cx.settings.kind, session, was_wanted);
+                }
+                self.set(index, None);
+            }
+            (_, Ok(_conflict)) => self.must_read = true,
+            (_, Err(failure)) => {
+                self.pause_until = now.boot.after(failure.pause());
+                self.must_read |= !matches!(step, Step::Release(_));
+                cx.upkeep.expects_late_claim |= matches!(step, Step::Claim { .. } | Step::Rewrite(_));
+                if let Failure::Refused(why) = failure {
+                    self.reply_to_all(cx, &Reply::Refused(why));
+                    // A read that is refused for good must not keep the name in memory. The audit asks again.
+                    self.must_read = self.must_read && self.held().count() > 0;
+                }
+            }
+        }
+    }
+
+    fn on_read(&mut self, now: ClockReading, cx: &mut Context, slots: u16, found: Vec<(Slot, Stored<Claim>)>) {
+        if found.is_empty() && !self.waiters.is_empty() && cx.settings.kind.ends_sessions() {
+            // A claim also fails if its lease was revoked.
+            cx.session.renew_early();
+        }
+        let mut found: BTreeMap<_, _> = found.into_iter().map(|(slot, claim)| (slot.index, claim)).collect();
+        let name = &self.key;
+        self.slots.retain_mut(|(index, state)| {
+            let version = found.get(index).map(|claim| &claim.version);
+            let stays = match state {
+                _ if *index >= slots => true,
+                SlotState::Held(Hold { record: HeldRecord::Old { found, .. }, .. }) => {
+                    *found = version.cloned();
+                    true
+                }
+                SlotState::Held(Hold { record: HeldRecord::Written(own), .. }) if version != Some(own) => {
+                    cx.tell(LockNotice::ClaimDeleted(Slot { name: name.clone(), index: *index }));
+                    false
+                }
+                SlotState::Held(_) => true,
+                SlotState::Foreign { version: known, .. } | SlotState::Unused { version: known, .. } => {
+                    version == Some(known)
+                }
+            };
+            if stays {
+                found.remove(index);
+            }
+            stays
+        });
+        for (index, claim) in found {
+            // The holder of an old record may still write it again.
+            if claim.version.written_on == cx.session.server.server() || cx.session.server.allows_claims() {
+                let state = SlotState::of_record(cx, claim);
+                if let SlotState::Foreign { session, .. } = state {
+                    self.line.on_other_holder(now.boot, session);
+                }
+                self.set(index, Some(state));
+            }
+        }
+    }
+}

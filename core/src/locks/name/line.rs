@@ -1,0 +1,75 @@
+//! Takes turns with the other processes that want a name, without a write.
+//!
+//! Each process remembers in which order the sessions have held the name. After a release, the one that held it longest
+//! ago claims at once, and the others wait. A wrong order costs a failed claim or a short delay, and never safety.
+
+use std::time::Duration;
+
+use crate::election::Instant;
+use crate::locks::ids::SessionId;
+use crate::locks::kind::StoreKind;
+
+/// Further processes take their chance. If all these have left, one claim is late by so many turns.
+const SESSIONS_MAX: usize = 16;
+/// A waiter that has never held the name is in nobody's line. So a process pauses after it has had the name for so long.
+const STREAK_MAX: Duration = Duration::from_secs(2);
+/// The length of that pause. A waiter must get the report of its watch and claim.
+const PAUSE_TURNS: u32 = 4;
+/// An owner that comes back later than this has given others time enough.
+const MEMORY: Duration = Duration::from_millis(100);
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Line {
+    /// The last holder is at the end.
+    order: Vec<SessionId>,
+    /// Since when no other process has had a chance.
+    streak_since: Instant,
+    /// This process does not claim earlier.
+    pub(super) claim_at: Instant,
+    /// Until then the name is remembered, also without owners.
+    pub(super) keep_until: Instant,
+}
+
+impl Line {
+    pub(super) const fn new(now: Instant) -> Self {
+        Self { order: Vec::new(), streak_since: now, claim_at: now, keep_until: now }
+    }
+
+    /// Another session holds the name, or has just held it.
+    pub(super) fn on_other_holder(&mut self, now: Instant, holder: SessionId) {
+        self.streak_since = now;
+        if self.order.last() != Some(&holder) {
+            self.move_to_end(holder);
+        }
+    }
+
+    /// Those before this holder have not taken their turn, so they probably want the name no more.
+    pub(super) fn move_to_end(&mut self, holder: SessionId) {
+        let skipped = self.order.iter().position(|it| *it == holder).map_or(0, |at| at + 1);
+        self.order.drain(..skipped.max(usize::from(self.order.len() == SESSIONS_MAX)));
+        self.order.push(holder);
+    }
+
+    pub(super) fn on_other_release(&mut self, now: Instant, kind: StoreKind, me: SessionId, by: Option<SessionId>) {
+        // If the store cannot tell, it was probably the one whose turn it was.
+        if let Some(holder) = by.or(self.order.first().copied().filter(|first| *first != me)) {
+            self.on_other_holder(now, holder);
+        }
+        self.claim_at = now.after(kind.turn() * self.before(me));
+    }
+
+    pub(super) fn on_own_release(&mut self, now: Instant, kind: StoreKind, me: SessionId, was_wanted: bool) {
+        let mut pause = kind.turn() * self.before(me);
+        if was_wanted {
+            // The waiter may have no watch.
+            pause = pause.max(kind.poll_interval() + kind.turn());
+        } else if now.since(self.streak_since) >= STREAK_MAX {
+            (pause, self.streak_since) = (pause.max(kind.turn() * PAUSE_TURNS), now);
+        }
+        (self.claim_at, self.keep_until) = (now.after(pause), now.after(pause.max(MEMORY)));
+    }
+
+    fn before(&self, me: SessionId) -> u32 {
+        (0..).zip(&self.order).find(|(_, it)| **it == me).map_or(0, |(before, _)| before)
+    }
+}

@@ -1,0 +1,335 @@
+//! One name in one process: its owners, its waiters, and what is known of its records. It has one open call at most, so
+//! each answer is newer than all earlier ones.
+
+mod calls;
+mod line;
+mod requests;
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use self::calls::OpenCall;
+use self::line::Line;
+use super::calls::{Claim, Subject};
+use super::context::Context;
+use super::ids::{LockName, Owner, SessionId, Slot, Ticket};
+use super::messages::{LockNotice, REPLY_TIMEOUT, Reply};
+use super::peers::Standing;
+use crate::election::{ClockReading, Identity, Instant, Revision, Until, WallTime};
+use crate::protections::Protection;
+use crate::records::{Stored, Version};
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Name {
+    key: LockName,
+    /// Sorted by index. A slot that is not here may be free. A map would take ten times the memory for one slot.
+    slots: Vec<(u16, SlotState)>,
+    /// How many slots a read covers.
+    width: u16,
+    /// Oldest first.
+    waiters: VecDeque<Waiter>,
+    /// Requests that are answered when their slot's record is deleted, or at this time.
+    releases: Vec<(Ticket, u16, Instant)>,
+    call: Option<OpenCall>,
+    /// After a failure: no call before this instant.
+    pause_until: Instant,
+    /// The records may differ from `slots`, so nothing is claimed before they are read.
+    must_read: bool,
+    /// When the last successful read was sent.
+    last_read: Option<Instant>,
+    line: Line,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum SlotState {
+    Held(Hold),
+    /// Another session has claimed it on this server.
+    Foreign {
+        version: Version,
+        session: SessionId,
+        identity: Identity,
+    },
+    /// Its record gives nobody a right, and is to be deleted.
+    Unused {
+        version: Version,
+        was_held: bool,
+    },
+}
+
+/// A lock of an owner.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Hold {
+    owner: Owner,
+    token: Revision,
+    since: WallTime,
+    record: HeldRecord,
+    /// When the last valid answer ends.
+    promised_until: Instant,
+    /// When the lock is released if its owner stays silent.
+    kept_until: Instant,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum HeldRecord {
+    /// It names the current session, whose right applies.
+    Written(Version),
+    /// It was written on an earlier server, whose right ends at `until`. This server has the record `found`.
+    Old { until: Until, found: Option<Version> },
+}
+
+/// A request to take the lock.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Waiter {
+    ticket: Ticket,
+    owner: Owner,
+    of: u16,
+    valid_for: Duration,
+    arrived: Instant,
+    /// The end of its `wait`.
+    deadline: Instant,
+}
+
+impl Name {
+    pub(super) const fn new(key: LockName, now: Instant) -> Self {
+        Self {
+            key,
+            slots: Vec::new(),
+            width: 1,
+            waiters: VecDeque::new(),
+            releases: Vec::new(),
+            call: None,
+            pause_until: now,
+            must_read: false,
+            last_read: None,
+            line: Line::new(now),
+        }
+    }
+
+    pub(super) fn held(&self) -> impl Iterator<Item = u16> {
+        self.slots.iter().filter(|(_, state)| matches!(state, SlotState::Held(_))).map(|(index, _)| *index)
+    }
+
+    pub(super) fn waiting(&self) -> usize {
+        self.waiters.len()
+    }
+
+    /// Ends the locks whose time is over. It must run before any other step.
+    pub(super) fn expire(&mut self, now: ClockReading, cx: &mut Context) {
+        let awaits_rewrite = self.call.is_some() && Protection::LateRewriteCounts.is_off();
+        let notice = |(index, state): &(u16, SlotState)| match state {
+            SlotState::Held(hold) if now.boot >= hold.kept_until => {
+                Some((*index, LockNotice::OwnerSilent(self.slot(*index))))
+            }
+            SlotState::Held(Hold { record: HeldRecord::Old { until, .. }, .. })
+                if until.passed(now) && !awaits_rewrite =>
+            {
+                Some((*index, LockNotice::NotRewritten(self.slot(*index))))
+            }
+            SlotState::Held(_) | SlotState::Foreign { .. } | SlotState::Unused { .. } => None,
+        };
+        for (index, notice) in self.slots.iter().filter_map(notice).collect::<Vec<_>>() {
+            self.end_hold(index);
+            if cx.is_running() {
+                cx.tell(notice);
+            }
+        }
+    }
+
+    /// Gives the replies that are due, and plans the next step. Returns whether the name must be remembered.
+    pub(super) fn settle(&mut self, now: ClockReading, cx: &mut Context) -> bool {
+        if !cx.is_running() {
+            // Other processes delete the rest.
+            let can_delete = cx.session.valid(now).is_some() && self.pause_until <= now.boot;
+            self.slots.retain(|(_, it)| matches!(it, SlotState::Held(_)) || (can_delete && it.is_unused()));
+            self.must_read = false;
+        }
+        self.answer_waiters(now, cx);
+        for (ticket, index, at) in std::mem::take(&mut self.releases) {
+            if now.boot < at && self.pause_until <= now.boot && self.get(index).is_some_and(SlotState::is_unused) {
+                self.releases.push((ticket, index, at));
+            } else {
+                cx.reply(ticket, Reply::Released);
+            }
+        }
+        let awaits_peer = self.follow_holders(now, cx);
+        let subject = Subject::Name(self.key.clone());
+        let call_at = cx.queue_if_due(now.boot, &subject, self.next_call(now, cx).map(|(at, _)| at));
+        let has_work = self.slots.iter().any(|(_, state)| !matches!(state, SlotState::Foreign { .. }));
+        let is_busy = has_work || awaits_peer || self.must_read || self.call.is_some() || !self.waiters.is_empty();
+        let forget_at = Some(self.line.keep_until).filter(|at| !is_busy && cx.is_running() && now.boot < *at);
+        cx.schedule.wake(subject, self.deadlines().filter(|at| *at > now.boot).chain(call_at).chain(forget_at).min());
+        is_busy || forget_at.is_some()
+    }
+
+    fn deadlines(&self) -> impl Iterator<Item = Instant> {
+        let holds = self.slots.iter().flat_map(|(_, state)| match state {
+            SlotState::Held(Hold { kept_until, record: HeldRecord::Old { until, .. }, .. }) => {
+                [Some(*kept_until), Some(until.boot())]
+            }
+            SlotState::Held(hold) => [Some(hold.kept_until), None],
+            SlotState::Foreign { .. } | SlotState::Unused { .. } => [None, None],
+        });
+        let waiters = self.waiters.iter().flat_map(|waiter| [waiter.deadline, waiter.deadline.after(REPLY_TIMEOUT)]);
+        holds.flatten().chain(waiters).chain(self.releases.iter().map(|(_, _, at)| *at))
+    }
+
+    /// Finds out when other processes release or die. Returns whether it awaits the read of a session.
+    fn follow_holders(&self, now: ClockReading, cx: &mut Context) -> bool {
+        let mut sessions: Vec<_> = self.foreign(self.width).map(|(session, _)| session).collect();
+        let waits = !sessions.is_empty() && self.waits(now.boot);
+        if waits {
+            cx.effects.extend(cx.watch.need(now.boot));
+        }
+        sessions.retain(|id| {
+            !cx.settings.kind.ends_sessions() && (waits || cx.peers.standing(*id, now.boot) == Standing::Unchecked)
+        });
+        sessions.sort_unstable();
+        sessions.dedup();
+        for id in &sessions {
+            cx.peers.follow(*id, Some(&self.key));
+            cx.settle_peer(now.boot, *id);
+        }
+        !sessions.is_empty()
+    }
+
+    /// The session has ended. Returns how many locks have ended with it.
+    pub(super) fn on_session_lost(&mut self) -> usize {
+        let held = self.held().count();
+        self.slots.retain(|(_, state)| matches!(state, SlotState::Held(_)) && Protection::LocksOutliveSession.is_off());
+        held
+    }
+
+    /// Another server answers. The right from the old one ends at `until`.
+    pub(super) fn on_new_server(&mut self, until: Option<Until>) {
+        self.slots.retain_mut(|(_, state)| {
+            let SlotState::Held(Hold { record, .. }) = state else { return false };
+            if let (HeldRecord::Written(_), Some(until), false) = (&record, until, Protection::NoRewrite.is_off()) {
+                *record = HeldRecord::Old { until, found: None };
+            }
+            true
+        });
+        self.must_read = !self.slots.is_empty() && !Protection::NoRewrite.is_off();
+    }
+
+    pub(super) fn on_peer_ended(&mut self, ended: SessionId) {
+        for (_, state) in &mut self.slots {
+            if let SlotState::Foreign { version, session, .. } = state
+                && *session == ended
+            {
+                *state = SlotState::Unused { version: version.clone(), was_held: false };
+            }
+        }
+    }
+
+    /// The watch has reported that another session, or an unknown one, has released a slot.
+    pub(super) fn on_released(&mut self, now: ClockReading, cx: &mut Context, index: u16, by: Option<SessionId>) {
+        let Some(me) = cx.session.id() else { return };
+        let known = match self.get(index) {
+            Some(SlotState::Foreign { session, .. }) => Some(*session),
+            // The report is late, or is about the own release.
+            Some(SlotState::Held(_) | SlotState::Unused { .. }) => return,
+            None => None,
+        };
+        self.set(index, None);
+        // The answer of an open read can be older than this report.
+        self.must_read |= self.call.as_ref().is_some_and(OpenCall::is_read);
+        self.line.on_other_release(now.boot, cx.settings.kind, me, by.or(known));
+        if self.waits(now.boot) {
+            cx.effects.extend(cx.watch.need(now.boot));
+        }
+    }
+
+    /// The watch may have missed a release.
+    pub(super) fn on_watch_began(&mut self) {
+        let is_reading = self.call.as_ref().is_some_and(OpenCall::is_read);
+        self.must_read |= !self.waiters.is_empty() && (is_reading || self.has_foreign(self.width));
+    }
+
+    /// A list differs from what is known of this slot. It can be older, so a read decides.
+    pub(super) fn check(&mut self, index: u16) {
+        (self.width, self.must_read) = (self.width.max(index + 1), true);
+    }
+
+    /// A sweep has found this claim, but not its session. The session may have begun in between, so it is read again.
+    pub(super) fn on_swept(&mut self, cx: &Context, index: u16, claim: Stored<Claim>) {
+        let session = claim.content.by.session;
+        if self.call.is_none() && self.get(index).is_none() && Some(session) != cx.session.id() {
+            self.width = self.width.max(index + 1);
+            self.set(index, Some(SlotState::of_record(cx, claim)));
+            if Protection::SessionReadFirst.is_off() {
+                self.on_peer_ended(session);
+            }
+        }
+    }
+
+    fn end_hold(&mut self, index: u16) {
+        let unused = match self.get(index) {
+            Some(SlotState::Held(Hold { record: HeldRecord::Written(version), .. })) => {
+                Some(SlotState::Unused { version: version.clone(), was_held: true })
+            }
+            Some(_) | None => None,
+        };
+        self.set(index, unused);
+    }
+
+    /// Whether a request is still within its `wait`.
+    fn waits(&self, now: Instant) -> bool {
+        self.waiters.iter().any(|waiter| now < waiter.deadline)
+    }
+
+    /// The other sessions that have one of the first `of` slots.
+    fn foreign(&self, of: u16) -> impl Iterator<Item = (SessionId, &Identity)> {
+        self.slots.iter().take_while(move |(index, _)| *index < of).filter_map(|(_, state)| match state {
+            SlotState::Foreign { session, identity, .. } => Some((*session, identity)),
+            SlotState::Held(_) | SlotState::Unused { .. } => None,
+        })
+    }
+
+    fn has_foreign(&self, of: u16) -> bool {
+        self.foreign(of).next().is_some()
+    }
+
+    fn slot(&self, index: u16) -> Slot {
+        Slot { name: self.key.clone(), index }
+    }
+
+    fn get(&self, index: u16) -> Option<&SlotState> {
+        self.slots.binary_search_by_key(&index, |(index, _)| *index).ok().map(|at| &self.slots[at].1)
+    }
+
+    fn hold_mut(&mut self, is_wanted: impl Fn(u16, &Hold) -> bool) -> Option<(u16, &mut Hold)> {
+        self.slots.iter_mut().find_map(|(index, state)| match state {
+            SlotState::Held(hold) if is_wanted(*index, hold) => Some((*index, hold)),
+            SlotState::Held(_) | SlotState::Foreign { .. } | SlotState::Unused { .. } => None,
+        })
+    }
+
+    fn set(&mut self, index: u16, state: Option<SlotState>) {
+        match (self.slots.binary_search_by_key(&index, |(index, _)| *index), state) {
+            (Ok(at), Some(state)) => self.slots[at].1 = state,
+            (Ok(at), None) => drop(self.slots.remove(at)),
+            (Err(at), Some(state)) => {
+                // Most names have one slot, and the first insertion would make room for four.
+                self.slots.reserve_exact(usize::from(self.slots.is_empty()));
+                self.slots.insert(at, (index, state));
+            }
+            (Err(_), None) => {}
+        }
+    }
+}
+
+impl SlotState {
+    /// What a record means that no owner of this process holds. One from an earlier server counts no more, because such
+    /// records are only looked at when the wait for the new server is over.
+    fn of_record(cx: &Context, Stored { version, content: Claim { by, .. } }: Stored<Claim>) -> Self {
+        if Some(by.session) == cx.session.id() || version.written_on != cx.session.server.server() {
+            Self::Unused { version, was_held: false }
+        } else {
+            Self::Foreign { version, session: by.session, identity: by.identity }
+        }
+    }
+
+    const fn is_unused(&self) -> bool {
+        matches!(self, Self::Unused { .. })
+    }
+}

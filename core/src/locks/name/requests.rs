@@ -1,0 +1,178 @@
+//! The requests of clients, and their replies.
+
+use std::time::Duration;
+
+use super::{HeldRecord, Hold, Name, SlotState, Waiter};
+use crate::election::{ClockReading, Instant, Revision, Term};
+use crate::locks::context::Context;
+use crate::locks::ids::{Owner, Ticket};
+use crate::locks::messages::{Doubt, Grant, REPLY_TIMEOUT, Reply, WAITERS_MAX, Wish};
+use crate::locks::peers::Standing;
+use crate::protections::Protection;
+use crate::records::Version;
+
+impl Name {
+    pub(in crate::locks) fn on_request(
+        &mut self,
+        now: ClockReading,
+        cx: &mut Context,
+        ticket: Ticket,
+        owner: Owner,
+        wish: Wish,
+    ) {
+        let reply = match (wish, self.hold_mut(|_, hold| hold.owner == owner)) {
+            (Wish::Release, held) => {
+                let held = held.map(|(index, _)| index);
+                return self.release(now.boot, cx, ticket, &owner, held);
+            }
+            (Wish::Keep { token, valid_for }, Some((index, hold))) if hold.token == token => {
+                hold.answer(now, cx, index, now.boot, valid_for)
+            }
+            (Wish::Keep { .. }, _) => Reply::Over,
+            (Wish::Take { valid_for, .. }, Some((index, hold))) => hold.answer(now, cx, index, now.boot, valid_for),
+            (Wish::Take { of, wait, valid_for }, None) => {
+                let Some(refusal) = refusal(cx) else {
+                    let (arrived, deadline) = (now.boot, now.boot.after(wait));
+                    self.waiters.push_back(Waiter { ticket, owner, of, valid_for, arrived, deadline });
+                    self.width = self.width.max(of);
+                    self.must_read |= self.has_foreign(of);
+                    return;
+                };
+                refusal
+            }
+        };
+        cx.reply(ticket, reply);
+    }
+
+    /// The reply waits for the store, so that the client can tell another one that the lock is free.
+    fn release(&mut self, now: Instant, cx: &mut Context, ticket: Ticket, owner: &Owner, held: Option<u16>) {
+        self.reply_to_waiters(cx, |waiter| (waiter.owner == *owner).then_some(Reply::Over));
+        match held {
+            Some(index) => {
+                self.end_hold(index);
+                self.releases.push((ticket, index, now.after(REPLY_TIMEOUT)));
+            }
+            None => cx.reply(ticket, Reply::Released),
+        }
+    }
+
+    pub(in crate::locks) fn on_cancel(&mut self, ticket: Ticket) {
+        self.waiters.retain(|waiter| waiter.ticket != ticket);
+        self.releases.retain(|(of, ..)| *of != ticket);
+    }
+
+    /// From now on a lock is kept only while its answers are valid.
+    pub(in crate::locks) fn on_stop(&mut self, cx: &mut Context) {
+        self.reply_to_all(cx, &Reply::Unknown(Doubt::Stopping));
+        for (_, state) in &mut self.slots {
+            if let SlotState::Held(hold) = state {
+                hold.kept_until = hold.promised_until;
+            }
+        }
+    }
+
+    pub(in crate::locks) fn reply_to_all(&mut self, cx: &mut Context, reply: &Reply) {
+        self.reply_to_waiters(cx, |_| Some(reply.clone()));
+    }
+
+    fn reply_to_waiters(&mut self, cx: &mut Context, reply: impl Fn(&Waiter) -> Option<Reply>) {
+        self.waiters.retain(|waiter| reply(waiter).map(|reply| cx.reply(waiter.ticket, reply)).is_none());
+    }
+
+    /// A claim has succeeded. It is for the oldest request that can use it, because the record names no owner.
+    pub(super) fn grant(&mut self, now: ClockReading, cx: &mut Context, index: u16, version: Version, token: Revision) {
+        let first = self.waiters.iter().find(|waiter| index < waiter.of).filter(|_| cx.session.valid(now).is_some());
+        let Some(owner) = first.map(|waiter| waiter.owner.clone()) else {
+            return self.set(index, Some(SlotState::Unused { version, was_held: false }));
+        };
+        let (record, at) = (HeldRecord::Written(version), now.boot);
+        let mut hold = Hold { owner, token, since: now.wall, record, promised_until: at, kept_until: at };
+        self.waiters.retain(|waiter| {
+            let is_owner = waiter.owner == hold.owner;
+            if is_owner {
+                let reply = hold.answer(now, cx, index, waiter.arrived, waiter.valid_for);
+                cx.reply(waiter.ticket, reply);
+            }
+            !is_owner
+        });
+        self.set(index, Some(SlotState::Held(hold)));
+    }
+
+    /// Answers the requests whose `wait` is over.
+    pub(super) fn answer_waiters(&mut self, now: ClockReading, cx: &mut Context) {
+        let mut waiters = std::mem::take(&mut self.waiters);
+        waiters.retain(|waiter| {
+            let is_late = now.boot >= waiter.deadline.after(REPLY_TIMEOUT);
+            let reply = (now.boot >= waiter.deadline).then(|| self.verdict(now, cx, waiter)).flatten();
+            let reply = reply.or_else(|| is_late.then(|| Reply::Unknown(cx.store_doubt())));
+            reply.map(|reply| cx.reply(waiter.ticket, reply)).is_none()
+        });
+        // An empty queue keeps its memory.
+        if !waiters.is_empty() {
+            self.waiters = waiters;
+        }
+    }
+
+    /// Why this request cannot have the lock. `None`: it may still get it, or a call will tell.
+    fn verdict(&self, now: ClockReading, cx: &Context, waiter: &Waiter) -> Option<Reply> {
+        if let Some(wait) = cx.server_wait(now).filter(|wait| !wait.is_zero()) {
+            return Some(Reply::Unknown(Doubt::NewServer(wait)));
+        }
+        cx.session.valid(now)?;
+        let taken = self.slots.iter().take_while(|(index, state)| *index < waiter.of && !state.is_unused());
+        if taken.count() < usize::from(waiter.of) {
+            return None;
+        }
+        for (session, identity) in self.foreign(waiter.of) {
+            self.last_read.filter(|sent| *sent >= waiter.arrived)?;
+            match cx.peers.standing(session, now.boot) {
+                _ if cx.settings.kind.ends_sessions() => {}
+                Standing::Alive => {}
+                Standing::Unchecked => return None,
+                Standing::Silent(ends) => {
+                    return Some(Reply::Unknown(Doubt::SilentHolder(identity.clone(), ends.since(now.boot))));
+                }
+            }
+        }
+        Some(Reply::Held(self.foreign(1).next().map_or(&cx.settings.identity, |(_, identity)| identity).clone()))
+    }
+}
+
+impl Hold {
+    /// Keeps the lock for `valid_for`, and promises as much of that as the right allows.
+    fn answer(&mut self, now: ClockReading, cx: &Context, index: u16, arrived: Instant, valid_for: Duration) -> Reply {
+        if !cx.is_running() {
+            return Reply::Unknown(Doubt::Stopping);
+        }
+        let until = match self.record {
+            HeldRecord::Written(_) => cx.session.until(),
+            HeldRecord::Old { until, .. } => Some(until),
+        };
+        let promised = until.map_or(Duration::ZERO, |until| until.remaining(now).min(valid_for));
+        self.promised_until = self.promised_until.max(now.boot.after(promised));
+        self.kept_until = now.boot.after(valid_for);
+        if !Protection::NoAnswerWait.is_off() {
+            self.kept_until = self.kept_until.max(self.promised_until);
+        }
+        if promised < Duration::from_millis(1) {
+            return Reply::Unknown(Doubt::Jeopardy);
+        }
+        let term = Term { epoch: cx.settings.epoch, token: self.token };
+        Reply::Granted(Grant { index, term, waited: now.boot.since(arrived), valid_for: promised })
+    }
+}
+
+/// Why no further request may wait.
+fn refusal(cx: &Context) -> Option<Reply> {
+    let held_max = cx.settings.kind.held_max();
+    let why = if !cx.is_running() {
+        return Some(Reply::Unknown(Doubt::Stopping));
+    } else if cx.counts.waiting >= WAITERS_MAX {
+        format!("{WAITERS_MAX} requests already wait for locks in this sidecar, the maximum; send fewer at a time")
+    } else if cx.counts.held + cx.counts.waiting >= held_max {
+        format!("this sidecar already holds or waits for {held_max} locks, the maximum; release some")
+    } else {
+        return None;
+    };
+    Some(Reply::Refused(why.into()))
+}

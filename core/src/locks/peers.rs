@@ -1,0 +1,172 @@
+//! The sessions of other processes, in a store that does not end them by itself.
+//!
+//! A session is read only after its claim or its record was seen on this server. So if it is missing, it has ended.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::calls::{Answer, Failure, Operation, SessionRecord};
+use super::ids::{LockName, SessionId};
+use crate::election::{ClockReading, Identity, Instant};
+use crate::protections::Protection;
+use crate::records::{Stored, Version};
+
+/// A session that a request waits for is read so often in each lease. A takeover is late by one such interval at most.
+const READS_PER_LEASE: u32 = 10;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Peers(BTreeMap<SessionId, Peer>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Peer {
+    seen: Option<Seen>,
+    call: CallState,
+    /// The names that want to know the next answer.
+    names: BTreeSet<LockName>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum CallState {
+    NotBefore(Instant),
+    Open,
+    /// It was sent to an earlier server.
+    Void,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Seen {
+    version: Version,
+    identity: Identity,
+    /// When this process will have seen this version for its whole lease.
+    expires: Instant,
+    /// When the last read is too old to answer a request.
+    outdated: Instant,
+    state: SeenState,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum SeenState {
+    Alive,
+    /// Its last renewal is older than its lease, if the clocks agree.
+    LooksOld,
+    Expired,
+}
+
+/// What is known about a session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Standing {
+    /// The next answer will tell.
+    Unchecked,
+    Alive,
+    /// It is ended at this time, unless it is renewed.
+    Silent(Instant),
+}
+
+/// What an answer means for the names.
+#[derive(Debug)]
+pub(super) struct News {
+    pub(super) names: BTreeSet<LockName>,
+    pub(super) has_ended: bool,
+    /// This process has ended the session of that replica.
+    pub(super) ended_here: Option<Identity>,
+}
+
+/// Only a reason to watch a session, because clocks differ.
+pub(super) fn looks_old(record: &SessionRecord, now: ClockReading) -> bool {
+    record.has_gone || now.wall.since(record.renewed) > record.lease
+}
+
+impl Peers {
+    pub(super) fn standing(&self, id: SessionId, now: Instant) -> Standing {
+        match self.0.get(&id).and_then(|peer| peer.seen.as_ref()).filter(|seen| now < seen.outdated) {
+            Some(Seen { state: SeenState::Alive, .. }) => Standing::Alive,
+            Some(Seen { state: SeenState::LooksOld, expires, .. }) => Standing::Silent(*expires),
+            Some(Seen { state: SeenState::Expired, .. }) | None => Standing::Unchecked,
+        }
+    }
+
+    /// Watches the session until it is renewed or ended. `name` is told the next answer.
+    pub(super) fn follow(&mut self, id: SessionId, name: Option<&LockName>) {
+        let call = CallState::NotBefore(Instant::from_nanos(0));
+        self.0.entry(id).or_insert(Peer { seen: None, call, names: BTreeSet::new() }).names.extend(name.cloned());
+    }
+
+    /// Any process may have ended. Returns the sessions.
+    pub(super) fn read_again(&mut self, now: Instant) -> Vec<SessionId> {
+        for seen in self.0.values_mut().filter_map(|peer| peer.seen.as_mut()) {
+            seen.outdated = seen.outdated.min(now);
+        }
+        self.0.keys().copied().collect()
+    }
+
+    /// Nothing that an earlier server has shown counts on this one.
+    pub(super) fn on_new_server(&mut self) {
+        self.0.retain(|_, peer| !matches!(peer.call, CallState::NotBefore(_)));
+        for peer in self.0.values_mut() {
+            *peer = Peer { seen: None, call: CallState::Void, names: BTreeSet::new() };
+        }
+    }
+
+    /// The next call, and when it is due.
+    pub(super) fn next_call(&self, id: SessionId) -> Option<(Instant, Operation)> {
+        let peer = self.0.get(&id)?;
+        let CallState::NotBefore(not_before) = peer.call else { return None };
+        Some(match &peer.seen {
+            None => (not_before, Operation::ReadSession(id)),
+            Some(Seen { state: SeenState::Expired, version, .. }) => {
+                (not_before, Operation::EndSession(id, version.clone()))
+            }
+            Some(seen) if peer.names.is_empty() => (seen.expires.max(not_before), Operation::ReadSession(id)),
+            Some(seen) => (seen.expires.min(seen.outdated).max(not_before), Operation::ReadSession(id)),
+        })
+    }
+
+    pub(super) fn on_sent(&mut self, id: SessionId) {
+        self.0.get_mut(&id).expect("it has had a next call").call = CallState::Open;
+    }
+
+    pub(super) fn on_result(&mut self, now: ClockReading, id: SessionId, result: Result<Answer, Failure>) -> News {
+        let mut peer = self.0.remove(&id).expect("a peer stays while its call is open");
+        let mut news = News { names: std::mem::take(&mut peer.names), has_ended: false, ended_here: None };
+        let is_void = std::mem::replace(&mut peer.call, CallState::NotBefore(now.boot)) == CallState::Void;
+        let mut stays = !news.names.is_empty();
+        match result {
+            _ if is_void => {}
+            Err(failure) => peer.call = CallState::NotBefore(now.boot.after(failure.pause())),
+            Ok(Answer::Sessions(mut found)) => match found.pop() {
+                Some((_, stored)) => {
+                    stays |= peer.observe(now, stored);
+                    let is_expired = peer.seen.as_ref().is_some_and(|seen| seen.state == SeenState::Expired);
+                    news.has_ended = is_expired && Protection::NoSessionEnd.is_off();
+                }
+                None => news.has_ended = true,
+            },
+            Ok(Answer::Deleted { .. }) => {
+                (news.has_ended, news.ended_here) = (true, peer.seen.take().map(|it| it.identity));
+            }
+            // It was renewed, or another process has ended it.
+            Ok(_conflict) => peer.seen = None,
+        }
+        if stays && !news.has_ended {
+            self.0.insert(id, peer);
+        }
+        news
+    }
+}
+
+impl Peer {
+    /// Returns whether it has not been seen to renew.
+    fn observe(&mut self, now: ClockReading, Stored { version, content }: Stored<SessionRecord>) -> bool {
+        let wait = if content.has_gone || Protection::NoSessionWait.is_off() { Duration::ZERO } else { content.lease };
+        let first = if looks_old(&content, now) { SeenState::LooksOld } else { SeenState::Alive };
+        let (expires, state, is_renewed) = match self.seen.take() {
+            None => (now.boot.after(wait), first, false),
+            Some(seen) if seen.version == version => (seen.expires.min(now.boot.after(wait)), seen.state, false),
+            Some(_) => (now.boot.after(wait), SeenState::Alive, true),
+        };
+        let state = if now.boot >= expires { SeenState::Expired } else { state };
+        let outdated = now.boot.after(content.lease / READS_PER_LEASE);
+        self.seen = Some(Seen { version, identity: content.identity, expires, outdated, state });
+        !is_renewed
+    }
+}

@@ -1,0 +1,57 @@
+//! What is due when, and what waits for its turn at the store. No step looks at all names.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::calls::Subject;
+use crate::election::Instant;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Schedule {
+    timers: BTreeMap<Subject, Instant>,
+    by_time: BTreeSet<(Instant, Subject)>,
+    /// The names and peers that have a call to send, oldest first.
+    queue: VecDeque<Subject>,
+    queued: BTreeSet<Subject>,
+    /// How many calls about names and peers are open.
+    pub(super) open_calls: usize,
+}
+
+impl Schedule {
+    /// Replaces the subject's timer.
+    pub(super) fn wake(&mut self, subject: Subject, at: Option<Instant>) {
+        let before = match at {
+            Some(at) => self.timers.insert(subject.clone(), at),
+            None => self.timers.remove(&subject),
+        };
+        if before != at {
+            if let Some(before) = before {
+                self.by_time.remove(&(before, subject.clone()));
+            }
+            self.by_time.extend(at.map(|at| (at, subject)));
+        }
+    }
+
+    pub(super) fn next_time(&self) -> Option<Instant> {
+        self.by_time.first().map(|(at, _)| *at)
+    }
+
+    pub(super) fn pop_due(&mut self, now: Instant) -> Option<Subject> {
+        self.next_time().filter(|at| *at <= now)?;
+        let (_, subject) = self.by_time.pop_first()?;
+        self.timers.remove(&subject);
+        Some(subject)
+    }
+
+    pub(super) fn enqueue(&mut self, subject: Subject) {
+        if self.queued.insert(subject.clone()) {
+            self.queue.push_back(subject);
+        }
+    }
+
+    /// The subject whose turn it is, if fewer than `calls_max` calls are open.
+    pub(super) fn dequeue(&mut self, calls_max: usize) -> Option<Subject> {
+        let subject = self.queue.pop_front_if(|_| self.open_calls < calls_max)?;
+        self.queued.remove(&subject);
+        Some(subject)
+    }
+}

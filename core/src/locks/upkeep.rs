@@ -1,0 +1,81 @@
+//! When to list records. Each list is one call, however many locks are held.
+//!
+//! The *audit* compares the own claims with the store: nothing else would find one that an operator has deleted, or that
+//! was written after its call had failed. The *sweep* finds what dead processes have left.
+
+use std::time::Duration;
+
+use super::calls::Operation;
+use super::ids::SessionId;
+use super::messages::LockSettings;
+use crate::election::Instant;
+use crate::protections::Protection;
+
+/// A process that ends sooner sends no sweep. It could not see a session for a whole lease anyway.
+const SWEEP_DELAY: Duration = Duration::from_secs(1);
+/// What a dead process has left blocks nobody, so there is no hurry.
+const SWEEP_INTERVAL: Duration = Duration::from_mins(1);
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Upkeep {
+    /// The open call, and the session that sent it.
+    pub(super) call: Option<(Operation, SessionId)>,
+    audit_at: Instant,
+    /// A claim of this session has had no answer, so the store may write it at any time.
+    pub(super) expects_late_claim: bool,
+    sweep_at: Instant,
+    /// The sessions that the first half of a sweep has found.
+    pub(super) listed: Option<Vec<SessionId>>,
+}
+
+impl Upkeep {
+    pub(super) const fn new() -> Self {
+        let at = Instant::from_nanos(0);
+        Self { call: None, audit_at: at, expects_late_claim: false, sweep_at: at, listed: None }
+    }
+
+    pub(super) fn on_opened(&mut self, now: Instant, settings: &LockSettings) {
+        (self.audit_at, self.expects_late_claim) = (next_audit(now, settings), false);
+        (self.sweep_at, self.listed) = (now.after(SWEEP_DELAY), None);
+    }
+
+    /// There may be claims of a session that has ended.
+    pub(super) fn sweep_soon(&mut self, now: Instant) {
+        self.sweep_at = self.sweep_at.min(now.after(SWEEP_DELAY));
+    }
+
+    pub(super) fn audit_by(&mut self, at: Instant) {
+        self.audit_at = self.audit_at.min(at);
+    }
+
+    /// The next call, and when it is due.
+    pub(super) fn next_call(
+        &self,
+        now: Instant,
+        me: SessionId,
+        holds: bool,
+        sweeps: bool,
+    ) -> Option<(Instant, Operation)> {
+        let audits = (holds || self.expects_late_claim) && !Protection::NoAudit.is_off();
+        let audit = audits.then_some((self.audit_at, Operation::ListOwn(me)));
+        let sweep = sweeps.then(|| match &self.listed {
+            None => (self.sweep_at, Operation::ListSessions),
+            Some(listed) => (now, Operation::ListClaims(listed.clone())),
+        });
+        audit.into_iter().chain(sweep).min_by_key(|(at, _)| *at).filter(|_| self.call.is_none())
+    }
+
+    pub(super) fn on_sent(&mut self, now: Instant, settings: &LockSettings, me: SessionId, operation: Operation) {
+        if let Operation::ListOwn(_) = operation {
+            self.audit_at = next_audit(now, settings);
+        } else if self.listed.take().is_none() {
+            self.sweep_at = now.after(SWEEP_INTERVAL);
+        }
+        self.call = Some((operation, me));
+    }
+}
+
+/// The rest of the lease is for the list and the read that follows it.
+fn next_audit(now: Instant, settings: &LockSettings) -> Instant {
+    now.after(settings.timings.lease_ttl() * 2 / 3)
+}
