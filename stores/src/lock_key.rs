@@ -49,6 +49,15 @@ impl LockKeyName {
         Self { layout, ..self }
     }
 
+    /// The same name with the other value of `--lock`.
+    #[must_use]
+    pub fn in_other_layout(&self) -> Self {
+        self.clone().with(match self.layout {
+            Layout::Key => Layout::Queue,
+            Layout::Queue => Layout::Key,
+        })
+    }
+
     /// Which keys the election has.
     #[must_use]
     pub const fn layout(&self) -> Layout {
@@ -100,6 +109,15 @@ impl LockKeyName {
         match self.layout {
             Layout::Key => format!("{}/once/", self.key),
             Layout::Queue => format!("{}:once/", self.key),
+        }
+    }
+
+    /// What the keys of locks by name start with: `<lock key>/locks/`, in a queue `<lock key>:locks/`.
+    #[must_use]
+    pub fn locks_prefix(&self) -> String {
+        match self.layout {
+            Layout::Key => format!("{}/locks/", self.key),
+            Layout::Queue => format!("{}:locks/", self.key),
         }
     }
 

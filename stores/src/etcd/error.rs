@@ -57,6 +57,16 @@ pub(super) fn call_error(kind: CallErrorKind, message: impl Into<String>) -> Cal
     CallError { kind, message: message.into() }
 }
 
+/// The error of a call about the keys that begin with `prefix`.
+pub(super) fn store_error(CallError { kind, message }: &CallError, prefix: &str) -> StoreError {
+    if *kind == CallErrorKind::PermissionDenied {
+        return StoreError::Refused(format!(
+            "etcd refuses: {message}; the user of --etcd-user needs to read and write keys that begin with {prefix}"
+        ));
+    }
+    StoreError::Unavailable(format!("etcd: {message}"))
+}
+
 /// The error for an answer that lacks a field which etcd always sends.
 pub(super) fn missing_in_answer(what: &str) -> CallError {
     call_error(CallErrorKind::Other, format!("the answer lacks {what}"))

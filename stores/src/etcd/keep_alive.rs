@@ -83,10 +83,10 @@ pub(super) async fn run(endpoint: &Endpoint, id: StreamId, channels: StreamChann
     super::lock::report(&reports, EtcdEvent::StreamEnded { stream: id, error }).await;
 }
 
-/// Renews lease 0, which no server grants. The answer shows what kind of server this is, and nothing changes.
-pub(super) async fn renew_missing_lease(session: &Session) -> Result<(Header, i64), CallError> {
+/// Renews a lease over a stream of its own. Returns the seconds that the lease has left.
+pub(super) async fn renew_once(session: &Session, lease: LeaseId) -> Result<(Header, i64), CallError> {
     let (sends, to_send) = mpsc::channel(1);
-    sends.try_send(KeepAliveRequest::of(LeaseId(0))).expect("an empty channel takes one");
+    sends.try_send(KeepAliveRequest::of(lease)).expect("an empty channel takes one");
     let mut answers = open(session.service(), to_send).await?;
     let answer = answers.message().await.map_err(|status| from_status(&status))?;
     let answer = answer.ok_or_else(|| call_error(CallErrorKind::Unavailable, "etcd closed the keep-alive stream"))?;

@@ -1,6 +1,7 @@
 //! `--lock etcd` and `--lock queue`: the lock and the records are keys in etcd.
 
 mod calls;
+mod claims;
 mod coalescing_stream;
 mod config;
 mod connect;
@@ -10,6 +11,8 @@ mod error;
 mod keep_alive;
 mod keys;
 mod lock;
+mod one_store;
+mod pool;
 mod probe;
 mod records;
 mod settings;
@@ -17,15 +20,18 @@ mod survey;
 mod vetoes;
 mod watch;
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use self::claims::EtcdClaims;
 pub use self::config::{AuthConfig, ClientCertificate, EtcdConfig, PasswordSource, TlsConfig, read_password};
 pub use self::error::EtcdError;
 pub use self::lock::Etcd;
 use self::records::RecordKeys;
 pub use self::settings::EtcdFlags;
 use crate::contract::{
-    ElectionName, Lock, LockAddress, Records, Store, StoreCall, StoreDescription, StoreError, Survey, SurveyScope,
+    Claims, ClaimsUser, ElectionName, Lock, LockAddress, Records, Store, StoreCall, StoreDescription, StoreError,
+    Survey, SurveyScope,
 };
 use crate::election::{Identity, Nonce, Timings};
 use crate::lock_key::LockKeyName;
@@ -58,6 +64,10 @@ impl Store for EtcdStore {
 
     fn records(&self) -> Box<dyn Records> {
         Box::new(RecordKeys::new(&self.key, &self.config))
+    }
+
+    fn claims(&self, user: ClaimsUser) -> Arc<dyn Claims> {
+        Arc::new(EtcdClaims::new(&self.key, &self.config, user))
     }
 
     fn survey(&self, scope: SurveyScope, timeout: Duration) -> StoreCall<'_, Survey> {

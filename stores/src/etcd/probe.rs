@@ -7,7 +7,7 @@ use super::endpoint::{Endpoint, Session};
 use super::error::{call_error, from_client_error};
 use super::keep_alive;
 use super::keys::header;
-use crate::election::{Alarms, Answer, Body, CallError, CallErrorKind, Header, Unsupported};
+use crate::election::{Alarms, Answer, Body, CallError, CallErrorKind, Header, LeaseId, Unsupported};
 
 /// Requests the status. Some versions show it only to the root role (3.4.42 to 3.4.45, 3.5.28 to 3.5.31, 3.6.0 to
 /// 3.6.11). For these, version and alarms come from the pages that etcd serves over HTTP to every user.
@@ -34,8 +34,8 @@ pub(super) async fn probe(endpoint: &Endpoint, session: &Session) -> Result<Answ
 /// Checks that the server can hold a lock, by renewing a lease that cannot exist. etcd answers that the lease has 0
 /// seconds left. `etcd grpc-proxy` asks etcd for the remaining time, and answers with a negative number. kine renews no
 /// lease at all.
-async fn check_can_hold_locks(session: &Session) -> Result<Header, CallError> {
-    let (header, seconds) = keep_alive::renew_missing_lease(session).await?;
+pub(super) async fn check_can_hold_locks(session: &Session) -> Result<Header, CallError> {
+    let (header, seconds) = keep_alive::renew_once(session, LeaseId(0)).await?;
     if seconds < 0 {
         return Err(unsupported(Unsupported::GrpcProxy));
     }

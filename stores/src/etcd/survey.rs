@@ -10,9 +10,9 @@ use super::EtcdConfig;
 use super::calls::observe;
 use super::credentials::Credentials;
 use super::endpoint::{CONNECT_TIMEOUT_MAX, Endpoint, Session};
-use super::error::{EtcdError, call_error, from_client_error};
+use super::error::{EtcdError, call_error, from_client_error, store_error};
 use super::keys::ElectionKeys;
-use super::records::{list, store_error};
+use super::records::list;
 use crate::contract::{
     ELECTIONS_LISTED_MAX, ElectionName, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope,
 };
@@ -140,8 +140,8 @@ fn election_of(key: &str) -> Option<(ElectionName, bool)> {
     let (namespace, rest) = key.strip_prefix(DEFAULT_PREFIX)?.split_once('/')?;
     let (name, rest) = rest.split_at(rest.find(['/', ':']).unwrap_or(rest.len()));
     check_namespace(namespace).and(check_election(name)).ok()?;
-    let is_of_one_key =
-        ["", "/announced"].contains(&rest) || ["/candidates/", "/once/"].iter().any(|it| rest.starts_with(it));
+    let is_of_one_key = ["", "/announced"].contains(&rest)
+        || ["/candidates/", "/locks/", "/once/"].iter().any(|it| rest.starts_with(it));
     Some((ElectionName { namespace: namespace.into(), name: name.into() }, !is_of_one_key))
 }
 

@@ -5,13 +5,14 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use etcd_client::{Client, Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp, TxnOpResponse, TxnResponse};
 use serde::{Deserialize, Serialize};
 
+use super::endpoint::Session;
 use super::error::from_client_error;
 use super::keys::RECORD_VERSION;
 use crate::election::{CallError, CallErrorKind, Epoch, Layout, Vetoes};
 use crate::lock_key::LockKeyName;
 
-/// The ranges below the lock key that contain all hexadecimal numbers, but not `announced`, `candidates/` and `once/`.
-/// So the cost of a read does not grow with the election.
+/// The ranges below the lock key that contain all hexadecimal numbers, but not `announced`, `candidates/`, `locks/` and
+/// `once/`. So the cost of a read does not grow with the election.
 const QUEUE_RANGES: [(&str, &str); 3] = [("1", "ag"), ("b", "cag"), ("cb", "fg")];
 /// How many keys of each range are read. One is not enough, because other programs may have keys there. All
 /// together stay below the 128 comparisons that etcd allows in a transaction.
@@ -131,6 +132,13 @@ impl VetoKeys {
              then restart it"
         );
     }
+}
+
+/// Whether the key has candidates with another layout than that of `lock`.
+pub(super) async fn sees_other_candidates(session: &Session, lock: &LockKeyName) -> Result<bool, CallError> {
+    let keys = VetoKeys::new(lock);
+    let (_, vetoes) = keys.read_with(&mut session.client().await?, |reads| Txn::new().and_then(reads)).await?;
+    Ok(vetoes.other_layout)
 }
 
 /// `None` for an announcement, for another version and for invalid values.

@@ -102,6 +102,13 @@ async fn receive(stream: &mut WatchStream) -> Result<WatchResponse, CallError> {
     response.ok_or_else(|| call_error(CallErrorKind::Unavailable, "etcd closed the watch"))
 }
 
+/// Returns when etcd has created the watch.
+pub(super) async fn open(session: &Session, key: &str, options: WatchOptions) -> Result<WatchStream, CallError> {
+    let opened = session.client().await?.watch(key, Some(options)).await;
+    let mut stream = opened.map_err(|error| from_client_error(&error))?;
+    next_response(&mut stream).await.map(|_created| stream)
+}
+
 /// The next response, unless it ends the watch.
 pub(super) async fn next_response(stream: &mut WatchStream) -> Result<WatchResponse, CallError> {
     let response = receive(stream).await?;

@@ -1,13 +1,13 @@
 //! Finds out whether a job has the right `--lock`. `etcd` and `queue` keep its record under different keys, so it would
 //! run once with each. And a record below the lock key blocks a queue, where it counts as a candidate that never leaves.
 
-use etcd_client::{Compare, CompareOp, Txn};
+use etcd_client::{Compare, CompareOp};
 
-use super::call::{CALL_TIMEOUT, call_at};
 use crate::clock;
-use crate::election::{CallError, CallErrorKind, Layout, Revision};
+use crate::election::{CallError, CallErrorKind, Revision};
 use crate::etcd::endpoint::{Endpoint, Session};
-use crate::etcd::vetoes::VetoKeys;
+use crate::etcd::pool::{CALL_TIMEOUT, call_at};
+use crate::etcd::vetoes;
 use crate::formats::job::read_record;
 use crate::lock_key::LockKeyName;
 use crate::once::JobName;
@@ -28,10 +28,8 @@ pub(super) async fn check_layout(
     job: &JobName,
     last: Option<Revision>,
 ) -> Result<LayoutCheck, CallError> {
-    let (mine, its, other) = match lock.layout() {
-        Layout::Key => ("etcd", "queue", lock.clone().with(Layout::Queue)),
-        Layout::Queue => ("queue", "etcd", lock.clone().with(Layout::Key)),
-    };
+    let other = lock.in_other_layout();
+    let (mine, its) = (lock.lock(), other.lock());
     let refuse = |found: &str, more: &str| {
         LayoutCheck::Failed(format!(
             "--lock: is {mine}, but {found} with --lock {its}, so the job would run once with each; set --lock {its}{more}"
@@ -64,12 +62,8 @@ pub(super) async fn check_layout(
     Ok(LayoutCheck::Passed(Some(unchanged)))
 }
 
-/// Whether the key has candidates with another layout than that of `lock`.
 async fn sees_other_candidates(endpoint: &Endpoint, lock: &LockKeyName) -> Result<bool, CallError> {
-    let keys = &VetoKeys::new(lock);
-    let read = |session: Session| async move {
-        let (_, vetoes) = keys.read_with(&mut session.client().await?, |reads| Txn::new().and_then(reads)).await?;
-        Ok(vetoes.other_layout)
-    };
-    endpoint.call(CALL_TIMEOUT, read).await
+    endpoint
+        .call(CALL_TIMEOUT, |session: Session| async move { vetoes::sees_other_candidates(&session, lock).await })
+        .await
 }

@@ -1,44 +1,33 @@
 //! Records by name: one key for each, named after the lock key, without a lease.
 
-mod call;
 mod layouts;
-mod stores;
-
-use std::sync::Arc;
 
 use etcd_client::{Client, Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp, WatchOptions};
 use futures_util::StreamExt as _;
-use tokio::sync::Mutex;
 
-use self::call::call_at;
 use self::layouts::{LayoutCheck, check_layout};
-use self::stores::foreign_endpoint;
 use super::EtcdConfig;
-use super::credentials::Credentials;
-use super::endpoint::{CONNECT_TIMEOUT_MAX, Endpoint, Session};
-use super::error::{call_error, from_client_error};
+use super::endpoint::Session;
+use super::error::store_error;
 use super::keys::header;
-use super::watch::next_response;
+use super::one_store::{foreign_endpoint, two_stores, write_mark};
+use super::pool::{CALL_TIMEOUT, Endpoints, Pool, call_at};
+use super::watch::{next_response, open};
 use crate::contract::{
     Changes, NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, StoreCall, StoreError, WritePurpose,
 };
-use crate::election::{CallError, CallErrorKind, Revision};
+use crate::election::{CallError, Revision};
 use crate::lock_key::LockKeyName;
 use crate::once::JobName;
 use crate::protections::Protection;
 use crate::records::{Lookup, Stored, Version};
 
 pub(super) struct RecordKeys {
-    config: EtcdConfig,
     /// `<lock key>/once/`, in a queue `<lock key>:once/`.
     prefix: String,
     lock: LockKeyName,
-    endpoints: Mutex<Option<Endpoints>>,
+    pool: Pool,
 }
-
-/// The endpoints, with the credentials from when they were created. The one that answered last is the first.
-#[derive(Clone)]
-struct Endpoints(Vec<Arc<Endpoint>>);
 
 impl std::fmt::Debug for RecordKeys {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -61,7 +50,7 @@ impl Records for RecordKeys {
     fn replace<'a>(&'a self, name: &'a JobName, write: &'a RecordWrite) -> StoreCall<'a, Option<Version>> {
         Box::pin(async move {
             // A claim is written at the endpoint that was checked, even if another request changes the order meanwhile.
-            let known = self.endpoints().await?;
+            let known = self.pool.endpoints().await?;
             let (key, last) = (self.key(name), write.unchanged.version.as_ref().map(|version| version.number));
             let mut conditions = if_unchanged(&key, last);
             if write.purpose == WritePurpose::ClaimOutsideElection {
@@ -77,7 +66,7 @@ impl Records for RecordKeys {
 
     fn delete<'a>(&'a self, name: &'a JobName, version: &'a Version) -> StoreCall<'a, bool> {
         Box::pin(async move {
-            let (known, key) = (self.endpoints().await?, self.key(name));
+            let (known, key) = (self.pool.endpoints().await?, self.key(name));
             let conditions = if_unchanged(&key, Some(version.number));
             Ok(self.change(&known, conditions, TxnOp::delete(key, None)).await?.is_some())
         })
@@ -85,15 +74,9 @@ impl Records for RecordKeys {
 
     fn watch<'a>(&'a self, prefix: &'a str) -> StoreCall<'a, Changes<'a>> {
         Box::pin(async move {
-            let (known, keys) = (self.endpoints().await?, &format!("{}{prefix}", self.prefix));
-            let open = |session: Session| async move {
-                let (mut client, options) = (session.client().await?, WatchOptions::new().with_prefix());
-                let mut stream =
-                    client.watch(keys.as_str(), Some(options)).await.map_err(|it| from_client_error(&it))?;
-                // The first response says that the watch exists.
-                next_response(&mut stream).await.map(|_created| stream)
-            };
-            let stream = self.check_result(&known, known.0[0].call(call::CALL_TIMEOUT, open).await).await?;
+            let (known, keys) = (self.pool.endpoints().await?, &format!("{}{prefix}", self.prefix));
+            let open = |session: Session| async move { open(&session, keys, WatchOptions::new().with_prefix()).await };
+            let stream = self.check_result(&known, known.in_use().call(CALL_TIMEOUT, open).await).await?;
             let next = move |mut stream| async move {
                 let _change = next_response(&mut stream).await.map_err(|error| store_error(&error, &self.prefix))?;
                 Ok(Some(((), stream)))
@@ -106,7 +89,7 @@ impl Records for RecordKeys {
 impl RecordKeys {
     /// Makes no connection before the first call.
     pub(super) fn new(lock: &LockKeyName, config: &EtcdConfig) -> Self {
-        Self { config: config.clone(), prefix: lock.jobs_prefix(), lock: lock.clone(), endpoints: Mutex::new(None) }
+        Self { prefix: lock.jobs_prefix(), lock: lock.clone(), pool: Pool::new(config) }
     }
 
     /// It is sent only once: if the answer is lost, the caller must read the record to learn the result.
@@ -123,14 +106,12 @@ impl RecordKeys {
     }
 
     async fn check_one_store(&self, known: &Endpoints) -> Result<(), StoreError> {
-        let found = foreign_endpoint(&known.0, &self.prefix).await;
+        if known.others().len() == 0 {
+            return Ok(());
+        }
+        let found = async { foreign_endpoint(known, &write_mark(known.in_use(), &self.prefix).await?).await }.await;
         let Some(foreign) = self.check_result(known, found).await? else { return Ok(()) };
-        Err(StoreError::Refused(format!(
-            "--etcd-endpoints names more than one etcd cluster: {} and {} do not share their keys, so the job would \
-             run once in each; name the members of one cluster, on every machine",
-            known.0[0].url(),
-            foreign.url()
-        )))
+        Err(StoreError::Refused(two_stores(known, foreign, "the job would run once in each")))
     }
 
     /// Returns the condition that the name's record in the other layout is unchanged.
@@ -140,7 +121,7 @@ impl RecordKeys {
         name: &JobName,
         last: Option<Revision>,
     ) -> Result<Option<Compare>, StoreError> {
-        match self.check_result(known, Box::pin(check_layout(&known.0[0], &self.lock, name, last)).await).await? {
+        match self.check_result(known, Box::pin(check_layout(known.in_use(), &self.lock, name, last)).await).await? {
             LayoutCheck::Passed(unchanged) => Ok(unchanged),
             LayoutCheck::Failed(why) => Err(StoreError::OtherLock(why)),
         }
@@ -157,8 +138,8 @@ impl RecordKeys {
     {
         // One attempt more than there are endpoints: the first one fails if its connection or its files are outdated.
         let mut last = None;
-        for _ in 0..=self.config.endpoints.len() {
-            match self.call_once(&self.endpoints().await?, &call).await {
+        for _ in 0..=self.pool.size() {
+            match self.call_once(&self.pool.endpoints().await?, &call).await {
                 Ok(answer) => return Ok(answer),
                 Err(fault) => last = Some(fault),
             }
@@ -171,62 +152,14 @@ impl RecordKeys {
     where
         Answer: Future<Output = Result<T, etcd_client::Error>>,
     {
-        self.check_result(known, call_at(&known.0[0], call).await).await
+        self.check_result(known, call_at(known.in_use(), call).await).await
     }
 
     async fn check_result<T>(&self, known: &Endpoints, result: Result<T, CallError>) -> Result<T, StoreError> {
         if let Err(error) = &result {
-            self.handle_failure(known, error).await;
+            self.pool.handle_failure(known, error).await;
         }
         result.map_err(|error| store_error(&error, &self.prefix))
-    }
-
-    async fn endpoints(&self) -> Result<Endpoints, StoreError> {
-        let mut endpoints = self.endpoints.lock().await;
-        Ok(match &*endpoints {
-            Some(known) => known.clone(),
-            None => endpoints.insert(Endpoints(self.connect().await?)).clone(),
-        })
-    }
-
-    /// Reads the files on another thread, because reading a file can hang.
-    async fn connect(&self) -> Result<Vec<Arc<Endpoint>>, StoreError> {
-        let config = self.config.clone();
-        let made = tokio::task::spawn_blocking(move || {
-            Endpoint::all(&config, &Credentials::read(&config)?, CONNECT_TIMEOUT_MAX, None)
-        });
-        let made = made.await.map_err(|error| StoreError::Bug(error.to_string()))??;
-        if made.is_empty() {
-            return Err(store_error(&call_error(CallErrorKind::Other, "there is no endpoint"), &self.prefix));
-        }
-        Ok(made)
-    }
-
-    /// Moves the endpoint that failed to the end of the list. If outdated files may be the cause, the next call creates
-    /// all endpoints again from the current files.
-    async fn handle_failure(&self, failed: &Endpoints, error: &CallError) {
-        let mut endpoints = self.endpoints.lock().await;
-        let is_current =
-            endpoints.as_ref().is_some_and(|now| now.0.first().is_some_and(|first| Arc::ptr_eq(first, &failed.0[0])));
-        if !is_current {
-            return;
-        }
-        match error.kind {
-            CallErrorKind::Unauthenticated | CallErrorKind::Tls => *endpoints = None,
-            CallErrorKind::Unavailable
-            | CallErrorKind::Timeout
-            | CallErrorKind::LeaseNotFound
-            | CallErrorKind::Compacted
-            | CallErrorKind::PermissionDenied
-            | CallErrorKind::NoSpace
-            | CallErrorKind::Corrupt
-            | CallErrorKind::Unsupported(_)
-            | CallErrorKind::Other => {
-                if let Some(Endpoints(all)) = &mut *endpoints {
-                    all.rotate_left(1);
-                }
-            }
-        }
     }
 }
 
@@ -238,16 +171,6 @@ pub(super) async fn list(mut client: Client, prefix: &str) -> Result<Vec<NamedRe
 
 fn stored(kv: &KeyValue) -> Stored<Vec<u8>> {
     Stored { version: Version::numbered(Revision(kv.mod_revision())), content: kv.value().to_vec() }
-}
-
-/// The error of a call about the keys that begin with `prefix`.
-pub(super) fn store_error(CallError { kind, message }: &CallError, prefix: &str) -> StoreError {
-    if *kind == CallErrorKind::PermissionDenied {
-        return StoreError::Refused(format!(
-            "etcd refuses: {message}; the user of --etcd-user needs to read and write keys that begin with {prefix}"
-        ));
-    }
-    StoreError::Unavailable(format!("etcd: {message}"))
 }
 
 /// The condition that the record still has this version, or still does not exist: then its revision is 0.

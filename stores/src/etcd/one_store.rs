@@ -1,58 +1,62 @@
-//! Finds out whether the endpoints belong to one etcd. Two etcds would each give out the same run.
+//! Finds out whether the endpoints belong to one etcd. Two etcds would each give out the same run, or the same lock.
 //!
 //! Ids prove nothing: all etcds with default flags have the same ones. So a new key, the mark, is written through one
 //! endpoint and read from the others. The reads are linearizable, so a member that lags cannot miss it.
-
-use std::sync::Arc;
 
 use etcd_client::PutOptions;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
-use super::call::call_at;
+use super::endpoint::Endpoint;
+use super::error::call_error;
+use super::pool::{Endpoints, call_at};
 use crate::election::{CallError, CallErrorKind};
-use crate::etcd::endpoint::Endpoint;
-use crate::etcd::error::call_error;
 use crate::random::random;
 
 /// Longer than a request about a job may take. Then etcd removes the mark, also if this process has died.
 const MARK_TTL_SECONDS: i64 = 10;
 
-/// An endpoint that belongs to another etcd than the first one. Endpoints that fail are left out.
+/// An endpoint that belongs to another etcd than the one in use, which has written `mark`. Endpoints that fail are left out.
 ///
-/// As in the election, it is enough that more than half of the endpoints belong to the first one's etcd: only one etcd
+/// As in the election, it is enough that more than half of the endpoints belong to that one's etcd: only one etcd
 /// can have that many. So a silent member delays no start.
-pub(super) async fn foreign_endpoint<'a>(
-    endpoints: &'a [Arc<Endpoint>],
-    prefix: &str,
-) -> Result<Option<&'a Endpoint>, CallError> {
-    let Some((first, others)) = endpoints.split_first().filter(|(_, others)| !others.is_empty()) else {
-        return Ok(None);
-    };
-    let mark = &write_mark(first, prefix).await?;
-    let mut reads: FuturesUnordered<_> =
-        others.iter().map(|other| async move { (other, has_key(other, mark).await) }).collect();
+pub(super) async fn foreign_endpoint<'a>(known: &'a Endpoints, mark: &str) -> Result<Option<&'a Endpoint>, CallError> {
+    let mut reads = FuturesUnordered::new();
+    for other in known.others() {
+        reads.push(async move { (other, has_key(other, mark).await) });
+    }
+    let count = reads.len() + 1;
     let (mut with_mark, mut foreign) = (1, None);
     while let Some((other, read)) = reads.next().await {
         match read {
             Ok(true) => with_mark += 1,
-            Ok(false) => foreign = Some(other.as_ref()),
+            Ok(false) => foreign = Some(other),
             Err(_down) => {}
         }
-        if with_mark * 2 > endpoints.len() {
+        if with_mark * 2 > count {
             return Ok(None);
         }
     }
     // The mark expires if this machine is paused.
-    if foreign.is_some() && !has_key(first, mark).await? {
+    if foreign.is_some() && !has_key(known.in_use(), mark).await? {
         return Err(call_error(CallErrorKind::Timeout, "the comparison of the endpoints took too long"));
     }
     Ok(foreign)
 }
 
+/// The message for a foreign endpoint.
+pub(super) fn two_stores(known: &Endpoints, foreign: &Endpoint, harm: &str) -> String {
+    format!(
+        "--etcd-endpoints names more than one etcd cluster: {} and {} do not share their keys, so {harm}; name the \
+         members of one cluster, on every machine",
+        known.in_use().url(),
+        foreign.url()
+    )
+}
+
 /// Returns the key. It is among the jobs, because the user may have no other permission. With `~` it is no job's name
 /// and sorts after all of them, so it pushes none out of a list. Two etcds can grant the same lease, so it also has a random number.
-async fn write_mark(endpoint: &Endpoint, prefix: &str) -> Result<String, CallError> {
+pub(super) async fn write_mark(endpoint: &Endpoint, prefix: &str) -> Result<String, CallError> {
     let granted = call_at(endpoint, |mut client| async move { client.lease_grant(MARK_TTL_SECONDS, None).await });
     let lease = granted.await?.id();
     let mark = format!("{prefix}~{:016x}-{lease:x}", random());

@@ -1,0 +1,85 @@
+//! The keys of claims and sessions. Each is attached to the lease of its session.
+
+use etcd_client::KeyValue;
+
+use crate::election::{Revision, Uid};
+use crate::formats::claim::{Unreadable, read_claim};
+use crate::lock_key::LockKeyName;
+use crate::locks::{Claim, LockName, SessionId, Slot};
+use crate::records::{Stored, Version};
+
+/// The keys of one election's locks.
+#[derive(Debug)]
+pub(super) struct ClaimKeys {
+    /// What all keys start with.
+    pub(super) prefix: String,
+    /// What the keys of claims start with.
+    pub(super) names: String,
+    /// What the keys of sessions start with.
+    pub(super) sessions: String,
+}
+
+impl ClaimKeys {
+    pub(super) fn new(lock: &LockKeyName) -> Self {
+        let prefix = lock.locks_prefix();
+        Self { names: format!("{prefix}names/"), sessions: format!("{prefix}sessions/"), prefix }
+    }
+
+    pub(super) fn session(&self, id: SessionId) -> String {
+        format!("{}{id}", self.sessions)
+    }
+
+    /// The name has no slash and the index has four digits, so the first slots of a name are one range.
+    pub(super) fn slot(&self, name: &LockName, index: u16) -> String {
+        format!("{}{}/{index:04}", self.names, name.as_str().replace('%', "%25").replace('/', "%2F"))
+    }
+
+    /// The first key after those of claims: `0` follows the slash.
+    pub(super) fn end_of_names(&self) -> String {
+        format!("{}names0", self.prefix)
+    }
+
+    pub(super) fn slot_in(&self, key: &[u8]) -> Option<Slot> {
+        let key = str::from_utf8(key).ok()?;
+        let (name, index) = key.strip_prefix(&self.names)?.split_once('/')?;
+        let name = LockName::parse(&name.replace("%2F", "/").replace("%25", "%")).ok()?;
+        Some(Slot { name, index: index.parse().ok()? }).filter(|slot| self.slot(&slot.name, slot.index) == key)
+    }
+
+    /// A key without the lease of its session was copied or edited, and etcd would never delete it.
+    pub(super) fn claim_in(&self, kv: &KeyValue) -> Result<(Slot, Stored<Claim>), Unreadable> {
+        let (slot, by) = read_claim(kv.value())?;
+        if kv.lease() != by.session.0 || kv.key() != self.slot(&slot.name, slot.index).as_bytes() {
+            return Err(Unreadable::Foreign);
+        }
+        let version = version(by.session, Revision(kv.mod_revision()));
+        Ok((slot, Stored { version, content: Claim { by, token: Revision(kv.create_revision()) } }))
+    }
+}
+
+/// It includes the lease, because a wiped etcd uses its revisions again.
+pub(super) fn version(session: SessionId, revision: Revision) -> Version {
+    Version { uid: Uid(session.to_string().into()), ..Version::numbered(revision) }
+}
+
+pub(super) fn session_in(version: &Version) -> Option<SessionId> {
+    SessionId::parse(&version.uid.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::election::Layout;
+
+    #[test]
+    fn the_keys_are_stable() {
+        let lock = LockKeyName::default_of("shop", "web");
+        let (keys, name) = (ClaimKeys::new(&lock), LockName::parse("a/%2F é").expect("the name is valid"));
+        let key = keys.slot(&name, 7);
+        assert_eq!(key, "/bellwether/shop/web/locks/names/a%2F%252F é/0007");
+        assert_eq!(keys.slot_in(key.as_bytes()), Some(Slot { name, index: 7 }));
+        assert_eq!(keys.slot_in(b"/bellwether/shop/web/locks/names/a/7"), None);
+        let of_queue = ClaimKeys::new(&lock.with(Layout::Queue));
+        assert_eq!(of_queue.session(SessionId(255)), "/bellwether/shop/web:locks/sessions/00000000000000ff");
+    }
+}

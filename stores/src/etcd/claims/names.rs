@@ -1,0 +1,107 @@
+//! The calls about claims.
+
+use etcd_client::{Compare, CompareOp, GetOptions, PutOptions, Txn, TxnOp};
+use tonic::Request;
+use tonic::client::Grpc;
+use tonic::codegen::http::uri::PathAndQuery;
+use tonic_prost::ProstCodec;
+
+use super::Outcome;
+use super::keys::{ClaimKeys, session_in, version};
+use crate::election::CallError;
+use crate::etcd::endpoint::Session;
+use crate::etcd::error::{from_client_error, from_status, from_transport_error};
+use crate::etcd::keys::header;
+use crate::formats::claim::claim_json;
+use crate::input::shell_word;
+use crate::locks::{Answer, Claimant, LISTED_MAX, LockName, SessionId, Slot};
+use crate::records::Version;
+
+/// This many of the largest claims are far below the 4 MiB that one answer may have.
+const PAGE_KEYS_MAX: i64 = 500;
+/// Room for the keys of 10,000 claims with the longest names, all escaped, below a long lock key. They can have more
+/// than the usual 4 MiB.
+const OWN_KEYS_BYTES_MAX: usize = 32 << 20;
+
+/// etcdserverpb.LeaseTimeToLiveRequest
+#[derive(Clone, PartialEq, prost::Message)]
+struct TimeToLiveRequest {
+    #[prost(int64, tag = "1")]
+    id: i64,
+    #[prost(bool, tag = "2")]
+    keys: bool,
+}
+
+/// etcdserverpb.LeaseTimeToLiveResponse
+#[derive(Clone, PartialEq, prost::Message)]
+struct TimeToLiveResponse {
+    #[prost(bytes = "vec", repeated, tag = "5")]
+    keys: Vec<Vec<u8>>,
+}
+
+pub(super) async fn claim(link: &Session, keys: &ClaimKeys, slot: &Slot, by: &Claimant) -> Result<Answer, CallError> {
+    let key = keys.slot(&slot.name, slot.index);
+    let is_free = Compare::create_revision(key.as_str(), CompareOp::Equal, 0);
+    let put = TxnOp::put(key, claim_json(slot, by), Some(PutOptions::new().with_lease(by.session.0)));
+    let done = link.client().await?.txn(Txn::new().when([is_free]).and_then([put])).await;
+    let done = done.map_err(|error| from_client_error(&error))?;
+    let at = header(done.header())?.revision;
+    Ok(if done.succeeded() { Answer::Claimed(version(by.session, at), at) } else { Answer::Conflict })
+}
+
+pub(super) async fn release(
+    link: &Session,
+    keys: &ClaimKeys,
+    slot: &Slot,
+    version: &Version,
+) -> Result<Answer, CallError> {
+    let Some(session) = session_in(version) else { return Ok(Answer::Conflict) };
+    let key = keys.slot(&slot.name, slot.index);
+    let is_unchanged = [
+        Compare::mod_revision(key.as_str(), CompareOp::Equal, version.number.0),
+        Compare::lease(key.as_str(), CompareOp::Equal, session.0),
+    ];
+    let done = link.client().await?.txn(Txn::new().when(is_unchanged).and_then([TxnOp::delete(key, None)])).await;
+    let is_deleted = done.map_err(|error| from_client_error(&error))?.succeeded();
+    Ok(if is_deleted { Answer::Deleted { was_wanted: false } } else { Answer::Conflict })
+}
+
+pub(super) async fn read(link: &Session, keys: &ClaimKeys, name: &LockName, slots: u16) -> Result<Outcome, CallError> {
+    let options = GetOptions::new().with_range(keys.slot(name, slots)).with_limit(slots.into());
+    let found = link.client().await?.get(keys.slot(name, 0), Some(options)).await;
+    let found = found.map_err(|error| from_client_error(&error))?;
+    let claims = found.kvs().iter().map(|kv| {
+        keys.claim_in(kv)
+            .map_err(|why| format!("etcd: the key {} {why}", shell_word(&String::from_utf8_lossy(kv.key()))))
+    });
+    Ok(claims.collect::<Result<_, _>>().map(Answer::Claims))
+}
+
+/// etcd knows the keys of each lease, so this reads no claim of others. etcd-client cannot raise the limit of this answer.
+pub(super) async fn list_own(link: &Session, keys: &ClaimKeys, id: SessionId) -> Result<Answer, CallError> {
+    let mut grpc = Grpc::new(link.service()).max_decoding_message_size(OWN_KEYS_BYTES_MAX);
+    grpc.ready().await.map_err(|error| from_transport_error(&error))?;
+    let request = Request::new(TimeToLiveRequest { id: id.0, keys: true });
+    let method = PathAndQuery::from_static("/etcdserverpb.Lease/LeaseTimeToLive");
+    let lease = grpc.unary(request, method, ProstCodec::<_, TimeToLiveResponse>::default()).await;
+    let attached = lease.map_err(|status| from_status(&status))?.into_inner().keys;
+    Ok(Answer::Slots(attached.into_iter().filter_map(|key| keys.slot_in(&key)).collect()))
+}
+
+/// Reads pages of one revision. It leaves out keys that cannot be read: a request for their lock reports them.
+pub(super) async fn list(link: &Session, keys: &ClaimKeys, except: &[SessionId]) -> Result<Answer, CallError> {
+    let mut client = link.client().await?;
+    let (mut claims, mut from, mut revision) = (Vec::new(), keys.names.as_bytes().to_vec(), None);
+    while claims.len() < LISTED_MAX {
+        let options = GetOptions::new().with_range(keys.end_of_names()).with_limit(PAGE_KEYS_MAX);
+        let page = client.get(from, Some(options.with_revision(revision.unwrap_or(0)))).await;
+        let page = page.map_err(|error| from_client_error(&error))?;
+        revision.get_or_insert(header(page.header())?.revision.0);
+        let of_others = page.kvs().iter().filter(|kv| !except.contains(&SessionId(kv.lease())));
+        claims.extend(of_others.filter_map(|kv| keys.claim_in(kv).ok()));
+        let Some(last) = page.kvs().last().filter(|_| page.more()) else { break };
+        from = [last.key(), b"\0"].concat();
+    }
+    claims.truncate(LISTED_MAX);
+    Ok(Answer::Claims(claims))
+}
