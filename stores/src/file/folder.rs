@@ -1,5 +1,6 @@
 //! The files of an open folder. No symbolic link in it is followed, because several users may share it.
 
+use std::borrow::Cow;
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind, Read as _};
 use std::os::fd::OwnedFd;
@@ -71,13 +72,25 @@ impl From<FolderFault> for StoreError {
 /// A folder that is open.
 #[derive(Debug)]
 pub(super) struct Folder<'a> {
-    path: &'a Path,
+    path: Cow<'a, Path>,
     folder: File,
 }
 
 impl<'a> Folder<'a> {
     pub(super) const fn new(path: &'a Path, folder: File) -> Self {
-        Self { path, folder }
+        Self { path: Cow::Borrowed(path), folder }
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub(super) const fn as_file(&self) -> &File {
+        &self.folder
+    }
+
+    pub(super) fn subfolder(&self, name: &str) -> nix::Result<Folder<'static>> {
+        Ok(Folder { folder: self.open_folder(name)?.into(), path: self.path.join(name).into() })
     }
 
     pub(super) fn into_file(self) -> File {
@@ -90,7 +103,7 @@ impl<'a> Folder<'a> {
     }
 
     pub(super) fn not_writable(&self, error: &io::Error) -> FolderFault {
-        FolderFault::of_system(self.path, "cannot be written to", error)
+        FolderFault::of_system(&self.path, "cannot be written to", error)
     }
 
     /// The file and its content. `None`: it is missing.
@@ -175,14 +188,14 @@ impl<'a> Folder<'a> {
     pub(super) fn list(&self, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<String>, FolderFault> {
         let list = || -> io::Result<Vec<String>> {
             let mut names = Vec::new();
-            for entry in fs::read_dir(self.path)? {
+            for entry in fs::read_dir(&self.path)? {
                 names.extend(entry?.file_name().into_string().ok().filter(|name| is_wanted(name)));
             }
             Ok(names)
         };
         match list() {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
-            listed => listed.map_err(|error| FolderFault::of_system(self.path, "cannot be listed", &error)),
+            listed => listed.map_err(|error| FolderFault::of_system(&self.path, "cannot be listed", &error)),
         }
     }
 

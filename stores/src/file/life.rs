@@ -45,20 +45,31 @@ fn is_unlocked(file: &File) -> bool {
 
 /// Whether it is certain that this holder and its work have ended.
 pub(super) fn has_gone(folder: &Folder<'_>, names: &Names, holder: &Holder) -> bool {
-    let sign = names.sign_of_life(holder).and_then(|name| folder.open(&name).ok().flatten());
+    names.sign_of_life(holder).is_some_and(|name| proves_end(folder, &name))
+}
+
+/// Whether this sign of life proves that its process and all guardians have ended.
+pub(super) fn proves_end(folder: &Folder<'_>, name: &str) -> bool {
+    let sign = folder.open(name).ok().flatten();
     sign.is_some_and(|(file, content)| is_original(&file, &content) && is_unlocked(&file))
+}
+
+/// Whether no process uses this sign of life. It may be a copy, or incomplete.
+pub(super) fn is_dead(folder: &Folder<'_>, name: &str) -> bool {
+    let is_old = |file: &File| file.metadata().is_ok_and(|about| is_past_creation(about.mtime()));
+    let sign = folder.open(name).ok().flatten();
+    sign.is_some_and(|(file, content)| (is_original(&file, &content) || is_old(&file)) && is_unlocked(&file))
+}
+
+/// Whether a process that runs has finished what it began in this second of Unix time.
+pub(super) fn is_past_creation(second: i64) -> bool {
+    (clock::now().wall.unix_nanos() / 1_000_000_000).saturating_sub(second) > CREATION_SECONDS_MAX
 }
 
 /// Removes the files of processes that have ended. That of the holder stays, because the others still need it.
 pub(super) fn remove_dead(folder: &Folder<'_>, names: &Names) -> Result<(), FolderFault> {
-    let now = clock::now().wall.unix_nanos() / 1_000_000_000;
-    let is_old =
-        |file: &File| file.metadata().is_ok_and(|about| now.saturating_sub(about.mtime()) > CREATION_SECONDS_MAX);
     let mut dead = folder.list(|name| names.is_sign_of_life(name))?;
-    dead.retain(|name| {
-        let sign = folder.open(name).ok().flatten();
-        sign.is_some_and(|(file, content)| (is_original(&file, &content) || is_old(&file)) && is_unlocked(&file))
-    });
+    dead.retain(|name| is_dead(folder, name));
     // The record is read last: none of these processes can become its holder any more.
     let holder = folder.read(&names.record())?.and_then(|content| record::parse(&content).ok()?.spec.holder);
     let needed = holder.and_then(|holder| names.sign_of_life(&holder));

@@ -1,6 +1,7 @@
-//! `--lock file`: the records of an election and of its jobs are files in one folder of this machine.
+//! `--lock file`: the records of an election, of its jobs and of its locks are files in one folder of this machine.
 
 mod access;
+mod claims;
 mod folder;
 mod life;
 mod location;
@@ -18,11 +19,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::access::FileAccess;
+use self::claims::FileClaims;
 use self::location::Location;
 use self::records::RecordFiles;
 pub use self::settings::FileFlags;
 use crate::contract::{
-    ElectionName, Lock, LockAddress, Records, Store, StoreCall, StoreDescription, StoreError, Survey, SurveyScope,
+    Claims, ClaimsUser, ElectionName, Lock, LockAddress, Records, Store, StoreCall, StoreDescription, StoreError,
+    Survey, SurveyScope,
 };
 use crate::election::{Holder, Identity, Nonce, RecordKind, Timings};
 use crate::record_lock::RecordLock;
@@ -57,6 +60,10 @@ impl Store for FileStore {
 
     fn records(&self) -> Box<dyn Records> {
         Box::new(RecordFiles::new(Arc::clone(&self.location)))
+    }
+
+    fn claims(&self, user: ClaimsUser) -> Arc<dyn Claims> {
+        Arc::new(FileClaims::new(Arc::clone(&self.location), user))
     }
 
     fn survey(&self, scope: SurveyScope, timeout: Duration) -> StoreCall<'_, Survey> {

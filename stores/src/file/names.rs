@@ -36,6 +36,11 @@ impl Names {
         format!("{}.json", self.stem)
     }
 
+    /// The folder of the locks by name.
+    pub(super) fn locks(&self) -> String {
+        format!("{}.locks", self.stem)
+    }
+
     pub(super) fn job(&self, job: &JobName) -> String {
         format!("{}@{job}.json", self.stem)
     }

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::os::fd::{AsFd as _, AsRawFd, RawFd};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -20,12 +21,17 @@ use crate::record_lock::Reports;
 
 /// Some events come before their effect. The kernel reports a closed file just before it frees the `flock`, and `rm -r`
 /// removes the record before the folder. So the core reads again after each of these pauses.
-const REREAD_PAUSES: [Duration; 4] =
+pub(super) const REREAD_PAUSES: [Duration; 4] =
     [Duration::from_millis(2), Duration::from_millis(20), Duration::from_millis(200), Duration::from_secs(2)];
+
+/// Creates the folder to watch if it is missing, and returns its path.
+type WatchedFolder = fn(&Location) -> Result<PathBuf, FolderFault>;
 
 /// Watches the folder.
 pub(super) struct Watcher {
     location: Arc<Location>,
+    folder: WatchedFolder,
+    events: AddWatchFlags,
     /// All watches of the process use the same instance, because closing one blocks for milliseconds.
     instance: OnceCell<AsyncFd<Instance>>,
     watched: Mutex<Option<WatchDescriptor>>,
@@ -50,7 +56,16 @@ enum Change {
 
 impl Watcher {
     pub(super) fn new(location: Arc<Location>) -> Self {
-        Self { location, instance: OnceCell::new(), watched: Mutex::default() }
+        let events = AddWatchFlags::IN_MOVE
+            | AddWatchFlags::IN_CLOSE_WRITE
+            | AddWatchFlags::IN_DELETE
+            | AddWatchFlags::IN_MOVE_SELF;
+        Self::of(location, |location| location.open().map(|_created| location.path.clone()), events)
+    }
+
+    /// For another folder than that of the election.
+    pub(super) fn of(location: Arc<Location>, folder: WatchedFolder, events: AddWatchFlags) -> Self {
+        Self { location, folder, events, instance: OnceCell::new(), watched: Mutex::default() }
     }
 
     /// From now on, each change is reported.
@@ -68,15 +83,24 @@ impl Watcher {
         Ok(instance)
     }
 
+    /// It follows [`start`](Self::start). Cancel-safe.
+    pub(super) async fn next_events(&self) -> Result<Vec<InotifyEvent>, FolderFault> {
+        read_events(self.instance.get().expect("the watch has started")).await.map_err(|error| self.fault(&error))
+    }
+
+    /// Drops the events that have gathered since an earlier watch.
+    pub(super) fn skip_events(&self) {
+        while self.instance.get().is_some_and(|instance| instance.get_ref().0.read_events().is_ok()) {}
+    }
+
     /// Waits until a file has changed that `is_wanted` accepts, or the folder itself. It follows [`start`](Self::start).
     pub(super) async fn next_change_of(
         &self,
         threads: &Threads,
         is_wanted: impl Fn(&str) -> bool,
     ) -> Result<(), FolderFault> {
-        let instance = self.instance.get().expect("the watch has started");
         loop {
-            let events = read_events(instance).await.map_err(|error| self.fault(&error))?;
+            let events = self.next_events().await?;
             if events.iter().any(|event| event.name.is_none()) {
                 return self.start(threads).await.map(drop);
             }
@@ -108,13 +132,9 @@ impl Watcher {
 
     /// Watches the folder that has the path now.
     async fn watch_folder(&self, threads: &Threads, inotify: &Arc<Inotify>) -> Result<(), FolderFault> {
-        let events = AddWatchFlags::IN_MOVE
-            | AddWatchFlags::IN_CLOSE_WRITE
-            | AddWatchFlags::IN_DELETE
-            | AddWatchFlags::IN_MOVE_SELF;
-        let (location, shared) = (Arc::clone(&self.location), Arc::clone(inotify));
-        let added =
-            threads.run(move || location.open().map(|_created| shared.add_watch(&location.path, events))).await?;
+        let (location, shared, folder, events) =
+            (Arc::clone(&self.location), Arc::clone(inotify), self.folder, self.events);
+        let added = threads.run(move || folder(&location).map(|path| shared.add_watch(&path, events))).await?;
         let added = added.map_err(|errno| self.fault(&errno.into()))?;
         let before = self.watched.lock().unwrap_or_else(PoisonError::into_inner).replace(added);
         if let Some(before) = before.filter(|before| *before != added) {

@@ -1,0 +1,63 @@
+//! The names in the folder of an election's locks. A name that has `+` is a draft.
+
+use crate::election::{Revision, Uid, WallTime};
+use crate::formats::claim::short_hash;
+use crate::locks::{SLOTS_MAX, SessionId, Slot};
+use crate::records::Version;
+
+/// The record whose file is named after the last token.
+pub(super) const COUNTER: &str = "term";
+/// An empty file. Without it the folder could be empty, and a second process that creates it would replace it.
+pub(super) const KEEP: &str = "keep";
+
+/// A name of a lock can be too long for a file, and can differ from another only in case.
+pub(super) fn claim(slot: &Slot) -> String {
+    format!("{}.{}", short_hash(slot.name.as_str()), slot.index)
+}
+
+/// The hash of the name, and the index.
+pub(super) fn claim_in(entry: &str) -> Option<(&str, u16)> {
+    let (hash, index) = entry.split_once('.').filter(|(hash, _)| hash.len() == 32)?;
+    Some((hash, index.parse().ok().filter(|index| *index < SLOTS_MAX)?))
+}
+
+pub(super) fn session(id: SessionId) -> String {
+    format!("{id}.session")
+}
+
+pub(super) fn session_in(entry: &str) -> Option<SessionId> {
+    SessionId::parse(entry.strip_suffix(".session")?)
+}
+
+pub(super) fn sign_of_life(process: u64) -> String {
+    format!("{process:016x}.alive")
+}
+
+pub(super) fn is_sign_of_life(entry: &str) -> bool {
+    entry.rsplit_once('.').is_some_and(|(_, end)| end == "alive")
+}
+
+/// The file of a claim or a session.
+pub(super) fn file(version: &Version) -> String {
+    format!("{}.{}", version.uid.0, version.number.0)
+}
+
+pub(super) fn version_in(file: &str) -> Option<Version> {
+    let (uid, number) = file.split_once('.')?;
+    Some(version(uid, Revision(number.parse().ok()?))).filter(|version| self::file(version) == file)
+}
+
+pub(super) fn version(uid: &str, number: Revision) -> Version {
+    Version { uid: Uid(uid.into()), ..Version::numbered(number) }
+}
+
+/// It has the time, so that a renewal is one rename. The number counts the renewals.
+pub(super) fn session_version(process: u64, renewed: WallTime, number: Revision) -> Version {
+    version(&format!("{process:016x}_{}", renewed.unix_nanos()), number)
+}
+
+/// The process of a session, and its last renewal.
+pub(super) fn renewal_in(version: &Version) -> Option<(u64, WallTime)> {
+    let (process, renewed) = version.uid.0.split_once('_')?;
+    Some((u64::from_str_radix(process, 16).ok()?, WallTime::from_unix_nanos(renewed.parse().ok()?)))
+}

@@ -1,0 +1,221 @@
+//! Locks by name. Their records are in a folder of their own, because each write of the election lists its folder.
+
+mod entries;
+mod names;
+mod record_folders;
+mod releases;
+mod sessions;
+#[cfg(test)]
+mod tests;
+
+use std::fs::File;
+use std::os::fd::{AsFd as _, BorrowedFd};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+
+use self::record_folders::{Fault, RecordFolders};
+use self::releases::Wanted;
+use super::folder::{Folder, FolderFault};
+use super::life;
+use super::location::Location;
+use super::names::{is_bin_of, is_draft_of};
+use super::threads::Threads;
+use super::watch::Watcher;
+use crate::contract::{Claims, ClaimsUser, Releases};
+use crate::formats::claim::Unreadable;
+use crate::locks::{Answer, Call, Failure, LISTED_MAX, Operation, StoreKind, Subject, WatchReport};
+use crate::random::random;
+
+pub(super) struct FileClaims {
+    files: Arc<ClaimFiles>,
+    for_session: Threads,
+    for_upkeep: Threads,
+    for_names: Threads,
+    watcher: Watcher,
+    wanted: Wanted,
+}
+
+impl std::fmt::Debug for FileClaims {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("FileClaims").field("location", &self.files.location).finish_non_exhaustive()
+    }
+}
+
+impl FileClaims {
+    pub(super) fn new(location: Arc<Location>, user: ClaimsUser) -> Self {
+        let watcher = Watcher::of(Arc::clone(&location), watched_folder, releases::EVENTS);
+        let files =
+            ClaimFiles { location, user, process: random(), sign_of_life: OnceLock::new(), in_use: Mutex::default() };
+        Self {
+            files: Arc::new(files),
+            for_session: Threads::new(),
+            for_upkeep: Threads::new(),
+            for_names: Threads::new(),
+            watcher,
+            wanted: Wanted::default(),
+        }
+    }
+}
+
+impl Claims for FileClaims {
+    fn kind(&self) -> StoreKind {
+        StoreKind::File
+    }
+
+    fn call(&self, call: Call, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
+        let threads = match call.subject {
+            Subject::Session => &self.for_session,
+            Subject::Upkeep => &self.for_upkeep,
+            Subject::Peer(_) | Subject::Name(_) => &self.for_names,
+        };
+        if let Operation::Read { name, waits: true, .. } = &call.operation {
+            self.wanted.add(name);
+        }
+        let files = Arc::clone(&self.files);
+        let unavailable = |why: &str| Failure::Unavailable(FolderFault::new(&self.files.location.path, why).0.into());
+        Box::pin(async move {
+            match tokio::time::timeout(timeout, threads.run(move || files.carry_out(&call.operation))).await {
+                Ok(Ok(answer)) => Ok(answer),
+                Ok(Err(Fault::System(fault) | Fault::Foreign(fault))) => Err(Failure::Refused(fault.0.into())),
+                Ok(Err(Fault::Disturbed)) => Err(unavailable("was changed or removed while it was in use")),
+                Err(_elapsed) => Err(unavailable(&format!("gave no answer within {timeout:?}; check its disk"))),
+            }
+        })
+    }
+
+    fn watch(&self) -> Releases<'_> {
+        if self.files.user == ClaimsUser::Reader {
+            // A watch would create the folder.
+            return Box::pin(futures_util::stream::empty::<WatchReport>());
+        }
+        releases::watch(self)
+    }
+
+    fn sign_of_life(&self) -> Option<BorrowedFd<'_>> {
+        self.files.sign_of_life.get().map(File::as_fd)
+    }
+}
+
+/// The part that runs in other threads.
+struct ClaimFiles {
+    location: Arc<Location>,
+    user: ClaimsUser,
+    /// Connects the sessions of this process with its sign of life.
+    process: u64,
+    sign_of_life: OnceLock<File>,
+    /// The lock folder of the last session. systemd-tmpfiles does not clean a folder on which a process holds a `flock`.
+    in_use: Mutex<Option<File>>,
+}
+
+impl ClaimFiles {
+    /// Each call opens the folders again, because they may have been removed or replaced.
+    fn carry_out(&self, operation: &Operation) -> Result<Answer, Fault> {
+        let creates = matches!(operation, Operation::Claim(..) | Operation::OpenSession(..));
+        let parent = if creates { Some(self.location.open()?) } else { self.location.open_if_present()? };
+        let Some(parent) = parent.map(RecordFolders) else { return Ok(without_folder(operation)) };
+        let (name, tidies) = (self.location.names.locks(), self.user != ClaimsUser::Reader);
+        if tidies && *operation == Operation::ListSessions {
+            let drafts = parent.0.list(|entry| is_draft_of(entry, &name) || is_bin_of(entry, &name))?;
+            drafts.iter().for_each(|draft| parent.sweep(draft));
+        }
+        let folder = if creates { Some(open_or_create(&parent, &name)?) } else { parent.open(&name)? };
+        let Some(records) = folder.map(RecordFolders) else { return Ok(without_folder(operation)) };
+        let (reader, records) = (Reader { records: &records, tidies }, &records);
+        match operation {
+            Operation::Claim(slot, by) => names::claim(records, slot, by),
+            Operation::Release(slot, version) => names::release(records, slot, version),
+            Operation::Read { name, slots, .. } => reader.read(name, *slots),
+            Operation::ListOwn(id) => {
+                let own = reader.list_claims(|session| session == *id, usize::MAX)?;
+                Ok(Answer::Slots(own.into_iter().map(|(slot, _)| slot).collect()))
+            }
+            Operation::ListClaims(except) => {
+                reader.list_claims(|session| !except.contains(&session), LISTED_MAX).map(Answer::Claims)
+            }
+            Operation::OpenSession(id, record) => {
+                self.show_use(parent.0, &records.0)?;
+                sessions::open(records, self.process, *id, record)
+            }
+            Operation::EndSession(id, version) => sessions::end(records, *id, version),
+            Operation::RenewSession(id, version, record) => sessions::renew(records, *id, version, record),
+            Operation::ReadSession(id) => Ok(Answer::Sessions(reader.read_session(*id)?.into_iter().collect())),
+            Operation::ListSessions => reader.list_sessions(),
+            Operation::KeepAlive(_)
+            | Operation::Confirm(_)
+            | Operation::ReadServer
+            | Operation::WriteServer(..)
+            | Operation::Rewrite(..) => {
+                Err(FolderFault("the files got a call for another store; report this bug".into()).into())
+            }
+        }
+    }
+
+    /// A process has only one sign of life: a guardian that runs already would not hold a second one.
+    fn show_use(&self, parent: Folder<'_>, folder: &Folder<'_>) -> Result<(), FolderFault> {
+        let mut in_use = self.in_use.lock().unwrap_or_else(PoisonError::into_inner);
+        // Locks also work without this one.
+        in_use.insert(parent.into_file()).try_lock_shared().ok();
+        if self.user == ClaimsUser::Command && self.sign_of_life.get().is_none() {
+            let sign = life::show(folder, &entries::sign_of_life(self.process))?;
+            self.sign_of_life.set(sign).expect("the mutex lets only one thread set it");
+        }
+        Ok(())
+    }
+}
+
+/// Reads the open folder of the locks.
+struct Reader<'a> {
+    records: &'a RecordFolders<'a>,
+    /// Whether it removes what crashed processes have left.
+    tidies: bool,
+}
+
+impl Reader<'_> {
+    fn list(&self, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<String>, Fault> {
+        let is_draft = |entry: &str| entry.contains('+');
+        let listed = self.records.0.list(|entry| if is_draft(entry) { self.tidies } else { is_wanted(entry) })?;
+        let (drafts, wanted): (Vec<_>, Vec<_>) = listed.into_iter().partition(|entry| is_draft(entry));
+        drafts.iter().for_each(|draft| self.records.sweep(draft));
+        Ok(wanted)
+    }
+
+    fn unreadable(&self, entry: &str, why: Unreadable) -> Fault {
+        Fault::Foreign(self.records.0.fault(entry, &why.to_string()))
+    }
+}
+
+/// One foreign record must not stop a list. A request for its lock reports it.
+fn unless_foreign<T>(read: Result<Option<T>, Fault>) -> Result<Option<T>, Fault> {
+    if matches!(read, Err(Fault::Foreign(_))) { Ok(None) } else { read }
+}
+
+/// It is created like a record, so that no other user finds it without its rights.
+fn open_or_create(parent: &RecordFolders<'_>, name: &str) -> Result<Folder<'static>, Fault> {
+    if let Some(folder) = parent.open(name)? {
+        return Ok(folder);
+    }
+    parent.create(name, entries::KEEP, b"")?;
+    parent.open(name)?.ok_or(Fault::Disturbed)
+}
+
+fn watched_folder(location: &Location) -> Result<PathBuf, FolderFault> {
+    let name = location.names.locks();
+    // If this fails, so does the watch.
+    open_or_create(&RecordFolders(location.open()?), &name).ok();
+    Ok(location.path.join(name))
+}
+
+fn without_folder(operation: &Operation) -> Answer {
+    if matches!(operation, Operation::Read { .. } | Operation::ListClaims(_)) {
+        Answer::Claims(Vec::new())
+    } else if matches!(operation, Operation::ReadSession(_) | Operation::ListSessions) {
+        Answer::Sessions(Vec::new())
+    } else if matches!(operation, Operation::ListOwn(_)) {
+        Answer::Slots(Vec::new())
+    } else {
+        Answer::Conflict
+    }
+}
