@@ -119,7 +119,9 @@ impl ClaimFiles {
         let (name, tidies) = (self.location.names.locks(), self.user != ClaimsUser::Reader);
         if tidies && *operation == Operation::ListSessions {
             let drafts = parent.0.list(|entry| is_draft_of(entry, &name) || is_bin_of(entry, &name))?;
-            drafts.iter().for_each(|draft| parent.sweep(draft));
+            for draft in drafts {
+                parent.sweep(&draft);
+            }
         }
         let folder = if creates { Some(open_or_create(&parent, &name)?) } else { parent.open(&name)? };
         let Some(records) = folder.map(RecordFolders) else { return Ok(without_folder(operation)) };
@@ -178,7 +180,9 @@ impl Reader<'_> {
         let is_draft = |entry: &str| entry.contains('+');
         let listed = self.records.0.list(|entry| if is_draft(entry) { self.tidies } else { is_wanted(entry) })?;
         let (drafts, wanted): (Vec<_>, Vec<_>) = listed.into_iter().partition(|entry| is_draft(entry));
-        drafts.iter().for_each(|draft| self.records.sweep(draft));
+        for draft in drafts {
+            self.records.sweep(&draft);
+        }
         Ok(wanted)
     }
 

@@ -16,6 +16,9 @@ const NO_TOKEN: Revision = Revision(0);
 /// A claim that a power cut has left blank names this session, which never exists.
 const NO_SESSION: SessionId = SessionId(0);
 
+/// A blank file has no content.
+type ClaimFile = Stored<Option<(Slot, Claimant)>>;
+
 /// The token is drawn while the slot is taken. So it is above those of earlier claims, however long a step takes.
 pub(super) fn claim(records: &RecordFolders<'_>, slot: &Slot, by: &Claimant) -> Result<Answer, Fault> {
     let Some(pending) = take(records, slot, by)? else { return Ok(Answer::Conflict) };
@@ -104,8 +107,7 @@ impl Reader<'_> {
         Ok(claims)
     }
 
-    /// A blank file has no content.
-    fn read_claim(&self, entry: &str) -> Result<Option<Stored<Option<(Slot, Claimant)>>>, Fault> {
+    fn read_claim(&self, entry: &str) -> Result<Option<ClaimFile>, Fault> {
         let Some(found) = self.records.read(entry, |file| version_in(file).is_some(), self.tidies)? else {
             return Ok(None);
         };

@@ -81,7 +81,7 @@ impl RecordFolders<'_> {
     pub(super) fn prepare(&self, draft: &str, file: &str, content: &[u8]) -> Result<(), Fault> {
         self.0.create_folder(draft)?;
         let folder = self.open(draft)?.ok_or(Fault::Disturbed)?;
-        let fill = || {
+        let complete = || {
             let (parent, own) = (self.0.as_file().metadata()?, folder.as_file());
             // Only root can give a folder away, and only members can give it to a group.
             let group = Some(parent.gid());
@@ -91,7 +91,7 @@ impl RecordFolders<'_> {
             own.set_permissions(Permissions::from_mode(mode & 0o7777 | 0o700)).ok();
             folder.create(file)?.write_all(content)
         };
-        fill().map_err(|error| {
+        complete().map_err(|error| {
             if error.kind() == ErrorKind::NotFound { Fault::Disturbed } else { self.0.not_writable(&error).into() }
         })
     }
