@@ -9,7 +9,7 @@
 #
 # The policy applies to the service accounts with the label bellwether.dev/election, in every namespace. The label names the one
 # election of the account. trial.yaml, external-etcd.yaml, lease.yaml and the components set it. The label bellwether.dev/lease names
-# the Lease that the account may write, in addition to those of its jobs. lease.yaml and components/lease set it.
+# the Lease that the account may write, in addition to those of its jobs and locks by name. lease.yaml and components/lease set it.
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -159,7 +159,7 @@ spec:
     resourceRules:
       - apiGroups: [coordination.k8s.io]
         apiVersions: [v1]
-        operations: [CREATE, UPDATE]
+        operations: [CREATE, UPDATE, DELETE]
         resources: [leases]
         scope: Namespaced
   matchConditions:
@@ -168,6 +168,16 @@ spec:
   variables:
     - name: extra
       expression: "has(request.userInfo.extra) ? request.userInfo.extra : {}"
+    - name: isDeletion
+      expression: request.operation == 'DELETE'
+    - name: name
+      expression: "variables.isDeletion ? oldObject.metadata.name : object.metadata.name"
+    # The whole name is compared, because the name of another election's Lease may begin in the same way.
+    - name: isClaimOrSession
+      expression: >-
+        variables.name.startsWith(params.metadata.labels['bellwether.dev/lease'])
+        && variables.name.substring(size(params.metadata.labels['bellwether.dev/lease']))
+        .matches('^[.](lock[.][0-9a-f]{32}[.][0-9]{1,4}|session[.][0-9a-f]{16})$')
     - name: finalizersBefore
       expression: "oldObject != null && has(oldObject.metadata.finalizers) ? oldObject.metadata.finalizers : []"
     - name: isOwned
@@ -177,15 +187,18 @@ spec:
     - expression: "'authentication.kubernetes.io/pod-uid' in variables.extra"
       message: this token is not bound to a pod, so it may not write a Lease
     - expression: >-
-        object.metadata.name == params.metadata.labels['bellwether.dev/lease']
-        || object.metadata.name.startsWith(params.metadata.labels['bellwether.dev/lease'] + '.once.')
-      message: no Lease may be written except the one that bellwether.dev/lease on the service account names, and those of its jobs
+        variables.isDeletion || variables.isClaimOrSession || variables.name == params.metadata.labels['bellwether.dev/lease']
+        || variables.name.startsWith(params.metadata.labels['bellwether.dev/lease'] + '.once.')
+      message: no Lease may be written except the one that bellwether.dev/lease on the service account names, and those of its jobs and locks by name
+    - expression: "!variables.isDeletion || variables.isClaimOrSession"
+      message: no Lease may be deleted except those of the election's locks by name
     # A finalizer could block the deletion of the namespace. With an owner that does not exist, Kubernetes would delete the lock.
-    - expression: "(has(object.metadata.finalizers) ? object.metadata.finalizers : []) == variables.finalizersBefore"
+    - expression: >-
+        variables.isDeletion || (has(object.metadata.finalizers) ? object.metadata.finalizers : []) == variables.finalizersBefore
       message: finalizers may not change
     - expression: >-
-        has(object.metadata.ownerReferences) == variables.isOwned
-        && (!variables.isOwned || object.metadata.ownerReferences == oldObject.metadata.ownerReferences)
+        variables.isDeletion || (has(object.metadata.ownerReferences) == variables.isOwned
+        && (!variables.isOwned || object.metadata.ownerReferences == oldObject.metadata.ownerReferences))
       message: owners may not change
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -49,6 +49,9 @@
 - [1.29/lease, 'kind: ValidatingAdmissionPolicy$', 0]
 - [1.36/lease, 'kind: FlowSchema$', 1]
 - [1.28/lease, 'kind: FlowSchema$', 0]
+- [1.36/lease, 'verbs: \[.*delete', 1]
+- [1.36/lease-alone, 'verbs: \[.*delete', 0]
+- [1.36/lease, 'verbs: \[list, watch, update\]', 1]
 - [1.36/lease, 'port: 6443', 1]
 # A queue is in etcd, and cannot store the state of a process. Twice: the sidecar, and the pod for `helm test`.
 - [1.36/queue, '--lock=queue', 2]

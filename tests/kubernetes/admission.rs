@@ -23,19 +23,22 @@ pub fn apply_templates(server: &ApiServer, namespace: &str, templates: &[&str], 
 }
 
 /// Checks that each rule refuses something that no other rule refuses. For this, the manager name of a request switches
-/// off one rule at a time. `try_all` tries everything that is forbidden, with this manager name.
+/// off one rule at a time. `try_all` tries everything that is forbidden, with this manager name. A deletion has no
+/// manager, so the object's annotation `manager` stands for it.
 pub fn each_rule_alone(admin: &ApiClient, name: &str, try_all: impl Fn(&str) -> Result<Vec<ApiAnswer>>) -> Result<()> {
     const SIGN: &str = "the switches are there";
+    const MANAGER: &str =
+        "(request.operation == 'DELETE' ? oldObject.metadata.annotations.manager : request.options.fieldManager)";
     let path = format!("/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies/{name}");
     let policy = admin.get(&path)?.ok()?;
     let rules = policy["spec"]["validations"].as_array().context("a policy has rules")?;
     let switched = |(index, rule): (usize, &Value)| {
         let expression = rule["expression"].as_str().context("a rule has an expression")?;
-        let expression = format!("request.options.fieldManager == 'without-{index}' || ({expression})");
+        let expression = format!("{MANAGER} == 'without-{index}' || ({expression})");
         Ok(json!({"expression": expression, "message": rule["message"]}))
     };
     let mut switched = rules.iter().enumerate().map(switched).collect::<Result<Vec<_>>>()?;
-    switched.insert(0, json!({"expression": "request.options.fieldManager != 'sign'", "message": SIGN}));
+    switched.insert(0, json!({"expression": format!("{MANAGER} != 'sign'"), "message": SIGN}));
     admin.patch(&path, Content::MergePatch, &json!({"spec": {"validations": switched}}))?.ok()?;
 
     wait_until(SIGN, || Ok(try_all("sign")?.swap_remove(0)), |answer| answer.message().contains(SIGN))?;

@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use anyhow::{Result, ensure};
+use hyper::Method;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use support::kubernetes::{ApiAnswer, ApiClient, ApiServer, Content, PodOptions, PodSecurity, TokenMount};
@@ -14,13 +15,19 @@ use crate::rights::{complaints, rule_in};
 use crate::wait::wait_until;
 
 /// The account, the election and the Lease have the same name.
-const NAME: &str = "demo-bellwether";
+pub const NAME: &str = "demo-bellwether";
 const WITH_A_LEASE: [&str; 2] = ["--set", "lock.kind=lease"];
+const HASH: &str = "0123456789abcdef0123456789abcdef";
+
+/// The election's Lease, that of a job, and the claims of the elections `other` and `demo-bellwether.lock`.
+fn never_deleted() -> [String; 4] {
+    [NAME.into(), format!("{NAME}.once.daily"), format!("other.lock.{HASH}.0"), format!("{NAME}.lock.lock.{HASH}.0")]
+}
 
 /// A namespace with some of what the chart installs.
-struct LeaseFixture<'a> {
+pub struct LeaseFixture<'a> {
     server: &'a ApiServer,
-    namespace: String,
+    pub namespace: String,
 }
 
 impl<'a> LeaseFixture<'a> {
@@ -28,7 +35,7 @@ impl<'a> LeaseFixture<'a> {
         Self::with_values(server, templates, &[])
     }
 
-    fn with_values(server: &'a ApiServer, templates: &[&str], values: &[&str]) -> Result<Self> {
+    pub fn with_values(server: &'a ApiServer, templates: &[&str], values: &[&str]) -> Result<Self> {
         let namespace = server.admin().create_namespace("lease", PodSecurity::Restricted)?;
         apply_templates(server, &namespace, templates, &[&WITH_A_LEASE, values].concat())?;
         Ok(Self { server, namespace })
@@ -49,11 +56,11 @@ impl<'a> LeaseFixture<'a> {
         Ok((Sidecar::start(&options)?, mount))
     }
 
-    fn path(&self, lease: &str) -> String {
+    pub fn path(&self, lease: &str) -> String {
         format!("/apis/coordination.k8s.io/v1/namespaces/{}/leases{lease}", self.namespace)
     }
 
-    /// Tries each write that the policy must refuse, with this manager name. Nothing is stored.
+    /// Tries each write and deletion that the policy must refuse, with this manager name. None is carried out.
     fn try_all(&self, manager: &str) -> Result<Vec<ApiAnswer>> {
         let admin = self.server.admin();
         let sidecar = self.server.client(&admin.pod_token(&self.namespace, "web-0")?)?;
@@ -64,26 +71,39 @@ impl<'a> LeaseFixture<'a> {
         };
         let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": "x", "uid": "x"});
         let hold = json!({"spec": {"holderIdentity": "web-0"}});
-        Ok(vec![
+        let mut answers = vec![
             sidecar.post(&self.path(&query), &json!({"metadata": {"name": "more"}, "spec": {}}))?,
             patch(&sidecar, "other", &hold)?,
             // The name of a job's Lease must begin with the whole name of the lock.
             patch(&sidecar, "other.once.nightly", &hold)?,
+            patch(&sidecar, &format!("other.lock.{HASH}.0"), &hold)?,
             patch(&unbound, NAME, &hold)?,
             patch(&sidecar, NAME, &json!({"metadata": {"finalizers": ["x.dev/x"]}}))?,
             patch(&sidecar, NAME, &json!({"metadata": {"ownerReferences": [owner]}}))?,
-        ])
+        ];
+        for name in never_deleted() {
+            let (path, mark) =
+                (self.path(&format!("/{name}")), json!({"metadata": {"annotations": {"manager": manager}}}));
+            admin.patch(&path, Content::MergePatch, &mark)?.ok()?;
+            answers.push(sidecar.request(
+                Method::DELETE,
+                &path,
+                Content::Json,
+                json!({"dryRun": ["All"]}).to_string(),
+            )?);
+        }
+        Ok(answers)
     }
 
-    /// Creates a pod, three Leases, and rights with which only the policy can refuse a write. Waits until writes are
+    /// Creates a pod, some Leases, and rights with which only the policy can refuse a write. Waits until writes are
     /// refused, or accepted if `in_force` is `false`.
     fn prepare(&self, in_force: bool) -> Result<()> {
         let admin = self.server.admin();
         admin.create_pod(&self.namespace, &PodOptions::new("web-0", NAME))?;
-        for name in [NAME, "other", "other.once.nightly"] {
+        for name in never_deleted().into_iter().chain(["other".into(), "other.once.nightly".into()]) {
             admin.post(&self.path(""), &json!({"metadata": {"name": name}, "spec": {}}))?.ok()?;
         }
-        let rules = "[{apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create, update, patch]}]";
+        let rules = "[{apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create, update, patch, delete]}]";
         admin.grant(&self.namespace, NAME, rules)?;
         let look = || Ok(self.try_all("test")?.swap_remove(0).status);
         wait_until("the policy is in force", look, |status| (*status == REFUSED) == in_force)?;
@@ -93,8 +113,8 @@ impl<'a> LeaseFixture<'a> {
     /// Checks that the policy refuses each forbidden write for the right reason, and that the lock itself can be
     /// written.
     fn is_guarded(&self) -> Result<()> {
-        let others = ["no Lease may be written except"; 3];
-        let reasons = others.into_iter().chain(["bound to a pod", "finalizers", "owners"]);
+        let others = ["no Lease may be written except"; 4];
+        let reasons = others.into_iter().chain(["bound to a pod", "finalizers", "owners"]).chain(["may be deleted"; 4]);
         for (answer, reason) in self.try_all("test")?.iter().zip(reasons) {
             ensure!(answer.status == REFUSED && answer.message().contains(reason), "{reason}: {answer}");
         }
@@ -106,6 +126,10 @@ impl<'a> LeaseFixture<'a> {
         sidecar.patch(&self.path(&format!("/{NAME}")), Content::MergePatch, &hold)?.ok()?;
         let job = json!({"metadata": {"name": format!("{NAME}.once.nightly")}, "spec": {}});
         sidecar.post(&self.path(""), &job)?.ok()?;
+        for name in [format!("{NAME}.lock.{HASH}.1023"), format!("{NAME}.session.{}", &HASH[..16])] {
+            sidecar.post(&self.path(""), &json!({"metadata": {"name": name}, "spec": {}}))?.ok()?;
+            sidecar.delete(&self.path(&format!("/{name}")))?.ok()?;
+        }
         Ok(())
     }
 }

@@ -5,6 +5,7 @@ mod api_server_faults;
 mod application;
 mod chart_rendering;
 mod charts;
+mod claims;
 mod conflicts;
 mod deletion_cost;
 mod events;

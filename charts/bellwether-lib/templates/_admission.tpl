@@ -197,7 +197,8 @@ spec:
 
 {{/*
 RBAC can limit `update` to a Lease by its name, but not `create`. Without this policy a sidecar could create a Lease with the name
-of another election's lock, and that election would have no leader. Takes a list of the arguments and the settings.
+of another election's lock, and that election would have no leader. And the rights for jobs and locks by name cover every Lease of the
+namespace. Takes a list of the arguments and the settings.
 */}}
 {{- define "bellwether.leasePolicy" -}}
 {{- $settings := index . 1 -}}
@@ -215,7 +216,7 @@ spec:
     resourceRules:
       - apiGroups: [coordination.k8s.io]
         apiVersions: [v1]
-        operations: [CREATE, UPDATE]
+        operations: [CREATE, UPDATE, DELETE]
         resources: [leases]
         scope: Namespaced
     # The policy does not apply to other namespaces, and cannot block requests there.
@@ -228,6 +229,16 @@ spec:
   variables:
     - name: extra
       expression: "has(request.userInfo.extra) ? request.userInfo.extra : {}"
+    - name: isDeletion
+      expression: request.operation == 'DELETE'
+    - name: name
+      expression: "variables.isDeletion ? oldObject.metadata.name : object.metadata.name"
+    # The whole name is compared, because the name of another election's Lease may begin in the same way.
+    - name: isClaimOrSession
+      expression: >-
+        variables.name.startsWith('{{ $settings.lease }}')
+        && variables.name.substring(size('{{ $settings.lease }}'))
+        .matches('^[.](lock[.][0-9a-f]{32}[.][0-9]{1,4}|session[.][0-9a-f]{16})$')
     - name: finalizersBefore
       expression: "oldObject != null && has(oldObject.metadata.finalizers) ? oldObject.metadata.finalizers : []"
     - name: isOwned
@@ -237,15 +248,18 @@ spec:
     - expression: "'authentication.kubernetes.io/pod-uid' in variables.extra"
       message: this token is not bound to a pod, so it may not write a Lease
     - expression: >-
-        object.metadata.name == '{{ $settings.lease }}'
-        || object.metadata.name.startsWith('{{ $settings.lease }}' + '.once.')
-      message: no Lease may be written except {{ $settings.lease }} and those of its jobs
+        variables.isDeletion || variables.isClaimOrSession || variables.name == '{{ $settings.lease }}'
+        || variables.name.startsWith('{{ $settings.lease }}' + '.once.')
+      message: no Lease may be written except {{ $settings.lease }} and those of its jobs and locks by name
+    - expression: "!variables.isDeletion || variables.isClaimOrSession"
+      message: no Lease may be deleted except those of the election's locks by name
     # A finalizer could block the deletion of the namespace. With an owner that does not exist, Kubernetes would delete the lock.
-    - expression: "(has(object.metadata.finalizers) ? object.metadata.finalizers : []) == variables.finalizersBefore"
+    - expression: >-
+        variables.isDeletion || (has(object.metadata.finalizers) ? object.metadata.finalizers : []) == variables.finalizersBefore
       message: finalizers may not change
     - expression: >-
-        has(object.metadata.ownerReferences) == variables.isOwned
-        && (!variables.isOwned || object.metadata.ownerReferences == oldObject.metadata.ownerReferences)
+        variables.isDeletion || (has(object.metadata.ownerReferences) == variables.isOwned
+        && (!variables.isOwned || object.metadata.ownerReferences == oldObject.metadata.ownerReferences))
       message: owners may not change
 ---
 {{ include "bellwether.policyBinding" (list (index . 0) $name) }}

@@ -54,6 +54,9 @@ unknown argument, but ignores an unknown variable.
   {{- if not (regexMatch "^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$" $settings.lease) -}}
     {{- $faults = append $faults (printf "election.name is %q, which is not a valid name for a Lease: set lock.leaseName to a name of lower-case letters, digits, \"-\" and \".\"" $settings.lease) -}}
   {{- end -}}
+  {{- if and $config.rbac.locks (gt (len $settings.lease) 210) -}}
+    {{- $faults = append $faults "lock.leaseName has more than 210 characters, but the names of the Leases for rbac.locks begin with it: choose a shorter one" -}}
+  {{- end -}}
   {{- if not (has $config.election.namespace (list "" $settings.namespace)) -}}
     {{- $faults = append $faults (printf "election.namespace is %q, but with lock.kind lease the lock is in the release's namespace, where the sidecar has its rights: remove election.namespace" $config.election.namespace) -}}
   {{- end -}}
@@ -132,7 +135,12 @@ spec:
       resourceRules:
         - apiGroups: [coordination.k8s.io]
           resources: [leases]
+          {{- if .config.rbac.locks }}
+          # Locks by name use get, create and delete. Many of those must not fill the queues in which renewals wait.
+          verbs: [list, watch, update]
+          {{- else }}
           verbs: [get, list, watch, create, update]
+          {{- end }}
           namespaces: [{{ quote $settings.namespace }}]
 {{- end -}}
 {{- end }}

@@ -56,6 +56,12 @@ rules:
     resources: [leases]
     verbs: [get, list, update]
   {{- end }}
+  {{- if .config.rbac.locks }}
+  # Each held lock and each session has its own Lease. The admission policy limits the writes and the deletions to them.
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [get, list, watch, create, update, delete]
+  {{- end }}
   {{- end }}
   {{- if $settings.labelled }}
   # For the sidecar's own pod, whose status also shows whether the application runs, and for the election's pods with the leader's label.

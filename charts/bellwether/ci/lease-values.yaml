@@ -6,6 +6,7 @@ lock:
     enabled: true
 rbac:
   jobs: true
+  locks: true
 election:
   name: Night_Shift
   epoch: 1

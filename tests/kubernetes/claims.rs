@@ -1,0 +1,78 @@
+//! The Leases of locks by name, with the rights and the policy of the chart, and next to other tools.
+
+use anyhow::{Result, anyhow, bail, ensure};
+use bellwether::election::{Epoch, Identity, Server, WallTime};
+use bellwether::stores::contract::ClaimsUser;
+use bellwether::stores::settings::parse_store;
+use bellwether_core::locks::{
+    Answer, Call, Claimant, Failure, LockName, Operation, SessionId, SessionRecord, Slot, Subject,
+};
+use serde_json::{Value, json};
+use support::kubernetes::{ApiServer, Content, PodOptions};
+
+use crate::admission::{ACCOUNT_FILE, POLICY_FILE, ROLE_FILE, apply_templates};
+use crate::fixture::WAIT_TIMEOUT;
+use crate::lease::{LeaseFixture, NAME};
+use crate::wait::wait_until;
+
+const ID: SessionId = SessionId(1);
+const NOW: WallTime = WallTime::from_unix_nanos(1 << 60);
+
+#[test]
+fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools() -> Result<()> {
+    let server = ApiServer::shared()?;
+    let fixture =
+        LeaseFixture::with_values(server, &[ACCOUNT_FILE, ROLE_FILE, POLICY_FILE], &["--set", "rbac.jobs=true"])?;
+    let (admin, namespace) = (server.admin(), &fixture.namespace);
+    let wait_for_right =
+        |verb| wait_until(verb, || admin.may(namespace, NAME, verb, "coordination.k8s.io", "leases"), |may| *may);
+    admin.create_pod(namespace, &PodOptions::new("web-0", NAME))?;
+    let token = server.mount_token(namespace, "web-0")?;
+    let kubeconfig = token.kubeconfig(server.address())?.display().to_string();
+    let arguments = ["--lock=lease", "--election", NAME, "--kubeconfig", &kubeconfig, "--namespace", namespace];
+    let claims = parse_store(&arguments).map_err(|faults| anyhow!("{faults:?}"))?.claims(ClaimsUser::Sidecar);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let try_call = |operation| {
+        runtime.block_on(claims.call(Call { subject: Subject::Session, server: Server::ONLY, operation }, WAIT_TIMEOUT))
+    };
+    let call = |operation| try_call(operation).map_err(|failure| anyhow!("{failure:?}"));
+    let leases =
+        || -> Result<Vec<Value>> { Ok(serde_json::from_value(admin.get(&fixture.path(""))?.ok()?["items"].take())?) };
+    let change_all = |metadata: Value| {
+        leases()?.iter().try_for_each(|lease| {
+            let path = fixture.path(&format!("/{}", lease["metadata"]["name"].as_str().unwrap_or_default()));
+            admin.patch(&path, Content::MergePatch, &json!({ "metadata": metadata }))?.ok().map(drop)
+        })
+    };
+    let identity = Identity::new("web-0");
+    let session = SessionRecord { identity: identity.clone(), lease: WAIT_TIMEOUT, renewed: NOW, has_gone: false };
+    let slot = Slot { name: LockName::parse("import").map_err(|why| anyhow!(why))?, index: 0 };
+
+    // With the rights for jobs, a process could take locks and never release them.
+    wait_for_right("list")?;
+    let refused = try_call(Operation::OpenSession(ID, session.clone()));
+    ensure!(matches!(&refused, Err(Failure::Refused(why)) if why.contains("rbac.locks")), "{refused:?}");
+    ensure!(leases()?.is_empty());
+
+    apply_templates(server, namespace, &[ROLE_FILE], &["--set", "lock.kind=lease,rbac.locks=true"])?;
+    wait_for_right("delete")?;
+    let Answer::Written(first) = call(Operation::OpenSession(ID, session.clone()))? else { bail!("no session") };
+    let by = Claimant { session: ID, identity, epoch: Epoch(0), since: NOW };
+    let Answer::Claimed(claim, _) = call(Operation::Claim(slot.clone(), by))? else { bail!("no claim") };
+
+    change_all(json!({"labels": {"team": "shop"}, "finalizers": ["example.com/backup"]}))?;
+    let renew = |version| call(Operation::RenewSession(ID, version, session.clone()));
+    let Answer::Written(second) = renew(first)? else { bail!("a label has ended the session") };
+    ensure!(leases()?.iter().all(|lease| lease["metadata"]["labels"]["team"] == "shop"));
+    change_all(json!({"labels": {"team": "sales"}}))?;
+
+    // A finalizer keeps a claim, but not a session.
+    let waits = try_call(Operation::Release(slot.clone(), claim.clone()));
+    ensure!(matches!(&waits, Err(Failure::Unavailable(why)) if why.contains("example.com/backup")), "{waits:?}");
+    ensure!(call(Operation::ListOwn(ID))? == Answer::Slots(vec![slot.clone()]));
+    ensure!(matches!(call(Operation::EndSession(ID, second.clone()))?, Answer::Deleted { .. }));
+    ensure!(renew(second)? == Answer::Conflict && call(Operation::ListSessions)? == Answer::Sessions(Vec::new()));
+    change_all(json!({"finalizers": null}))?;
+    ensure!(call(Operation::Release(slot, claim))? == Answer::Conflict && leases()?.is_empty());
+    Ok(())
+}
