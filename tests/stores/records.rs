@@ -7,7 +7,6 @@ use bellwether::records::{Unchanged, Version};
 use bellwether::stores::contract::{RecordWrite, Records, StoreCall, StoreError, WritePurpose};
 use bellwether::stores::settings::parse_store;
 use futures_util::future::try_join_all;
-use futures_util::{FutureExt as _, StreamExt as _};
 use serde_json::{Value, json};
 use support::sidecar::LockStore;
 use tokio::time::timeout;
@@ -92,8 +91,7 @@ pub async fn check(store: &LockStore) -> Result<()> {
     a_write_replaces_only_the_version_that_it_names(&one, &other).await.context("replace")?;
     a_deletion_removes_only_its_version_and_no_version_returns(&one, &other).await.context("delete")?;
     of_writers_at_the_same_time_one_succeeds(store).await.context("racing writers")?;
-    a_list_has_the_records_of_its_election_only(store).await.context("list")?;
-    a_watch_reports_each_kind_of_change(&one, &other).await.context("watch")
+    a_list_has_the_records_of_its_election_only(store).await.context("list")
 }
 
 async fn a_write_replaces_only_the_version_that_it_names(one: &Client, other: &Client) -> Result<()> {
@@ -151,21 +149,5 @@ async fn a_list_has_the_records_of_its_election_only(store: &LockStore) -> Resul
     theirs.set("c", 1).await?;
     assert_eq!(ours.names().await?, ["a-b", "a_b", &longest]);
     assert_eq!(theirs.names().await?, ["c"]);
-    Ok(())
-}
-
-/// Each change has a new watch, so that no late report of an earlier change can pass for it.
-async fn a_watch_reports_each_kind_of_change(one: &Client, other: &Client) -> Result<()> {
-    let mut version = None;
-    for (change, value) in [("creation", Some(1)), ("write", Some(2)), ("deletion", None)] {
-        let mut changes = patiently(|| one.0.watch("watch-")).await?;
-        other.set("unwatched", value.unwrap_or_default()).await?;
-        assert!(changes.next().now_or_never().is_none(), "a report before the {change}");
-        match (value, &version) {
-            (Some(value), _) => version = Some(other.set("watch-1", value).await?),
-            (None, version) => assert!(other.delete("watch-1", version.as_ref().context("it was written")?).await?),
-        }
-        timeout(PATIENCE, changes.next()).await.context(change)?.context("the watch has ended")??;
-    }
     Ok(())
 }

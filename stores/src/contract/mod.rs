@@ -15,7 +15,7 @@ use thiserror::Error;
 
 pub use self::claims::{Claims, ClaimsUser, Releases};
 pub use self::description::{ElectionName, LockAddress, StoreDescription};
-pub use self::records::{Changes, NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, WritePurpose};
+pub use self::records::{NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, WritePurpose};
 pub use self::survey::{ELECTIONS_LISTED_MAX, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope};
 use crate::election::{Effect, Event, Identity, Nonce, Timings};
 use crate::kubernetes::{ApiFault, ApiOperation};

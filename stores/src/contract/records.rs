@@ -2,9 +2,7 @@
 
 use std::fmt::Debug;
 
-use futures_util::stream::BoxStream;
-
-use super::{StoreCall, StoreError};
+use super::StoreCall;
 use crate::election::RecordSpec;
 use crate::once::{JOBS_MAX, JobName};
 use crate::records::{Lookup, Stored, Unchanged, Version};
@@ -27,18 +25,11 @@ pub trait Records: Debug + Send + Sync {
     /// Deletes exactly this version. `false`: the name has another version or none, and nothing has changed.
     fn delete<'a>(&'a self, name: &'a JobName, version: &'a Version) -> StoreCall<'a, bool>;
 
-    /// Reports the changes of the records whose names begin with `prefix`, from the end of this call on.
-    fn watch<'a>(&'a self, prefix: &'a str) -> StoreCall<'a, Changes<'a>>;
-
     /// Whether a process that may hold the lock may still be forbidden to read the records.
     fn need_rights_of_their_own(&self) -> bool {
         false
     }
 }
-
-/// Each item says that records may have changed since the last one. The stream can end, fail, or fall silent with its
-/// connection, so a caller must also read from time to time.
-pub type Changes<'a> = BoxStream<'a, Result<(), StoreError>>;
 
 /// A record in a list.
 pub type NamedRecord = (JobName, Stored<Vec<u8>>);

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use futures_util::StreamExt as _;
 use serde::Deserialize;
 
 use super::folder::{Folder, FolderFault};
@@ -10,8 +9,7 @@ use super::location::Location;
 use super::names::Names;
 use super::replace::{Survives, remove, replace};
 use super::threads::Threads;
-use super::watch::Watcher;
-use crate::contract::{Changes, NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, StoreCall};
+use crate::contract::{NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, StoreCall};
 use crate::election::Revision;
 use crate::once::JobName;
 use crate::random::random;
@@ -73,20 +71,6 @@ impl Records for RecordFiles {
         self.in_folder(move |folder, _| match folder.read(&file)? {
             Some(old) if version_of(&old) == version => remove(folder, &file, &old),
             Some(_) | None => Ok(false),
-        })
-    }
-
-    fn watch<'a>(&'a self, prefix: &'a str) -> StoreCall<'a, Changes<'a>> {
-        let is_wanted =
-            move |file: &str| self.location.names.job_in(file).is_some_and(|it| it.as_str().starts_with(prefix));
-        let next = move |watcher: Watcher| async move {
-            watcher.next_change_of(&self.threads, is_wanted).await?;
-            Ok(Some(((), watcher)))
-        };
-        Box::pin(async move {
-            let watcher = Watcher::new(Arc::clone(&self.location));
-            watcher.start(&self.threads).await?;
-            Ok(futures_util::stream::try_unfold(watcher, next).boxed())
         })
     }
 }

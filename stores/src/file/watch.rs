@@ -93,23 +93,6 @@ impl Watcher {
         while self.instance.get().is_some_and(|instance| instance.get_ref().0.read_events().is_ok()) {}
     }
 
-    /// Waits until a file has changed that `is_wanted` accepts, or the folder itself. It follows [`start`](Self::start).
-    pub(super) async fn next_change_of(
-        &self,
-        threads: &Threads,
-        is_wanted: impl Fn(&str) -> bool,
-    ) -> Result<(), FolderFault> {
-        loop {
-            let events = self.next_events().await?;
-            if events.iter().any(|event| event.name.is_none()) {
-                return self.start(threads).await.map(drop);
-            }
-            if events.iter().filter_map(|event| event.name.as_ref()?.to_str()).any(&is_wanted) {
-                return Ok(());
-            }
-        }
-    }
-
     /// Tells the core when to read. Ends only with an error.
     pub(super) async fn run(&self, threads: &Threads, watch: WatchId, reports: &Reports) -> Result<(), FolderFault> {
         let instance = self.start(threads).await?;

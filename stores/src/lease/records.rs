@@ -5,14 +5,13 @@
 use std::collections::BTreeMap;
 use std::sync::PoisonError;
 
-use futures_util::{StreamExt as _, future};
-use kube::api::{DynamicObject, ListParams, PostParams, WatchEvent, WatchParams};
+use kube::api::{DynamicObject, ListParams, PostParams};
 use kube::{Api, ResourceExt as _};
 use serde_json::json;
 use tokio::sync::Mutex;
 
-use super::{LeaseConfig, OPERATION, WATCH_SECONDS, lease_resource};
-use crate::contract::{Changes, NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, StoreCall, StoreError};
+use super::{LeaseConfig, OPERATION, lease_resource};
+use crate::contract::{NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, StoreCall, StoreError};
 use crate::election::{Holder, RecordSpec, Revision, Uid};
 use crate::kubernetes::{ApiCode, ApiFault, ClientCache, Clients, with_timeout};
 use crate::once::JobName;
@@ -77,27 +76,6 @@ impl Records for RecordLeases {
             let Some(mut object) = found.filter(|object| is_at(object, Some(version))) else { return Ok(false) };
             object.annotations_mut().remove(RECORD);
             Ok(self.put(name, object).await?.is_some())
-        })
-    }
-
-    fn watch<'a>(&'a self, prefix: &'a str) -> StoreCall<'a, Changes<'a>> {
-        Box::pin(async move {
-            let (clients, selector) = (self.clients().await?, selector(&self.config));
-            let one = ListParams::default().labels(&selector).limit(1);
-            let now = self.call(self.config.leases(clients.calls).list(&one)).await?.metadata.resource_version;
-            let params = WatchParams::default().labels(&selector).timeout(WATCH_SECONDS);
-            let events =
-                self.call(self.config.leases(clients.watches).watch(&params, &now.unwrap_or_default())).await?;
-            let change = move |event: kube::Result<WatchEvent<DynamicObject>>| match event {
-                Ok(WatchEvent::Added(object) | WatchEvent::Modified(object) | WatchEvent::Deleted(object)) => {
-                    object.labels().get(NAME_LABEL).filter(|name| name.starts_with(prefix)).map(|_| Ok(()))
-                }
-                Ok(WatchEvent::Bookmark(_)) => None,
-                Ok(WatchEvent::Error(status)) => Some(Err(ApiFault::new(OPERATION, ApiCode::Other, status.message))),
-                Err(error) => Some(Err(ApiFault::of(OPERATION, &error))),
-            };
-            let changes = events.filter_map(move |event| future::ready(change(event)));
-            Ok(changes.map(|change| change.map_err(|fault| store_error(&fault, &self.config))).boxed())
         })
     }
 

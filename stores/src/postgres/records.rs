@@ -4,30 +4,21 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
-
 use super::database::Database;
 use super::link::{Link, Purpose};
 use super::rows::{Change, Row, Rows};
-use crate::contract::{Changes, NamedRecord, RecordWrite, Records, StoreCall, StoreError};
+use crate::contract::{NamedRecord, RecordWrite, Records, StoreCall};
 use crate::once::JobName;
 use crate::records::{Lookup, Stored, Unchanged, Version};
 
 /// A little less than a request about a job may take, so that its error can say what each host has said.
 const CALL_TIMEOUT: Duration = Duration::from_millis(2800);
-/// How often a watch reads the rows: as often as a start that waits asks again.
-const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct RecordRows(Rows);
 
 impl RecordRows {
     pub(super) fn new(database: &Arc<Database>) -> Self {
         Self(Rows { link: Link::new(database, Purpose::Jobs), channel: None })
-    }
-
-    async fn versions(&self, prefix: &str) -> Result<Vec<(JobName, Version)>, StoreError> {
-        let all = self.list().await?.into_iter().map(|(name, stored)| (name, stored.version));
-        Ok(all.filter(|(name, _)| name.as_str().starts_with(prefix)).collect())
     }
 }
 
@@ -65,21 +56,6 @@ impl Records for RecordRows {
 
     fn delete<'a>(&'a self, name: &'a JobName, version: &'a Version) -> StoreCall<'a, bool> {
         Box::pin(async move { Ok(self.0.delete(name.as_str(), version, CALL_TIMEOUT).await?) })
-    }
-
-    /// It reads again and again, because no write of these rows sends a notification. Each `NOTIFY` takes a lock of
-    /// the whole cluster, and a commit here holds it while it waits for a replica server.
-    fn watch<'a>(&'a self, prefix: &'a str) -> StoreCall<'a, Changes<'a>> {
-        let next = move |known| async move {
-            loop {
-                tokio::time::sleep(WATCH_INTERVAL).await;
-                let now = self.versions(prefix).await?;
-                if now != known {
-                    return Ok(Some(((), now)));
-                }
-            }
-        };
-        Box::pin(async move { Ok(futures_util::stream::try_unfold(self.versions(prefix).await?, next).boxed()) })
     }
 }
 

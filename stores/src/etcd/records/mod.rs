@@ -2,20 +2,15 @@
 
 mod layouts;
 
-use etcd_client::{Client, Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp, WatchOptions};
-use futures_util::StreamExt as _;
+use etcd_client::{Client, Compare, CompareOp, GetOptions, KeyValue, Txn, TxnOp};
 
 use self::layouts::{LayoutCheck, check_layout};
 use super::EtcdConfig;
-use super::endpoint::Session;
 use super::error::store_error;
 use super::keys::header;
 use super::one_store::{foreign_endpoint, two_stores, write_mark};
-use super::pool::{CALL_TIMEOUT, Endpoints, Pool, call_at};
-use super::watch::{next_response, open};
-use crate::contract::{
-    Changes, NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, StoreCall, StoreError, WritePurpose,
-};
+use super::pool::{Endpoints, Pool, call_at};
+use crate::contract::{NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, StoreCall, StoreError, WritePurpose};
 use crate::election::{CallError, Revision};
 use crate::lock_key::LockKeyName;
 use crate::once::JobName;
@@ -69,19 +64,6 @@ impl Records for RecordKeys {
             let (known, key) = (self.pool.endpoints().await?, self.key(name));
             let conditions = if_unchanged(&key, Some(version.number));
             Ok(self.change(&known, conditions, TxnOp::delete(key, None)).await?.is_some())
-        })
-    }
-
-    fn watch<'a>(&'a self, prefix: &'a str) -> StoreCall<'a, Changes<'a>> {
-        Box::pin(async move {
-            let (known, keys) = (self.pool.endpoints().await?, &format!("{}{prefix}", self.prefix));
-            let open = |session: Session| async move { open(&session, keys, WatchOptions::new().with_prefix()).await };
-            let stream = self.check_result(&known, known.in_use().call(CALL_TIMEOUT, open).await).await?;
-            let next = move |mut stream| async move {
-                let _change = next_response(&mut stream).await.map_err(|error| store_error(&error, &self.prefix))?;
-                Ok(Some(((), stream)))
-            };
-            Ok(futures_util::stream::try_unfold(stream, next).boxed())
         })
     }
 }
