@@ -82,12 +82,12 @@ impl<'a> LeaseFixture<'a> {
             patch(&sidecar, NAME, &json!({"metadata": {"ownerReferences": [owner]}}))?,
         ];
         for name in never_deleted() {
-            let (path, mark) =
+            let (lease, mark) =
                 (self.path(&format!("/{name}")), json!({"metadata": {"annotations": {"manager": manager}}}));
-            admin.patch(&path, Content::MergePatch, &mark)?.ok()?;
+            admin.patch(&lease, Content::MergePatch, &mark)?.ok()?;
             answers.push(sidecar.request(
                 Method::DELETE,
-                &path,
+                &lease,
                 Content::Json,
                 json!({"dryRun": ["All"]}).to_string(),
             )?);
