@@ -58,7 +58,7 @@ if runs postgres "$@" || runs peers "$@" || runs conformance "$@" || runs once "
 if runs stores "$@"; then tools+=("$kubernetes?" "$postgres"); fi
 if runs leader_port "$@"; then tools+=('released?' 'clients?' "$postgres"); fi
 if runs once "$@"; then tools+=("$kubernetes?"); fi
-if runs postgres "$@"; then tools+=('pgbouncer?'); fi
+if runs postgres "$@" || runs stores "$@"; then tools+=('pgbouncer?'); fi
 nodes=no
 if [[ $profile == default || $profile == soak ]] && runs node "$@"; then
   nodes=yes

@@ -1,5 +1,7 @@
 //! The calls of locks by name.
 
+mod postgres;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +44,11 @@ fn session_record(identity: &Identity, second: i64) -> SessionRecord {
 
 impl Client {
     async fn new(store: &LockStore, election: &str, id: i64) -> Result<Self> {
-        let arguments = [&["--election", election], &store.arguments()[..]].concat();
+        Self::with(&store.arguments(), election, id).await
+    }
+
+    async fn with(store: &[&str], election: &str, id: i64) -> Result<Self> {
+        let arguments = [&["--election", election], store].concat();
         let claims = parse_store(&arguments).map_err(|faults| anyhow!("{faults:?}"))?.claims(ClaimsUser::Sidecar);
         let (identity, since) = (Identity::new(&format!("replica-{id}")), WallTime::from_unix_nanos(1 << 60));
         let by = Claimant { session: SessionId(id), identity, epoch: Epoch(3), since };

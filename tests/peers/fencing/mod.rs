@@ -5,6 +5,7 @@ mod etcd;
 mod object_storage;
 mod postgres;
 mod postgres_lock;
+mod postgres_named_lock;
 
 use anyhow::{Context, Result};
 
@@ -14,13 +15,14 @@ use crate::script::{PAUSE, Script, ScriptResult, WAIT_TIMEOUT};
 
 /// The examples that the tests here run. Other examples in the document would not be tested, although it says that all
 /// are.
-const RUN: [&str; 12] = [
+const RUN: [&str; 13] = [
     "etcd-write",
     "etcd-write.py",
     "pg-fence",
     "pg-lock-function",
     "pg-lock-rights",
     "pg-lock-write",
+    "pg-named-write",
     "pg-options",
     "pg-table",
     "pg-transaction",

@@ -11,7 +11,7 @@ use crate::script::{Script, WAIT_TIMEOUT};
 /// The line with which `psql` pauses itself.
 const PAUSE: &str = "\\! kill -STOP $PPID\n";
 /// Turns off the document's time limit for a paused transaction.
-const NO_TIME_LIMIT: &str = "SET idle_in_transaction_session_timeout = 0;\n";
+pub const NO_TIME_LIMIT: &str = "SET idle_in_transaction_session_timeout = 0;\n";
 /// The totals that the old and the new leader write.
 const OLD: &str = "1";
 const NEW: &str = "2";
@@ -79,7 +79,7 @@ fn example(name: &str) -> Result<String> {
 }
 
 /// The transaction with a pause between the check and the write.
-fn paused_in_the_middle(sql: &str) -> String {
+pub fn paused_in_the_middle(sql: &str) -> String {
     sql.replace("INSERT", &format!("{PAUSE}INSERT"))
 }
 

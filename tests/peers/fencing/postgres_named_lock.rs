@@ -1,0 +1,99 @@
+//! With `--lock postgres`, the application compares its term with the row of a lock by name.
+
+use std::sync::Arc;
+
+use anyhow::{Result, anyhow, bail};
+use bellwether::election::{Epoch, Identity, Revision, Server, WallTime};
+use bellwether::records::Version;
+use bellwether::stores::contract::{Claims, ClaimsUser};
+use bellwether::stores::settings::parse_store;
+use bellwether_core::locks::{
+    Answer, Call, Claim, Claimant, Failure, LockName, Operation, ServerRecord, SessionId, Slot, Subject,
+};
+use support::postgres::{DATABASE, PASSWORD, Postgres};
+
+use super::fencing;
+use super::postgres::{application, server};
+use super::postgres_lock::{NO_TIME_LIMIT, paused_in_the_middle};
+use crate::script::{Script, WAIT_TIMEOUT};
+
+/// The calls that a sidecar of the election `default/web` makes.
+struct Locks {
+    claims: Arc<dyn Claims>,
+    server: Server,
+}
+
+fn slot(name: &str) -> Slot {
+    Slot { name: LockName::parse(name).expect("the name is valid"), index: 0 }
+}
+
+fn claimant() -> Claimant {
+    let since = WallTime::from_unix_nanos(0);
+    Claimant { session: SessionId(1), identity: Identity::new("web-0"), epoch: Epoch(0), since }
+}
+
+impl Locks {
+    async fn open(postgres: &Postgres) -> Result<Self> {
+        let (url, password) = (postgres.url(), postgres.socket_folder().join("password").display().to_string());
+        std::fs::write(&password, PASSWORD)?;
+        let election = ["--namespace", "default", "--election", "web"];
+        let store = ["--lock", "postgres", "--postgres-url", &url, "--postgres-password-file", &password];
+        let store = parse_store(&[&election[..], &store].concat()).map_err(|faults| anyhow!("{faults:?}"))?;
+        let mut locks = Self { claims: store.claims(ClaimsUser::Sidecar), server: Server::ONLY };
+        let Ok(Answer::Server(found)) = locks.call(Operation::ReadServer).await else { bail!("no server") };
+        locks.server = found.server;
+        let record = ServerRecord { open_on: found.server, longest_lease: WAIT_TIMEOUT };
+        locks.call(Operation::WriteServer(None, record)).await.map_err(|failure| anyhow!("{failure:?}"))?;
+        Ok(locks)
+    }
+
+    async fn call(&self, operation: Operation) -> Result<Answer, Failure> {
+        self.claims.call(Call { subject: Subject::Upkeep, server: self.server, operation }, WAIT_TIMEOUT).await
+    }
+
+    async fn claim(&self, name: &str) -> Result<(Version, Revision)> {
+        match self.call(Operation::Claim(slot(name), claimant())).await {
+            Ok(Answer::Claimed(version, token)) => Ok((version, token)),
+            other => bail!("{name}: {other:?}"),
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_write_passes_only_while_its_lock_is_held_and_delays_only_that_lock() -> Result<()> {
+    let (postgres, document) = (server()?, fencing()?);
+    let locks = Locks::open(&postgres).await?;
+    postgres.sql(&[document.example("pg-table")?, document.example("pg-lock-rights")?].concat())?;
+    let (sql, (version, token)) = (document.example("pg-named-write")?, locks.claim("import").await?);
+    let write = |sql: &str, total: u8| {
+        let psql = format!(
+            "exec psql -X -v ON_ERROR_STOP=1 -v name=import -v epoch=0 -v term={} -v total={total} -f sql",
+            token.0
+        );
+        Script::start(&psql, &[("sql", sql)], &application(&postgres, DATABASE))
+    };
+    let mut open = write(&format!("{NO_TIME_LIMIT}{}", paused_in_the_middle(sql)), 1)?;
+    open.wait_until_paused()?;
+
+    let connections = "SELECT array_agg(pid) FROM pg_stat_activity WHERE usename = 'app'";
+    let before = postgres.sql(connections)?;
+    let refused = locks.call(Operation::Release(slot("import"), version.clone())).await;
+    assert!(matches!(&refused, Err(Failure::Unavailable(why)) if why.contains("FOR KEY SHARE")), "{refused:?}");
+    assert_eq!(locks.call(Operation::Claim(slot("import"), claimant())).await, Ok(Answer::Conflict));
+    locks.claim("export").await?;
+    assert_eq!(postgres.sql(connections)?, before, "the connection stays");
+    // Neither a waiter nor a holder on a new server waits for the transaction.
+    let read = locks.call(Operation::Read { name: slot("import").name, slots: 1, waits: true }).await;
+    assert!(matches!(&read, Ok(Answer::Claims(claims)) if claims.len() == 1), "{read:?}");
+    let again = locks.call(Operation::Rewrite(slot("import"), Some(version), Claim { by: claimant(), token })).await;
+    let Ok(Answer::Written(version)) = again else { bail!("{again:?}") };
+    assert!(locks.call(Operation::Release(slot("import"), version.clone())).await.is_err());
+
+    assert_eq!(open.resume()?.code, Some(0));
+    assert!(matches!(locks.call(Operation::Release(slot("import"), version)).await, Ok(Answer::Deleted { .. })));
+    assert!(write(sql, 2)?.wait()?.err.contains("division by zero"), "the lock is free");
+    locks.claim("import").await?;
+    assert!(write(sql, 3)?.wait()?.err.contains("division by zero"), "the lock has its next term");
+    assert_eq!(postgres.sql("SELECT total FROM report")?, "1");
+    Ok(())
+}

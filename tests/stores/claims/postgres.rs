@@ -1,0 +1,110 @@
+//! What only PostgreSQL has: poolers, encodings, triggers and failovers.
+
+use anyhow::{Result, bail, ensure};
+use bellwether::election::Server;
+use bellwether_core::locks::{Answer, Claim, Failure, Operation, ServerRecord, SessionId, WatchReport};
+use futures_util::StreamExt as _;
+use support::postgres::{PASSWORD, PgBouncer, PoolMode, Postgres, USER, url_of};
+use tokio::time::timeout;
+
+use super::{Client, LEASE, session_record, slot};
+use crate::PATIENCE;
+
+/// A process of the election `web`. Its password is in the folder of `server`.
+async fn client(server: &Postgres, url: &str, id: i64) -> Result<Client> {
+    let password = server.socket_folder().join("password");
+    std::fs::write(&password, PASSWORD)?;
+    let password = password.display().to_string();
+    Client::with(&["--lock", "postgres", "--postgres-url", url, "--postgres-password-file", &password], "web", id).await
+}
+
+#[tokio::test]
+async fn postgres_keeps_claims_with_unusual_settings() -> Result<()> {
+    let server = Postgres::start()?;
+    a_pooler_carries_all_calls_but_no_watch(&server).await?;
+    a_name_is_one_row_in_any_encoding(&server).await?;
+    edits_of_the_table_are_noticed(&server).await
+}
+
+async fn a_pooler_carries_all_calls_but_no_watch(server: &Postgres) -> Result<()> {
+    let pooler = PgBouncer::start(server, PoolMode::Transaction)?;
+    let (a, b) = (client(server, &pooler.url(), 1).await?, client(server, &pooler.url(), 2).await?);
+    super::a_slot_has_one_claim_and_its_terms_grow(&a, &b).await?;
+    super::one_of_many_claims_wins(&a, &b).await?;
+    super::claims_are_written_again_and_only_on_their_server(&a, &b).await?;
+    super::sessions_have_versions(&a, &b).await?;
+    ensure!(timeout(PATIENCE, a.claims.watch().next()).await?.is_none());
+    let left = "SELECT count(*), current_setting('enable_seqscan') FROM pg_prepared_statements";
+    let seen = server.psql("postgres").args([&pooler.url(), "-c", left]).env("PGPASSWORD", PASSWORD).output()?;
+    ensure!(seen.stdout == b"0|on\n", "the pooler's connection has changed: {seen:?}");
+    Ok(())
+}
+
+/// LATIN1 has `é`, but not `東`. Only one of the processes has sent such a character.
+async fn a_name_is_one_row_in_any_encoding(server: &Postgres) -> Result<()> {
+    server.sql(&format!("CREATE DATABASE shop OWNER {USER} TEMPLATE template0 ENCODING LATIN1"))?;
+    let url = format!("{}?dbname=shop", server.url());
+    let (a, b) = (client(server, &url, 1).await?, client(server, &url, 2).await?);
+    let mut watch = b.claims.watch();
+    ensure!(timeout(PATIENCE, watch.next()).await? == Some(WatchReport::Began));
+    for slot in ["東", "é", "&#233;", "'\\"].map(|name| slot(name, 0)) {
+        a.claim(&slot).await?;
+    }
+    ensure!(b.try_claim(&slot("é", 0)).await?.is_none());
+    for slot in ["東", "é", "&#233;", "'\\"].map(|name| slot(name, 0)) {
+        let [(_, claim)] = &b.read(&slot.name, 1).await?[..] else { bail!("{slot:?} is free") };
+        let release = Operation::Release(slot.clone(), claim.version.clone());
+        ensure!(a.call(release).await? == Answer::Deleted { was_wanted: true });
+        ensure!(timeout(PATIENCE, watch.next()).await? == Some(WatchReport::Released(slot, Some(a.by.session))));
+    }
+    let release = Operation::Release(slot("é", 0), a.claim(&slot("é", 0)).await?.version);
+    ensure!(a.call(release).await? == Answer::Deleted { was_wanted: false });
+    Ok(())
+}
+
+async fn edits_of_the_table_are_noticed(server: &Postgres) -> Result<()> {
+    let a = client(server, &server.url(), 3).await?;
+    a.claim(&slot("edited", 0)).await?;
+    server.sql("UPDATE bellwether SET record = '{\"version\": 2}' WHERE job = 'edited/0'")?;
+    ensure!(a.read(&slot("edited", 0).name, 1).await.is_err_and(|why| why.to_string().contains("a newer Bellwether")));
+    ensure!(a.claims(Operation::ListClaims(Vec::new())).await?.is_empty());
+
+    server.sql("TRUNCATE bellwether")?;
+    ensure!(a.try_on(a.server, Operation::Claim(slot("a", 0), a.by.clone())).await == Err(Failure::OtherServer));
+
+    server.sql(
+        "CREATE FUNCTION drops() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+         CREATE TRIGGER drops BEFORE INSERT ON bellwether FOR EACH ROW EXECUTE FUNCTION drops()",
+    )?;
+    match a.try_on(a.server, Operation::OpenSession(SessionId(4), session_record(&a.by.identity, 0))).await {
+        Err(Failure::Refused(why)) if why.contains("has dropped a write") => Ok(()),
+        other => bail!("{other:?}"),
+    }
+}
+
+#[tokio::test]
+async fn postgres_gives_higher_terms_after_a_failover_that_has_lost_claims() -> Result<()> {
+    let mut old = Postgres::start()?;
+    let mut new = old.replica()?;
+    let mut a = client(&new, &url_of(&[old.address(), new.address()]), 1).await?;
+    new.catch_up_with(&old)?;
+    new.cut_replication()?;
+    // As if its clock was an hour ahead.
+    old.sql("UPDATE bellwether SET version = version + 3600000 WHERE job = '/'")?;
+    let lost = a.claim(&slot("import", 0)).await?.content.token;
+    old.kill9()?;
+    new.promote()?;
+
+    // No call about the session comes first, so the pool must find the new server alone.
+    let claim = Operation::Claim(slot("other", 0), a.by.clone());
+    timeout(PATIENCE, async { while a.try_on(a.server, claim.clone()).await != Err(Failure::OtherServer) {} }).await?;
+    let Answer::Server(found) = a.call(Operation::ReadServer).await? else { bail!("no server") };
+    a.server = found.server;
+    a.written(Operation::Rewrite(slot("import", 0), None, Claim { by: a.by.clone(), token: lost })).await?;
+    ensure!(new.sql("SELECT version FROM bellwether WHERE job = '/'")? == lost.0.to_string());
+    let record = ServerRecord { open_on: found.server, longest_lease: LEASE };
+    a.written(Operation::WriteServer(found.unchanged().version, record)).await?;
+    let next = a.claim(&slot("other", 0)).await?.content.token;
+    ensure!(next > lost && next.0 >> Server::CLOCK_BITS == 1, "{next} after {lost}");
+    Ok(())
+}
