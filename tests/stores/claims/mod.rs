@@ -210,7 +210,7 @@ async fn names_stay_distinct(a: &Client, b: &Client, of_other_election: &Client)
         ensure!(read.iter().map(|(slot, _)| slot).eq(&indexes.iter().map(|it| slot("a", *it)).collect::<Vec<_>>()));
     }
     ensure!(b.claims(Operation::ListClaims(vec![b.by.session])).await? == claims);
-    ensure!(b.claims(Operation::ListClaims(vec![a.by.session])).await? == [of_b.clone()]);
+    ensure!(b.claims(Operation::ListClaims(vec![a.by.session])).await? == std::slice::from_ref(&of_b));
     ensure!(b.claims(Operation::ListClaims(Vec::new())).await?.len() == claims.len() + 1);
     let Answer::Slots(own) = a.call(Operation::ListOwn(a.by.session)).await? else { bail!("no slots") };
     ensure!(own.len() == slots.len() && own.into_iter().collect::<BTreeSet<_>>() == slots);
