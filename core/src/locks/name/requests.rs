@@ -20,6 +20,10 @@ impl Name {
         owner: Owner,
         wish: Wish,
     ) {
+        if matches!(wish, Wish::Keep { .. }) && self.waiters.is_empty() {
+            // Otherwise each such request would make the process read the sessions that hold the other slots.
+            self.slots.retain(|(_, state)| !matches!(state, SlotState::Foreign { .. }));
+        }
         let reply = match (wish, self.hold_mut(|_, hold| hold.owner == owner)) {
             (Wish::Release, held) => {
                 let held = held.map(|(index, _)| index);
