@@ -109,7 +109,7 @@ impl Name {
         match (step, result) {
             (Step::Read { slots, sent }, Ok(Answer::Claims(found))) => {
                 self.last_read = Some(sent);
-                self.on_read(now, cx, slots, found);
+                self.on_read(cx, slots, found);
             }
             (Step::Claim { index, floor }, Ok(Answer::Claimed(version, token))) => {
                 if token <= floor {
@@ -145,7 +145,7 @@ impl Name {
         }
     }
 
-    fn on_read(&mut self, now: ClockReading, cx: &mut Context, slots: u16, found: Vec<(Slot, Stored<Claim>)>) {
+    fn on_read(&mut self, cx: &mut Context, slots: u16, found: Vec<(Slot, Stored<Claim>)>) {
         if found.is_empty() && !self.waiters.is_empty() && cx.settings.kind.ends_sessions() {
             // A claim also fails if its lease was revoked.
             cx.session.renew_early();
@@ -179,7 +179,7 @@ impl Name {
             if claim.version.written_on == cx.session.server.server() || cx.session.server.allows_claims() {
                 let state = SlotState::of_record(cx, claim);
                 if let SlotState::Foreign { session, .. } = state {
-                    self.line.on_other_holder(now.boot, session);
+                    self.line.on_other_holder(session);
                 }
                 self.set(index, Some(state));
             }

@@ -22,7 +22,7 @@ const MEMORY: Duration = Duration::from_millis(100);
 pub(super) struct Line {
     /// The last holder is at the end.
     order: Vec<SessionId>,
-    /// Since when no other process has had a chance.
+    /// Since when this process has not paused. Other holders do not count, because they may have other slots.
     streak_since: Instant,
     /// This process does not claim earlier.
     pub(super) claim_at: Instant,
@@ -36,8 +36,7 @@ impl Line {
     }
 
     /// Another session holds the name, or has just held it.
-    pub(super) fn on_other_holder(&mut self, now: Instant, holder: SessionId) {
-        self.streak_since = now;
+    pub(super) fn on_other_holder(&mut self, holder: SessionId) {
         if self.order.last() != Some(&holder) {
             self.move_to_end(holder);
         }
@@ -53,7 +52,7 @@ impl Line {
     pub(super) fn on_other_release(&mut self, now: Instant, kind: StoreKind, me: SessionId, by: Option<SessionId>) {
         // If the store cannot tell, it was probably the one whose turn it was.
         if let Some(holder) = by.or(self.order.first().copied().filter(|first| *first != me)) {
-            self.on_other_holder(now, holder);
+            self.on_other_holder(holder);
         }
         self.claim_at = now.after(kind.turn() * self.before(me));
     }
