@@ -114,6 +114,16 @@ simulate-once: ## Simulate crontabs, for example SEEDS=10000 (ARGS=--help; CONTR
 	@$(WITH) protoc -- cargo run --quiet --locked --profile simulate --package simulation --bin simulate-once \
 	  $(if $(CONTROL),--features sabotage) -- --seeds '$(SEEDS)' $(if $(CONTROL),--control '$(CONTROL)') $(ARGS)
 
+.PHONY: simulate-locks
+simulate-locks: ## Simulate locks by name on each store, for example SEEDS=1000 (SEED=17 LOCK=etcd: one, with its events; CONTROL=no-rewrite)
+	@cargo run --quiet --locked --profile simulate --package lock-proof --bin simulate-locks $(if $(CONTROL),--features sabotage) -- \
+	  $(if $(SEED),--seed '$(SEED)',--seeds '$(SEEDS)') $(if $(LOCK),--lock '$(LOCK)') $(if $(CONTROL),--control '$(CONTROL)') $(ARGS)
+
+.PHONY: search-locks
+search-locks: ## Search all states of two processes and one lock, within bounds (ONLY=failover: one bound; CONTROL=no-rewrite)
+	@cargo run --quiet --locked --profile simulate --package lock-proof --bin search-locks $(if $(CONTROL),--features sabotage) -- \
+	  $(if $(ONLY),--only '$(ONLY)') $(if $(CONTROL),--control '$(CONTROL)') $(ARGS)
+
 .PHONY: mutants
 mutants: ## Change the core in small ways, and list the changes that its tests miss (SHARD=0/40: one part; ARGS='--file rules.rs')
 	@$(WITH) mutants -- cargo mutants --package bellwether-core $(if $(SHARD),--shard $(SHARD)) $(ARGS)

@@ -3,6 +3,7 @@
 //! A server takes seconds to start, so each store has one test that checks all claims.
 
 mod claims;
+mod model;
 mod records;
 mod status;
 

@@ -4,11 +4,13 @@
 //! etcd's has keys with their revisions, leases, the history of changes, and alarms. It has no clock: its user decides
 //! when a lease expires, and revokes it.
 
+mod claims;
 mod lease;
 mod queue;
 mod row;
 mod store;
 
+pub use claims::ClaimStore;
 pub use lease::{LeaseStore, StoredChange};
 pub use row::{RowStore, VersionPart};
 pub use store::EtcdStore;

@@ -50,6 +50,10 @@ impl Client {
     async fn with(store: &[&str], election: &str, id: i64) -> Result<Self> {
         let arguments = [&["--election", election], store].concat();
         let claims = parse_store(&arguments).map_err(|faults| anyhow!("{faults:?}"))?.claims(ClaimsUser::Sidecar);
+        Self::of(claims, id).await
+    }
+
+    async fn of(claims: Arc<dyn Claims>, id: i64) -> Result<Self> {
         let (identity, since) = (Identity::new(&format!("replica-{id}")), WallTime::from_unix_nanos(1 << 60));
         let by = Claimant { session: SessionId(id), identity, epoch: Epoch(3), since };
         let mut client = Self { claims, server: Server::ONLY, by, session: Version::numbered(Revision(0)) };
@@ -114,10 +118,20 @@ impl Client {
 
 pub async fn check(store: &LockStore) -> Result<()> {
     let (a, b) = (Client::new(store, "claims", 1).await?, Client::new(store, "claims", 2).await?);
+    check_clients(a, b, Client::new(store, "claims-2", 3).await?).await
+}
+
+/// The same checks without a server.
+pub async fn check_model(store: Arc<dyn Claims>, of_other_election: Arc<dyn Claims>) -> Result<()> {
+    let (a, b) = (Client::of(store.clone(), 1).await?, Client::of(store, 2).await?);
+    check_clients(a, b, Client::of(of_other_election, 3).await?).await
+}
+
+async fn check_clients(a: Client, b: Client, of_other_election: Client) -> Result<()> {
     a_slot_has_one_claim_and_its_terms_grow(&a, &b).await?;
     one_of_many_claims_wins(&a, &b).await?;
     releases_are_reported(&a, &b).await?;
-    names_stay_distinct(&a, &b, &Client::new(store, "claims-2", 3).await?).await?;
+    names_stay_distinct(&a, &b, &of_other_election).await?;
     if a.claims.kind() == StoreKind::Postgres {
         claims_are_written_again_and_only_on_their_server(&a, &b).await?;
     }

@@ -1,0 +1,272 @@
+//! The claims and sessions of locks by name, in each kind of store. `tests/stores` gives it the checks of the real ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::election::{Instant, RaftTerm, Revision, Server, Uid};
+use crate::locks::{
+    Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, ServerRecord, SessionId, SessionRecord, Slot,
+    StoreKind, WatchReport,
+};
+use crate::records::{Lookup, Stored, Version};
+
+/// One store. It promises no more than [`Operation`] does. A clone is a replica server that has had all writes so far.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct ClaimStore {
+    kind: StoreKind,
+    server: Server,
+    claims: BTreeMap<Slot, Stored<Claim>>,
+    sessions: BTreeMap<SessionId, Stored<SessionRecord>>,
+    server_record: Option<Stored<ServerRecord>>,
+    /// The number of the last write of a claim. Other records count their own writes, so that the order of unrelated
+    /// writes does not multiply the states of a search.
+    last_number: i64,
+    /// In PostgreSQL only the release of these claims is reported.
+    wanted: BTreeSet<Slot>,
+    reports: Vec<WatchReport>,
+    raft_term: RaftTerm,
+    /// When etcd's leases end.
+    expiries: BTreeMap<SessionId, Instant>,
+    /// The leases that etcd's previous leader knows.
+    deposed: BTreeSet<SessionId>,
+}
+
+impl ClaimStore {
+    /// An empty store.
+    pub fn new(kind: StoreKind) -> Self {
+        Self {
+            kind,
+            server: Server::ONLY,
+            claims: BTreeMap::new(),
+            sessions: BTreeMap::new(),
+            server_record: None,
+            last_number: 0,
+            wanted: BTreeSet::new(),
+            reports: Vec::new(),
+            raft_term: RaftTerm(1),
+            expiries: BTreeMap::new(),
+            deposed: BTreeSet::new(),
+        }
+    }
+
+    /// All claims.
+    pub const fn claims(&self) -> &BTreeMap<Slot, Stored<Claim>> {
+        &self.claims
+    }
+
+    /// All sessions.
+    pub const fn sessions(&self) -> &BTreeMap<SessionId, Stored<SessionRecord>> {
+        &self.sessions
+    }
+
+    /// What the server record says, or zero.
+    pub fn longest_lease(&self) -> Duration {
+        self.server_record.as_ref().map_or(Duration::ZERO, |stored| stored.content.longest_lease)
+    }
+
+    /// Whether [`take_reports`](Self::take_reports) would give any.
+    pub const fn has_reports(&self) -> bool {
+        !self.reports.is_empty()
+    }
+
+    /// What a watch has reported since the last call.
+    pub fn take_reports(&mut self) -> Vec<WatchReport> {
+        std::mem::take(&mut self.reports)
+    }
+
+    /// Carries out a call. `now` is the store's own clock.
+    ///
+    /// # Errors
+    /// The call is for another server, or this kind of store does not have the operation.
+    pub fn apply(&mut self, now: Instant, call: &Call) -> Result<Answer, Failure> {
+        if call.server != self.server && call.operation != Operation::ReadServer {
+            return Err(Failure::OtherServer);
+        }
+        let (is_etcd, is_postgres) = (self.kind == StoreKind::Etcd, self.kind == StoreKind::Postgres);
+        let answer = match &call.operation {
+            Operation::Claim(slot, by) => self.claim(slot, by),
+            Operation::Release(slot, version) => (version_of(self.claims.get(slot)) == Some(version))
+                .then(|| Answer::Deleted { was_wanted: self.delete_claim(slot) }),
+            Operation::Read { name, slots, waits } => {
+                let read = self.claims.iter().filter(|(slot, _)| slot.name == *name && slot.index < *slots);
+                let read: Vec<_> = read.map(owned).collect();
+                if *waits && is_postgres {
+                    self.wanted.extend(read.iter().map(|(slot, _)| slot.clone()));
+                }
+                Some(Answer::Claims(read))
+            }
+            Operation::ListOwn(id) => Some(Answer::Slots(self.slots_of(*id))),
+            Operation::ListClaims(except) => {
+                let others = self.claims.iter().filter(|(_, claim)| !except.contains(&claim.content.by.session));
+                Some(Answer::Claims(others.take(LISTED_MAX).map(owned).collect()))
+            }
+            Operation::OpenSession(id, record) => self.write_session(now, *id, None, record),
+            Operation::EndSession(id, version) => {
+                version_of(self.sessions.get(id)).is_some_and(|stored| is_etcd || stored == version).then(|| {
+                    self.delete_session(*id);
+                    Answer::Deleted { was_wanted: false }
+                })
+            }
+            Operation::RenewSession(id, version, record) if !is_etcd => {
+                self.write_session(now, *id, Some(version), record)
+            }
+            Operation::ReadSession(id) if !is_etcd => {
+                Some(Answer::Sessions(self.sessions.get_key_value(id).map(owned).into_iter().collect()))
+            }
+            Operation::ListSessions if !is_etcd => {
+                Some(Answer::Sessions(self.sessions.iter().take(LISTED_MAX).map(owned).collect()))
+            }
+            Operation::KeepAlive(id) if is_etcd => self.expiries.get_mut(id).filter(|end| now < **end).map(|end| {
+                *end = now.after(self.sessions[id].content.lease);
+                Answer::Alive(self.raft_term)
+            }),
+            Operation::Confirm(id) if is_etcd => self.sessions.get(id).map(|_| Answer::Alive(self.raft_term)),
+            Operation::ReadServer if is_postgres => {
+                Some(Answer::Server(Lookup { server: self.server, stored: self.server_record.clone() }))
+            }
+            Operation::WriteServer(version, record) if is_postgres => self.write_server(version.as_ref(), *record),
+            Operation::Rewrite(slot, version, claim) if is_postgres => (version_of(self.claims.get(slot))
+                == version.as_ref())
+            .then(|| Answer::Written(self.write_claim(slot, claim.clone()))),
+            Operation::RenewSession(..)
+            | Operation::ReadSession(_)
+            | Operation::ListSessions
+            | Operation::KeepAlive(_)
+            | Operation::Confirm(_)
+            | Operation::ReadServer
+            | Operation::WriteServer(..)
+            | Operation::Rewrite(..) => return Err(Failure::Refused("this store does not have the operation".into())),
+        };
+        Ok(answer.unwrap_or(Answer::Conflict))
+    }
+
+    fn version(&self, number: i64) -> Version {
+        Version { uid: Uid("".into()), number: Revision(number), written_on: self.server }
+    }
+
+    fn version_after(&self, replaced: Option<&Version>) -> Version {
+        self.version(replaced.map_or(0, |version| version.number.0) + 1)
+    }
+
+    fn slots_of(&self, id: SessionId) -> Vec<Slot> {
+        self.claims.iter().filter(|(_, claim)| claim.content.by.session == id).map(|(slot, _)| slot.clone()).collect()
+    }
+
+    fn claim(&mut self, slot: &Slot, by: &Claimant) -> Option<Answer> {
+        let lacks_lease = self.kind == StoreKind::Etcd && !self.sessions.contains_key(&by.session);
+        (!lacks_lease && !self.claims.contains_key(slot)).then(|| {
+            let token = Revision(self.last_number + 1);
+            Answer::Claimed(self.write_claim(slot, Claim { by: by.clone(), token }), token)
+        })
+    }
+
+    fn write_claim(&mut self, slot: &Slot, content: Claim) -> Version {
+        self.last_number += 1;
+        let version = self.version(self.last_number);
+        self.claims.insert(slot.clone(), Stored { version: version.clone(), content });
+        version
+    }
+
+    fn write_session(
+        &mut self,
+        now: Instant,
+        id: SessionId,
+        replaced: Option<&Version>,
+        record: &SessionRecord,
+    ) -> Option<Answer> {
+        let stored = self.sessions.get(&id);
+        if version_of(stored) != replaced {
+            return None;
+        }
+        let content = SessionRecord { has_gone: stored.is_some_and(|it| it.content.has_gone), ..record.clone() };
+        let version = self.version_after(replaced);
+        self.sessions.insert(id, Stored { version: version.clone(), content });
+        if self.kind == StoreKind::Etcd {
+            self.expiries.insert(id, now.after(record.lease));
+        }
+        Some(Answer::Written(version))
+    }
+
+    fn write_server(&mut self, replaced: Option<&Version>, content: ServerRecord) -> Option<Answer> {
+        (version_of(self.server_record.as_ref()) == replaced).then(|| {
+            // Until this write, a promoted server repeats the tokens that were lost.
+            self.last_number = self.last_number.max(i64::from(self.server.timeline - 1) << Server::CLOCK_BITS);
+            let version = self.version_after(replaced);
+            self.server_record = Some(Stored { version: version.clone(), content });
+            Answer::Written(version)
+        })
+    }
+
+    /// Deletes a claim without a condition, as an operator can. Says whether it was wanted.
+    pub fn delete_claim(&mut self, slot: &Slot) -> bool {
+        let (deleted, was_wanted) = (self.claims.remove(slot), self.wanted.remove(slot));
+        if let Some(claim) = deleted.filter(|_| was_wanted || self.kind != StoreKind::Postgres) {
+            let by = (self.kind != StoreKind::File).then_some(claim.content.by.session);
+            self.reports.push(WatchReport::Released(slot.clone(), by));
+        }
+        was_wanted
+    }
+
+    /// Deletes a session without a condition, as an operator can. In etcd its claims go with it.
+    pub fn delete_session(&mut self, id: SessionId) {
+        self.sessions.remove(&id);
+        if self.expiries.remove(&id).is_some() {
+            for slot in self.slots_of(id) {
+                self.delete_claim(&slot);
+            }
+        }
+    }
+
+    /// With files: the last process that relied on this session has ended.
+    pub fn mark_gone(&mut self, id: SessionId) {
+        if let Some(session) = self.sessions.get_mut(&id) {
+            session.content.has_gone = true;
+        }
+    }
+
+    /// When the next lease of etcd ends.
+    pub fn next_expiry(&self) -> Option<Instant> {
+        self.expiries.values().min().copied()
+    }
+
+    /// etcd revokes the leases that have ended. Until then they cannot be renewed, but their keys exist.
+    pub fn expire(&mut self, now: Instant) {
+        while let Some((&id, _)) = self.expiries.iter().find(|(_, end)| **end <= now) {
+            self.delete_session(id);
+        }
+    }
+
+    /// etcd gets a new leader, which starts all leases again.
+    pub fn elect(&mut self, now: Instant) {
+        self.raft_term.0 += 1;
+        self.deposed = self.expiries.keys().copied().collect();
+        for (id, end) in &mut self.expiries {
+            *end = now.after(self.sessions[id].content.lease);
+        }
+    }
+
+    /// What etcd's previous leader answers to a keep-alive, if it knows the lease. That renews nothing.
+    pub fn answer_of_deposed(&self, call: &Call) -> Option<Answer> {
+        matches!(&call.operation, Operation::KeepAlive(id) if self.deposed.contains(id))
+            .then(|| Answer::Alive(RaftTerm(self.raft_term.0 - 1)))
+    }
+
+    /// PostgreSQL starts again, and has lost nothing.
+    pub fn restart(&mut self) {
+        self.server.started = self.server.started.after(Duration::from_secs(1));
+    }
+
+    /// PostgreSQL fails over to a replica server. The writes that it has not had are lost.
+    pub fn fail_over(&mut self, replica: Self) {
+        *self = Self { server: Server { timeline: self.server.timeline + 1, ..self.server }, ..replica };
+        self.restart();
+    }
+}
+
+fn version_of<T>(stored: Option<&Stored<T>>) -> Option<&Version> {
+    stored.map(|stored| &stored.version)
+}
+
+fn owned<K: Clone, V: Clone>((key, value): (&K, &V)) -> (K, V) {
+    (key.clone(), value.clone())
+}

@@ -1,0 +1,136 @@
+//! One process with its clock, and the promises that it must keep by itself.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bellwether_core::election::{ClockReading, Instant, WallTime};
+use bellwether_core::locks::{
+    LockEffect, LockEvent, LockSettings, Locks, REPLY_TIMEOUT, Reply, StoreKind, Subject, Ticket, Wish,
+};
+
+use crate::{Promise, Verdict, Violation};
+
+/// The clock of a machine. The sidecar and its clients share it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Clock {
+    /// How many of its milliseconds pass in a true second.
+    pub rate: u64,
+    /// How far its wall clock is ahead at first.
+    pub ahead: Duration,
+}
+
+impl Clock {
+    pub const TRUE: Self = Self { rate: 1000, ahead: Duration::ZERO };
+    /// The boot clock at the beginning. Earlier instants must exist, because the core subtracts.
+    const UPTIME: u64 = 10_000_000_000_000;
+
+    pub fn read(self, now: Duration) -> ClockReading {
+        let passed = u64::try_from(now.as_nanos()).expect("a run is short") * self.rate / 1000;
+        let wall = WallTime::from_unix_nanos(1 << 60).after(self.ahead + Duration::from_nanos(passed));
+        ClockReading { boot: Instant::from_nanos(Self::UPTIME + passed), wall }
+    }
+
+    /// The first true time at which it shows this instant.
+    pub fn reaches(self, instant: Instant) -> Duration {
+        Duration::from_nanos(instant.nanos().saturating_sub(Self::UPTIME).saturating_mul(1000).div_ceil(self.rate))
+    }
+
+    /// The true time at which `time` has passed on this clock since `start`.
+    pub fn after(self, start: Duration, time: Duration) -> Duration {
+        self.reaches(self.read(start).boot.after(time))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Process {
+    pub locks: Locks,
+    pub clock: Clock,
+    kind: StoreKind,
+    calls: BTreeSet<Subject>,
+    /// The open requests, and when their replies are due.
+    requests: BTreeMap<Ticket, (Wish, Instant)>,
+}
+
+impl Process {
+    pub fn new(settings: LockSettings, clock: Clock) -> Self {
+        let kind = settings.kind;
+        Self { locks: Locks::new(settings), clock, kind, calls: BTreeSet::new(), requests: BTreeMap::new() }
+    }
+
+    /// The true time of its next timeout.
+    pub fn wakes_at(&self) -> Option<Duration> {
+        self.locks.poll_timeout().map(|instant| self.clock.reaches(instant))
+    }
+
+    /// Hands in an event, or else the timeout.
+    pub fn step(&mut self, now: Duration, event: Option<LockEvent>) -> Result<Vec<LockEffect>, Violation> {
+        let reading = self.clock.read(now);
+        let is_due = |locks: &Locks| locks.poll_timeout().is_some_and(|at| at <= reading.boot);
+        let mut is_only_keep = false;
+        if let Some(event) = event {
+            if let LockEvent::Request(_, request) = &event {
+                is_only_keep = matches!(request.wish, Wish::Keep { .. }) && !is_due(&self.locks);
+            }
+            self.note(reading.boot, &event);
+            self.locks.handle_event(reading, event);
+        } else {
+            self.locks.handle_timeout(reading);
+            Promise::NoSpin.unless(!is_due(&self.locks), || "the timeout is due again at once".into())?;
+        }
+        let effects: Vec<_> = std::iter::from_fn(|| self.locks.poll_effect()).collect();
+        for effect in &effects {
+            match effect {
+                LockEffect::Call(call) => {
+                    // Any event can make a process look at the holders that its waiters depend on.
+                    let is_for_waiter = matches!(call.subject, Subject::Peer(_)) && self.locks.counts().waiting > 0;
+                    Promise::KeepIsLocal.unless(!is_only_keep || is_for_waiter, || format!("{call:?}"))?;
+                    Promise::FewCalls.unless(self.calls.insert(call.subject.clone()), || format!("second {call:?}"))?;
+                }
+                LockEffect::Reply(ticket, reply) => self.judge_reply(*ticket, reply)?,
+                LockEffect::Exit => {
+                    Promise::OneReply.unless(self.requests.is_empty(), || format!("exit with {:?}", self.requests))?;
+                }
+                LockEffect::Watch | LockEffect::Unwatch | LockEffect::Tell(_) => {}
+            }
+        }
+        let about_names = self.calls.iter().filter(|subject| matches!(subject, Subject::Name(_))).count();
+        Promise::FewCalls.unless(about_names <= self.kind.calls_max(), || format!("{:?}", self.calls))?;
+        let wake = self.locks.poll_timeout();
+        let missed = self.requests.iter().find(|(_, (_, due))| wake.is_none_or(|at| at > reading.boot.max(*due)));
+        Promise::OneReply.unless(missed.is_none(), || format!("{missed:?} is open, and the timeout is {wake:?}"))?;
+        Ok(effects)
+    }
+
+    fn note(&mut self, now: Instant, event: &LockEvent) {
+        match event {
+            LockEvent::Request(ticket, request) => {
+                let limit = match request.wish {
+                    Wish::Take { wait, .. } => wait + REPLY_TIMEOUT,
+                    Wish::Keep { .. } | Wish::Release => REPLY_TIMEOUT,
+                };
+                self.requests.insert(*ticket, (request.wish, now.after(limit)));
+            }
+            LockEvent::Cancel(ticket, _) => drop(self.requests.remove(ticket)),
+            LockEvent::Answered(subject, _) => drop(self.calls.remove(subject)),
+            LockEvent::Watch(_) | LockEvent::Stop => {}
+        }
+    }
+
+    fn judge_reply(&mut self, ticket: Ticket, reply: &Reply) -> Verdict {
+        let wish = self.requests.remove(&ticket).map(|(wish, _)| wish);
+        let fits = wish.is_some_and(|wish| match (wish, reply) {
+            (Wish::Take { of, valid_for, .. }, Reply::Granted(grant)) => {
+                grant.index < of && (Duration::from_millis(1)..=valid_for).contains(&grant.valid_for)
+            }
+            (Wish::Keep { token, valid_for }, Reply::Granted(grant)) => {
+                grant.term.token == token && (Duration::from_millis(1)..=valid_for).contains(&grant.valid_for)
+            }
+            (Wish::Take { .. }, Reply::Held(_) | Reply::Over)
+            | (Wish::Keep { .. }, Reply::Over)
+            | (Wish::Release, Reply::Released)
+            | (_, Reply::Unknown(_)) => true,
+            _ => false,
+        });
+        Promise::OneReply.unless(fits, || format!("{ticket:?} with {wish:?} gets {reply:?}"))
+    }
+}

@@ -1,0 +1,61 @@
+//! Who may act on each slot, by the true time that no process knows.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bellwether_core::election::Term;
+use bellwether_core::locks::{Owner, Slot};
+
+use crate::{Promise, Verdict};
+
+/// The last owner of a slot.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Right {
+    pub owner: Owner,
+    pub term: Term,
+    /// The end of its longest answer.
+    pub until: Duration,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Rights(BTreeMap<Slot, Right>);
+
+impl Rights {
+    /// An owner has an answer that is valid from `now`.
+    pub fn grant(&mut self, now: Duration, slot: Slot, mut new: Right) -> Verdict {
+        if let Some(last) = self.0.get(&slot) {
+            let what = || format!("{slot:?} goes to {new:?} after {last:?}");
+            if last.owner == new.owner {
+                Promise::TermsGrow.unless(last.term <= new.term, what)?;
+                new.until = new.until.max(last.until);
+            } else {
+                Promise::OneHolder.unless(last.until <= now, what)?;
+                Promise::TermsGrow.unless(last.term < new.term, what)?;
+            }
+        }
+        self.0.insert(slot, new);
+        Ok(())
+    }
+
+    /// The owner acts no more.
+    pub fn give_up(&mut self, owner: &Owner) {
+        for right in self.0.values_mut().filter(|right| right.owner == *owner) {
+            right.until = Duration::ZERO;
+        }
+    }
+
+    /// An operator has deleted the claim of this term, so the next owner need not wait for it.
+    pub fn excuse(&mut self, slot: &Slot, term: Term) {
+        if let Some(right) = self.0.get_mut(slot).filter(|right| right.term == term) {
+            right.until = Duration::ZERO;
+        }
+    }
+
+    pub fn last(&self, slot: &Slot) -> Option<&Right> {
+        self.0.get(slot)
+    }
+
+    pub fn valid(&self, now: Duration) -> impl Iterator<Item = &Right> {
+        self.0.values().filter(move |right| now < right.until)
+    }
+}

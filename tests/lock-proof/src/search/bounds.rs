@@ -1,0 +1,151 @@
+//! What each search covers.
+
+use bellwether_core::locks::StoreKind;
+use bellwether_core::protections::Protection;
+
+use super::state::Step::{self, ChangeServer, Freeze, Lag, Release, Take, Tick};
+
+/// One search: where it starts, and how much may happen from there.
+#[derive(Clone, Copy, Debug)]
+pub struct Bound {
+    /// For `--only`.
+    pub name: &'static str,
+    /// Without any one of these, the search must find a broken promise.
+    pub controls: &'static [Protection],
+    pub(super) kind: StoreKind,
+    /// The leases of both processes, in ticks.
+    pub(super) leases: [u64; 2],
+    /// These steps lead to the first state. After each, the store serves all calls.
+    pub(super) start: &'static [Step],
+    pub(super) left: Left,
+    /// Calls that are not disturbed are served at once, in one fixed order. Otherwise any step can come between them.
+    pub(super) is_in_order: bool,
+    /// The search must reach these, or it would show too little.
+    pub(super) reaches: &'static [Sight],
+}
+
+/// How many more steps of each kind may happen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Left {
+    pub ticks: u8,
+    /// New owners at each process.
+    pub takes: [u8; 2],
+    pub faults: u8,
+    pub freezes: u8,
+    pub server_changes: u8,
+}
+
+impl Left {
+    /// For the steps before the first state.
+    pub const PLENTY: Self = Self { ticks: 9, takes: [9, 9], faults: 9, freezes: 9, server_changes: 9 };
+}
+
+const fn left(ticks: u8, takes: [u8; 2], faults: u8, freezes: u8, server_changes: u8) -> Left {
+    Left { ticks, takes, faults, freezes, server_changes }
+}
+
+/// Something that can happen without breaking a promise.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sight {
+    /// An owner gets the lock that another has released.
+    Handover,
+    /// An owner gets the lock that another has not released.
+    Takeover,
+    /// A holder learns that its session has ended.
+    LostLock,
+    /// A claim is written again on a new server.
+    Rewrite,
+    /// A claim is written after its call has failed.
+    LateClaim,
+}
+
+impl Sight {
+    pub const fn bit(self) -> u8 {
+        1 << self as u8
+    }
+}
+
+const A_HOLDS: &[Step] = &[Take(0)];
+const B_HAS_A_SESSION: &[Step] = &[Take(1), Release(1)];
+/// The replica server has a's session, but not its claim.
+const A_HOLDS_UNREPLICATED: &[Step] = &[Take(0), Release(0), Tick, Lag, Take(0)];
+
+const RECORDS: Bound = Bound {
+    name: "",
+    controls: &[],
+    kind: StoreKind::Lease,
+    leases: [2, 2],
+    start: &[],
+    left: Left::PLENTY,
+    is_in_order: true,
+    reaches: &[Sight::Handover, Sight::Takeover],
+};
+const POSTGRES: Bound =
+    Bound { kind: StoreKind::Postgres, reaches: &[Sight::Handover, Sight::Takeover, Sight::Rewrite], ..RECORDS };
+const ETCD: Bound =
+    Bound { kind: StoreKind::Etcd, reaches: &[Sight::Handover, Sight::Takeover, Sight::LostLock], ..RECORDS };
+
+/// The searches of `make test`.
+pub const SMALL: &[Bound] = &[
+    Bound {
+        name: "takeover",
+        controls: &[
+            Protection::NoSessionEnd,
+            Protection::NoSessionWait,
+            Protection::LocksOutliveSession,
+            Protection::NoAnswerWait,
+            Protection::NoMargin,
+            Protection::LatestSend,
+        ],
+        start: A_HOLDS,
+        left: left(3, [0, 1], 1, 0, 0),
+        reaches: &[Sight::Handover, Sight::Takeover, Sight::LostLock],
+        ..RECORDS
+    },
+    Bound {
+        name: "sweep",
+        controls: &[Protection::SessionReadFirst],
+        start: B_HAS_A_SESSION,
+        left: left(1, [1, 1], 1, 0, 0),
+        reaches: &[Sight::Handover, Sight::LateClaim],
+        ..RECORDS
+    },
+    Bound {
+        name: "failover",
+        controls: &[Protection::NoServerWait, Protection::NoRewrite, Protection::LateRewriteCounts],
+        start: A_HOLDS_UNREPLICATED,
+        left: left(2, [0, 1], 1, 0, 1),
+        ..POSTGRES
+    },
+    Bound {
+        name: "longer-lease",
+        controls: &[Protection::NoLongestLease],
+        leases: [3, 2],
+        start: &[Take(0), Release(0), Tick, Lag, Take(0), Freeze(0), ChangeServer],
+        left: left(3, [0, 1], 0, 0, 0),
+        ..POSTGRES
+    },
+    Bound {
+        name: "etcd",
+        controls: &[Protection::NoRaftTermCheck, Protection::NoConfirm],
+        start: A_HOLDS,
+        left: left(3, [0, 1], 1, 0, 1),
+        ..ETCD
+    },
+];
+
+/// The searches of `make soak`.
+pub const LARGE: &[Bound] = &[
+    Bound { name: "records-from-nothing", left: left(3, [1, 1], 1, 0, 0), ..RECORDS },
+    Bound { name: "records-frozen", start: A_HOLDS, left: left(4, [1, 1], 0, 1, 0), ..RECORDS },
+    Bound { name: "postgres-from-nothing", left: left(3, [1, 1], 1, 0, 1), ..POSTGRES },
+    Bound { name: "etcd-from-nothing", left: left(3, [1, 1], 1, 0, 1), ..ETCD },
+    Bound {
+        name: "postgres-in-any-order",
+        start: A_HOLDS_UNREPLICATED,
+        left: left(2, [0, 1], 0, 0, 1),
+        is_in_order: false,
+        reaches: &[Sight::Handover, Sight::Rewrite],
+        ..POSTGRES
+    },
+];

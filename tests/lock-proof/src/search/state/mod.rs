@@ -1,0 +1,337 @@
+//! The state of two processes and their store, and what each step does to it.
+
+mod steps;
+
+use std::time::Duration;
+
+use bellwether_core::election::{Epoch, Identity, Instant, Revision, Timings, TimingsRequest};
+use bellwether_core::locks::{
+    Answer, Call, Failure, LockEffect, LockEvent, LockName, LockNotice, LockSettings, Operation, Owner, Reply, Request,
+    Slot, StoreKind, Ticket, VALID_FOR_MAX, VALID_FOR_MIN, WatchReport, Wish,
+};
+use bellwether_core::model::ClaimStore;
+
+pub(super) use self::steps::Step;
+use super::bounds::{Bound, Left, Sight};
+use super::shared::{Shared, Unhashed};
+use crate::process::{Clock, Process};
+use crate::rights::{Right, Rights};
+use crate::{Verdict, Violation};
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Stage {
+    Sent,
+    Disturbed,
+    Landed(Result<Answer, Failure>),
+    Failed,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Client {
+    Idle,
+    /// It has sent its request at this time.
+    Waits(Duration),
+    Holds(Revision),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Side {
+    process: Process,
+    /// In the order of their subjects, so that the order of sending makes no new state.
+    pub calls: Vec<(Shared<Call>, Stage)>,
+    is_frozen: bool,
+    is_watching: bool,
+    client: Client,
+    owner: Owner,
+    name: LockName,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct State {
+    now: Duration,
+    pub left: Left,
+    store: Shared<ClaimStore>,
+    replica: Option<Shared<ClaimStore>>,
+    pub sides: [Shared<Side>; 2],
+    rights: Shared<Rights>,
+    pub violation: Option<Box<Violation>>,
+    /// What has happened in the step that first led here, one bit for each [`Sight`].
+    pub seen: Unhashed<u8>,
+}
+
+/// The request that waits has a ticket of its own. All others get their reply at once, or are cancelled.
+const WAITING: Ticket = Ticket(0);
+const AT_ONCE: Ticket = Ticket(1);
+
+impl Side {
+    fn new(bound: &Bound, at: usize) -> Self {
+        let request = TimingsRequest {
+            lease_ttl: Some(Duration::from_secs(bound.leases[at])),
+            // So that each tick has a renewal.
+            keepalive_interval: Some(Duration::from_millis(600)),
+            attempt_timeout: Some(Duration::from_millis(400)),
+            ..TimingsRequest::default()
+        };
+        let settings = LockSettings {
+            identity: Identity::new(["a", "b"][at]),
+            epoch: Epoch(0),
+            timings: Timings::new(request).expect("the timings fit each lease"),
+            kind: bound.kind,
+            seed: (at as u64 + 1) << 8,
+        };
+        Self {
+            // Only the margin protects the first process from its slow clock.
+            process: Process::new(settings, Clock { rate: [900, 1000][at], ..Clock::TRUE }),
+            calls: Vec::new(),
+            is_frozen: false,
+            is_watching: false,
+            client: Client::Idle,
+            owner: Owner::parse("none").expect("it is short"),
+            name: LockName::parse("n").expect("it is short"),
+        }
+    }
+}
+
+impl State {
+    pub fn new(bound: &Bound) -> Self {
+        let mut state = Self {
+            now: Duration::ZERO,
+            left: Left::PLENTY,
+            store: Shared::new(ClaimStore::new(bound.kind)),
+            replica: None,
+            sides: [0, 1].map(|at| Shared::new(Side::new(bound, at))),
+            rights: Shared::new(Rights::default()),
+            violation: None,
+            seen: Unhashed(0),
+        };
+        for step in bound.start {
+            let mut next = Some(*step);
+            while let Some(step) = next {
+                state.take(bound.kind, step).expect("no control breaks a promise so early");
+                next = (0..2).find(|at| !state.sides[*at].calls.is_empty()).map(|at| Step::Serve(at, 0));
+            }
+        }
+        Self { left: bound.left, seen: Unhashed(0), ..state }
+    }
+
+    pub fn take(&mut self, kind: StoreKind, step: Step) -> Verdict {
+        self.seen.0 = 0;
+        match step {
+            Step::Tick => return self.tick(),
+            Step::Serve(at, index) => {
+                let call = self.sides[at].calls[index].0.clone();
+                let outcome = self.apply(&call);
+                self.end_call(at, index, outcome)?;
+            }
+            Step::Mislead(at, index) => {
+                self.left.faults -= 1;
+                let answer = self.store.answer_of_deposed(&self.sides[at].calls[index].0);
+                self.end_call(at, index, Ok(answer.expect("the step was offered")))?;
+            }
+            Step::Disturb(at, index) => {
+                self.left.faults -= 1;
+                self.sides[at].edit().calls[index].1 = Stage::Disturbed;
+            }
+            Step::Land(at, index) => self.land(at, index),
+            Step::Answer(at, index) => {
+                let Stage::Landed(outcome) = self.sides[at].calls[index].1.clone() else { unreachable!("not offered") };
+                self.end_call(at, index, outcome)?;
+            }
+            Step::Fail(at, index) => self.fail(at, index)?,
+            Step::Freeze(at) => {
+                self.left.freezes -= 1;
+                let side = self.sides[at].edit();
+                side.is_frozen = true;
+                side.calls.iter_mut().filter(|it| it.1 == Stage::Sent).for_each(|it| it.1 = Stage::Disturbed);
+            }
+            Step::Thaw(at) => {
+                self.sides[at].edit().is_frozen = false;
+                self.keep(at, VALID_FOR_MAX)?;
+                self.wake(at)?;
+            }
+            Step::Take(at) => self.begin_owner(at)?,
+            Step::Release(at) => {
+                self.sides[at].edit().client = Client::Idle;
+                self.rights.edit().give_up(&self.sides[at].owner);
+                self.ask(at, AT_ONCE, Wish::Release)?;
+            }
+            Step::FallSilent(at) => {
+                self.left.faults -= 1;
+                self.keep(at, VALID_FOR_MIN)?;
+                self.sides[at].edit().client = Client::Idle;
+                // The process may release the lock before the next tick.
+                self.now += VALID_FOR_MIN * 2;
+                (0..2).try_for_each(|at| self.wake(at))?;
+            }
+            Step::Lag => self.replica = Some(self.store.clone()),
+            Step::ChangeServer => self.change_server(kind),
+        }
+        self.publish()
+    }
+
+    fn store_time(&self) -> Instant {
+        Clock::TRUE.read(self.now).boot
+    }
+
+    fn tick(&mut self) -> Verdict {
+        self.left.ticks -= 1;
+        self.now = Duration::from_secs(self.now.as_secs() + 1);
+        let now = self.store_time();
+        if self.store.next_expiry().is_some_and(|end| end <= now) {
+            self.store.edit().expire(now);
+        }
+        for at in 0..2 {
+            self.wake(at)?;
+            self.keep(at, VALID_FOR_MAX)?;
+        }
+        self.publish()
+    }
+
+    fn change_server(&mut self, kind: StoreKind) {
+        self.left.server_changes -= 1;
+        if kind == StoreKind::Etcd {
+            let now = self.store_time();
+            self.store.edit().elect(now);
+        } else {
+            let replica = ClaimStore::clone(&self.replica.take().unwrap_or_else(|| self.store.clone()));
+            self.store.edit().fail_over(replica);
+        }
+    }
+
+    fn apply(&mut self, call: &Call) -> Result<Answer, Failure> {
+        let now = self.store_time();
+        let outcome = self.store.edit().apply(now, call);
+        if matches!((&call.operation, &outcome), (Operation::Rewrite(..), Ok(Answer::Written(_)))) {
+            self.see(Sight::Rewrite);
+        }
+        outcome
+    }
+
+    fn land(&mut self, at: usize, index: usize) {
+        let (call, stage) = self.sides[at].calls[index].clone();
+        let outcome = self.apply(&call);
+        if stage == Stage::Failed {
+            self.sides[at].edit().calls.remove(index);
+            if matches!(outcome, Ok(Answer::Claimed(..))) {
+                self.see(Sight::LateClaim);
+            }
+        } else {
+            self.sides[at].edit().calls[index].1 = Stage::Landed(outcome);
+        }
+    }
+
+    fn fail(&mut self, at: usize, index: usize) -> Verdict {
+        let (call, stage) = self.sides[at].calls[index].clone();
+        if stage == Stage::Disturbed && !only_reads(&call.operation) {
+            self.sides[at].edit().calls.push((call, Stage::Failed));
+        }
+        self.end_call(at, index, Err(Failure::Unavailable("no answer".into())))
+    }
+
+    fn end_call(&mut self, at: usize, index: usize, outcome: Result<Answer, Failure>) -> Verdict {
+        let (call, _) = self.sides[at].edit().calls.remove(index);
+        self.hand_in(at, Some(LockEvent::Answered(call.subject.clone(), outcome)))?;
+        self.keep(at, VALID_FOR_MAX)
+    }
+
+    /// Watches report at once. That of a frozen process misses the release.
+    fn publish(&mut self) -> Verdict {
+        if !self.store.has_reports() {
+            return Ok(());
+        }
+        for report in self.store.edit().take_reports() {
+            for at in 0..2 {
+                if self.sides[at].is_watching && !self.sides[at].is_frozen {
+                    self.hand_in(at, Some(LockEvent::Watch(report.clone())))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn wake(&mut self, at: usize) -> Verdict {
+        let side = &self.sides[at];
+        let is_due = !side.is_frozen && side.process.wakes_at().is_some_and(|time| time <= self.now);
+        if is_due { self.hand_in(at, None) } else { Ok(()) }
+    }
+
+    fn begin_owner(&mut self, at: usize) -> Verdict {
+        self.left.takes[at] -= 1;
+        let side = self.sides[at].edit();
+        side.owner = Owner::parse(&format!("{}{}", ["a", "b"][at], self.left.takes[at])).expect("it is short");
+        side.client = Client::Waits(self.now);
+        self.ask(at, WAITING, Wish::Take { of: 1, wait: VALID_FOR_MAX, valid_for: VALID_FOR_MAX })
+    }
+
+    fn keep(&mut self, at: usize, valid_for: Duration) -> Verdict {
+        match self.sides[at].client {
+            Client::Holds(token) if !self.sides[at].is_frozen => self.ask(at, AT_ONCE, Wish::Keep { token, valid_for }),
+            Client::Holds(_) | Client::Idle | Client::Waits(_) => Ok(()),
+        }
+    }
+
+    fn ask(&mut self, at: usize, ticket: Ticket, wish: Wish) -> Verdict {
+        let (name, owner) = (self.sides[at].name.clone(), self.sides[at].owner.clone());
+        self.hand_in(at, Some(LockEvent::Request(ticket, Request { name, owner, wish })))
+    }
+
+    fn hand_in(&mut self, at: usize, event: Option<LockEvent>) -> Verdict {
+        let mut watch_begins = false;
+        for effect in self.sides[at].edit().process.step(self.now, event)? {
+            let side = self.sides[at].edit();
+            match effect {
+                LockEffect::Call(call) => side.calls.push((Shared::new(call), Stage::Sent)),
+                LockEffect::Reply(ticket, reply) => self.receive(at, ticket, &reply)?,
+                LockEffect::Watch => (side.is_watching, watch_begins) = (true, true),
+                LockEffect::Unwatch => (side.is_watching, watch_begins) = (false, false),
+                LockEffect::Tell(LockNotice::SessionLost(1)) => self.see(Sight::LostLock),
+                LockEffect::Tell(_) | LockEffect::Exit => {}
+            }
+        }
+        self.sides[at].edit().calls.sort_by_key(|(call, stage)| (*stage == Stage::Failed, call.subject.clone()));
+        if watch_begins { self.hand_in(at, Some(LockEvent::Watch(WatchReport::Began))) } else { Ok(()) }
+    }
+
+    fn receive(&mut self, at: usize, ticket: Ticket, reply: &Reply) -> Verdict {
+        let side = self.sides[at].edit();
+        let sent = match side.client {
+            Client::Waits(sent) if ticket == WAITING => sent,
+            Client::Holds(_) => self.now,
+            Client::Waits(_) | Client::Idle => return Ok(()),
+        };
+        let Reply::Granted(grant) = reply else {
+            if ticket == WAITING || *reply == Reply::Over {
+                side.client = Client::Idle;
+            }
+            return Ok(());
+        };
+        side.client = Client::Holds(grant.term.token);
+        let (slot, owner) = (Slot { name: side.name.clone(), index: grant.index }, side.owner.clone());
+        let until = side.process.clock.after(sent, grant.waited + grant.valid_for);
+        if let Some(last) = self.rights.last(&slot).filter(|last| last.owner != owner) {
+            self.see(if last.until.is_zero() { Sight::Handover } else { Sight::Takeover });
+        }
+        self.rights.edit().grant(self.now, slot, Right { owner, term: grant.term, until })
+    }
+
+    pub const fn shows(&self, sight: Sight) -> bool {
+        self.seen.0 & sight.bit() != 0
+    }
+
+    const fn see(&mut self, sight: Sight) {
+        self.seen.0 |= sight.bit();
+    }
+}
+
+const fn only_reads(operation: &Operation) -> bool {
+    matches!(
+        operation,
+        Operation::Read { .. }
+            | Operation::ListOwn(_)
+            | Operation::ListClaims(_)
+            | Operation::ReadSession(_)
+            | Operation::ListSessions
+            | Operation::Confirm(_)
+            | Operation::ReadServer
+    )
+}

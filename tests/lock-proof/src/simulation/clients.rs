@@ -1,0 +1,204 @@
+//! The applications. Each takes a lock as a new owner, keeps it for a while, and releases it or falls silent.
+
+use std::time::Duration;
+
+use bellwether_core::election::Revision;
+use bellwether_core::locks::{Grant, LockEvent, Owner, Reply, Request, Slot, Ticket, Wish};
+
+use super::phases::Phase;
+use super::plan::Draw as _;
+use super::world::{Event, World};
+use crate::rights::Right;
+use crate::{Promise, Verdict};
+
+/// The longest `valid_for` that a client asks for.
+pub(super) const VALID_FOR_LONGEST: Duration = Duration::from_secs(10);
+/// The longest `wait`.
+pub(super) const WAIT_LONGEST: Duration = Duration::from_secs(20);
+
+pub(super) struct Client {
+    machine: usize,
+    task: Option<Task>,
+    /// The number of its next [`Event::Acts`].
+    plan: u64,
+    /// The last name that it has had in [`Phase::Turns`].
+    pub had_turn: Option<usize>,
+}
+
+/// One use of a lock.
+struct Task {
+    owner: Owner,
+    /// An index of the plan's names.
+    name: usize,
+    /// The open request, and when it was sent.
+    asked: Option<(Ticket, Duration)>,
+    held: Option<Held>,
+}
+
+#[derive(Clone, Copy)]
+struct Held {
+    token: Revision,
+    work_ends: Duration,
+    /// The end of the last answer.
+    until: Duration,
+}
+
+impl Client {
+    pub const fn on(machine: usize) -> Self {
+        Self { machine, task: None, plan: 0, had_turn: None }
+    }
+
+    pub const fn is_idle(&self) -> bool {
+        self.task.is_none()
+    }
+}
+
+impl World<'_> {
+    fn clients_of(&self, at: usize) -> Vec<usize> {
+        (0..self.clients.len()).filter(|client| self.clients[*client].machine == at).collect()
+    }
+
+    /// The machine has a new process. The owners from before go on until their answers end, and ask no more.
+    pub fn begin_clients(&mut self, at: usize) {
+        for client in self.clients_of(at) {
+            self.rest(client);
+        }
+    }
+
+    pub fn end_clients(&mut self, at: usize) {
+        let prefix = format!("p{at}-");
+        let valid = self.rights.valid(self.now).filter(|right| right.owner.as_str().starts_with(&prefix));
+        for owner in valid.map(|right| right.owner.clone()).collect::<Vec<_>>() {
+            self.rights.give_up(&owner);
+        }
+    }
+
+    fn act_in(&mut self, client: usize, time: Duration) {
+        let plan = self.number();
+        self.clients[client].plan = plan;
+        self.schedule(self.now + time, Event::Acts(client, plan));
+    }
+
+    /// Ends its task. In [`Phase::Turns`] the next one begins at once, which is the hardest case for other waiters.
+    fn rest(&mut self, client: usize) {
+        self.clients[client].task = None;
+        let longest = if self.phase == Phase::Faults { self.random.millis(&[0, 500, 5000]) } else { Duration::ZERO };
+        let time = self.random.up_to(longest);
+        self.act_in(client, time);
+    }
+
+    pub fn act(&mut self, client: usize, plan: u64) -> Verdict {
+        let at = self.clients[client].machine;
+        if self.clients[client].plan != plan || self.machines[at].process.is_none() {
+            return Ok(());
+        }
+        let Some(task) = &mut self.clients[client].task else { return self.begin_task(client) };
+        let (name, owner, held) = (self.plan.names[task.name].0.clone(), task.owner.clone(), task.held);
+        let is_rough = self.phase == Phase::Faults;
+        if let Some((ticket, _)) = task.asked {
+            if self.random.chance(50) {
+                self.rest(client);
+                return self.hand_in(at, Some(LockEvent::Cancel(ticket, name)));
+            }
+        } else if let Some(held) = held.filter(|held| self.now < held.work_ends && is_rough) {
+            let wish = Wish::Keep { token: held.token, valid_for: self.valid_for() };
+            return if self.random.chance(90) { self.ask(client, wish) } else { self.take(client) };
+        } else if is_rough && self.random.chance(15) {
+            self.rest(client);
+            return Ok(());
+        } else if held.is_none() && is_rough && self.random.chance(60) {
+            return self.take(client);
+        }
+        self.rest(client);
+        self.rights.give_up(&owner);
+        let ticket = Ticket(self.number());
+        self.hand_in(at, Some(LockEvent::Request(ticket, Request { name, owner, wish: Wish::Release })))
+    }
+
+    fn begin_task(&mut self, client: usize) -> Verdict {
+        let name = match self.phase {
+            Phase::Faults => self.random.index(self.plan.names.len()),
+            Phase::Turns(name) => name,
+            Phase::Rest | Phase::Stops | Phase::Over => return Ok(()),
+        };
+        let (at, number) = (self.clients[client].machine, self.number());
+        let owner = Owner::parse(&format!("p{at}-{}-{number}", self.machines[at].life)).expect("it is short");
+        self.clients[client].task = Some(Task { owner, name, asked: None, held: None });
+        self.take(client)
+    }
+
+    fn valid_for(&mut self) -> Duration {
+        self.random.millis(&[50, 1000, 5000, 10_000]).min(VALID_FOR_LONGEST)
+    }
+
+    fn take(&mut self, client: usize) -> Verdict {
+        let of = self.plan.names[self.clients[client].task.as_ref().expect("it has a task").name].1;
+        let is_rough = self.phase == Phase::Faults;
+        let wait = if is_rough { self.random.millis(&[0, 300, 5000, 20_000]) } else { WAIT_LONGEST };
+        if is_rough && self.random.chance(15) {
+            let patience = self.random.up_to(wait / 4 + self.plan.latency * 3);
+            self.act_in(client, patience);
+        }
+        let valid_for = self.valid_for();
+        self.ask(client, Wish::Take { of, wait, valid_for })
+    }
+
+    fn ask(&mut self, client: usize, wish: Wish) -> Verdict {
+        let ticket = Ticket(self.number());
+        let Client { machine, task, .. } = &mut self.clients[client];
+        let (at, task) = (*machine, task.as_mut().expect("it has a task"));
+        task.asked = Some((ticket, self.now));
+        let request = Request { name: self.plan.names[task.name].0.clone(), owner: task.owner.clone(), wish };
+        self.hand_in(at, Some(LockEvent::Request(ticket, request)))
+    }
+
+    pub fn receive(&mut self, ticket: Ticket, reply: &Reply) -> Verdict {
+        let asker = self.clients.iter_mut().enumerate().find_map(|(client, it)| {
+            let task = it.task.as_mut()?;
+            Some((client, task.asked.take_if(|(open, _)| *open == ticket)?.1, task.held))
+        });
+        let Some((client, sent, held)) = asker else { return Ok(()) };
+        if let Some(held) = held.filter(|held| self.plan.has_no_faults() && self.now < held.until) {
+            let is_kept = matches!(reply, Reply::Granted(grant) if grant.term.token == held.token);
+            Promise::HolderKeeps.unless(is_kept, || format!("{ticket:?} gets {reply:?}"))?;
+        }
+        match reply {
+            Reply::Granted(grant) => return self.accept(client, sent, *grant),
+            Reply::Over => self.rest(client),
+            Reply::Held(_) | Reply::Unknown(_) | Reply::Released | Reply::Refused(_) => {
+                let pause = self.random.millis(&[20, 300]);
+                self.act_in(client, pause);
+            }
+        }
+        Ok(())
+    }
+
+    fn accept(&mut self, client: usize, sent: Duration, grant: Grant) -> Verdict {
+        let Client { machine, task, had_turn, .. } = &mut self.clients[client];
+        let (plan, task) = (self.plan.machines[*machine], task.as_mut().expect("it has asked"));
+        let until = plan.clock.after(sent, grant.waited + grant.valid_for);
+        let slot = Slot { name: self.plan.names[task.name].0.clone(), index: grant.index };
+        let is_new = task.held.is_none_or(|held| held.token != grant.term.token);
+        let work_ends = task.held.map_or_else(|| self.now + self.random.up_to(self.plan.work), |held| held.work_ends);
+        task.held = Some(Held { token: grant.term.token, work_ends, until });
+        if self.phase == Phase::Turns(task.name) {
+            *had_turn = Some(task.name);
+        }
+        if let Some(deleted) = self.deleted.get(&(slot.clone(), grant.term)) {
+            let is_in_time = self.now <= plan.clock.after(*deleted, plan.timings.lease_ttl());
+            Promise::DeletionNoticed.unless(is_in_time, || format!("{slot:?} was deleted at {deleted:?}"))?;
+        } else if self.now < until {
+            self.rights.grant(self.now, slot, Right { owner: task.owner.clone(), term: grant.term, until })?;
+        }
+        self.count(if is_new { "locks taken" } else { "locks kept" });
+        let pause = if self.phase == Phase::Faults {
+            // One client in twenty asks too late.
+            let left = until.saturating_sub(self.now) * if self.random.chance(5) { 2 } else { 1 };
+            self.random.up_to(left).min(work_ends.saturating_sub(self.now))
+        } else {
+            Duration::from_millis(40)
+        };
+        self.act_in(client, pause);
+        Ok(())
+    }
+}

@@ -1,0 +1,123 @@
+//! What happens to processes and stores. `network.rs` has what happens to single calls.
+
+use std::time::Duration;
+
+use bellwether_core::election::Term;
+use bellwether_core::locks::{StoreKind, WatchReport};
+
+use super::phases::Phase;
+use super::plan::Draw as _;
+use super::world::{Event, World};
+use crate::Verdict;
+use crate::process::Clock;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    Kill,
+    Stop,
+    Freeze,
+    Partition,
+    WatchEnds,
+    WatchFallsSilent,
+    Outage,
+    /// etcd has a new leader, and one process still reaches the old one.
+    Election,
+    Restart,
+    Failover,
+    DeleteClaim,
+    DeleteSession,
+}
+
+impl Fault {
+    /// All that the promises hold against.
+    pub fn of(kind: StoreKind) -> Vec<Self> {
+        let of_store: &[Self] = match kind {
+            StoreKind::Etcd => &[Self::Election, Self::Election],
+            StoreKind::Postgres => &[Self::Restart, Self::Failover, Self::Failover],
+            StoreKind::Lease | StoreKind::File => &[Self::Outage],
+        };
+        [&[Self::Kill, Self::Stop, Self::Freeze, Self::Partition, Self::WatchEnds, Self::WatchFallsSilent], of_store]
+            .concat()
+    }
+}
+
+impl World<'_> {
+    pub fn cause_fault(&mut self) -> Verdict {
+        if self.phase != Phase::Faults || self.plan.faults.is_empty() {
+            return Ok(());
+        }
+        let next = self.now + self.random.up_to(self.plan.fault_gap);
+        self.schedule(next, Event::Fault);
+        let (fault, at) = (self.random.pick(&self.plan.faults), self.random.index(self.machines.len()));
+        let until = self.now + self.random.up_to(self.plan.longest_lease * 3);
+        if self.machines[at].process.is_none() {
+            return Ok(());
+        }
+        self.count("faults");
+        self.log(format_args!("FAULT {fault:?}, p{at}, until {until:?}"));
+        match fault {
+            Fault::Kill => self.end_process(at),
+            Fault::Stop => self.stop(at)?,
+            Fault::Freeze => self.freeze(at, until),
+            Fault::Partition => self.machines[at].cut_until = until,
+            Fault::WatchEnds => self.send_report(at, WatchReport::Ended),
+            Fault::WatchFallsSilent => self.machines[at].watch.iter_mut().for_each(|watch| watch.is_silent = true),
+            Fault::Outage => self.store_down_until = until,
+            Fault::Election => {
+                self.interrupt_store();
+                self.store.elect(Clock::TRUE.read(self.store_down_until).boot);
+                self.machines[at].misled_until = until;
+            }
+            Fault::Restart => {
+                self.interrupt_store();
+                self.store.restart();
+            }
+            Fault::Failover => self.fail_over(),
+            Fault::DeleteClaim | Fault::DeleteSession => self.delete(fault == Fault::DeleteSession),
+        }
+        Ok(())
+    }
+
+    fn interrupt_store(&mut self) {
+        self.store_down_until = self.store_down_until.max(self.now + self.random.millis(&[0, 0, 200, 2500]));
+        for at in 0..self.machines.len() {
+            self.send_report(at, WatchReport::Ended);
+        }
+    }
+
+    fn fail_over(&mut self) {
+        self.interrupt_store();
+        let kept = self.random.index(self.history.len() + 1);
+        let replica = self.history.drain(kept..).next().map_or_else(|| self.store.clone(), |(_, store)| store);
+        self.store.fail_over(replica);
+        self.count("failovers");
+        let claims = self.store.claims().clone();
+        self.log(format_args!("store: the new server has {claims:?}"));
+    }
+
+    /// An operator deletes a claim, or its session.
+    fn delete(&mut self, is_session: bool) {
+        let claims: Vec<_> = self.store.claims().iter().map(|(slot, it)| (slot.clone(), it.content.clone())).collect();
+        let Some((chosen, claim)) = claims.get(self.random.index(claims.len())) else { return };
+        let session = claim.by.session;
+        for (slot, claim) in claims.iter().filter(|(slot, it)| slot == chosen || is_session && it.by.session == session)
+        {
+            let term = Term { epoch: claim.by.epoch, token: claim.token };
+            self.rights.excuse(slot, term);
+            self.deleted.entry((slot.clone(), term)).or_insert(self.now);
+        }
+        self.log(format_args!("store: that is {chosen:?} of {session}"));
+        if is_session {
+            self.deleted_sessions.entry(session).or_insert(self.now);
+            self.store.delete_session(session);
+        } else {
+            self.store.delete_claim(chosen);
+        }
+        self.publish();
+    }
+
+    /// The last fault is over at this time.
+    pub fn healed_at(&self) -> Duration {
+        self.phase_began + self.plan.longest_lease * 3
+    }
+}

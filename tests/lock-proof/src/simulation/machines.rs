@@ -1,0 +1,149 @@
+//! The drivers of the processes: starts, freezes, ends, and the effects.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+use bellwether_core::election::{Epoch, Identity};
+use bellwether_core::locks::{LockEffect, LockEvent, LockNotice, LockSettings, SessionId, StoreKind};
+
+use super::network::Watch;
+use super::phases::Phase;
+use super::plan::Draw as _;
+use super::world::{Event, World};
+use crate::process::Process;
+use crate::{Promise, Verdict};
+
+#[derive(Default)]
+pub(super) struct Machine {
+    pub process: Option<Process>,
+    /// Tells its process from the earlier ones.
+    pub life: u64,
+    pub frozen_until: Option<Duration>,
+    /// It cannot reach the store until then.
+    pub cut_until: Duration,
+    /// It reaches only etcd's previous leader with its keep-alives until then.
+    pub misled_until: Duration,
+    pub stopping_since: Option<Duration>,
+    /// The numbers of the calls that have not ended.
+    pub calls: BTreeSet<u64>,
+    pub watch: Option<Watch>,
+    /// All that its process has tried to open.
+    pub sessions: Vec<SessionId>,
+    /// What has arrived while it was frozen.
+    inbox: VecDeque<LockEvent>,
+    timeout: Option<Duration>,
+}
+
+impl Machine {
+    pub fn wakes_at(&self) -> Option<Duration> {
+        self.timeout.filter(|_| self.frozen_until.is_none())
+    }
+}
+
+impl World<'_> {
+    pub fn start(&mut self, at: usize) {
+        let (plan, life) = (self.plan.machines[at], self.number());
+        let (identity, seed) = (Identity::new(&format!("p{at}")), self.random.number());
+        let settings = LockSettings { identity, epoch: Epoch(0), timings: plan.timings, kind: self.plan.kind, seed };
+        self.machines[at] = Machine { process: Some(Process::new(settings, plan.clock)), life, ..Machine::default() };
+        self.log(format_args!("p{at} starts"));
+        self.begin_clients(at);
+    }
+
+    pub fn end_process(&mut self, at: usize) {
+        let ended = std::mem::take(&mut self.machines[at]);
+        if self.plan.machines[at].is_command {
+            self.end_clients(at);
+            if self.plan.kind == StoreKind::File {
+                ended.sessions.iter().for_each(|id| self.store.mark_gone(*id));
+            }
+        }
+        if self.phase != Phase::Stops {
+            let time = self.now + self.random.up_to(self.plan.longest_lease);
+            self.schedule(time, Event::Starts(at));
+        }
+    }
+
+    pub fn stop(&mut self, at: usize) -> Verdict {
+        if self.machines[at].stopping_since.is_some() {
+            return Ok(());
+        }
+        self.machines[at].stopping_since = Some(self.now);
+        self.hand_in(at, Some(LockEvent::Stop))
+    }
+
+    pub fn freeze(&mut self, at: usize, until: Duration) {
+        if self.machines[at].frozen_until.is_none() {
+            self.log(format_args!("p{at} is frozen until {until:?}"));
+            self.machines[at].frozen_until = Some(until);
+            self.schedule(until, Event::Thaws(at));
+        }
+    }
+
+    pub fn thaw(&mut self, at: usize) -> Verdict {
+        let machine = &mut self.machines[at];
+        if machine.frozen_until.take_if(|until| *until <= self.now).is_none() {
+            return Ok(());
+        }
+        let inbox = std::mem::take(&mut machine.inbox);
+        // A driver may see the timeout or the events first.
+        if machine.timeout.is_some_and(|time| time <= self.now) && self.random.chance(50) {
+            self.hand_in(at, None)?;
+        }
+        inbox.into_iter().try_for_each(|event| self.hand_in(at, Some(event)))
+    }
+
+    /// Gives a process an event, or else its timeout, and carries out the effects.
+    pub fn hand_in(&mut self, at: usize, event: Option<LockEvent>) -> Verdict {
+        if self.machines[at].frozen_until.is_some() {
+            self.machines[at].inbox.extend(event);
+            return Ok(());
+        }
+        match &event {
+            Some(event) => self.log(format_args!("p{at} < {event:?}")),
+            None => self.log(format_args!("p{at} < Timeout")),
+        }
+        let machine = &mut self.machines[at];
+        let Some(process) = &mut machine.process else { return Ok(()) };
+        let effects = process.step(self.now, event)?;
+        machine.timeout = process.wakes_at();
+        for effect in effects {
+            self.log(format_args!("p{at} > {effect:?}"));
+            match effect {
+                LockEffect::Call(call) => self.send(at, call),
+                LockEffect::Reply(ticket, reply) => self.receive(ticket, &reply)?,
+                LockEffect::Watch => self.open_watch(at),
+                LockEffect::Unwatch => {
+                    self.machines[at].watch = None;
+                    self.machines[at].inbox.retain(|event| !matches!(event, LockEvent::Watch(_)));
+                }
+                LockEffect::Tell(notice) => self.count(name_of(&notice)),
+                LockEffect::Exit => return self.exit(at),
+            }
+        }
+        Ok(())
+    }
+
+    fn exit(&mut self, at: usize) -> Verdict {
+        let prefix = format!("p{at}-{}-", self.machines[at].life);
+        let valid = self.rights.valid(self.now).find(|right| right.owner.as_str().starts_with(&prefix));
+        let may_exit = valid.is_none() && self.machines[at].stopping_since.is_some();
+        Promise::Exits.unless(may_exit, || format!("p{at} exits too early: {valid:?}"))?;
+        self.count("exits");
+        self.end_process(at);
+        Ok(())
+    }
+}
+
+const fn name_of(notice: &LockNotice) -> &'static str {
+    match notice {
+        LockNotice::SessionOpened(_) => "sessions opened",
+        LockNotice::SessionLost(_) => "sessions lost",
+        LockNotice::PeerEnded(_) => "sessions ended by others",
+        LockNotice::NewServer(_) => "waits on a new server",
+        LockNotice::OwnerSilent(_) => "locks of silent owners released",
+        LockNotice::ClaimDeleted(_) => "deleted claims noticed",
+        LockNotice::NotRewritten(_) => "claims not written again in time",
+        LockNotice::Failed(_) => "failed calls reported",
+    }
+}

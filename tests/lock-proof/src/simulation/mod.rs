@@ -1,0 +1,80 @@
+//! One run for each seed: processes, their clients, a network and a store. All of them fail, except in the last phases.
+
+mod clients;
+mod faults;
+mod machines;
+mod network;
+mod phases;
+mod plan;
+mod world;
+
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use bellwether_core::locks::StoreKind;
+use bellwether_core::protections::Protection;
+
+use crate::{Promise, Violation, turn_off};
+
+/// All stores, with the names that `--lock` has for them.
+pub const STORES: [(&str, StoreKind); 4] = [
+    ("file", StoreKind::File),
+    ("postgres", StoreKind::Postgres),
+    ("lease", StoreKind::Lease),
+    ("etcd", StoreKind::Etcd),
+];
+
+/// Each protection, and the store and the seed of a run that breaks a promise without it. Only the search finds
+/// `LateRewriteCounts`, which needs a rare order of events.
+pub const CONTROLS: [(Protection, StoreKind, u64); 13] = [
+    (Protection::NoSessionEnd, StoreKind::Lease, 33),
+    (Protection::NoSessionWait, StoreKind::File, 0),
+    (Protection::SessionReadFirst, StoreKind::Lease, 117),
+    (Protection::NoServerWait, StoreKind::Postgres, 5),
+    (Protection::NoLongestLease, StoreKind::Postgres, 364),
+    (Protection::NoRewrite, StoreKind::Postgres, 27),
+    (Protection::LocksOutliveSession, StoreKind::Etcd, 33),
+    (Protection::NoAnswerWait, StoreKind::File, 0),
+    (Protection::NoAudit, StoreKind::Etcd, 44),
+    (Protection::NoMargin, StoreKind::Etcd, 60),
+    (Protection::LatestSend, StoreKind::Etcd, 33),
+    (Protection::NoRaftTermCheck, StoreKind::Etcd, 4),
+    (Protection::NoConfirm, StoreKind::Etcd, 24),
+];
+
+/// How often each thing has happened. It shows that the runs reach what they are meant to test.
+pub type Tally = BTreeMap<&'static str, u64>;
+
+/// One run. The same values give the same events.
+#[derive(Clone, Copy, Debug)]
+pub struct Run {
+    /// The store.
+    pub kind: StoreKind,
+    /// Chooses everything else.
+    pub seed: u64,
+    /// The protection to turn off.
+    pub control: Option<Protection>,
+}
+
+impl Run {
+    /// Plays it, and adds to the tally.
+    ///
+    /// # Errors
+    /// The first promise that was broken.
+    pub fn play(self, tally: &mut Tally) -> Result<(), Violation> {
+        self.play_with(tally, None)
+    }
+
+    /// Plays it, and gives one line for each event.
+    pub fn events(self) -> Vec<String> {
+        let mut lines = Vec::new();
+        self.play_with(&mut Tally::new(), Some(&mut lines)).ok();
+        lines
+    }
+
+    fn play_with(self, tally: &mut Tally, lines: Option<&mut Vec<String>>) -> Result<(), Violation> {
+        turn_off(self.control);
+        catch_unwind(AssertUnwindSafe(|| world::World::new(self.kind, self.seed, tally, lines).play()))
+            .unwrap_or_else(|_| Promise::NoPanic.unless(false, || "its message is on standard error".into()))
+    }
+}

@@ -1,0 +1,91 @@
+//! The order of a run, and what must have happened at the end of each phase.
+
+use std::time::Duration;
+
+use bellwether_core::locks::{SessionId, WatchReport};
+
+use super::clients::{Client, VALID_FOR_LONGEST, WAIT_LONGEST};
+use super::world::{Event, World};
+use crate::{Promise, Verdict};
+
+/// Twenty of the shortest leases.
+const FAULTS_LAST: Duration = Duration::from_secs(40);
+const REVIEW_INTERVAL: Duration = Duration::from_millis(250);
+/// A process looks for the records of dead processes only now and then.
+const SWEEP_TIME: Duration = Duration::from_mins(5);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    Faults,
+    /// All clients want this name, again and again, until each has had it.
+    Turns(usize),
+    /// Nobody wants a lock.
+    Rest,
+    /// All processes are told to stop.
+    Stops,
+    Over,
+}
+
+impl World<'_> {
+    pub fn review(&mut self) -> Verdict {
+        self.schedule(self.now + REVIEW_INTERVAL, Event::Review);
+        let (lasted, lease) = (self.now - self.phase_began, self.plan.longest_lease);
+        let next = match self.phase {
+            Phase::Faults => (lasted >= FAULTS_LAST).then_some(Phase::Turns(0)),
+            Phase::Turns(name) => {
+                // A stop, a wait on a new server and the end of a dead session can follow each other.
+                let limit = self.healed_at() + WAIT_LONGEST + VALID_FOR_LONGEST + lease * 4;
+                let waiting = self.clients.iter().position(|client| client.had_turn != Some(name));
+                let what = || format!("client {waiting:?} has not had n{name} in {lasted:?}");
+                Promise::Turns.unless(waiting.is_none() || self.now < limit, what)?;
+                // More names would only repeat the same.
+                let is_last = name + 1 == self.plan.names.len().min(3);
+                waiting.is_none().then_some(if is_last { Phase::Rest } else { Phase::Turns(name + 1) })
+            }
+            Phase::Rest => {
+                let is_live = |id: &SessionId| self.machines.iter().any(|it| it.sessions.last() == Some(id));
+                let is_clean = self.store.claims().is_empty() && self.store.sessions().keys().all(is_live);
+                Promise::NothingLeft.unless(is_clean || lasted < SWEEP_TIME, || format!("{:?}", self.store))?;
+                // Until then a call from the time of the faults can still land.
+                let is_quiet = self.now > FAULTS_LAST + lease * 4 && self.clients.iter().all(Client::is_idle);
+                let all_run = self.machines.iter().all(|it| it.process.is_some() && it.stopping_since.is_none());
+                (is_clean && is_quiet && all_run).then_some(Phase::Stops)
+            }
+            Phase::Stops => self.machines.iter().all(|it| it.process.is_none()).then_some(Phase::Over),
+            Phase::Over => None,
+        };
+        self.judge_stops()?;
+        next.map_or(Ok(()), |next| self.begin(next))
+    }
+
+    fn judge_stops(&self) -> Verdict {
+        // During the faults a process can be frozen again and again.
+        let (lease, healed) = (self.plan.longest_lease, FAULTS_LAST + self.plan.longest_lease * 3);
+        let is_overdue = |since: Duration| self.now > since.max(healed) + VALID_FOR_LONGEST + lease;
+        let overdue = self.machines.iter().position(|machine| machine.stopping_since.is_some_and(is_overdue));
+        Promise::Exits.unless(overdue.is_none(), || format!("process {overdue:?} does not exit"))
+    }
+
+    fn begin(&mut self, phase: Phase) -> Verdict {
+        self.log(format_args!("PHASE {phase:?}"));
+        (self.phase, self.phase_began) = (phase, self.now);
+        match phase {
+            Phase::Stops => (0..self.machines.len()).try_for_each(|at| self.stop(at)),
+            Phase::Over => {
+                let is_empty = self.store.claims().is_empty() && self.store.sessions().is_empty();
+                Promise::NothingLeft.unless(is_empty, || format!("after all exits: {:?}", self.store))
+            }
+            Phase::Turns(_) => {
+                // A known limit: a waiter whose watch stays silent can starve while others take the name without a pause.
+                for at in 0..self.machines.len() {
+                    if let Some(watch) = self.machines[at].watch.as_mut().filter(|watch| watch.is_silent) {
+                        watch.is_silent = false;
+                        self.send_report(at, WatchReport::Ended);
+                    }
+                }
+                Ok(())
+            }
+            Phase::Faults | Phase::Rest => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! With all protections no promise breaks. Without any one of them, one does.
+
+use bellwether_core::locks::StoreKind;
+use lock_proof::search::{LARGE, SMALL};
+use lock_proof::simulation::{Run, STORES, Tally};
+
+/// The round of `make soak`.
+fn soak_round() -> Option<u64> {
+    std::env::var("BELLWETHER_SOAK").ok()?.parse().ok()
+}
+
+fn play(kind: StoreKind, seed: u64, tally: &mut Tally) {
+    let verdict = Run { kind, seed, control: None }.play(tally);
+    let (name, _) = STORES.into_iter().find(|(_, its)| *its == kind).expect("all stores are listed");
+    assert_eq!(verdict, Ok(()), "all events: make simulate-locks LOCK={name} SEED={seed}");
+}
+
+#[test]
+fn no_simulated_run_breaks_a_promise() {
+    let mut tally = Tally::new();
+    for (_, kind) in STORES {
+        for seed in soak_round().map_or(0..25, |round| round * 500..(round + 1) * 500) {
+            play(kind, seed, &mut tally);
+        }
+    }
+    for what in [
+        "claims that landed late",
+        "claims written again",
+        "deleted claims noticed",
+        "keep-alives answered by a deposed leader",
+        "locks of silent owners released",
+        "sessions ended by others",
+    ] {
+        assert!(tally.contains_key(what), "the runs have no {what}");
+    }
+}
+
+#[test]
+fn keeping_one_slot_reads_nothing_about_the_holders_of_the_others() {
+    play(StoreKind::File, 0, &mut Tally::new());
+}
+
+#[test]
+fn a_waiter_gets_a_turn_although_other_processes_share_all_slots() {
+    play(StoreKind::Etcd, 4, &mut Tally::new());
+}
+
+#[test]
+fn no_state_within_the_bounds_breaks_a_promise() {
+    // A search has no seed, so a second round would find nothing new.
+    let bounds = soak_round().map_or(SMALL, |round| if round == 0 { LARGE } else { &[] });
+    for bound in bounds {
+        let findings = bound.search(None);
+        assert!(findings.broken.is_none() && findings.unreached.is_empty(), "{}: {findings}", bound.name);
+    }
+}
+
+#[cfg(feature = "sabotage")]
+mod controls {
+    use bellwether_core::protections::Protection;
+    use lock_proof::simulation::CONTROLS;
+    use lock_proof::{Promise, Violation};
+
+    use super::*;
+
+    fn is_unsafe(violation: &Violation) -> bool {
+        matches!(violation.promise, Promise::OneHolder | Promise::TermsGrow)
+    }
+
+    #[test]
+    fn the_simulation_finds_each_missing_protection() {
+        for (control, kind, first) in CONTROLS {
+            // Its seed comes first, to save time. After a change of the core, another one may have to show it.
+            let found = (first..first + 2000).find(|&seed| {
+                let verdict = Run { kind, seed, control: Some(control) }.play(&mut Tally::new());
+                verdict.is_err_and(|violation| is_unsafe(&violation) || control == Protection::NoAudit)
+            });
+            println!("{control:?}: seed {found:?}");
+            assert!(found.is_some(), "{control:?}");
+        }
+    }
+
+    #[test]
+    fn the_search_finds_each_missing_protection() {
+        for bound in SMALL {
+            for control in bound.controls {
+                let findings = bound.search(Some(*control));
+                assert!(findings.broken.as_ref().is_some_and(|(it, _)| is_unsafe(it)), "{control:?}: {findings}");
+            }
+        }
+    }
+}
