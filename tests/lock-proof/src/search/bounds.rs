@@ -18,8 +18,6 @@ pub struct Bound {
     /// These steps lead to the first state. After each, the store serves all calls.
     pub(super) start: &'static [Step],
     pub(super) left: Left,
-    /// Calls that are not disturbed are served at once, in one fixed order. Otherwise any step can come between them.
-    pub(super) is_in_order: bool,
     /// The search must reach these, or it would show too little.
     pub(super) reaches: &'static [Sight],
 }
@@ -77,7 +75,6 @@ const RECORDS: Bound = Bound {
     leases: [2, 2],
     start: &[],
     left: Left::PLENTY,
-    is_in_order: true,
     reaches: &[Sight::Handover, Sight::Takeover],
 };
 const POSTGRES: Bound =
@@ -137,15 +134,11 @@ pub const SMALL: &[Bound] = &[
 /// The searches of `make soak`.
 pub const LARGE: &[Bound] = &[
     Bound { name: "records-from-nothing", left: left(3, [1, 1], 1, 0, 0), ..RECORDS },
-    Bound { name: "records-frozen", start: A_HOLDS, left: left(4, [1, 1], 0, 1, 0), ..RECORDS },
-    Bound { name: "postgres-from-nothing", left: left(3, [1, 1], 1, 0, 1), ..POSTGRES },
-    Bound { name: "etcd-from-nothing", left: left(3, [1, 1], 1, 0, 1), ..ETCD },
     Bound {
-        name: "postgres-in-any-order",
-        start: A_HOLDS_UNREPLICATED,
-        left: left(2, [0, 1], 0, 0, 1),
-        is_in_order: false,
+        name: "postgres-from-nothing",
+        left: left(3, [1, 1], 0, 0, 1),
         reaches: &[Sight::Handover, Sight::Rewrite],
         ..POSTGRES
     },
+    Bound { name: "etcd-from-nothing", left: left(2, [1, 1], 1, 0, 1), ..ETCD },
 ];

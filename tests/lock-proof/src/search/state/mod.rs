@@ -154,6 +154,7 @@ impl State {
                 self.sides[at].edit().client = Client::Idle;
                 self.rights.edit().give_up(&self.sides[at].owner);
                 self.ask(at, AT_ONCE, Wish::Release)?;
+                self.hand_in(at, Some(LockEvent::Cancel(AT_ONCE, self.sides[at].name.clone())))?;
             }
             Step::FallSilent(at) => {
                 self.left.faults -= 1;

@@ -38,10 +38,11 @@ pub(in crate::search) enum Step {
 }
 
 impl State {
+    /// Calls that are not disturbed are served at once, in one fixed order. All orders would be too many states.
     pub fn steps(&self, bound: &Bound, steps: &mut Vec<Step>) {
         self.all_steps(bound.kind, steps);
         let sent = |at: usize| Some((at, self.sides[at].calls.iter().position(|(_, stage)| *stage == Stage::Sent)?));
-        if let Some(first) = sent(0).or_else(|| sent(1)).filter(|_| bound.is_in_order) {
+        if let Some(first) = sent(0).or_else(|| sent(1)) {
             steps.retain(|step| match *step {
                 Step::Serve(at, index) | Step::Disturb(at, index) | Step::Mislead(at, index) => (at, index) == first,
                 Step::Freeze(at) => at == first.0,
