@@ -21,8 +21,9 @@ use bellwether::election::{
     TimingsRequest, Until, View,
 };
 use bellwether::jobs::Jobs;
+use bellwether::locks::{self, LockSettings, StoreKind};
 use bellwether::stores::clock;
-use bellwether::stores::contract::ElectionName;
+use bellwether::stores::contract::{ClaimsUser, ElectionName, Store as _};
 use bellwether::stores::etcd::{EtcdConfig, EtcdStore};
 use bellwether::telemetry::metrics::{ApiServerUse, Metrics};
 use tokio::io::AsyncReadExt;
@@ -110,7 +111,10 @@ fn serve() -> Result<()> {
         let etcd = EtcdConfig { endpoints: Vec::new(), tls: None, auth: None };
         let lock = EtcdStore::new(election, "/bellwether/default/web".parse().map_err(anyhow::Error::msg)?, etcd);
         let jobs = Jobs::of_sidecar(&lock, &about.identity);
-        let shared = Shared::new(about, clock::now, published, commands, metrics, jobs);
+        let (identity, timings) = (about.identity.clone(), about.timings);
+        let settings = LockSettings { identity, epoch: Epoch(0), timings, kind: StoreKind::Etcd, seed: 1 };
+        let (locks, _unused) = locks::start(lock.claims(ClaimsUser::Sidecar), settings);
+        let shared = Shared::new(about, clock::now, published, commands, metrics, jobs, locks);
         println!("{}", local_api.local_addrs().first().context("the local API has no TCP address")?);
         let serving = tokio::spawn(local_api.serve(shared));
         let (sender, mut lines) = mpsc::channel(1);

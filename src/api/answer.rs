@@ -208,13 +208,17 @@ pub(super) struct StatusBody<'a> {
     jeopardy_episodes: u64,
     timings: TimingsBody,
     endpoints: Vec<EndpointBody<'a>>,
+    /// Whether it was asked for a lock by name since its start. Left out if it was not.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    uses_locks: bool,
 }
 
 impl<'a> StatusBody<'a> {
-    pub(super) fn of(snapshot: &ViewSnapshot<'a>) -> Self {
+    pub(super) fn of(snapshot: &ViewSnapshot<'a>, uses_locks: bool) -> Self {
         let ViewSnapshot { view, info, .. } = snapshot;
         Self {
             leader: LeaderBody::of(snapshot, true),
+            uses_locks,
             lock: info.record.as_ref().map(|(lock, _)| *lock),
             record: info.record.as_ref().map(|(_, place)| place.as_str()),
             part: match info.part {

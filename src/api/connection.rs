@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tokio::time::Instant as TimerInstant;
 
-use super::detached::{Detached, PushSlot, ResumedPoll};
+use super::detached::{Detached, PushSlot, Resumed};
 use super::promises::{AnswerGuard, Promises};
 use super::{Limits, Shared};
 use crate::election::{Instant, Term};
@@ -68,7 +68,7 @@ struct ConnectionProgress {
     can_detach: bool,
     budget: Budget,
     /// Set when the next request has already been read once, and has waited since.
-    waited: Option<ResumedPoll>,
+    waited: Option<Resumed>,
 }
 
 /// Which limit a connection counts towards.
@@ -207,7 +207,7 @@ impl Connection {
     /// The connection returns to HTTP, which reads its request again. If the listener's limit allows it, the connection
     /// is an ordinary one again. Otherwise it does not push out another connection: it keeps its slot and must close
     /// after its answer. Returns whether it is an ordinary one.
-    pub(super) fn resume(&self, waited: ResumedPoll, ordinary_connections: &OrdinaryConnections) -> bool {
+    pub(super) fn resume(&self, waited: Resumed, ordinary_connections: &OrdinaryConnections) -> bool {
         let mut progress = self.progress();
         progress.phase = ConnectionPhase::Head { since: timer_now() };
         progress.waited = Some(waited);
@@ -219,7 +219,7 @@ impl Connection {
     }
 
     /// `Some` if the current request has already been read once, and has waited since.
-    pub(super) fn take_resumed_poll(&self) -> Option<ResumedPoll> {
+    pub(super) fn take_resumed(&self) -> Option<Resumed> {
         self.progress().waited.take()
     }
 

@@ -1,4 +1,5 @@
-//! Connections that are detached from HTTP: waiting polls, which return to HTTP, and event streams, which do not.
+//! Connections that are detached from HTTP: waiting polls and takes of a lock, which return to HTTP, and event
+//! streams, which do not.
 //!
 //! They have their own limit, apart from the ordinary connections. So a thousand of them never close the connection of
 //! an ordinary poll. While HTTP does not serve it, a connection has no buffers of hyper and no time limit for its
@@ -8,6 +9,7 @@
 //! A poll that has waited is not answered here. HTTP reads its request again, as if it had just arrived. So the poll
 //! takes guard, view and clock anew, and has the same limits as any other request.
 
+use std::fmt;
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
@@ -16,12 +18,14 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
-use axum::http::{HeaderMap, Method, Request, Version as Http, header};
+use axum::http::{HeaderMap, Method, Request, Response, Version as Http, header};
+use futures_util::future::BoxFuture;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use prometheus::IntGauge;
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError};
 
+use super::connection::OrdinaryConnections;
 use super::events::Events;
 use super::validity::AskedValidity;
 use super::version::AnswerVersion;
@@ -29,8 +33,8 @@ use super::watched::WatchedStream;
 use super::{REQUEST_HEAD_BYTES_MAX, Shared};
 use crate::telemetry::metrics::{Metrics, PushKind};
 
-/// The maximum number of event streams and waiting polls at a time. A pod has a few processes with a few workers each.
-/// A thousand connections need 2 MiB here.
+/// The maximum number of event streams and waiting requests at a time. A pod has a few processes with a few workers
+/// each. A thousand connections need 2 MiB here.
 pub const PUSH_SLOTS_MAX: usize = 1024;
 /// The open files that are reserved for everything else: the ordinary connections of three listeners, telemetry, etcd,
 /// the API server, and a reserve.
@@ -42,6 +46,7 @@ const PUSH_SLOTS_MIN: usize = 16;
 #[derive(Debug)]
 pub(super) enum Detached {
     WaitingPoll(WaitingPoll, PushSlot),
+    WaitingTake(WaitingTake, PushSlot),
     Events(Box<Events>, PushSlot),
 }
 
@@ -107,6 +112,14 @@ pub fn raise_open_file_limit(more: u64) -> io::Result<u64> {
     Ok(allowed.saturating_sub(own))
 }
 
+/// What HTTP does with the request that it reads after a wait.
+#[derive(Debug)]
+pub(super) enum Resumed {
+    Poll(ResumedPoll),
+    /// It sends this answer.
+    Take(Box<Response<Body>>),
+}
+
 /// Marks a request that has waited and is read again.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ResumedPoll {
@@ -123,15 +136,20 @@ pub(super) struct WaitingPoll {
     seen: AnswerVersion,
     max_wait: Duration,
     method: Method,
-    /// Whether the client may send another request on this connection.
     keeps_alive: bool,
     waited: ResumedPoll,
 }
 
-/// A poll whose wait is over.
+/// A request that waits for a lock by name.
+pub(super) struct WaitingTake {
+    response: BoxFuture<'static, Response<Body>>,
+    keeps_alive: bool,
+}
+
+/// A request whose wait is over.
 #[derive(Debug)]
 pub(super) struct FinishedWait {
-    pub(super) waited: ResumedPoll,
+    resumed: Resumed,
     method: Method,
     keeps_alive: bool,
     /// What the client has sent after its request.
@@ -147,7 +165,7 @@ impl WaitingPoll {
         seen: AnswerVersion,
         max_wait: Duration,
     ) -> Self {
-        let keeps_alive = request.version() == Http::HTTP_11 && !says_close(request.headers());
+        let keeps_alive = keeps_alive(request);
         Self { shared: Arc::clone(shared), seen, max_wait, method: request.method().clone(), keeps_alive, waited }
     }
 
@@ -170,18 +188,52 @@ impl WaitingPoll {
                 },
             }
         }
-        Some(FinishedWait { waited, method, keeps_alive, later })
+        Some(FinishedWait { resumed: Resumed::Poll(waited), method, keeps_alive, later })
+    }
+}
+
+impl WaitingTake {
+    /// `response` waits for the lock. It is dropped when the client has gone.
+    pub(super) fn new(
+        request: &Request<Body>,
+        response: impl Future<Output = Response<Body>> + Send + 'static,
+    ) -> Self {
+        Self { response: Box::pin(response), keeps_alive: keeps_alive(request) }
+    }
+
+    /// As [`WaitingPoll::run`]. A client that sends too much meanwhile counts as gone, because its end could no longer
+    /// be seen.
+    pub(super) async fn run(self, io: &mut WatchedStream, read: Bytes) -> Option<FinishedWait> {
+        let Self { response, keeps_alive } = self;
+        let mut later = read.to_vec();
+        let response = tokio::select! {
+            biased;
+            _end = poll_fn(|cx| poll_read_ahead(io, cx, &mut later)) => return None,
+            response = response => response,
+        };
+        Some(FinishedWait { resumed: Resumed::Take(Box::new(response)), method: Method::POST, keeps_alive, later })
+    }
+}
+
+impl fmt::Debug for WaitingTake {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("WaitingTake").finish_non_exhaustive()
     }
 }
 
 impl FinishedWait {
-    /// The request and what the client has sent after it, for HTTP to read again. The connection closes after the
-    /// answer if the client said so, or if the connection could not become an ordinary one again.
-    pub(super) fn into_bytes(self, has_room: bool) -> Bytes {
+    /// Gives HTTP a request to read, and then what the client has sent after its own. The connection closes after the
+    /// answer if the client said so, or if it cannot become an ordinary one again.
+    pub(super) fn resume(self, io: &mut WatchedStream, ordinary_connections: &OrdinaryConnections) {
+        let path = match self.resumed {
+            Resumed::Poll(_) => "/leader",
+            Resumed::Take(_) => "/locks/",
+        };
+        let has_room = io.connection().resume(self.resumed, ordinary_connections);
         let connection = if self.keeps_alive && has_room { "" } else { "connection: close\r\n" };
-        let mut bytes = format!("{} /leader HTTP/1.1\r\n{connection}\r\n", self.method).into_bytes();
+        let mut bytes = format!("{} {path} HTTP/1.1\r\n{connection}\r\n", self.method).into_bytes();
         bytes.extend_from_slice(&self.later);
-        bytes.into()
+        io.read_first(bytes.into());
     }
 }
 
@@ -206,6 +258,11 @@ fn poll_read_ahead(io: &mut WatchedStream, cx: &mut Context<'_>, later: &mut Vec
             return Poll::Ready(ReadEnd::Full);
         }
     }
+}
+
+/// Whether the client may send another request on this connection.
+fn keeps_alive(request: &Request<Body>) -> bool {
+    request.version() == Http::HTTP_11 && !says_close(request.headers())
 }
 
 fn says_close(headers: &HeaderMap) -> bool {

@@ -15,12 +15,14 @@ use super::compat;
 use super::connection::AnswerInProgress;
 use super::events::events;
 use super::leader::leader;
+use super::locks;
 use super::once;
 use super::refusal::{Refusal, json};
 use super::resign::resign;
 use super::validity::AskedValidity;
+use crate::election::Term;
 
-/// The known leader's term, as in the body. Absent when no leader is known.
+/// The term of the known leader, or of a lock by name, as in the body. Absent when no leader is known.
 const TERM: HeaderName = HeaderName::from_static("bellwether-term");
 /// The epoch of that term.
 const EPOCH: HeaderName = HeaderName::from_static("bellwether-epoch");
@@ -28,6 +30,7 @@ const EPOCH: HeaderName = HeaderName::from_static("bellwether-epoch");
 pub(super) type AnswerExtension = Extension<Arc<AnswerInProgress>>;
 
 pub(super) fn routes(shared: Arc<Shared>) -> Router {
+    let lock = get(locks::show).post(locks::take_or_keep).delete(locks::release);
     let ours = Router::new()
         .route("/", get(name))
         .route("/leader", get(leader))
@@ -38,6 +41,10 @@ pub(super) fn routes(shared: Arc<Shared>) -> Router {
         .route("/once", get(once::list))
         .route("/once/{job}", post(once::ask).delete(once::forget))
         .route("/once/{job}/end", post(once::end))
+        .route("/locks", get(locks::list))
+        // A wildcard does not match the empty name, which must get its own error.
+        .route("/locks/", lock.clone())
+        .route("/locks/{*name}", lock)
         .method_not_allowed_fallback(wrong_method);
     let all = match shared.info.compat {
         Some(compat) => compat::add_routes(ours, compat),
@@ -65,14 +72,14 @@ async fn status(
     let view = shared.view();
     let snapshot = shared.snapshot(&view).limited_to(asked);
     record_promise(&answer, snapshot.leading());
-    with_term_headers(json(StatusCode::OK, &StatusBody::of(&snapshot)), &snapshot)
+    with_term_headers(json(StatusCode::OK, &StatusBody::of(&snapshot, shared.locks.counts().is_some())), &snapshot)
 }
 
 pub(super) async fn unknown_path(uri: Uri) -> Refusal {
     let path: String = uri.path().chars().take(100).collect();
     let remedy = match path.as_str() {
         "/metrics" | "/livez" | "/readyz" => "; metrics and probes are on port 4041 (--telemetry)",
-        "/leader" | "/events" | "/check" | "/status" | "/resign" | "/once" => {
+        "/leader" | "/events" | "/check" | "/status" | "/resign" | "/once" | "/locks" => {
             "; the local API is on port 4040 (--http)"
         }
         _ => "",
@@ -95,11 +102,16 @@ pub(super) fn record_promise(answer: &AnswerInProgress, leading: Option<Leading>
     }
 }
 
-pub(super) fn with_term_headers(mut response: Response<Body>, snapshot: &ViewSnapshot<'_>) -> Response<Body> {
-    if let Some(leader) = snapshot.leader() {
-        let headers = response.headers_mut();
-        headers.insert(TERM, HeaderValue::from(leader.term.token.0));
-        headers.insert(EPOCH, HeaderValue::from(leader.term.epoch.0));
+pub(super) fn with_term_headers(response: Response<Body>, snapshot: &ViewSnapshot<'_>) -> Response<Body> {
+    match snapshot.leader() {
+        Some(leader) => with_term(response, leader.term),
+        None => response,
     }
+}
+
+pub(super) fn with_term(mut response: Response<Body>, term: Term) -> Response<Body> {
+    let headers = response.headers_mut();
+    headers.insert(TERM, HeaderValue::from(term.token.0));
+    headers.insert(EPOCH, HeaderValue::from(term.epoch.0));
     response
 }

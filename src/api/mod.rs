@@ -1,5 +1,5 @@
-//! The local API (`/leader`, `/events`, `/check`, `/status`, `/`, `/resign`, `/once`) and the telemetry (`/livez`,
-//! `/readyz`, `/metrics`), each on its own listeners.
+//! The local API (`/leader`, `/events`, `/check`, `/status`, `/`, `/resign`, `/once`, `/locks`) and the telemetry
+//! (`/livez`, `/readyz`, `/metrics`), each on its own listeners.
 //!
 //! Every answer is computed at the time of its request, from the view that the driver has published and the clock. The
 //! promise of an answer is recorded in [`Promises`] before the answer is sent. The number of connections is limited,
@@ -17,6 +17,7 @@ mod events;
 mod leader;
 mod listener;
 mod local_api;
+mod locks;
 mod once;
 mod probes;
 mod promises;

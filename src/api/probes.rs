@@ -51,6 +51,9 @@ async fn readyz(State(shared): State<Arc<Shared>>) -> Result<Response<Body>, Ref
 }
 
 async fn metrics(State(shared): State<Arc<Shared>>) -> Response<Body> {
+    if let Some(counts) = shared.locks.counts() {
+        shared.metrics.set_lock_counts(counts);
+    }
     let view = shared.view();
     match shared.metrics.render(&view, shared.now()) {
         Ok(text) => {

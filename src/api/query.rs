@@ -1,8 +1,55 @@
 //! The query of requests.
 
+use std::fmt::Display;
+
 use axum::http::{StatusCode, Uri};
 
 use super::refusal::Refusal;
+
+/// The parameters of a request, all with known names.
+pub(super) struct Parameters {
+    pairs: Vec<(String, String)>,
+    example: &'static str,
+}
+
+impl Parameters {
+    pub(super) fn of(uri: &Uri, names: &[&str], example: &'static str) -> Result<Self, Refusal> {
+        let pairs: Vec<_> = query_pairs(uri).collect();
+        if let Some((name, _)) = pairs.iter().find(|(name, _)| !names.contains(&name.as_str())) {
+            let (name, names) = (truncated(name), names.join(", "));
+            return Err(bad_request(format!("{name:?} is not a parameter of this call; the parameters are {names}")));
+        }
+        Ok(Self { pairs, example })
+    }
+
+    /// Refuses a name that is given more than once.
+    pub(super) fn each_once(self) -> Result<Self, Refusal> {
+        for (index, (name, _)) in self.pairs.iter().enumerate() {
+            if self.pairs[..index].iter().any(|(earlier, _)| earlier == name) {
+                return Err(bad_request(format!("{name}: is given more than once; send it once")));
+            }
+        }
+        Ok(self)
+    }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.pairs.iter().any(|(its, _)| its == name)
+    }
+
+    /// Reads the last value with this name.
+    pub(super) fn read<T, E: Display>(
+        &self,
+        name: &str,
+        read: impl FnOnce(&str) -> Result<T, E>,
+    ) -> Result<Option<T>, Refusal> {
+        let Some((_, value)) = self.pairs.iter().rfind(|(its, _)| its == name) else { return Ok(None) };
+        read(value).map(Some).map_err(|why| bad_request(format!("{name}: {:?} {why}", truncated(value))))
+    }
+
+    pub(super) fn missing(&self, name: &str, what: &str) -> Refusal {
+        bad_request(format!("{name} is missing: {what}; write it like {}", self.example))
+    }
+}
 
 /// Whether every `identity` in the query names this sidecar. True if there is none.
 pub(super) fn is_addressed_to(uri: &Uri, identity: &str) -> bool {

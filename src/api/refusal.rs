@@ -1,9 +1,14 @@
 //! The answers to refused requests: always JSON, with one sentence in `error`.
 
+use std::time::Duration;
+
 use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use axum::response::IntoResponse;
 use serde::Serialize;
+
+/// When a client should try again after a failure of the store.
+pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// The answer to a refused request.
 #[derive(Debug)]
@@ -21,6 +26,11 @@ struct RefusalBody<'a> {
 impl Refusal {
     pub(super) fn new(status: StatusCode, error: impl Into<String>) -> Self {
         Self { status, error: error.into(), header: None }
+    }
+
+    /// A 503 after a failure of the store.
+    pub(super) fn unavailable(error: String) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, error).with_header(header::RETRY_AFTER, whole_seconds(RETRY_AFTER))
     }
 
     pub(super) fn with_header(self, name: HeaderName, value: HeaderValue) -> Self {
@@ -43,6 +53,11 @@ impl IntoResponse for Refusal {
         }
         response
     }
+}
+
+/// The value of `Retry-After`.
+pub(super) fn whole_seconds(after: Duration) -> HeaderValue {
+    HeaderValue::from(after.as_millis().div_ceil(1000).try_into().unwrap_or(u64::MAX))
 }
 
 /// The content type of all JSON answers.

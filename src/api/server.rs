@@ -21,7 +21,7 @@ use tower::Service;
 
 use super::change_notifier::notify_of_changes;
 use super::connection::{AnswerInProgress, Connection, OrdinaryConnections};
-use super::detached::Detached;
+use super::detached::{Detached, Resumed};
 use super::leader::{current_answer, plain_poll};
 use super::listener::{Listener, Stream};
 use super::refusal::Refusal;
@@ -173,28 +173,32 @@ impl Server {
     }
 }
 
-/// Serves a connection until it ends: with HTTP, as a waiting poll, or as an event stream.
+/// Serves a connection until it ends: with HTTP, as a waiting request, or as an event stream.
 async fn serve_connection(stream: Stream, handler: Arc<RequestHandler>, ordinary_connections: OrdinaryConnections) {
     let connection = Arc::clone(&handler.connection);
     let mut io = WatchedStream::new(stream, Arc::clone(&connection));
     loop {
         // Boxed, so that a waiting poll or an event stream does not hold the memory that HTTP needs.
         let Some(left) = Box::pin(serve_http(io, Arc::clone(&handler))).await else { return };
-        match left.detached {
+        io = left.io;
+        let finished = match left.detached {
             Detached::Events(events, slot) => {
                 connection.on_detach(slot);
-                let end = events.run(left.io).await;
+                let end = events.run(io).await;
                 tracing::debug!(peer = %connection.peer(), %end, "an event stream ended");
                 return;
             }
             Detached::WaitingPoll(wait, slot) => {
                 connection.on_detach(slot);
-                io = left.io;
-                let Some(over) = wait.run(&mut io, left.read).await else { return };
-                let has_room = connection.resume(over.waited, &ordinary_connections);
-                io.read_first(over.into_bytes(has_room));
+                wait.run(&mut io, left.read).await
             }
-        }
+            Detached::WaitingTake(wait, slot) => {
+                connection.on_detach(slot);
+                wait.run(&mut io, left.read).await
+            }
+        };
+        let Some(finished) = finished else { return };
+        finished.resume(&mut io, &ordinary_connections);
     }
 }
 
@@ -278,11 +282,14 @@ impl RequestHandler {
         let Server { router, shared, makes_promises, .. } = &self.server;
         // `begin` takes the guard of the answer. It must run before any code reads the view.
         let path = RequestPath::of(request.uri().path());
-        // A request about a job waits for the store, and its answer does not say who leads. So no release waits for it.
-        let promises = (*makes_promises && !path.is_about_jobs()).then(|| shared.promises());
+        // A request about a job or a lock waits for the store, and its answer does not say who leads. So no release
+        // waits for it.
+        let promises = (*makes_promises && !path.waits_for_the_store()).then(|| shared.promises());
         let answer = Arc::new(self.connection.begin(promises));
-        let waited = self.connection.take_resumed_poll();
-        let answered = if !request.body().is_end_stream() {
+        let waited = self.connection.take_resumed();
+        let answered = if let Some(Resumed::Take(response)) = waited {
+            Answered::Now(*response)
+        } else if !request.body().is_end_stream() {
             Answered::Now(Refusal::body_not_wanted())
         } else if *makes_promises
             && waited.is_none()
@@ -292,7 +299,7 @@ impl RequestHandler {
         } else {
             request.extensions_mut().insert(Arc::clone(&answer));
             request.extensions_mut().insert(self.connection.peer());
-            if let Some(waited) = waited {
+            if let Some(Resumed::Poll(waited)) = waited {
                 request.extensions_mut().insert(waited);
             }
             Answered::ByRoute(router.clone().call(request))

@@ -15,6 +15,7 @@ use super::{Clock, Compat, HttpConfig};
 use crate::driver::ElectionConfig;
 use crate::election::{ClockReading, Event, Identity, Instant, Participation, Timings, View};
 use crate::jobs::Jobs;
+use crate::locks::LockClient;
 use crate::telemetry::metrics::Metrics;
 
 /// The driver's loop turns at least once a second. After ten missed turns in a row the driver is stuck.
@@ -31,6 +32,7 @@ pub struct Shared {
     promises: Arc<Promises>,
     pub(super) metrics: Arc<Metrics>,
     pub(super) jobs: Jobs,
+    pub(super) locks: LockClient,
     pub(super) info: SidecarInfo,
     /// The time of the driver's last turn, in nanoseconds on the boot clock.
     heartbeat: AtomicU64,
@@ -93,6 +95,7 @@ impl Shared {
         commands: mpsc::Sender<Event>,
         metrics: Arc<Metrics>,
         jobs: Jobs,
+        locks: LockClient,
     ) -> Arc<Self> {
         Arc::new(Self {
             clock,
@@ -109,6 +112,7 @@ impl Shared {
             cached_answer: Mutex::new(None),
             metrics,
             jobs,
+            locks,
         })
     }
 

@@ -2,6 +2,7 @@
 
 mod config;
 mod error;
+mod locks;
 mod start;
 pub mod state_dir;
 
@@ -16,6 +17,7 @@ use tracing::{info, warn};
 
 pub use self::config::{Config, Preference};
 pub use self::error::SidecarError;
+use self::locks::SidecarLocks;
 use self::start::random;
 use self::state_dir::StateDir;
 use crate::api::{HttpError, Shared};
@@ -54,6 +56,7 @@ struct Process {
     work: Work,
     orphans: OrphanReaper,
     app_probes: AppProbes,
+    locks: SidecarLocks,
     shared: Arc<Shared>,
     metrics: Arc<Metrics>,
     reporter: Reporter,
@@ -87,13 +90,14 @@ impl Process {
             }
             self.write_log().await;
         }
-        let Self { election, app_probes, pod_label, state_dir, leader_port, .. } = self;
+        let Self { election, app_probes, pod_label, state_dir, leader_port, locks, .. } = self;
         let leave = async {
             pod_label.finish().await;
             if let Some(state_dir) = state_dir {
                 state_dir.finish().await;
             }
-            // They must not last as long as the leader port: a store's open files can show that the process lives.
+            // They must not last as long as the leader port or the locks: a store's open files can show that the
+            // process lives.
             drop((election, app_probes));
         };
         let close_port = async {
@@ -102,7 +106,10 @@ impl Process {
             };
             Ok(Box::pin(port.finish(Observer::new(&config.election, of_port, random()?))).await?)
         };
-        tokio::join!(leave, close_port).1?;
+        // The locks stop only now, so that a command could keep them while it ended. The listeners still serve.
+        let ((), closed, released) = tokio::join!(leave, close_port, locks.finish());
+        closed?;
+        released?;
         Ok(self.work.ending()?)
     }
 
@@ -135,6 +142,7 @@ impl Process {
             Some(settled) = self.settlements.join_next() => Ok(Input::Event(Event::AnswersSettled { id: settled? })),
             Some(ended) = self.listeners.join_next() => Err(ended?.into()),
             Some(failed) = OptionFuture::from(self.leader_port.as_mut().map(LeaderPort::failed)) => Err(failed.into()),
+            died = self.locks.died() => Err(died.into()),
             died = state_dir_task_died(&mut self.state_dir) => Err(died.into()),
         }
     }

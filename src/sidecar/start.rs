@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 
+use super::locks::SidecarLocks;
 use super::state_dir::StateDir;
 use super::{Config, Preference, Process, SidecarError};
 use crate::api::{
@@ -54,7 +55,9 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let metrics = Arc::new(metrics.expect("each metric has a name of its own"));
     let (commander, commands) = mpsc::channel(COMMANDS_MAX);
     let (info, jobs) = (SidecarInfo::of(me, &config.http, config.compat), Jobs::of_sidecar(&*me.store, &me.identity));
-    let shared = Shared::new(info, clock::now, election.views(), commander, Arc::clone(&metrics), jobs);
+    let locks = SidecarLocks::start(me, random()?, Arc::clone(&metrics));
+    let shared =
+        Shared::new(info, clock::now, election.views(), commander, Arc::clone(&metrics), jobs, locks.client.clone());
     let app_probes = AppProbes::start(config.app_health.as_ref());
     log_start(config, &local_api, &telemetry);
     Reporter::announce_label(&config.pod_label);
@@ -71,6 +74,7 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
         work,
         orphans: OrphanReaper::new(clock::now().boot),
         app_probes,
+        locks,
         shared,
         metrics,
         reporter: Reporter::to_stdout(me, &config.pod_label, config.runs_a_command()),

@@ -16,8 +16,9 @@ use crate::election::{
     Epoch, Identity, Lead, Participation, PublicState, Revision, Timings, TimingsRequest, Until, View,
 };
 use crate::jobs::Jobs;
+use crate::locks::{self, LockClient, LockSettings, StoreKind};
 use crate::stores::clock;
-use crate::stores::contract::ElectionName;
+use crate::stores::contract::{ClaimsUser, ElectionName, Store as _};
 use crate::stores::etcd::EtcdConfig;
 use crate::stores::etcd::EtcdStore;
 use crate::telemetry::metrics::{ApiServerUse, Metrics};
@@ -42,12 +43,14 @@ fn test_view(leads: bool) -> Arc<View> {
     })
 }
 
-/// No test here uses jobs.
-fn no_jobs() -> Jobs {
+/// No test here uses jobs or locks.
+fn unused(info: &SidecarInfo) -> (Jobs, LockClient) {
     let election = ElectionName { name: "web".into(), namespace: "default".into() };
     let etcd = EtcdConfig { endpoints: Vec::new(), tls: None, auth: None };
     let key = "/bellwether/default/web".parse().expect("the key is valid");
-    Jobs::of_sidecar(&EtcdStore::new(election, key, etcd), &Identity::new("web-1"))
+    let (store, identity) = (EtcdStore::new(election, key, etcd), info.identity.clone());
+    let settings = LockSettings { identity, epoch: Epoch(0), timings: info.timings, kind: StoreKind::Etcd, seed: 1 };
+    (Jobs::of_sidecar(&store, &info.identity), locks::start(store.claims(ClaimsUser::Sidecar), settings).0)
 }
 
 impl PartlySentEvent {
@@ -67,7 +70,8 @@ impl PartlySentEvent {
         let (commands, _) = mpsc::channel(1);
         let metrics =
             Arc::new(Metrics::new("web", &info.timings, ApiServerUse::Nothing).expect("each metric has its own name"));
-        let shared = Shared::new(info, clock::now, views, commands, metrics, no_jobs());
+        let (jobs, locks) = unused(&info);
+        let shared = Shared::new(info, clock::now, views, commands, metrics, jobs, locks);
         let (client, socket) = StdUnixStream::pair().expect("a pair of sockets");
         for each in [&client, &socket] {
             each.set_nonblocking(true).expect("a socket can be made non-blocking");

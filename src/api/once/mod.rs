@@ -9,21 +9,19 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::{FromRequestParts, Path, State};
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, Response, StatusCode, Uri, header};
+use axum::http::{Response, StatusCode, Uri, header};
 use serde::Serialize;
 
 use self::parameters::{read_ask, read_end};
 use super::connection::Peer;
 use super::query::{bad_request, truncated};
-use super::refusal::{Refusal, json};
+use super::refusal::{Refusal, json, whole_seconds};
 use super::sender::check_sender;
 use super::{HttpError, Shared};
 use crate::election::Participation;
 use crate::jobs::{ASK_AGAIN, AnswerJson, JobError, RunJson};
 use crate::once::{JobName, StartDecision};
 
-/// When a client should try again after a failure of the store.
-const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// How often the metrics of jobs are read from the store: as often as Prometheus scrapes by default.
 const METRICS_INTERVAL: Duration = Duration::from_mins(1);
 
@@ -92,7 +90,7 @@ pub(super) async fn end(State(shared): State<Arc<Shared>>, Job(job): Job, uri: U
 }
 
 pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Result<Response<Body>, Refusal> {
-    let fault = |fault: JobError| unavailable(format!("the jobs cannot be read: {fault}"));
+    let fault = |fault: JobError| Refusal::unavailable(format!("the jobs cannot be read: {fault}"));
     let jobs = shared.jobs.list().await.map_err(fault)?;
     let now = shared.now().wall;
     shared.metrics.update_jobs(&jobs, now);
@@ -127,13 +125,5 @@ fn obstacle(shared: &Shared) -> Option<String> {
 }
 
 fn not_known(job: &JobName, fault: &impl Display) -> Refusal {
-    unavailable(format!("{job}: {fault}{ASK_AGAIN}"))
-}
-
-fn unavailable(error: String) -> Refusal {
-    Refusal::new(StatusCode::SERVICE_UNAVAILABLE, error).with_header(header::RETRY_AFTER, whole_seconds(RETRY_AFTER))
-}
-
-fn whole_seconds(after: Duration) -> HeaderValue {
-    HeaderValue::from(after.as_millis().div_ceil(1000).try_into().unwrap_or(u64::MAX))
+    Refusal::unavailable(format!("{job}: {fault}{ASK_AGAIN}"))
 }

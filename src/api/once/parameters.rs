@@ -1,11 +1,10 @@
 //! The query parameters of `/once`.
 
 use std::borrow::Cow;
-use std::fmt::Display;
 
 use axum::http::Uri;
 
-use crate::api::query::{bad_request, query_pairs, truncated};
+use crate::api::query::{Parameters, bad_request};
 use crate::api::refusal::Refusal;
 use crate::election::{Identity, WallTime};
 use crate::jobs::schedule::{Schedule, Zone};
@@ -32,41 +31,6 @@ const NAMES: [&str; 12] = [
 /// The longest file name. Identities are shorter.
 const NAME_CHARS_MAX: usize = 255;
 
-/// The parameters of a request, all with known names.
-struct Parameters {
-    pairs: Vec<(String, String)>,
-    example: &'static str,
-}
-
-impl Parameters {
-    fn of(uri: &Uri, names: &[&str], example: &'static str) -> Result<Self, Refusal> {
-        let pairs: Vec<_> = query_pairs(uri).collect();
-        if let Some((name, _)) = pairs.iter().find(|(name, _)| !names.contains(&name.as_str())) {
-            let (name, names) = (truncated(name), names.join(", "));
-            return Err(bad_request(format!("{name:?} is not a parameter of this call; the parameters are {names}")));
-        }
-        Ok(Self { pairs, example })
-    }
-
-    fn has(&self, name: &str) -> bool {
-        self.pairs.iter().any(|(its, _)| its == name)
-    }
-
-    /// Reads the last value with this name.
-    fn read<T, E: Display>(&self, name: &str, read: impl FnOnce(&str) -> Result<T, E>) -> Result<Option<T>, Refusal> {
-        let Some((_, value)) = self.pairs.iter().rfind(|(its, _)| its == name) else { return Ok(None) };
-        read(value).map(Some).map_err(|why| bad_request(format!("{name}: {:?} {why}", truncated(value))))
-    }
-
-    fn missing(&self, name: &str, what: &str) -> Refusal {
-        bad_request(format!("{name} is missing: {what}; write it like {}", self.example))
-    }
-
-    fn taken_by(&self) -> Result<Option<Identity>, Refusal> {
-        self.read("by", |text| read_name(text).map(Identity::new))
-    }
-}
-
 /// Reads the query of `POST /once/<job>`.
 pub(super) fn read_ask(uri: &Uri, now: WallTime) -> Result<StartRequest, Refusal> {
     let query = Parameters::of(uri, &NAMES, EXAMPLE)?;
@@ -91,7 +55,7 @@ pub(super) fn read_ask(uri: &Uri, now: WallTime) -> Result<StartRequest, Refusal
         keep_alive,
         again: query.read("again", read_switch)?.unwrap_or(false),
         program: query.read("program", |text| read_name(text).map(Into::into))?,
-        taken_by: query.taken_by()?,
+        taken_by: read_taken_by(&query)?,
         ..ask
     })
 }
@@ -130,6 +94,10 @@ fn read_times(query: &Parameters, run: RunId, now: WallTime) -> Result<StartRequ
     }
 }
 
+fn read_taken_by(query: &Parameters) -> Result<Option<Identity>, Refusal> {
+    query.read("by", |text| read_name(text).map(Identity::new))
+}
+
 fn read_time(text: &str) -> Result<WallTime, &'static str> {
     // In a query, a plus stands for a space.
     parse_time(&text.replace(' ', "+")).ok_or("is not a time; write it like 2026-12-20T02:00:00Z")
@@ -149,5 +117,5 @@ pub(super) fn read_end(uri: &Uri) -> Result<(RunId, Option<Identity>, Ending), R
     let run =
         query.read("run", RunId::parse)?.ok_or_else(|| query.missing("run", "the id with which the run was taken"))?;
     let exit_code = query.read("exit_code", |text| text.parse().map_err(|_why| "is not a number from 0 to 255"))?;
-    Ok((run, query.taken_by()?, exit_code.map_or(Ending::Stopped, Ending::Exited)))
+    Ok((run, read_taken_by(&query)?, exit_code.map_or(Ending::Stopped, Ending::Exited)))
 }

@@ -1,8 +1,9 @@
-//! `bellwether status`: shows the leader, since when it leads, the other candidates, and the scheduled jobs.
+//! `bellwether status`: shows the leader, since when it leads, the other candidates, the scheduled jobs and the locks.
 
 mod etcd;
 mod jobs;
 mod list;
+mod locks;
 mod record;
 mod report;
 mod sidecar;

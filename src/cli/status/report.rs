@@ -9,6 +9,7 @@ use strum::IntoStaticStr;
 
 use crate::election::{FRONT_SIZE, Named as _, Priority, Rank, Readiness, WallTime, order_of_claims};
 use crate::jobs::RunJson;
+use crate::locks::HolderJson;
 use crate::stores::input::{HumanDuration, printable};
 
 /// The part of a sidecar that was started with `--never-lead`. It has a state too, but that means nothing for an
@@ -46,6 +47,12 @@ pub struct StatusReport {
     /// The last run of each scheduled job. Left out if there is none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub jobs: Vec<RunJson>,
+    /// The locks by name that are held. Left out if there is none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub locks: Vec<HolderJson>,
+    /// More locks may be held than `locks` lists. Left out if it lists all.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub locks_are_cut: bool,
 }
 
 /// The leader.
@@ -223,6 +230,8 @@ impl StatusReport {
             candidates: Vec::new(),
             candidates_total: None,
             jobs: Vec::new(),
+            locks: Vec::new(),
+            locks_are_cut: false,
         }
     }
 
@@ -248,6 +257,7 @@ impl StatusReport {
             text.push_str(&self.candidates_table(now));
         }
         text.push_str(&super::jobs::table(&self.jobs, now));
+        text.push_str(&super::locks::table(&self.locks, self.locks_are_cut, now));
         text
     }
 
@@ -389,6 +399,8 @@ mod tests {
             candidates: with_roles(&queue, Some("web-0"), ListState::Current),
             candidates_total: Some(3),
             jobs: Vec::new(),
+            locks: Vec::new(),
+            locks_are_cut: false,
         }
     }
 

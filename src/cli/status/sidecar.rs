@@ -3,23 +3,33 @@
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
+use futures_util::future::OptionFuture;
 use hyper::{Method, StatusCode};
 use serde::Deserialize;
 
-use super::jobs;
 use super::report::{ListState, RegisteredCandidate, ReportSource, ReportedLeader, StatusReport, with_roles};
+use super::{jobs, locks};
 use crate::cli::ask::ask;
 use crate::election::{Named as _, NotLeading};
 use crate::settings::{ApiAddress, SidecarQuery};
 
-/// Requests `/status`, and then the jobs.
+/// Requests `/status`, and then the jobs and the locks.
 async fn ask_sidecar(address: &ApiAddress, timeout: Duration) -> anyhow::Result<StatusReport> {
     // Nothing acts on this answer, so a release need not wait for it.
     let answer = ask(address, Method::GET, "/status?valid_for=0s", timeout).await?;
     ensure!(answer.status == StatusCode::OK, "{address} answered {} to GET /status; is that a sidecar?", answer.status);
     let body: SidecarStatus = serde_json::from_str(&answer.body)
         .with_context(|| format!("{address} did not answer with a sidecar's status"))?;
-    Ok(StatusReport { jobs: jobs::of_sidecar(address, timeout).await, ..report(address, body) })
+    // Locks on Leases need rights that most sidecars lack, and the API server records each refusal.
+    let (uses_locks, is_lease) = (body.uses_locks, body.etcd.is_none() && body.lock.is_none());
+    let locks = OptionFuture::from((uses_locks || !is_lease).then(|| locks::of_sidecar(address, timeout)));
+    let (jobs, locks) = tokio::join!(jobs::of_sidecar(address, timeout), locks);
+    let mut report = StatusReport { jobs, ..report(address, body) };
+    // A failure is of no interest to those who use no locks.
+    if let Some(locks) = locks.filter(|locks| uses_locks || locks.is_ok()) {
+        report.add_locks(locks);
+    }
+    Ok(report)
 }
 
 /// Refuses the status of another election than the command line names.
@@ -73,6 +83,8 @@ struct SidecarStatus {
     /// The newest first.
     #[serde(default)]
     recent_terms: Vec<SidecarTerm>,
+    #[serde(default)]
+    uses_locks: bool,
 }
 
 impl SidecarStatus {
@@ -178,6 +190,8 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
         notes,
         missing: false,
         jobs: Vec::new(),
+        locks: Vec::new(),
+        locks_are_cut: false,
     }
 }
 

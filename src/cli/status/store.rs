@@ -2,7 +2,7 @@
 
 use super::list::ElectionList;
 use super::report::{ReportSource, StatusReport};
-use super::{Status, etcd, jobs, record};
+use super::{Status, etcd, jobs, locks, record};
 use crate::election::WallTime;
 use crate::settings::StoreQuery;
 use crate::stores::clock;
@@ -36,6 +36,12 @@ pub async fn read_status(query: &StoreQuery) -> Result<Status, StoreError> {
     });
     election.lock.as_ref().map_err(Clone::clone)?;
     let mut report = report(store, election, now);
+    report.add_locks(locks::of_store(&*query.store, *timeout).await);
+    // `bellwether lock` needs no candidate.
+    if !report.locks.is_empty() {
+        report.missing = false;
+        report.notes.retain(|note| note != MISSING);
+    }
     report.notes.extend(notes);
     Ok(Status::One(Box::new(report)))
 }

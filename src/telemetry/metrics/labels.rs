@@ -28,6 +28,10 @@ pub enum RequestPath {
     Job,
     #[strum(serialize = "/once/{job}/end")]
     JobEnd,
+    #[strum(serialize = "/locks")]
+    Locks,
+    #[strum(serialize = "/locks/{name}")]
+    Lock,
     #[strum(serialize = "/livez")]
     Livez,
     #[strum(serialize = "/readyz")]
@@ -39,7 +43,7 @@ pub enum RequestPath {
 }
 
 impl RequestPath {
-    /// The status codes of its answers.
+    /// The status codes whose series start at zero.
     pub(super) const fn codes(self) -> &'static [&'static str] {
         match self {
             Self::Root => &["200"],
@@ -51,6 +55,8 @@ impl RequestPath {
             Self::Jobs => &["200", "503"],
             Self::Job => &["200", "400", "403", "404", "409", "503"],
             Self::JobEnd => &["200", "400", "403", "409", "503"],
+            // Most sidecars use no locks. Those that do have `bellwether_lock_replies_total`, which starts at zero.
+            Self::Locks | Self::Lock => &[],
             Self::Livez => &["200", "503"],
             Self::Readyz => &["200", "503"],
             Self::Metrics => &["200"],
@@ -68,6 +74,9 @@ impl RequestPath {
                 Some(_) => Self::Other,
             };
         }
+        if path.starts_with("/locks/") {
+            return Self::Lock;
+        }
         Self::VARIANTS.iter().copied().find(|each| each.as_str() == path).unwrap_or(Self::Other)
     }
 
@@ -76,10 +85,10 @@ impl RequestPath {
         Self::VARIANTS.iter().copied().filter(|each| *each != Self::Other)
     }
 
-    /// Whether it is about scheduled jobs, not about the leader.
+    /// Whether it is about scheduled jobs or locks by name, not about the leader.
     #[must_use]
-    pub const fn is_about_jobs(self) -> bool {
-        matches!(self, Self::Jobs | Self::Job | Self::JobEnd)
+    pub const fn waits_for_the_store(self) -> bool {
+        matches!(self, Self::Jobs | Self::Job | Self::JobEnd | Self::Locks | Self::Lock)
     }
 }
 
@@ -91,4 +100,6 @@ pub enum PushKind {
     Events,
     /// A poll that waits for a change.
     Polls,
+    /// A request that waits for a lock by name.
+    Locks,
 }

@@ -4,9 +4,11 @@ mod api_server;
 mod jobs;
 mod labels;
 mod leader_port;
+mod locks;
 #[cfg(test)]
 mod tests;
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use axum::http::StatusCode;
@@ -27,6 +29,7 @@ pub use api_server::ApiServerUse;
 use jobs::JobMetrics;
 pub use labels::{PushKind, RequestPath};
 pub use leader_port::{PortMetrics, PortResult, RequestResult};
+use locks::LockMetrics;
 
 /// A confirmed renewal takes half a millisecond on loopback and ends with the attempt timeout, 3 s at most.
 const RENEWAL_BUCKETS: [f64; 13] = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.0, 3.0];
@@ -50,6 +53,7 @@ pub struct Metrics {
     http_requests: IntCounterVec,
     http_streams: IntGaugeVec,
     jobs: JobMetrics,
+    locks: OnceLock<LockMetrics>,
     /// `None` when this sidecar does not use the API server.
     api_server: Option<ApiServerMetrics>,
 }
@@ -120,10 +124,11 @@ impl Metrics {
             )?,
             http_streams: factory.gauges(
                 "bellwether_http_open_streams",
-                "Event streams and waiting polls, by kind: events, polls.",
+                "Event streams and waiting requests, by kind: events, polls, locks.",
                 "kind",
             )?,
             jobs: JobMetrics::new(&factory)?,
+            locks: OnceLock::new(),
             api_server: ApiServerMetrics::new(&factory, api_server)?,
             registry: registry.clone(),
         };

@@ -8,6 +8,7 @@ use strum::VariantNames as _;
 
 use super::{ApiServerUse, Metrics};
 use crate::election::{CallErrorKind, Epoch, Identity, NotLeading, Timings, TimingsRequest, View};
+use crate::locks::Counts;
 use crate::once::{JobInterval, JobName, JobRecord, RunId, RunState};
 use crate::pod::KubernetesReport;
 
@@ -27,7 +28,7 @@ fn first_column(heading: &str) -> BTreeSet<&'static str> {
     rows(section).skip(1).flat_map(|row| row[0].split(", ")).collect()
 }
 
-/// A sidecar with the label, the leader port and one job, after a scrape.
+/// A sidecar with the label, the leader port, locks and one job, after a scrape.
 fn all_metrics() -> Metrics {
     let timings = Timings::new(TimingsRequest::default()).expect("the defaults are valid");
     let metrics = Metrics::new("web", &timings, ApiServerUse::Label).expect("the names differ");
@@ -47,6 +48,7 @@ fn all_metrics() -> Metrics {
         report: None,
     };
     metrics.observe_job(&JobName::parse("nightly").expect("the name is valid"), &record, None);
+    metrics.set_lock_counts(Counts::default());
     metrics.observe_api_server(&KubernetesReport::PodReady(Some(true)));
     metrics.render(&View::starting(Epoch(0), now.wall), now).expect("the metrics can be written");
     metrics

@@ -4,6 +4,7 @@
 mod handover;
 mod label;
 mod lasting_fault;
+mod locks;
 mod record;
 mod transition;
 mod version;
@@ -24,6 +25,7 @@ use crate::stores::input::printable;
 use crate::stores::lock_key::LockKeyName;
 use label::LabelReporter;
 use lasting_fault::LastingFault;
+pub use locks::LockReporter;
 use record::RecordFailure;
 use transition::{term_and_epoch, transition};
 

@@ -1,0 +1,158 @@
+//! `/locks`: locks by name. The answers do not say who leads, so no release of the election's lock waits for them.
+//!
+//! A 200 counts from when the client sent its request. So it does no harm if it is written late.
+
+mod parameters;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Extension;
+use axum::body::Body;
+use axum::extract::{FromRequestParts, OptionalFromRequestParts, Path, State};
+use axum::http::request::Parts;
+use axum::http::{Response, StatusCode, Uri, header};
+use axum::response::IntoResponse as _;
+
+use self::parameters::{read_nothing, read_release, read_wish};
+use super::Shared;
+use super::connection::Peer;
+use super::detached::{Detached, WaitingTake};
+use super::local_api::{AnswerExtension, with_term};
+use super::query::{bad_request, truncated};
+use super::refusal::{RETRY_AFTER, Refusal, json, whole_seconds};
+use super::sender::check_sender;
+use crate::election::NotLeading;
+use crate::locks::{Doubt, DoubtJson, Failure, GrantJson, HeldJson, LockName, Reply, Request, Wish};
+use crate::telemetry::metrics::PushKind;
+
+const NO_PLACE: &str = "the lock is held, and this sidecar has no place for another request that waits; let fewer \
+                        clients wait, or ask without wait";
+
+/// The lock in the path of a request.
+pub(super) struct Name(LockName);
+
+impl<S: Send + Sync> FromRequestParts<S> for Name {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Refusal> {
+        let path = <Path<String> as OptionalFromRequestParts<S>>::from_request_parts(parts, state).await;
+        let path = path.map_err(|_why| bad_request("the lock's name is not UTF-8; percent-encode its UTF-8".into()))?;
+        let name = path.map(|Path(name)| name).unwrap_or_default();
+        LockName::parse(&name).map(Self).map_err(|why| bad_request(format!("{:?} {why}", truncated(&name))))
+    }
+}
+
+/// A client that may take and release locks.
+pub(super) struct Allowed;
+
+impl FromRequestParts<Arc<Shared>> for Allowed {
+    type Rejection = Refusal;
+
+    fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> impl Future<Output = Result<Self, Refusal>> {
+        let peer = *parts.extensions.get::<Peer>().expect("every connection has one");
+        let checked = check_sender(peer, &parts.uri, &parts.headers, shared.info.allow_remote_resign);
+        std::future::ready(checked.map(|()| Self))
+    }
+}
+
+pub(super) async fn take_or_keep(
+    State(shared): State<Arc<Shared>>,
+    _allowed: Allowed,
+    Name(name): Name,
+    Extension(answer): AnswerExtension,
+    http: axum::http::Request<Body>,
+) -> Result<Response<Body>, Refusal> {
+    let (owner, wish) = read_wish(http.uri())?;
+    let request = Request { name: name.clone(), owner, wish };
+    let Wish::Take { of, wait, valid_for } = wish else {
+        return Ok(respond(&shared, &name, shared.locks.ask(request).await));
+    };
+    if wait.is_zero() {
+        return Ok(respond(&shared, &name, take(&shared, request).await));
+    }
+    let Some(slot) = shared.push_slots.take(PushKind::Locks) else {
+        // A free lock needs no place to wait.
+        let reply =
+            take(&shared, Request { wish: Wish::Take { of, wait: Duration::ZERO, valid_for }, ..request }).await;
+        let reply = if matches!(reply, Reply::Held(_)) { Reply::Refused(NO_PLACE.into()) } else { reply };
+        return Ok(respond(&shared, &name, reply));
+    };
+    let waiting = WaitingTake::new(&http, async move { respond(&shared, &name, take(&shared, request).await) });
+    match answer.detach(Detached::WaitingTake(waiting, slot)).await {}
+}
+
+pub(super) async fn release(
+    State(shared): State<Arc<Shared>>,
+    _allowed: Allowed,
+    Name(name): Name,
+    uri: Uri,
+) -> Result<Response<Body>, Refusal> {
+    let request = Request { name: name.clone(), owner: read_release(&uri)?, wish: Wish::Release };
+    Ok(respond(&shared, &name, shared.locks.ask(request).await))
+}
+
+pub(super) async fn list(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<Response<Body>, Refusal> {
+    holders(&shared, None, &uri).await
+}
+
+pub(super) async fn show(
+    State(shared): State<Arc<Shared>>,
+    Name(name): Name,
+    uri: Uri,
+) -> Result<Response<Body>, Refusal> {
+    holders(&shared, Some(&name), &uri).await
+}
+
+async fn holders(shared: &Shared, name: Option<&LockName>, uri: &Uri) -> Result<Response<Body>, Refusal> {
+    read_nothing(uri)?;
+    let holders = shared.locks.holders(name).await.map_err(|failure| {
+        let why = match &failure {
+            Failure::OtherServer => "PostgreSQL has just restarted or failed over",
+            Failure::Unavailable(why) | Failure::Refused(why) => why,
+        };
+        Refusal::unavailable(format!("the locks cannot be read: {why}"))
+    })?;
+    Ok(json(StatusCode::OK, &holders))
+}
+
+/// The obstacle is checked again after the reply, because it may have appeared while the request waited. Such a lock
+/// then ends like that of a silent owner: to release it could end an answer that the owner already has.
+async fn take(shared: &Shared, request: Request) -> Reply {
+    if let Some(refusal) = obstacle(shared) {
+        return refusal;
+    }
+    let reply = shared.locks.ask(request).await;
+    obstacle(shared).unwrap_or(reply)
+}
+
+/// The reply to a take while this sidecar may be using another store or lock than the other replicas. The state of the
+/// application is no obstacle: a migration runs before it starts, and it may need a lock while it ends.
+fn obstacle(shared: &Shared) -> Option<Reply> {
+    let view = shared.view();
+    let why = view.not_leading.as_ref().filter(|why| {
+        why.forbids_jobs()
+            && !matches!(why, NotLeading::StandingDown | NotLeading::AppStarting(_) | NotLeading::AppUnhealthy(_))
+    })?;
+    let why = format!("this sidecar takes no locks now: {}", why.sentence());
+    Some(Reply::Unknown(Doubt::Store(why.into())))
+}
+
+fn respond(shared: &Shared, name: &LockName, reply: Reply) -> Response<Body> {
+    shared.metrics.count_lock_reply(&reply);
+    match reply {
+        Reply::Granted(grant) => with_term(json(StatusCode::OK, &GrantJson::of(name, &grant)), grant.term),
+        Reply::Held(holder) => json(StatusCode::CONFLICT, &HeldJson::of(name, &holder)),
+        Reply::Over => {
+            let why = "this owner has released or lost the lock; stop the work, and take the lock again without term";
+            Refusal::new(StatusCode::PRECONDITION_FAILED, why).into_response()
+        }
+        Reply::Released => StatusCode::NO_CONTENT.into_response(),
+        Reply::Unknown(doubt) => {
+            let mut response = json(StatusCode::SERVICE_UNAVAILABLE, &DoubtJson::of(&doubt));
+            response.headers_mut().insert(header::RETRY_AFTER, whole_seconds(RETRY_AFTER));
+            response
+        }
+        Reply::Refused(why) => Refusal::new(StatusCode::FORBIDDEN, &*why).into_response(),
+    }
+}

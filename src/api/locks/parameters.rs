@@ -1,0 +1,68 @@
+//! The query parameters of `/locks`.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use axum::http::Uri;
+
+use crate::api::query::{Parameters, bad_request, query_pairs};
+use crate::api::refusal::Refusal;
+use crate::election::Revision;
+use crate::locks::{Owner, SLOTS_MAX, VALID_FOR_DEFAULT, VALID_FOR_MAX, VALID_FOR_MIN, Wish};
+use crate::stores::input::{FaultPhrase, HumanDuration, parse_duration};
+
+/// A client that wants to wait longer sends a new request, and so learns whether the sidecar is still alive.
+const WAIT_MAX: Duration = Duration::from_hours(1);
+const EXAMPLE: &str = "?owner=$(uuidgen)";
+const EXAMPLE_OF_A_RELEASE: &str = "?owner=<the id that took the lock>";
+
+/// Reads the query of `POST /locks/<name>`.
+pub(super) fn read_wish(uri: &Uri) -> Result<(Owner, Wish), Refusal> {
+    let query = Parameters::of(uri, &["owner", "wait", "valid_for", "term", "of"], EXAMPLE)?.each_once()?;
+    let owner = read_owner(&query)?;
+    let wait = query.read("wait", |text| read_duration(text, Duration::ZERO..=WAIT_MAX))?;
+    let valid_for = query.read("valid_for", |text| read_duration(text, VALID_FOR_MIN..=VALID_FOR_MAX))?;
+    let valid_for = valid_for.unwrap_or(VALID_FOR_DEFAULT);
+    // Clients repeat it with `term`, where it has no effect.
+    let of = query.read("of", |text| {
+        let of = text.parse().ok().filter(|of| (1..=SLOTS_MAX).contains(of));
+        of.ok_or_else(|| format!("is not a number from 1 to {SLOTS_MAX}"))
+    })?;
+    let term = query.read("term", |text| {
+        let token = text.parse().ok().filter(|token| *token >= 0);
+        token.map(Revision).ok_or("is not a term; send the number in the field term of the answer")
+    })?;
+    let wish = match (term, wait) {
+        (None, _) => Wish::Take { of: of.unwrap_or(1), wait: wait.unwrap_or_default(), valid_for },
+        (Some(token), None) => Wish::Keep { token, valid_for },
+        (Some(_), Some(_)) => {
+            return Err(bad_request("wait: a request with term keeps a lock and never waits; leave wait out".into()));
+        }
+    };
+    Ok((owner, wish))
+}
+
+/// Reads the query of `DELETE /locks/<name>`.
+pub(super) fn read_release(uri: &Uri) -> Result<Owner, Refusal> {
+    read_owner(&Parameters::of(uri, &["owner"], EXAMPLE_OF_A_RELEASE)?.each_once()?)
+}
+
+/// Refuses a `GET` with parameters. A client that has forgotten the method would take its 200 for the lock.
+pub(super) fn read_nothing(uri: &Uri) -> Result<(), Refusal> {
+    let why = "GET only shows who holds a lock, and has no parameters; to take or keep a lock, use POST";
+    query_pairs(uri).next().map_or(Ok(()), |_| Err(bad_request(why.into())))
+}
+
+fn read_owner(query: &Parameters) -> Result<Owner, Refusal> {
+    // All bytes that are not UTF-8 arrive as the same character, so two owners could look like one.
+    let read = |text: &str| {
+        if text.contains(char::REPLACEMENT_CHARACTER) { Err("is not UTF-8; use a UUID") } else { Owner::parse(text) }
+    };
+    query.read("owner", read)?.ok_or_else(|| query.missing("owner", "a random id for one use of the lock"))
+}
+
+fn read_duration(text: &str, allowed: RangeInclusive<Duration>) -> Result<Duration, FaultPhrase> {
+    Some(parse_duration(text)?).filter(|duration| allowed.contains(duration)).ok_or_else(|| {
+        format!("must be from {} to {}", HumanDuration(*allowed.start()), HumanDuration(*allowed.end())).into()
+    })
+}

@@ -1,0 +1,95 @@
+//! The locks by name that are held.
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use hyper::{Method, StatusCode};
+
+use super::report::{StatusReport, columns, with_age};
+use crate::cli::ask::ask;
+use crate::election::WallTime;
+use crate::locks::{Failure, HolderJson, HoldersJson, list_holders};
+use crate::settings::ApiAddress;
+use crate::stores::contract::{ClaimsUser, Store};
+use crate::stores::input::printable;
+
+/// The table must leave the leader on the screen. The JSON has all.
+const ROWS_MAX: usize = 20;
+
+/// The locks that a sidecar reads from its store.
+///
+/// # Errors
+/// Why there is no list. The sidecar may have no right to read locks, or be of a version without them.
+pub async fn of_sidecar(address: &ApiAddress, timeout: Duration) -> Result<HoldersJson, String> {
+    let answer = ask(address, Method::GET, "/locks", timeout).await;
+    let answer = answer.map_err(|error| format!("the locks cannot be read: {error}"))?;
+    let holders = serde_json::from_str(&answer.body).ok().filter(|_| answer.status == StatusCode::OK);
+    holders.ok_or_else(|| answer.field("error").unwrap_or_else(|| "the locks cannot be read".into()))
+}
+
+/// The locks in the store. Who may not read them gets none: most elections have none, and need no such right.
+///
+/// # Errors
+/// Why there is no list.
+pub async fn of_store(store: &dyn Store, timeout: Duration) -> Result<HoldersJson, String> {
+    list_holders(&*store.claims(ClaimsUser::Reader), None, timeout).await.or_else(|failure| match failure {
+        Failure::Refused(_) => Ok(HoldersJson::default()),
+        Failure::OtherServer => Err("the locks cannot be read: PostgreSQL has just restarted or failed over".into()),
+        Failure::Unavailable(why) => Err(format!("the locks cannot be read: {why}")),
+    })
+}
+
+impl StatusReport {
+    /// Adds the locks, or the note that says why there is no list.
+    pub fn add_locks(&mut self, holders: Result<HoldersJson, String>) {
+        match holders {
+            Ok(HoldersJson { locks, is_cut }) => (self.locks, self.locks_are_cut) = (locks, is_cut),
+            Err(note) => self.notes.push(note),
+        }
+    }
+}
+
+/// The first locks as a table for people.
+pub fn table(locks: &[HolderJson], is_cut: bool, now: WallTime) -> String {
+    if locks.is_empty() {
+        return String::new();
+    }
+    let row = |it: &HolderJson| {
+        [
+            printable(&it.name),
+            it.index.to_string(),
+            printable(&it.holder),
+            it.term.to_string(),
+            with_age(&it.since, now),
+        ]
+    };
+    let mut text = columns(["LOCK", "INDEX", "HOLDER", "TERM", "SINCE"], locks.iter().take(ROWS_MAX).map(row));
+    let _infallible = match (locks.len().saturating_sub(ROWS_MAX), is_cut) {
+        (0, false) => Ok(()),
+        (0, true) => writeln!(text, "and perhaps more"),
+        (more, false) => writeln!(text, "and {more} more"),
+        (more, true) => writeln!(text, "and at least {more} more"),
+    };
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_table_has_the_first_locks_as_text_and_counts_the_others() {
+        let now = WallTime::from_unix_nanos(1_795_330_860_000_000_000);
+        let (name, holder, since) = ("a\u{1b}[2J".into(), "web-0".into(), "2026-11-22T07:00:00Z".into());
+        let locks = vec![HolderJson { name, index: 3, holder, term: 48_213, epoch: 0, since }; 25];
+        assert_eq!(
+            table(&locks[..1], false, now),
+            "\n\
+             LOCK        INDEX  HOLDER  TERM   SINCE\n\
+             a\\u{1b}[2J  3      web-0   48213  2026-11-22T07:00:00Z (1m ago)\n"
+        );
+        assert_eq!(table(&locks, false, now).lines().skip(22).collect::<Vec<_>>(), ["and 5 more"]);
+        assert!(table(&locks, true, now).ends_with("and at least 5 more\n"));
+        assert_eq!(table(&[], false, now), "");
+    }
+}

@@ -1,0 +1,61 @@
+//! The sidecar's locks by name. They have a task of their own, so the election never waits for them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::{JoinError, JoinSet};
+use tracing::{info, warn};
+
+use crate::driver::ElectionConfig;
+use crate::locks::{self, LockClient, LockSettings};
+use crate::stores::clock;
+use crate::stores::contract::ClaimsUser;
+use crate::stores::input::HumanDuration;
+use crate::telemetry::metrics::Metrics;
+use crate::telemetry::report::LockReporter;
+
+pub(super) struct SidecarLocks {
+    pub(super) client: LockClient,
+    driver: JoinSet<()>,
+    /// The time for the owners to release their locks, and for the call that ends the session.
+    stop_timeout: Duration,
+}
+
+impl SidecarLocks {
+    /// `seed` is a new random number.
+    pub(super) fn start(config: &ElectionConfig, seed: u64, metrics: Arc<Metrics>) -> Self {
+        let ElectionConfig { store, identity, epoch, timings, .. } = config;
+        let claims = store.claims(ClaimsUser::Sidecar);
+        let settings =
+            LockSettings { identity: identity.clone(), epoch: *epoch, timings: *timings, kind: claims.kind(), seed };
+        let (client, lock_driver) = locks::start(claims, settings);
+        let (mut driver, mut reporter) = (JoinSet::new(), LockReporter::default());
+        driver.spawn(lock_driver.run(move |notice| {
+            metrics.observe_locks(&notice);
+            reporter.report(&notice, clock::now().boot);
+        }));
+        Self { client, driver, stop_timeout: timings.drain_timeout() + timings.attempt_timeout() }
+    }
+
+    /// Completes only when the driver has panicked. Cancel-safe.
+    pub(super) async fn died(&mut self) -> JoinError {
+        self.ended().await.expect_err("the driver ends in order only when it is stopped")
+    }
+
+    /// Waits until no answer is valid any more and the session is released, but not for ever.
+    pub(super) async fn finish(mut self) -> Result<(), JoinError> {
+        let (held, timeout) = (self.client.counts().unwrap_or_default().held, self.stop_timeout);
+        if held > 0 {
+            info!(held, "waiting up to {} for the owners of locks by name to release them", HumanDuration(timeout));
+        }
+        self.client.stop();
+        tokio::time::timeout(timeout, self.ended()).await.unwrap_or_else(|_elapsed| {
+            warn!("the locks by name were not released in time; they are free when their session has expired");
+            Ok(())
+        })
+    }
+
+    async fn ended(&mut self) -> Result<(), JoinError> {
+        self.driver.join_next().await.expect("the driver is waited for only until it has ended")
+    }
+}

@@ -1,0 +1,86 @@
+//! Metrics of locks by name. They exist from the first request on, and no label has a lock's name.
+
+use prometheus::{IntCounter, IntCounterVec, IntGauge};
+
+use super::{MetricFactory, Metrics};
+use crate::locks::{Counts, LockNotice, Reply};
+
+const RESULTS: [&str; 6] = ["granted", "held", "over", "released", "unknown", "refused"];
+const LOSSES: [&str; 4] = ["session_lost", "owner_silent", "claim_deleted", "not_rewritten"];
+
+#[derive(Debug)]
+pub(super) struct LockMetrics {
+    held: IntGauge,
+    waiting: IntGauge,
+    /// In the order of `RESULTS`.
+    replies: [IntCounter; RESULTS.len()],
+    /// In the order of `LOSSES`.
+    lost: [IntCounter; LOSSES.len()],
+    failures: IntCounter,
+}
+
+impl LockMetrics {
+    fn new(factory: &MetricFactory<'_>) -> Result<Self, prometheus::Error> {
+        let replies = factory.counters(
+            "bellwether_lock_replies_total",
+            "Replies to requests that take, keep or release a lock by name, by their result.",
+            &["result"],
+        )?;
+        let lost = factory.counters(
+            "bellwether_locks_lost_total",
+            "Locks by name that ended without a release by their owner, by the reason.",
+            &["reason"],
+        )?;
+        let series = |all: &IntCounterVec, value: &str| all.with_label_values(&[value]);
+        Ok(Self {
+            held: factory.gauge("bellwether_locks_held", "Locks by name that owners hold through this sidecar.")?,
+            waiting: factory.gauge("bellwether_locks_waiting", "Requests to take a lock that have no reply yet.")?,
+            replies: RESULTS.map(|result| series(&replies, result)),
+            lost: LOSSES.map(|reason| series(&lost, reason)),
+            failures: factory
+                .counter("bellwether_lock_store_failures_total", "Failed calls to the store for locks by name.")?,
+        })
+    }
+}
+
+impl Metrics {
+    /// Sets the gauges. Call this before a scrape.
+    pub fn set_lock_counts(&self, counts: Counts) {
+        let metrics = self.lock_metrics();
+        metrics.held.set(counts.held.try_into().unwrap_or(i64::MAX));
+        metrics.waiting.set(counts.waiting.try_into().unwrap_or(i64::MAX));
+    }
+
+    /// Counts the reply to a request about a lock.
+    pub fn count_lock_reply(&self, reply: &Reply) {
+        let [granted, held, over, released, unknown, refused] = &self.lock_metrics().replies;
+        let counter = match reply {
+            Reply::Granted(_) => granted,
+            Reply::Held(_) => held,
+            Reply::Over => over,
+            Reply::Released => released,
+            Reply::Unknown(_) => unknown,
+            Reply::Refused(_) => refused,
+        };
+        counter.inc();
+    }
+
+    /// Counts a notice of the locks.
+    pub fn observe_locks(&self, notice: &LockNotice) {
+        let LockMetrics { lost: [session_lost, owner_silent, claim_deleted, not_rewritten], failures, .. } =
+            self.lock_metrics();
+        match notice {
+            LockNotice::SessionLost(locks) => session_lost.inc_by((*locks).try_into().unwrap_or(u64::MAX)),
+            LockNotice::OwnerSilent(_) => owner_silent.inc(),
+            LockNotice::ClaimDeleted(_) => claim_deleted.inc(),
+            LockNotice::NotRewritten(_) => not_rewritten.inc(),
+            LockNotice::Failed(_) => failures.inc(),
+            LockNotice::SessionOpened(_) | LockNotice::PeerEnded(_) | LockNotice::NewServer(_) => {}
+        }
+    }
+
+    fn lock_metrics(&self) -> &LockMetrics {
+        let register = || LockMetrics::new(&MetricFactory(&self.registry)).expect("each metric has a name of its own");
+        self.locks.get_or_init(register)
+    }
+}

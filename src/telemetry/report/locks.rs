@@ -1,0 +1,95 @@
+//! Log lines about locks by name. Clients can cause thousands of notices a second, so the lines of each kind are limited.
+
+use std::collections::HashMap;
+use std::mem::{Discriminant, discriminant};
+
+use tracing::{debug, info, warn};
+
+use super::FAULT_LOG_INTERVAL;
+use crate::election::Instant;
+use crate::locks::{LockNotice, Slot};
+use crate::stores::input::{HumanDuration, printable};
+
+/// How many lines of one kind are written in a [`FAULT_LOG_INTERVAL`]. They show examples, and the metrics count all.
+const LINES_MAX: u64 = 10;
+
+/// Writes the log lines about the locks of one process.
+#[derive(Debug, Default)]
+pub struct LockReporter {
+    intervals: HashMap<Discriminant<LockNotice>, Interval>,
+}
+
+/// The notices of one kind since a time.
+#[derive(Clone, Copy, Debug)]
+struct Interval {
+    began: Instant,
+    notices: u64,
+}
+
+impl LockReporter {
+    /// Logs a notice, unless too many of its kind were logged just before.
+    pub fn report(&mut self, notice: &LockNotice, now: Instant) {
+        if let Some(left_out) = self.count(notice, now) {
+            log(notice, Some(left_out).filter(|lines| *lines > 0));
+        } else {
+            debug!(?notice, "another notice about locks");
+        }
+    }
+
+    /// `None` if the notice is left out. Otherwise how many of its kind were left out since the last line.
+    fn count(&mut self, notice: &LockNotice, now: Instant) -> Option<u64> {
+        // Failures repeat the same words.
+        let lines_max = if matches!(notice, LockNotice::Failed(_)) { 1 } else { LINES_MAX };
+        let new = Interval { began: now, notices: 0 };
+        let interval = self.intervals.entry(discriminant(notice)).or_insert(new);
+        let is_over = now.since(interval.began) >= FAULT_LOG_INTERVAL;
+        let left_out = if is_over { std::mem::replace(interval, new).notices.saturating_sub(lines_max) } else { 0 };
+        interval.notices += 1;
+        (interval.notices <= lines_max).then_some(left_out)
+    }
+}
+
+fn log(notice: &LockNotice, left_out: Option<u64>) {
+    let lost =
+        |slot: &Slot, why: &str| warn!(name = printable(slot.name.as_str()), index = slot.index, left_out, "{why}");
+    match notice {
+        LockNotice::SessionOpened(session) => info!(%session, left_out, "opened a session for locks by name"),
+        LockNotice::SessionLost(0) => info!(left_out, "the session for locks by name has ended; it held no lock"),
+        LockNotice::SessionLost(locks) => {
+            warn!(locks, left_out, "the session for locks by name has ended, and its owners have lost their locks");
+        }
+        LockNotice::PeerEnded(replica) => info!(
+            replica = printable(replica.as_str()),
+            left_out, "ended a session that its replica no longer renews; its locks are free"
+        ),
+        LockNotice::NewServer(wait) => warn!(
+            left_out,
+            "PostgreSQL may have lost writes, by a restart, a failover or a restore; no lock by name can be taken for {}",
+            HumanDuration(*wait)
+        ),
+        LockNotice::OwnerSilent(slot) => lost(
+            slot,
+            "released a lock whose owner has neither kept nor released it in time; if the owner still works, it must \
+             ask more often or raise valid_for",
+        ),
+        LockNotice::ClaimDeleted(slot) => lost(slot, "a lock is lost: somebody has deleted or replaced its record"),
+        LockNotice::NotRewritten(slot) => {
+            lost(slot, "a lock is lost: it could not be written on the new server of PostgreSQL in time");
+        }
+        LockNotice::Failed(error) => warn!(error = %printable(error), left_out, "a call for locks by name has failed"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flood_of_one_kind_is_cut_and_counted_and_hides_no_other_kind() {
+        let (mut reporter, start) = (LockReporter::default(), Instant::from_nanos(0));
+        for (notice, lines) in [(LockNotice::SessionLost(1), 10), (LockNotice::Failed("down".into()), 1)] {
+            assert_eq!((0..100).filter_map(|_| reporter.count(&notice, start)).map(|_| 1).sum::<u64>(), lines);
+            assert_eq!(reporter.count(&notice, start.after(FAULT_LOG_INTERVAL)), Some(100 - lines));
+        }
+    }
+}
