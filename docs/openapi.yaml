@@ -20,8 +20,9 @@ info:
     expired, and nobody leads in that time. `?valid_for=100ms` asks for a shorter answer.
 
     **Wait for changes.** `GET /leader?wait=30s&seen=<version>` answers when the state is no longer the one in `seen`. `GET /events`
-    is a stream of the changes. Both together can have 1,024 open connections, fewer if the process may open fewer than 1,536 files.
-    They never take the place of a client that polls, and no release of the lock waits for them. Send the request in a loop:
+    is a stream of the changes. These and the requests that wait for a lock by name can have 1,024 open connections together, fewer if
+    the process may open fewer than 1,536 files. They never take the place of a client that polls, and no release of the lock waits for
+    them. Send the request in a loop:
 
     ```sh
     version=
@@ -876,6 +877,251 @@ paths:
         '413':
           $ref: '#/components/responses/BodyNotWanted'
         '503': *store_away
+  /locks:
+    get:
+      operationId: locks
+      summary: The locks by name that are held
+      description: |
+        The list is read from the store, so it has the locks of all replicas. It is for people, and never a permission to act. A lock
+        whose holder has died stays in it until that holder's session has ended.
+      responses: &holders
+        '200':
+          description: Up to 1,000 held locks, sorted by name and index.
+          headers: *plain_headers
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/LockHolders'
+              examples:
+                one:
+                  value:
+                    locks:
+                      - name: import/customer-7
+                        index: 0
+                        holder: web-0
+                        term: 48213
+                        epoch: 0
+                        since: '2026-12-20T02:00:00Z'
+                    is_cut: false
+        '400':
+          description: The request has a parameter, or the name is not valid.
+          headers: *plain_headers
+          content:
+            application/json:
+              schema: *error
+              examples:
+                method:
+                  value:
+                    error: GET only shows who holds a lock, and has no parameters; to take or keep a lock, use POST
+        '503':
+          description: The store does not answer, or refuses.
+          headers: *retry_headers
+          content:
+            application/json:
+              schema: *error
+              examples:
+                away:
+                  value:
+                    error: 'the locks cannot be read: etcd: connection refused'
+    head:
+      operationId: locksHead
+      summary: As GET, without the body
+      responses: &holders_head
+        '200':
+          description: As GET.
+          headers: *plain_headers
+        '400':
+          description: As GET.
+          headers: *plain_headers
+        '503':
+          description: As GET.
+          headers: *retry_headers
+  /locks/{name}:
+    post:
+      operationId: takeLock
+      summary: Take a lock by its name, or keep it
+      description: |
+        Without `term` the request takes the lock. An owner that holds it gets the same term again, so the request can be repeated. With
+        `term` it keeps the lock, and makes no call to the store. Locks belong to the election, and do not depend on who leads.
+
+        **What a 200 promises.** No other owner gets this slot until `waited_ms` + `valid_for_ms` after you *sent* the request. Act within
+        this time, or keep the lock. For side effects that may come later, send the term to the resource, and let it refuse a lower one.
+
+        A client that closes its connection while it waits gets no lock. Waiters are not served in order. The request must come from
+        loopback or the unix socket, as for `/resign`. A parameter that is unknown or repeated is refused.
+      parameters:
+        - &lock_name
+          name: name
+          in: path
+          required: true
+          description: >-
+            The whole rest of the path, percent-decoded: 1 to 200 bytes of UTF-8 without control characters. Case counts. `/` and `%2F`
+            are the same.
+          schema:
+            type: string
+            minLength: 1
+            maxLength: 200
+        - &owner
+          name: owner
+          in: query
+          required: true
+          description: A new random id for each use of the lock, such as a UUID. Whoever knows it can release the lock, so no answer has it.
+          schema:
+            type: string
+            minLength: 1
+            maxLength: 128
+        - name: wait
+          in: query
+          description: >-
+            How long to wait while others hold the lock, `1h` at most. Not together with `term`. If the store is slow, the answer comes up
+            to 3 s later.
+          schema: *job_interval
+        - name: valid_for
+          in: query
+          description: >-
+            The sidecar keeps the lock for this long after its answer, `10ms` to `1h`, and then releases it. The default is `5s`. The
+            answer may promise less, and never more than `--lease-ttl`.
+          schema: *job_interval
+        - name: term
+          in: query
+          description: The `term` of an earlier answer. The request then only keeps that term, and never takes the lock again.
+          schema:
+            type: integer
+            minimum: 0
+        - name: of
+          in: query
+          description: Take any one of this many slots. All clients of a name should send the same number. It has no effect with `term`.
+          schema:
+            type: integer
+            minimum: 1
+            maximum: 1024
+            default: 1
+      responses:
+        '200':
+          description: The owner holds the lock. The headers have the lock's term, not the leader's.
+          headers: *leader_headers
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/LockGrant'
+              examples:
+                taken:
+                  value:
+                    name: import/customer-7
+                    index: 0
+                    term: 48213
+                    epoch: 0
+                    waited_ms: 2
+                    valid_for_ms: 5000
+        '400': &bad_lock
+          description: The name or a parameter is missing, unknown, repeated or not valid.
+          headers: *plain_headers
+          content:
+            application/json:
+              schema: *error
+              examples:
+                owner:
+                  value:
+                    error: 'owner is missing: a random id for one use of the lock; write it like ?owner=$(uuidgen)'
+        '403':
+          description: >-
+            It is useless to ask again at once. This sender may not do this, or the store refuses, or a limit is reached. A sidecar has
+            up to 1,000 takes without an answer, and holds or waits for up to 10,000 locks, on Leases 2,000.
+          headers: *plain_headers
+          content:
+            application/json:
+              schema: *error
+              examples:
+                limit:
+                  value:
+                    error: this sidecar already holds or waits for 10000 locks, the maximum; release some
+        '409':
+          description: Others hold the lock, also after `wait`.
+          headers: *plain_headers
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/LockHeld'
+              examples:
+                held:
+                  value:
+                    name: import/customer-7
+                    holder: web-0
+                    error: web-0 holds the lock
+        '412':
+          description: That term is over, or the owner has released the lock while this request waited.
+          headers: *plain_headers
+          content:
+            application/json:
+              schema: *error
+              examples:
+                over:
+                  value:
+                    error: this owner has released or lost the lock; stop the work, and take the lock again without term
+        '413':
+          $ref: '#/components/responses/BodyNotWanted'
+        '503':
+          description: >-
+            Not known. This answer promises nothing, and earlier ones stay valid for their time. Send the same request again. Either the
+            store does not answer, or the holder may have died, or the sidecar is stopping. A take also gets it while the sidecar may be
+            using another store than the other replicas, but never because of the application's health.
+          headers: *retry_headers
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/LockDoubt'
+              examples:
+                silent:
+                  value:
+                    error: its holder web-0 may have died; that is known within 12s
+                    known_in_ms: 11400
+    delete:
+      operationId: releaseLock
+      summary: Release a lock
+      description: The owner gives up all its answers, and its requests that wait. To repeat the request does no harm.
+      parameters:
+        - *lock_name
+        - *owner
+      responses:
+        '204':
+          description: The owner does not hold the lock any more, or never did.
+          headers: *plain_headers
+        '400': *bad_lock
+        '403':
+          description: This sender may not do this.
+          headers: *plain_headers
+          content:
+            application/json:
+              schema: *error
+              examples:
+                host:
+                  value:
+                    error: the Host of the request is not localhost, 127.0.0.1 or [::1]
+        '413':
+          $ref: '#/components/responses/BodyNotWanted'
+        '503':
+          description: The sidecar is stopping, and holds no locks any more.
+          headers: *retry_headers
+          content:
+            application/json:
+              schema: *error
+              examples:
+                stopping:
+                  value:
+                    error: this sidecar is stopping
+    get:
+      operationId: lock
+      summary: Who holds this lock
+      description: As `GET /locks`, with only the slots of this name. The list is empty if the lock is free.
+      parameters:
+        - *lock_name
+      responses: *holders
+    head:
+      operationId: lockHead
+      summary: As GET, without the body
+      parameters:
+        - *lock_name
+      responses: *holders_head
   /livez:
     servers: &telemetry
       - url: http://{pod}:4041
@@ -1184,6 +1430,9 @@ components:
         record:
           type: string
           description: Where the record of such a lock is, for people. It is the path of the file, or the database without its password.
+        uses_locks:
+          const: true
+          description: It was asked to take, keep or release a lock by name since its start. Missing otherwise.
         part:
           type: string
           enum: [candidate, observer]
@@ -1488,6 +1737,84 @@ components:
           type: boolean
         job:
           type: string
+    LockGrant:
+      type: object
+      required: [name, index, term, epoch, waited_ms, valid_for_ms]
+      additionalProperties: false
+      properties:
+        name:
+          type: string
+        index: &lock_index
+          type: integer
+          minimum: 0
+          maximum: 1023
+          description: The slot. It is 0 without `of`.
+        term: &lock_term
+          type: integer
+          minimum: 0
+          description: It is above all earlier terms of this slot. Compare `epoch` first.
+        epoch: &lock_epoch
+          type: integer
+          minimum: 0
+          description: The `--epoch` of the holder's sidecar.
+        waited_ms:
+          type: integer
+          minimum: 0
+          description: From the arrival of the request to the answer, rounded down.
+        valid_for_ms:
+          type: integer
+          minimum: 1
+          description: The right to act ends `waited_ms` and this long after the request was sent. It is rounded down.
+    LockHeld:
+      type: object
+      required: [name, holder, error]
+      additionalProperties: false
+      properties:
+        name:
+          type: string
+        holder:
+          type: string
+          description: The replica through which the first slot is held. It can be this one.
+        error:
+          type: string
+    LockDoubt:
+      type: object
+      required: [error]
+      additionalProperties: false
+      properties:
+        error:
+          type: string
+        known_in_ms:
+          type: integer
+          minimum: 0
+          description: The doubt ends after this time without anybody's help. Missing if no such time is known.
+    LockHolders:
+      type: object
+      required: [locks, is_cut]
+      additionalProperties: false
+      properties:
+        locks:
+          type: array
+          items:
+            type: object
+            required: [name, index, holder, term, epoch, since]
+            additionalProperties: false
+            properties:
+              name:
+                type: string
+              index: *lock_index
+              holder:
+                type: string
+                description: The replica through which it is held.
+              term: *lock_term
+              epoch: *lock_epoch
+              since:
+                type: string
+                pattern: *time
+                description: When it was taken, by the holder's clock.
+        is_cut:
+          type: boolean
+          description: Whether more locks may be held than this answer lists.
     Probe:
       type: object
       required: [status]

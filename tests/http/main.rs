@@ -11,6 +11,7 @@ mod client;
 mod compat;
 mod events;
 mod leader;
+mod locks;
 mod long_poll;
 mod openapi;
 mod promises;

@@ -11,7 +11,7 @@ use bellwether::telemetry::metrics::RequestPath;
 use serde_json::{Value, json};
 
 use crate::client::{Answer, Client, Events};
-use crate::sidecar::{LEAD, Options, Sidecar, advance, jeopardy, leading, standby, starting, term};
+use crate::sidecar::{LEAD, Options, Sidecar, advance, eventually, jeopardy, leading, standby, starting, term};
 
 struct Document {
     root: Value,
@@ -110,10 +110,12 @@ impl Document {
 
 /// The job in these requests.
 const JOB: &str = "nightly";
+/// The lock in these requests.
+const LOCK: &str = "import";
 
 /// The path of a request, as it is written in the document.
 fn described(target: &str) -> String {
-    target.split('?').next().expect("a split has a first part").replace(JOB, "{job}")
+    target.split('?').next().expect("a split has a first part").replace(JOB, "{job}").replace(LOCK, "{name}")
 }
 
 struct DocumentedAnswers {
@@ -230,6 +232,27 @@ impl DocumentedAnswers {
         self.ask("DELETE", "/once/nightly", 503).await
     }
 
+    async fn ask_about_locks(&mut self) -> Result<()> {
+        self.ask("POST", "/locks/import?owner=a&valid_for=1h&wait=1m", 200).await?;
+        self.ask("POST", "/locks/import?owner=b", 409).await?;
+        self.ask("POST", "/locks/import?owner=b&term=1", 412).await?;
+        self.ask_both("/status", 200).await?;
+        for path in ["/locks", "/locks/import"] {
+            self.ask_both(path, 200).await?;
+            self.ask_both(&format!("{path}?owner=a"), 400).await?;
+        }
+        self.ask("DELETE", "/locks/import?owner=a", 204).await?;
+        for method in ["POST", "DELETE"] {
+            self.ask(method, "/locks/import", 400).await?;
+            self.ask_with(method, "/locks/import", &["Host: evil.example"], 403).await?;
+            self.ask_with(method, "/locks/import", &["Host: localhost", "Content-Length: 1"], 413).await?;
+        }
+        self.sidecar.locks.stop();
+        eventually("the locks have stopped", || self.sidecar.locks.counts().is_none()).await?;
+        self.ask("POST", "/locks/import?owner=a", 503).await?;
+        self.ask("DELETE", "/locks/import?owner=a", 503).await
+    }
+
     async fn ask_for_telemetry(&mut self) -> Result<()> {
         self.ask_both("/metrics", 200).await?;
         self.ask_both("/readyz", 503).await?;
@@ -252,8 +275,11 @@ async fn the_servers_give_every_documented_answer_and_no_other() -> Result<()> {
     provoked.ask_for_changes().await?;
     provoked.ask_to_resign().await?;
     provoked.ask_about_jobs().await?;
+    provoked.ask_about_locks().await?;
     drop(etcd);
     provoked.ask_about_jobs_in_vain().await?;
+    provoked.ask_both("/locks", 503).await?;
+    provoked.ask_both("/locks/import", 503).await?;
     provoked.ask_for_telemetry().await?;
     assert_eq!(provoked.document.seen, provoked.document.documented());
     Ok(())
@@ -270,7 +296,7 @@ async fn refusals_look_as_documented_everywhere() -> Result<()> {
     }
     for (path, _, _) in document.operations() {
         let address = if document.is_telemetry(path) { sidecar.telemetry } else { sidecar.api };
-        let asked = path.replace("{job}", JOB);
+        let asked = path.replace("{job}", JOB).replace("{name}", LOCK);
         let wrong = Client::tcp(address).await?.ask("PATCH", &asked).await?;
         assert_eq!(wrong.status, 405, "{path}");
         document.check_response(path, &document.root["components"]["responses"]["MethodNotAllowed"], &wrong);

@@ -14,10 +14,13 @@ use bellwether::election::{
     RecentTerm, Revision, StoreContact, Term, Timings, TimingsRequest, Until, View, WallTime,
 };
 use bellwether::jobs::Jobs;
-use bellwether::stores::contract::ElectionName;
+use bellwether::locks::{self, LockClient, LockDriver, LockSettings};
+use bellwether::stores::contract::{ClaimsUser, ElectionName, Store as _};
 use bellwether::stores::etcd::{EtcdConfig, EtcdStore};
+use bellwether::stores::settings::parse_store;
 use bellwether::telemetry::metrics::{ApiServerUse, Metrics, PushKind};
 use futures_util::FutureExt;
+use support::sidecar::LockStore;
 use tempfile::TempDir;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -78,16 +81,18 @@ pub async fn eventually(what: &str, mut holds: impl FnMut() -> bool) -> Result<(
 }
 
 /// The options that a test can set.
-pub struct Options {
+pub struct Options<'a> {
     pub limits: Limits,
     pub answer_validity: Duration,
     pub commands: usize,
     pub compat: Option<Compat>,
     /// The etcd that stores the jobs. Nothing listens at the default address.
     pub etcd: String,
+    /// The store of the locks by name, if that is not the same etcd. They have the real clock.
+    pub locks: Option<&'a LockStore>,
 }
 
-impl Default for Options {
+impl Default for Options<'_> {
     fn default() -> Self {
         Self {
             limits: LocalApi::LIMITS,
@@ -95,6 +100,7 @@ impl Default for Options {
             commands: 4,
             compat: None,
             etcd: "http://127.0.0.1:1".into(),
+            locks: None,
         }
     }
 }
@@ -105,6 +111,7 @@ pub struct Sidecar {
     pub socket: PathBuf,
     pub shared: Arc<Shared>,
     pub metrics: Arc<Metrics>,
+    pub locks: LockClient,
     pub commands: mpsc::Receiver<Event>,
     view: watch::Sender<Arc<View>>,
     // Dropping it ends both servers.
@@ -136,7 +143,7 @@ impl Sidecar {
         Self::start_with(view, Options { limits, ..Options::default() }).await
     }
 
-    pub async fn start_with(view: View, options: Options) -> Result<Self> {
+    pub async fn start_with(view: View, options: Options<'_>) -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let socket = folder.path().join("api.sock");
         let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
@@ -168,16 +175,18 @@ impl Sidecar {
         let etcd = EtcdConfig { endpoints: vec![options.etcd], tls: None, auth: None };
         let lock = EtcdStore::new(election, "/bellwether/default/web".parse().map_err(Error::msg)?, etcd);
         let jobs = Jobs::of_sidecar(&lock, &about.identity);
-        let shared = Shared::new(about, clock, seen, sender, Arc::clone(&metrics), jobs);
+        let (locks, lock_driver) = start_locks(options.locks, &lock, &about)?;
+        let shared = Shared::new(about, clock, seen, sender, Arc::clone(&metrics), jobs, locks.clone());
         let api = *local_api.local_addrs().first().context("a TCP address")?;
         let telemetry_address = *telemetry.local_addrs().first().context("a TCP address")?;
         let mut servers = JoinSet::new();
+        servers.spawn(lock_driver.run(drop));
         for bound in [local_api, telemetry] {
             let server = bound.serve(Arc::clone(&shared));
             servers.spawn(async { panic!("{}", server.await) });
         }
         let telemetry = telemetry_address;
-        Ok(Self { api, telemetry, socket, shared, metrics, commands, view, _servers: servers, _folder: folder })
+        Ok(Self { api, telemetry, socket, shared, metrics, locks, commands, view, _servers: servers, _folder: folder })
     }
 
     /// Publishes a view as the candidate does: each view has a new version, and clients are notified only if
@@ -222,6 +231,17 @@ impl Sidecar {
     pub async fn get(&self, target: &str) -> Result<Answer> {
         self.client().await?.get(target).await
     }
+}
+
+fn start_locks(store: Option<&LockStore>, etcd: &EtcdStore, about: &SidecarInfo) -> Result<(LockClient, LockDriver)> {
+    let claims = match store {
+        Some(store) => parse_store(&[&["--election", "web"], &store.arguments()[..]].concat())
+            .map_err(|faults| anyhow::anyhow!("{faults:?}"))?
+            .claims(ClaimsUser::Sidecar),
+        None => etcd.claims(ClaimsUser::Sidecar),
+    };
+    let (identity, timings, kind) = (about.identity.clone(), about.timings, claims.kind());
+    Ok(locks::start(claims, LockSettings { identity, epoch: Epoch(0), timings, kind, seed: 1 }))
 }
 
 pub fn term(token: i64) -> Term {

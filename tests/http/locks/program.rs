@@ -1,0 +1,100 @@
+//! Locks in the whole program: between sidecars, at a stop, and in the log, the metrics and `bellwether status`.
+
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use nix::sys::signal::Signal;
+use serde_json::Value;
+use support::sidecar::{LockStore, Sidecar};
+
+use crate::client::WAIT_TIMEOUT;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
+
+fn start(store: &LockStore, identity: &str, flags: &[&str]) -> Result<Sidecar> {
+    Sidecar::start(&store.sidecar(PROGRAM, identity).with(flags))
+}
+
+#[track_caller]
+fn lock(sidecar: &Sidecar, method: &str, rest: &str, status: u16) -> Result<Value> {
+    let answer = sidecar.request(method, &format!("/locks/{rest}"), &[])?;
+    assert_eq!(answer.status, status, "{method} {rest}: {}", answer.text());
+    Ok(if status == 204 { Value::Null } else { answer.json() })
+}
+
+fn status(flags: &[&str]) -> Result<String> {
+    let output = Command::new(PROGRAM).env_clear().arg("status").args(flags).output()?;
+    ensure!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+#[test]
+fn a_sidecar_that_stops_keeps_a_lock_while_its_answer_is_valid_but_gives_up_the_lead() -> Result<()> {
+    let store = LockStore::file()?;
+    let mut first = start(&store, "first", &["--lease-ttl", "5m", "--drain-timeout", "2m"])?;
+    first.wait_until_leading(WAIT_TIMEOUT)?;
+    let second = start(&store, "second", &[])?;
+    let term = lock(&first, "POST", "a?owner=a&valid_for=2m", 200)?["term"].take();
+    first.signal(Signal::SIGTERM)?;
+    first.wait_for_log("for the owners of locks", WAIT_TIMEOUT)?;
+    second.wait_until_leading(WAIT_TIMEOUT)?;
+    assert_eq!(lock(&second, "POST", "a?owner=b", 409)?["holder"], "first");
+    lock(&first, "POST", "other?owner=a", 503)?;
+    lock(&first, "DELETE", "a?owner=a", 204)?;
+    assert!(first.wait_exit(WAIT_TIMEOUT)?.success());
+    assert!(lock(&second, "POST", "a?owner=b", 200)?["term"].as_i64() > term.as_i64());
+    Ok(())
+}
+
+#[test]
+fn an_owner_delays_a_stop_only_for_the_drain_timeout_and_its_lock_stays_held() -> Result<()> {
+    let store = LockStore::file()?;
+    let flags = ["--lease-ttl", "5m", "--drain-timeout", "100ms", "--answer-validity", "0s", "--attempt-timeout", "1s"];
+    let (mut first, second) = (start(&store, "first", &flags)?, start(&store, "second", &["--never-lead"])?);
+    lock(&first, "POST", "a?owner=a&valid_for=2m&wait=1m", 200)?;
+    first.signal(Signal::SIGTERM)?;
+    assert!(first.wait_exit(WAIT_TIMEOUT)?.success());
+    first.wait_for_log("not released in time", WAIT_TIMEOUT)?;
+    assert_ne!(second.request("POST", "/locks/a?owner=b", &[])?.status, 200);
+    lock(&second, "POST", "other?owner=b", 200).map(drop)
+}
+
+#[test]
+fn status_metrics_and_log_show_locks_only_when_they_are_used() -> Result<()> {
+    let store = LockStore::file()?;
+    let sidecar = start(&store, "first", &[])?;
+    sidecar.wait_until_leading(WAIT_TIMEOUT)?;
+    let api = format!("http://{}", sidecar.http());
+    let sources = [vec!["--api", &api], [&["--election", "test"], &store.arguments()[..]].concat()];
+    let both_formats = |source: &[&str]| {
+        let source = [source, &["--timeout", "1m"]].concat();
+        let json: Value = serde_json::from_str(&status(&[&source, &["--output", "json"][..]].concat())?)?;
+        anyhow::Ok((status(&source)?, json))
+    };
+    for source in &sources {
+        let (text, json) = both_formats(source)?;
+        assert!(!text.contains("LOCK") && !text.contains("Note") && json.get("locks").is_none(), "{text}{json}");
+    }
+    assert!(!sidecar.metrics()?.contains("bellwether_lock"));
+
+    lock(&sidecar, "POST", "silent?owner=a&valid_for=10ms", 200)?;
+    assert!(sidecar.wait_for_log("neither kept nor released", WAIT_TIMEOUT)?.contains("silent"));
+    // The reply to this release waits until the record is deleted.
+    lock(&sidecar, "POST", "silent?owner=b&valid_for=1h&wait=1m", 200)?;
+    lock(&sidecar, "DELETE", "silent?owner=b", 204)?;
+    let term = lock(&sidecar, "POST", "import/%227%22?owner=a&valid_for=1h", 200)?["term"].take();
+    for source in &sources {
+        let (text, json) = both_formats(source)?;
+        assert!(text.contains(&format!("\nimport/\"7\"  0      first   {term}  ")), "{text}");
+        assert_eq!((&json["locks"][0]["term"], &json["locks"][1]), (&term, &Value::Null));
+    }
+    for (series, value) in [
+        ("bellwether_locks_held", 1.0),
+        ("bellwether_locks_waiting", 0.0),
+        ("bellwether_lock_replies_total{result=\"granted\"}", 3.0),
+        ("bellwether_locks_lost_total{reason=\"owner_silent\"}", 1.0),
+    ] {
+        assert_eq!(sidecar.metric(series)?, Some(value), "{series}");
+    }
+    Ok(())
+}
