@@ -24,6 +24,11 @@ pub enum Exit {
 }
 
 impl Exit {
+    /// What a shell reports for a process that this signal has ended.
+    pub(super) fn of_signal(number: i32) -> Self {
+        Self::Command(u8::try_from(number).unwrap_or(0).saturating_add(128))
+    }
+
     /// The number the parent process sees.
     #[must_use]
     pub const fn code(self) -> u8 {

@@ -17,9 +17,13 @@ pub struct GuardFlags {
     #[arg(value_name = "NUMBER")]
     pub lock_descriptors: Vec<RawFd>,
 
-    /// Runs the command of `bellwether once`, with this file descriptor as its standard input.
-    #[arg(long, value_name = "NUMBER", conflicts_with = "lock_descriptors")]
+    /// Runs a command with this file descriptor as its standard input.
+    #[arg(long, value_name = "NUMBER")]
     pub standalone: Option<RawFd>,
+
+    /// If the command exits by itself, the processes that it has started stay.
+    #[arg(long)]
+    pub may_leave_processes: bool,
 
     /// The program and its arguments.
     #[arg(last = true, required = true)]
@@ -31,7 +35,7 @@ pub fn guard(flags: &GuardFlags) -> Exit {
     if let Err(fault) = sabotage() {
         return fail(Exit::Configuration, fault);
     }
-    match work::guard(&flags.command, &flags.lock_descriptors, flags.standalone) {
+    match work::guard(&flags.command, &flags.lock_descriptors, flags.standalone, flags.may_leave_processes) {
         Ok(()) => Exit::Done,
         Err(error @ work::GuardianError::NoSocket) => fail(Exit::Configuration, error),
         Err(error @ (work::GuardianError::System(_) | work::GuardianError::Order(_))) => fail(Exit::Internal, error),

@@ -17,12 +17,15 @@ mod ask;
 mod exec;
 mod exit;
 mod guard;
+mod lock;
 mod once;
 mod output;
 mod probe;
 mod resign;
 mod run;
 mod short_help;
+mod sidecar_client;
+mod standalone;
 mod status;
 mod variables;
 
@@ -35,7 +38,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 pub use exit::Exit;
 
 use crate::api::block_sigcont;
-use crate::settings::{OnceFlags, RunFlags, StatusFlags};
+use crate::settings::{NamedLockFlags, OnceFlags, RunFlags, StatusFlags};
 use crate::stores::input::{ConfigFault, PASSWORD_VARIABLE, printable, variable};
 use exec::ExecFlags;
 use guard::GuardFlags;
@@ -70,6 +73,9 @@ enum Command {
     /// Run a scheduled command on only one of several machines; put it into every machine's crontab
     #[command(after_help = once::AFTER_HELP, override_usage = once::USAGE)]
     Once(Box<OnceFlags>),
+    /// Run a command while holding a lock by name; others with that name wait, on all machines
+    #[command(after_help = lock::AFTER_HELP, override_usage = lock::USAGE)]
+    Lock(Box<NamedLockFlags>),
     /// Show the leader, since when it leads, and the other candidates
     ///
     /// Asks a running sidecar, or reads the store of the lock and changes nothing there. A sidecar must have the
@@ -114,6 +120,7 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
         Command::Exec(flags) => ("exec", exec::exec(&flags)),
         Command::Guard(flags) => return guard::guard(&flags),
         Command::Once(flags) => ("once", in_runtime(once::run(&flags))),
+        Command::Lock(flags) => ("lock", in_runtime(lock::run(&flags))),
         Command::Status(flags) => ("status", in_runtime(status::run(&flags))),
         Command::Resign(flags) => ("resign", in_runtime(resign::run(&flags))),
         Command::Probe(flags) => ("probe", in_runtime(probe::run(&flags))),

@@ -44,6 +44,14 @@ const ONCE: &[Line] = &[
     ("forget", "Run no command, but delete the record of the job"),
 ];
 
+const LOCK: &[Line] = &[
+    ("name", "The name of the lock, the same on all machines"),
+    ("command", "The command to run, with its arguments"),
+    ("wait", "How long to wait for the lock [default: no limit]"),
+    ("of", "So many commands may hold the lock at a time [default: 1]"),
+    ("conflict_exit_code", "The exit code if others still hold the lock [default: 75]"),
+];
+
 const STATUS: &[Line] = &[
     ("all", "List all elections of the store, with their leaders and jobs"),
     ("output", "table or json [default: table]"),
@@ -61,6 +69,7 @@ pub(super) fn if_asked(arguments: &[OsString]) -> Option<String> {
         "run" => [ELECTION, CANDIDATE, RUN],
         "exec" => [ELECTION, CANDIDATE, EXEC],
         "once" => [ONCE, SIDECAR, ELECTION],
+        "lock" => [LOCK, SIDECAR, ELECTION],
         "status" => [STATUS, SIDECAR, ELECTION],
         _ => return None,
     };

@@ -8,12 +8,13 @@ use crate::stores::input::{LOCK_OWNER_VARIABLE, PASSWORD_VARIABLE, VARIABLE_PREF
 
 /// The known variables without a flag. Commands and hooks get those about terms and jobs, and may start another
 /// bellwether.
-const VARIABLES_WITHOUT_FLAG: [&str; 9] = [
+const VARIABLES_WITHOUT_FLAG: [&str; 10] = [
     LOCK_OWNER_VARIABLE,
     PASSWORD_VARIABLE,
     POD_ELECTION_VARIABLE,
     "BELLWETHER_SABOTAGE",
     "BELLWETHER_TERM",
+    "BELLWETHER_INDEX",
     "BELLWETHER_JOB",
     "BELLWETHER_RUN",
     "BELLWETHER_SLOT",

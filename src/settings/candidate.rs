@@ -10,7 +10,7 @@ flags! {
         identity: Flag<Identity> = takes_identity().alias("id"),
         /// Raise this number on every sidecar after the lock's store was restored, wiped or changed. Then (epoch, term)
         /// still only grows [default: 0]
-        epoch: Flag<Epoch> = Takes::value("NUMBER", parse_epoch),
+        epoch: Flag<Epoch> = takes_epoch(),
         /// The revision of this pod's workload, from the pod's label pod-template-hash (Deployment) or
         /// controller-revision-hash (StatefulSet, DaemonSet). Pods of the newest revision claim the lock first, so a
         /// rolling update usually changes the leader once or twice [default: unknown]
@@ -38,6 +38,10 @@ pub(super) fn parse_candidate(
 
 pub(super) fn takes_identity() -> Takes<Identity> {
     Takes::value("NAME", |text| check_identity(text).map(|()| Identity::new(text)))
+}
+
+pub(super) fn takes_epoch() -> Takes<Epoch> {
+    Takes::value("NUMBER", parse_epoch)
 }
 
 fn parse_epoch(text: &str) -> Result<Epoch, FaultPhrase> {

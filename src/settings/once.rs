@@ -2,22 +2,19 @@
 
 use std::ffi::OsString;
 use std::fmt::Display;
-use std::sync::Arc;
 use std::time::Duration;
 
-use super::ApiAddress;
 use super::candidate::takes_identity;
 use super::client::ApiFlags;
-use super::source::{Source, StoreSigns, refuse_unused_kubeconfig, takes_source};
+use super::source::{Source, Target, parse_target, takes_source};
 use super::timings::{TimingFlags, parse_timings};
+use super::work::takes_exit_code;
 use crate::election::{Identity, StopTime};
 use crate::jobs::schedule::{Schedule, Zone};
 use crate::once::{JobInterval, JobName, KeepAlive, RunLimits};
 use crate::settings::environment::ProcessEnvironment;
-use crate::settings::wanted::WantedSidecar;
 use crate::stores::clock;
-use crate::stores::contract::Store;
-use crate::stores::input::{ConfigFault, FaultPhrase, Faults, Flag, Setting, Takes, flags, parse_duration, variable};
+use crate::stores::input::{ConfigFault, FaultPhrase, Faults, Flag, Setting, Takes, flags, parse_duration};
 use crate::stores::settings::StoreFlags;
 
 /// Long enough for an etcd member to restart, and short enough that cron soon sends its mail.
@@ -52,7 +49,7 @@ flags! {
         /// Stop the command after this time, and exit with 124 [default: no limit]
         max_run: Flag<Duration> = Takes::duration(),
         /// The exit code if another start has the run: 0 to 255 [default: 0]
-        skipped_exit_code: Flag<u8> = Takes::value("NUMBER", parse_exit_code),
+        skipped_exit_code: Flag<u8> = takes_exit_code(),
         /// If the machine that runs the command dies, another machine runs the command again, from its beginning. With
         /// this flag, an outage of the store stops the command, and it starts again afterwards [default: false]
         take_over: Flag<bool> = Takes::switch(),
@@ -78,25 +75,11 @@ pub struct OnceConfig {
     /// The name of the job.
     pub job: JobName,
     /// Where to send the requests.
-    pub target: OnceTarget,
+    pub target: Target,
     /// What to do.
     pub task: OnceTask,
     /// Why the job may run twice, one sentence each.
     pub warnings: Vec<String>,
-}
-
-/// Where to send the requests.
-#[derive(Clone, Debug)]
-pub enum OnceTarget {
-    /// A running sidecar.
-    Sidecar(ApiAddress, WantedSidecar),
-    /// The store of the lock, without a sidecar.
-    Store {
-        /// The store of the election that the job belongs to.
-        store: Arc<dyn Store>,
-        /// The identity of this machine.
-        identity: Identity,
-    },
 }
 
 /// What to do.
@@ -144,10 +127,7 @@ impl OnceConfig {
         let mut faults = Faults::default();
         let name = |text: &str| JobName::parse(text).map_err(FaultPhrase::Borrowed);
         let job = faults.parsed(&Setting::named("JOB"), job, name);
-        let target = parse_target(flags, environment, &mut faults);
-        // cron mails each warning, so those that are meant for the log of a sidecar are left out.
-        faults.take_warnings();
-        warn_of_folder(flags, target.as_ref(), &mut faults);
+        let target = parse_target(&flags.from, &flags.api, &flags.identity, &flags.store, environment, &mut faults);
         let task = if flags.forget.is_set() {
             parse_forget(flags, command, &mut faults)
         } else {
@@ -156,32 +136,6 @@ impl OnceConfig {
         let warnings = faults.take_warnings();
         let all = job.zip(target).zip(task).map(|((job, target), task)| Self { job, target, task, warnings });
         faults.finish(all)
-    }
-}
-
-fn parse_target(flags: &JobFlags, environment: &ProcessEnvironment, faults: &mut Faults) -> Option<OnceTarget> {
-    let signs = StoreSigns::of(&flags.store, &[&flags.store.lock.lock]);
-    match signs.source(&flags.from, &flags.api, faults)? {
-        Source::Api => {
-            let mut wanted = WantedSidecar::of(&flags.store.lock, Some(&flags.identity));
-            wanted.store_variable = signs.selecting().find(|flag| flag.is_set()).map(|flag| variable(flag.name()));
-            Some(OnceTarget::Sidecar(flags.api.parse(faults)?, wanted))
-        }
-        Source::Store => {
-            let store = flags.store.parse(&environment.store, faults);
-            let identity = faults.read_or_host_name(&flags.identity, &environment.host_name);
-            let store = store?;
-            refuse_unused_kubeconfig(&flags.store, &*store, faults);
-            Some(OnceTarget::Store { store, identity: identity? })
-        }
-    }
-}
-
-fn warn_of_folder(flags: &JobFlags, target: Option<&OnceTarget>, faults: &mut Faults) {
-    if let Some(OnceTarget::Store { store, .. }) = target
-        && let Some(folder) = store.description().folder()
-    {
-        flags.store.lock.stores.file.warn_job(folder, faults);
     }
 }
 
@@ -255,10 +209,6 @@ fn parse_limits(flags: &JobFlags, faults: &mut Faults) -> Option<RunLimits> {
 
 fn parse_interval(text: &str) -> Result<JobInterval, FaultPhrase> {
     JobInterval::new(parse_duration(text)?).map_err(FaultPhrase::Borrowed)
-}
-
-fn parse_exit_code(text: &str) -> Result<u8, FaultPhrase> {
-    text.parse().map_err(|_why| "is not an exit code; choose 0 to 255".into())
 }
 
 fn phrase(why: impl Display) -> FaultPhrase {

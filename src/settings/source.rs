@@ -1,8 +1,14 @@
-//! Whether `once` and `status` ask a sidecar or the store.
+//! Whether `once`, `lock` and `status` ask a sidecar or the store.
 
+use std::sync::Arc;
+
+use super::ApiAddress;
 use super::client::ApiFlags;
+use super::environment::ProcessEnvironment;
+use super::wanted::WantedSidecar;
+use crate::election::Identity;
 use crate::stores::contract::Store;
-use crate::stores::input::{Faults, Flag, Setting, Takes};
+use crate::stores::input::{Faults, Flag, Setting, Takes, variable};
 use crate::stores::settings::StoreFlags;
 
 /// `--from`: the API of a sidecar, or the store of the lock.
@@ -12,9 +18,53 @@ pub enum Source {
     Store,
 }
 
-/// Older releases of `status` call the store `etcd`, and both commands read the same variable.
+/// Older releases of `status` call the store `etcd`, and all commands read the same variable.
 pub(super) fn takes_source() -> Takes<Source> {
     Takes::word("SOURCE", [("api", Source::Api), ("store", Source::Store), ("etcd", Source::Store)])
+}
+
+/// Where to send the requests.
+#[derive(Clone, Debug)]
+pub enum Target {
+    /// A running sidecar.
+    Sidecar(ApiAddress, WantedSidecar),
+    /// The store of the lock, without a sidecar.
+    Store {
+        /// The store of the election that the job or the lock belongs to.
+        store: Arc<dyn Store>,
+        /// The identity of this machine.
+        identity: Identity,
+    },
+}
+
+/// cron mails each warning, so those that are meant for the log of a sidecar are left out.
+pub(super) fn parse_target(
+    from: &Flag<Source>,
+    api: &ApiFlags,
+    identity: &Flag<Identity>,
+    flags: &StoreFlags,
+    environment: &ProcessEnvironment,
+    faults: &mut Faults,
+) -> Option<Target> {
+    let signs = StoreSigns::of(flags, &[&flags.lock.lock]);
+    match signs.source(from, api, faults)? {
+        Source::Api => {
+            let mut wanted = WantedSidecar::of(&flags.lock, Some(identity));
+            wanted.store_variable = signs.selecting().find(|flag| flag.is_set()).map(|flag| variable(flag.name()));
+            Some(Target::Sidecar(api.parse(faults)?, wanted))
+        }
+        Source::Store => {
+            let store = flags.parse(&environment.store, faults);
+            let identity = faults.read_or_host_name(identity, &environment.host_name);
+            faults.take_warnings();
+            let store = store?;
+            if let Some(folder) = store.description().folder() {
+                flags.lock.stores.file.warn_job(folder, faults);
+            }
+            refuse_unused_kubeconfig(flags, &*store, faults);
+            Some(Target::Store { store, identity: identity? })
+        }
+    }
 }
 
 /// The flags that only the store needs.

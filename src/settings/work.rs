@@ -109,6 +109,10 @@ fn parse_hook_timeout(flag: &Flag<Duration>, faults: &mut Faults) -> Option<Dura
     Some(timeout)
 }
 
+pub(super) fn takes_exit_code() -> Takes<u8> {
+    Takes::value("NUMBER", |text| text.parse().map_err(|_why| "is not an exit code; choose 0 to 255".into()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -60,12 +60,17 @@ impl From<Errno> for GuardianError {
 
 /// Runs the command by the orders on stdin, until none of its processes are left.
 ///
-/// With `input` it is a standalone command, which runs as under cron: it reads that descriptor, has its own session,
-/// and may leave processes behind if it exits by itself.
+/// With `input` it is a standalone command, which runs as under cron: it reads that descriptor, and has its own
+/// session. With `may_leave_processes`, those that it has started stay if it exits by itself.
 ///
 /// # Errors
 /// When the guardian cannot work. Then the command does not run.
-pub fn guard(command: &[OsString], locks: &[RawFd], input: Option<RawFd>) -> Result<(), GuardianError> {
+pub fn guard(
+    command: &[OsString],
+    locks: &[RawFd],
+    input: Option<RawFd>,
+    may_leave_processes: bool,
+) -> Result<(), GuardianError> {
     let bellwether = stdin_socket()?;
     let _held_until_the_end = locks.iter().copied().map(keep_open).collect::<Result<Vec<_>, _>>()?;
     let input = input.map(keep_open).transpose()?;
@@ -73,7 +78,7 @@ pub fn guard(command: &[OsString], locks: &[RawFd], input: Option<RawFd>) -> Res
     sigprocmask(SigmaskHow::SIG_SETMASK, Some(&SigSet::all()), None)?;
     prctl::set_child_subreaper(true)?;
     prctl::set_name(GUARDIAN_NAME)?;
-    Guardian::new(bellwether, command, input)?.run()
+    Guardian::new(bellwether, command, input, may_leave_processes)?.run()
 }
 
 /// Keeps a descriptor that bellwether left open. The command does not inherit it.
@@ -120,7 +125,7 @@ struct Guardian {
     children: SignalFd,
     timer: TimerFd,
     command: Command,
-    /// The command is standalone, and no signal has asked it to end.
+    /// It is false once a signal has asked the command to end.
     may_leave_processes: bool,
     plan: Option<StopPlan>,
     /// How often it has sent SIGKILL.
@@ -129,14 +134,18 @@ struct Guardian {
 }
 
 impl Guardian {
-    fn new(bellwether: UnixStream, argv: &[OsString], input: Option<OwnedFd>) -> Result<Self, GuardianError> {
+    fn new(
+        bellwether: UnixStream,
+        argv: &[OsString],
+        input: Option<OwnedFd>,
+        may_leave_processes: bool,
+    ) -> Result<Self, GuardianError> {
         let mut child_signal = SigSet::empty();
         child_signal.add(Signal::SIGCHLD);
         let flags = SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC;
         let Some((program, arguments)) = argv.split_first() else { return Err(GuardianError::NoSocket) };
         let mut command = Command::new(program);
         command.args(arguments);
-        let may_leave_processes = input.is_some();
         match input {
             Some(input) => in_own_session(command.stdin(input)),
             None => command.stdin(Stdio::null()).process_group(0),

@@ -41,6 +41,7 @@ pub use self::config::{Restart, SHELL, WorkConfig};
 pub use self::guardian::{GuardianError, guard};
 pub use self::input::RepeatableInput;
 pub use self::orphans::OrphanReaper;
+pub use self::run::Leftovers;
 pub use self::standalone::StandaloneCommand;
 
 /// Why the work cannot go on. The process then ends.

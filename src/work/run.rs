@@ -66,10 +66,23 @@ pub(super) enum RunKind<'a> {
         /// left of the old command.
         locks: &'a [OwnedFd],
     },
-    /// The command of `bellwether once`.
+    /// The command of `bellwether once` or `bellwether lock`.
     Standalone {
         /// Its standard input. This cannot be descriptor 0, where the guardian has its socket.
         input: BorrowedFd<'a>,
+        leftovers: Leftovers<'a>,
+    },
+}
+
+/// What happens to the other processes of a standalone command that exits by itself.
+#[derive(Clone, Copy, Debug)]
+pub enum Leftovers<'a> {
+    /// As under cron.
+    MayStay,
+    /// They would act without the lock.
+    AreStopped {
+        /// The guardian keeps this file open until they have ended.
+        sign_of_life: Option<BorrowedFd<'a>>,
     },
 }
 
@@ -128,7 +141,16 @@ impl Run {
                     pass_descriptor(&mut guardian, lock.as_raw_fd());
                 }
             }
-            RunKind::Standalone { input } => pass_descriptor(guardian.arg("--standalone"), input.as_raw_fd()),
+            RunKind::Standalone { input, leftovers } => {
+                pass_descriptor(guardian.arg("--standalone"), input.as_raw_fd());
+                match leftovers {
+                    Leftovers::MayStay => _ = guardian.arg("--may-leave-processes"),
+                    Leftovers::AreStopped { sign_of_life: Some(file) } => {
+                        pass_descriptor(&mut guardian, file.as_raw_fd());
+                    }
+                    Leftovers::AreStopped { sign_of_life: None } => {}
+                }
+            }
         }
         guardian
             .arg("--")

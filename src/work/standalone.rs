@@ -1,5 +1,5 @@
-//! One command that does not depend on the leadership: the command of `bellwether once`. It has a guardian that ends it
-//! in time.
+//! One command that does not depend on the leadership: the command of `bellwether once` or `bellwether lock`. It has a
+//! guardian that ends it in time.
 
 use std::ffi::OsString;
 use std::io;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use signal_hook::consts::SIGTERM;
 
 use super::protocol::Deadline;
-use super::run::{Run, RunEvent, RunKind};
+use super::run::{Leftovers, Run, RunEvent, RunKind};
 use super::sequence::RunEnd;
 use crate::election::Until;
 use crate::stores::clock;
@@ -31,17 +31,19 @@ impl StandaloneCommand {
     pub fn start(
         command: &[OsString],
         environment: &[(&'static str, String)],
+        leftovers: Leftovers<'_>,
         until: &Until,
         stop_time: Duration,
     ) -> io::Result<Self> {
         let input = io::stdin().as_fd().try_clone_to_owned()?;
-        let kind = RunKind::Standalone { input: input.as_fd() };
+        let kind = RunKind::Standalone { input: input.as_fd(), leftovers };
         let run = Run::start(command, environment, kind, Deadline::counting_jumps(until, stop_time))?;
         Ok(Self { run, stop_time })
     }
 
     /// Moves the end.
-    pub fn extend(&mut self, until: &Until) {
+    pub fn extend(&mut self, until: &Until, stop_time: Duration) {
+        self.stop_time = stop_time;
         self.run.extend(Deadline::counting_jumps(until, self.stop_time));
     }
 
@@ -61,9 +63,8 @@ impl StandaloneCommand {
         self.run.stop_with_grace(clock::now().boot.after(grace));
     }
 
-    /// Completes when the command has exited by itself: what it has started then stays alive. If it was stopped, asked
-    /// to end or killed, this completes when none of its processes are left. Returns the exit code; `None`: it was cut
-    /// short. Cancel-safe.
+    /// Completes when none of its processes are left, or when it has exited by itself and they may stay. Returns the exit
+    /// code; `None`: it was cut short. Cancel-safe.
     pub async fn ended(&mut self) -> Option<u8> {
         loop {
             match self.run.next().await {

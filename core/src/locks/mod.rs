@@ -15,6 +15,7 @@
 //! 5. That write counts only if its answer arrives while the right from the old server lasts (`name/`).
 
 mod calls;
+mod command;
 mod context;
 mod ids;
 mod kind;
@@ -31,6 +32,7 @@ mod watch;
 pub use calls::{
     Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, ServerRecord, SessionRecord, Subject, WatchReport,
 };
+pub use command::{CommandAction, CommandResult, Heard, LockCommand, StopTimes};
 pub use ids::{LockName, NAME_BYTES_MAX, OWNER_BYTES_MAX, Owner, SLOTS_MAX, SessionId, Slot, Ticket};
 pub use kind::StoreKind;
 pub use messages::{

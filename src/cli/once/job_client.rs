@@ -5,17 +5,15 @@ use std::time::Duration;
 use hyper::{Method, StatusCode};
 
 use crate::cli::ask::{AskError, HttpAnswer, ask};
-use crate::cli::output::print_error;
+use crate::cli::sidecar_client::{AskFault, SIDECAR_TIMEOUT, check_sidecar, explain, refusal, request};
 use crate::election::Identity;
 use crate::jobs::{ASK_AGAIN, AnswerJson, JobError, Jobs, STILL_RUNNING};
 use crate::once::{Ending, Grant, JobName, KeepAlive, Reply, StartDecision, StartRequest};
 use crate::settings::wanted::WantedSidecar;
-use crate::settings::{ApiAddress, OnceConfig, OnceTarget};
+use crate::settings::{ApiAddress, OnceConfig, Target};
 use crate::stores::input::HumanDuration;
 use crate::stores::timestamps::{parse_time, timestamp};
 
-/// How long to wait for a sidecar. The sidecar waits up to 3 s for its store.
-const SIDECAR_TIMEOUT: Duration = Duration::from_secs(4);
 /// The time between two requests when the answer does not say how long to wait.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -28,14 +26,6 @@ pub(super) struct JobClient {
 enum JobBackend {
     Sidecar(ApiAddress, WantedSidecar),
     Store(Box<Jobs>),
-}
-
-/// Why a request got no answer about the run, in one sentence.
-pub(super) enum AskFault {
-    /// A later request may get one.
-    NotKnown(String),
-    /// No request gets one until a person acts.
-    Refused(String),
 }
 
 impl From<JobError> for AskFault {
@@ -58,10 +48,8 @@ pub(super) enum JobReply {
 impl JobClient {
     pub(super) fn new(config: &OnceConfig) -> Self {
         let backend = match &config.target {
-            OnceTarget::Sidecar(address, wanted) => JobBackend::Sidecar(address.clone(), wanted.clone()),
-            OnceTarget::Store { store, identity } => {
-                JobBackend::Store(Box::new(Jobs::without_sidecar(&**store, identity)))
-            }
+            Target::Sidecar(address, wanted) => JobBackend::Sidecar(address.clone(), wanted.clone()),
+            Target::Store { store, identity } => JobBackend::Store(Box::new(Jobs::without_sidecar(&**store, identity))),
         };
         Self { job: config.job.clone(), backend }
     }
@@ -147,7 +135,8 @@ impl JobClient {
         match &self.backend {
             JobBackend::Sidecar(address, wanted) => {
                 check_sidecar(address, wanted).await?;
-                let answer = request(address, wanted, Method::DELETE, &format!("/once/{}", self.job)).await?;
+                let answer =
+                    request(address, wanted, Method::DELETE, &format!("/once/{}", self.job), SIDECAR_TIMEOUT).await?;
                 match answer.status {
                     StatusCode::OK => Ok(true),
                     StatusCode::NOT_FOUND if answer.body.contains("forgotten") => Ok(false),
@@ -157,42 +146,6 @@ impl JobClient {
             JobBackend::Store(jobs) => Ok(jobs.forget(&self.job).await?),
         }
     }
-}
-
-/// Why the sidecar has not answered, in words.
-fn explain(wanted: &WantedSidecar, error: &AskError) -> String {
-    match (error, &wanted.store_variable) {
-        (AskError::Connect { .. }, Some(variable)) => format!("{error} {variable} is used only with --from store"),
-        _ => error.to_string(),
-    }
-}
-
-/// Refuses a sidecar that does not have the flags of the command line.
-async fn check_sidecar(address: &ApiAddress, wanted: &WantedSidecar) -> Result<(), AskFault> {
-    if wanted.is_any() && !wanted.has_variable() {
-        return Ok(());
-    }
-    // Nothing acts on the role in this answer, so a release need not wait for it.
-    let answer = request(address, wanted, Method::GET, "/status?valid_for=0s").await?;
-    let found = answer.field("election").zip(answer.field("identity"));
-    let (election, identity) = found.ok_or_else(|| AskFault::NotKnown(refusal(address, &answer)))?;
-    if let Some(warning) = wanted.warning(address, &election) {
-        print_error(&format!("warning: {warning}\n"));
-    }
-    wanted.check(address, &election, &identity).map_err(|why| {
-        AskFault::Refused(format!(
-            "{why}; ask the right sidecar with --api, name the store as the other machines do, or leave that flag out"
-        ))
-    })
-}
-
-async fn request(
-    address: &ApiAddress,
-    wanted: &WantedSidecar,
-    method: Method,
-    path: &str,
-) -> Result<HttpAnswer, AskFault> {
-    ask(address, method, path, SIDECAR_TIMEOUT).await.map_err(|error| AskFault::NotKnown(explain(wanted, &error)))
 }
 
 async fn post(address: &ApiAddress, path: &str) -> Result<HttpAnswer, AskError> {
@@ -272,21 +225,4 @@ fn refused(why: String) -> JobReply {
 fn reason<'a>(job: &JobName, words: &'a str) -> &'a str {
     let words = words.strip_suffix(ASK_AGAIN).unwrap_or(words);
     words.strip_prefix(job.as_str()).and_then(|words| words.strip_prefix(": ")).unwrap_or(words)
-}
-
-/// The sidecar's error message, or its status code if there is no message.
-fn refusal(address: &ApiAddress, answer: &HttpAnswer) -> String {
-    answer.field("error").unwrap_or_else(|| format!("{address} answered with {}", answer.status))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_job_name_and_the_retry_advice_are_removed() {
-        let job = JobName::parse("nightly").unwrap();
-        assert_eq!(reason(&job, &format!("nightly: etcd: connection refused{ASK_AGAIN}")), "etcd: connection refused");
-        assert_eq!(reason(&job, "the sidecar is starting"), "the sidecar is starting");
-    }
 }

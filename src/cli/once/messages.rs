@@ -132,7 +132,7 @@ impl<'a> Messages<'a> {
             // Whoever uses --again knows of the earlier run, and asks about this one.
             OnceResult::Ended(0) if self.report.is_some() && !self.run.again => Exit::CannotStart,
             OnceResult::Ended(code) => Exit::Command(code),
-            OnceResult::Signal(number) => Exit::Command(u8::try_from(number).unwrap_or(0).saturating_add(128)),
+            OnceResult::Signal(number) => Exit::of_signal(number),
             OnceResult::CutShort => Exit::CannotStart,
             OnceResult::Unknown(why) => {
                 self.say(&format!("was not started, because it is not known whether another machine runs it: {why}"));

@@ -10,26 +10,24 @@ use std::path::Path;
 use std::pin::Pin;
 use std::time::Duration;
 
-use rustls::crypto::GetRandomFailed;
-use rustls::crypto::ring::default_provider;
 use signal_hook::consts::SIGHUP;
-use thiserror::Error;
 
-use self::job_client::{AskFault, JobClient, JobReply};
+use self::job_client::{JobClient, JobReply};
 use self::messages::Messages;
 use super::exec::program_of;
 use super::exit::Exit;
 use super::output::{fail, no_answer, print, print_error};
+use super::sidecar_client::AskFault;
+use super::standalone::{StartError, prepare, random};
 use crate::election::{Until, WallTime};
 use crate::jobs::RunJson;
 use crate::once::{CommandOutcome, RunId, Runner, RunnerAction, StartRequest};
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{JobTimes, OnceConfig, OnceFlags, OnceRun, OnceTask};
-use crate::signals::{Signal, Signals, restore_default_sigchld};
+use crate::signals::{Signal, Signals};
 use crate::stores::clock;
 use crate::stores::input::ConfigFault;
-use crate::telemetry::logs;
-use crate::work::{self, RepeatableInput, StandaloneCommand, WorkError};
+use crate::work::{Leftovers, RepeatableInput, StandaloneCommand};
 
 /// The time from SIGTERM to SIGKILL after `--max-run`, as with `docker stop`.
 const TIME_OUT_GRACE: Duration = Duration::from_secs(10);
@@ -63,19 +61,6 @@ Examples:
   bellwether once backup --schedule @daily --max-run 2h --take-over \\
     --election web --etcd-endpoints http://etcd-0:2379 -- /usr/local/bin/backup
   bellwether once --forget backup";
-
-/// Why this machine cannot ask for a run.
-#[derive(Debug, Error)]
-enum StartError {
-    #[error("the clock is wrong by centuries; correct it")]
-    Clock,
-    #[error("the system gives no random numbers")]
-    NoRandomness,
-    #[error(transparent)]
-    Signals(io::Error),
-    #[error(transparent)]
-    Work(WorkError),
-}
 
 /// Asks whether the command may start, and runs it if so.
 ///
@@ -124,20 +109,6 @@ async fn forget(client: &JobClient) -> Exit {
     }
 }
 
-fn random() -> Result<u128, StartError> {
-    let mut bytes = [0; 16];
-    let filled = default_provider().secure_random.fill(&mut bytes);
-    filled.map_err(|GetRandomFailed| StartError::NoRandomness)?;
-    Ok(u128::from_ne_bytes(bytes))
-}
-
-fn prepare() -> Result<Signals, StartError> {
-    logs::init_for_job();
-    restore_default_sigchld().map_err(StartError::Signals)?;
-    work::prepare().map_err(StartError::Work)?;
-    Signals::listen(true).map_err(StartError::Signals)
-}
-
 /// What can wake the loop.
 enum OnceInput {
     JobReply(JobReply),
@@ -172,7 +143,7 @@ async fn drive(
                         }
                     }
                 }
-                (RunnerAction::Extend(until), Some(work)) => work.extend(&until),
+                (RunnerAction::Extend(until), Some(work)) => work.extend(&until, run.limits.timings.stop_time()),
                 (RunnerAction::Signal(number), Some(work)) => work.signal(number),
                 (RunnerAction::Stop, Some(work)) => work.stop(),
                 (RunnerAction::TimeOut, Some(work)) => {
@@ -220,7 +191,7 @@ fn start(run: &OnceRun, granted: &RunJson, until: &Until) -> io::Result<Standalo
         ("BELLWETHER_SLOT", granted.slot.clone()),
         ("BELLWETHER_START", granted.starts.to_string()),
     ];
-    StandaloneCommand::start(&run.command, &variables, until, run.limits.timings.stop_time())
+    StandaloneCommand::start(&run.command, &variables, Leftovers::MayStay, until, run.limits.timings.stop_time())
 }
 
 fn pass_on(work: Option<&mut StandaloneCommand>, signal: i32) {

@@ -35,10 +35,7 @@ pub trait Store: Debug + Send + Sync {
     fn records(&self) -> Box<dyn Records>;
 
     /// The records of the election's locks by name. It opens nothing before the first call.
-    fn claims(&self, user: ClaimsUser) -> Arc<dyn Claims> {
-        // OUTLINE: this default goes when all four stores have the method.
-        unreachable!("{user:?}")
-    }
+    fn claims(&self, user: ClaimsUser) -> Arc<dyn Claims>;
 
     /// Reads elections, and changes nothing: it creates no table and no folder. `timeout` is for each server.
     fn survey(&self, scope: SurveyScope, timeout: Duration) -> StoreCall<'_, Survey>;

@@ -50,7 +50,7 @@ impl StoreSettings for FileFlags {
 }
 
 impl FileFlags {
-    /// The warning of a sidecar, for `bellwether once`. cron mails each warning, so a folder that a person has chosen
+    /// The warning of a sidecar, for `bellwether once` and `lock`. cron mails each warning, so a folder that a person has chosen
     /// gets only one: from the start that creates it.
     pub fn warn_job(&self, folder: &Path, faults: &mut Faults) {
         if self.lock_dir.exact_text().is_none() || !folder.exists() {

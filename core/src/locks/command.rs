@@ -1,0 +1,272 @@
+//! `bellwether lock` as a state machine. It takes the lock, keeps it while the command runs, and releases it. It is an
+//! owner like any other, so it works alike with a sidecar and with a session of its own.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::messages::{Grant, REPLY_TIMEOUT, Reply, Wish};
+use crate::election::{ClockReading, Instant, Revision, Until};
+
+/// A sidecar keeps the lock of a killed `bellwether lock` for this long. The default lease can promise nearly as much.
+const VALID_FOR: Duration = Duration::from_secs(10);
+/// A command is not started with less time. Even the shortest lease gives more, unless its renewals fail.
+const VALID_FOR_START: Duration = Duration::from_millis(500);
+/// The last quarter of the longest answer is the time from SIGTERM to SIGKILL.
+const STOP_TIMES_PER_ANSWER: u32 = 4;
+/// The lock is kept so often in each stop time, so that the command gets a renewal of the session soon.
+const KEEPS_PER_STOP_TIME: u32 = 3;
+/// The longest wait of one request. Only a reply can say that the store does not answer.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+/// Between two requests to take the lock.
+const ASK_INTERVAL: Duration = Duration::from_millis(250);
+/// A sidecar that starts with the command may need so long. After that, a person is told why nothing happens.
+const WARN_AFTER: Duration = Duration::from_secs(5);
+
+/// A reply, from a sidecar or from the own session.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Heard {
+    /// The lock is held.
+    Granted(Grant),
+    /// This replica holds it.
+    Held(String),
+    /// The term is over, or the lock is released.
+    Over,
+    /// Why nothing is known, and after what time it will be.
+    Unknown(String, Option<Duration>),
+    /// Why it is useless to ask again.
+    Refused(String),
+}
+
+impl From<Reply> for Heard {
+    fn from(reply: Reply) -> Self {
+        match reply {
+            Reply::Granted(grant) => Self::Granted(grant),
+            Reply::Held(holder) => Self::Held(holder.to_string()),
+            Reply::Over | Reply::Released => Self::Over,
+            Reply::Unknown(doubt) => Self::Unknown(doubt.to_string(), doubt.ends_in()),
+            Reply::Refused(why) => Self::Refused(why.to_string()),
+        }
+    }
+}
+
+/// When the command must be stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StopTimes {
+    /// It gets SIGTERM then.
+    pub until: Until,
+    /// It is killed this much later, when the answer ends.
+    pub stop_time: Duration,
+}
+
+/// What the caller must do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CommandAction {
+    /// Send this request in place of the open one, and pass the reply to [`LockCommand::on_reply`].
+    Ask(Wish),
+    /// Start the command.
+    Start(Grant, StopTimes),
+    /// Move its end.
+    Extend(StopTimes),
+    /// Pass a signal on to it.
+    Signal(i32),
+    /// Stop it.
+    Stop,
+    /// Tell a person why it has not started yet.
+    Warn(String),
+    /// End the process.
+    Exit(CommandResult),
+}
+
+/// The result of `bellwether lock`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CommandResult {
+    /// The command has ended with this exit code.
+    Ended(u8),
+    /// It was stopped before its end, for this reason.
+    Lost(String),
+    /// It was not started, because this replica holds the lock.
+    Held(String),
+    /// It was not started, because there was no answer. This is why.
+    Unknown(String),
+    /// It was not started, because the request was refused. This is why.
+    Refused(String),
+    /// This signal came before it was started.
+    Signal(i32),
+}
+
+/// One use of a lock.
+#[derive(Debug)]
+pub struct LockCommand {
+    of: u16,
+    phase: Phase,
+    request: RequestState,
+    actions: VecDeque<CommandAction>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum RequestState {
+    Sent(ClockReading),
+    Due(Instant),
+    None,
+}
+
+#[derive(Debug)]
+enum Phase {
+    Taking(Taking),
+    /// `trouble` is why the last request has not kept the lock.
+    Running {
+        token: Revision,
+        stop_time: Duration,
+        trouble: Option<String>,
+    },
+    Releasing(CommandResult),
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Taking {
+    /// The end of `--wait`.
+    deadline: Option<Instant>,
+    /// A doubt that ends by itself is awaited until then, even beyond `--wait`. Otherwise no short start would ever see
+    /// a dead holder for a whole lease.
+    settled_by: Option<Instant>,
+    /// Since when nothing has been known.
+    unknown_since: Option<Instant>,
+    has_warned: bool,
+}
+
+impl LockCommand {
+    /// Begins with a request. Without `wait` it waits without a limit.
+    pub fn new(now: ClockReading, of: u16, wait: Option<Duration>) -> Self {
+        let deadline = wait.map(|wait| now.boot.after(wait));
+        let phase = Phase::Taking(Taking { deadline, settled_by: None, unknown_since: None, has_warned: false });
+        let mut command = Self { of, phase, request: RequestState::Due(now.boot), actions: VecDeque::new() };
+        command.handle_timeout(now);
+        command
+    }
+
+    /// The next thing to do, in order.
+    pub fn poll_action(&mut self) -> Option<CommandAction> {
+        self.actions.pop_front()
+    }
+
+    /// When [`handle_timeout`](Self::handle_timeout) is due next.
+    pub const fn poll_timeout(&self) -> Option<Instant> {
+        if let RequestState::Due(at) = self.request { Some(at) } else { None }
+    }
+
+    /// Sends the request that is due.
+    pub fn handle_timeout(&mut self, now: ClockReading) {
+        if self.poll_timeout().is_none_or(|at| now.boot < at) {
+            return;
+        }
+        self.request = RequestState::Sent(now);
+        self.actions.push_back(CommandAction::Ask(match self.phase {
+            Phase::Taking(Taking { deadline, .. }) => {
+                let wait = deadline.map_or(WAIT_MAX, |at| at.since(now.boot).min(WAIT_MAX));
+                Wish::Take { of: self.of, wait, valid_for: VALID_FOR }
+            }
+            Phase::Running { token, .. } => Wish::Keep { token, valid_for: VALID_FOR },
+            Phase::Releasing(_) => Wish::Release,
+        }));
+    }
+
+    /// Handles the reply to the last request.
+    pub fn on_reply(&mut self, now: ClockReading, heard: Heard) {
+        let RequestState::Sent(sent) = std::mem::replace(&mut self.request, RequestState::None) else { return };
+        match &mut self.phase {
+            Phase::Taking(taking) => {
+                let taking = *taking;
+                self.on_reply_to_take(now, sent, taking, heard);
+            }
+            Phase::Running { stop_time, trouble, .. } => {
+                match heard {
+                    Heard::Granted(grant) => {
+                        let times = stop_times(sent, &grant, *stop_time);
+                        *stop_time = times.stop_time;
+                        // An answer that leaves no time to work must not hide why.
+                        trouble.take_if(|_| !times.until.passed(now));
+                        self.actions.push_back(CommandAction::Extend(times));
+                    }
+                    Heard::Held(_) | Heard::Over => {
+                        trouble.get_or_insert_with(|| "its lock was lost".into());
+                        return self.actions.push_back(CommandAction::Stop);
+                    }
+                    Heard::Unknown(why, _) | Heard::Refused(why) => {
+                        *trouble = Some(format!("its lock could not be kept: {why}"));
+                    }
+                }
+                self.request = RequestState::Due(sent.boot.after(*stop_time / KEEPS_PER_STOP_TIME));
+            }
+            // If the release has failed, the lock expires.
+            Phase::Releasing(result) => self.actions.push_back(CommandAction::Exit(result.clone())),
+        }
+        self.handle_timeout(now);
+    }
+
+    fn on_reply_to_take(&mut self, now: ClockReading, sent: ClockReading, mut taking: Taking, heard: Heard) {
+        let is_over = taking.deadline.is_some_and(|at| now.boot >= at);
+        let (why, ends_in) = match heard {
+            Heard::Granted(grant) => {
+                let times = stop_times(sent, &grant, Duration::ZERO);
+                if grant.valid_for >= VALID_FOR_START && !times.until.passed(now) {
+                    self.phase = Phase::Running { token: grant.term.token, stop_time: times.stop_time, trouble: None };
+                    self.request = RequestState::Due(now.boot.after(times.stop_time / KEEPS_PER_STOP_TIME));
+                    return self.actions.push_back(CommandAction::Start(grant, times));
+                }
+                ("the answer was valid for too short a time to start the command".into(), Some(Duration::ZERO))
+            }
+            Heard::Held(holder) if is_over => {
+                return self.actions.push_back(CommandAction::Exit(CommandResult::Held(holder)));
+            }
+            Heard::Refused(why) => return self.actions.push_back(CommandAction::Exit(CommandResult::Refused(why))),
+            Heard::Held(_) | Heard::Over => return self.ask_again(sent, Taking { unknown_since: None, ..taking }),
+            Heard::Unknown(why, ends_in) => (why, ends_in),
+        };
+        if let Some(time) = ends_in.filter(|_| is_over) {
+            taking.settled_by.get_or_insert(now.boot.after(time + REPLY_TIMEOUT));
+        }
+        if is_over && taking.settled_by.is_none_or(|at| now.boot >= at) {
+            return self.release(now, CommandResult::Unknown(why));
+        }
+        let unknown_for = now.boot.since(*taking.unknown_since.get_or_insert(sent.boot));
+        if ends_in.is_none() && unknown_for >= WARN_AFTER && !std::mem::replace(&mut taking.has_warned, true) {
+            self.actions.push_back(CommandAction::Warn(why));
+        }
+        self.ask_again(sent, taking);
+    }
+
+    fn ask_again(&mut self, sent: ClockReading, taking: Taking) {
+        let at = sent.boot.after(ASK_INTERVAL);
+        let deadline = taking.deadline.filter(|deadline| *deadline > sent.boot);
+        (self.phase, self.request) = (Phase::Taking(taking), RequestState::Due(deadline.map_or(at, |it| it.min(at))));
+    }
+
+    /// Handles the end of the command and all its processes. Without an exit code it was cut short.
+    pub fn on_command_ended(&mut self, now: ClockReading, exit_code: Option<u8>) {
+        let Phase::Running { trouble, .. } = &mut self.phase else { return };
+        let lost = || CommandResult::Lost(trouble.take().unwrap_or_else(|| "its lock was not renewed in time".into()));
+        let result = exit_code.map_or_else(lost, CommandResult::Ended);
+        self.release(now, result);
+    }
+
+    /// Handles a signal that asks the process to end. The lock is kept until the command has ended.
+    pub fn on_stop_signal(&mut self, now: ClockReading, number: i32) {
+        match self.phase {
+            // The reply that is on its way may give it the lock.
+            Phase::Taking(_) => self.release(now, CommandResult::Signal(number)),
+            Phase::Running { .. } => self.actions.push_back(CommandAction::Signal(number)),
+            Phase::Releasing(_) => {}
+        }
+    }
+
+    fn release(&mut self, now: ClockReading, result: CommandResult) {
+        (self.phase, self.request) = (Phase::Releasing(result), RequestState::Due(now.boot));
+        self.handle_timeout(now);
+    }
+}
+
+/// The stop time never shrinks, or the command would get less and less of it while the store is away.
+fn stop_times(sent: ClockReading, grant: &Grant, before: Duration) -> StopTimes {
+    let stop_time = before.max(grant.valid_for / STOP_TIMES_PER_ANSWER);
+    StopTimes { until: Until::from_renewal(sent, grant.waited + grant.valid_for, stop_time), stop_time }
+}

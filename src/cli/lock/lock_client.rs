@@ -1,0 +1,135 @@
+//! Sends the requests about one lock: to a running sidecar, or to a session of this process.
+
+use std::os::fd::BorrowedFd;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::{Method, StatusCode};
+
+use crate::cli::ask::HttpAnswer;
+use crate::cli::sidecar_client::{AskFault, check_sidecar, refusal, request};
+use crate::locks::{
+    self, DoubtJson, GrantJson, Heard, HeldJson, LockClient, LockDriver, LockName, LockSettings, Owner, REPLY_TIMEOUT,
+    Request, Wish,
+};
+use crate::settings::wanted::WantedSidecar;
+use crate::settings::{ApiAddress, LockConfig, Target};
+use crate::stores::contract::{Claims, ClaimsUser};
+
+/// How much longer than the sidecar itself a request waits.
+const SIDECAR_SLACK: Duration = Duration::from_secs(1);
+
+pub(super) struct LockAsker {
+    name: LockName,
+    owner: Owner,
+    backend: Backend,
+}
+
+enum Backend {
+    Sidecar(ApiAddress, WantedSidecar),
+    Store(LockClient, Arc<dyn Claims>),
+}
+
+/// The session of this process, if it asks no sidecar.
+pub(super) struct OwnSession(Option<LockDriver>);
+
+impl OwnSession {
+    /// Runs the session while `work` runs, and then until it is released. If the store is away, it expires instead.
+    pub(super) async fn run_beside<T>(self, work: impl Future<Output = T>) -> T {
+        let Some(driver) = self.0 else { return work.await };
+        // Each failure that matters is in a reply.
+        let (mut driver, mut work) = (std::pin::pin!(driver.run(drop)), std::pin::pin!(work));
+        let result = tokio::select! {
+            result = &mut work => result,
+            () = &mut driver => return work.await,
+        };
+        tokio::time::timeout(REPLY_TIMEOUT, driver).await.ok();
+        result
+    }
+}
+
+impl LockAsker {
+    pub(super) fn new(config: &LockConfig, random: u128) -> (Self, OwnSession) {
+        let (backend, driver) = match &config.target {
+            Target::Sidecar(address, wanted) => (Backend::Sidecar(address.clone(), wanted.clone()), None),
+            Target::Store { store, identity } => {
+                let claims = store.claims(ClaimsUser::Command);
+                let (identity, epoch, timings) = (identity.clone(), config.epoch, config.timings);
+                let seed = u64::try_from(random >> 64).expect("half of the bits are left");
+                let settings = LockSettings { identity, epoch, timings, kind: claims.kind(), seed };
+                let (client, driver) = locks::start(Arc::clone(&claims), settings);
+                (Backend::Store(client, claims), Some(driver))
+            }
+        };
+        let owner = Owner::parse(&format!("{random:032x}")).expect("it has 32 digits");
+        (Self { name: config.name.clone(), owner, backend }, OwnSession(driver))
+    }
+
+    pub(super) async fn ask(&self, wish: Wish) -> Heard {
+        match &self.backend {
+            Backend::Store(client, _) => {
+                client.ask(Request { name: self.name.clone(), owner: self.owner.clone(), wish }).await.into()
+            }
+            Backend::Sidecar(address, wanted) => match self.ask_sidecar(address, wanted, wish).await {
+                Ok(answer) => heard(address, &answer),
+                Err(AskFault::NotKnown(why)) => Heard::Unknown(why, None),
+                Err(AskFault::Refused(why)) => Heard::Refused(why),
+            },
+        }
+    }
+
+    async fn ask_sidecar(
+        &self,
+        address: &ApiAddress,
+        wanted: &WantedSidecar,
+        wish: Wish,
+    ) -> Result<HttpAnswer, AskFault> {
+        let (method, query, wait) = match wish {
+            Wish::Take { of, wait, valid_for } => {
+                check_sidecar(address, wanted).await?;
+                // The reply must not come before the end of `--wait`.
+                let millis = wait.as_nanos().div_ceil(1_000_000);
+                (Method::POST, format!("&of={of}&wait={millis}ms&valid_for={}ms", valid_for.as_millis()), wait)
+            }
+            Wish::Keep { token, valid_for } => {
+                (Method::POST, format!("&term={token}&valid_for={}ms", valid_for.as_millis()), Duration::ZERO)
+            }
+            Wish::Release => (Method::DELETE, String::new(), Duration::ZERO),
+        };
+        // In a path, `+` is no space.
+        let name =
+            form_urlencoded::byte_serialize(self.name.as_str().as_bytes()).collect::<String>().replace('+', "%20");
+        let path = format!("/locks/{name}?owner={}{query}", self.owner.as_str());
+        request(address, wanted, method, &path, wait + REPLY_TIMEOUT + SIDECAR_SLACK).await
+    }
+
+    /// See [`Claims::sign_of_life`].
+    pub(super) fn sign_of_life(&self) -> Option<BorrowedFd<'_>> {
+        if let Backend::Store(_, claims) = &self.backend { claims.sign_of_life() } else { None }
+    }
+
+    /// Begins the end of the own session.
+    pub(super) fn stop(&self) {
+        if let Backend::Store(client, _) = &self.backend {
+            client.stop();
+        }
+    }
+}
+
+fn heard(address: &ApiAddress, answer: &HttpAnswer) -> Heard {
+    let body = answer.body.as_str();
+    let heard = match answer.status {
+        StatusCode::OK => serde_json::from_str(body).ok().map(|json: GrantJson| Heard::Granted(json.grant())),
+        StatusCode::CONFLICT => serde_json::from_str(body).ok().map(|json: HeldJson| Heard::Held(json.holder)),
+        StatusCode::NO_CONTENT | StatusCode::PRECONDITION_FAILED => Some(Heard::Over),
+        StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => None,
+        status if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS => {
+            let known_in = serde_json::from_str(body).ok().and_then(|json: DoubtJson| json.known_in_ms);
+            Some(Heard::Unknown(refusal(address, answer), known_in.map(Duration::from_millis)))
+        }
+        _refused => Some(Heard::Refused(refusal(address, answer))),
+    };
+    heard.unwrap_or_else(|| {
+        Heard::Refused(format!("{address} has no locks by name; is it a sidecar of version 0.3.0 or later?"))
+    })
+}

@@ -1,0 +1,130 @@
+//! The settings of `bellwether lock`.
+
+use std::ffi::OsString;
+use std::time::Duration;
+
+use super::candidate::{takes_epoch, takes_identity};
+use super::client::ApiFlags;
+use super::environment::ProcessEnvironment;
+use super::source::{Source, Target, parse_target, takes_source};
+use super::timings::{TimingFlags, parse_timings};
+use super::work::takes_exit_code;
+use crate::election::{Epoch, Identity, StopTime, Timings};
+use crate::locks::{LockName, SLOTS_MAX};
+use crate::stores::input::{ConfigFault, FaultPhrase, Faults, Flag, Setting, Takes, flags};
+use crate::stores::settings::StoreFlags;
+
+/// The command line of `bellwether lock`.
+#[derive(clap::Args, Clone, Debug)]
+pub struct NamedLockFlags {
+    /// The name of the lock, the same on all machines: any text of up to 200 bytes
+    #[arg(value_name = "NAME")]
+    name: String,
+
+    #[command(flatten)]
+    flags: TakeFlags,
+
+    /// The command to run, with its arguments
+    #[arg(last = true, value_name = "COMMAND", help_heading = None)]
+    command: Vec<OsString>,
+}
+
+flags! {
+    pub struct TakeFlags {
+        /// How long to wait for the lock; 0s: not at all. After a crash of its holder or a restart of PostgreSQL, it can
+        /// take one lease longer to find out whether the lock is free [default: no limit]
+        wait: Flag<Duration> = Takes::duration(),
+        /// So many commands may hold the lock at a time, each with its own BELLWETHER_INDEX: 1 to 1024 [default: 1]
+        of: Flag<u16> = Takes::value("NUMBER", parse_slots),
+        /// Exit with this code and without a message if others still hold the lock after --wait: 0 to 255 [default: 75]
+        conflict_exit_code: Flag<u8> = takes_exit_code(),
+        /// Where to ask. api: a running sidecar. store: the store of the lock, with the flags below [default: store
+        /// when --etcd-endpoints, --lock, --lock-dir or --postgres-url is on the command line, else api]
+        from: Flag<Source> = takes_source(),
+        api: ApiFlags,
+        /// Without a sidecar: how long the lock stays taken after the last renewal: whole seconds, 2s to 1h [default: 15s]
+        lease_ttl: Flag<Duration> = Takes::duration(),
+        /// Without a sidecar: the epoch of the election's sidecars [default: 0]
+        epoch: Flag<Epoch> = takes_epoch(),
+        /// The name of this machine, which others see as the holder [default: the host name]
+        identity: Flag<Identity> = takes_identity(),
+        store: StoreFlags,
+    }
+}
+
+/// Everything `bellwether lock` needs to know.
+#[derive(Clone, Debug)]
+pub struct LockConfig {
+    /// The lock.
+    pub name: LockName,
+    /// Where to send the requests.
+    pub target: Target,
+    /// `--wait`; `None`: no limit.
+    pub wait: Option<Duration>,
+    /// `--of`
+    pub of: u16,
+    /// `--conflict-exit-code`
+    pub conflict_exit_code: Option<u8>,
+    /// For a session of its own.
+    pub timings: Timings,
+    /// For a session of its own.
+    pub epoch: Epoch,
+    /// The command, with its arguments.
+    pub command: Vec<OsString>,
+    /// Why others may not see this lock, one sentence each.
+    pub warnings: Vec<String>,
+}
+
+impl LockConfig {
+    /// Parses everything `bellwether lock` was given.
+    ///
+    /// # Errors
+    /// All faults, not only the first.
+    pub fn parse(
+        NamedLockFlags { name, flags, command }: &NamedLockFlags,
+        environment: &ProcessEnvironment,
+    ) -> Result<Self, Vec<ConfigFault>> {
+        let mut faults = Faults::default();
+        let name =
+            faults.parsed(&Setting::named("NAME"), name, |text| LockName::parse(text).map_err(FaultPhrase::Borrowed));
+        let target = parse_target(&flags.from, &flags.api, &flags.identity, &flags.store, environment, &mut faults);
+        if let Some(Target::Sidecar(..)) = target {
+            for flag in [&*flags.lease_ttl, &*flags.epoch] {
+                faults.refuse_if_typed(flag, "has no effect when a sidecar is asked, which has its own; leave it out");
+            }
+        }
+        let (wait, of) = (faults.read(&flags.wait), faults.read_or(&flags.of, 1));
+        let conflict_exit_code = faults.read(&flags.conflict_exit_code);
+        if !flags.wait.is_set() {
+            faults
+                .refuse_if_typed(&flags.conflict_exit_code, "has no effect without --wait; add for example --wait 0s");
+        }
+        let timings = TimingFlags { lease_ttl: flags.lease_ttl.clone(), ..TimingFlags::default() };
+        let timings = parse_timings(&timings, StopTime::NoWork, None, &mut faults);
+        let epoch = faults.read_or(&flags.epoch, Epoch(0));
+        if command.is_empty() {
+            faults.push(&[], "COMMAND: is missing; write it after --, for example -- ./migrate");
+        }
+        let warnings = faults.take_warnings();
+        let all = || {
+            let (wait, conflict_exit_code, command) = (wait.ok()?, conflict_exit_code.ok()?, command.clone());
+            Some(Self {
+                name: name?,
+                target: target?,
+                wait,
+                of: of?,
+                conflict_exit_code,
+                timings: timings?,
+                epoch: epoch?,
+                command,
+                warnings,
+            })
+        };
+        faults.finish(all())
+    }
+}
+
+fn parse_slots(text: &str) -> Result<u16, FaultPhrase> {
+    let slots = text.parse().ok().filter(|slots| (1..=SLOTS_MAX).contains(slots));
+    slots.ok_or_else(|| format!("is not a number of holders; choose 1 to {SLOTS_MAX}").into())
+}
