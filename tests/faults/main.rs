@@ -8,6 +8,7 @@ mod bounds;
 mod etcd_gone;
 mod group;
 mod handover;
+mod locks;
 mod members;
 mod mixed;
 mod network;

@@ -12,6 +12,7 @@ use tempfile::TempDir;
 use super::fault::{Needs, Strike};
 use super::judge::{Findings, Judge};
 use super::lane::{Lane, ObservedState, audit_of};
+use super::locks::{Clients, TWO_HOLDERS};
 use super::{Plan, Scenario};
 use crate::{Audit, Moment, Poller, PollerOptions, Proxy, Random, Sidecar, SidecarOptions, WallClock};
 
@@ -66,6 +67,8 @@ pub struct Rig<S> {
     /// Dropped first: a process with a stalled disk cannot end.
     pub(super) repairs: Vec<Repair<S>>,
     pub candidates: Vec<Candidate>,
+    /// Dropped after the sidecars, so that no client waits for an answer.
+    pub(super) locks: Option<Clients>,
     pub scenario: S,
     pub plan: Plan,
     /// The number of this election among those of the run, from 0.
@@ -90,6 +93,7 @@ impl<S: Scenario> Rig<S> {
     pub fn start(plan: &Plan, number: usize, scenario: S) -> Result<Self> {
         let mut rig = Self {
             candidates: Vec::new(),
+            locks: plan.has_named_locks.then(Clients::default),
             scenario,
             plan: plan.clone(),
             number,
@@ -133,6 +137,9 @@ impl<S: Scenario> Rig<S> {
         let sidecar = Sidecar::start(&options)?;
         let polling = PollerOptions { interval: self.plan.poll_interval, timeout: POLL_TIMEOUT, ..Default::default() };
         let poller = sidecar.poll(polling)?;
+        if let Some(clients) = &mut self.locks {
+            clients.add(&sidecar, &options, &mut self.random)?;
+        }
         self.lanes.push(Lane::new(&options.identity));
         self.candidates.push(Candidate { poller, sidecar, proxies, options, clock, past: Vec::new() });
         Ok(())
@@ -280,7 +287,14 @@ impl<S: Scenario> Rig<S> {
     pub fn review(&mut self, faults: &[Strike], bound: Option<Duration>) -> Findings {
         self.observe();
         let held_up = Duration::from_millis(self.held_up.swap(0, Ordering::Relaxed));
-        self.judge.review(&self.lanes, faults, bound, held_up, |term| self.scenario.lock_end(term))
+        let mut seen = self.judge.review(&self.lanes, faults, bound, held_up, |term| self.scenario.lock_end(term));
+        let (thefts, others): (Vec<_>, _) = (self.locks.iter().flat_map(Clients::take_violations))
+            .partition(|it| it.starts_with(TWO_HOLDERS) && faults.iter().any(|strike| strike.revokes_late));
+        if !thefts.is_empty() {
+            self.count("locks: trials with two holders after an old etcd has woken up", 1_u8);
+        }
+        seen.violations.extend(others);
+        seen
     }
 
     /// The last log lines of every sidecar.

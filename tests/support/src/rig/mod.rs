@@ -5,6 +5,7 @@
 //! the time, and one judge checks their answers: never two leaders, no broken promise, and terms only grow.
 //!
 //! [`stores`] has a scenario for each lock: `make faults LOCK=…`. Other tests bring their own.
+//! [`locks`] adds clients of locks by name to any scenario: `make faults-locks LOCK=…`.
 //!
 //! Every run prints its seed. `BELLWETHER_FAULTS_SEED=<n>` repeats its order of faults.
 
@@ -25,6 +26,7 @@ mod fault;
 mod group;
 mod judge;
 mod lane;
+pub mod locks;
 mod plan;
 mod report;
 mod run;

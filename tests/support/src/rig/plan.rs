@@ -16,6 +16,8 @@ use crate::sidecar::{Lock, LockStore};
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// With the delay of waking up, this stays below 4 ms.
 const FAST_POLL_INTERVAL: Duration = Duration::from_micros(3500);
+/// With locks by name, the election is not the subject, and the clients of the locks need the processor.
+const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// For how long a round of `make soak` starts new trials with all faults of etcd.
 const SOAK_TIME: Duration = Duration::from_secs(600);
 
@@ -44,6 +46,8 @@ pub struct Plan {
     /// Whether the time without a leader is compared with a bound. A busy machine misses it, so never in `make test`.
     pub has_bounds: bool,
     pub poll_interval: Duration,
+    /// Whether clients use locks by name all the time.
+    pub has_named_locks: bool,
     /// The folder for the report. Without one, the first violation ends the run.
     pub folder: Option<PathBuf>,
 }
@@ -66,6 +70,7 @@ impl Plan {
             repairs_within: Duration::MAX,
             has_bounds: false,
             poll_interval: POLL_INTERVAL,
+            has_named_locks: false,
             folder: None,
         })
     }
@@ -74,6 +79,12 @@ impl Plan {
     #[must_use]
     pub fn polled_fast(self) -> Self {
         Self { poll_interval: FAST_POLL_INTERVAL, ..self }
+    }
+
+    /// Adds clients of locks by name. Then the time without a leader has no bound.
+    #[must_use]
+    pub fn with_named_locks(self) -> Self {
+        Self { has_named_locks: true, has_bounds: false, poll_interval: SLOW_POLL_INTERVAL, ..self }
     }
 
     /// The plan of `make faults`, from the variables that the Makefile sets. `root` is the folder of the repository.
@@ -88,6 +99,7 @@ impl Plan {
             mixes: only.is_none(),
             only: only.unwrap_or_default(),
             has_bounds: true,
+            sabotage: variable("CONTROL").map(|name| &*name.leak()),
             folder: Some(PathBuf::from(root).join(variable("FOLDER").as_deref().unwrap_or("target/faults/short"))),
             ..Self::new(binary, lock)?.polled_fast()
         })
@@ -101,7 +113,9 @@ impl Plan {
     /// The command that repeats this order of faults.
     pub(super) fn command(&self) -> String {
         let only = if self.only.is_empty() { String::new() } else { format!(" ONLY='{}'", self.only.join(",")) };
-        format!("make faults LOCK={} DURATION={}s SEED={}{only}", self.lock, self.duration.as_secs(), self.seed)
+        let control = self.sabotage.map(|name| format!(" CONTROL={name}")).unwrap_or_default();
+        let target = if self.has_named_locks { "faults-locks" } else { "faults" };
+        format!("make {target} LOCK={} DURATION={}s SEED={}{only}{control}", self.lock, self.duration.as_secs(), self.seed)
     }
 
     /// The faults of this scenario that may strike.

@@ -135,7 +135,8 @@ impl Run<'_> {
     }
 
     fn must_stop(&self) -> bool {
-        self.results().violations.len() >= if self.plan.folder.is_some() { VIOLATIONS_MAX } else { 1 }
+        let goes_on = self.plan.folder.is_some() && self.plan.sabotage.is_none();
+        self.results().violations.len() >= if goes_on { VIOLATIONS_MAX } else { 1 }
     }
 
     fn election<S: Scenario>(&self, election: usize, start: impl Fn(usize) -> Result<S>) -> Result<()> {
@@ -144,6 +145,7 @@ impl Run<'_> {
         for number in (election..).step_by(self.plan.elections).take(usize::try_from(self.plan.acts)?) {
             let mut rig = Rig::start(self.plan, number, start(number)?)?;
             let ended = self.trials(&mut rig, &mut dealer).and_then(|()| S::finish(&mut rig));
+            let ended = ended.and_then(|()| rig.finish_locks());
             if let Err(error) = &ended {
                 self.found(&format!("election {number} ended early: {error:#}"), &rig.logs());
             }
@@ -159,6 +161,7 @@ impl Run<'_> {
     }
 
     fn trials<S: Scenario>(&self, rig: &mut Rig<S>, dealer: &mut Dealer<S>) -> Result<()> {
+        rig.settle_locks()?;
         let over = Moment::now().after(self.plan.duration / self.plan.acts);
         let is_secured = rig.scenario.is_secured();
         // Only some acts can have these, so each of those begins with them.
@@ -171,7 +174,7 @@ impl Run<'_> {
             let has_missed = trial.faults.iter().all(|strike| strike.has_missed);
             (hits, misses) = if has_missed { (hits, misses + 1) } else { (hits + 1, 0) };
             ensure!(misses < MISSES_MAX, "{misses} trials in a row have found no target");
-            for violation in &trial.seen.violations {
+            for violation in trial.seen.violations.iter().take(VIOLATIONS_MAX) {
                 self.found(&format!("{}: {violation}", report::of(&trial.faults)), &rig.logs());
             }
             let mut results = self.results();
@@ -190,6 +193,7 @@ impl Run<'_> {
         strike_and_repair(rig, faults)?;
         let healed = Moment::now();
         rig.settle()?;
+        rig.settle_locks()?;
         S::check(rig)?;
         let leaderless: Vec<_> = faults.iter().map(|fault| fault.leaderless).collect();
         let bound = self.plan.has_bounds.then(|| bound(&leaderless, healed.since(begin)));
@@ -229,6 +233,7 @@ impl Run<'_> {
         let file = self.plan.folder.as_ref().map(|folder| folder.join(report::log_of(results.violations.len() + 1)));
         match file.filter(|file| fs::write(file, &text).is_ok()) {
             Some(file) => figure("VIOLATION", format_args!("{what}; logs: {}", file.display())),
+            None if self.plan.sabotage.is_some() => figure("found by the control", &what),
             None => figure("VIOLATION", text),
         }
         results.violations.push(what);

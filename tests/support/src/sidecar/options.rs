@@ -100,7 +100,7 @@ impl SidecarOptions {
     }
 
     /// Runs a function on the sidecar's host.
-    pub(super) fn within<T: Send>(&self, work: impl FnOnce() -> T + Send) -> Result<T> {
+    pub(crate) fn within<T: Send>(&self, work: impl FnOnce() -> T + Send) -> Result<T> {
         match &self.host {
             Some(host) => host.within(work),
             None => Ok(work()),

@@ -7,18 +7,22 @@ use crate::Proxy;
 use crate::kubernetes::PodOptions;
 use crate::replicas::{ACCOUNT, Replicas};
 use crate::rig::fault::{Area, Leaderless, OUTAGE, SHORT_OR_LONG};
-use crate::rig::{Fault, Rig, Scenario, common};
+use crate::rig::{Fault, Plan, Rig, Scenario, common};
 
 /// The rights that a sidecar needs for the Lease `test`, and no others.
 pub const RULES: &str = "[{apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, list, watch, update],
       resourceNames: [test]},
     {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}]";
 
+/// The rights for locks by name. They include those above.
+const RULES_OF_LOCKS: &str =
+    "[{apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, list, watch, create, update, delete]}]";
+
 pub(super) struct Lease(Replicas);
 
 impl Lease {
-    pub fn start() -> Result<Self> {
-        Replicas::alone(RULES).map(Self)
+    pub fn start(plan: &Plan) -> Result<Self> {
+        Replicas::alone(if plan.has_named_locks { RULES_OF_LOCKS } else { RULES }).map(Self)
     }
 }
 

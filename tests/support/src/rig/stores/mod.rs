@@ -17,7 +17,7 @@ const NAMES: [&str; 3] = ["a", "b", "c"];
 pub fn run_on_its_store(plan: &Plan) -> Result<Results> {
     match plan.lock {
         Lock::Etcd | Lock::Queue => etcd::run_in_acts(plan),
-        Lock::Lease => run(plan, |_| lease::Lease::start()),
+        Lock::Lease => run(plan, |_| lease::Lease::start(plan)),
         Lock::Postgres => run(plan, |_| postgres::Pair::start()),
         Lock::File => run(plan, |_| plan.start_store().map(File)),
     }

@@ -15,7 +15,9 @@ use crate::rig::{Fault, PATIENCE, Rig, Scenario, common};
 use crate::{Deck, Moment, Proxy, wait_until};
 
 /// Whether the server that runs now wrote the row.
-pub const WRITTEN_HERE: &str = "SELECT server_started = pg_postmaster_start_time() FROM bellwether";
+pub const WRITTEN_HERE: &str = "SELECT server_started = pg_postmaster_start_time() FROM bellwether WHERE election = 'test'";
+/// The last term of any lock by name.
+const LAST_TERM_OF_NAMES: &str = "SELECT coalesce(max(version), 0) FROM bellwether WHERE election = 'test/locks' AND job = '/'";
 /// The figure for the failovers that lost a claim.
 pub const LOST_CLAIMS: &str = "failovers that lost a claim";
 /// The shortest lease, because a failover can cost one. The two times below are made for it.
@@ -110,7 +112,7 @@ fn freeze(rig: &mut Rig<Pair>) -> Result<()> {
 
 /// The version of the election's row on this server, and its term unless the lock is free.
 fn row_on(server: &Postgres) -> Result<(u64, Option<u64>)> {
-    let row = server.sql("SELECT version, CASE WHEN holder IS NOT NULL THEN term END FROM bellwether")?;
+    let row = server.sql("SELECT version, CASE WHEN holder IS NOT NULL THEN term END FROM bellwether WHERE election = 'test'")?;
     let (version, term) = row.split_once('|').context("there is no row")?;
     Ok((version.parse()?, term.parse().ok()))
 }
@@ -120,6 +122,7 @@ fn fail_over(rig: &mut Rig<Pair>, prelude: Prelude) -> Result<()> {
     rig.scenario.replica.cut_replication()?;
     prelude(rig)?;
     let (last_version, last_term) = row_on(&rig.scenario.primary)?;
+    let last_of_names: u64 = rig.scenario.primary.sql(LAST_TERM_OF_NAMES)?.parse()?;
     rig.scenario.primary.kill9()?;
     rig.candidates.iter().flat_map(|it| &it.proxies).for_each(Proxy::heal);
     // Then the last leader cannot write its claim again for a while.
@@ -129,6 +132,9 @@ fn fail_over(rig: &mut Rig<Pair>, prelude: Prelude) -> Result<()> {
         rig.candidates[leader].proxies.iter().for_each(Proxy::cut_and_refuse);
     }
     let (kept_version, kept_term) = row_on(&rig.scenario.replica)?;
+    if last_of_names > rig.scenario.replica.sql(LAST_TERM_OF_NAMES)?.parse()? {
+        rig.count("locks: failovers that lost claims", 1_u8);
+    }
     rig.scenario.replica.promote()?;
     let promoted = Moment::now();
     // A sidecar that the prelude has ended starts right after the promotion.
@@ -149,7 +155,7 @@ fn fail_over(rig: &mut Rig<Pair>, prelude: Prelude) -> Result<()> {
 
 fn renewal(rig: &mut Rig<Pair>) -> Result<()> {
     let (before, _) = row_on(&rig.scenario.primary)?;
-    rig.scenario.primary.wait_until(&format!("SELECT version > {before} FROM bellwether"))
+    rig.scenario.primary.wait_until(&format!("SELECT version > {before} FROM bellwether WHERE election = 'test'"))
 }
 
 fn resignation(rig: &mut Rig<Pair>) -> Result<()> {

@@ -1,0 +1,102 @@
+//! An application that takes a lock, keeps it for a while, and then releases it or becomes silent.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::thread;
+use std::time::Duration;
+
+use super::ledger::Hold;
+use super::{NAMES, Shared, name_and_slots};
+use crate::{HttpClient, HttpResponse, Random, Sidecar};
+
+/// Longer than most freezes, so that clients also get answers that have expired on the way.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
+/// The longest pause between two requests. A client sends about four in a second.
+const PAUSE_MAX: Duration = Duration::from_millis(400);
+const WAITS: [&str; 3] = ["0s", "500ms", "2s"];
+/// Each request chooses anew, so an earlier answer often ends after a later one. The longest outlasts a failover.
+const VALIDITIES: [&str; 3] = ["300ms", "1s", "4s"];
+/// A lock is held for up to two seconds.
+const KEEPS_MAX: usize = 5;
+/// One owner in so many does not release its lock.
+const SILENT_ONE_IN: usize = 6;
+
+pub struct Client {
+    http: HttpClient,
+    sidecar: String,
+    number: usize,
+    random: Random,
+    shared: Arc<Shared>,
+}
+
+impl Client {
+    pub(super) fn new(sidecar: &Sidecar, number: usize, seed: u64, shared: &Arc<Shared>) -> Self {
+        Self {
+            http: HttpClient::new(sidecar.http(), REQUEST_TIMEOUT),
+            sidecar: sidecar.identity().to_owned(),
+            number,
+            random: Random::seeded(seed),
+            shared: Arc::clone(shared),
+        }
+    }
+
+    pub fn run(mut self) {
+        let mut uses = 0_u64;
+        while !self.shared.must_stop.load(Ordering::Relaxed) {
+            uses += 1;
+            self.use_a_lock(&format!("{}-{}-{uses}", self.sidecar, self.number));
+            self.pause();
+        }
+    }
+
+    fn use_a_lock(&mut self, owner: &str) {
+        let (name, slots) = name_and_slots(self.random.below(NAMES));
+        let path = format!("/locks/{name}?owner={owner}");
+        let (wait, valid_for) = (self.random.one_of(&WAITS), self.random.one_of(&VALIDITIES));
+        let take = format!("{path}&of={slots}&wait={wait}&valid_for={valid_for}");
+        let Some(taken) = self.ask("takes", "POST", &take, &[200, 409, 503]).filter(|it| it.status == 200) else {
+            return;
+        };
+        let Some(hold) = self.enter(&name, slots, owner, &taken) else { return };
+        self.shared.ledger().last_takes.insert(self.sidecar.clone(), taken.sent);
+        for _ in 0..self.random.below(KEEPS_MAX + 1) {
+            self.pause();
+            let keep = format!("{path}&term={}&valid_for={}", hold.term.1, self.random.one_of(&VALIDITIES));
+            match self.ask("keeps", "POST", &keep, &[200, 412, 503]) {
+                Some(kept) if kept.status == 200 => drop(self.enter(&name, slots, owner, &kept)),
+                // The owner may still act until its earlier answers end, so it releases nothing.
+                Some(lost) if lost.status == 412 => return,
+                Some(_) | None => {}
+            }
+        }
+        if self.random.below(SILENT_ONE_IN) == 0 {
+            return self.shared.ledger().count("owners that became silent".to_owned());
+        }
+        self.shared.ledger().give_up(&hold);
+        self.ask("releases", "DELETE", &path, &[204]);
+    }
+
+    fn ask(&mut self, what: &str, method: &str, path: &str, expected: &[u16]) -> Option<HttpResponse> {
+        let answer = self.http.request(method, path, &[]).ok();
+        let mut ledger = self.shared.ledger();
+        let status = answer.as_ref().map_or_else(|| "no answer".to_owned(), |it| it.status.to_string());
+        ledger.count(format!("{what} with {status}"));
+        if let Some(answer) = answer.as_ref().filter(|it| !expected.contains(&it.status)) {
+            ledger.violations.push(format!("{method} {path}: {status} {}", answer.text()));
+        }
+        answer
+    }
+
+    fn enter(&self, name: &str, slots: u64, owner: &str, answer: &HttpResponse) -> Option<Hold> {
+        let (hold, mut ledger) = (Hold::of(name, owner, answer).filter(|it| it.slot.1 < slots), self.shared.ledger());
+        match &hold {
+            Some(hold) => ledger.enter(hold.clone()),
+            None => ledger.violations.push(format!("a wrong answer for {name} of {slots}: {}", answer.text())),
+        }
+        hold
+    }
+
+    fn pause(&mut self) {
+        thread::sleep(self.random.between(Duration::ZERO, PAUSE_MAX));
+    }
+}

@@ -1,0 +1,117 @@
+//! Locks by name during the faults of a run: clients of each sidecar use the same names, and one ledger judges them.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+
+use super::{PATIENCE, Rig, Scenario};
+use crate::{HttpClient, Moment, Random, Sidecar, SidecarOptions};
+
+mod client;
+mod ledger;
+
+use client::Client;
+use ledger::Ledger;
+pub use ledger::TWO_HOLDERS;
+
+const NAMES: usize = 50;
+/// With three sidecars, about a third of the names is held at any time. So many takes meet a holder.
+const CLIENTS_PER_SIDECAR: usize = 8;
+
+/// A name as a part of a path, and how many owners may hold it at once.
+fn name_and_slots(number: usize) -> (String, u64) {
+    // Pairs of them become one name in a store that ignores case, or that cleans paths.
+    const STEMS: [&str; 5] = ["import/a", "Import/A", "import/../import/a", "it%27s%20%22a%22", "%E9%8D%B5"];
+    (format!("{}.{}", STEMS[number % STEMS.len()], number / STEMS.len()), if number.is_multiple_of(7) { 2 } else { 1 })
+}
+
+#[derive(Default)]
+struct Shared {
+    ledger: Mutex<Ledger>,
+    must_stop: AtomicBool,
+}
+
+impl Shared {
+    fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The clients of all sidecars. Dropping this ends them.
+#[derive(Default)]
+pub(super) struct Clients {
+    shared: Arc<Shared>,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl Clients {
+    /// Starts the clients of this sidecar, on its host.
+    pub fn add(&mut self, sidecar: &Sidecar, options: &SidecarOptions, random: &mut Random) -> Result<()> {
+        for _ in 0..CLIENTS_PER_SIDECAR {
+            let client = Client::new(sidecar, self.threads.len(), random.number_below(u64::MAX), &self.shared);
+            self.threads.push(options.within(|| thread::Builder::new().spawn(|| client.run()))??);
+        }
+        Ok(())
+    }
+
+    /// The violations since the last call.
+    pub fn take_violations(&self) -> Vec<String> {
+        std::mem::take(&mut self.shared.ledger().violations)
+    }
+
+    fn stop(&mut self) {
+        self.shared.must_stop.store(true, Ordering::Relaxed);
+        for thread in self.threads.drain(..) {
+            // The thread's own panic has been printed already.
+            thread.join().ok();
+        }
+    }
+}
+
+impl Drop for Clients {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+impl<S: Scenario> Rig<S> {
+    /// Waits until each sidecar has given a new lock. So the next fault finds holders.
+    pub(super) fn settle_locks(&mut self) -> Result<()> {
+        let Some(shared) = self.locks.as_ref().map(|clients| Arc::clone(&clients.shared)) else { return Ok(()) };
+        let since = Moment::now();
+        self.wait_for("each sidecar gives a lock by name", |rig| {
+            let ledger = shared.ledger();
+            let have_given = rig.sidecars().iter().all(|it| ledger.last_takes.get(it.identity()) > Some(&since));
+            Ok((have_given || !ledger.violations.is_empty()).then_some(()))
+        })?;
+        self.measure("locks: from a calm election until each sidecar gives one", Moment::now().since(since));
+        Ok(())
+    }
+
+    /// Stops the clients, and takes every slot of every name.
+    pub(super) fn finish_locks(&mut self) -> Result<()> {
+        let Some(clients) = &mut self.locks else { return Ok(()) };
+        clients.stop();
+        let counts = std::mem::take(&mut clients.shared.ledger().counts);
+        for (what, count) in counts {
+            self.count(&format!("locks: {what}"), count);
+        }
+        let begin = Moment::now();
+        for (number, (name, slots)) in (0..NAMES).map(name_and_slots).enumerate() {
+            let candidate = &self.candidates[number % self.candidates.len()];
+            let mut http = HttpClient::new(candidate.sidecar.http(), PATIENCE + Duration::from_secs(10));
+            for slot in 0..slots {
+                let wait = PATIENCE.as_secs();
+                let path = format!("/locks/{name}?owner=last-{slot}&of={slots}&valid_for=1h&wait={wait}s");
+                let answer = candidate.options.within(|| http.request("POST", &path, &[]))??;
+                ensure!(answer.status == 200, "{name} stays blocked: {} {}", answer.status, answer.text());
+            }
+            self.count("locks: names that were free at the end", 1_u8);
+        }
+        self.measure("locks: the time to take all names at the end", Moment::now().since(begin));
+        Ok(())
+    }
+}
