@@ -133,13 +133,20 @@ FAULT_TOOLS_etcd = $(ETCD) faults
 FAULT_TOOLS_queue = $(ETCD) faults
 FAULT_TOOLS_lease = $(ETCD) $(KUBERNETES)
 FAULT_TOOLS_postgres = $(POSTGRES)
+FAULT_VARIABLES = BELLWETHER_FAULTS_LOCK='$(LOCK)' BELLWETHER_FAULTS_DURATION='$(DURATION)' BELLWETHER_FAULTS_SEED='$(SEED)' \
+  BELLWETHER_FAULTS_ONLY='$(ONLY)' BELLWETHER_FAULTS_FOLDER=target/$@
 
 .PHONY: faults
 faults: ## Break sidecars and their store at random for DURATION (10m); LOCK=lease: another store; report and picture in target/faults
-	@$(WITH) protoc $(FAULT_TOOLS_$(or $(LOCK),etcd)) -- env BELLWETHER_FAULTS_LOCK='$(LOCK)' BELLWETHER_FAULTS_DURATION='$(DURATION)' \
-	  BELLWETHER_FAULTS_SEED='$(SEED)' BELLWETHER_FAULTS_ONLY='$(ONLY)' BELLWETHER_FAULTS_FOLDER=target/faults \
+	@$(WITH) protoc $(FAULT_TOOLS_$(or $(LOCK),etcd)) -- env $(FAULT_VARIABLES) \
 	  cargo test --quiet --locked --workspace --features sabotage --test faults -- \
 	  --exact mixed::whatever_breaks_alone_or_together_at_most_one_leads_and_somebody_leads_again --nocapture
+
+.PHONY: faults-locks
+faults-locks: ## Cause these faults while clients use 50 locks by name; report in target/faults-locks (CONTROL=no-session-wait: must find two holders)
+	@$(WITH) protoc $(FAULT_TOOLS_$(or $(LOCK),etcd)) -- env $(FAULT_VARIABLES) BELLWETHER_FAULTS_CONTROL='$(CONTROL)' \
+	  cargo test --quiet --locked --workspace --features sabotage --test faults -- \
+	  --exact locks::random::as_make_says --ignored --nocapture
 
 .PHONY: lint
 lint: ## Check formatting, clippy, dependencies, scripts, YAML, charts and manifests, workflows, links, spelling

@@ -51,6 +51,7 @@ fi
 # `--lib` also selects the library tests of tests/support, which need these tools.
 if runs faults "$@" || runs conformance "$@" || [[ " $* " == *" --lib "* ]]; then tools+=('faults?'); fi
 if [[ $profile != check ]] && runs faults "$@"; then tools+=("$kubernetes?" "$postgres"); fi
+if [[ $profile == soak ]] && runs faults "$@"; then tools+=('released?'); fi
 if runs manifests "$@"; then tools+=('kubectl?'); fi
 if [[ $profile == release ]]; then tools+=('helm?' 'faults?' 'wheel?' 'crane?'); fi
 if runs peers "$@"; then tools+=('peers?' 'faults?'); fi

@@ -5,11 +5,13 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
+use etcd_client::GetOptions;
 use serde_json::Value;
 use strum::{Display, EnumString};
 use tempfile::TempDir;
 
 use super::SidecarOptions;
+use crate::etcd::security::LOCK_KEY;
 use crate::etcd::{EtcdOptions, EtcdServer};
 #[cfg(feature = "kubernetes")]
 use crate::kubernetes::{ApiServer, PodSecurity};
@@ -152,6 +154,38 @@ impl LockStore {
     /// When there is no record.
     pub fn is_held(&self) -> Result<bool> {
         Ok(self.record()?.context("the lock has no file")?["holder"].is_string())
+    }
+
+    /// The sorted names of all records of locks by name in the election `test`, without those that stay for ever.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub async fn records_of_locks(&self) -> Result<Vec<String>> {
+        let mut names: Vec<String> = match &self.server {
+            Server::None => {
+                let entries = fs::read_dir(self.lock_dir().join("default.test.locks"))?;
+                let names = entries.map(|entry| Ok(entry?.file_name().display().to_string()));
+                names.collect::<Result<Vec<_>>>()?.into_iter().filter(|name| name != "keep" && name != "term").collect()
+            }
+            Server::Postgres(server) => {
+                let rows = server.sql("SELECT job FROM bellwether WHERE election <> 'test' AND job <> '/'")?;
+                rows.lines().map(str::to_owned).collect()
+            }
+            Server::Etcd(server) => {
+                let options = Some(GetOptions::new().with_prefix().with_keys_only());
+                let found = server.any_client().await?.get(format!("{LOCK_KEY}/locks/"), options).await?;
+                found.kvs().iter().map(|it| String::from_utf8_lossy(it.key()).into_owned()).collect()
+            }
+            #[cfg(feature = "kubernetes")]
+            Server::Kubernetes(server) => {
+                let path = "/apis/coordination.k8s.io/v1/leases?labelSelector=bellwether.dev/kind";
+                let list = server.admin().get(path)?.ok()?;
+                let items = list["items"].as_array().into_iter().flatten();
+                items.filter_map(|it| it["metadata"]["name"].as_str().map(str::to_owned)).collect()
+            }
+        };
+        names.sort();
+        Ok(names)
     }
 
     /// # Errors
