@@ -25,8 +25,11 @@ fn they_notice_nothing(lock: Lock) -> Result<()> {
     let term = leader.wait_until_leading(PATIENCE)?;
     let (standby, new) = (start_old("old-standby")?, start_sidecar(&store, "new")?);
     [&standby, &new].into_iter().try_for_each(stands_by)?;
-    // The text has times, so only the first word of each line is compared.
+    // The released `status` reads only etcd. Its text has times, so only the first word of each line is compared.
     let status = || -> Result<Vec<String>> {
+        if store.etcd().is_err() {
+            return Ok(Vec::new());
+        }
         let text = tools::run(&released, &[&["status", "--election", "test"], &*store.arguments()].concat(), "")?;
         Ok(text.lines().filter_map(|line| line.split_whitespace().next().map(str::to_owned)).collect())
     };

@@ -16,8 +16,12 @@ const PAUSE_MAX: Duration = Duration::from_millis(400);
 const WAITS: [&str; 3] = ["0s", "500ms", "2s"];
 /// Each request chooses anew, so an earlier answer often ends after a later one. The longest outlasts a failover.
 const VALIDITIES: [&str; 3] = ["300ms", "1s", "4s"];
-/// A lock is held for up to two seconds.
+/// Most locks are held for about a second at most.
 const KEEPS_MAX: usize = 5;
+/// Others are held for longer than a failover and than a lease.
+const KEEPS_OF_LONG_USE_MAX: usize = 60;
+/// Then about half of the holders at any time are in a long use.
+const LONG_ONE_IN: usize = 10;
 /// One owner in so many does not release its lock.
 const SILENT_ONE_IN: usize = 6;
 
@@ -52,16 +56,23 @@ impl Client {
     fn use_a_lock(&mut self, owner: &str) {
         let (name, slots) = name_and_slots(self.random.below(NAMES));
         let path = format!("/locks/{name}?owner={owner}");
-        let (wait, valid_for) = (self.random.one_of(&WAITS), self.random.one_of(&VALIDITIES));
+        let is_long = self.random.below(LONG_ONE_IN) == 0;
+        // The shortest validity can end within a pause.
+        let (keeps_max, validities) =
+            if is_long { (KEEPS_OF_LONG_USE_MAX, &VALIDITIES[1..]) } else { (KEEPS_MAX, &VALIDITIES[..]) };
+        let (wait, valid_for) = (self.random.one_of(&WAITS), self.random.one_of(validities));
         let take = format!("{path}&of={slots}&wait={wait}&valid_for={valid_for}");
         let Some(taken) = self.ask("takes", "POST", &take, &[200, 409, 503]).filter(|it| it.status == 200) else {
             return;
         };
         let Some(hold) = self.enter(&name, slots, owner, &taken) else { return };
         self.shared.ledger().last_takes.insert(self.sidecar.clone(), taken.sent);
-        for _ in 0..self.random.below(KEEPS_MAX + 1) {
+        for _ in 0..self.random.below(keeps_max + 1) {
+            if self.shared.must_stop.load(Ordering::Relaxed) {
+                break;
+            }
             self.pause();
-            let keep = format!("{path}&term={}&valid_for={}", hold.term.1, self.random.one_of(&VALIDITIES));
+            let keep = format!("{path}&term={}&valid_for={}", hold.term.1, self.random.one_of(validities));
             match self.ask("keeps", "POST", &keep, &[200, 412, 503]) {
                 Some(kept) if kept.status == 200 => drop(self.enter(&name, slots, owner, &kept)),
                 // The owner may still act until its earlier answers end, so it releases nothing.
