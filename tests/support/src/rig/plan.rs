@@ -115,7 +115,12 @@ impl Plan {
         let only = if self.only.is_empty() { String::new() } else { format!(" ONLY='{}'", self.only.join(",")) };
         let control = self.sabotage.map(|name| format!(" CONTROL={name}")).unwrap_or_default();
         let target = if self.has_named_locks { "faults-locks" } else { "faults" };
-        format!("make {target} LOCK={} DURATION={}s SEED={}{only}{control}", self.lock, self.duration.as_secs(), self.seed)
+        format!(
+            "make {target} LOCK={} DURATION={}s SEED={}{only}{control}",
+            self.lock,
+            self.duration.as_secs(),
+            self.seed
+        )
     }
 
     /// The faults of this scenario that may strike.

@@ -15,9 +15,11 @@ use crate::rig::{Fault, PATIENCE, Rig, Scenario, common};
 use crate::{Deck, Moment, Proxy, wait_until};
 
 /// Whether the server that runs now wrote the row.
-pub const WRITTEN_HERE: &str = "SELECT server_started = pg_postmaster_start_time() FROM bellwether WHERE election = 'test'";
+pub const WRITTEN_HERE: &str =
+    "SELECT server_started = pg_postmaster_start_time() FROM bellwether WHERE election = 'test'";
 /// The last term of any lock by name.
-const LAST_TERM_OF_NAMES: &str = "SELECT coalesce(max(version), 0) FROM bellwether WHERE election = 'test/locks' AND job = '/'";
+const LAST_TERM_OF_NAMES: &str =
+    "SELECT coalesce(max(version), 0) FROM bellwether WHERE election = 'test/locks' AND job = '/'";
 /// The figure for the failovers that lost a claim.
 pub const LOST_CLAIMS: &str = "failovers that lost a claim";
 /// The shortest lease, because a failover can cost one. The two times below are made for it.
@@ -112,7 +114,8 @@ fn freeze(rig: &mut Rig<Pair>) -> Result<()> {
 
 /// The version of the election's row on this server, and its term unless the lock is free.
 fn row_on(server: &Postgres) -> Result<(u64, Option<u64>)> {
-    let row = server.sql("SELECT version, CASE WHEN holder IS NOT NULL THEN term END FROM bellwether WHERE election = 'test'")?;
+    let row = server
+        .sql("SELECT version, CASE WHEN holder IS NOT NULL THEN term END FROM bellwether WHERE election = 'test'")?;
     let (version, term) = row.split_once('|').context("there is no row")?;
     Ok((version.parse()?, term.parse().ok()))
 }

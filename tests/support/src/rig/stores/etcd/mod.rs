@@ -143,7 +143,8 @@ impl Scenario for Etcd {
             rig.join(options, proxies)?;
             let (sidecar, etcd) = (rig.sidecar(place).http(), &mut rig.scenario);
             etcd.watchers.push(KeyWatcher::start(&client)?);
-            for counter in [&etcd.guarded, &etcd.unguarded] {
+            // The clients of locks by name take the place of the counters. Both together overload a small machine.
+            for counter in [&etcd.guarded, &etcd.unguarded].into_iter().filter(|_| !rig.plan.has_named_locks) {
                 etcd.applications.push(counter.start_application(&client, sidecar)?);
             }
         }
