@@ -101,14 +101,16 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> Exit {
         Ok(matches) => matches,
         Err(error) => {
             let is_help = error.kind() == ErrorKind::DisplayHelp;
-            let Some(help) = is_help.then(|| short_help::if_asked(&arguments)).flatten() else { return usage(&error) };
+            let Some(help) = is_help.then(|| short_help::if_asked(&arguments)).flatten() else {
+                return usage(&error, &arguments);
+            };
             print(&help);
             return Exit::Done;
         }
     };
     let cli = match Cli::from_arg_matches(&matches) {
         Ok(cli) => cli,
-        Err(error) => return usage(&error),
+        Err(error) => return usage(&error, &arguments),
     };
     // A sidecar that starts has these warnings in its log.
     let has_log = matches!(cli.command, Command::Run(_) | Command::Exec(_) | Command::Guard(_));
@@ -173,7 +175,7 @@ fn refuse(command: &str, faults: &[ConfigFault]) -> Exit {
 }
 
 /// Prints what clap reports: the help, the version or an error of usage.
-fn usage(error: &clap::Error) -> Exit {
+fn usage(error: &clap::Error, arguments: &[OsString]) -> Exit {
     let unknown = match (error.kind(), error.get(ContextKind::InvalidArg)) {
         (ErrorKind::UnknownArgument, Some(ContextValue::String(word))) => word.as_str(),
         _ => "",
@@ -190,6 +192,15 @@ fn usage(error: &clap::Error) -> Exit {
             "error: --etcd-password: does not exist, because everyone on the machine can read command lines; put the \
              password into a file and give --etcd-password-file, or set the environment variable {PASSWORD_VARIABLE}\n"
         ));
+        return Exit::Configuration;
+    }
+    // flock and etcdctl need no `--`, and clap's tip would make a wrong flag the command.
+    if !unknown.is_empty()
+        && error.get(ContextKind::SuggestedArg).is_none()
+        && arguments.get(1).is_some_and(|name| name == "lock")
+    {
+        let why = "is not expected here; write the command after --, and set the time to wait with --wait";
+        print_error(&format!("error: '{}' {why}\nUsage: {}\n", printable(unknown), lock::USAGE));
         return Exit::Configuration;
     }
     // A closed output is not an error of this program.

@@ -16,7 +16,7 @@ fn the_help_of_the_program() {
 
 #[test]
 fn the_help_of_each_subcommand() {
-    for subcommand in ["run", "once", "status", "resign", "probe"] {
+    for subcommand in ["run", "once", "lock", "status", "resign", "probe"] {
         insta::assert_snapshot!(format!("the_help_of_{subcommand}"), help(&[subcommand, "--help"]));
     }
 }
@@ -34,7 +34,7 @@ fn the_help_of_exec() {
 
 #[test]
 fn the_short_help_fits_on_one_screen() {
-    for subcommand in ["run", "exec", "once", "status"] {
+    for subcommand in ["run", "exec", "once", "lock", "status"] {
         let short = help(&[subcommand, "-h"]);
         let rows: usize = short.lines().map(|line| line.chars().count().div_ceil(100).max(1)).sum();
         assert!(rows <= 40, "{subcommand}: {rows} rows");

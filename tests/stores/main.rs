@@ -1,8 +1,9 @@
-//! One suite for all stores: the contract of `stores/src/contract`, and `bellwether status` without a sidecar.
+//! One suite for all stores: the contract of `stores/src/contract`, `bellwether status`, and `bellwether lock`.
 //!
 //! A server takes seconds to start, so each store has one test that checks all claims.
 
 mod claims;
+mod migration;
 mod model;
 mod records;
 mod status;
@@ -20,7 +21,8 @@ async fn keeps_the_contract(lock: Lock) -> Result<()> {
     let store = LockStore::start(lock, EtcdOptions::fast()).await?;
     status::check(&store, lock)?;
     records::check(&store).await?;
-    claims::check(&store).await
+    claims::check(&store).await?;
+    migration::check(&store)
 }
 
 #[tokio::test]

@@ -1,5 +1,5 @@
-//! What runs only while a candidate leads: `bellwether exec` and the hooks, with the real binary. The lock is a file,
-//! or a real etcd where a test needs it.
+//! What runs only while a candidate leads: `bellwether exec` and the hooks, and also `bellwether lock`, with the real
+//! binary. The lock is a file, or a real etcd where a test needs it.
 //!
 //! The command is a witness: this test program itself, which writes every few milliseconds that it is alive, and in
 //! which term. Whatever happens to bellwether or to its guardian, no witness may be alive outside
@@ -8,6 +8,7 @@
 mod fixture;
 mod hooks;
 mod kills_and_freezes;
+mod lock;
 mod stops;
 mod trials;
 mod unusual_processes;

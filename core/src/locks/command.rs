@@ -73,6 +73,8 @@ pub enum CommandAction {
     Stop,
     /// Tell a person why it has not started yet.
     Warn(String),
+    /// This replica has held the lock during the first request. A person at a terminal wants to know that.
+    WaitsFor(String),
     /// End the process.
     Exit(CommandResult),
 }
@@ -113,13 +115,18 @@ enum RequestState {
 #[derive(Debug)]
 enum Phase {
     Taking(Taking),
-    /// `trouble` is why the last request has not kept the lock.
-    Running {
-        token: Revision,
-        stop_time: Duration,
-        trouble: Option<String>,
-    },
+    Running(Running),
     Releasing(CommandResult),
+}
+
+#[derive(Debug)]
+struct Running {
+    token: Revision,
+    times: StopTimes,
+    /// Why the last request has not kept the lock.
+    trouble: Option<String>,
+    /// The command was told to stop. Its exit code does not say that its work is done, even if it is 0.
+    is_lost: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -132,13 +139,20 @@ struct Taking {
     /// Since when nothing has been known.
     unknown_since: Option<Instant>,
     has_warned: bool,
+    knows_holder: bool,
 }
 
 impl LockCommand {
     /// Begins with a request. Without `wait` it waits without a limit.
     pub fn new(now: ClockReading, of: u16, wait: Option<Duration>) -> Self {
         let deadline = wait.map(|wait| now.boot.after(wait));
-        let phase = Phase::Taking(Taking { deadline, settled_by: None, unknown_since: None, has_warned: false });
+        let phase = Phase::Taking(Taking {
+            deadline,
+            settled_by: None,
+            unknown_since: None,
+            has_warned: false,
+            knows_holder: false,
+        });
         let mut command = Self { of, phase, request: RequestState::Due(now.boot), actions: VecDeque::new() };
         command.handle_timeout(now);
         command
@@ -165,7 +179,7 @@ impl LockCommand {
                 let wait = deadline.map_or(WAIT_MAX, |at| at.since(now.boot).min(WAIT_MAX));
                 Wish::Take { of: self.of, wait, valid_for: VALID_FOR }
             }
-            Phase::Running { token, .. } => Wish::Keep { token, valid_for: VALID_FOR },
+            Phase::Running(Running { token, .. }) => Wish::Keep { token, valid_for: VALID_FOR },
             Phase::Releasing(_) => Wish::Release,
         }));
     }
@@ -178,24 +192,21 @@ impl LockCommand {
                 let taking = *taking;
                 self.on_reply_to_take(now, sent, taking, heard);
             }
-            Phase::Running { stop_time, trouble, .. } => {
+            Phase::Running(running) => {
                 match heard {
                     Heard::Granted(grant) => {
-                        let times = stop_times(sent, &grant, *stop_time);
-                        *stop_time = times.stop_time;
+                        running.times = stop_times(sent, &grant, running.times.stop_time);
                         // An answer that leaves no time to work must not hide why.
-                        trouble.take_if(|_| !times.until.passed(now));
-                        self.actions.push_back(CommandAction::Extend(times));
+                        running.trouble.take_if(|_| !running.times.until.passed(now));
+                        self.actions.push_back(CommandAction::Extend(running.times));
                     }
                     Heard::Held(_) | Heard::Over => {
-                        trouble.get_or_insert_with(|| "its lock was lost".into());
+                        running.is_lost = true;
                         return self.actions.push_back(CommandAction::Stop);
                     }
-                    Heard::Unknown(why, _) | Heard::Refused(why) => {
-                        *trouble = Some(format!("its lock could not be kept: {why}"));
-                    }
+                    Heard::Unknown(why, _) | Heard::Refused(why) => running.trouble = Some(why),
                 }
-                self.request = RequestState::Due(sent.boot.after(*stop_time / KEEPS_PER_STOP_TIME));
+                self.request = RequestState::Due(sent.boot.after(running.times.stop_time / KEEPS_PER_STOP_TIME));
             }
             // If the release has failed, the lock expires.
             Phase::Releasing(result) => self.actions.push_back(CommandAction::Exit(result.clone())),
@@ -209,7 +220,8 @@ impl LockCommand {
             Heard::Granted(grant) => {
                 let times = stop_times(sent, &grant, Duration::ZERO);
                 if grant.valid_for >= VALID_FOR_START && !times.until.passed(now) {
-                    self.phase = Phase::Running { token: grant.term.token, stop_time: times.stop_time, trouble: None };
+                    self.phase =
+                        Phase::Running(Running { token: grant.term.token, times, trouble: None, is_lost: false });
                     self.request = RequestState::Due(now.boot.after(times.stop_time / KEEPS_PER_STOP_TIME));
                     return self.actions.push_back(CommandAction::Start(grant, times));
                 }
@@ -219,7 +231,11 @@ impl LockCommand {
                 return self.actions.push_back(CommandAction::Exit(CommandResult::Held(holder)));
             }
             Heard::Refused(why) => return self.actions.push_back(CommandAction::Exit(CommandResult::Refused(why))),
-            Heard::Held(_) | Heard::Over => return self.ask_again(sent, Taking { unknown_since: None, ..taking }),
+            Heard::Held(holder) => {
+                self.actions.extend((!taking.knows_holder).then_some(CommandAction::WaitsFor(holder)));
+                return self.ask_again(sent, Taking { unknown_since: None, knows_holder: true, ..taking });
+            }
+            Heard::Over => return self.ask_again(sent, taking),
             Heard::Unknown(why, ends_in) => (why, ends_in),
         };
         if let Some(time) = ends_in.filter(|_| is_over) {
@@ -243,9 +259,14 @@ impl LockCommand {
 
     /// Handles the end of the command and all its processes. Without an exit code it was cut short.
     pub fn on_command_ended(&mut self, now: ClockReading, exit_code: Option<u8>) {
-        let Phase::Running { trouble, .. } = &mut self.phase else { return };
-        let lost = || CommandResult::Lost(trouble.take().unwrap_or_else(|| "its lock was not renewed in time".into()));
-        let result = exit_code.map_or_else(lost, CommandResult::Ended);
+        let Phase::Running(running) = &mut self.phase else { return };
+        let result = match (exit_code, running.trouble.take()) {
+            _ if running.is_lost => CommandResult::Lost("its lock was lost".into()),
+            (Some(code), _) => CommandResult::Ended(code),
+            (None, _) if !running.times.until.passed(now) => CommandResult::Lost("its guardian has died".into()),
+            (None, Some(why)) => CommandResult::Lost(format!("its lock could not be kept: {why}")),
+            (None, None) => CommandResult::Lost("its lock was not renewed in time".into()),
+        };
         self.release(now, result);
     }
 
@@ -254,7 +275,7 @@ impl LockCommand {
         match self.phase {
             // The reply that is on its way may give it the lock.
             Phase::Taking(_) => self.release(now, CommandResult::Signal(number)),
-            Phase::Running { .. } => self.actions.push_back(CommandAction::Signal(number)),
+            Phase::Running(_) => self.actions.push_back(CommandAction::Signal(number)),
             Phase::Releasing(_) => {}
         }
     }
@@ -269,4 +290,67 @@ impl LockCommand {
 fn stop_times(sent: ClockReading, grant: &Grant, before: Duration) -> StopTimes {
     let stop_time = before.max(grant.valid_for / STOP_TIMES_PER_ANSWER);
     StopTimes { until: Until::from_renewal(sent, grant.waited + grant.valid_for, stop_time), stop_time }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::election::{Epoch, Term, WallTime};
+
+    fn at(millis: u64) -> ClockReading {
+        let boot = Instant::from_nanos(millis * 1_000_000);
+        ClockReading { boot, wall: WallTime::from_unix_nanos(boot.nanos().cast_signed()) }
+    }
+
+    fn granted(waited: u64, valid_for: u64) -> Heard {
+        let (waited, valid_for) = (Duration::from_millis(waited), Duration::from_millis(valid_for));
+        Heard::Granted(Grant { index: 0, term: Term { epoch: Epoch(0), token: Revision(7) }, waited, valid_for })
+    }
+
+    /// Sends the request that is due, and returns the last action after its reply.
+    fn hear(command: &mut LockCommand, millis: u64, heard: Heard) -> Option<CommandAction> {
+        command.handle_timeout(at(millis));
+        command.actions.clear();
+        command.on_reply(at(millis), heard);
+        command.actions.drain(..).next_back()
+    }
+
+    fn kill_time(action: Option<CommandAction>) -> (Instant, Duration) {
+        let Some(CommandAction::Start(_, times) | CommandAction::Extend(times)) = action else { panic!("{action:?}") };
+        (times.until.boot().after(times.stop_time), times.stop_time)
+    }
+
+    #[test]
+    fn the_command_is_killed_when_the_answer_ends_and_its_stop_time_never_shrinks() {
+        let mut command = LockCommand::new(at(0), 1, None);
+        assert_eq!(kill_time(hear(&mut command, 3500, granted(3000, 8000))), (at(11_000).boot, Duration::from_secs(2)));
+        assert_eq!(kill_time(hear(&mut command, 7000, granted(0, 4000))), (at(11_000).boot, Duration::from_secs(2)));
+    }
+
+    #[test]
+    fn an_answer_that_is_short_or_late_starts_no_command() {
+        for (millis, heard) in [(0, granted(0, 400)), (9000, granted(0, 10_000))] {
+            let action = hear(&mut LockCommand::new(at(0), 1, None), millis, heard);
+            assert!(!matches!(action, Some(CommandAction::Start(..))), "{action:?}");
+        }
+    }
+
+    #[test]
+    fn a_lost_lock_is_the_result_whatever_the_command_exits_with() {
+        let mut command = LockCommand::new(at(0), 1, None);
+        hear(&mut command, 0, granted(0, 10_000));
+        assert_eq!(hear(&mut command, 1000, Heard::Over), Some(CommandAction::Stop));
+        command.on_command_ended(at(1001), Some(0));
+        let lost = CommandResult::Lost("its lock was lost".into());
+        assert_eq!(hear(&mut command, 1002, Heard::Over), Some(CommandAction::Exit(lost)));
+    }
+
+    #[test]
+    fn without_a_wait_it_still_awaits_a_doubt_that_ends_but_not_for_ever() {
+        let mut command = LockCommand::new(at(0), 1, Some(Duration::ZERO));
+        let doubt = || Heard::Unknown("silent".into(), Some(Duration::from_secs(15)));
+        assert_eq!(hear(&mut command, 0, doubt()), None);
+        assert_eq!(hear(&mut command, 15_000, doubt()), None);
+        assert_eq!(hear(&mut command, 18_000, doubt()), Some(CommandAction::Ask(Wish::Release)));
+    }
 }

@@ -105,7 +105,7 @@ pub enum Doubt {
     #[error("{0}")]
     Store(Arc<str>),
     /// The session was not renewed in time, but may still exist.
-    #[error("the session of this process was not renewed in time; the lock may still be held")]
+    #[error("the session of this process was not renewed in time")]
     Jeopardy,
     /// The holder may have died. That is known after this time.
     #[error("its holder {0} may have died; that is known within {secs}s", secs = .1.as_secs() + 1)]

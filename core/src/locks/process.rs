@@ -233,9 +233,9 @@ impl Locks {
     }
 
     fn on_watch(&mut self, now: ClockReading, report: WatchReport) {
+        self.cx.watch.on_report(now.boot);
         match report {
             WatchReport::Began => {
-                self.cx.watch.on_began();
                 for id in self.cx.peers.read_again(now.boot) {
                     self.cx.settle_peer(now.boot, id);
                 }

@@ -12,32 +12,46 @@ const PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Watch {
-    Closed { not_before: Instant },
-    Open { has_begun: bool, idle_at: Instant },
+    Closed {
+        not_before: Instant,
+    },
+    /// `heard` is the time of its last report.
+    Open {
+        heard: Option<Instant>,
+        idle_at: Instant,
+    },
 }
 
 impl Watch {
     pub(super) const UNUSED: Self = Self::Closed { not_before: Instant::from_nanos(0) };
 
     pub(super) const fn has_begun(self) -> bool {
-        matches!(self, Self::Open { has_begun: true, .. })
+        matches!(self, Self::Open { heard: Some(_), .. })
     }
 
     /// A request waits for another process.
     pub(super) fn need(&mut self, now: Instant) -> Option<LockEffect> {
-        let opens = match *self {
+        let (heard, effect) = match *self {
             Self::Closed { not_before } if now < not_before => return None,
-            Self::Closed { .. } => true,
-            Self::Open { .. } => false,
+            Self::Closed { .. } => (None, Some(LockEffect::Watch)),
+            Self::Open { heard, .. } => (heard, None),
         };
-        *self = Self::Open { has_begun: self.has_begun(), idle_at: now.after(IDLE_MAX) };
-        opens.then_some(LockEffect::Watch)
+        *self = Self::Open { heard, idle_at: now.after(IDLE_MAX) };
+        effect
     }
 
-    pub(super) const fn on_began(&mut self) {
-        if let Self::Open { has_begun, .. } = self {
-            *has_begun = true;
+    pub(super) const fn on_report(&mut self, now: Instant) {
+        if let Self::Open { heard, .. } = self {
+            *heard = Some(now);
         }
+    }
+
+    /// A read has shown a release. A watch that has not reported it, nor anything else lately, is replaced.
+    pub(super) fn on_missed_release(&mut self, now: Instant) -> Option<LockEffect> {
+        matches!(*self, Self::Open { heard: Some(at), .. } if now.since(at) >= PAUSE).then(|| {
+            *self = Self::UNUSED;
+            LockEffect::Unwatch
+        })
     }
 
     pub(super) const fn on_ended(&mut self, now: Instant) {

@@ -1,6 +1,8 @@
 //! Sends the requests about one lock: to a running sidecar, or to a session of this process.
 
+use std::cell::Cell;
 use std::os::fd::BorrowedFd;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,8 +11,8 @@ use hyper::{Method, StatusCode};
 use crate::cli::ask::HttpAnswer;
 use crate::cli::sidecar_client::{AskFault, check_sidecar, refusal, request};
 use crate::locks::{
-    self, DoubtJson, GrantJson, Heard, HeldJson, LockClient, LockDriver, LockName, LockSettings, Owner, REPLY_TIMEOUT,
-    Request, Wish,
+    self, DoubtJson, GrantJson, Heard, HeldJson, LockClient, LockDriver, LockName, LockNotice, LockSettings, Owner,
+    REPLY_TIMEOUT, Request, Wish,
 };
 use crate::settings::wanted::WantedSidecar;
 use crate::settings::{ApiAddress, LockConfig, Target};
@@ -23,7 +25,11 @@ pub(super) struct LockAsker {
     name: LockName,
     owner: Owner,
     backend: Backend,
+    failure: LastFailure,
 }
+
+/// The last failure since the last request.
+type LastFailure = Rc<Cell<Option<String>>>;
 
 enum Backend {
     Sidecar(ApiAddress, WantedSidecar),
@@ -31,14 +37,18 @@ enum Backend {
 }
 
 /// The session of this process, if it asks no sidecar.
-pub(super) struct OwnSession(Option<LockDriver>);
+pub(super) struct OwnSession(Option<LockDriver>, LastFailure);
 
 impl OwnSession {
     /// Runs the session while `work` runs, and then until it is released. If the store is away, it expires instead.
     pub(super) async fn run_beside<T>(self, work: impl Future<Output = T>) -> T {
         let Some(driver) = self.0 else { return work.await };
-        // Each failure that matters is in a reply.
-        let (mut driver, mut work) = (std::pin::pin!(driver.run(drop)), std::pin::pin!(work));
+        let note = |notice| {
+            if let LockNotice::Failed(why) = notice {
+                self.1.set(Some(why.to_string()));
+            }
+        };
+        let (mut driver, mut work) = (std::pin::pin!(driver.run(note)), std::pin::pin!(work));
         let result = tokio::select! {
             result = &mut work => result,
             () = &mut driver => return work.await,
@@ -62,11 +72,13 @@ impl LockAsker {
             }
         };
         let owner = Owner::parse(&format!("{random:032x}")).expect("it has 32 digits");
-        (Self { name: config.name.clone(), owner, backend }, OwnSession(driver))
+        let failure = LastFailure::default();
+        (Self { name: config.name.clone(), owner, backend, failure: Rc::clone(&failure) }, OwnSession(driver, failure))
     }
 
     pub(super) async fn ask(&self, wish: Wish) -> Heard {
-        match &self.backend {
+        self.failure.set(None);
+        let heard = match &self.backend {
             Backend::Store(client, _) => {
                 client.ask(Request { name: self.name.clone(), owner: self.owner.clone(), wish }).await.into()
             }
@@ -75,7 +87,16 @@ impl LockAsker {
                 Err(AskFault::NotKnown(why)) => Heard::Unknown(why, None),
                 Err(AskFault::Refused(why)) => Heard::Refused(why),
             },
+        };
+        if let Heard::Unknown(why, _) | Heard::Refused(why) = &heard {
+            self.failure.set(Some(why.clone()));
         }
+        heard
+    }
+
+    /// Why the last request, which was the release, may have had no effect.
+    pub(super) fn failure_of_release(&self) -> Option<String> {
+        self.failure.take()
     }
 
     async fn ask_sidecar(
@@ -130,6 +151,8 @@ fn heard(address: &ApiAddress, answer: &HttpAnswer) -> Heard {
         _refused => Some(Heard::Refused(refusal(address, answer))),
     };
     heard.unwrap_or_else(|| {
-        Heard::Refused(format!("{address} has no locks by name; is it a sidecar of version 0.3.0 or later?"))
+        Heard::Refused(format!(
+            "{address} has no locks by name; name the local API (port 4040) of a sidecar of version 0.3.0 or later"
+        ))
     })
 }

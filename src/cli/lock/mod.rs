@@ -2,12 +2,14 @@
 
 mod lock_client;
 
+use std::io::{self, IsTerminal as _};
 use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, OptionFuture};
-use signal_hook::consts::SIGHUP;
+use signal_hook::consts::{SIGHUP, SIGINT};
+use signal_hook::low_level::emulate_default_handler;
 
 use self::lock_client::LockAsker;
 use super::exec::program_of;
@@ -17,7 +19,7 @@ use super::standalone::{StartError, prepare, random};
 use crate::locks::{CommandAction, CommandResult, Grant, Heard, LockCommand, StopTimes};
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{LockConfig, NamedLockFlags};
-use crate::signals::{Signal, Signals};
+use crate::signals::{Signal, Signals, caller_ignores_sighup};
 use crate::stores::clock;
 use crate::stores::input::{ConfigFault, printable};
 use crate::work::{Leftovers, StandaloneCommand};
@@ -28,10 +30,10 @@ pub const USAGE: &str = "bellwether lock <NAME> [OPTIONS] -- <COMMAND> [ARGUMENT
 /// Examples and exit codes, below the flags.
 pub const AFTER_HELP: &str = "\
 Waits until it has the lock, runs the command, and releases the lock when all processes of the command have ended. \
-Processes that the command leaves behind are stopped. If the lock is lost, the command gets SIGTERM, and is killed before \
-another one can start.
+Processes that the command leaves behind are stopped. If the lock is lost, the command gets SIGTERM, and its guardian \
+kills it before another one can start.
 
-The command gets the standard input, and these environment variables: BELLWETHER_TERM and BELLWETHER_EPOCH (for \
+The command gets the standard input but no controlling terminal, and these environment variables: BELLWETHER_TERM and BELLWETHER_EPOCH (for \
 fencing), and BELLWETHER_INDEX (which of --of it has).
 
 Exit codes:
@@ -66,16 +68,31 @@ pub async fn run(flags: &NamedLockFlags) -> Result<Exit, Vec<ConfigFault>> {
 async fn start(config: &LockConfig) -> Result<Exit, StartError> {
     let mut signals = prepare()?;
     let (asker, session) = LockAsker::new(config, random()?);
+    let mut is_interrupted = false;
     let work = async {
-        let exit = exit(config, drive(config, &asker, &mut signals).await);
+        let result = drive(config, &asker, &mut signals, &mut is_interrupted).await;
         asker.stop();
-        exit
+        result
     };
-    Ok(session.run_beside(work).await)
+    let result = session.run_beside(work).await;
+    if let (CommandResult::Ended(_), Some(why)) = (&result, asker.failure_of_release()) {
+        say(config, &format!("has ended, but its lock may stay taken until it expires: {why}"));
+    }
+    let exit = exit(config, result);
+    // A shell stops its script after Ctrl-C only if the child has died of it. The first process of a container cannot.
+    if is_interrupted && exit == Exit::of_signal(SIGINT) && std::process::id() != 1 {
+        emulate_default_handler(SIGINT).ok();
+    }
+    Ok(exit)
 }
 
 /// Does what the state machine orders, until it orders the end.
-async fn drive(config: &LockConfig, asker: &LockAsker, signals: &mut Signals) -> CommandResult {
+async fn drive(
+    config: &LockConfig,
+    asker: &LockAsker,
+    signals: &mut Signals,
+    is_interrupted: &mut bool,
+) -> CommandResult {
     let mut command = LockCommand::new(clock::now(), config.of, config.wait);
     let mut request: Option<LocalBoxFuture<'_, Heard>> = None;
     let mut work: Option<StandaloneCommand> = None;
@@ -94,6 +111,10 @@ async fn drive(config: &LockConfig, asker: &LockAsker, signals: &mut Signals) ->
                 (CommandAction::Stop, Some(work)) => work.stop(),
                 (CommandAction::Extend(_) | CommandAction::Signal(_) | CommandAction::Stop, None) => {}
                 (CommandAction::Warn(why), _) => say(config, &format!("is not started yet: {why}")),
+                (CommandAction::WaitsFor(holder), _) if io::stderr().is_terminal() => {
+                    say(config, &format!("waits: {holder} holds the lock"));
+                }
+                (CommandAction::WaitsFor(_), _) => {}
                 (CommandAction::Exit(result), _) => return result,
             }
         }
@@ -109,9 +130,12 @@ async fn drive(config: &LockConfig, asker: &LockAsker, signals: &mut Signals) ->
             signal = signals.next() => match (signal, &mut work) {
                 // The command gets these signals as it would without bellwether.
                 (Signal::Reload | Signal::Other(_), Some(work)) => work.signal(signal.number()),
-                (Signal::Stop(number), _) => command.on_stop_signal(clock::now(), number),
+                (Signal::Stop(number), _) => {
+                    *is_interrupted |= number == SIGINT;
+                    command.on_stop_signal(clock::now(), number);
+                }
                 // The terminal has gone, so the command must not start later.
-                (Signal::Reload, None) if !crate::signals::caller_ignores_sighup() => command.on_stop_signal(clock::now(), SIGHUP),
+                (Signal::Reload, None) if !caller_ignores_sighup() => command.on_stop_signal(clock::now(), SIGHUP),
                 (Signal::Reload | Signal::Other(_), None) => {}
             },
             Some(heard) = OptionFuture::from(request.as_mut()) => {

@@ -109,7 +109,7 @@ impl Name {
         match (step, result) {
             (Step::Read { slots, sent }, Ok(Answer::Claims(found))) => {
                 self.last_read = Some(sent);
-                self.on_read(cx, slots, found);
+                self.on_read(now.boot, cx, slots, found);
             }
             (Step::Claim { index, floor }, Ok(Answer::Claimed(version, token))) => {
                 if token <= floor {
@@ -145,7 +145,7 @@ impl Name {
         }
     }
 
-    fn on_read(&mut self, cx: &mut Context, slots: u16, found: Vec<(Slot, Stored<Claim>)>) {
+    fn on_read(&mut self, now: Instant, cx: &mut Context, slots: u16, found: Vec<(Slot, Stored<Claim>)>) {
         if found.is_empty() && !self.waiters.is_empty() && cx.settings.kind.ends_sessions() {
             // A claim also fails if its lease was revoked.
             cx.session.renew_early();
@@ -165,9 +165,12 @@ impl Name {
                     false
                 }
                 SlotState::Held(_) => true,
-                SlotState::Foreign { version: known, .. } | SlotState::Unused { version: known, .. } => {
-                    version == Some(known)
+                SlotState::Foreign { version: known, .. } if version != Some(known) => {
+                    cx.effects.extend(cx.watch.on_missed_release(now));
+                    false
                 }
+                SlotState::Foreign { .. } => true,
+                SlotState::Unused { version: known, .. } => version == Some(known),
             };
             if stays {
                 found.remove(index);

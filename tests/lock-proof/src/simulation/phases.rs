@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::locks::{SessionId, WatchReport};
+use bellwether_core::locks::SessionId;
 
 use super::clients::{Client, VALID_FOR_LONGEST, WAIT_LONGEST};
 use super::world::{Event, World};
@@ -75,17 +75,7 @@ impl World<'_> {
                 let is_empty = self.store.claims().is_empty() && self.store.sessions().is_empty();
                 Promise::NothingLeft.unless(is_empty, || format!("after all exits: {:?}", self.store))
             }
-            Phase::Turns(_) => {
-                // A known limit: a waiter whose watch stays silent can starve while others take the name without a pause.
-                for at in 0..self.machines.len() {
-                    if let Some(watch) = self.machines[at].watch.as_mut().filter(|watch| watch.is_silent) {
-                        watch.is_silent = false;
-                        self.send_report(at, WatchReport::Ended);
-                    }
-                }
-                Ok(())
-            }
-            Phase::Faults | Phase::Rest => Ok(()),
+            Phase::Faults | Phase::Turns(_) | Phase::Rest => Ok(()),
         }
     }
 }

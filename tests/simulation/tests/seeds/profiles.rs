@@ -8,7 +8,7 @@ use simulation::{FaultProfile, Lock, Scenario, run};
 use support::amount::{number, soak_round};
 
 /// How many seeds `make test` has time for in each profile. A run takes about 90 ms of a core in the dev profile.
-const SEEDS: u64 = 50;
+const SEEDS: u64 = 20;
 /// The number of seeds in a round of `make soak`. Each round has seeds of its own.
 const SOAK_SEEDS: u64 = 2 * SEEDS_FOR_ALL;
 

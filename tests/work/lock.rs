@@ -1,0 +1,199 @@
+//! `bellwether lock` with the file store. `tests/stores` runs it on every store.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::Write as _;
+use std::os::unix::process::ExitStatusExt as _;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use support::process::Process;
+use support::sidecar::LockStore;
+use support::{Sidecar, wait_for};
+use tempfile::TempDir;
+
+const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
+/// Only a failing test waits this long.
+const PATIENCE: Duration = Duration::from_secs(120);
+/// It writes its process id, and ends only when it is killed.
+const STUBBORN: &str = "trap '' TERM; echo $$ > pid.new; mv pid.new pid; while :; do sleep 0.05; done";
+/// It fails if the process in the file `pid` still runs.
+const IS_ALONE: &str = "! grep -qs '^State:.[^Z]' /proc/$(cat pid)/status";
+
+struct Fixture {
+    store: LockStore,
+    folder: TempDir,
+}
+
+impl Fixture {
+    fn new() -> Result<Self> {
+        Ok(Self { store: LockStore::file()?, folder: TempDir::new()? })
+    }
+
+    fn sidecar(&self, name: &str) -> Result<Sidecar> {
+        Sidecar::start(&self.store.sidecar(BINARY, name).with(&["--lease-ttl", "4s"]))
+    }
+
+    fn lock(&self, sidecar: Option<&Sidecar>, flags: &[&str], script: &str) -> Command {
+        let mut command = Command::new(BINARY);
+        command.args(["lock", "name"]).args(flags).current_dir(&self.folder).stdin(Stdio::null());
+        match sidecar {
+            Some(sidecar) => command.args(["--api", &format!("http://{}", sidecar.http())]),
+            None => command.args(["--election", "test"]).args(self.store.arguments()),
+        };
+        command.args(["--", "/bin/sh", "-c", script]);
+        command
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.folder.path().join(file)).unwrap_or_default()
+    }
+
+    fn wait_for_pid(&self) -> Result<Pid> {
+        wait_for("the command", PATIENCE, || Ok(!self.read("pid").is_empty()))?;
+        Ok(Pid::from_raw(self.read("pid").trim().parse()?))
+    }
+}
+
+fn expect(mut command: Command, code: i32, message: &str) -> Result<()> {
+    let output = command.output()?;
+    let stderr = String::from_utf8(output.stderr)?;
+    // A test in a container gets a warning about its folder.
+    let said: String = stderr.lines().filter(|line| !line.starts_with("warning: --lock-dir")).collect();
+    let is_right =
+        output.status.code() == Some(code) && said.contains(message) && said.is_empty() == message.is_empty();
+    ensure!(is_right, "expected {code} and {message:?}, got {} and {stderr:?}", output.status);
+    Ok(())
+}
+
+#[test]
+fn the_command_has_the_input_and_the_output_and_leaves_no_process() -> Result<()> {
+    let fixture = Fixture::new()?;
+    let mut command =
+        fixture.lock(None, &[], "sleep 1000 & echo $! > pid; cat; echo \" $BELLWETHER_INDEX $BELLWETHER_EPOCH\"");
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+    child.stdin.take().context("it is a pipe")?.write_all(b"input")?;
+    let output = child.wait_with_output()?;
+    ensure!(output.status.success() && output.stdout == b"input 0 0\n", "{output:?}");
+    expect(fixture.lock(None, &["--wait", "0s"], IS_ALONE), 0, "")
+}
+
+#[test]
+fn others_are_refused_get_another_index_or_give_up() -> Result<()> {
+    let fixture = Fixture::new()?;
+    let script = "echo $$ > pid.new; mv pid.new pid; exec sleep 1000";
+    let mut holder = Process::spawn(fixture.lock(None, &["--identity", "first", "--lease-ttl", "60s"], script))?;
+    fixture.wait_for_pid()?;
+    expect(fixture.lock(None, &["--wait", "0s"], "true"), 75, "the command was not started: first holds the lock")?;
+    expect(fixture.lock(None, &["--wait", "100ms", "--conflict-exit-code", "0"], "false"), 0, "")?;
+    expect(fixture.lock(None, &["--of", "2"], "exit $((40 + BELLWETHER_INDEX))"), 41, "")?;
+
+    let sidecar = fixture.sidecar("a")?;
+    let mut waiter = Process::spawn(fixture.lock(Some(&sidecar), &[], "true"))?;
+    wait_for("the waiter", PATIENCE, || Ok(sidecar.metric("bellwether_locks_waiting")?.is_some_and(|it| it > 0.0)))?;
+    waiter.signal(Signal::SIGTERM)?;
+    ensure!(waiter.wait_exit(PATIENCE)?.code() == Some(143));
+    // Otherwise a shell would go on with its script.
+    holder.signal(Signal::SIGINT)?;
+    ensure!(holder.wait_exit(PATIENCE)?.signal() == Some(Signal::SIGINT as i32));
+    expect(fixture.lock(None, &["--wait", "0s"], "true"), 0, "")
+}
+
+#[test]
+fn wrong_settings_are_refused_before_the_lock_is_taken() -> Result<()> {
+    let fixture = Fixture::new()?;
+    expect(fixture.lock(None, &["--of", "1025"], "true"), 64, "choose 1 to 1024")?;
+    expect(fixture.lock(None, &["--conflict-exit-code", "0"], "true"), 64, "has no effect without --wait")?;
+    let command = |arguments: &[&str]| {
+        let mut command = Command::new(BINARY);
+        command.arg("lock").args(arguments);
+        command
+    };
+    expect(command(&[&"x".repeat(201), "--", "true"]), 64, "use 1 to 200 bytes")?;
+    expect(command(&["name", "--lease-ttl", "1m", "--", "true"]), 64, "has no effect when a sidecar is asked")?;
+    expect(command(&["name", "echo", "hi"]), 64, "write the command after --")?;
+    expect(command(&["name"]), 64, "COMMAND: is missing")?;
+    expect(command(&["name", "--", "/no/such/program"]), 127, "/no/such/program")?;
+    expect(
+        command(&["name", "--wait", "0s", "--api", "unix:/no/such/socket", "--", "true"]),
+        75,
+        "is a sidecar running there?",
+    )
+}
+
+#[test]
+fn the_lock_of_a_killed_process_is_free_when_its_command_has_ended_and_not_after_its_lease() -> Result<()> {
+    let fixture = Fixture::new()?;
+    let mut holder = Process::spawn(fixture.lock(None, &["--lease-ttl", "1h"], STUBBORN))?;
+    fixture.wait_for_pid()?;
+    holder.signal(Signal::SIGKILL)?;
+    expect(fixture.lock(None, &["--wait", "2m"], IS_ALONE), 0, "")
+}
+
+#[test]
+fn a_command_whose_sidecar_is_frozen_is_dead_before_the_next_one_starts() -> Result<()> {
+    let fixture = Fixture::new()?;
+    let mut sidecar = fixture.sidecar("a")?;
+    let mut holder = Process::spawn(fixture.lock(Some(&sidecar), &[], STUBBORN))?;
+    let pid = fixture.wait_for_pid()?;
+    sidecar.freeze()?;
+    expect(fixture.lock(None, &["--wait", "2m"], IS_ALONE), 0, "")?;
+    sidecar.thaw()?;
+    ensure!(holder.wait_exit(PATIENCE)?.code() == Some(75) && kill(pid, None).is_err());
+    Ok(())
+}
+
+#[test]
+fn a_command_that_exits_with_0_after_its_lock_was_lost_has_not_succeeded() -> Result<()> {
+    let fixture = Fixture::new()?;
+    let mut sidecar = Sidecar::start(&fixture.store.sidecar(BINARY, "a"))?;
+    let script = "trap 'exit 0' TERM; echo $$ > pid.new; mv pid.new pid; sleep 1000 & wait";
+    let mut holder = Process::spawn(fixture.lock(Some(&sidecar), &[], script))?;
+    fixture.wait_for_pid()?;
+    sidecar.kill9()?;
+    sidecar.restart()?;
+    ensure!(holder.wait_exit(PATIENCE)?.code() == Some(75));
+    Ok(())
+}
+
+/// Each step takes long enough that two at a time would write the same number.
+#[test]
+fn a_counter_loses_no_confirmed_step_while_sidecars_are_killed_and_frozen() -> Result<()> {
+    const STEP: &str = "n=$(($(cat counter) + 1)); sleep 0.1; echo $n > new.$$; mv new.$$ counter; echo $n";
+    let fixture = Fixture::new()?;
+    fs::write(fixture.folder.path().join("counter"), "0")?;
+    let mut sidecars = [fixture.sidecar("a")?, fixture.sidecar("b")?, fixture.sidecar("c")?];
+    let commands: Vec<_> = (0..20).map(|at| fixture.lock(sidecars.get(at % 4), &["--wait", "2m"], STEP)).collect();
+    let reaches = |count| wait_for("steps", PATIENCE, || Ok(fixture.read("counter").trim().parse::<u32>()? >= count));
+    let confirmed = std::thread::scope(|scope| {
+        let two_steps = |mut command: Command| move || [command.output(), command.output()];
+        let workers: Vec<_> = commands.into_iter().map(|command| scope.spawn(two_steps(command))).collect();
+        reaches(4)?;
+        sidecars[0].kill9()?;
+        sidecars[0].restart()?;
+        reaches(10)?;
+        sidecars[1].freeze()?;
+        reaches(16)?;
+        sidecars[1].thaw()?;
+        sidecars[2].kill9()?;
+        sidecars[2].restart()?;
+        let mut confirmed = Vec::new();
+        for output in workers.into_iter().flat_map(|worker| worker.join().expect("no worker panics")) {
+            let output = output?;
+            ensure!(matches!(output.status.code(), Some(0 | 75)), "{output:?}");
+            if output.status.success() {
+                confirmed.push(String::from_utf8(output.stdout)?.trim().parse::<u32>()?);
+            }
+        }
+        anyhow::Ok(confirmed)
+    })?;
+    let (distinct, last): (BTreeSet<_>, u32) = (confirmed.iter().collect(), fixture.read("counter").trim().parse()?);
+    ensure!(
+        confirmed.len() >= 20 && distinct.len() == confirmed.len() && distinct.last() <= Some(&&last),
+        "{confirmed:?}, {last}"
+    );
+    Ok(())
+}
