@@ -167,7 +167,14 @@ fn exit(config: &LockConfig, result: CommandResult) -> Exit {
     let (exit, words) = match (result, config.conflict_exit_code) {
         (CommandResult::Ended(code), _) | (CommandResult::Held(_), Some(code)) => return Exit::Command(code),
         (CommandResult::Signal(number), _) => return Exit::of_signal(number),
-        (CommandResult::Held(holder), None) => (Exit::CannotStart, format!("was not started: {holder} holds the lock")),
+        (CommandResult::Held(holder), None) => {
+            let others = if config.of > 1 {
+                format!(" with the index 0, and all {} are held", config.of)
+            } else {
+                String::new()
+            };
+            (Exit::CannotStart, format!("was not started: {holder} holds the lock{others}"))
+        }
         (CommandResult::Unknown(why), _) => (Exit::CannotStart, format!("was not started: {why}")),
         (CommandResult::Refused(why), _) => (Exit::Configuration, format!("was not started: {why}")),
         (CommandResult::Lost(why), _) => (Exit::CannotStart, format!("was stopped, because {why}")),

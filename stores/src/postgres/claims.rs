@@ -18,7 +18,7 @@ use super::listener::{Listener, channel};
 use super::rows::{ANSWER, IS_DROPPED, SERVER, rest, texts};
 use super::session::{NOTIFICATIONS_MAX, Session};
 use crate::clock;
-use crate::contract::{Claims, Releases, StoreError};
+use crate::contract::{Claims, ClaimsUser, Releases, StoreError};
 use crate::election::Server;
 use crate::locks::{Answer, Call, Failure, Operation, StoreKind, Subject, WatchReport};
 use crate::random::random;
@@ -30,16 +30,20 @@ pub(super) struct PostgresClaims {
     session: Link,
     /// A call takes the first link whose mutex is free. So the others connect only when calls overlap.
     pool: [(Mutex<()>, Link); StoreKind::Postgres.calls_max()],
+    /// A command has one name, so it needs no pool. Behind a pooler in session mode, commands that each needed a second
+    /// connection could wait for each other for ever.
+    uses_pool: bool,
     listener: Listener,
     /// Where releases of wanted claims are announced.
     channel: String,
 }
 
 impl PostgresClaims {
-    pub(super) fn new(database: &Arc<Database>) -> Self {
+    pub(super) fn new(database: &Arc<Database>, user: ClaimsUser) -> Self {
         Self {
             session: Link::new(database, Purpose::Session),
             pool: std::array::from_fn(|_| (Mutex::new(()), Link::new(database, Purpose::Locks))),
+            uses_pool: user != ClaimsUser::Command,
             listener: Listener::new(&random().to_string()),
             channel: channel(&format!("{}{LOCKS}", database.election)),
         }
@@ -139,7 +143,7 @@ impl Claims for PostgresClaims {
 
     fn call(&self, call: Call, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
         Box::pin(async move {
-            if call.subject != Subject::Session {
+            if self.uses_pool && call.subject != Subject::Session {
                 return self.call_in_pool(&call, timeout).await;
             }
             self.pool.iter().for_each(|(_, link)| link.close_if_idle());
@@ -148,7 +152,8 @@ impl Claims for PostgresClaims {
     }
 
     fn watch(&self) -> Releases<'_> {
-        let session = self.listener.listen(&self.pool[0].1, &self.channel);
+        let link = if self.uses_pool { &self.pool[0].1 } else { &self.session };
+        let session = self.listener.listen(link, &self.channel);
         stream::once(session).flat_map(|session| stream::iter(session.ok()).flat_map(reports)).boxed()
     }
 }

@@ -60,6 +60,7 @@ impl Failure {
             _ if says("unsupported startup parameter") => {
                 "a pooler does not pass on options; leave out options and PGOPTIONS, and name only one schema"
             }
+            _ if says("statement pooling mode") => "set the pooler to session or transaction mode",
             _ if says("Aurora") || says("wal_level must be") => "Aurora has no timelines; use another --lock",
             "22003" => "--epoch must be at most 9223372036854775807",
             _ => "",

@@ -78,7 +78,7 @@ impl Store for PostgresStore {
             ClaimsUser::Sidecar | ClaimsUser::Command => Arc::clone(&self.database),
             ClaimsUser::Reader => Arc::new(self.database.only_to_read()),
         };
-        Arc::new(claims::PostgresClaims::new(&database))
+        Arc::new(claims::PostgresClaims::new(&database, user))
     }
 
     fn survey(&self, scope: SurveyScope, timeout: Duration) -> StoreCall<'_, Survey> {
