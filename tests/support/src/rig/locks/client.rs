@@ -62,7 +62,8 @@ impl Client {
             if is_long { (KEEPS_OF_LONG_USE_MAX, &VALIDITIES[1..]) } else { (KEEPS_MAX, &VALIDITIES[..]) };
         let (wait, valid_for) = (self.random.one_of(&WAITS), self.random.one_of(validities));
         let take = format!("{path}&of={slots}&wait={wait}&valid_for={valid_for}");
-        let Some(taken) = self.ask("takes", "POST", &take, &[200, 409, 503]).filter(|it| it.status == 200) else {
+        // An etcd that is full refuses with 403.
+        let Some(taken) = self.ask("takes", "POST", &take, &[200, 403, 409, 503]).filter(|it| it.status == 200) else {
             return;
         };
         let Some(hold) = self.enter(&name, slots, owner, &taken) else { return };
