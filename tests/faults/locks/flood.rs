@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
+use bellwether::api::LocalApi;
 use support::rig::PATIENCE;
 use support::sidecar::Lock;
 use support::{Moment, PollOutcome, PollerOptions, Sidecar, audit, figure};
@@ -14,8 +15,8 @@ use crate::group::in_parallel;
 const LEASE: [&str; 2] = ["--lease-ttl", "5s"];
 /// Four leases.
 const FLOOD_TIME: Duration = Duration::from_secs(20);
-/// Four times as many as a sidecar has calls to any store. Each sends its next request as soon as it has an answer.
-const CONNECTIONS: usize = 256;
+/// Nearly all that the local API allows. Each sends its next request as soon as it has an answer.
+const CONNECTIONS: usize = LocalApi::LIMITS.connections - 8;
 
 /// Returns the status of each take.
 fn flood(sidecar: &Sidecar, connection: usize, end: Moment) -> Result<Vec<u16>> {
