@@ -1,5 +1,7 @@
 //! What only PostgreSQL has: poolers, encodings, triggers and failovers.
 
+use std::process::Command;
+
 use anyhow::{Result, bail, ensure};
 use bellwether::election::Server;
 use bellwether_core::locks::{Answer, Claim, Failure, Operation, ServerRecord, SessionId, WatchReport};
@@ -21,9 +23,21 @@ async fn client(server: &Postgres, url: &str, id: i64) -> Result<Client> {
 #[tokio::test]
 async fn postgres_keeps_claims_with_unusual_settings() -> Result<()> {
     let server = Postgres::start()?;
+    a_command_needs_one_connection(&server)?;
     a_pooler_carries_all_calls_but_no_watch(&server).await?;
     a_name_is_one_row_in_any_encoding(&server).await?;
     edits_of_the_table_are_noticed(&server).await
+}
+
+/// Behind a full pooler, commands that need two would wait for each other.
+fn a_command_needs_one_connection(server: &Postgres) -> Result<()> {
+    server.sql(&format!("ALTER ROLE {USER} CONNECTION LIMIT 1"))?;
+    let output = Command::new(env!("CARGO_BIN_EXE_bellwether"))
+        .args(["lock", "a", "--election", "alone", "--postgres-url", &server.url(), "--wait", "1m", "--", "true"])
+        .env("PGPASSWORD", PASSWORD)
+        .output()?;
+    ensure!(output.status.success(), "{output:?}");
+    server.sql(&format!("ALTER ROLE {USER} CONNECTION LIMIT -1")).map(drop)
 }
 
 async fn a_pooler_carries_all_calls_but_no_watch(server: &Postgres) -> Result<()> {
