@@ -38,7 +38,7 @@ impl Fixture {
     }
 
     fn lock(&self, sidecar: Option<&Sidecar>, flags: &[&str], script: &str) -> Command {
-        let mut command = Command::new(BINARY);
+        let mut command = bellwether();
         command.args(["lock", "name"]).args(flags).current_dir(&self.folder).stdin(Stdio::null());
         match sidecar {
             Some(sidecar) => command.args(["--api", &format!("http://{}", sidecar.http())]),
@@ -56,6 +56,13 @@ impl Fixture {
         wait_for("the command", PATIENCE, || Ok(!self.read("pid").is_empty()))?;
         Ok(Pid::from_raw(self.read("pid").trim().parse()?))
     }
+}
+
+/// The program, without the variables of the tests, of which it would warn.
+fn bellwether() -> Command {
+    let mut command = Command::new(BINARY);
+    command.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
+    command
 }
 
 fn expect(mut command: Command, code: i32, message: &str) -> Result<()> {
@@ -108,7 +115,7 @@ fn wrong_settings_are_refused_before_the_lock_is_taken() -> Result<()> {
     expect(fixture.lock(None, &["--of", "1025"], "true"), 64, "choose 1 to 1024")?;
     expect(fixture.lock(None, &["--conflict-exit-code", "0"], "true"), 64, "has no effect without --wait")?;
     let command = |arguments: &[&str]| {
-        let mut command = Command::new(BINARY);
+        let mut command = bellwether();
         command.arg("lock").args(arguments);
         command
     };
