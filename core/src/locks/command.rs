@@ -315,7 +315,8 @@ mod tests {
         command.actions.drain(..).next_back()
     }
 
-    fn kill_time(action: Option<CommandAction>) -> (Instant, Duration) {
+    fn kill_time(command: &mut LockCommand, millis: u64, heard: Heard) -> (Instant, Duration) {
+        let action = hear(command, millis, heard);
         let Some(CommandAction::Start(_, times) | CommandAction::Extend(times)) = action else { panic!("{action:?}") };
         (times.until.boot().after(times.stop_time), times.stop_time)
     }
@@ -323,8 +324,8 @@ mod tests {
     #[test]
     fn the_command_is_killed_when_the_answer_ends_and_its_stop_time_never_shrinks() {
         let mut command = LockCommand::new(at(0), 1, None);
-        assert_eq!(kill_time(hear(&mut command, 3500, granted(3000, 8000))), (at(11_000).boot, Duration::from_secs(2)));
-        assert_eq!(kill_time(hear(&mut command, 7000, granted(0, 4000))), (at(11_000).boot, Duration::from_secs(2)));
+        assert_eq!(kill_time(&mut command, 3500, granted(3000, 8000)), (at(11_000).boot, Duration::from_secs(2)));
+        assert_eq!(kill_time(&mut command, 7000, granted(0, 4000)), (at(11_000).boot, Duration::from_secs(2)));
     }
 
     #[test]
