@@ -72,6 +72,7 @@
   message: etcd.endpoints is set, but lock.kind is postgres
 - arguments: --set lock.kind=lease,election.name=Web_1
   message: 'election.name is "Web_1", which is not a valid name for a Lease: set lock.leaseName'
+# yamllint disable-line rule:line-length
 - arguments: --set lock.kind=lease,rbac.locks=true,lock.leaseName=aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa
   message: lock.leaseName has more than 210 characters
 - arguments: --set lock.kind=lease,election.namespace=other
