@@ -8,6 +8,7 @@ pub mod simulation;
 
 use std::fmt;
 
+use bellwether_core::locks::{Answer, Failure};
 use bellwether_core::protections::Protection;
 
 /// A promise that was broken.
@@ -26,6 +27,8 @@ pub enum Promise {
     OneHolder,
     /// Each owner of a slot has a higher term than all before it.
     TermsGrow,
+    /// The store writes no claim with a lower term than its slot has had. A fencing statement would accept that term.
+    NoOldTermWritten,
     /// Each request gets exactly one reply, in time, that fits the request.
     OneReply,
     /// A request to keep a lock causes no call.
@@ -61,6 +64,8 @@ impl fmt::Display for Violation {
 }
 
 type Verdict = Result<(), Violation>;
+/// How a call ends.
+type Outcome = Result<Answer, Failure>;
 
 /// Turns one protection off in this thread, or all on.
 fn turn_off(protection: Option<Protection>) {

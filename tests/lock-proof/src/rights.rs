@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bellwether_core::election::Term;
-use bellwether_core::locks::{Owner, Slot};
+use bellwether_core::locks::{Answer, Operation, Owner, Slot};
 
-use crate::{Promise, Verdict};
+use crate::{Outcome, Promise, Verdict};
 
 /// The last owner of a slot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -35,6 +35,18 @@ impl Rights {
         }
         self.0.insert(slot, new);
         Ok(())
+    }
+
+    /// The store has carried out a call, whether or not its process learns of that.
+    pub fn judge_write(&self, operation: &Operation, outcome: &Outcome) -> Verdict {
+        let (slot, epoch, token) = match (operation, outcome) {
+            (Operation::Claim(slot, by), Ok(Answer::Claimed(_, token))) => (slot, by.epoch, *token),
+            (Operation::Rewrite(slot, _, claim), Ok(Answer::Written(_))) => (slot, claim.by.epoch, claim.token),
+            _ => return Ok(()),
+        };
+        let (term, last) = (Term { epoch, token }, self.last(slot));
+        let what = || format!("{slot:?} is written with {term:?} after {last:?}");
+        Promise::NoOldTermWritten.unless(last.is_none_or(|last| last.term <= term), what)
     }
 
     /// The owner acts no more.

@@ -64,7 +64,7 @@ mod controls {
     use super::*;
 
     fn is_unsafe(violation: &Violation) -> bool {
-        matches!(violation.promise, Promise::OneHolder | Promise::TermsGrow)
+        matches!(violation.promise, Promise::OneHolder | Promise::TermsGrow | Promise::NoOldTermWritten)
     }
 
     #[test]

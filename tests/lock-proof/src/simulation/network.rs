@@ -10,14 +10,12 @@ use super::phases::Phase;
 use super::plan::{Draw as _, kind_of};
 use super::world::{Event, World};
 use crate::process::Clock;
-use crate::{Promise, Verdict};
+use crate::{Outcome, Promise, Verdict};
 
 /// How many writes a failover can lose.
 const HISTORY_MAX: usize = 40;
 /// How old the answer to `ListOwn` can be.
 const LIST_AGE_MAX: Duration = Duration::from_millis(100);
-
-pub(super) type Outcome = Result<Answer, Failure>;
 
 #[derive(Clone)]
 pub(super) struct Sent {
@@ -102,6 +100,7 @@ impl World<'_> {
                 self.apply(call)
             };
         Promise::FewCalls.unless(!matches!(outcome, Err(Failure::Refused(_))), || format!("{call:?} is refused"))?;
+        self.rights.judge_write(&call.operation, &outcome)?;
         match (&call.operation, &outcome) {
             (Operation::Claim(slot, by), Ok(Answer::Claimed(_, token)))
                 if self.deleted_sessions.contains_key(&by.session) =>

@@ -11,11 +11,11 @@ use bellwether_core::model::ClaimStore;
 use super::Tally;
 use super::clients::Client;
 use super::machines::Machine;
-use super::network::{Outcome, Sent};
+use super::network::Sent;
 use super::phases::Phase;
 use super::plan::Plan;
 use crate::rights::Rights;
-use crate::{Promise, Verdict};
+use crate::{Outcome, Promise, Verdict};
 
 /// Twenty times as many as the busiest run needs.
 const STEPS_MAX: u64 = 5_000_000;

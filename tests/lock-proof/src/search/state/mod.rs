@@ -16,13 +16,13 @@ use super::bounds::{Bound, Left, Sight};
 use super::shared::{Shared, Unhashed};
 use crate::process::{Clock, Process};
 use crate::rights::{Right, Rights};
-use crate::{Verdict, Violation};
+use crate::{Outcome, Verdict, Violation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Stage {
     Sent,
     Disturbed,
-    Landed(Result<Answer, Failure>),
+    Landed(Outcome),
     Failed,
 }
 
@@ -120,7 +120,7 @@ impl State {
             Step::Tick => return self.tick(),
             Step::Serve(at, index) => {
                 let call = self.sides[at].calls[index].0.clone();
-                let outcome = self.apply(&call);
+                let outcome = self.apply(&call)?;
                 self.end_call(at, index, outcome)?;
             }
             Step::Mislead(at, index) => {
@@ -132,7 +132,7 @@ impl State {
                 self.left.faults -= 1;
                 self.sides[at].edit().calls[index].1 = Stage::Disturbed;
             }
-            Step::Land(at, index) => self.land(at, index),
+            Step::Land(at, index) => self.land(at, index)?,
             Step::Answer(at, index) => {
                 let Stage::Landed(outcome) = self.sides[at].calls[index].1.clone() else { unreachable!("not offered") };
                 self.end_call(at, index, outcome)?;
@@ -199,18 +199,19 @@ impl State {
         }
     }
 
-    fn apply(&mut self, call: &Call) -> Result<Answer, Failure> {
+    fn apply(&mut self, call: &Call) -> Result<Outcome, Violation> {
         let now = self.store_time();
         let outcome = self.store.edit().apply(now, call);
         if matches!((&call.operation, &outcome), (Operation::Rewrite(..), Ok(Answer::Written(_)))) {
             self.see(Sight::Rewrite);
         }
-        outcome
+        self.rights.judge_write(&call.operation, &outcome)?;
+        Ok(outcome)
     }
 
-    fn land(&mut self, at: usize, index: usize) {
+    fn land(&mut self, at: usize, index: usize) -> Verdict {
         let (call, stage) = self.sides[at].calls[index].clone();
-        let outcome = self.apply(&call);
+        let outcome = self.apply(&call)?;
         if stage == Stage::Failed {
             self.sides[at].edit().calls.remove(index);
             if matches!(outcome, Ok(Answer::Claimed(..))) {
@@ -219,6 +220,7 @@ impl State {
         } else {
             self.sides[at].edit().calls[index].1 = Stage::Landed(outcome);
         }
+        Ok(())
     }
 
     fn fail(&mut self, at: usize, index: usize) -> Verdict {
@@ -229,7 +231,7 @@ impl State {
         self.end_call(at, index, Err(Failure::Unavailable("no answer".into())))
     }
 
-    fn end_call(&mut self, at: usize, index: usize, outcome: Result<Answer, Failure>) -> Verdict {
+    fn end_call(&mut self, at: usize, index: usize, outcome: Outcome) -> Verdict {
         let (call, _) = self.sides[at].edit().calls.remove(index);
         self.hand_in(at, Some(LockEvent::Answered(call.subject.clone(), outcome)))?;
         self.keep(at, VALID_FOR_MAX)
