@@ -152,8 +152,8 @@ pub enum Protection {
     NoLongestLease,
     /// A session on a new server extends the right to locks that were not written there.
     NoRewrite,
-    /// A claim that is written again on a new server counts although the old right ended before the answer.
-    LateRewriteCounts,
+    /// The model of PostgreSQL writes a claim again although its server already allows new claims.
+    RewriteOnOpenServer,
     /// The locks of a session that has ended count under the next session.
     LocksOutliveSession,
     /// A lock by name is released after the last request's `valid_for`, although an earlier answer is valid for longer.

@@ -128,7 +128,8 @@ pub enum Operation {
     /// change that version. Later tokens are above all tokens of earlier servers, also the lost ones.
     WriteServer(Option<Version>, ServerRecord),
     /// Only in PostgreSQL. Replaces this version of a slot's record, or creates it, with the token of an earlier claim:
-    /// [`Answer::Written`].
+    /// [`Answer::Written`]. It is a conflict unless the server record exists and its `open_on` is another server. After
+    /// that the slot may have had a higher token.
     Rewrite(Slot, Option<Version>, Claim),
 }
 

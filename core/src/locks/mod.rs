@@ -12,7 +12,8 @@
 //! 3. A new server may have lost claims. So nobody claims there until the longest lease has passed (`server.rs`).
 //! 4. A session and its claims count only on the server that wrote them. On the next one, a holder opens a new session
 //!    and writes its claims again, with their terms (`session.rs`).
-//! 5. That write counts only if its answer arrives while the right from the old server lasts (`name/`).
+//! 5. That write is possible only until claims are allowed on the new server. The store checks that, because a call can
+//!    arrive at any later time ([`Operation::Rewrite`]).
 
 mod calls;
 mod command;

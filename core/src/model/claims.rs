@@ -8,6 +8,7 @@ use crate::locks::{
     Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, ServerRecord, SessionId, SessionRecord, Slot,
     StoreKind, WatchReport,
 };
+use crate::protections::Protection;
 use crate::records::{Lookup, Stored, Version};
 
 /// One store. It promises no more than [`Operation`] does. A clone is a replica server that has had all writes so far.
@@ -125,9 +126,7 @@ impl ClaimStore {
                 Some(Answer::Server(Lookup { server: self.server, stored: self.server_record.clone() }))
             }
             Operation::WriteServer(version, record) if is_postgres => self.write_server(version.as_ref(), *record),
-            Operation::Rewrite(slot, version, claim) if is_postgres => (version_of(self.claims.get(slot))
-                == version.as_ref())
-            .then(|| Answer::Written(self.write_claim(slot, claim.clone()))),
+            Operation::Rewrite(slot, version, claim) if is_postgres => self.rewrite(slot, version.as_ref(), claim),
             Operation::RenewSession(..)
             | Operation::ReadSession(_)
             | Operation::ListSessions
@@ -158,6 +157,13 @@ impl ClaimStore {
             let token = Revision(self.last_number + 1);
             Answer::Claimed(self.write_claim(slot, Claim { by: by.clone(), token }), token)
         })
+    }
+
+    fn rewrite(&mut self, slot: &Slot, replaced: Option<&Version>, claim: &Claim) -> Option<Answer> {
+        let is_in_time = self.server_record.as_ref()?.content.open_on != self.server;
+        let may_write = is_in_time || Protection::RewriteOnOpenServer.is_off();
+        (may_write && version_of(self.claims.get(slot)) == replaced)
+            .then(|| Answer::Written(self.write_claim(slot, claim.clone())))
     }
 
     fn write_claim(&mut self, slot: &Slot, content: Claim) -> Version {

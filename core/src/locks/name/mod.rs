@@ -115,14 +115,11 @@ impl Name {
 
     /// Ends the locks whose time is over. It must run before any other step.
     pub(super) fn expire(&mut self, now: ClockReading, cx: &mut Context) {
-        let awaits_rewrite = self.call.is_some() && Protection::LateRewriteCounts.is_off();
         let notice = |(index, state): &(u16, SlotState)| match state {
             SlotState::Held(hold) if now.boot >= hold.kept_until => {
                 Some((*index, LockNotice::OwnerSilent(self.slot(*index))))
             }
-            SlotState::Held(Hold { record: HeldRecord::Old { until, .. }, .. })
-                if until.passed(now) && !awaits_rewrite =>
-            {
+            SlotState::Held(Hold { record: HeldRecord::Old { until, .. }, .. }) if until.passed(now) => {
                 Some((*index, LockNotice::NotRewritten(self.slot(*index))))
             }
             SlotState::Held(_) | SlotState::Foreign { .. } | SlotState::Unused { .. } => None,

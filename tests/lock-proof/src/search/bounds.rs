@@ -109,7 +109,7 @@ pub const SMALL: &[Bound] = &[
     },
     Bound {
         name: "failover",
-        controls: &[Protection::NoServerWait, Protection::NoRewrite, Protection::LateRewriteCounts],
+        controls: &[Protection::NoServerWait, Protection::NoRewrite, Protection::RewriteOnOpenServer],
         start: A_HOLDS_UNREPLICATED,
         left: left(2, [0, 1], 1, 0, 1),
         ..POSTGRES

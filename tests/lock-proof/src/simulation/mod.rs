@@ -24,15 +24,15 @@ pub const STORES: [(&str, StoreKind); 4] = [
     ("etcd", StoreKind::Etcd),
 ];
 
-/// Each protection, and the store and the seed of a run that breaks a promise without it. Only the search finds
-/// `LateRewriteCounts`, which needs a rare order of events.
-pub const CONTROLS: [(Protection, StoreKind, u64); 13] = [
+/// Each protection, and the store and the seed of a run that breaks a promise without it.
+pub const CONTROLS: [(Protection, StoreKind, u64); 14] = [
     (Protection::NoSessionEnd, StoreKind::Lease, 33),
     (Protection::NoSessionWait, StoreKind::File, 0),
     (Protection::SessionReadFirst, StoreKind::Lease, 117),
     (Protection::NoServerWait, StoreKind::Postgres, 5),
     (Protection::NoLongestLease, StoreKind::Postgres, 364),
     (Protection::NoRewrite, StoreKind::Postgres, 27),
+    (Protection::RewriteOnOpenServer, StoreKind::Postgres, 317),
     (Protection::LocksOutliveSession, StoreKind::Etcd, 33),
     (Protection::NoAnswerWait, StoreKind::File, 0),
     (Protection::NoAudit, StoreKind::Etcd, 44),

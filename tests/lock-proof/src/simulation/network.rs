@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bellwether_core::election::Term;
-use bellwether_core::locks::{Answer, Call, Failure, LockEvent, Operation, StoreKind, WatchReport};
+use bellwether_core::locks::{Answer, Call, Failure, LockEvent, Operation, Slot, StoreKind, WatchReport};
 
 use super::phases::Phase;
 use super::plan::{Draw as _, kind_of};
@@ -58,7 +58,10 @@ impl World<'_> {
         let mut sent = Sent { machine: at, life, number, call: Rc::new(call), way_back };
         let mut arrival = Some(self.now + self.latency());
         let mut timeout = plan.clock.after(self.now, plan.timings.attempt_timeout());
-        if self.goes_wrong(loss) {
+        if matches!(sent.call.operation, Operation::Rewrite(..)) && self.goes_wrong(loss) {
+            self.held_back.push(sent.clone());
+            arrival = None;
+        } else if self.goes_wrong(loss) {
             let (short, long) = (self.random.up_to(timeout - self.now), self.random.up_to(self.plan.longest_lease * 3));
             match self.random.below(8) {
                 0 => arrival = None,
@@ -110,6 +113,7 @@ impl World<'_> {
             }
             (Operation::Claim(..), Ok(Answer::Claimed(..))) if is_late => self.count("claims that landed late"),
             (Operation::Rewrite(..), Ok(Answer::Written(_))) => self.count("claims written again"),
+            (Operation::Release(slot, _), Ok(Answer::Deleted { .. })) => self.deliver_held_back(slot),
             _ => {}
         }
         if is_late || sent.way_back.is_none() {
@@ -119,6 +123,15 @@ impl World<'_> {
             self.schedule(self.now + way_back, Event::Ends(sent, outcome));
         }
         Ok(())
+    }
+
+    /// A late rewrite does harm only while its slot is free, and a random delay hardly ever hits that moment.
+    fn deliver_held_back(&mut self, free: &Slot) {
+        let is_for_it = |sent: &Sent| matches!(&sent.call.operation, Operation::Rewrite(slot, ..) if slot == free);
+        if let Some(at) = self.held_back.iter().rposition(is_for_it).filter(|_| self.goes_wrong(50)) {
+            let sent = self.held_back.remove(at);
+            self.schedule(self.now, Event::Arrives(sent));
+        }
     }
 
     fn cache_for(&mut self, call: &Call) -> Option<bellwether_core::model::ClaimStore> {

@@ -49,6 +49,8 @@ pub(super) struct World<'a> {
     /// Earlier states of the store that a replica server or a cache may have, each with the time of its end.
     pub history: VecDeque<(Duration, ClaimStore)>,
     pub store_down_until: Duration,
+    /// Rewrites that reach the store only after a release of their slot.
+    pub held_back: Vec<Sent>,
     pub machines: Vec<Machine>,
     pub clients: Vec<Client>,
     pub rights: Rights,
@@ -78,6 +80,7 @@ impl<'a> World<'a> {
             store: ClaimStore::new(kind),
             history: VecDeque::new(),
             store_down_until: Duration::ZERO,
+            held_back: Vec::new(),
             rights: Rights::default(),
             deleted: BTreeMap::new(),
             deleted_sessions: BTreeMap::new(),
