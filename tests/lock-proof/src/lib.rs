@@ -1,6 +1,8 @@
 //! Evidence for locks by name. Both parts run the shipped [`Locks`](bellwether_core::locks::Locks) against the core's
 //! model of the stores. [`simulation`] plays long random runs, and [`search`] visits all states of short ones.
 
+#[cfg(test)]
+mod open_server;
 mod process;
 mod rights;
 pub mod search;

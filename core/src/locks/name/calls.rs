@@ -1,6 +1,7 @@
 //! The calls about a name, and their answers.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::{HeldRecord, Hold, Name, SlotState};
 use crate::election::{ClockReading, Instant, Revision};
@@ -12,6 +13,8 @@ use crate::records::Stored;
 
 const TERMS_WENT_BACK: &str = "the store gives lower terms than before, so it was restored or is another one; check \
                                that, then raise --epoch on all replicas";
+/// A server that allows claims refuses each rewrite, and this process may learn of that only a second later.
+const REWRITE_PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct OpenCall {
@@ -50,7 +53,8 @@ impl Name {
         };
         let read = Step::Read { slots: self.width, sent: now.boot };
         let old = find(|it| matches!(it, SlotState::Held(Hold { record: HeldRecord::Old { .. }, .. })));
-        let (at, step) = match (find(SlotState::is_unused), old.filter(|_| cx.is_running())) {
+        let may_rewrite = cx.is_running() && !cx.session.server.allows_claims();
+        let (at, step) = match (find(SlotState::is_unused), old.filter(|_| may_rewrite)) {
             (Some(index), _) => (now.boot, Step::Release(index)),
             (None, _) if self.must_read => (now.boot, read),
             (None, Some(index)) => (now.boot, Step::Rewrite(index)),
@@ -130,6 +134,9 @@ impl Name {
                     self.line.on_own_release(now.boot, cx.settings.kind, session, was_wanted);
                 }
                 self.set(index, None);
+            }
+            (Step::Rewrite(_), Ok(_conflict)) => {
+                (self.must_read, self.pause_until) = (true, now.boot.after(REWRITE_PAUSE));
             }
             (_, Ok(_conflict)) => self.must_read = true,
             (_, Err(failure)) => {
