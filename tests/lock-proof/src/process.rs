@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bellwether_core::election::{ClockReading, Instant, WallTime};
 use bellwether_core::locks::{
-    LockEffect, LockEvent, LockSettings, Locks, REPLY_TIMEOUT, Reply, StoreKind, Subject, Ticket, Wish,
+    LockEffect, LockEvent, LockSettings, Locks, Operation, REPLY_TIMEOUT, Reply, StoreKind, Subject, Ticket, Wish,
 };
 
 use crate::{Promise, Verdict, Violation};
@@ -81,8 +81,9 @@ impl Process {
         for effect in &effects {
             match effect {
                 LockEffect::Call(call) => {
-                    // Any event can make a process look at the holders that its waiters depend on.
-                    let is_for_waiter = matches!(call.subject, Subject::Peer(_)) && self.locks.counts().waiting > 0;
+                    // Any event can make a process look at the holders and claims that its waiters depend on.
+                    let is_for_waiter = matches!(call.operation, Operation::Read { waits: true, .. })
+                        || matches!(call.subject, Subject::Peer(_)) && self.locks.counts().waiting > 0;
                     Promise::KeepIsLocal.unless(!is_only_keep || is_for_waiter, || format!("{call:?}"))?;
                     Promise::FewCalls.unless(self.calls.insert(call.subject.clone()), || format!("second {call:?}"))?;
                 }
