@@ -30,7 +30,7 @@ pub const CONTROLS: [(Protection, StoreKind, u64); 14] = [
     (Protection::NoSessionWait, StoreKind::File, 0),
     (Protection::SessionReadFirst, StoreKind::Lease, 117),
     (Protection::NoServerWait, StoreKind::Postgres, 5),
-    (Protection::NoLongestLease, StoreKind::Postgres, 364),
+    (Protection::NoLongestLease, StoreKind::Postgres, 892),
     (Protection::NoRewrite, StoreKind::Postgres, 27),
     (Protection::RewriteOnOpenServer, StoreKind::Postgres, 317),
     (Protection::LocksOutliveSession, StoreKind::Etcd, 33),
@@ -38,7 +38,7 @@ pub const CONTROLS: [(Protection, StoreKind, u64); 14] = [
     (Protection::NoAudit, StoreKind::Etcd, 44),
     (Protection::NoMargin, StoreKind::Etcd, 60),
     (Protection::LatestSend, StoreKind::Etcd, 33),
-    (Protection::NoRaftTermCheck, StoreKind::Etcd, 4),
+    (Protection::NoRaftTermCheck, StoreKind::Etcd, 24),
     (Protection::NoConfirm, StoreKind::Etcd, 24),
 ];
 
