@@ -57,14 +57,16 @@ fn no_state_within_the_bounds_breaks_a_promise() {
 
 #[cfg(feature = "sabotage")]
 mod controls {
-    use bellwether_core::protections::Protection;
     use lock_proof::simulation::CONTROLS;
     use lock_proof::{Promise, Violation};
 
     use super::*;
 
     fn is_unsafe(violation: &Violation) -> bool {
-        matches!(violation.promise, Promise::OneHolder | Promise::TermsGrow | Promise::NoOldTermWritten)
+        matches!(
+            violation.promise,
+            Promise::OneHolder | Promise::TermsGrow | Promise::NoOldTermWritten | Promise::DeletionNoticed
+        )
     }
 
     #[test]
@@ -73,7 +75,7 @@ mod controls {
             // Its seed comes first, to save time. After a change of the core, another one may have to show it.
             let found = (first..first + 2000).find(|&seed| {
                 let verdict = Run { kind, seed, control: Some(control) }.play(&mut Tally::new());
-                verdict.is_err_and(|violation| is_unsafe(&violation) || control == Protection::NoAudit)
+                verdict.is_err_and(|violation| is_unsafe(&violation))
             });
             println!("{control:?}: seed {found:?}");
             assert!(found.is_some(), "{control:?}");

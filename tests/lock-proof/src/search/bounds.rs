@@ -18,8 +18,18 @@ pub struct Bound {
     /// These steps lead to the first state. After each, the store serves all calls.
     pub(super) start: &'static [Step],
     pub(super) left: Left,
+    pub(super) order: Order,
     /// The search must reach these, or it would show too little.
     pub(super) reaches: &'static [Sight],
+}
+
+/// When the calls are served that no fault has disturbed.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Order {
+    /// At once, one after the other. That leaves few enough states for `make test`.
+    Fixed,
+    /// Each lands and is answered at any point before the next tick. All other steps can come in between.
+    Any,
 }
 
 /// How many more steps of each kind may happen.
@@ -31,15 +41,17 @@ pub(super) struct Left {
     pub faults: u8,
     pub freezes: u8,
     pub server_changes: u8,
+    /// Only for a bound without faults and freezes, or no holder could notice the deletion in time.
+    pub may_delete: bool,
 }
 
 impl Left {
     /// For the steps before the first state.
-    pub const PLENTY: Self = Self { ticks: 9, takes: [9, 9], faults: 9, freezes: 9, server_changes: 9 };
+    pub const PLENTY: Self = left(9, [9, 9], 9, 9, 9);
 }
 
 const fn left(ticks: u8, takes: [u8; 2], faults: u8, freezes: u8, server_changes: u8) -> Left {
-    Left { ticks, takes, faults, freezes, server_changes }
+    Left { ticks, takes, faults, freezes, server_changes, may_delete: false }
 }
 
 /// Something that can happen without breaking a promise.
@@ -55,6 +67,8 @@ pub(super) enum Sight {
     Rewrite,
     /// A claim is written after its call has failed.
     LateClaim,
+    /// A holder learns that an operator has deleted its claim.
+    DeletedClaim,
 }
 
 impl Sight {
@@ -75,6 +89,7 @@ const RECORDS: Bound = Bound {
     leases: [2, 2],
     start: &[],
     left: Left::PLENTY,
+    order: Order::Fixed,
     reaches: &[Sight::Handover, Sight::Takeover],
 };
 const POSTGRES: Bound =
@@ -108,6 +123,14 @@ pub const SMALL: &[Bound] = &[
         ..RECORDS
     },
     Bound {
+        name: "deletion",
+        controls: &[Protection::NoAudit],
+        start: A_HOLDS,
+        left: Left { may_delete: true, ..left(4, [0, 1], 0, 0, 0) },
+        reaches: &[Sight::Handover, Sight::DeletedClaim],
+        ..RECORDS
+    },
+    Bound {
         name: "failover",
         controls: &[Protection::NoServerWait, Protection::NoRewrite, Protection::RewriteOnOpenServer],
         start: A_HOLDS_UNREPLICATED,
@@ -131,14 +154,27 @@ pub const SMALL: &[Bound] = &[
     },
 ];
 
-/// The searches of `make soak`.
+/// The searches of `make soak`. Each begins with a holder and a waiter, because earlier steps would multiply the states.
 pub const LARGE: &[Bound] = &[
-    Bound { name: "records-from-nothing", left: left(3, [1, 1], 1, 0, 0), ..RECORDS },
     Bound {
-        name: "postgres-from-nothing",
-        left: left(3, [1, 1], 0, 0, 1),
-        reaches: &[Sight::Handover, Sight::Rewrite],
+        name: "takeover-any-order",
+        order: Order::Any,
+        start: &[Take(0), Take(1), Tick],
+        left: left(2, [0, 0], 0, 1, 0),
+        ..RECORDS
+    },
+    Bound {
+        name: "failover-any-order",
+        order: Order::Any,
+        start: &[Take(0), Release(0), Tick, Lag, Take(0), ChangeServer, Take(1)],
+        left: left(2, [0, 0], 1, 0, 0),
         ..POSTGRES
     },
-    Bound { name: "etcd-from-nothing", left: left(2, [1, 1], 1, 0, 1), ..ETCD },
+    Bound {
+        name: "etcd-any-order",
+        order: Order::Any,
+        start: &[Take(0), Take(1)],
+        left: left(3, [0, 0], 0, 1, 1),
+        ..ETCD
+    },
 ];

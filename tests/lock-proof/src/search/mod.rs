@@ -1,16 +1,17 @@
-//! A breadth-first search of all states of two processes and one name, within a [`Bound`].
+//! A search of all states of two processes and one name, within a [`Bound`].
 
 mod bounds;
+mod memo;
 mod shared;
 mod state;
 
 use std::fmt;
 
 use bellwether_core::protections::Protection;
-use stateright::{Checker as _, HasDiscoveries, Model, Path, Property};
+use stateright::{Checker, HasDiscoveries, Model, Path, Property};
 
-use self::bounds::Sight;
 pub use self::bounds::{Bound, LARGE, SMALL};
+use self::bounds::{Order, Sight};
 use self::state::{State, Step};
 use crate::{Violation, turn_off};
 
@@ -21,7 +22,7 @@ const PROMISES: &str = "all promises are kept";
 pub struct Findings {
     /// How many different states it has seen. It stops early only for a broken promise.
     pub states: usize,
-    /// The most steps that one of them is away from the first.
+    /// The most steps that it took to one of them.
     pub depth: usize,
     /// A broken promise, and the steps to it.
     pub broken: Option<(Violation, Vec<String>)>,
@@ -37,8 +38,15 @@ struct Search {
 impl Bound {
     /// Visits all states, on one core.
     pub fn search(self, control: Option<Protection>) -> Findings {
-        let checker = Search { bound: self, control }.checker();
-        let checker = checker.finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
+        let checker = Search { bound: self, control }.checker().finish_when(HasDiscoveries::AnyFailures);
+        match self.order {
+            Order::Fixed => self.findings(&checker.spawn_bfs().join()),
+            // Breadth first finds a shortest way, but its queue would take many gigabytes here.
+            Order::Any => self.findings(&checker.spawn_dfs().join()),
+        }
+    }
+
+    fn findings(self, checker: &impl Checker<Search>) -> Findings {
         let mut found = checker.discoveries();
         let sights = self.reaches.iter().map(|sight| property_of(*sight).name);
         Findings {
@@ -86,6 +94,7 @@ fn property_of(sight: Sight) -> Property<Search> {
         Sight::LostLock => Property::sometimes("a lost lock", |_, it: &State| it.shows(Sight::LostLock)),
         Sight::Rewrite => Property::sometimes("a rewrite", |_, it: &State| it.shows(Sight::Rewrite)),
         Sight::LateClaim => Property::sometimes("a late claim", |_, it: &State| it.shows(Sight::LateClaim)),
+        Sight::DeletedClaim => Property::sometimes("a deleted claim", |_, it: &State| it.shows(Sight::DeletedClaim)),
     }
 }
 

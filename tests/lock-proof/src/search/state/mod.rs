@@ -1,28 +1,41 @@
 //! The state of two processes and their store, and what each step does to it.
 
+mod races;
 mod steps;
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use bellwether_core::election::{Epoch, Identity, Instant, Revision, Timings, TimingsRequest};
+use bellwether_core::election::{Epoch, Identity, Instant, Revision, Term, Timings, TimingsRequest};
 use bellwether_core::locks::{
     Answer, Call, Failure, LockEffect, LockEvent, LockName, LockNotice, LockSettings, Operation, Owner, Reply, Request,
     Slot, StoreKind, Ticket, VALID_FOR_MAX, VALID_FOR_MIN, WatchReport, Wish,
 };
 use bellwether_core::model::ClaimStore;
+use bellwether_core::records::Stored;
 
+use self::races::only_reads;
 pub(super) use self::steps::Step;
 use super::bounds::{Bound, Left, Sight};
+use super::memo::Memo;
 use super::shared::{Shared, Unhashed};
 use crate::process::{Clock, Process};
 use crate::rights::{Right, Rights};
-use crate::{Outcome, Verdict, Violation};
+use crate::{Outcome, Promise, Verdict, Violation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Stage {
+struct OpenCall {
+    call: Shared<Call>,
+    stage: Stage,
+    /// It can fail, and stay open while time passes.
+    is_disturbed: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Stage {
     Sent,
-    Disturbed,
-    Landed(Outcome),
+    Landed(Shared<Outcome>),
+    /// Its process has given it up, but it can still land.
     Failed,
 }
 
@@ -35,10 +48,11 @@ enum Client {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Side {
-    process: Process,
+struct Side {
+    process: Shared<Process>,
     /// In the order of their subjects, so that the order of sending makes no new state.
-    pub calls: Vec<(Shared<Call>, Stage)>,
+    calls: Vec<OpenCall>,
+    lease: Duration,
     is_frozen: bool,
     is_watching: bool,
     client: Client,
@@ -52,11 +66,14 @@ pub(super) struct State {
     pub left: Left,
     store: Shared<ClaimStore>,
     replica: Option<Shared<ClaimStore>>,
-    pub sides: [Shared<Side>; 2],
+    sides: [Shared<Side>; 2],
     rights: Shared<Rights>,
+    /// The term whose claim an operator has deleted, and when.
+    deleted: Option<(Term, Duration)>,
     pub violation: Option<Box<Violation>>,
     /// What has happened in the step that first led here, one bit for each [`Sight`].
     pub seen: Unhashed<u8>,
+    memo: Unhashed<Arc<Memo>>,
 }
 
 /// The request that waits has a ticket of its own. All others get their reply at once, or are cancelled.
@@ -65,8 +82,9 @@ const AT_ONCE: Ticket = Ticket(1);
 
 impl Side {
     fn new(bound: &Bound, at: usize) -> Self {
+        let lease = Duration::from_secs(bound.leases[at]);
         let request = TimingsRequest {
-            lease_ttl: Some(Duration::from_secs(bound.leases[at])),
+            lease_ttl: Some(lease),
             // So that each tick has a renewal.
             keepalive_interval: Some(Duration::from_millis(600)),
             attempt_timeout: Some(Duration::from_millis(400)),
@@ -81,8 +99,9 @@ impl Side {
         };
         Self {
             // Only the margin protects the first process from its slow clock.
-            process: Process::new(settings, Clock { rate: [900, 1000][at], ..Clock::TRUE }),
+            process: Shared::new(Process::new(settings, Clock { rate: [900, 1000][at], ..Clock::TRUE })),
             calls: Vec::new(),
+            lease,
             is_frozen: false,
             is_watching: false,
             client: Client::Idle,
@@ -101,8 +120,10 @@ impl State {
             replica: None,
             sides: [0, 1].map(|at| Shared::new(Side::new(bound, at))),
             rights: Shared::new(Rights::default()),
+            deleted: None,
             violation: None,
             seen: Unhashed(0),
+            memo: Unhashed(Arc::default()),
         };
         for step in bound.start {
             let mut next = Some(*step);
@@ -119,31 +140,27 @@ impl State {
         match step {
             Step::Tick => return self.tick(),
             Step::Serve(at, index) => {
-                let call = self.sides[at].calls[index].0.clone();
+                let call = self.sides[at].calls[index].call.clone();
                 let outcome = self.apply(&call)?;
                 self.end_call(at, index, outcome)?;
             }
             Step::Mislead(at, index) => {
                 self.left.faults -= 1;
-                let answer = self.store.answer_of_deposed(&self.sides[at].calls[index].0);
+                let answer = self.store.answer_of_deposed(&self.sides[at].calls[index].call);
                 self.end_call(at, index, Ok(answer.expect("the step was offered")))?;
             }
-            Step::Disturb(at, index) => {
-                self.left.faults -= 1;
-                self.sides[at].edit().calls[index].1 = Stage::Disturbed;
-            }
+            Step::Disturb(at, index) => self.disturb(at, index),
             Step::Land(at, index) => self.land(at, index)?,
             Step::Answer(at, index) => {
-                let Stage::Landed(outcome) = self.sides[at].calls[index].1.clone() else { unreachable!("not offered") };
-                self.end_call(at, index, outcome)?;
+                let Stage::Landed(outcome) = &self.sides[at].calls[index].stage else { unreachable!("not offered") };
+                self.end_call(at, index, Outcome::clone(outcome))?;
             }
             Step::Fail(at, index) => self.fail(at, index)?,
             Step::Freeze(at) => {
                 self.left.freezes -= 1;
-                let side = self.sides[at].edit();
-                side.is_frozen = true;
-                side.calls.iter_mut().filter(|it| it.1 == Stage::Sent).for_each(|it| it.1 = Stage::Disturbed);
+                self.sides[at].edit().is_frozen = true;
             }
+            Step::FreezeAndTick(at) => return self.take(kind, Step::Freeze(at)).and_then(|()| self.tick()),
             Step::Thaw(at) => {
                 self.sides[at].edit().is_frozen = false;
                 self.keep(at, VALID_FOR_MAX)?;
@@ -166,6 +183,7 @@ impl State {
             }
             Step::Lag => self.replica = Some(self.store.clone()),
             Step::ChangeServer => self.change_server(kind),
+            Step::DeleteClaim => self.delete_claim(),
         }
         self.publish()
     }
@@ -176,6 +194,9 @@ impl State {
 
     fn tick(&mut self) -> Verdict {
         self.left.ticks -= 1;
+        for (at, index) in self.undisturbed().collect::<Vec<_>>() {
+            self.disturb(at, index);
+        }
         self.now = Duration::from_secs(self.now.as_secs() + 1);
         let now = self.store_time();
         if self.store.next_expiry().is_some_and(|end| end <= now) {
@@ -199,6 +220,15 @@ impl State {
         }
     }
 
+    fn delete_claim(&mut self) {
+        self.left.may_delete = false;
+        let (slot, Stored { content: claim, .. }) = self.store.claims().first_key_value().expect("it was offered");
+        let (slot, term) = (slot.clone(), Term { epoch: claim.by.epoch, token: claim.token });
+        self.deleted = Some((term, self.now));
+        self.rights.edit().excuse(&slot, term);
+        self.store.edit().delete_claim(&slot);
+    }
+
     fn apply(&mut self, call: &Call) -> Result<Outcome, Violation> {
         let now = self.store_time();
         let outcome = self.store.edit().apply(now, call);
@@ -209,8 +239,14 @@ impl State {
         Ok(outcome)
     }
 
+    fn disturb(&mut self, at: usize, index: usize) {
+        if !std::mem::replace(&mut self.sides[at].edit().calls[index].is_disturbed, true) {
+            self.left.faults -= 1;
+        }
+    }
+
     fn land(&mut self, at: usize, index: usize) -> Verdict {
-        let (call, stage) = self.sides[at].calls[index].clone();
+        let OpenCall { call, stage, .. } = self.sides[at].calls[index].clone();
         let outcome = self.apply(&call)?;
         if stage == Stage::Failed {
             self.sides[at].edit().calls.remove(index);
@@ -218,21 +254,22 @@ impl State {
                 self.see(Sight::LateClaim);
             }
         } else {
-            self.sides[at].edit().calls[index].1 = Stage::Landed(outcome);
+            self.sides[at].edit().calls[index].stage = Stage::Landed(Shared::new(outcome));
         }
         Ok(())
     }
 
     fn fail(&mut self, at: usize, index: usize) -> Verdict {
-        let (call, stage) = self.sides[at].calls[index].clone();
-        if stage == Stage::Disturbed && !only_reads(&call.operation) {
-            self.sides[at].edit().calls.push((call, Stage::Failed));
+        self.disturb(at, index);
+        let open = self.sides[at].calls[index].clone();
+        if open.stage == Stage::Sent && !only_reads(&open.call.operation) {
+            self.sides[at].edit().calls.push(OpenCall { stage: Stage::Failed, ..open });
         }
         self.end_call(at, index, Err(Failure::Unavailable("no answer".into())))
     }
 
     fn end_call(&mut self, at: usize, index: usize, outcome: Outcome) -> Verdict {
-        let (call, _) = self.sides[at].edit().calls.remove(index);
+        let call = self.sides[at].edit().calls.remove(index).call;
         self.hand_in(at, Some(LockEvent::Answered(call.subject.clone(), outcome)))?;
         self.keep(at, VALID_FOR_MAX)
     }
@@ -280,18 +317,23 @@ impl State {
 
     fn hand_in(&mut self, at: usize, event: Option<LockEvent>) -> Verdict {
         let mut watch_begins = false;
-        for effect in self.sides[at].edit().process.step(self.now, event)? {
+        let (process, effects) = self.memo.0.step(&self.sides[at].process, self.now, event)?;
+        self.sides[at].edit().process = process;
+        for effect in effects.iter().cloned() {
             let side = self.sides[at].edit();
             match effect {
-                LockEffect::Call(call) => side.calls.push((Shared::new(call), Stage::Sent)),
+                LockEffect::Call(call) => {
+                    side.calls.push(OpenCall { call: Shared::new(call), stage: Stage::Sent, is_disturbed: false });
+                }
                 LockEffect::Reply(ticket, reply) => self.receive(at, ticket, &reply)?,
                 LockEffect::Watch => (side.is_watching, watch_begins) = (true, true),
                 LockEffect::Unwatch => (side.is_watching, watch_begins) = (false, false),
                 LockEffect::Tell(LockNotice::SessionLost(1)) => self.see(Sight::LostLock),
+                LockEffect::Tell(LockNotice::ClaimDeleted(_)) => self.see(Sight::DeletedClaim),
                 LockEffect::Tell(_) | LockEffect::Exit => {}
             }
         }
-        self.sides[at].edit().calls.sort_by_key(|(call, stage)| (*stage == Stage::Failed, call.subject.clone()));
+        self.sides[at].edit().calls.sort_by_key(|open| (open.stage == Stage::Failed, open.call.subject.clone()));
         if watch_begins { self.hand_in(at, Some(LockEvent::Watch(WatchReport::Began))) } else { Ok(()) }
     }
 
@@ -309,6 +351,10 @@ impl State {
             return Ok(());
         };
         side.client = Client::Holds(grant.term.token);
+        if let Some((_, deleted)) = self.deleted.filter(|(term, _)| *term == grant.term) {
+            let is_in_time = self.now <= side.process.clock.after(deleted, side.lease);
+            return Promise::DeletionNoticed.unless(is_in_time, || format!("the claim was deleted at {deleted:?}"));
+        }
         let (slot, owner) = (Slot { name: side.name.clone(), index: grant.index }, side.owner.clone());
         let until = side.process.clock.after(sent, grant.waited + grant.valid_for);
         if let Some(last) = self.rights.last(&slot).filter(|last| last.owner != owner) {
@@ -324,17 +370,4 @@ impl State {
     const fn see(&mut self, sight: Sight) {
         self.seen.0 |= sight.bit();
     }
-}
-
-const fn only_reads(operation: &Operation) -> bool {
-    matches!(
-        operation,
-        Operation::Read { .. }
-            | Operation::ListOwn(_)
-            | Operation::ListClaims(_)
-            | Operation::ReadSession(_)
-            | Operation::ListSessions
-            | Operation::Confirm(_)
-            | Operation::ReadServer
-    )
 }

@@ -1,27 +1,30 @@
 //! The steps that can follow a state.
 
-use bellwether_core::locks::StoreKind;
+use bellwether_core::locks::{Operation, StoreKind};
 
-use super::{Client, Stage, State};
-use crate::search::bounds::{Bound, Left};
+use super::races::race;
+use super::{Client, OpenCall, Stage, State};
+use crate::search::bounds::{Bound, Left, Order};
 
 /// One step. The first number is the process, and the second one of its calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::search) enum Step {
-    /// A second passes. Only disturbed calls stay open for so long.
+    /// A second passes. That disturbs the open calls of processes that run.
     Tick,
     /// The store carries out a call, and the process gets the answer.
     Serve(usize, usize),
-    /// A fault. From now on the call can take any time, and the next three steps can happen to it.
+    /// A fault. From now on the call can take any time, and can fail.
     Disturb(usize, usize),
     /// The store carries out the call, but its answer does not arrive yet.
     Land(usize, usize),
     /// That answer arrives.
     Answer(usize, usize),
-    /// The call fails for its process. If it has not landed, it still can.
+    /// The call is disturbed, and fails for its process. If it has not landed, it still can.
     Fail(usize, usize),
-    /// A fault. The process does nothing until it thaws, which may be never. Its open calls are disturbed.
+    /// The process does nothing until it thaws, which may be never. Its open calls can still land.
     Freeze(usize),
+    /// The search tries only this, because a freeze between two ticks is just another order of the steps.
+    FreezeAndTick(usize),
     Thaw(usize),
     /// A new owner asks for the lock and waits. When it has the lock, it asks to keep it after each step of its process.
     Take(usize),
@@ -35,48 +38,78 @@ pub(in crate::search) enum Step {
     ChangeServer,
     /// A fault. etcd's previous leader answers a keep-alive.
     Mislead(usize, usize),
+    /// An operator deletes the claim.
+    DeleteClaim,
 }
 
 impl State {
-    /// Calls that are not disturbed are served at once, in one fixed order. All orders would be too many states.
     pub fn steps(&self, bound: &Bound, steps: &mut Vec<Step>) {
         self.all_steps(bound.kind, steps);
-        let sent = |at: usize| Some((at, self.sides[at].calls.iter().position(|(_, stage)| *stage == Stage::Sent)?));
-        if let Some(first) = sent(0).or_else(|| sent(1)) {
-            steps.retain(|step| match *step {
+        match (bound.order, self.undisturbed().next()) {
+            (Order::Any, _) => steps.retain(|step| match *step {
+                Step::Land(at, index) => self.landing_matters(bound.kind, at, index),
+                // `Tick` and `Fail` disturb a call when they need to.
+                Step::Disturb(..) => false,
+                _ => true,
+            }),
+            (Order::Fixed, Some(first)) => steps.retain(|step| match *step {
                 Step::Serve(at, index) | Step::Disturb(at, index) | Step::Mislead(at, index) => (at, index) == first,
-                Step::Freeze(at) => at == first.0,
                 Step::ChangeServer => true,
                 _ => false,
-            });
+            }),
+            (Order::Fixed, None) => {}
         }
+    }
+
+    /// Whether a step can follow that depends on whether this call has landed. If none can, to land after the next step
+    /// gives the same state, and `Serve` covers a landing just before the answer.
+    fn landing_matters(&self, kind: StoreKind, at: usize, index: usize) -> bool {
+        let open = &self.sides[at].calls[index];
+        let calls = self.sides.iter().flat_map(|side| &side.calls);
+        let mut rivals = calls.filter(|other| !std::ptr::eq(*other, open) && !matches!(other.stage, Stage::Landed(_)));
+        // In etcd a tick changes the store too.
+        let store_can_change = self.left.server_changes > 0 || self.left.may_delete || kind == StoreKind::Etcd;
+        let is_reported = matches!(open.call.operation, Operation::Release(..));
+        store_can_change
+            || is_reported
+            || open.stage == Stage::Failed
+            || rivals.any(|other| race(&open.call.operation, &other.call.operation))
+    }
+
+    /// The open calls that must end before the next tick, unless a fault is spent on them.
+    pub(super) fn undisturbed(&self) -> impl Iterator<Item = (usize, usize)> {
+        let calls = |at: usize| self.sides[at].calls.iter().enumerate();
+        let running = (0..2).filter(|at| !self.sides[*at].is_frozen);
+        running.flat_map(move |at| calls(at).filter(|(_, open)| !open.is_disturbed).map(move |(index, _)| (at, index)))
     }
 
     fn all_steps(&self, kind: StoreKind, steps: &mut Vec<Step>) {
         let mut offer = |is_possible: bool, step| steps.extend(is_possible.then_some(step));
-        let Left { ticks, takes, faults, freezes, server_changes } = self.left;
+        let Left { ticks, takes, faults, freezes, server_changes, may_delete } = self.left;
+        let can_tick =
+            |freezing| ticks > 0 && self.undisturbed().filter(|(at, _)| Some(*at) != freezing).count() <= faults.into();
         for (at, side) in self.sides.iter().enumerate() {
             let runs = !side.is_frozen;
-            for (index, (call, stage)) in side.calls.iter().enumerate() {
-                let is_on_way = matches!(stage, Stage::Sent | Stage::Disturbed);
+            for (index, OpenCall { call, stage, is_disturbed }) in side.calls.iter().enumerate() {
+                let (is_on_way, has_landed) = (*stage == Stage::Sent, matches!(stage, Stage::Landed(_)));
                 let can_be_misled = faults > 0 && self.store.answer_of_deposed(call).is_some();
                 offer(runs && is_on_way, Step::Serve(at, index));
                 offer(runs && is_on_way && can_be_misled, Step::Mislead(at, index));
-                offer(*stage == Stage::Sent && faults > 0, Step::Disturb(at, index));
-                offer(matches!(stage, Stage::Disturbed | Stage::Failed), Step::Land(at, index));
-                offer(runs && matches!(stage, Stage::Landed(_)), Step::Answer(at, index));
-                offer(runs && matches!(stage, Stage::Disturbed | Stage::Landed(_)), Step::Fail(at, index));
+                offer(!is_disturbed && faults > 0, Step::Disturb(at, index));
+                offer(!has_landed, Step::Land(at, index));
+                offer(runs && has_landed, Step::Answer(at, index));
+                offer(runs && *stage != Stage::Failed && (*is_disturbed || faults > 0), Step::Fail(at, index));
             }
-            offer(runs && freezes > 0, Step::Freeze(at));
+            offer(runs && freezes > 0 && can_tick(Some(at)), Step::FreezeAndTick(at));
             offer(!runs, Step::Thaw(at));
             offer(runs && side.client == Client::Idle && takes[at] > 0, Step::Take(at));
             offer(runs && side.client != Client::Idle, Step::Release(at));
             offer(runs && matches!(side.client, Client::Holds(_)) && faults > 0, Step::FallSilent(at));
         }
-        let is_quiet = self.sides.iter().flat_map(|side| &side.calls).all(|(_, stage)| *stage != Stage::Sent);
-        offer(ticks > 0 && is_quiet, Step::Tick);
+        offer(can_tick(None), Step::Tick);
         offer(server_changes > 0 && kind == StoreKind::Postgres && self.replica.is_none(), Step::Lag);
         offer(server_changes > 0, Step::ChangeServer);
+        offer(may_delete && !self.store.claims().is_empty(), Step::DeleteClaim);
     }
 
     /// The step, with the call that it is about.
@@ -87,7 +120,7 @@ impl State {
             | Step::Land(at, index)
             | Step::Answer(at, index)
             | Step::Fail(at, index)
-            | Step::Mislead(at, index) => format!("{step:?}: {:?}", self.sides[at].calls[index].0.operation),
+            | Step::Mislead(at, index) => format!("{step:?}: {:?}", self.sides[at].calls[index].call.operation),
             _ => format!("{step:?}"),
         }
     }

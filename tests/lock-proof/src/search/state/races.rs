@@ -1,0 +1,54 @@
+//! Which calls give the same results in either order. That does not hold for etcd, whose claims depend on sessions.
+
+use bellwether_core::locks::{Operation, SessionId};
+
+/// What a call reads or writes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Part {
+    Claims,
+    Session(SessionId),
+    AllSessions,
+    Server,
+    Everything,
+}
+
+/// Whether it can matter which of the two lands first.
+pub(super) fn race(one: &Operation, other: &Operation) -> bool {
+    let overlap = match (part_of(one), part_of(other)) {
+        (Part::Everything, _) | (_, Part::Everything) => true,
+        (Part::AllSessions, Part::Session(_)) | (Part::Session(_), Part::AllSessions) => true,
+        (one, other) => one == other,
+    };
+    overlap && !(only_reads(one) && only_reads(other))
+}
+
+const fn part_of(operation: &Operation) -> Part {
+    match operation {
+        Operation::Claim(..)
+        | Operation::Release(..)
+        | Operation::Rewrite(..)
+        | Operation::Read { .. }
+        | Operation::ListOwn(_)
+        | Operation::ListClaims(_) => Part::Claims,
+        Operation::OpenSession(id, _)
+        | Operation::RenewSession(id, ..)
+        | Operation::EndSession(id, _)
+        | Operation::ReadSession(id) => Part::Session(*id),
+        Operation::ListSessions => Part::AllSessions,
+        Operation::ReadServer => Part::Server,
+        Operation::WriteServer(..) | Operation::KeepAlive(_) | Operation::Confirm(_) => Part::Everything,
+    }
+}
+
+pub(super) const fn only_reads(operation: &Operation) -> bool {
+    matches!(
+        operation,
+        Operation::Read { .. }
+            | Operation::ListOwn(_)
+            | Operation::ListClaims(_)
+            | Operation::ReadSession(_)
+            | Operation::ListSessions
+            | Operation::Confirm(_)
+            | Operation::ReadServer
+    )
+}
