@@ -19,7 +19,8 @@ const WRITTEN_HERE: &str = "timeline = s.timeline, server_started = s.started";
 /// A condition that always holds. An application's transaction can lock a claim for long, and a call that waits for it
 /// takes a connection from the other names. The time is enough for a short transaction.
 const WAITS_BRIEFLY: &str = "set_config('lock_timeout', '50ms', true) <> ''";
-/// A condition that always holds. If the mark of a waiter is lost, only a notification is missing.
+/// A condition that always holds. If the mark of a waiter is lost, only a notification is missing. If a release is lost,
+/// the claim is one of an earlier server, and the commit of any later claim would have saved the release too.
 const COMMITS_AT_ONCE: &str = "set_config('synchronous_commit', 'off', true) <> ''";
 
 pub(super) struct Statement {
@@ -99,14 +100,18 @@ fn claim_values(slot: &Slot, by: &Claimant) -> Vec<String> {
     vec![claim_json(slot, by), by.session.to_string(), by.epoch.0.to_string()]
 }
 
-/// It locks the server row only if that has lost the token. With the same term, it changes no key of the claim, and so
-/// waits for no application.
+/// It locks the server row, so nobody can allow claims before the commit. The lock is shared unless that row has lost the
+/// token. With the same term, it changes no key of the claim, and so waits for no application.
 fn rewrite(slot: &Slot, version: Option<&Version>, claim: &Claim) -> Statement {
-    let raise = format!(
-        "raised AS (UPDATE {TABLE} r SET version = $9::bigint FROM s
-           WHERE {IN_ELECTION} AND r.job = '{SERVER_JOB}' AND {IS_SERVER} AND r.version < $9::bigint RETURNING 1)"
+    let is_closed = format!(
+        "{IN_ELECTION} AND r.job = '{SERVER_JOB}' AND {IS_SERVER}
+           AND ((r.record ->> 'timeline')::bigint, (r.record ->> 'started')::timestamptz) <> (s.timeline, s.started)"
     );
-    let condition = format!("{IS_SERVER} AND (SELECT count(*) FROM raised) >= 0 AND {WAITS_BRIEFLY}");
+    let lock_server_row = format!(
+        "shared AS (SELECT FROM {TABLE} r, s WHERE {is_closed} AND r.version >= $9::bigint FOR SHARE OF r),
+         raised AS (UPDATE {TABLE} r SET version = $9::bigint FROM s WHERE {is_closed} AND r.version < $9::bigint RETURNING 1)"
+    );
+    let condition = format!("(SELECT count(*) FROM shared) + (SELECT count(*) FROM raised) > 0 AND {WAITS_BRIEFLY}");
     let write = if version.is_some() {
         format!(
             "UPDATE {TABLE} r SET uid = gen_random_uuid(), version = r.version + 1, {WRITTEN_HERE}, record = $6::jsonb,
@@ -122,14 +127,15 @@ fn rewrite(slot: &Slot, version: Option<&Version>, claim: &Claim) -> Statement {
     let mut values = claim_values(slot, &claim.by);
     values.push(claim.token.0.to_string());
     values.extend(version.map(|version| version.uid.0.to_string()));
-    Statement::new(LOCKS, slot_job(slot), &write, values).after(&raise)
+    Statement::new(LOCKS, slot_job(slot), &write, values).after(&lock_server_row)
 }
 
 /// The answer is the holder if a waiter has marked the row, and otherwise `true`.
 fn delete(part: &'static str, job: String, version: &Version) -> Statement {
+    let commit = if part == LOCKS { COMMITS_AT_ONCE } else { "true" };
     let delete = format!(
         "DELETE FROM {TABLE} r USING s WHERE {IS_ROW} AND {IS_SERVER} AND r.uid::text = $6 AND r.version = $7::bigint
-           AND {WAITS_BRIEFLY}
+           AND {WAITS_BRIEFLY} AND {commit}
          RETURNING CASE WHEN r.record ? 'wanted' THEN to_json(coalesce(r.holder, '')) ELSE 'true' END AS row"
     );
     Statement::new(part, job, &delete, vec![version.uid.0.to_string(), version.number.0.to_string()])

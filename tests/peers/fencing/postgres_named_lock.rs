@@ -42,9 +42,15 @@ impl Locks {
         let mut locks = Self { claims: store.claims(ClaimsUser::Sidecar), server: Server::ONLY };
         let Ok(Answer::Server(found)) = locks.call(Operation::ReadServer).await else { bail!("no server") };
         locks.server = found.server;
-        let record = ServerRecord { open_on: found.server, longest_lease: WAIT_TIMEOUT };
-        locks.call(Operation::WriteServer(None, record)).await.map_err(|failure| anyhow!("{failure:?}"))?;
+        locks.open_on(found.server).await?;
         Ok(locks)
+    }
+
+    async fn open_on(&self, open_on: Server) -> Result<()> {
+        let Ok(Answer::Server(found)) = self.call(Operation::ReadServer).await else { bail!("no server") };
+        let write =
+            Operation::WriteServer(found.unchanged().version, ServerRecord { open_on, longest_lease: WAIT_TIMEOUT });
+        self.call(write).await.map(drop).map_err(|failure| anyhow!("{failure:?}"))
     }
 
     async fn call(&self, operation: Operation) -> Result<Answer, Failure> {
@@ -85,6 +91,7 @@ async fn a_write_passes_only_while_its_lock_is_held_and_delays_only_that_lock() 
     // Neither a waiter nor a holder on a new server waits for the transaction.
     let read = locks.call(Operation::Read { name: slot("import").name, slots: 1, waits: true }).await;
     assert!(matches!(&read, Ok(Answer::Claims(claims)) if claims.len() == 1), "{read:?}");
+    locks.open_on(Server::ONLY).await?;
     let again = locks.call(Operation::Rewrite(slot("import"), Some(version), Claim { by: claimant(), token })).await;
     let Ok(Answer::Written(version)) = again else { bail!("{again:?}") };
     assert!(locks.call(Operation::Release(slot("import"), version.clone())).await.is_err());

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::{Result, bail, ensure};
 use bellwether::election::Server;
-use bellwether_core::locks::{Answer, Claim, Failure, Operation, ServerRecord, SessionId, WatchReport};
+use bellwether_core::locks::{Answer, Claim, Failure, Operation, SessionId, WatchReport};
 use futures_util::StreamExt as _;
 use support::postgres::{PASSWORD, PgBouncer, PoolMode, Postgres, USER, url_of};
 use tokio::time::timeout;
@@ -116,8 +116,7 @@ async fn postgres_gives_higher_terms_after_a_failover_that_has_lost_claims() -> 
     a.server = found.server;
     a.written(Operation::Rewrite(slot("import", 0), None, Claim { by: a.by.clone(), token: lost })).await?;
     ensure!(new.sql("SELECT version FROM bellwether WHERE job = '/'")? == lost.0.to_string());
-    let record = ServerRecord { open_on: found.server, longest_lease: LEASE };
-    a.written(Operation::WriteServer(found.unchanged().version, record)).await?;
+    a.open_on(found.server).await?;
     let next = a.claim(&slot("other", 0)).await?.content.token;
     ensure!(next > lost && next.0 >> Server::CLOCK_BITS == 1, "{next} after {lost}");
     Ok(())
