@@ -36,8 +36,8 @@ info:
     **Errors and limits.** An unknown path is 404. A method that the path does not have is 405 with `Allow`. A request with a body is
     413, because no path reads one. These errors have a JSON body. More than 8 KiB of request line and headers is 431, and what is
     not HTTP/1 is 400, both without a body. A request and its answer may take 5 s, not counting its `wait`. A connection may be idle
-    for 120 s. If all places are taken (128 on the local API, 32 on telemetry), a new connection closes the one whose last request
-    is the oldest.
+    for 120 s. Telemetry has 32 places. Each address of the local API has 128, and up to 1,024 as far as the hard limit of open
+    files allows. If all are taken, a new connection closes the one that has been idle longest.
 
     Every answer has `Cache-Control: no-store`.
 servers:
@@ -604,7 +604,7 @@ paths:
               examples:
                 away:
                   value:
-                    error: 'nightly: etcd: connection refused; do not start, and ask again with the same id'
+                    error: 'nightly: etcd: http://etcd:2379: connection refused; do not start, and ask again with the same id'
     head:
       operationId: jobsHead
       summary: As GET, without the body
@@ -788,7 +788,7 @@ paths:
               examples:
                 away:
                   value:
-                    error: 'nightly: etcd: connection refused; do not start, and ask again with the same id'
+                    error: 'nightly: etcd: http://etcd:2379: connection refused; do not start, and ask again with the same id'
     delete:
       operationId: forgetJob
       summary: Forget a job, so that its next run may start at once

@@ -141,12 +141,12 @@ impl Connection {
         self.limits
     }
 
-    /// When the last complete request of this connection was read. When a listener has too many ordinary connections,
-    /// the one with the oldest request is closed. `None` if this connection is not an ordinary one.
-    pub(super) fn last_request(&self) -> Option<TimerInstant> {
+    /// When a listener has too many ordinary connections, the lowest is closed: idle ones before those that await an
+    /// answer, and then the one with the oldest request. `None` if this connection is not an ordinary one.
+    pub(super) fn closing_order(&self) -> Option<(bool, TimerInstant)> {
         let progress = self.progress();
         match progress.budget {
-            Budget::Ordinary { .. } => Some(progress.last_request),
+            Budget::Ordinary { .. } => Some((progress.open > 0, progress.last_request)),
             Budget::Push { .. } => None,
         }
     }

@@ -31,8 +31,8 @@ const DEFER_ACCEPT_SECONDS: usize = 1;
 const ADDRESS_IN_USE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time between two attempts to bind the address.
 const BIND_RETRY_INTERVAL: Duration = Duration::from_millis(10);
-/// How many connections wait to be accepted: as many as with `TcpListener::bind`.
-const BACKLOG: u32 = 128;
+/// How many connections wait to be accepted: as many as the local API keeps. A further one is delayed by a second.
+const BACKLOG: u32 = 1024;
 
 /// A listener that is bound.
 #[derive(Debug)]

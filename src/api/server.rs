@@ -44,7 +44,7 @@ const ACCEPT_WARNING_INTERVAL: Duration = Duration::from_mins(1);
 /// What one listener allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The maximum number of connections at a time. One more closes the connection whose last request is the oldest. So
+    /// The maximum number of connections at a time. One more closes the connection that has been idle longest. So
     /// clients that only hold connections cannot lock out a client that sends requests.
     pub connections: usize,
     /// The longest time from the first byte of a request (or from accepting the connection) to its last header.
@@ -86,6 +86,13 @@ impl BoundServer {
     #[must_use]
     pub fn with_limits(self, limits: Limits) -> Self {
         Self { limits, ..self }
+    }
+
+    /// Lets the listeners use this many more open files for connections, in equal parts.
+    #[must_use]
+    pub fn with_more_files(mut self, files: u64) -> Self {
+        self.limits.connections += usize::try_from(files).unwrap_or(0) / self.listeners.len();
+        self
     }
 
     /// Serves until the future is dropped, which closes every connection. Completes only when one of its tasks has
@@ -135,7 +142,7 @@ struct ServedConnection {
 impl Server {
     async fn accept_all(self, listener: Listener) -> Infallible {
         let mut tasks = JoinSet::new();
-        let mut connections: Vec<ServedConnection> = Vec::with_capacity(self.limits.connections);
+        let mut connections: Vec<ServedConnection> = Vec::new();
         let ordinary_connections = OrdinaryConnections::default();
         let mut warned_at: Option<Instant> = None;
         loop {
@@ -244,12 +251,12 @@ async fn serve_http(io: WatchedStream, handler: Arc<RequestHandler>) -> Option<D
     }
 }
 
-/// Closes the ordinary connections with the oldest last request until fewer than `limit` are left. If `limit` is 0, it
+/// Closes the ordinary connections that have been idle longest until fewer than `limit` are left. If `limit` is 0, it
 /// closes one connection.
 fn close_least_recently_used(connections: &mut Vec<ServedConnection>, limit: usize) {
     loop {
         let silent =
-            |(index, served): (usize, &ServedConnection)| served.connection.last_request().map(|at| (at, index));
+            |(index, served): (usize, &ServedConnection)| served.connection.closing_order().map(|at| (at, index));
         let mut ordinary: usize = 0;
         let longest = connections.iter().enumerate().filter_map(silent).inspect(|_| ordinary += 1).min();
         let Some((_, index)) = longest.filter(|_| ordinary >= limit) else { return };

@@ -36,9 +36,10 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     restore_default_sigchld().map_err(SidecarError::Signals)?;
     let signals = Signals::listen(config.runs_a_command()).map_err(SidecarError::Signals)?;
     install_sigcont_handler().map_err(SidecarError::Signals)?;
-    let port_files = raise_file_limit(config);
     let mut state_dir = StateDir::of(config).await?;
     let local_api = LocalApi::bind(&config.http).await?;
+    let (port_files, api_files) = raise_file_limit(config, &local_api);
+    let local_api = local_api.with_more_files(api_files);
     let telemetry = Telemetry::bind(config.telemetry).await?;
     let bound_port = OptionFuture::from(config.leader_port.as_ref().map(BoundPort::bind)).await.transpose()?;
     let nonce = Nonce(random()?);
@@ -89,13 +90,15 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     })
 }
 
-/// Returns how many files the leader port may open.
-fn raise_file_limit(config: &Config) -> u64 {
+/// Returns how many files the leader port may open, and how many more the local API.
+fn raise_file_limit(config: &Config, local_api: &BoundServer) -> (u64, u64) {
     let for_port = if config.leader_port.is_some() { leader_port::FILES_WANTED } else { 0 };
-    raise_open_file_limit(for_port).unwrap_or_else(|error| {
-        warn!(%error, "cannot raise the limit of open files: fewer event streams and waiting polls are possible");
+    let for_api: u64 = local_api.addresses().iter().map(|_| LocalApi::MORE_FILES_PER_ADDRESS).sum();
+    let allowed = raise_open_file_limit(for_port + for_api).unwrap_or_else(|error| {
+        warn!(%error, "cannot raise the limit of open files: fewer connections are possible");
         0
-    })
+    });
+    (allowed.min(for_port), allowed.saturating_sub(for_port))
 }
 
 /// Writes the first line of the log: the version, the election, the addresses of the listeners and of the store.

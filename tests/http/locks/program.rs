@@ -5,6 +5,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use serde_json::Value;
+use support::HttpClient;
 use support::sidecar::{LockStore, Sidecar};
 
 use crate::client::WAIT_TIMEOUT;
@@ -95,6 +96,21 @@ fn status_metrics_and_log_show_locks_only_when_they_are_used() -> Result<()> {
         ("bellwether_locks_lost_total{reason=\"owner_silent\"}", 1.0),
     ] {
         assert_eq!(sidecar.metric(series)?, Some(value), "{series}");
+    }
+    Ok(())
+}
+
+/// A pool such as that of Node.js opens all its connections before it sends the first request.
+#[test]
+fn hundreds_of_owners_keep_their_connections() -> Result<()> {
+    let store = LockStore::file()?;
+    let sidecar = start(&store, "a", &[])?;
+    let mut owners: Vec<_> = (0..300).map(|_| HttpClient::new(sidecar.http(), WAIT_TIMEOUT)).collect();
+    owners.iter_mut().try_for_each(HttpClient::connect)?;
+    for _round in 0..2 {
+        for owner in &mut owners {
+            assert_eq!(owner.request("DELETE", "/locks/import?owner=a", &[])?.status, 204);
+        }
     }
     Ok(())
 }
