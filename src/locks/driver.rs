@@ -4,9 +4,9 @@ use std::pin::pin;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
 use futures_util::future::OptionFuture;
 use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::time::Sleep;
 
 use super::state::{Order, SharedLocks, State};
@@ -30,18 +30,17 @@ impl LockDriver {
         let mut timer = pin!(None::<Sleep>);
         loop {
             let orders = std::mem::take(&mut self.state().orders);
+            let mut due = Vec::new();
             for order in orders {
                 match order {
-                    Order::Call(call) => {
-                        let subject = call.subject.clone();
-                        calls.push(claims.call(call, *attempt_timeout).map(|it| LockEvent::Answered(subject, it)));
-                    }
+                    Order::Call(call) => due.push(call),
                     Order::Watch => watch = Some(claims.watch()),
                     Order::Unwatch => watch = None,
                     Order::Tell(notice) => on_notice(notice),
                     Order::Exit => return,
                 }
             }
+            calls.extend(claims.call_all(due, *attempt_timeout));
             if let Some(due_in) = self.earlier_wake_up() {
                 timer.set(Some(tokio::time::sleep(due_in)));
             }
@@ -56,7 +55,12 @@ impl LockDriver {
                     self.state().timer = None;
                     None
                 }
-                Some(answered) = calls.next() => Some(answered),
+                Some(answers) = calls.next() => {
+                    for (subject, result) in answers {
+                        self.state().turn(Some(LockEvent::Answered(subject, result)));
+                    }
+                    continue;
+                }
                 Some(report) = OptionFuture::from(watch.as_mut().map(|reports| reports.next())) => {
                     let report = report.unwrap_or(WatchReport::Ended);
                     if report == WatchReport::Ended {

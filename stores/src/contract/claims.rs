@@ -4,11 +4,12 @@ use std::fmt::Debug;
 use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 
 use super::StoreError;
-use crate::locks::{Answer, Call, Failure, StoreKind, WatchReport};
+use crate::locks::{Answer, Call, Failure, StoreKind, Subject, WatchReport};
 
 /// The claims and sessions of one election. They have connections of their own, so that they never delay the election.
 pub trait Claims: Debug + Send + Sync {
@@ -16,8 +17,13 @@ pub trait Claims: Debug + Send + Sync {
     fn kind(&self) -> StoreKind;
 
     /// Sends one call once, and ends within `timeout`. Up to [`StoreKind::calls_max`] calls about names and peers run
-    /// at a time, and a few lists. None of them delays a call about [`Subject::Session`](crate::locks::Subject::Session).
+    /// at a time, and a few lists. None of them delays a call about [`Subject::Session`].
     fn call(&self, call: Call, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>>;
+
+    /// Sends calls that are due together, each as [`call`](Self::call) does. A store may put several into one request.
+    fn call_all(&self, calls: Vec<Call>, timeout: Duration) -> Vec<Answers<'_>> {
+        calls.into_iter().map(|call| alone(self, call, timeout)).collect()
+    }
 
     /// Reports [`WatchReport::Began`], and then releases. The stream ends when the watch ends or cannot begin.
     fn watch(&self) -> Releases<'_>;
@@ -27,6 +33,14 @@ pub trait Claims: Debug + Send + Sync {
     fn sign_of_life(&self) -> Option<BorrowedFd<'_>> {
         None
     }
+}
+
+/// The results of the calls in one request.
+pub type Answers<'a> = BoxFuture<'a, Vec<(Subject, Result<Answer, Failure>)>>;
+
+pub(crate) fn alone(claims: &(impl Claims + ?Sized), call: Call, timeout: Duration) -> Answers<'_> {
+    let subject = call.subject.clone();
+    claims.call(call, timeout).map(|result| vec![(subject, result)]).boxed()
 }
 
 /// The reports of a watch.

@@ -13,7 +13,8 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use thiserror::Error;
 
-pub use self::claims::{Claims, ClaimsUser, Releases};
+pub(crate) use self::claims::alone;
+pub use self::claims::{Answers, Claims, ClaimsUser, Releases};
 pub use self::description::{ElectionName, LockAddress, StoreDescription};
 pub use self::records::{NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, WritePurpose};
 pub use self::survey::{ELECTIONS_LISTED_MAX, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope};

@@ -24,6 +24,7 @@ use super::lock::TaskReport;
 use super::{AuthConfig, EtcdConfig};
 use crate::election::{CallError, CallErrorKind, EndpointId};
 use crate::http_client;
+use crate::input::HumanDuration;
 
 /// How long a connection may take at most, and then again its TLS handshake. By then the call has been sent to another
 /// endpoint too.
@@ -183,7 +184,7 @@ impl Endpoint {
         };
         tokio::time::timeout(timeout, attempts).await.unwrap_or_else(|_elapsed| {
             self.drop_connection_if_silent(&before);
-            Err(call_error(CallErrorKind::Timeout, format!("no answer within {timeout:?}")))
+            Err(call_error(CallErrorKind::Timeout, format!("no answer within {}", HumanDuration(timeout))))
         })
     }
 

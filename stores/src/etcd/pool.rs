@@ -35,6 +35,11 @@ impl Endpoints {
         &self.all[self.in_use]
     }
 
+    /// The error of the endpoint in use, with its URL.
+    pub(super) fn with_url(&self, error: &CallError) -> CallError {
+        CallError { kind: error.kind, message: format!("{}: {}", self.in_use().url(), error.message) }
+    }
+
     pub(super) fn others(&self) -> impl ExactSizeIterator<Item = &Endpoint> {
         (1..self.all.len()).map(|step| &*self.all[(self.in_use + step) % self.all.len()])
     }

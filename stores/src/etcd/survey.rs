@@ -17,7 +17,7 @@ use crate::contract::{
     ELECTIONS_LISTED_MAX, ElectionName, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope,
 };
 use crate::election::{Body, CallError, CallErrorKind, CandidateKey, Identity, Layout, LeaseId};
-use crate::input::{check_election, check_namespace};
+use crate::input::{HumanDuration, check_election, check_namespace};
 use crate::lock_key::{DEFAULT_PREFIX, LockKeyName};
 
 /// The names of this many keys are far below the 4 MiB that one answer may have.
@@ -111,7 +111,8 @@ impl Reader<'_> {
             let session = self.endpoint.session().await?;
             read_over(&session, name, &keys).await.map_err(|error| session.explain(error))
         };
-        let late = |_elapsed| call_error(CallErrorKind::Timeout, format!("no answer within {:?}", self.timeout));
+        let late =
+            |_elapsed| call_error(CallErrorKind::Timeout, format!("no answer within {}", HumanDuration(self.timeout)));
         tokio::time::timeout(self.timeout, read).await.map_err(late)?
     }
 

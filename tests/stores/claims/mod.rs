@@ -16,7 +16,7 @@ use bellwether_core::locks::{
     StoreKind, Subject, WatchReport,
 };
 use futures_util::StreamExt as _;
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use support::sidecar::LockStore;
 use tokio::time::timeout;
 
@@ -60,12 +60,18 @@ impl Client {
         if client.claims.kind() == StoreKind::Postgres {
             let Answer::Server(found) = client.call(Operation::ReadServer).await? else { bail!("no server") };
             client.server = found.server;
-            let record = ServerRecord { open_on: found.server, longest_lease: LEASE };
-            client.written(Operation::WriteServer(found.unchanged().version, record)).await?;
+            client.open_on(found.server).await?;
         }
         client.session =
             client.written(Operation::OpenSession(SessionId(id), session_record(&client.by.identity, 0))).await?;
         Ok(client)
+    }
+
+    /// Allows claims on this server, and on no other.
+    async fn open_on(&self, open_on: Server) -> Result<()> {
+        let Answer::Server(found) = self.call(Operation::ReadServer).await? else { bail!("no server") };
+        let record = ServerRecord { open_on, longest_lease: LEASE };
+        self.written(Operation::WriteServer(found.unchanged().version, record)).await.map(drop)
     }
 
     async fn try_on(&self, server: Server, operation: Operation) -> Result<Answer, Failure> {
@@ -130,6 +136,7 @@ pub async fn check_model(store: Arc<dyn Claims>, of_other_election: Arc<dyn Clai
 async fn check_clients(a: Client, b: Client, of_other_election: Client) -> Result<()> {
     a_slot_has_one_claim_and_its_terms_grow(&a, &b).await?;
     one_of_many_claims_wins(&a, &b).await?;
+    calls_that_are_sent_together_have_their_own_answers(&a, &b).await?;
     releases_are_reported(&a, &b).await?;
     names_stay_distinct(&a, &b, &of_other_election).await?;
     if a.claims.kind() == StoreKind::Postgres {
@@ -157,6 +164,34 @@ async fn a_slot_has_one_claim_and_its_terms_grow(a: &Client, b: &Client) -> Resu
         last = claim.content.token;
     }
     ensure!(a.read(&slot.name, 1).await?.is_empty());
+    Ok(())
+}
+
+async fn calls_that_are_sent_together_have_their_own_answers(a: &Client, b: &Client) -> Result<()> {
+    let slots: Vec<_> = (0..a.claims.kind().calls_max()).map(|at| slot(&format!("together-{at:02}"), 0)).collect();
+    let together = async |operation: &dyn Fn(usize, Slot) -> Operation| {
+        let call = |(at, slot): (_, &Slot)| Call {
+            subject: Subject::Name(slot.name.clone()),
+            server: a.server,
+            operation: operation(at, slot.clone()),
+        };
+        let mut all =
+            join_all(a.claims.call_all(slots.iter().enumerate().map(call).collect(), PATIENCE)).await.concat();
+        all.sort_by(|one, other| one.0.cmp(&other.0));
+        all.into_iter().map(|(_, result)| result.map_err(|it| anyhow!("{it:?}"))).collect::<Result<Vec<_>>>()
+    };
+    let of_b = b.claim(&slots[1]).await?;
+    let mut versions = Vec::new();
+    for (slot, answer) in slots.iter().zip(together(&|_, slot| Operation::Claim(slot, a.by.clone())).await?) {
+        let [(_, stored)] = &b.read(&slot.name, 1).await?[..] else { bail!("{slot:?} is free") };
+        let claimed = Answer::Claimed(stored.version.clone(), stored.content.token);
+        ensure!(answer == if *stored == of_b { Answer::Conflict } else { claimed }, "{slot:?}: {answer:?}");
+        versions.push(stored.version.clone());
+    }
+    ensure!(b.release(&slots[1], &of_b).await?);
+    let released = together(&|at, slot| Operation::Release(slot, versions[at].clone())).await?;
+    ensure!(released.iter().map(|it| *it == Answer::Conflict).eq((0..slots.len()).map(|at| at == 1)), "{released:?}");
+    ensure!(b.claims(Operation::ListClaims(Vec::new())).await?.is_empty());
     Ok(())
 }
 
@@ -249,6 +284,8 @@ async fn claims_are_written_again_and_only_on_their_server(a: &Client, b: &Clien
     ] {
         ensure!(a.try_on(other, operation.clone()).await == Err(Failure::OtherServer), "{operation:?}");
     }
+    ensure!(b.call(rewrite(Some(&first.version))).await? == Answer::Conflict, "claims are allowed on this server");
+    a.open_on(other).await?;
     ensure!(b.call(rewrite(None)).await? == Answer::Conflict);
     let second = Stored { version: b.written(rewrite(Some(&first.version))).await?, content: carried.clone() };
     ensure!(b.call(rewrite(Some(&first.version))).await? == Answer::Conflict && !a.release(&slot, &first).await?);
@@ -256,6 +293,8 @@ async fn claims_are_written_again_and_only_on_their_server(a: &Client, b: &Clien
     ensure!(b.release(&slot, &second).await?);
     let third = Stored { version: b.written(rewrite(None)).await?, content: carried.clone() };
     ensure!(!b.release(&slot, &second).await? && b.release(&slot, &third).await?);
+    a.open_on(a.server).await?;
+    ensure!(b.call(rewrite(None)).await? == Answer::Conflict, "a late write has brought back an old term");
     Ok(())
 }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
 use self::keys::ClaimKeys;
@@ -18,11 +19,15 @@ use super::endpoint::Session;
 use super::error::store_error;
 use super::pool::{Endpoints, Pool};
 use crate::clock;
-use crate::contract::{Claims, ClaimsUser, Releases};
+use crate::contract::{Answers, Claims, ClaimsUser, Releases, alone};
 use crate::election::{CallError, CallErrorKind, Unsupported};
+use crate::input::HumanDuration;
 use crate::lock_key::LockKeyName;
 use crate::locks::{Answer, Call, Failure, Operation, StoreKind, Subject};
 use crate::timestamps::millis;
+
+/// One request costs etcd more than one write in it. This is far below its default `--max-txn-ops` of 128.
+const WRITES_TOGETHER_MAX: usize = 16;
 
 /// What a working endpoint has answered, or why a person must act.
 type Outcome = Result<Answer, String>;
@@ -49,27 +54,25 @@ impl Claims for EtcdClaims {
     fn call(&self, call: Call, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
         Box::pin(async move {
             let pool = if call.subject == Subject::Session { &self.for_session } else { &self.for_names };
-            let began = clock::now().boot;
-            let known = tokio::time::timeout(timeout, pool.endpoints()).await.map_err(|_elapsed| {
-                Failure::Unavailable(
-                    format!("etcd: the files of the credentials were not read within {timeout:?}").into(),
-                )
-            })??;
-            // Whole milliseconds, because a message shows the rest.
-            let timeout = timeout.saturating_sub(Duration::from_millis(millis(clock::now().boot.since(began))));
-            let is_granted = AtomicBool::new(false);
-            let send = |link| self.send(link, &known, &call.operation, &is_granted);
-            match known.in_use().call(timeout, send).await {
-                Ok(outcome) => outcome.map_err(|why| Failure::Refused(why.into())),
-                Err(error) if error.kind == CallErrorKind::LeaseNotFound => Ok(Answer::Conflict),
-                Err(error) => {
-                    pool.handle_failure(&known, &error).await;
-                    // Names follow the session, but not the reverse: a flood of them must not move it.
-                    self.for_names.leave(&known);
-                    Err(failure(&error, &self.keys.prefix))
-                }
-            }
+            Ok(self.request(pool, &[call.operation], timeout).await?.swap_remove(0))
         })
+    }
+
+    /// Claims and releases are not mixed, because a full etcd refuses only claims.
+    fn call_all(&self, mut calls: Vec<Call>, timeout: Duration) -> Vec<Answers<'_>> {
+        let is_claim: fn(&mut Call) -> bool = |call| matches!(call.operation, Operation::Claim(..));
+        let mut requests = Vec::new();
+        for is_alike in [is_claim, |call| matches!(call.operation, Operation::Release(..))] {
+            loop {
+                let together: Vec<_> = calls.extract_if(.., is_alike).take(WRITES_TOGETHER_MAX).collect();
+                if together.is_empty() {
+                    break;
+                }
+                requests.push(self.write_together(together, timeout).boxed());
+            }
+        }
+        requests.extend(calls.into_iter().map(|call| alone(self, call, timeout)));
+        requests
     }
 
     fn watch(&self) -> Releases<'_> {
@@ -89,17 +92,47 @@ impl EtcdClaims {
         Self { lock: lock.clone(), keys: ClaimKeys::new(lock), user, for_session, for_names }
     }
 
+    async fn write_together(&self, calls: Vec<Call>, timeout: Duration) -> Vec<(Subject, Result<Answer, Failure>)> {
+        let (subjects, operations): (Vec<_>, Vec<_>) = calls.into_iter().map(|it| (it.subject, it.operation)).unzip();
+        let answers = self.request(&self.for_names, &operations, timeout).await;
+        let result = |at: usize| answers.as_ref().map(|all| all[at].clone()).map_err(Failure::clone);
+        subjects.into_iter().enumerate().map(|(at, subject)| (subject, result(at))).collect()
+    }
+
+    /// Returns one answer for each operation. Only claims or releases can be several.
+    async fn request(&self, pool: &Pool, operations: &[Operation], timeout: Duration) -> Result<Vec<Answer>, Failure> {
+        let began = clock::now().boot;
+        let known = tokio::time::timeout(timeout, pool.endpoints()).await.map_err(|_elapsed| {
+            Failure::Unavailable(
+                format!("etcd: the files of the credentials were not read within {}", HumanDuration(timeout)).into(),
+            )
+        })??;
+        // Whole milliseconds, so that a message usually shows the whole limit.
+        let timeout = timeout.saturating_sub(Duration::from_millis(millis(clock::now().boot.since(began))));
+        let is_granted = AtomicBool::new(false);
+        let send = |link| self.send(link, &known, operations, &is_granted);
+        match known.in_use().call(timeout, send).await {
+            Ok(outcome) => outcome.map_err(|why| Failure::Refused(why.into())),
+            Err(error) if error.kind == CallErrorKind::LeaseNotFound => Ok(vec![Answer::Conflict; operations.len()]),
+            Err(error) => {
+                pool.handle_failure(&known, &error).await;
+                // Names follow the session, but not the reverse: a flood of them must not move it.
+                self.for_names.leave(&known);
+                Err(failure(&known.with_url(&error), &self.keys.prefix))
+            }
+        }
+    }
+
     async fn send(
         &self,
         link: Session,
         known: &Endpoints,
-        operation: &Operation,
+        operations: &[Operation],
         is_granted: &AtomicBool,
-    ) -> Result<Outcome, CallError> {
+    ) -> Result<Result<Vec<Answer>, String>, CallError> {
         let (link, keys) = (&link, &self.keys);
-        match operation {
-            Operation::Claim(slot, by) => names::claim(link, keys, slot, by).await.map(Ok),
-            Operation::Release(slot, version) => names::release(link, keys, slot, version).await.map(Ok),
+        let outcome: Result<Outcome, CallError> = match &operations[0] {
+            Operation::Claim(..) | Operation::Release(..) => return names::write(link, keys, operations).await.map(Ok),
             Operation::Read { name, slots, .. } => names::read(link, keys, name, *slots).await,
             Operation::ListOwn(id) => names::list_own(link, keys, *id).await.map(Ok),
             Operation::ListClaims(except) => names::list(link, keys, except).await.map(Ok),
@@ -117,7 +150,8 @@ impl EtcdClaims {
             | Operation::ReadServer
             | Operation::WriteServer(..)
             | Operation::Rewrite(..) => Ok(Err("etcd got a call for another store; report this bug".into())),
-        }
+        };
+        Ok(outcome?.map(|answer| vec![answer]))
     }
 }
 

@@ -1,6 +1,6 @@
 //! The calls about claims.
 
-use etcd_client::{Compare, CompareOp, GetOptions, PutOptions, Txn, TxnOp};
+use etcd_client::{Compare, CompareOp, GetOptions, PutOptions, Txn, TxnOp, TxnOpResponse};
 use tonic::Request;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
@@ -10,12 +10,11 @@ use super::Outcome;
 use super::keys::{ClaimKeys, session_in, version};
 use crate::election::CallError;
 use crate::etcd::endpoint::Session;
-use crate::etcd::error::{from_client_error, from_status, from_transport_error};
+use crate::etcd::error::{from_client_error, from_status, from_transport_error, missing_in_answer};
 use crate::etcd::keys::header;
 use crate::formats::claim::claim_json;
 use crate::input::shell_word;
-use crate::locks::{Answer, Claimant, LISTED_MAX, LockName, SessionId, Slot};
-use crate::records::Version;
+use crate::locks::{Answer, LISTED_MAX, LockName, Operation, SessionId};
 
 /// This many of the largest claims are far below the 4 MiB that one answer may have.
 const PAGE_KEYS_MAX: i64 = 500;
@@ -39,31 +38,49 @@ struct TimeToLiveResponse {
     keys: Vec<Vec<u8>>,
 }
 
-pub(super) async fn claim(link: &Session, keys: &ClaimKeys, slot: &Slot, by: &Claimant) -> Result<Answer, CallError> {
-    let key = keys.slot(&slot.name, slot.index);
-    let is_free = Compare::create_revision(key.as_str(), CompareOp::Equal, 0);
-    let put = TxnOp::put(key, claim_json(slot, by), Some(PutOptions::new().with_lease(by.session.0)));
-    let done = link.client().await?.txn(Txn::new().when([is_free]).and_then([put])).await;
-    let done = done.map_err(|error| from_client_error(&error))?;
-    let at = header(done.header())?.revision;
-    Ok(if done.succeeded() { Answer::Claimed(version(by.session, at), at) } else { Answer::Conflict })
-}
-
-pub(super) async fn release(
+/// Sends claims or releases of different slots as one transaction. Each has its own condition and its own answer.
+pub(super) async fn write(
     link: &Session,
     keys: &ClaimKeys,
-    slot: &Slot,
-    version: &Version,
-) -> Result<Answer, CallError> {
-    let Some(session) = session_in(version) else { return Ok(Answer::Conflict) };
+    operations: &[Operation],
+) -> Result<Vec<Answer>, CallError> {
+    let txn = match operations {
+        [only] => transaction(keys, only),
+        all => Txn::new().and_then(all.iter().map(|it| TxnOp::txn(transaction(keys, it))).collect::<Vec<_>>()),
+    };
+    let done = link.client().await?.txn(txn).await.map_err(|error| from_client_error(&error))?;
+    let at = header(done.header())?.revision;
+    let mut nested = done.op_responses().into_iter();
+    let answer = |operation: &Operation| {
+        let has_succeeded = match nested.next() {
+            _ if operations.len() == 1 => done.succeeded(),
+            Some(TxnOpResponse::Txn(inner)) => inner.succeeded(),
+            Some(_) | None => return Err(missing_in_answer("the result of a nested transaction")),
+        };
+        Ok(match (has_succeeded, operation) {
+            (false, _) => Answer::Conflict,
+            (true, Operation::Claim(_, by)) => Answer::Claimed(version(by.session, at), at),
+            (true, _release) => Answer::Deleted { was_wanted: false },
+        })
+    };
+    operations.iter().map(answer).collect()
+}
+
+fn transaction(keys: &ClaimKeys, operation: &Operation) -> Txn {
+    if let Operation::Claim(slot, by) = operation {
+        let key = keys.slot(&slot.name, slot.index);
+        let is_free = Compare::create_revision(key.as_str(), CompareOp::Equal, 0);
+        let put = TxnOp::put(key, claim_json(slot, by), Some(PutOptions::new().with_lease(by.session.0)));
+        return Txn::new().when([is_free]).and_then([put]);
+    }
+    let Operation::Release(slot, version) = operation else { unreachable!("{operation:?} is no write of a claim") };
     let key = keys.slot(&slot.name, slot.index);
     let is_unchanged = [
         Compare::mod_revision(key.as_str(), CompareOp::Equal, version.number.0),
-        Compare::lease(key.as_str(), CompareOp::Equal, session.0),
+        // No session has a negative id.
+        Compare::lease(key.as_str(), CompareOp::Equal, session_in(version).map_or(-1, |id| id.0)),
     ];
-    let done = link.client().await?.txn(Txn::new().when(is_unchanged).and_then([TxnOp::delete(key, None)])).await;
-    let is_deleted = done.map_err(|error| from_client_error(&error))?.succeeded();
-    Ok(if is_deleted { Answer::Deleted { was_wanted: false } } else { Answer::Conflict })
+    Txn::new().when(is_unchanged).and_then([TxnOp::delete(key, None)])
 }
 
 pub(super) async fn read(link: &Session, keys: &ClaimKeys, name: &LockName, slots: u16) -> Result<Outcome, CallError> {

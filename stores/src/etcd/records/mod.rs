@@ -141,7 +141,7 @@ impl RecordKeys {
         if let Err(error) = &result {
             self.pool.handle_failure(known, error).await;
         }
-        result.map_err(|error| store_error(&error, &self.prefix))
+        result.map_err(|error| store_error(&known.with_url(&error), &self.prefix))
     }
 }
 
