@@ -13,6 +13,7 @@ use super::names::Names;
 use super::threads::Threads;
 use super::{life, record, records};
 use crate::contract::{ELECTIONS_LISTED_MAX, ElectionName, ElectionState, LockState, StoreError, Survey, SurveyScope};
+use crate::input::HumanDuration;
 
 pub(super) async fn survey(
     location: Arc<Location>,
@@ -20,8 +21,11 @@ pub(super) async fn survey(
     scope: SurveyScope,
     timeout: Duration,
 ) -> Result<Survey, StoreError> {
-    let late =
-        StoreError::Unavailable(format!("--lock-dir: {} was not read within {timeout:?}", location.path.display()));
+    let late = StoreError::Unavailable(format!(
+        "--lock-dir: {} was not read within {}",
+        location.path.display(),
+        HumanDuration(timeout)
+    ));
     let threads = Threads::new();
     let read = threads.run(move || read_folder(&location, |found| scope.includes(&own, found)));
     Ok(tokio::time::timeout(timeout, read).await.map_err(|_elapsed| late)??)

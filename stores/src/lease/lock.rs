@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use super::{LeaseConfig, OPERATION, WATCH_SECONDS, object};
 use crate::contract::LockReport;
 use crate::election::{RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, Revision, Server, WatchId};
+use crate::input::HumanDuration;
 use crate::kubernetes::{ApiCode, ApiFault, ApiOperation, ClientCache, Clients};
 use crate::record_lock::{RecordAccess, Reports};
 
@@ -32,7 +33,8 @@ impl RecordAccess for LeaseApi {
         reports: &'a Reports,
     ) -> BoxFuture<'a, Result<RecordAnswer, RecordError>> {
         Box::pin(async move {
-            let late = || ApiFault::new(OPERATION, ApiCode::Timeout, format!("no answer within {most:?}"));
+            let late =
+                || ApiFault::new(OPERATION, ApiCode::Timeout, format!("no answer within {}", HumanDuration(most)));
             let result = timeout(most, self.send(call)).await.unwrap_or_else(|_| Err(late()));
             self.report(OPERATION, reports, result).await
         })

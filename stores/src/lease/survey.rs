@@ -11,6 +11,7 @@ use super::object::{self, NOTE_KEY};
 use super::records::{ELECTION_LABEL, list_params, record_in, records_of, store_error};
 use super::{LeaseConfig, OPERATION, lease_resource};
 use crate::contract::{ElectionName, ElectionState, LockState, StoreError, Survey, SurveyScope};
+use crate::input::HumanDuration;
 use crate::kubernetes::{ApiCode, ApiFault, ClientCache};
 
 /// As in kubectl.
@@ -102,7 +103,8 @@ async fn list(
     params: &ListParams,
     timeout: Duration,
 ) -> Result<ObjectList<DynamicObject>, ApiFault> {
-    let late = |_elapsed| ApiFault::new(OPERATION, ApiCode::Timeout, format!("no answer within {timeout:?}"));
+    let late =
+        |_elapsed| ApiFault::new(OPERATION, ApiCode::Timeout, format!("no answer within {}", HumanDuration(timeout)));
     tokio::time::timeout(timeout, leases.list(params))
         .await
         .map_err(late)?

@@ -13,18 +13,21 @@ use tokio::time::timeout;
 use super::claim_rows::{LOCKS, answer, read_payload, release_payload};
 use super::claim_statements::Statement;
 use super::database::Database;
-use super::link::{Link, Purpose};
+use super::link::{IDLE_MAX, Link, Purpose};
 use super::listener::{Listener, channel};
 use super::rows::{ANSWER, IS_DROPPED, SERVER, rest, texts};
 use super::session::{NOTIFICATIONS_MAX, Session};
 use crate::clock;
 use crate::contract::{Claims, ClaimsUser, Releases, StoreError};
 use crate::election::Server;
+use crate::input::HumanDuration;
 use crate::locks::{Answer, Call, Failure, Operation, StoreKind, Subject, WatchReport};
 use crate::random::random;
 
 /// How long the notification may delay the answer to a release. Waiters also read without one.
 const NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
+/// The connections that only overlapping calls need are closed after so long. The application may need their places.
+const EXTRA_IDLE_MAX: Duration = Duration::from_secs(5);
 
 pub(super) struct PostgresClaims {
     session: Link,
@@ -53,7 +56,7 @@ impl PostgresClaims {
         let began = clock::now().boot;
         let free = select_all(self.pool.iter().map(|(turn, _)| turn.lock().boxed())).map(|(turn, at, _)| (turn, at));
         let (_turn, at) = timeout(limit, free).await.map_err(|_elapsed| {
-            Failure::Unavailable(format!("all connections to PostgreSQL were busy for {limit:?}").into())
+            Failure::Unavailable(format!("all connections to PostgreSQL were busy for {}", HumanDuration(limit)).into())
         })?;
         // Calls that have hardly waited get equal limits, so the server need not be told a new one each time.
         let limit = rest(limit, began).min(limit * 19 / 20);
@@ -146,7 +149,9 @@ impl Claims for PostgresClaims {
             if self.uses_pool && call.subject != Subject::Session {
                 return self.call_in_pool(&call, timeout).await;
             }
-            self.pool.iter().for_each(|(_, link)| link.close_if_idle());
+            for (at, (_, link)) in self.pool.iter().enumerate() {
+                link.close_if_idle(if at == 0 { IDLE_MAX } else { EXTRA_IDLE_MAX });
+            }
             self.carry_out(&self.session, &call, timeout).await
         })
     }

@@ -17,10 +17,10 @@ use super::search::{Primary, Search, connect};
 use super::session::{Session, Values};
 use crate::clock;
 use crate::election::Instant;
-use crate::input::printable;
+use crate::input::{HumanDuration, printable};
 
 /// A firewall may have dropped a connection that was idle for longer, and the next call would time out.
-const IDLE_MAX: Duration = Duration::from_secs(120);
+pub(super) const IDLE_MAX: Duration = Duration::from_secs(120);
 /// A refusal is repeated for this long without asking again. Each login costs the server a process and a log line.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(2);
 
@@ -86,10 +86,10 @@ impl Link {
         self.call::<Row>(Request::Notify(channel, payload), limit).await.map(drop)
     }
 
-    /// Closes a connection that the next call would not use.
-    pub(super) fn close_if_idle(&self) {
+    /// Closes the connection if no call has used it for so long.
+    pub(super) fn close_if_idle(&self, idle_max: Duration) {
         if let Ok(mut state) = self.state.try_lock() {
-            state.idle.take_if(|(_, used)| clock::now().boot.since(*used) >= IDLE_MAX);
+            state.idle.take_if(|(_, used)| clock::now().boot.since(*used) >= idle_max);
         }
     }
 
@@ -137,10 +137,17 @@ impl Link {
         if let Ok(result) = timeout(limit, call.boxed()).await {
             return result;
         }
-        let silent = Failure::passing(format!("no answer within {limit:?}"));
+        let silent = Failure::passing(format!("no answer within {}", HumanDuration(limit)));
         if let Some(host) = asked {
             return Err(self.summary(&[(host, silent)]));
         }
+        // A pooler in session mode lets a client log in, and then wait for a free connection to the server.
+        let silent = match self.purpose {
+            Purpose::Election | Purpose::Jobs => silent,
+            Purpose::Session | Purpose::Locks => {
+                Failure::passing(format!("{}; if this is a pooler, check that its pool is not full", silent.message))
+            }
+        };
         for host in 0..self.database.settings.hosts.len() {
             if failures.iter().all(|(failed, _)| *failed != host) {
                 failures.push((host, silent.clone()));

@@ -16,6 +16,7 @@ use super::session::{Login, Session};
 use super::table::{self, Table};
 use crate::clock;
 use crate::election::Instant;
+use crate::input::HumanDuration;
 
 /// How long the other hosts may still answer after a primary has. A frozen host delays each new connection by this.
 pub(super) const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
@@ -104,7 +105,7 @@ impl Search {
 /// Connects to a host, and checks that it is a primary with the table.
 pub(super) fn connect(database: Arc<Database>, host: usize) -> BoxFuture<'static, Result<Primary, Failure>> {
     let limit = database.settings.connect_timeout;
-    let silent = move || Failure::passing(format!("no connection within connect_timeout, {limit:?}"));
+    let silent = move || Failure::passing(format!("no connection within connect_timeout, {}", HumanDuration(limit)));
     let attempt = async move {
         let (settings, of_thread) = (&database.settings, Arc::clone(&database));
         let read = move || {

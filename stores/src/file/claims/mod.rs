@@ -26,6 +26,7 @@ use super::threads::Threads;
 use super::watch::Watcher;
 use crate::contract::{Claims, ClaimsUser, Releases};
 use crate::formats::claim::Unreadable;
+use crate::input::HumanDuration;
 use crate::locks::{Answer, Call, Failure, LISTED_MAX, Operation, StoreKind, Subject, WatchReport};
 use crate::random::random;
 
@@ -81,7 +82,9 @@ impl Claims for FileClaims {
                 Ok(Ok(answer)) => Ok(answer),
                 Ok(Err(Fault::System(fault) | Fault::Foreign(fault))) => Err(Failure::Refused(fault.0.into())),
                 Ok(Err(Fault::Disturbed)) => Err(unavailable("was changed or removed while it was in use")),
-                Err(_elapsed) => Err(unavailable(&format!("gave no answer within {timeout:?}; check its disk"))),
+                Err(_elapsed) => {
+                    Err(unavailable(&format!("gave no answer within {}; check its disk", HumanDuration(timeout))))
+                }
             }
         })
     }

@@ -24,6 +24,7 @@ use super::{LeaseConfig, OPERATION, WATCH_SECONDS};
 use crate::clock;
 use crate::contract::{Claims, Releases};
 use crate::election::Instant;
+use crate::input::HumanDuration;
 use crate::kubernetes::{ApiCode, ApiFault, ClientCache, with_timeout};
 use crate::locks::{Answer, Call, Failure, LISTED_MAX, LockName, Operation, Slot, StoreKind, Subject, WatchReport};
 use crate::records::Version;
@@ -68,7 +69,9 @@ impl Claims for ClaimLeases {
                 Ok(Ok(answer)) => return Ok(answer),
                 Ok(Err(Fault::Other(failure))) => return Err(failure),
                 Ok(Err(Fault::Api(fault))) => fault,
-                Err(_) => ApiFault::new(OPERATION, ApiCode::Timeout, format!("no answer within {most:?}")),
+                Err(_) => {
+                    ApiFault::new(OPERATION, ApiCode::Timeout, format!("no answer within {}", HumanDuration(most)))
+                }
             };
             self.note_fault(cache, &fault);
             Err(failure(&fault, &self.config.election.namespace))

@@ -29,10 +29,15 @@ impl From<Failure> for Fault {
 
 pub(super) fn failure(ApiFault { code, message, .. }: &ApiFault, namespace: &str) -> Failure {
     let why = match code {
+        // The next release makes room.
+        ApiCode::Forbidden if message.contains("exceeded quota") => {
+            let why = format!("the API server: {message}; raise the quota, or hold fewer locks at a time");
+            return Failure::Unavailable(why.into());
+        }
         ApiCode::Forbidden | ApiCode::Rejected => format!(
             "the API server refuses: {message}; locks by name need to get, list, watch, create, update and delete Leases \
-             in the namespace {namespace}, and admission policies and quotas must allow that: set rbac.locks to true in \
-             the chart's values, or see docs/kubernetes-rights.md"
+             in the namespace {namespace}, and admission policies must allow that. With the chart, set rbac.locks to true, and \
+             use its service account and its election; see docs/kubernetes-rights.md"
         ),
         // Each request that expects a 404 handles it. So this one is about the namespace.
         ApiCode::NotFound => format!("the API server: {message}; create the namespace, or correct --namespace"),
@@ -145,4 +150,11 @@ fn unless_changed<T>(result: kube::Result<T>) -> Result<Option<T>, Fault> {
         Err(Fault::Api(ApiFault { code: ApiCode::Conflict | ApiCode::NotFound, .. })) => Ok(None),
         result => result.map(Some),
     }
+}
+
+#[test]
+fn a_full_quota_is_not_final() {
+    let message = "leases.coordination.k8s.io \"a\" is forbidden: exceeded quota: q, requested: count/leases=1";
+    let failure = failure(&ApiFault::new(OPERATION, ApiCode::Forbidden, message.to_owned()), "shop");
+    assert!(matches!(&failure, Failure::Unavailable(why) if why.contains("raise the quota")), "{failure:?}");
 }
