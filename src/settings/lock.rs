@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::candidate::{takes_epoch, takes_identity};
 use super::client::ApiFlags;
 use super::environment::ProcessEnvironment;
-use super::source::{Source, Target, parse_target, takes_source};
+use super::source::{Source, Target, UnknownNamespace, parse_target, takes_source};
 use super::timings::{TimingFlags, parse_timings};
 use super::work::takes_exit_code;
 use crate::election::{Epoch, Identity, StopTime, Timings};
@@ -69,6 +69,8 @@ pub struct LockConfig {
     pub timings: Timings,
     /// For a session of its own.
     pub epoch: Epoch,
+    /// Whether it runs in a pod, whose log should say why nothing happens.
+    pub is_in_pod: bool,
     /// The command, with its arguments.
     pub command: Vec<OsString>,
     /// Why others may not see this lock, one sentence each.
@@ -87,7 +89,15 @@ impl LockConfig {
         let mut faults = Faults::default();
         let name =
             faults.parsed(&Setting::named("NAME"), name, |text| LockName::parse(text).map_err(FaultPhrase::Borrowed));
-        let target = parse_target(&flags.from, &flags.api, &flags.identity, &flags.store, environment, &mut faults);
+        let target = parse_target(
+            &flags.from,
+            &flags.api,
+            &flags.identity,
+            &flags.store,
+            environment,
+            UnknownNamespace::Refuse,
+            &mut faults,
+        );
         if let Some(Target::Sidecar(..)) = target {
             for flag in [&*flags.lease_ttl, &*flags.epoch] {
                 faults.refuse_if_typed(flag, "has no effect when a sidecar is asked, which has its own; leave it out");
@@ -116,6 +126,7 @@ impl LockConfig {
                 conflict_exit_code,
                 timings: timings?,
                 epoch: epoch?,
+                is_in_pod: environment.store.in_cluster,
                 command,
                 warnings,
             })

@@ -37,6 +37,17 @@ pub enum Target {
     },
 }
 
+/// What a command does in a pod whose namespace it cannot find out.
+#[derive(Clone, Copy)]
+pub(super) enum UnknownNamespace {
+    Refuse,
+    /// Released commands must keep working.
+    Warn,
+}
+
+const UNKNOWN_NAMESPACE: &str = "--namespace: is missing, and this container has no service account token that tells \
+    the pod's. With \"default\" it would not exclude containers that have a token; give all of them the same --namespace";
+
 /// cron mails each warning, so those that are meant for the log of a sidecar are left out.
 pub(super) fn parse_target(
     from: &Flag<Source>,
@@ -44,6 +55,7 @@ pub(super) fn parse_target(
     identity: &Flag<Identity>,
     flags: &StoreFlags,
     environment: &ProcessEnvironment,
+    unknown_namespace: UnknownNamespace,
     faults: &mut Faults,
 ) -> Option<Target> {
     let signs = StoreSigns::of(flags, &[&flags.lock.lock]);
@@ -60,6 +72,11 @@ pub(super) fn parse_target(
             let store = store?;
             if let Some(folder) = store.description().folder() {
                 flags.lock.stores.file.warn_job(folder, faults);
+            } else if flags.guesses_namespace(&environment.store) {
+                match unknown_namespace {
+                    UnknownNamespace::Refuse => faults.push(&[], UNKNOWN_NAMESPACE),
+                    UnknownNamespace::Warn => faults.warn(UNKNOWN_NAMESPACE.into()),
+                }
             }
             refuse_unused_kubeconfig(flags, &*store, faults);
             Some(Target::Store { store, identity: identity? })

@@ -10,8 +10,9 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use support::etcd::EtcdOptions;
 use support::process::Process;
-use support::sidecar::LockStore;
+use support::sidecar::{Lock, LockStore};
 use support::{Sidecar, wait_for};
 use tempfile::TempDir;
 
@@ -121,6 +122,13 @@ fn wrong_settings_are_refused_before_the_lock_is_taken() -> Result<()> {
     };
     expect(command(&[&"x".repeat(201), "--", "true"]), 64, "use 1 to 200 bytes")?;
     expect(command(&["name", "--lease-ttl", "1m", "--", "true"]), 64, "has no effect when a sidecar is asked")?;
+    let mut in_pod =
+        command(&["name", "--election", "web", "--etcd-endpoints", "http://127.0.0.1:1", "--wait", "0s", "--", "true"]);
+    in_pod.env("KUBERNETES_SERVICE_HOST", "127.0.0.1");
+    // The tests themselves may run in a pod with a token.
+    if !fs::exists("/var/run/secrets/kubernetes.io/serviceaccount/namespace")? {
+        expect(in_pod, 64, "--namespace: is missing")?;
+    }
     expect(command(&["name", "echo", "hi"]), 64, "write the command after --")?;
     expect(command(&["name"]), 64, "COMMAND: is missing")?;
     expect(command(&["name", "--", "/no/such/program"]), 127, "/no/such/program")?;
@@ -164,6 +172,20 @@ fn a_command_that_exits_with_0_after_its_lock_was_lost_has_not_succeeded() -> Re
     sidecar.restart()?;
     ensure!(holder.wait_exit(PATIENCE)?.code() == Some(75));
     Ok(())
+}
+
+#[tokio::test]
+async fn a_command_that_is_stopped_in_an_outage_of_the_store_names_the_cause() -> Result<()> {
+    let (mut store, folder) = (LockStore::start(Lock::Etcd, EtcdOptions::default()).await?, TempDir::new()?);
+    let mut command = bellwether();
+    command.args(["lock", "name", "--election", "test"]).args(store.arguments());
+    command.args(["--", "/bin/sh", "-c", "touch started; exec sleep 1000"]).current_dir(&folder);
+    std::thread::scope(|scope| {
+        let holder = scope.spawn(|| expect(command, 75, "etcd: http://127.0.0.1:"));
+        wait_for("the command", PATIENCE, || Ok(folder.path().join("started").exists()))?;
+        store.kill()?;
+        holder.join().expect("it does not panic")
+    })
 }
 
 /// Each step takes long enough that two at a time would write the same number.

@@ -73,8 +73,8 @@ pub enum CommandAction {
     Stop,
     /// Tell a person why it has not started yet.
     Warn(String),
-    /// This replica has held the lock during the first request. A person at a terminal wants to know that.
-    WaitsFor(String),
+    /// Why it waits, although nothing is wrong. This comes only once.
+    Waits(String),
     /// End the process.
     Exit(CommandResult),
 }
@@ -86,6 +86,8 @@ pub enum CommandResult {
     Ended(u8),
     /// It was stopped before its end, for this reason.
     Lost(String),
+    /// It was stopped, because the answers became too short. No reply has said why.
+    NotRenewed,
     /// It was not started, because this replica holds the lock.
     Held(String),
     /// It was not started, because there was no answer. This is why.
@@ -139,7 +141,7 @@ struct Taking {
     /// Since when nothing has been known.
     unknown_since: Option<Instant>,
     has_warned: bool,
-    knows_holder: bool,
+    has_told_wait: bool,
 }
 
 impl LockCommand {
@@ -151,7 +153,7 @@ impl LockCommand {
             settled_by: None,
             unknown_since: None,
             has_warned: false,
-            knows_holder: false,
+            has_told_wait: false,
         });
         let mut command = Self { of, phase, request: RequestState::Due(now.boot), actions: VecDeque::new() };
         command.handle_timeout(now);
@@ -232,8 +234,8 @@ impl LockCommand {
             }
             Heard::Refused(why) => return self.actions.push_back(CommandAction::Exit(CommandResult::Refused(why))),
             Heard::Held(holder) => {
-                self.actions.extend((!taking.knows_holder).then_some(CommandAction::WaitsFor(holder)));
-                return self.ask_again(sent, Taking { unknown_since: None, knows_holder: true, ..taking });
+                self.tell_wait(&mut taking, format!("{holder} holds the lock"));
+                return self.ask_again(sent, Taking { unknown_since: None, ..taking });
             }
             Heard::Over => return self.ask_again(sent, taking),
             Heard::Unknown(why, ends_in) => (why, ends_in),
@@ -245,10 +247,18 @@ impl LockCommand {
             return self.release(now, CommandResult::Unknown(why));
         }
         let unknown_for = now.boot.since(*taking.unknown_since.get_or_insert(sent.boot));
-        if ends_in.is_none() && unknown_for >= WARN_AFTER && !std::mem::replace(&mut taking.has_warned, true) {
+        if ends_in.is_some() {
+            self.tell_wait(&mut taking, why);
+        } else if unknown_for >= WARN_AFTER && !std::mem::replace(&mut taking.has_warned, true) {
             self.actions.push_back(CommandAction::Warn(why));
         }
         self.ask_again(sent, taking);
+    }
+
+    fn tell_wait(&mut self, taking: &mut Taking, why: String) {
+        if !std::mem::replace(&mut taking.has_told_wait, true) {
+            self.actions.push_back(CommandAction::Waits(why));
+        }
     }
 
     fn ask_again(&mut self, sent: ClockReading, taking: Taking) {
@@ -265,7 +275,7 @@ impl LockCommand {
             (Some(code), _) => CommandResult::Ended(code),
             (None, _) if !running.times.until.passed(now) => CommandResult::Lost("its guardian has died".into()),
             (None, Some(why)) => CommandResult::Lost(format!("its lock could not be kept: {why}")),
-            (None, None) => CommandResult::Lost("its lock was not renewed in time".into()),
+            (None, None) => CommandResult::NotRenewed,
         };
         self.release(now, result);
     }
@@ -350,7 +360,7 @@ mod tests {
     fn without_a_wait_it_still_awaits_a_doubt_that_ends_but_not_for_ever() {
         let mut command = LockCommand::new(at(0), 1, Some(Duration::ZERO));
         let doubt = || Heard::Unknown("silent".into(), Some(Duration::from_secs(15)));
-        assert_eq!(hear(&mut command, 0, doubt()), None);
+        assert_eq!(hear(&mut command, 0, doubt()), Some(CommandAction::Waits("silent".into())));
         assert_eq!(hear(&mut command, 15_000, doubt()), None);
         assert_eq!(hear(&mut command, 18_000, doubt()), Some(CommandAction::Ask(Wish::Release)));
     }

@@ -26,9 +26,10 @@ pub(super) struct LockAsker {
     owner: Owner,
     backend: Backend,
     failure: LastFailure,
+    failure_before_release: Cell<Option<String>>,
 }
 
-/// The last failure since the last request.
+/// Shared by the requests and the own session.
 type LastFailure = Rc<Cell<Option<String>>>;
 
 enum Backend {
@@ -73,11 +74,22 @@ impl LockAsker {
         };
         let owner = Owner::parse(&format!("{random:032x}")).expect("it has 32 digits");
         let failure = LastFailure::default();
-        (Self { name: config.name.clone(), owner, backend, failure: Rc::clone(&failure) }, OwnSession(driver, failure))
+        (
+            Self {
+                name: config.name.clone(),
+                owner,
+                backend,
+                failure: Rc::clone(&failure),
+                failure_before_release: Cell::default(),
+            },
+            OwnSession(driver, failure),
+        )
     }
 
     pub(super) async fn ask(&self, wish: Wish) -> Heard {
-        self.failure.set(None);
+        if wish == Wish::Release {
+            self.failure_before_release.set(self.failure.take());
+        }
         let heard = match &self.backend {
             Backend::Store(client, _) => {
                 client.ask(Request { name: self.name.clone(), owner: self.owner.clone(), wish }).await.into()
@@ -97,6 +109,15 @@ impl LockAsker {
     /// Why the last request, which was the release, may have had no effect.
     pub(super) fn failure_of_release(&self) -> Option<String> {
         self.failure.take()
+    }
+
+    /// Why the session was not renewed, or where to read that.
+    pub(super) fn failure_of_renewal(&self) -> String {
+        match (&self.backend, self.failure_before_release.take()) {
+            (Backend::Sidecar(..), _) => "the sidecar's log says why".into(),
+            (Backend::Store(..), Some(why)) => format!("the last failure was: {why}"),
+            (Backend::Store(..), None) => "the store was slow, or this process was paused".into(),
+        }
     }
 
     async fn ask_sidecar(

@@ -78,7 +78,7 @@ async fn start(config: &LockConfig) -> Result<Exit, StartError> {
     if let (CommandResult::Ended(_), Some(why)) = (&result, asker.failure_of_release()) {
         say(config, &format!("has ended, but its lock may stay taken until it expires: {why}"));
     }
-    let exit = exit(config, result);
+    let exit = exit(config, &asker, result);
     // A shell stops its script after Ctrl-C only if the child has died of it. The first process of a container cannot.
     if is_interrupted && exit == Exit::of_signal(SIGINT) && std::process::id() != 1 {
         emulate_default_handler(SIGINT).ok();
@@ -111,10 +111,11 @@ async fn drive(
                 (CommandAction::Stop, Some(work)) => work.stop(),
                 (CommandAction::Extend(_) | CommandAction::Signal(_) | CommandAction::Stop, None) => {}
                 (CommandAction::Warn(why), _) => say(config, &format!("is not started yet: {why}")),
-                (CommandAction::WaitsFor(holder), _) if io::stderr().is_terminal() => {
-                    say(config, &format!("waits: {holder} holds the lock"));
+                // cron would mail this.
+                (CommandAction::Waits(why), _) if config.is_in_pod || io::stderr().is_terminal() => {
+                    say(config, &format!("waits: {why}"));
                 }
-                (CommandAction::WaitsFor(_), _) => {}
+                (CommandAction::Waits(_), _) => {}
                 (CommandAction::Exit(result), _) => return result,
             }
         }
@@ -163,7 +164,7 @@ fn start_command(
     started.map_err(|error| print_error(&format!("error: the command cannot be started: {error}\n"))).ok()
 }
 
-fn exit(config: &LockConfig, result: CommandResult) -> Exit {
+fn exit(config: &LockConfig, asker: &LockAsker, result: CommandResult) -> Exit {
     let (exit, words) = match (result, config.conflict_exit_code) {
         (CommandResult::Ended(code), _) | (CommandResult::Held(_), Some(code)) => return Exit::Command(code),
         (CommandResult::Signal(number), _) => return Exit::of_signal(number),
@@ -178,6 +179,10 @@ fn exit(config: &LockConfig, result: CommandResult) -> Exit {
         (CommandResult::Unknown(why), _) => (Exit::CannotStart, format!("was not started: {why}")),
         (CommandResult::Refused(why), _) => (Exit::Configuration, format!("was not started: {why}")),
         (CommandResult::Lost(why), _) => (Exit::CannotStart, format!("was stopped, because {why}")),
+        (CommandResult::NotRenewed, _) => {
+            let why = asker.failure_of_renewal();
+            (Exit::CannotStart, format!("was stopped, because its lock was not renewed in time; {why}"))
+        }
     };
     say(config, &words);
     exit

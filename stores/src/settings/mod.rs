@@ -96,6 +96,12 @@ impl StoreFlags {
         self.lock.parse_refusing(Setting::is_typed, &self.cluster.kubeconfig, environment, faults)
     }
 
+    /// Whether this container of a pod has no token, and so takes `default` for its namespace. Others take the pod's.
+    pub fn guesses_namespace(&self, environment: &StoreEnvironment) -> bool {
+        let is_named = self.lock.namespace.is_set() || self.lock.stores.etcd.lock_key.is_set();
+        environment.in_cluster && !is_named && !environment.namespace_file.exists()
+    }
+
     /// The flags that choose a store or reach it: all but the election's name and namespace.
     pub fn of_stores(&self) -> Vec<&Setting> {
         let mut all: Vec<_> = self.lock.stores.all().into_iter().map(|store| store.settings()).collect();
