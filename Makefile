@@ -162,14 +162,14 @@ generate: ## Update the generated files that `make lint` compares: the charts' v
 
 .PHONY: bench
 bench: image-binary ## Compare with peers in over an hour: updates docs/benchmarks.md, writes target/bench/report.md (ARGS=--quick: short test; ARGS=--help)
-	@$(WITH) protoc etcd-3.6 kubernetes electors postgres shedlock faults peers clients -- env BELLWETHER_BIN=$(STATIC_PROGRAM) \
+	@$(WITH) protoc etcd-3.6 kubernetes electors postgres shedlock faults peers clients redis-server -- env BELLWETHER_BIN=$(STATIC_PROGRAM) \
 	  cargo run --quiet --locked --profile measure --package compare -- $(ARGS)
 
 # The program that measures is built like the tests, so that no further profile has to be compiled.
 .PHONY: bench-locks
 bench-locks: image-binary ## Compare the locks and ShedLock in six minutes: writes target/bench/partial/report.md (ARGS=--quick: short test)
 	@$(WITH) protoc -- cargo build --quiet --locked --workspace --features sabotage --bin compare
-	@$(WITH) etcd-3.6 kubernetes electors postgres shedlock -- env BELLWETHER_BIN=$(STATIC_PROGRAM) \
+	@$(WITH) etcd-3.6 kubernetes electors postgres shedlock peers redis-server -- env BELLWETHER_BIN=$(STATIC_PROGRAM) \
 	  $${CARGO_TARGET_DIR:-target}/debug/compare --only locks $(ARGS)
 
 .PHONY: bench-push

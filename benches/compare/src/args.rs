@@ -69,6 +69,8 @@ pub enum Part {
     Locks,
     /// The leader port and HAProxy
     Port,
+    /// Locks by name and their peers
+    Names,
 }
 
 /// The commands that only this program itself uses.

@@ -24,7 +24,7 @@ impl EtcdCounters {
     /// # Errors
     /// When etcd does not answer.
     pub fn read(etcd: SocketAddr) -> Result<Self> {
-        let text = HttpClient::new(etcd, WAIT_TIMEOUT).get("/metrics").context("cannot read etcd's /metrics")?.text();
+        let text = metrics(etcd)?;
         let kv = r#"grpc_method="Txn",grpc_service="etcdserverpb.KV""#;
         let lease = r#"grpc_method="LeaseKeepAlive""#;
         Ok(Self {
@@ -51,6 +51,15 @@ impl EtcdCounters {
             watch_events: self.watch_events - then.watch_events,
         }
     }
+}
+
+/// All messages of clients until now, also those in streams.
+pub fn requests(etcd: SocketAddr) -> Result<f64> {
+    Ok(sum(&metrics(etcd)?, "grpc_server_msg_received_total", ""))
+}
+
+fn metrics(etcd: SocketAddr) -> Result<String> {
+    Ok(HttpClient::new(etcd, WAIT_TIMEOUT).get("/metrics").context("cannot read etcd's /metrics")?.text())
 }
 
 /// The sum of all series with this name whose labels contain this text.

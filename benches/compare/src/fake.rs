@@ -15,6 +15,7 @@ use crate::floor::Floor;
 use crate::growth::{GrowthResult, Size};
 use crate::load::Connections;
 use crate::locks::{LockResult, Locks};
+use crate::names::{FreeLock, HeldNames, Names, Rate};
 use crate::poll::{HighestRate, Polls, RateLatencies, Server};
 use crate::port::PortResult;
 use crate::postgres::DatabaseLoad;
@@ -30,6 +31,7 @@ pub fn results() -> Results {
         deletion: Deletion { to_event: times(2.0), to_503: times(3.0) },
         dead_heir: vec![(Bellwether, times(600.0))],
         locks: Some(locks()),
+        names: Some(names()),
         polls: Some(polls()),
         costs: Some(costs()),
         growth: vec![growth(1, 3, 4.0), growth(1, 1000, 14.0), growth(1000, 3, 9.0)],
@@ -84,6 +86,23 @@ fn locks() -> Locks {
         load: Some(DatabaseLoad { connections: 6, statements: 500.0, commits: 12.0 }),
     };
     Locks { postgres_version: "15".into(), results: [Bellwether, BellwetherPostgres].map(result).into() }
+}
+
+fn names() -> Names {
+    let rate = |per_second| Rate { per_second, smallest_share: 0.9 };
+    let held = |(names, seconds, kibibytes, requests_per_minute): (_, _, u64, _)| HeldNames {
+        names,
+        took: Duration::from_secs(seconds),
+        bytes: kibibytes << 10,
+        requests_per_minute,
+    };
+    Names {
+        free: vec![FreeLock { name: "Bellwether on etcd".into(), times: times(1.2), floor: Some(times(1.0)) }],
+        own_names: [3000.0, 2000.0].map(rate),
+        one_name: [300.0, 400.0].map(rate),
+        commands: [10.0, 20.0].map(times),
+        held: [(1, 0, 0, 50.0), (1000, 1, 1250, 55.0), (10_000, 11, 10_000, 60.0)].map(held),
+    }
 }
 
 fn polls() -> Polls {

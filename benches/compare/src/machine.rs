@@ -121,6 +121,8 @@ pub fn versions(programs: &Programs) -> Result<Vec<(String, String)>> {
         ("ShedLock", shedlock_version(programs)?),
         ("wrk", word_after(&wrk, "wrk ")),
         ("HAProxy", word_after(&said(Command::new("haproxy").arg("-v"))?, "version ")),
+        ("Redis", word_after(&said(Command::new("redis-server").arg("--version"))?, "v=")),
+        ("etcdctl", word_after(&said(Command::new("etcdctl").arg("version"))?, "version: ")),
     ];
     let main_module = |info: &str| word_after(info, &format!("\tmod\t{}\t", word_after(info, "\tmod\t")));
     let nais = nais.map(|info| ("nais/elector", main_module(&info)));

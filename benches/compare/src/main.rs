@@ -23,6 +23,7 @@ mod lock_tables;
 mod locks;
 mod machine;
 mod markdown;
+mod names;
 mod page;
 mod page_tables;
 mod plot;
@@ -89,6 +90,7 @@ fn measure(args: &Args) -> Result<Results> {
             Part::Growth => grow(args, &programs, &mut results)?,
             Part::ApiServer => results.api_load = api_load::measure(&programs, args.choose(api_load::AMOUNTS))?,
             Part::Port => results.port = port::measure(&programs, args.choose(port::AMOUNTS))?,
+            Part::Names => results.names = Some(names::measure(&programs, args.choose(names::AMOUNTS))?),
             Part::Locks => results.locks = Some(locks::measure(&programs, args.choose(locks::AMOUNTS))?),
         }
         // A part that is measured again does not change how long the whole run took.

@@ -15,7 +15,7 @@ use crate::markdown::{Row, percentile, table};
 use crate::poll::Polls;
 use crate::results::Results;
 use crate::stats::{Times, mebibytes, megabytes, three_digits, whole, written};
-use crate::{lock_tables, port, tables};
+use crate::{lock_tables, names, port, tables};
 
 /// The electors of the page, in the order of its rows.
 const ELECTORS: [Elector; 10] = [
@@ -36,7 +36,7 @@ pub fn all(results: &Results) -> Option<Vec<(&'static str, String)>> {
     let (locks, crashes) = (results.locks.as_ref()?, &results.failover.crash);
     // The smallest size, and those with a thousand replicas or more.
     let sizes = results.growth.iter().filter(|it| !(4..1000).contains(&it.size.processes()));
-    let all = vec![
+    let mut all = vec![
         ("machine", machine(results, locks)),
         ("time without a leader", failovers(&results.failover.on_disk()?.trials, crashes, locks)),
         ("answers", answers(results.polls.as_ref()?)),
@@ -46,6 +46,7 @@ pub fn all(results: &Results) -> Option<Vec<(&'static str, String)>> {
         ("load on PostgreSQL", lock_tables::load(&locks.results)),
         ("leader port", port::rates(&results.port)),
     ];
+    all.extend(names::tables::all(results.names.as_ref()?));
     (!crashes.is_empty() && all.iter().all(|(_, text)| !text.is_empty())).then_some(all)
 }
 

@@ -9,6 +9,8 @@ use crate::elector::Elector::{
 use crate::failover::{Failover, Origin, Trials};
 use crate::growth::Size;
 use crate::load::Connections;
+use crate::names::Names;
+use crate::names::tables::ratio;
 use crate::poll::{Polls, Server};
 use crate::results::Results;
 use crate::stats::{mebibytes, three_digits};
@@ -91,6 +93,9 @@ pub fn of(results: &Results) -> Vec<Requirement> {
             all.ratio(&what, AtLeast(if it.protocol == "tcp" { 1.0 } else { 0.8 }), Some(*ours), Some(*haproxy));
         }
     }
+    if let Some(names) = &results.names {
+        all.names(names);
+    }
     all.0
 }
 
@@ -170,6 +175,42 @@ impl Requirements {
         self.add("idle leader, CPU: Bellwether", AtMost(0.05), cpu, " % of a core");
     }
 
+    fn names(&mut self, names: &Names) {
+        for it in &names.free {
+            let what = format!("take and release a free lock, median: {} ÷ two conditional writes", it.name);
+            self.add(&what, AtMost(1.3), it.floor.as_ref().and_then(|floor| ratio(&it.times, floor)), " ×");
+        }
+        // Go's queue needs one write less for a handover.
+        for (what, least, rates) in [("a name each", 1.0, names.own_names), ("one name", 0.5, names.one_name)] {
+            let [ours, go] = rates.map(|it| Some(it.per_second));
+            self.ratio(&format!("locks per second, {what}: Bellwether ÷ Go's Mutex"), AtLeast(least), ours, go);
+        }
+        self.add(
+            "one name: the smallest share ÷ a fair one",
+            AtLeast(0.5),
+            Some(names.one_name[0].smallest_share),
+            " ×",
+        );
+        let [ours, etcdctl] = &names.commands;
+        self.add("lock -- true, median: Bellwether ÷ etcdctl", AtMost(1.0), ratio(ours, etcdctl), " ×");
+        let [one, many, _] = names.held.map(|it| Some(it.requests_per_minute));
+        self.ratio("requests to etcd while names are held: 1,000 ÷ 1", AtMost(1.2), many, one);
+        let [_, many, most] = names.held;
+        self.add(
+            "memory of each held name",
+            AtMost(2.0),
+            Some(mebibytes(most.bytes) * 1024.0 / f64::from(most.names)),
+            " KiB",
+        );
+        self.ratio(
+            "memory of held names: 10,000 ÷ 1,000",
+            AtMost(12.0),
+            Some(mebibytes(most.bytes)),
+            Some(mebibytes(many.bytes)),
+        );
+        self.add("time to take names: 10,000 ÷ 1,000", AtMost(12.0), Some(most.took.div_duration_f64(many.took)), " ×");
+    }
+
     fn growth(&mut self, results: &Results) {
         let on_etcd = |candidates| results.growth.iter().find(move |it| it.size == Size { elections: 1, candidates });
         let median = |candidates| Some(on_etcd(candidates)?.trials.times(Origin::Signal).median()?.as_secs_f64());
@@ -210,7 +251,12 @@ mod tests {
         assert_eq!(measured[10..14], ["2.00", "1.60", "0.500", "0.900"], "polls");
         assert_eq!(measured[14..19], ["0.333", "6.00", "0.294", "5.00", "0.020"], "costs");
         assert_eq!(measured[19..23], ["3.50", "8.00", "5.00", "1.10"], "growth");
-        assert_eq!(measured[23..], ["2.00"], "leader port");
+        assert_eq!(measured[23..24], ["2.00"], "leader port");
+        assert_eq!(
+            measured[24..],
+            ["1.20", "1.50", "0.750", "0.900", "0.500", "1.10", "1.00", "8.00", "11.0"],
+            "names"
+        );
         assert!(of(&Results::default()).is_empty());
     }
 

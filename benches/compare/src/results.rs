@@ -14,6 +14,7 @@ use crate::failover::Failover;
 use crate::growth::GrowthResult;
 use crate::locks::Locks;
 use crate::machine::Machine;
+use crate::names::Names;
 use crate::poll::Polls;
 use crate::port::PortResult;
 use crate::stats::Times;
@@ -51,6 +52,9 @@ pub struct Results {
     /// The leader port, by protocol.
     #[serde(default)]
     pub port: Vec<PortResult>,
+    /// Locks by name.
+    #[serde(default)]
+    pub names: Option<Names>,
     /// The sizes that the machine could not handle, and why.
     pub left_out: Vec<String>,
     /// The parts that were measured again later.
