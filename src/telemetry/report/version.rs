@@ -25,7 +25,7 @@ pub(super) fn advise(endpoint: &str, version: &str) {
             endpoint,
             version,
             "this etcd can revoke a lease that is alive (etcd issue 15247), and two sidecars can then lead for the \
-             delay of one watch event; upgrade to {RECOMMENDED}"
+             delay of one watch event, or hold a lock by name for a lease; upgrade to {RECOMMENDED}"
         ),
         Advice::Unknown => info!(endpoint, version, "etcd's version is not known to this program"),
     }

@@ -9,7 +9,7 @@ use crate::Moment;
 
 /// The lease of runs with bounds. It is renewed every 1.67 s, with attempts of 0.83 s and a margin of 1 s. That leaves
 /// enough time for the delays of a busy machine, and ten minutes have room for about fifty takeovers.
-const LEASE_TTL: Duration = Duration::from_secs(5);
+pub(super) const LEASE_TTL: Duration = Duration::from_secs(5);
 /// The lease, and how long a takeover after `kill -9` may take in addition.
 const EXPIRY: Duration = LEASE_TTL.saturating_add(Duration::from_secs(2));
 /// Six election timeouts of etcd: votes can be split, and one more attempt follows.

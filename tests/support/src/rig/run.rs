@@ -7,7 +7,7 @@ use std::{fs, mem, thread};
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::fault::{Area, Needs, Strike, bound};
+use super::fault::{Area, LEASE_TTL, Needs, Strike, bound};
 use super::judge::{Findings, OverlapTime};
 use super::lane::Lane;
 use super::{Fault, Plan, Rig, Scenario, report};
@@ -192,6 +192,10 @@ impl Run<'_> {
         let begin = Moment::now();
         strike_and_repair(rig, faults)?;
         let healed = Moment::now();
+        if rig.struck.iter().any(|strike| strike.revokes_late) {
+            // The owners of locks by name keep their answers for up to a lease, and that belongs to this trial.
+            thread::sleep(LEASE_TTL);
+        }
         rig.settle()?;
         rig.settle_locks()?;
         S::check(rig)?;
