@@ -98,7 +98,7 @@ fn names() -> Names {
     };
     Names {
         free: vec![FreeLock { name: "Bellwether on etcd".into(), times: times(1.2), floor: Some(times(1.0)) }],
-        own_names: [3000.0, 2000.0].map(rate),
+        a_name_each: [3000.0, 2000.0].map(rate),
         one_name: [300.0, 400.0].map(rate),
         commands: [10.0, 20.0].map(times),
         held: [(1, 0, 0, 50.0), (1000, 1, 1250, 55.0), (10_000, 11, 10_000, 60.0)].map(held),

@@ -181,7 +181,7 @@ impl Requirements {
             self.add(&what, AtMost(1.3), it.floor.as_ref().and_then(|floor| ratio(&it.times, floor)), " ×");
         }
         // Go's queue needs one write less for a handover.
-        for (what, least, rates) in [("a name each", 1.0, names.own_names), ("one name", 0.5, names.one_name)] {
+        for (what, least, rates) in [("a name each", 1.0, names.a_name_each), ("one name", 0.5, names.one_name)] {
             let [ours, go] = rates.map(|it| Some(it.per_second));
             self.ratio(&format!("locks per second, {what}: Bellwether ÷ Go's Mutex"), AtLeast(least), ours, go);
         }

@@ -44,7 +44,7 @@ pub struct Amount {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Names {
     pub free: Vec<FreeLock>,
-    pub own_names: [Rate; 2],
+    pub a_name_each: [Rate; 2],
     pub one_name: [Rate; 2],
     pub commands: [Times; 2],
     /// One name, a thousand, and ten thousand.
@@ -54,7 +54,7 @@ pub struct Names {
 pub fn measure(programs: &Programs, amount: Amount) -> Result<Names> {
     Ok(Names {
         free: free::measure(programs, amount)?,
-        own_names: rates::own_names(programs, amount)?,
+        a_name_each: rates::a_name_each(programs, amount)?,
         one_name: rates::one_name(programs, amount)?,
         commands: commands(programs, amount)?,
         held: held::measure(programs, amount)?,

@@ -24,7 +24,7 @@ pub struct Rate {
     pub smallest_share: f64,
 }
 
-pub(super) fn own_names(programs: &Programs, amount: Amount) -> Result<[Rate; 2]> {
+pub(super) fn a_name_each(programs: &Programs, amount: Amount) -> Result<[Rate; 2]> {
     let etcd = new_etcd()?;
     let sidecar = sidecar_on(&etcd, programs, 0)?;
     let owners: Vec<_> = (0..OWNERS).map(|owner| (&sidecar, format!("import-{owner}"))).collect();
