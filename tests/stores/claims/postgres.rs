@@ -9,7 +9,7 @@ use futures_util::StreamExt as _;
 use support::postgres::{PASSWORD, PgBouncer, PoolMode, Postgres, USER, url_of};
 use tokio::time::timeout;
 
-use super::{Client, LEASE, session_record, slot};
+use super::{Client, session_record, slot};
 use crate::PATIENCE;
 
 /// A process of the election `web`. Its password is in the folder of `server`.
