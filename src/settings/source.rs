@@ -45,8 +45,8 @@ pub(super) enum UnknownNamespace {
     Warn,
 }
 
-const UNKNOWN_NAMESPACE: &str = "--namespace: is missing, and this container has no service account token that tells \
-    the pod's. With \"default\" it would not exclude containers that have a token; give all of them the same --namespace";
+const UNKNOWN_NAMESPACE: &str = "--namespace: is missing, and this container has no service account token to read it \
+    from. It would use \"default\", but containers with a token use their pod's; set it to the one that the others use";
 
 /// cron mails each warning, so those that are meant for the log of a sidecar are left out.
 pub(super) fn parse_target(
