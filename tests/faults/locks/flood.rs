@@ -15,7 +15,7 @@ use crate::group::in_parallel;
 const LEASE: [&str; 2] = ["--lease-ttl", "5s"];
 /// Four leases.
 const FLOOD_TIME: Duration = Duration::from_secs(20);
-/// Nearly all that the local API allows. Each sends its next request as soon as it has an answer.
+/// The local API keeps so many with any limit of open files. Each sends its next request as soon as it has an answer.
 const CONNECTIONS: usize = LocalApi::LIMITS.connections - 8;
 
 /// Returns the status of each take.
