@@ -53,11 +53,12 @@ if runs faults "$@" || runs conformance "$@" || [[ " $* " == *" --lib "* ]]; the
 if [[ $profile != check ]] && runs faults "$@"; then tools+=("$kubernetes?" "$postgres"); fi
 if [[ $profile == soak ]] && runs faults "$@"; then tools+=('released?'); fi
 if runs manifests "$@"; then tools+=('kubectl?'); fi
-if [[ $profile == release ]]; then tools+=('helm?' 'faults?' 'wheel?' 'crane?'); fi
+if [[ $profile == release ]]; then tools+=('helm?' 'faults?' 'wheel?' 'npm?' 'crane?'); fi
 if runs peers "$@"; then tools+=('peers?' 'faults?'); fi
 if runs postgres "$@" || runs peers "$@" || runs conformance "$@" || runs once "$@" || runs work "$@"; then tools+=("$postgres"); fi
 if runs stores "$@"; then tools+=("$kubernetes?" "$postgres"); fi
 if runs leader_port "$@"; then tools+=('released?' 'clients?' "$postgres"); fi
+if runs clients "$@"; then tools+=('npm?' 'recipes?' 'released?' 'redis-server?'); fi
 if runs once "$@"; then tools+=("$kubernetes?"); fi
 if runs postgres "$@" || runs stores "$@"; then tools+=('pgbouncer?'); fi
 nodes=no
