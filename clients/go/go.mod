@@ -1,0 +1,3 @@
+module bellwether.dev/clients/go
+
+go 1.22

@@ -1,0 +1,119 @@
+package bellwether
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// Work is what runs under a right. It must return soon after ctx is done, with nil or with ctx's error. Any other
+// error counts as a failure of the work.
+type Work = func(ctx context.Context, hold *Hold) error
+
+// Hold is a right that the work has: leadership, a lock, or a run of a job. Any goroutine may call its methods.
+type Hold struct {
+	// Term grows from one leading replica or holder of a lock to the next. Processes of one replica that lead in turn
+	// can have the same term. For a job it is the scheduled time in Unix seconds.
+	Term uint64
+	// Epoch is the sidecar's --epoch, and 0 for a job. Compare it before the term.
+	Epoch uint64
+	// Index says which place of a lock with [Of] this is, from 0.
+	Index int
+
+	mutex    sync.Mutex
+	deadline time.Time
+	// The hold ends this long before the deadline, so that the work has time to stop.
+	margin time.Duration
+	// Why the hold has ended. The first reason stays.
+	ended   error
+	expired error
+	signal  context.CancelCauseFunc
+}
+
+// grant is what one answer promises.
+type grant struct {
+	term, epoch uint64
+	index       int
+	from        time.Time
+	validity    time.Duration
+}
+
+func (a answer) grant() grant {
+	return grant{*a.Term, a.Epoch, a.Index, a.sent.Add(a.Waited.duration()), a.ValidFor.duration()}
+}
+
+func (g grant) deadline() time.Time { return g.from.Add(g.validity) }
+
+func (g grant) margin() time.Duration { return g.validity / 4 }
+
+func (g grant) isUsable() bool { return time.Until(g.deadline()) > g.margin() }
+
+// Valid says whether the work may go on. It reads the clock, so it is right even straight after a pause of the
+// process. Once it is false, it stays false.
+func (h *Hold) Valid() bool { return h.Remaining() > 0 }
+
+// Remaining is the time in which nobody else can get the right, or 0 if the hold is not valid.
+func (h *Hold) Remaining() time.Duration {
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	return h.remaining()
+}
+
+// remaining ends a hold whose time is over. The caller has the mutex.
+func (h *Hold) remaining() time.Duration {
+	left := time.Until(h.deadline)
+	if left <= h.margin {
+		h.endFor(h.expired)
+		return 0
+	}
+	if h.ended != nil {
+		return 0
+	}
+	return left
+}
+
+func (h *Hold) endFor(reason error) {
+	// A test of an application may pass a zero Hold to its work.
+	if h.ended == nil && h.signal != nil {
+		h.ended = reason
+		h.signal(reason)
+	}
+}
+
+// end returns the reason that counts, which may be an earlier one.
+func (h *Hold) end(reason error) error {
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	if h.remaining() > 0 {
+		h.endFor(reason)
+	}
+	return h.ended
+}
+
+func (h *Hold) extend(g grant) {
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	if h.remaining() > 0 {
+		h.deadline, h.margin = later(h.deadline, g.deadline()), max(h.margin, g.margin())
+	}
+}
+
+// watch ends the hold on time, also while a request hangs. It returns whether the hold has expired.
+func (h *Hold) watch(ctx context.Context) bool {
+	for {
+		h.mutex.Lock()
+		left, ended := h.remaining()-h.margin, h.ended
+		h.mutex.Unlock()
+		if ended != nil || ctx.Err() != nil {
+			return ended == h.expired
+		}
+		sleep(ctx, left)
+	}
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}

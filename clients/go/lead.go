@@ -1,0 +1,116 @@
+package bellwether
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+// A shorter answer comes just before a lease ends. Work that started then would have to stop at once.
+const shortestLeadership = 100 * time.Millisecond
+
+// Lead waits until this process leads, and runs work. Of all processes on the leading replica, one leads at a time.
+//
+// To lose the leadership is no error: the work's context is cancelled, and Lead runs the work again when this process
+// leads again. Lead returns when the work returns while it still leads, when the work fails, or when ctx is done.
+//
+// Its own errors are [ErrSetting], and [ErrUnavailable] if the sidecar has never answered.
+func Lead(ctx context.Context, work Work) error { return defaultSidecar.Lead(ctx, work) }
+
+// Lead is [Lead] with this sidecar.
+func (s *Sidecar) Lead(ctx context.Context, work Work) error {
+	c, err := s.newCall("leadership", work)
+	if err != nil {
+		return err
+	}
+	for {
+		if how, err := c.run(ctx, &leadership{call: c, owner: newUUID()}, work); how != lost {
+			return err
+		}
+	}
+}
+
+type leadership struct {
+	*call
+	owner string
+	// The version of the last answer. Without it, the next answer comes at once.
+	seen string
+	// Whether the sidecar had no room for the last request to wait.
+	isCrowded bool
+}
+
+func (l *leadership) poll(ctx context.Context, wait time.Duration) (answer, error) {
+	query := url.Values{"owner": {l.owner}}
+	if l.seen == "" {
+		wait = 0
+	} else {
+		query.Set("seen", l.seen)
+		query.Set("wait", inQuery(wait))
+	}
+	l.seen = ""
+	a, err := l.ask(ctx, http.MethodGet, "/leader?"+query.Encode(), wait+answerTimeout)
+	switch {
+	case err != nil:
+		return a, err
+	case a.Version == "" || a.Term == nil || a.status != http.StatusOK && a.status != http.StatusServiceUnavailable:
+		return a, l.failure(a)
+	case a.Owner != l.owner:
+		return a, l.tooOld()
+	}
+	l.seen, l.isCrowded = a.Version, a.retryAfter
+	return a, nil
+}
+
+func (l *leadership) take(ctx context.Context) (grant, error) {
+	for {
+		a, err := l.poll(ctx, longestWait)
+		if err == nil && a.status == http.StatusOK {
+			l.sidecar.answered.Store(l.address.text)
+			g := a.grant()
+			if g.validity < shortestLeadership {
+				err = fmt.Errorf("the answer is valid for only %v; the sidecar may not reach its store", g.validity)
+			} else if !g.isUsable() {
+				err = errTooLate
+			} else {
+				l.succeeded()
+				return g, nil
+			}
+			l.seen = "" // A better answer has the same version.
+		}
+		if err != nil {
+			err = l.retry(ctx, a.sent, err, retryPause, time.Time{})
+		} else if l.succeeded(); l.isCrowded {
+			err = sleep(ctx, retryPause)
+		}
+		if err != nil {
+			return grant{}, err
+		}
+	}
+}
+
+// renew waits in the sidecar and not here, so that it hears of a stand-down at once.
+func (l *leadership) renew(ctx context.Context, last grant) (grant, error) {
+	a, err := l.poll(ctx, max(last.validity/4, shortestRenewal))
+	switch {
+	case a.status == http.StatusServiceUnavailable:
+		return grant{}, newError(ErrLost, "leadership is lost: this process no longer leads")
+	case err != nil:
+		return grant{}, err
+	case *a.Term != last.term || a.Epoch != last.epoch:
+		return grant{}, newError(ErrLost, "leadership is lost: term %d is over", last.term)
+	}
+	return a.grant(), nil
+}
+
+func (l *leadership) pause(last grant, err error) time.Duration {
+	if err != nil {
+		return retryPause
+	} else if l.isCrowded {
+		return min(retryPause, last.untilRenewal())
+	}
+	return 0
+}
+
+func (l *leadership) giveBack(context.Context, ending) { l.release("/leader?owner=" + l.owner) }

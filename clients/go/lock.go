@@ -1,0 +1,173 @@
+package bellwether
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+)
+
+// The sidecar's defaults and limits.
+const (
+	defaultValidFor  = 5 * time.Second
+	shortestValidFor = 10 * time.Millisecond
+	longestValidFor  = time.Hour
+	longestLockName  = 200
+	mostHolders      = 1024
+)
+
+// After a holder is known to be dead, the sidecar still has to write to the store.
+const doubtSlack = time.Second
+
+// LockOption is a setting of [Lock].
+type LockOption func(*lock)
+
+// Wait limits how long [Lock] waits while others hold the lock. With 0 it does not wait. The default is no limit.
+// If a holder may have died, Lock waits until that is known, which can take one lease longer.
+func Wait(limit time.Duration) LockOption { return func(l *lock) { l.wait = &limit } }
+
+// Of lets up to this many hold the lock at a time, each with its own index. Use the same number everywhere.
+// It is 1 to 1,024, by default 1.
+func Of(holders int) LockOption { return func(l *lock) { l.of = holders } }
+
+// ValidFor says how long the lock stays taken after this process has died. It is 10 ms to 1 h, by default 5 s.
+// The sidecar grants no more than its lease.
+func ValidFor(validity time.Duration) LockOption { return func(l *lock) { l.validFor = validity } }
+
+// Lock waits for the lock with this name, runs work, and releases the lock. Any replica can take it, leader or not.
+// The name has 1 to 200 bytes. The lock is not re-entrant.
+//
+// Lock returns nil only if the work returned nil while it held the lock and ctx was not done. Its own errors are
+// [ErrSetting], [ErrUnavailable], [ErrBusy] and [ErrLost].
+func Lock(ctx context.Context, name string, work Work, options ...LockOption) error {
+	return defaultSidecar.Lock(ctx, name, work, options...)
+}
+
+// Lock is [Lock] with this sidecar.
+func (s *Sidecar) Lock(ctx context.Context, name string, work Work, options ...LockOption) error {
+	c, err := s.newCall(fmt.Sprintf("the lock %q", name), work)
+	if err != nil {
+		return err
+	}
+	// In a path, "+" is no space.
+	escaped := strings.ReplaceAll(url.QueryEscape(name), "+", "%20")
+	l := &lock{call: c, target: "/locks/" + escaped + "?owner=" + newUUID(), of: 1, validFor: defaultValidFor}
+	for _, option := range options {
+		if option != nil {
+			option(l)
+		}
+	}
+	if err := l.validate(name); err != nil {
+		return err
+	}
+	_, err = c.run(ctx, l, work)
+	return err
+}
+
+type lock struct {
+	*call
+	target   string
+	wait     *time.Duration
+	of       int
+	validFor time.Duration
+}
+
+func (l *lock) validate(name string) error {
+	var why string
+	switch {
+	case name == "" || len(name) > longestLockName || !utf8.ValidString(name) ||
+		strings.ContainsFunc(name, unicode.IsControl):
+		why = "the name is not valid; use 1 to 200 bytes of UTF-8 without control characters"
+	case l.wait != nil && *l.wait < 0:
+		why = fmt.Sprintf("Wait: %v is negative; use 0 for no wait, or leave it out for no limit", *l.wait)
+	case l.of < 1 || l.of > mostHolders:
+		why = fmt.Sprintf("Of: %d is out of range; use 1 to %d", l.of, mostHolders)
+	case l.validFor < shortestValidFor || l.validFor > longestValidFor:
+		why = fmt.Sprintf("ValidFor: %v is out of range; use 10 ms to 1 h", l.validFor)
+	default:
+		return nil
+	}
+	return newError(ErrSetting, "%s: %s", l.what, why)
+}
+
+// post returns no error for a grant and for the status that the caller expects as a refusal.
+func (l *lock) post(ctx context.Context, query string, wait time.Duration, refusal int) (answer, error) {
+	a, err := l.ask(ctx, http.MethodPost, l.target+query+"&valid_for="+inQuery(l.validFor), wait+answerTimeout)
+	isGrant := a.status == http.StatusOK && a.Term != nil && a.ValidFor > 0
+	if err == nil && !isGrant && (a.status != refusal || a.Error == "") {
+		err = l.failure(a)
+	}
+	return a, err
+}
+
+// waitLeft is how long the next request may wait.
+func (l *lock) waitLeft() time.Duration {
+	if l.wait == nil {
+		return longestWait
+	}
+	return min(max(*l.wait-time.Since(l.began), 0), longestWait)
+}
+
+func (l *lock) take(ctx context.Context) (grant, error) {
+	var limit time.Time
+	if l.wait != nil {
+		limit = l.began.Add(max(*l.wait, l.startTimeout))
+	}
+	hasDoubted := false
+	for {
+		wait := l.waitLeft()
+		isFirstContact := !l.hasAnswered()
+		if isFirstContact {
+			wait = 0 // Else an address that never answers would be noticed only after the wait.
+		}
+		a, err := l.post(ctx, fmt.Sprintf("&of=%d&wait=%s", l.of, inQuery(wait)), wait, http.StatusConflict)
+		if err == nil && a.status == http.StatusOK {
+			if a.grant().isUsable() {
+				l.succeeded()
+				return a.grant(), nil
+			}
+			l.sidecar.answered.Store(l.address.text)
+			err = errTooLate
+		}
+		// After the wait only one doubt counts. Else holders that die in turn could keep the caller for ever.
+		if a.KnownIn != nil && l.wait != nil && (!hasDoubted || l.waitLeft() > 0) {
+			limit, hasDoubted = later(limit, time.Now().Add(a.KnownIn.duration()+doubtSlack)), l.waitLeft() == 0
+		}
+		if err != nil {
+			err = l.retry(ctx, a.sent, err, retryPause, limit)
+		} else if l.succeeded(); l.waitLeft() == 0 {
+			busy := newError(ErrBusy, "%s is busy: %s; try later, or wait longer than %v", l.what, a.Error, *l.wait)
+			busy.Holder = a.Holder
+			err = busy
+		} else if !isFirstContact {
+			err = sleep(ctx, retryPause-time.Since(a.sent))
+		}
+		if err != nil {
+			return grant{}, err
+		}
+	}
+}
+
+func (l *lock) renew(ctx context.Context, last grant) (grant, error) {
+	a, err := l.post(ctx, fmt.Sprintf("&term=%d", last.term), 0, http.StatusPreconditionFailed)
+	if err != nil {
+		return grant{}, err
+	}
+	if a.status != http.StatusOK || *a.Term != last.term || a.Epoch != last.epoch {
+		return grant{}, newError(ErrLost, "%s is lost: the sidecar has ended term %d; see its log", l.what, last.term)
+	}
+	return a.grant(), nil
+}
+
+func (l *lock) pause(last grant, err error) time.Duration {
+	if err != nil {
+		return retryPause
+	}
+	return last.untilRenewal()
+}
+
+func (l *lock) giveBack(context.Context, ending) { l.release(l.target) }

@@ -1,0 +1,213 @@
+package bellwether
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+)
+
+// The sidecar's limits.
+const (
+	longestJobName = 63
+	shortestEvery  = 10 * time.Second
+	longestEvery   = 366 * 24 * time.Hour
+	shortestTTL    = 2 * time.Second
+	longestTTL     = time.Hour
+)
+
+const (
+	// A run outlasts a restart of the sidecar, or an election in the store.
+	defaultTTL = 30 * time.Second
+	// Each request is a write to the store.
+	jobRetryPause = 500 * time.Millisecond
+	// As long as `bellwether once` waits for a store that is down.
+	shortestJobPatience = time.Minute
+)
+
+// Job is a scheduled job. It must be the same on all replicas. Set either Schedule and Timezone, or Every.
+type Job struct {
+	// Name has up to 63 of a-z, 0-9, "-" and "_". It begins and ends with a letter or digit.
+	Name string
+	// Schedule has the five fields of a crontab, or a name such as "@daily".
+	Schedule string
+	// Timezone is the zone in which your scheduler reads Schedule, such as "UTC" or "Europe/Berlin".
+	Timezone string
+	// Every is the usual time between two runs, 10 s to 366 days. A call is a new run if half of it has passed.
+	Every time.Duration
+	// TTL is how long a run lasts without a renewal, 2 s to 1 h. The default is 30 s. The work may take longer.
+	TTL time.Duration
+}
+
+// Validate returns an [ErrSetting] for what [Once] would refuse without asking the sidecar. Call it when the program
+// starts, so that a mistake does not wait until the job is due. Only the sidecar reads Schedule and Timezone.
+func (j Job) Validate() error {
+	var why string
+	switch {
+	case j.Name == "" || len(j.Name) > longestJobName || strings.Trim(j.Name, "-_") != j.Name ||
+		strings.Trim(j.Name, "abcdefghijklmnopqrstuvwxyz0123456789-_") != "":
+		why = `Name is not valid; use up to 63 of a-z, 0-9, "-" and "_", with a letter or digit at both ends`
+	case (j.Schedule == "") == (j.Every == 0):
+		why = "it has both or neither of Schedule and Every; set one"
+	case j.Schedule != "" && j.Timezone == "":
+		why = `Timezone is missing; set the zone in which your scheduler reads Schedule, such as "UTC"`
+	case j.Schedule == "" && j.Timezone != "":
+		why = "Timezone has no effect with Every; leave it out"
+	case j.Schedule == "" && (j.Every < shortestEvery || j.Every > longestEvery):
+		why = fmt.Sprintf("Every: %v is out of range; use 10 s to 366 days", j.Every)
+	case j.TTL != 0 && (j.TTL < shortestTTL || j.TTL > longestTTL):
+		why = fmt.Sprintf("TTL: %v is out of range; use 2 s to 1 h", j.TTL)
+	default:
+		return nil
+	}
+	return newError(ErrSetting, "the job %q: %s", j.Name, why)
+}
+
+// Once runs work, unless another process has this run of the job. It is no scheduler: call it on every replica when
+// the job is due. The sidecar learns how the work ended, and starts no other run of the job while this one lasts.
+//
+// The result ran says whether the work was called. It is false without an error if the run was skipped here.
+// Once's own errors are [ErrSetting], [ErrUnavailable] and [ErrLost]. Report them like a failed job.
+func Once(ctx context.Context, job Job, work Work) (ran bool, err error) {
+	return defaultSidecar.Once(ctx, job, work)
+}
+
+// Once is [Once] with this sidecar.
+func (s *Sidecar) Once(ctx context.Context, job Job, work Work) (ran bool, err error) {
+	if err := job.Validate(); err != nil {
+		return false, err
+	}
+	c, err := s.newCall(fmt.Sprintf("the job %q", job.Name), work)
+	if err != nil {
+		return false, err
+	}
+	r := &jobRun{call: c, path: "/once/" + job.Name, ttl: cmp.Or(job.TTL, defaultTTL), id: url.Values{}}
+	r.id.Set("run", newUUID())
+	// With a fixed slot, a retry cannot become a start of the next scheduled time.
+	times := url.Values{"slot": {c.began.UTC().Format(time.RFC3339)}, "ttl": {inQuery(r.ttl)}}
+	if job.Schedule == "" {
+		times.Set("every", inQuery(job.Every))
+	} else {
+		times.Set("schedule", job.Schedule)
+		times.Set("timezone", job.Timezone)
+	}
+	r.times = times.Encode()
+	how, err := c.run(ctx, r, work)
+	if err == errSkipped {
+		return false, nil
+	}
+	return how != notStarted, err
+}
+
+var errSkipped = errors.New("another process has this run")
+
+type jobRun struct {
+	*call
+	path  string
+	ttl   time.Duration
+	id    url.Values
+	times string
+	// The last texts that were logged. A renewal can repeat them.
+	report, warning string
+}
+
+// post returns no error for 200 and 409.
+func (r *jobRun) post(ctx context.Context) (answer, error) {
+	a, err := r.ask(ctx, http.MethodPost, r.path+"?"+r.id.Encode()+"&"+r.times, answerTimeout)
+	if err != nil {
+		return a, err
+	}
+	r.tell(a.Report, &r.report)
+	r.tell(a.Warning, &r.warning)
+	switch {
+	case a.status == http.StatusOK && a.Yours != nil && *a.Yours && a.By != "" && a.Slot.Unix() > 0:
+		r.id.Set("by", cmp.Or(r.id.Get("by"), a.By))
+	case a.status != http.StatusConflict || a.Yours == nil:
+		return a, r.failure(a)
+	}
+	return a, nil
+}
+
+func (r *jobRun) tell(text string, last *string) {
+	if text != "" && text != *last {
+		*last = text
+		r.log.Warn("bellwether: " + text)
+	}
+}
+
+func (r *jobRun) grant(a answer) grant {
+	return grant{term: uint64(a.Slot.Unix()), from: a.sent, validity: r.ttl}
+}
+
+func (r *jobRun) take(ctx context.Context) (grant, error) {
+	// After a replica has died, the sidecar needs one ttl to be sure of that.
+	limit := r.began.Add(max(shortestJobPatience, 2*r.ttl))
+	for {
+		a, err := r.post(ctx)
+		if err == nil {
+			r.succeeded()
+			if a.status == http.StatusConflict {
+				return grant{}, errSkipped
+			} else if g := r.grant(a); g.isUsable() {
+				return g, nil
+			}
+			err = errTooLate
+		}
+		if err := r.retry(ctx, a.sent, err, max(a.AskAgainIn.duration(), jobRetryPause), limit); err != nil {
+			return grant{}, err
+		}
+	}
+}
+
+func (r *jobRun) renew(ctx context.Context, _ grant) (grant, error) {
+	a, err := r.post(ctx)
+	if err == nil && a.status == http.StatusConflict {
+		err = newError(ErrLost, "the run of %s is lost: %s", r.what, a.Error)
+	}
+	return r.grant(a), err
+}
+
+func (r *jobRun) pause(last grant, err error) time.Duration {
+	if err != nil {
+		return jobRetryPause
+	}
+	return last.untilRenewal()
+}
+
+// giveBack tries for one ttl, because without its end a run counts as lost. After ctx is done it tries only briefly.
+func (r *jobRun) giveBack(ctx context.Context, how ending) {
+	if how == completed {
+		r.id.Set("exit_code", "0")
+	} else if how == failed {
+		r.id.Set("exit_code", "1")
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.ttl)
+	defer cancel()
+	err := errors.New("not tried")
+	for ctx.Err() == nil {
+		if err = r.end(ctx, answerTimeout); err == nil || errors.Is(err, ErrSetting) {
+			break
+		}
+		sleep(ctx, jobRetryPause)
+	}
+	// Twice, because the sidecar may have closed a connection that was idle.
+	for try := 0; try < 2 && err != nil && !errors.Is(err, ErrSetting); try++ {
+		err = r.end(context.Background(), giveBackTimeout)
+	}
+	if err != nil {
+		r.log.Warn("bellwether: the end of the run is not recorded, so it will count as lost", "error", err)
+	}
+}
+
+func (r *jobRun) end(ctx context.Context, timeout time.Duration) error {
+	a, err := r.ask(ctx, http.MethodPost, r.path+"/end?"+r.id.Encode(), timeout)
+	// 409: an earlier try has arrived, or the run is not this one's.
+	if err == nil && a.status != http.StatusOK && a.status != http.StatusConflict {
+		return r.failure(a)
+	}
+	return err
+}

@@ -1,0 +1,124 @@
+package bellwether
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+)
+
+// Near the end of a lease the answers get very short. This limits the rate of renewals then.
+const shortestRenewal = 10 * time.Millisecond
+
+var errTooLate = errors.New("the answer came too late to be of use; the machine may be too busy for its validity")
+
+// right is what differs between leadership, a lock and a run. Each value serves one hold.
+type right interface {
+	// take asks until it has a usable grant.
+	take(ctx context.Context) (grant, error)
+	// renew sends one request. An ErrLost is final.
+	renew(ctx context.Context, last grant) (grant, error)
+	// pause is the time until the next renewal. The error is that of the last one.
+	pause(last grant, err error) time.Duration
+	giveBack(ctx context.Context, how ending)
+}
+
+type ending int
+
+const (
+	notStarted ending = iota
+	completed
+	failed
+	lost
+	cancelled
+)
+
+// run takes the right, runs the work, and gives the right back.
+func (c *call) run(ctx context.Context, r right, work Work) (how ending, err error) {
+	defer c.close()
+	if ctx.Err() != nil {
+		return notStarted, ctx.Err()
+	}
+	first, err := r.take(ctx)
+	if err != nil || ctx.Err() != nil {
+		if err == nil || c.isOpenEnded && ctx.Err() != nil {
+			r.giveBack(ctx, notStarted)
+			err = ctx.Err()
+		}
+		return notStarted, err
+	}
+
+	workCtx, signal := context.WithCancelCause(ctx)
+	hold := &Hold{
+		Term: first.term, Epoch: first.epoch, Index: first.index,
+		deadline: first.deadline(), margin: first.margin(), signal: signal,
+		expired: newError(ErrLost, "%s is lost: it was not renewed in time; the sidecar at %s or its store was away, "+
+			"or this process was paused", c.what, c.address.text),
+	}
+	stopKeeping := c.keep(r, hold, first)
+	how = failed // This stays after a panic or runtime.Goexit.
+	defer func() {
+		hold.end(context.Canceled)
+		stopKeeping()
+		r.giveBack(ctx, how)
+	}()
+	err = work(workCtx, hold)
+
+	reason := hold.end(context.Canceled)
+	isLost := reason != context.Canceled
+	switch {
+	case isLost && (err == nil || errors.Is(err, reason) || errors.Is(err, context.Canceled)):
+		return lost, reason
+	case ctx.Err() != nil && err == nil:
+		return cancelled, ctx.Err() // The work may have stopped early, so this is no success.
+	case ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))):
+		return cancelled, err
+	case err != nil:
+		return failed, err
+	}
+	return completed, nil
+}
+
+// keep renews the right until stop is called or a refusal is final. It goes on after the hold has expired or the
+// caller has cancelled, so that work that stops slowly still keeps others out.
+func (c *call) keep(r right, hold *Hold, last grant) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Add(2)
+	go func() {
+		defer running.Done()
+		if hold.watch(ctx) {
+			c.log.Warn("bellwether: the right was not renewed in time; the work must stop", "term", hold.Term)
+		}
+	}()
+	go func() {
+		defer running.Done()
+		var err error
+		for sleep(ctx, r.pause(last, err)) == nil {
+			sent := time.Now()
+			var next grant
+			switch next, err = r.renew(ctx, last); {
+			case ctx.Err() != nil:
+			case errors.Is(err, ErrLost):
+				c.succeeded()
+				hold.end(err)
+				return
+			case err != nil:
+				c.failed(sent, err)
+			default:
+				c.succeeded()
+				hold.extend(next)
+				last = next
+			}
+		}
+	}()
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// untilRenewal leaves time for two more tries before the hold ends.
+func (g grant) untilRenewal() time.Duration {
+	return max(time.Until(g.from.Add(g.validity/4)), shortestRenewal)
+}

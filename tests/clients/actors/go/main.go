@@ -1,0 +1,128 @@
+// The actor uses the Go package as the scenarios in tests/clients tell it to, and prints what happens.
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"sync/atomic"
+	"time"
+
+	bellwether "bellwether.dev/clients/go"
+)
+
+// The scenarios find two holders by these lines, so they must be much closer together than an answer is long.
+const validEvery = 20 * time.Millisecond
+
+type settings struct {
+	Name, Schedule, Timezone string
+	Of                       *int
+	Wait                     *int64 `json:"wait_ms"`
+	ValidFor                 *int64 `json:"valid_for_ms"`
+	Every                    int64  `json:"every_ms"`
+	TTL                      int64  `json:"ttl_ms"`
+	StartTimeout             int64  `json:"start_timeout_ms"`
+}
+
+var (
+	results = make(chan error, 1)
+	ignores atomic.Bool
+)
+
+func say(at time.Time, event string) { fmt.Println(at.UnixMicro(), event) }
+
+func millis(count int64) time.Duration { return time.Duration(count) * time.Millisecond }
+
+func obey() {
+	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+		switch lines.Text() {
+		case "end":
+			results <- nil
+		case "fail":
+			results <- errors.New("the work failed")
+		case "ignore":
+			ignores.Store(true)
+		}
+	}
+	os.Exit(0)
+}
+
+func work(ctx context.Context, hold *bellwether.Hold) error {
+	say(time.Now(), fmt.Sprint("start ", hold.Term, hold.Index))
+	ticker := time.NewTicker(validEvery)
+	defer ticker.Stop()
+	for told := ctx.Done(); ; {
+		if now := time.Now(); hold.Valid() {
+			say(now, "valid")
+		}
+		select {
+		case <-ticker.C:
+		case err := <-results:
+			return err
+		case <-told:
+			say(time.Now(), "told")
+			if !ignores.Load() {
+				return ctx.Err()
+			}
+			told = nil
+		}
+	}
+}
+
+func act(kind string, s settings) (ran bool, err error) {
+	ctx, sidecar := context.Background(), bellwether.Sidecar{StartTimeout: millis(s.StartTimeout)}
+	switch kind {
+	case "leadership":
+		return true, sidecar.Lead(ctx, work)
+	case "lock":
+		var options []bellwether.LockOption
+		if s.Wait != nil {
+			options = append(options, bellwether.Wait(millis(*s.Wait)))
+		}
+		if s.Of != nil {
+			options = append(options, bellwether.Of(*s.Of))
+		}
+		if s.ValidFor != nil {
+			options = append(options, bellwether.ValidFor(millis(*s.ValidFor)))
+		}
+		return true, sidecar.Lock(ctx, s.Name, work, options...)
+	case "once":
+		return sidecar.Once(ctx, bellwether.Job{
+			Name: s.Name, Schedule: s.Schedule, Timezone: s.Timezone, Every: millis(s.Every), TTL: millis(s.TTL),
+		}, work)
+	}
+	panic("unknown kind " + kind)
+}
+
+func kindOf(err error) string {
+	for name, kind := range map[string]error{
+		"setting": bellwether.ErrSetting, "unavailable": bellwether.ErrUnavailable,
+		"busy": bellwether.ErrBusy, "lost": bellwether.ErrLost,
+	} {
+		if errors.Is(err, kind) {
+			return name
+		}
+	}
+	return "work"
+}
+
+func main() {
+	var s settings
+	if len(os.Args) != 3 || json.Unmarshal([]byte(os.Args[2]), &s) != nil {
+		log.Fatal("usage: actor leadership|lock|once JSON")
+	}
+	go obey()
+	say(time.Now(), "asking")
+	switch ran, err := act(os.Args[1], s); {
+	case err != nil:
+		say(time.Now(), fmt.Sprintf("error %s %v", kindOf(err), err))
+	case ran:
+		say(time.Now(), "returned")
+	default:
+		say(time.Now(), "skipped")
+	}
+}
