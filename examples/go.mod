@@ -1,0 +1,7 @@
+module bellwether.dev/examples
+
+go 1.22
+
+require bellwether.dev/clients/go v0.3.0
+
+replace bellwether.dev/clients/go => ../clients/go

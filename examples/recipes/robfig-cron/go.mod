@@ -1,0 +1,11 @@
+module example.com/robfig-cron
+
+go 1.22
+
+require (
+	bellwether.dev/clients/go v0.3.0
+	github.com/robfig/cron/v3 v3.0.1
+)
+
+// Leave this out in your own program.
+replace bellwether.dev/clients/go => ../../../clients/go
