@@ -1,0 +1,78 @@
+import { HOUR, now } from "./clock.js";
+import { SettingError } from "./errors.js";
+
+/**
+ * @param {string} address
+ * @param {string} why
+ */
+export function noSidecar(address, why) {
+  return new SettingError(`${address} is no Bellwether sidecar: ${why}; set BELLWETHER_API to the sidecar's --http`);
+}
+
+/** What the sidecar has answered. To read a field that it lacks is a SettingError. */
+export class Answer {
+  /**
+   * @param {string} address
+   * @param {number} sent The clock before the request was sent.
+   * @param {number} status
+   * @param {string} text
+   */
+  constructor(address, sent, status, text) {
+    this.address = address;
+    this.sent = sent;
+    this.status = status;
+    /** @type {Record<string, unknown>} */
+    this.body = {};
+    if (status === 204) return;
+    try {
+      // These two can exceed 2^53, and JSON.parse would round them.
+      this.body = { ...JSON.parse(text.replace(/"(term|epoch)":\s*(\d+)/g, '"$1":"$2"')) };
+    } catch {
+      throw noSidecar(address, `its answer with the status ${status} is not JSON`);
+    }
+  }
+
+  /** @param {string} field */
+  wrong(field) {
+    return noSidecar(this.address, `its answer with the status ${this.status} has no valid ${field}`);
+  }
+
+  tooOld() {
+    return new SettingError(
+      `${this.address} does not know this request, which needs Bellwether 0.3.0 or newer; ` +
+        "update the sidecar, or set BELLWETHER_API to its --http",
+    );
+  }
+
+  /** @param {string} field */
+  text(field) {
+    const value = this.body[field];
+    if (typeof value !== "string") throw this.wrong(field);
+    return value;
+  }
+
+  /**
+   * @param {string} field
+   * @param {number} [ifMissing]
+   */
+  number(field, ifMissing) {
+    const value = this.body[field] ?? ifMissing;
+    if (typeof value !== "number" || value < 0) throw this.wrong(field);
+    return Math.min(value, HOUR);
+  }
+
+  /** The term and the epoch. */
+  fence() {
+    const read = (/** @type {string} */ field) => {
+      if (!/^\d+$/.test(this.text(field))) throw this.wrong(field);
+      return BigInt(this.text(field));
+    };
+    return { term: read("term"), epoch: read("epoch") };
+  }
+
+  /** From when and for how long a 200 of /leader or /locks is valid. */
+  validity() {
+    // The sidecar's clock may run faster than this one.
+    return { from: Math.min(this.sent + this.number("waited_ms"), now()), validFor: this.number("valid_for_ms") };
+  }
+}

@@ -1,0 +1,142 @@
+import { randomUUID } from "node:crypto";
+import { noSidecar } from "./answer.js";
+import { now } from "./clock.js";
+import { Connection } from "./connection.js";
+import { SettingError, UnavailableError } from "./errors.js";
+import { readAddress } from "./settings.js";
+
+/** A sidecar that has no answer after this time, not counting `wait`, has none at all. */
+const TIMEOUT = 5000;
+/** The caller waits for it, and the right ends by itself anyway. */
+const GIVE_BACK_TIMEOUT = 1000;
+/** A shorter failure is normal when a sidecar restarts. */
+const WARN_AFTER = 1000;
+/** A long outage must not flood the log. */
+const WARN_EVERY = 60_000;
+/** The longest request to take. After it, a sidecar that hangs is noticed. */
+export const LONG_POLL = 30_000;
+/** Several retries fit into an answer of one second, and cost the sidecar nothing. */
+export const RETRY = 100;
+
+/**
+ * What all calls of one Sidecar object share.
+ * @typedef {object} Client
+ * @property {string | undefined} api
+ * @property {number} startTimeout
+ * @property {(message: string) => void} onWarning
+ * @property {string} [answered] The address that has answered last.
+ */
+
+/** The requests for one hold, and what has gone wrong with them. */
+export class Call {
+  /** The owner or the run. */
+  id = randomUUID();
+  began = now();
+  #client;
+  #address;
+  #connection;
+  #cause = "";
+  #warnAt = Infinity;
+
+  /**
+   * @param {Client} client
+   * @param {string} subject Begins each message.
+   * @param {AbortSignal | undefined} signal The caller's.
+   */
+  constructor(client, subject, signal) {
+    signal?.throwIfAborted();
+    this.#client = client;
+    this.#address = readAddress(client.api);
+    this.#connection = new Connection(this.#address);
+    this.subject = subject;
+    this.signal = signal;
+  }
+
+  /** Whether the address is known to be right. */
+  get isAnswered() {
+    return this.#client.answered === this.#address.text;
+  }
+
+  /**
+   * @param {import("./connection.js").Request} request
+   * @param {number[]} statuses What the caller expects.
+   * @param {AbortSignal | undefined} signal
+   * @returns {Promise<import("./answer.js").Answer | undefined>} Nothing if there was no answer.
+   */
+  async ask(request, statuses, signal) {
+    const wait = request.wait ?? 0;
+    const due = now() + wait;
+    const answer = await this.#connection.send(request, wait + TIMEOUT, signal).catch((error) => {
+      signal?.throwIfAborted();
+      if (error instanceof SettingError) throw error;
+      // If a name has several addresses, the error has only a code.
+      this.failed(error.message || error.code, Math.min(due, now()));
+    });
+    if (!answer) return undefined;
+    const { status, body } = answer;
+    if (status === 404 && body.error) throw answer.tooOld();
+    if (status === 400 || status === 403) throw new SettingError(`${this.subject}: ${answer.text("error")}`);
+    if (!statuses.includes(status)) throw noSidecar(answer.address, `it answers with the status ${status}`);
+    const { etcd, store } = body;
+    if (status === 503 && body.leading === undefined) this.failed(answer.text("error"));
+    else if (status === 503 && (etcd ?? store) === "unreachable") this.failed("its store does not answer");
+    else this.#warnAt = Infinity;
+    this.#client.answered = answer.address;
+    return answer;
+  }
+
+  /**
+   * Warns if the failures last.
+   * @param {string} cause
+   */
+  failed(cause, since = now()) {
+    this.#cause = cause;
+    if (this.#warnAt === Infinity) this.#warnAt = since + WARN_AFTER;
+    if (now() < this.#warnAt) return;
+    this.#warnAt = now() + WARN_EVERY;
+    this.warn(`${this.trouble}; trying again`);
+  }
+
+  /** Why there is no 200. */
+  get trouble() {
+    const cause = this.#warnAt === Infinity ? "its answer did not come in time" : this.#cause;
+    const advice = this.isAnswered ? "" : "; start the sidecar, or set BELLWETHER_API to its address";
+    return `the sidecar at ${this.#address.text}: ${cause}${advice}`;
+  }
+
+  /**
+   * When to stop asking. An address that has never answered is probably wrong.
+   * @param {number} patience
+   */
+  giveUpAt(patience) {
+    return this.began + (this.isAnswered ? patience : this.#client.startTimeout);
+  }
+
+  unavailable() {
+    return new UnavailableError(`${this.subject}: ${this.trouble}`);
+  }
+
+  /** @param {string} text */
+  warn(text) {
+    const message = `bellwether: ${this.subject}: ${text}`;
+    // A logger that fails must not stop the renewals.
+    (async () => this.#client.onWarning(message))().catch((error) => console.warn(message, error));
+  }
+
+  /**
+   * Tries twice, because the sidecar may just have closed the kept connection.
+   * @param {import("./connection.js").Request} request
+   * @returns {Promise<boolean>} Whether the sidecar has taken note.
+   */
+  async giveBack(request) {
+    const send = () => this.#connection.send(request, GIVE_BACK_TIMEOUT);
+    const answer = await send()
+      .catch(send)
+      .catch(() => undefined);
+    return answer !== undefined && answer.status !== 503;
+  }
+
+  close() {
+    this.#connection.close();
+  }
+}

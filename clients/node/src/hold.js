@@ -1,0 +1,198 @@
+import { now, sleepUntil } from "./clock.js";
+import { LostError } from "./errors.js";
+
+/** Limits the rate of renewals when the answers get short, near the end of a lease. */
+export const RENEW_MIN = 10;
+
+/**
+ * The right to do the work. Once it has ended, it stays so.
+ * @typedef {object} Hold
+ * @property {bigint} term Send it with each write, so that the resource can refuse a lower one. For a run of `once`
+ *   it is the scheduled time in Unix seconds.
+ * @property {bigint} epoch Compare it before the term.
+ * @property {number} index Which of the `of` places of a lock this is. Otherwise 0.
+ * @property {() => boolean} valid Whether the right lasts. It reads the clock, so it is right also after a pause.
+ * @property {() => number} remaining For how many milliseconds nobody else can get the right. 0 unless it is valid.
+ * @property {AbortSignal} signal Aborts when the hold ends, or when the caller's signal aborts. Then stop the work.
+ */
+
+/**
+ * What one 200 promises.
+ * @typedef {{ from: number, validFor: number, renewAt: number }} Grant
+ */
+
+/**
+ * A right that has just been taken.
+ * @typedef {object} Right
+ * @property {Pick<Hold, "term" | "epoch" | "index">} numbers
+ * @property {Grant} grant
+ * @property {(stop: AbortSignal) => Promise<Grant | string | undefined>} renew A text is a final refusal.
+ * @property {number} retry The pause after a renewal without a result.
+ */
+
+/**
+ * @template T
+ * @typedef {{ end: "returned", value: T } | { end: "failed" | "cancelled" | "lost", error: unknown }} Outcome
+ */
+
+/**
+ * Three renewals fit into one validity. Its last quarter is the time that the work has to stop.
+ * @param {number} validFor
+ */
+export const quarter = (validFor) => validFor / 4;
+
+/**
+ * @param {{ from: number, validFor: number }} validity
+ * @returns {Grant}
+ */
+export function grantOf({ from, validFor }) {
+  return { from, validFor, renewAt: from + Math.max(RENEW_MIN, quarter(validFor)) };
+}
+
+/**
+ * Whether work may start on it.
+ * @param {Grant} grant
+ */
+export const isFresh = ({ from, validFor }) => now() < from + validFor - quarter(validFor);
+
+/** When a hold ends. */
+class Lifetime {
+  #call;
+  #deadline = 0;
+  #margin = 0;
+  /** @type {NodeJS.Timeout | undefined} */
+  #timer;
+  /** @type {LostError | undefined} */
+  ended;
+  told = new AbortController();
+
+  /**
+   * @param {import("./call.js").Call} call
+   * @param {Grant} grant
+   */
+  constructor(call, grant) {
+    this.#call = call;
+    this.#add(grant);
+  }
+
+  /** @param {Grant} grant */
+  #add({ from, validFor }) {
+    this.#deadline = Math.max(this.#deadline, from + validFor);
+    this.#margin = Math.max(this.#margin, quarter(validFor));
+    this.#watch();
+  }
+
+  /** Checks the clock again when the timer fires, because that can be early. */
+  #watch() {
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.remaining() && this.#watch(), Math.max(1, this.#left(now())));
+  }
+
+  /** @param {number} time */
+  #left(time) {
+    return this.#deadline - this.#margin - time;
+  }
+
+  /** @param {Grant} grant */
+  extend(grant) {
+    if (this.remaining()) this.#add(grant);
+  }
+
+  remaining() {
+    const time = now();
+    if (!this.ended && this.#left(time) <= 0) {
+      const why = `it was not renewed in time; either this process was blocked, or ${this.#call.trouble}`;
+      this.end(why);
+      this.#call.warn(`the hold has ended: ${why}`);
+    }
+    return this.ended ? 0 : this.#deadline - time;
+  }
+
+  /** @param {string} why */
+  end(why) {
+    clearTimeout(this.#timer);
+    this.ended ??= new LostError(`${this.#call.subject}: the hold has ended: ${why}`);
+    this.told.abort(this.ended);
+  }
+}
+
+/**
+ * Goes on after the hold has ended by time, so that work which stops slowly still keeps others out.
+ * @param {import("./call.js").Call} call
+ * @param {Right} right
+ * @param {Lifetime} lifetime
+ * @param {AbortSignal} stop
+ */
+async function keep(call, right, lifetime, stop) {
+  let next = right.grant.renewAt;
+  while (!stop.aborted) {
+    const result = await sleepUntil(next, stop)
+      .then(() => right.renew(stop))
+      // An answer that makes no sense takes nothing back from the earlier ones.
+      .catch((error) => void (stop.aborted || call.failed(error.message)));
+    if (typeof result === "string") return lifetime.end(result);
+    if (result) lifetime.extend(result);
+    next = result?.renewAt ?? now() + right.retry;
+  }
+}
+
+/**
+ * Whether the work has only obeyed its signal. Node's own functions throw an AbortError, and axios a CanceledError.
+ * @param {any} error
+ * @param {AbortSignal} signal
+ */
+function isCancellation(error, { aborted, reason }) {
+  const names = ["AbortError", "CanceledError"];
+  return aborted && (error === reason || error?.cause === reason || names.includes(error?.name));
+}
+
+/**
+ * Runs the work, and renews the right until the work has returned. No request is open afterwards.
+ * @template T
+ * @param {import("./call.js").Call} call
+ * @param {Right} right
+ * @param {(hold: Hold) => T} work
+ * @returns {Promise<Outcome<Awaited<T>>>}
+ */
+export async function runWork(call, right, work) {
+  const { signal } = call;
+  const lifetime = new Lifetime(call, right.grant);
+  const valid = () => lifetime.remaining() > 0;
+  const hold = Object.freeze({
+    ...right.numbers,
+    valid,
+    remaining: () => lifetime.remaining(),
+    get signal() {
+      // After a blocked event loop, the timer has not fired yet.
+      valid();
+      return lifetime.told.signal;
+    },
+  });
+  const cancel = () => lifetime.told.abort(signal?.reason);
+  signal?.addEventListener("abort", cancel);
+  const stop = new AbortController();
+  const kept = keep(call, right, lifetime, stop.signal);
+  try {
+    if (!signal?.aborted) {
+      const value = await work(hold);
+      if (valid() && !signal?.aborted) return { end: "returned", value };
+    }
+  } catch (error) {
+    if (!isCancellation(error, hold.signal)) return { end: "failed", error };
+  } finally {
+    signal?.removeEventListener("abort", cancel);
+    lifetime.end("the work has returned");
+    stop.abort();
+    await kept;
+  }
+  return signal?.aborted ? { end: "cancelled", error: signal.reason } : { end: "lost", error: lifetime.ended };
+}
+
+/**
+ * @template T
+ * @param {Outcome<T>} outcome
+ */
+export function resultOf(outcome) {
+  if (outcome.end === "returned") return outcome.value;
+  throw outcome.error;
+}

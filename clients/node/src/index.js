@@ -1,0 +1,108 @@
+import { lead } from "./leadership.js";
+import { withLock } from "./lock.js";
+import { defineJob } from "./once.js";
+import { check, checkDuration, checkOptions, readAddress } from "./settings.js";
+
+export { BellwetherError, BusyError, LostError, SettingError, UnavailableError } from "./errors.js";
+
+/** A sidecar that starts together with the application listens within this time. */
+const START_TIMEOUT = 10_000;
+
+/** @typedef {import("./hold.js").Hold} Hold */
+/** @typedef {import("./leadership.js").LeadershipOptions} LeadershipOptions */
+/** @typedef {import("./lock.js").LockOptions} LockOptions */
+/** @typedef {import("./once.js").OnceOptions} OnceOptions */
+
+/**
+ * @typedef {object} SidecarOptions
+ * @property {string} [api] `http://host:port` or `unix:/path`. By default the variable BELLWETHER_API, else
+ *   `http://127.0.0.1:4040`.
+ * @property {number} [startTimeout] For how many milliseconds to wait for the first answer. By default 10000.
+ * @property {(message: string) => void} [onWarning] By default `console.warn`.
+ */
+
+/** The three calls, with settings of your own. It keeps nothing open between calls. */
+export class Sidecar {
+  /** @type {import("./call.js").Client} */
+  #client;
+
+  /** @param {SidecarOptions} [options] */
+  constructor(options = {}) {
+    checkOptions(options, ["api", "startTimeout", "onWarning"]);
+    const { api, startTimeout = START_TIMEOUT, onWarning = (message) => console.warn(message) } = options;
+    if (api !== undefined) readAddress(api);
+    checkDuration("startTimeout", startTimeout, 0, Infinity);
+    check(typeof onWarning === "function", "onWarning", onWarning, "a function that takes a message");
+    this.#client = { api, startTimeout, onWarning };
+  }
+
+  /**
+   * See {@link leadership}.
+   * @template T
+   * @param {(hold: Hold) => T} work
+   * @param {LeadershipOptions} [options]
+   */
+  leadership(work, options) {
+    return lead(this.#client, work, options);
+  }
+
+  /**
+   * See {@link lock}.
+   * @template T
+   * @param {string} name
+   * @param {(hold: Hold) => T} work
+   * @param {LockOptions} [options]
+   */
+  lock(name, work, options) {
+    return withLock(this.#client, name, work, options);
+  }
+
+  /**
+   * See {@link once}.
+   * @template T
+   * @param {string} name
+   * @param {OnceOptions} options
+   * @param {(hold: Hold) => T} work
+   */
+  once(name, options, work) {
+    return defineJob(this.#client, name, options, work);
+  }
+}
+
+const shared = new Sidecar();
+
+/**
+ * Runs the work whenever this process leads: one process of all workers of all replicas. When `hold.signal` aborts,
+ * the work must stop, and it runs again in the next hold. The call ends when the work throws an error of its own, or
+ * returns while the hold lasts.
+ * @template T
+ * @param {(hold: Hold) => T} work
+ * @param {LeadershipOptions} [options]
+ */
+export function leadership(work, options) {
+  return shared.leadership(work, options);
+}
+
+/**
+ * Takes the lock, keeps it while the work runs, and releases it. Rejects with a BusyError after `wait`, and with a
+ * LostError if the hold ended before the work returned. The lock is not re-entrant.
+ * @template T
+ * @param {string} name
+ * @param {(hold: Hold) => T} work
+ * @param {LockOptions} [options]
+ */
+export function lock(name, work, options) {
+  return shared.lock(name, work, options);
+}
+
+/**
+ * Makes a function for the scheduler of every process. For each scheduled time, one of them runs the work and reports
+ * how it ended. The others get `undefined`. The function rejects with a LostError if the hold ended too early.
+ * @template T
+ * @param {string} name
+ * @param {OnceOptions} options
+ * @param {(hold: Hold) => T} work
+ */
+export function once(name, options, work) {
+  return shared.once(name, options, work);
+}

@@ -1,0 +1,108 @@
+import { Call, LONG_POLL, RETRY } from "./call.js";
+import { now, sleepUntil } from "./clock.js";
+import { SettingError } from "./errors.js";
+import { isFresh, quarter, RENEW_MIN, resultOf, runWork } from "./hold.js";
+import { checkOptions, checkWork } from "./settings.js";
+
+/** A shorter answer comes near the end of a lease. The work would have to stop at once. */
+const START_VALIDITY = 100;
+
+/**
+ * @typedef {object} LeadershipOptions
+ * @property {AbortSignal} [signal] Ends the wait, or tells the work to stop. The call rejects with its reason.
+ */
+
+/**
+ * @template T
+ * @param {import("./call.js").Client} client
+ * @param {(hold: import("./hold.js").Hold) => T} work
+ * @param {LeadershipOptions} options
+ * @returns {Promise<Awaited<T>>}
+ */
+export async function lead(client, work, options = {}) {
+  checkOptions(options, ["signal"]);
+  checkWork(work, options.signal);
+  for (;;) {
+    const call = new Call(client, "leadership", options.signal);
+    let mayHold = true;
+    try {
+      const right = await take(call).catch((error) => {
+        mayHold = !(error instanceof SettingError);
+        throw error;
+      });
+      const outcome = await runWork(call, right, work);
+      if (outcome.end !== "lost") return resultOf(outcome);
+    } finally {
+      if (mayHold) await call.giveBack({ method: "DELETE", path: "/leader", query: { owner: call.id } });
+      call.close();
+    }
+  }
+}
+
+/**
+ * @param {Call} call
+ * @param {string | undefined} seen Without it, the answer comes at once.
+ * @param {number} wait
+ * @param {AbortSignal | undefined} signal
+ */
+async function poll(call, seen, wait, signal) {
+  const query = { owner: call.id, seen };
+  const answer = await call.ask({ method: "GET", path: "/leader", query, wait: seen ? wait : 0 }, [200, 503], signal);
+  if (!answer) return undefined;
+  if (answer.body.leading !== (answer.status === 200)) throw answer.wrong("leading");
+  if (answer.body.owner !== call.id) throw answer.tooOld();
+  const version = answer.text("version");
+  // A sidecar with too many waiting requests answers at once, with the same version.
+  const next = answer.sent + (version === seen ? Math.min(wait, RETRY) : RENEW_MIN);
+  const grant = answer.status === 200 ? { ...answer.validity(), renewAt: next } : undefined;
+  return { version, next, grant, fence: answer.fence() };
+}
+
+/**
+ * @param {Call} call
+ * @returns {Promise<import("./hold.js").Right>}
+ */
+async function take(call) {
+  /** @type {string | undefined} */
+  let seen;
+  for (;;) {
+    const state = await poll(call, seen, LONG_POLL, call.signal);
+    if (state?.grant && state.grant.validFor >= START_VALIDITY && isFresh(state.grant)) {
+      return rightOf(call, state.grant, state.fence, state.version);
+    }
+    if (now() >= call.giveUpAt(Infinity)) throw call.unavailable();
+    // A longer validity does not change the version, so only a 503 is worth a long poll.
+    const isStandby = state && !state.grant;
+    seen = isStandby ? state.version : undefined;
+    await sleepUntil(isStandby ? state.next : now() + RETRY, call.signal);
+  }
+}
+
+/**
+ * One long poll both renews the right and hears at once of a stand-down.
+ * @param {Call} call
+ * @param {import("./hold.js").Grant} grant
+ * @param {{ term: bigint, epoch: bigint }} fence
+ * @param {string | undefined} version
+ * @returns {import("./hold.js").Right}
+ */
+function rightOf(call, grant, fence, version) {
+  let { validFor } = grant;
+  return {
+    numbers: { ...fence, index: 0 },
+    grant,
+    retry: RETRY,
+    async renew(stop) {
+      const seen = version;
+      // After a failure there is no time left to wait.
+      version = undefined;
+      const state = await poll(call, seen, Math.max(RENEW_MIN, quarter(validFor)), stop);
+      if (!state) return undefined;
+      if (!state.grant) return "this process no longer leads";
+      if (state.fence.term !== fence.term || state.fence.epoch !== fence.epoch) return "a new term has begun";
+      version = state.version;
+      validFor = state.grant.validFor;
+      return state.grant;
+    },
+  };
+}

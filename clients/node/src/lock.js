@@ -1,0 +1,113 @@
+import { Call, LONG_POLL, RETRY } from "./call.js";
+import { HOUR, now, sleepUntil } from "./clock.js";
+import { duration } from "./connection.js";
+import { BusyError, SettingError } from "./errors.js";
+import { grantOf, isFresh, resultOf, runWork } from "./hold.js";
+import { check, checkDuration, checkOptions, checkWork } from "./settings.js";
+
+/** The sidecar's own limits and default. */
+const [NAME_BYTES, OF_MAX, VALID_FOR_MIN, VALID_FOR] = [200, 1024, 10, 5000];
+/** How often a doubt may prolong the wait. A dead holder and a failover of the store can follow each other. */
+const DOUBTS = 2;
+/** When a doubt ends, the sidecar still has to write to the store. */
+const AFTER_DOUBT = 3000;
+
+/**
+ * @typedef {object} LockOptions
+ * @property {number} [wait] For how many milliseconds to wait while others hold the lock. By default without a limit.
+ * @property {number} [of] How many may hold the lock at a time. By default 1.
+ * @property {number} [validFor] For how many milliseconds the lock stays taken if this process dies. By default 5000.
+ *   The hold ends if the event loop is blocked for about half as long.
+ * @property {AbortSignal} [signal] Ends the wait, or tells the work to stop. The call rejects with its reason.
+ */
+
+/**
+ * @template T
+ * @param {import("./call.js").Client} client
+ * @param {string} name
+ * @param {(hold: import("./hold.js").Hold) => T} work
+ * @param {LockOptions} options
+ * @returns {Promise<Awaited<T>>}
+ */
+export async function withLock(client, name, work, options = {}) {
+  const isName = typeof name === "string" && /^[^\p{Cc}\p{Cs}]+$/u.test(name) && Buffer.byteLength(name) <= NAME_BYTES;
+  check(isName, "the lock's name", name, `1 to ${NAME_BYTES} bytes of text without control characters`);
+  checkOptions(options, ["wait", "of", "validFor", "signal"]);
+  const { wait = Infinity, of = 1, validFor = VALID_FOR, signal } = options;
+  checkWork(work, signal);
+  checkDuration("wait", wait, 0, Infinity);
+  checkDuration("validFor", validFor, VALID_FOR_MIN, HOUR);
+  check(Number.isInteger(of) && of >= 1 && of <= OF_MAX, "of", of, `a whole number from 1 to ${OF_MAX}`);
+
+  const call = new Call(client, `lock ${JSON.stringify(name)}`, signal);
+  const path = `/locks/${encodeURIComponent(name)}`;
+  const query = { owner: call.id, of, valid_for: duration(validFor) };
+  let mayHold = true;
+  try {
+    const right = await take(call, { method: "POST", path, query }, wait, client.startTimeout).catch((error) => {
+      mayHold = !(error instanceof SettingError || error instanceof BusyError);
+      throw error;
+    });
+    return resultOf(await runWork(call, right, work));
+  } finally {
+    if (mayHold) await call.giveBack({ method: "DELETE", path, query: { owner: call.id } });
+    call.close();
+  }
+}
+
+/**
+ * @param {Call} call
+ * @param {import("./connection.js").Request} request
+ * @param {number} limit The option `wait`.
+ * @param {number} startTimeout
+ */
+async function take(call, request, limit, startTimeout) {
+  const left = () => Math.max(0, call.began + limit - now());
+  let patience = Math.max(limit, startTimeout);
+  let [doubts, lateAnswers] = [0, 0];
+  for (;;) {
+    // A long first request would hide a wrong address that never answers.
+    const wait = call.isAnswered ? Math.min(left(), LONG_POLL) : 0;
+    const answer = await call.ask({ ...request, wait }, [200, 409, 412, 503], call.signal);
+    if (answer?.status === 409) {
+      const holder = answer.text("holder");
+      if (!left()) throw new BusyError(`${call.subject}: ${holder} holds it; try later, or raise wait`, holder);
+      await sleepUntil(answer.sent + Math.min(wait, RETRY), call.signal);
+      continue;
+    }
+    if (answer?.status === 200) {
+      const grant = grantOf(answer.validity());
+      if (isFresh(grant)) return rightOf(call, request, answer, grant);
+      // This process may have been paused for longer than its patience.
+      if (lateAnswers++ === 0) continue;
+      if (lateAnswers === 2) call.warn(`answers come too late for a validity of ${grant.validFor} ms; raise validFor`);
+    }
+    if (now() >= call.giveUpAt(patience)) {
+      if (answer?.body.known_in_ms === undefined || doubts++ === DOUBTS) throw call.unavailable();
+      patience = now() - call.began + answer.number("known_in_ms") + AFTER_DOUBT;
+    }
+    await sleepUntil(now() + RETRY, call.signal);
+  }
+}
+
+/**
+ * @param {Call} call
+ * @param {import("./connection.js").Request} request
+ * @param {import("./answer.js").Answer} first
+ * @param {import("./hold.js").Grant} grant
+ * @returns {import("./hold.js").Right}
+ */
+function rightOf(call, request, first, grant) {
+  const numbers = { ...first.fence(), index: first.number("index") };
+  const renewal = { ...request, query: { ...request.query, term: numbers.term } };
+  return {
+    numbers,
+    grant,
+    retry: RETRY,
+    async renew(stop) {
+      const answer = await call.ask(renewal, [200, 412, 503], stop);
+      if (answer?.status === 412) return "the sidecar no longer has the lock in this term";
+      return answer?.status === 200 ? grantOf(answer.validity()) : undefined;
+    },
+  };
+}

@@ -1,0 +1,182 @@
+import { Call } from "./call.js";
+import { HOUR, now, sleepUntil } from "./clock.js";
+import { duration } from "./connection.js";
+import { SettingError } from "./errors.js";
+import { grantOf, isFresh, resultOf, runWork } from "./hold.js";
+import { check, checkDuration, checkOptions, checkWork } from "./settings.js";
+
+/** The sidecar's own limits. */
+const [NAME, TTL_MIN, EVERY_MIN, EVERY_MAX] = [/^[a-z\d]([a-z\d_-]{0,61}[a-z\d])?$/, 2000, 10_000, 366 * 24 * HOUR];
+/** A run outlasts the election of a new leader in the store. */
+const TTL = 30_000;
+/** Each request is a write to the store. */
+const RETRY = 500;
+/** As long as `bellwether once` tries to start. */
+const PATIENCE = 60_000;
+
+/**
+ * Give either `schedule` with `timezone`, or `every`.
+ * @typedef {object} OnceOptions
+ * @property {string} [schedule] The five fields of a crontab, or a name such as `@daily`.
+ * @property {string} [timezone] The zone in which the scheduler reads `schedule`, such as `UTC` or `Europe/Berlin`.
+ * @property {number} [every] The milliseconds from one run to the next, at least 10000.
+ * @property {number} [ttl] After how many milliseconds without a renewal the run is lost. By default 30000.
+ * @property {AbortSignal} [signal] Ends the wait, or tells the work to stop. The call rejects with its reason.
+ */
+
+/**
+ * @template T
+ * @param {import("./call.js").Client} client
+ * @param {string} name
+ * @param {OnceOptions} options
+ * @param {(hold: import("./hold.js").Hold) => T} work
+ * @returns {() => Promise<Awaited<T> | undefined>}
+ */
+export function defineJob(client, name, options, work) {
+  const wanted = 'up to 63 lower-case letters, digits, "-" and "_", with a letter or digit at both ends';
+  check(typeof name === "string" && NAME.test(name), "the job's name", name, wanted);
+  checkOptions(options, ["schedule", "timezone", "every", "ttl", "signal"]);
+  const { ttl = TTL, signal } = options;
+  checkWork(work, signal);
+  checkDuration("ttl", ttl, TTL_MIN, HOUR);
+  const times = readTimes(options);
+
+  /** @returns {Promise<Awaited<T> | undefined>} */
+  return async () => {
+    const run = new Run(new Call(client, `job ${name}`, signal), name, times, ttl);
+    try {
+      const right = await run.take().catch(async (error) => {
+        // A request without an answer may have got the run.
+        if (!(error instanceof SettingError)) await run.call.giveBack(run.ending(undefined));
+        throw error;
+      });
+      if (!right) return undefined;
+      const outcome = await runWork(run.call, right, work);
+      await run.end({ returned: 0, failed: 1, cancelled: undefined, lost: undefined }[outcome.end]);
+      return resultOf(outcome);
+    } finally {
+      run.call.close();
+    }
+  };
+}
+
+/** @param {OnceOptions} options */
+function readTimes({ schedule, timezone, every }) {
+  if (every !== undefined) {
+    check(schedule === undefined, "schedule", schedule, "either schedule or every, not both");
+    check(timezone === undefined, "timezone", timezone, "it only with schedule, not with every");
+    checkDuration("every", every, EVERY_MIN, EVERY_MAX);
+    return { every: duration(every) };
+  }
+  // Schedulers for Node.js allow a sixth field, for seconds.
+  const isSchedule = typeof schedule === "string" && /^(@\w+|\S+(\s+\S+){4})$/.test(schedule.trim());
+  check(isSchedule, "schedule", schedule, 'five fields such as "0 2 * * *", a name such as "@daily", or every');
+  check(typeof timezone === "string" && timezone, "timezone", timezone, `the scheduler's zone, such as "UTC"`);
+  return { schedule, timezone };
+}
+
+/** One start of a job. */
+class Run {
+  #path;
+  #query;
+  #ttl;
+  /** @type {string | undefined} */
+  #by;
+  /** @type {Record<string, unknown>} */
+  #told = {};
+
+  /**
+   * @param {Call} call
+   * @param {string} name
+   * @param {ReturnType<typeof readTimes>} times
+   * @param {number} ttl
+   */
+  constructor(call, name, times, ttl) {
+    this.call = call;
+    this.#path = `/once/${name}`;
+    // Without `slot`, a retry could get the next scheduled time.
+    this.#query = { ...times, run: call.id, ttl: duration(ttl), slot: new Date().toISOString() };
+    this.#ttl = ttl;
+  }
+
+  /** @param {AbortSignal | undefined} signal */
+  async #ask(signal) {
+    const query = { ...this.#query, by: this.#by };
+    const answer = await this.call.ask({ method: "POST", path: this.#path, query }, [200, 409, 503], signal);
+    if (!answer) return {};
+    const { status, body } = answer;
+    if (status !== 503 && body.yours !== (status === 200)) throw answer.wrong("yours");
+    for (const field of ["report", "warning"]) {
+      if (!body[field] || body[field] === this.#told[field]) continue;
+      this.#told[field] = body[field];
+      this.call.warn(answer.text(field));
+    }
+    if (status !== 200) return { answer };
+    this.#by ??= answer.text("by");
+    return { answer, grant: grantOf({ from: answer.sent, validFor: this.#ttl }) };
+  }
+
+  /** @returns {Promise<import("./hold.js").Right | undefined>} Nothing if another start has the run. */
+  async take() {
+    const { call } = this;
+    for (;;) {
+      const isFirstGrant = this.#by === undefined;
+      const { answer, grant } = await this.#ask(call.signal);
+      if (answer?.status === 409) return undefined;
+      if (grant && isFresh(grant)) {
+        const slot = Date.parse(answer.text("slot"));
+        if (Number.isNaN(slot)) throw answer.wrong("slot");
+        const numbers = { term: BigInt(Math.floor(slot / 1000)), epoch: 0n, index: 0 };
+        return { numbers, grant, retry: RETRY, renew: (stop) => this.#renew(stop) };
+      }
+      // This process may have been paused for longer than its patience.
+      if (grant && isFirstGrant) continue;
+      // It takes one `ttl` to find out that the last run is dead.
+      const giveUpAt = call.giveUpAt(Math.max(PATIENCE, 2 * this.#ttl));
+      if (now() >= giveUpAt) throw call.unavailable();
+      const pause = Math.max(RETRY, answer?.number("ask_again_in_ms", 0) ?? 0);
+      await sleepUntil(Math.min(now() + pause, giveUpAt), call.signal);
+    }
+  }
+
+  /** @param {AbortSignal} stop */
+  async #renew(stop) {
+    const { answer, grant } = await this.#ask(stop);
+    return answer?.status === 409 ? `${answer.body.error}` : grant;
+  }
+
+  /**
+   * @param {number | undefined} exitCode Without one, the run counts as stopped.
+   * @returns {import("./connection.js").Request}
+   */
+  ending(exitCode) {
+    return {
+      method: "POST",
+      path: `${this.#path}/end`,
+      query: { run: this.call.id, by: this.#by, exit_code: exitCode },
+    };
+  }
+
+  /**
+   * Only warns of a failure, because the caller must get the result of the work.
+   * @param {number | undefined} exitCode
+   */
+  async end(exitCode) {
+    const { call } = this;
+    const request = this.ending(exitCode);
+    const giveUpAt = now() + this.#ttl;
+    try {
+      for (;;) {
+        const answer = await call.ask(request, [200, 409, 503], call.signal);
+        // After a 409 the end is already stored, or the run is over.
+        if (answer && answer.status !== 503) return;
+        if (now() >= giveUpAt) break;
+        await sleepUntil(now() + RETRY, call.signal);
+      }
+    } catch (error) {
+      if (error instanceof SettingError) call.failed(error.message);
+      else if (await call.giveBack(request)) return;
+    }
+    call.warn(`the end of the run was not stored, so it will show as lost: ${call.trouble}`);
+  }
+}

@@ -1,0 +1,66 @@
+// The Node.js package as a program that the table of scenarios drives: actor.mjs KIND JSON.
+import { createInterface } from "node:readline";
+import { BusyError, LostError, SettingError, Sidecar, UnavailableError } from "../../../clients/node/src/index.js";
+
+/** Often enough that the table sees an overlap of two holders. */
+const VALID_EVERY = 20;
+const ERRORS = { setting: SettingError, unavailable: UnavailableError, busy: BusyError, lost: LostError };
+
+const [kind, json = "{}"] = process.argv.slice(2);
+const given = Object.fromEntries(Object.entries(JSON.parse(json)).filter(([, value]) => value !== null));
+const say = (event, time = Date.now()) => console.log(`${time * 1000} ${event}`);
+
+/** `end` and `fail`, until a work obeys them. */
+const commands = [];
+let ignoresLoss = false;
+let wake = () => {};
+
+const input = createInterface({ input: process.stdin });
+input.on("close", () => process.exit(0));
+input.on("line", (line) => {
+  if (line === "ignore") ignoresLoss = true;
+  else commands.push(line);
+  wake();
+});
+
+async function work(hold) {
+  say(`start ${hold.term} ${hold.index}`);
+  const report = () => {
+    const time = Date.now();
+    if (hold.valid()) say("valid", time);
+  };
+  let isTold = false;
+  const told = () => {
+    say("told");
+    isTold = true;
+    wake();
+  };
+  const { signal } = hold;
+  if (signal.aborted) told();
+  signal.addEventListener("abort", told);
+  const timer = setInterval(report, VALID_EVERY);
+  report();
+  while (commands.length === 0 && (!isTold || ignoresLoss)) await new Promise((resolve) => (wake = resolve));
+  clearInterval(timer);
+  signal.removeEventListener("abort", told);
+  if (commands.shift() === "fail") throw new Error("the work failed");
+  return "returned";
+}
+
+function call() {
+  const sidecar = new Sidecar({ startTimeout: given.start_timeout_ms });
+  const { name, of, schedule, timezone } = given;
+  if (kind === "leadership") return sidecar.leadership(work);
+  if (kind === "lock") return sidecar.lock(name, work, { wait: given.wait_ms, of, validFor: given.valid_for_ms });
+  return sidecar.once(name, { schedule, timezone, every: given.every_ms, ttl: given.ttl_ms }, work)();
+}
+
+say("asking");
+try {
+  say((await call()) ?? "skipped");
+} catch (error) {
+  say(`error ${Object.keys(ERRORS).find((name) => error instanceof ERRORS[name]) ?? "work"} ${error.message}`);
+}
+// No call of process.exit, so that a timer or socket that the package leaves behind shows.
+input.removeAllListeners("close").close();
+process.stdin.destroy();
