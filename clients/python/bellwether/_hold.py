@@ -1,0 +1,109 @@
+"""Whether a right still lasts."""
+
+from __future__ import annotations
+
+import math
+import os
+import threading
+import time
+from typing import Callable, NamedTuple
+
+from ._errors import log
+from ._settings import Duration, seconds
+
+# A hold ends this part of an answer's validity early, so that the work has time to stop.
+MARGIN = 1 / 4
+
+EXPIRED = "it was not renewed in time: the sidecar or its store is away, or this process was paused"
+FORKED = "it belongs to the process that forked this one"
+RETURNED = "the work has returned"
+
+
+class Grant(NamedTuple):
+    """A yes of the sidecar."""
+
+    term: int
+    epoch: int
+    slot: int
+    # On the monotonic clock, and never later than the moment of the sidecar's answer.
+    given: float
+    validity: float
+
+    def is_fresh(self) -> bool:
+        return time.monotonic() < self.given + self.validity * (1 - MARGIN)
+
+
+class Hold:
+    """The right to do the work. Once it has ended, it never becomes valid again."""
+
+    term: int
+    """Send it with each write, so that the resource can refuse a lower one. For a job: its time in Unix seconds."""
+    epoch: int
+    """Compare it before the term."""
+    index: int
+    """Which of a lock's `of` places this is, from 0."""
+
+    def __init__(self, grant: Grant) -> None:
+        self.term, self.epoch, self.index = grant.term, grant.epoch, grant.slot
+        self._pid = os.getpid()
+        self._deadline = grant.given + grant.validity
+        self._margin = grant.validity * MARGIN
+        self._why_ended = ""
+        self._wake = threading.Event()
+        self._callbacks: list[Callable[[], object]] | None = []
+        self._registering = threading.Lock()
+
+    def valid(self) -> bool:
+        """Whether the work may go on. It reads the clock, so it is right even straight after a pause."""
+        # Takes no lock, because a signal handler or a forked child could find that taken.
+        if not self._why_ended:
+            if os.getpid() != self._pid:
+                self._why_ended = FORKED
+            elif time.monotonic() >= self._deadline - self._margin:
+                self._why_ended = EXPIRED
+        return not self._why_ended
+
+    def remaining(self) -> float:
+        """The seconds for which nobody else can get this right, or 0 if the hold has ended."""
+        return max(self._deadline - time.monotonic(), 0) if self.valid() else 0
+
+    def wait(self, timeout: Duration | None = None) -> bool:
+        """Sleeps until the hold ends (True) or the timeout is over (False). In asyncio use `asyncio.sleep`."""
+        until = math.inf if timeout is None else time.monotonic() + seconds("timeout", timeout, -math.inf)
+        while self.valid():
+            now = time.monotonic()
+            if now >= until:
+                return False
+            self._wake.wait(min(until, self._deadline - self._margin) - now)
+        return True
+
+    def on_lost(self, callback: Callable[[], object]) -> None:
+        """Calls `callback` on another thread if the hold ends before the work does, or at once if it has been lost.
+
+        The block is not left before the callback has returned.
+        """
+        if os.getpid() == self._pid:
+            with self._registering:
+                if self._callbacks is not None:
+                    self._callbacks.append(callback)
+                    return
+        callback()
+
+    def _extend(self, grant: Grant) -> None:
+        if self.valid():
+            self._deadline = max(self._deadline, grant.given + grant.validity)
+            self._margin = max(self._margin, grant.validity * MARGIN)
+
+    def _end(self, why: str) -> None:
+        if self.valid():
+            self._why_ended = why
+        self._wake.set()
+
+    def _tell(self) -> None:
+        with self._registering:
+            callbacks, self._callbacks = self._callbacks or [], None
+        for callback in callbacks:
+            try:
+                callback()
+            except BaseException:
+                log.exception("a callback of on_lost has failed")

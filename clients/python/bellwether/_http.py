@@ -1,0 +1,122 @@
+"""One kept connection, which another thread can abort.
+
+`http.client` cannot abort a request or limit its whole time, and tracing libraries patch it.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import socket
+import threading
+import time
+from contextlib import suppress
+
+from ._settings import Address
+
+# The sidecar's longest answer to this package has about 2 KiB.
+LONGEST_ANSWER = 64 * 1024
+
+
+class Aborted(Exception):
+    """The requests are no longer wanted."""
+
+
+class Foreign(Exception):
+    """No sidecar would answer like this."""
+
+
+class Connection:
+    def __init__(self, address: Address) -> None:
+        self._address = address
+        self._pid = os.getpid()
+        self._aborted = threading.Event()
+        self._socket: socket.socket | None = None
+        # Without it, `abort` could hit a file number that was closed and given out again.
+        self._closing = threading.Lock()
+
+    def request(self, method: str, target: str, timeout: float) -> tuple[int, bytes, bytes]:
+        """Returns the status, the head in lower case, and the body. Raises OSError if there is no whole answer."""
+        until = time.monotonic() + timeout
+        text = f"{method} {target} HTTP/1.1\r\nHost: {self._address.host_header}\r\nContent-Length: 0\r\n\r\n"
+        try:
+            if self._socket is None:
+                self._connect(until)
+            self._ready(until).sendall(text.encode())
+            return self._read(until)
+        except BaseException:
+            # A late answer must not pass for that of the next request.
+            self.close()
+            self._check()
+            raise
+
+    def pause(self, duration: float) -> None:
+        self._aborted.wait(max(duration, 0))
+        self._check()
+
+    def abort(self) -> None:
+        """Makes the current and every later request or pause raise Aborted."""
+        self._aborted.set()
+        with self._closing, suppress(OSError):
+            if self._socket:
+                self._socket.shutdown(socket.SHUT_RDWR)
+
+    def close(self) -> None:
+        with self._closing:
+            if self._socket:
+                self._socket.close()
+            self._socket = None
+
+    def _check(self) -> None:
+        # Under gevent the package's threads are greenlets, and those live on in a forked child.
+        if self._aborted.is_set() or os.getpid() != self._pid:
+            raise Aborted
+
+    def _ready(self, until: float) -> socket.socket:
+        self._check()
+        assert self._socket
+        left = until - time.monotonic()
+        if left <= 0:
+            raise TimeoutError("timed out")
+        self._socket.settimeout(left)
+        return self._socket
+
+    def _connect(self, until: float) -> None:
+        target = self._address.target
+        if isinstance(target, str):
+            self._socket = socket.socket(socket.AF_UNIX)
+            self._ready(until).connect(target)
+            return
+        choices = socket.getaddrinfo(*target, type=socket.SOCK_STREAM)
+        while True:
+            family, *_, peer = choices.pop(0)
+            try:
+                self._socket = socket.socket(family)
+                self._ready(until).connect(peer)
+                return
+            except OSError:
+                self.close()
+                if not choices:
+                    raise
+
+    def _read(self, until: float) -> tuple[int, bytes, bytes]:
+        data = b""
+        while True:
+            # Waits without reading, so that a greenlet in a forked child cannot take the parent's answer.
+            if not self._ready(until).recv(1, socket.MSG_PEEK):
+                raise ConnectionError("the connection was closed")
+            data += self._ready(until).recv(LONGEST_ANSWER)
+            if len(data) > LONGEST_ANSWER or not b"HTTP/1.".startswith(data[:7]):
+                raise Foreign
+            head, is_whole, body = data.partition(b"\r\n\r\n")
+            if not is_whole:
+                continue
+            head = head.lower()
+            status = re.match(rb"http/1\.\d (\d{3})", head)
+            length = re.search(rb"\ncontent-length: *(\d{1,9})", head)
+            if not status or not (length or status[1] == b"204"):
+                raise Foreign
+            if not length or len(body) >= int(length[1]):
+                if b"\nconnection: close" in head:
+                    self.close()
+                return int(status[1]), head, body

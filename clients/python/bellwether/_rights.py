@@ -1,0 +1,243 @@
+"""How each kind of right is taken, renewed and given back. Each object serves one hold."""
+
+from __future__ import annotations
+
+import time
+import uuid
+from abc import ABC, abstractmethod
+from contextlib import closing, suppress
+from datetime import datetime, timezone
+from typing import Any
+from urllib.parse import quote
+
+from ._errors import Busy, SettingError, Unavailable, log
+from ._hold import Grant
+from ._http import Aborted, Foreign
+from ._requests import NO_ANSWER, TIMEOUT, TOO_OLD, Answer, Contact, Requests
+from ._settings import milliseconds
+
+# Two renewals can fail before the hold ends.
+RENEW_AFTER = 1 / 4
+# Answers get very short near the end of a lease, and must not cause a busy loop.
+SHORTEST_PAUSE = 0.01
+# A sidecar that hangs is noticed after this time and the request's timeout.
+LONGEST_WAIT = 30
+# The right expires anyway, so giving it back is not worth a long delay.
+GIVE_BACK_TIMEOUT = 1
+
+
+class Refused(Exception):
+    """The sidecar will never renew this hold again."""
+
+
+class Right(ABC):
+    # Finds a restarted sidecar well within one answer's validity.
+    RETRY = 0.1
+
+    def __init__(self, contact: Contact, label: str, path: str) -> None:
+        self.contact, self.label, self._path = contact, label, path
+        self.requests = Requests(contact, label)
+        self._id = str(uuid.uuid4())
+        self._began = time.monotonic()
+
+    @abstractmethod
+    def take(self) -> Grant | None:
+        """Waits for a fresh grant. None means that the work is to be skipped."""
+
+    @abstractmethod
+    def renew(self, last: Grant) -> Grant:
+        """Waits until a renewal is due, and tries until it has one. Raises Refused."""
+
+    def give_back(self, exit_code: int | None) -> None:
+        self._try_twice("DELETE", self._path, {"owner": self._id})
+
+    def hurry(self) -> None:  # noqa: B027
+        """Tells `give_back`, from another thread, that the caller wants to stop."""
+
+    def _try_twice(self, method: str, path: str, query: dict[str, Any]) -> Answer:
+        with closing(Requests(self.contact, self.label)) as requests:
+            answer = requests.send(method, path, query, GIVE_BACK_TIMEOUT)
+            return requests.send(method, path, query, GIVE_BACK_TIMEOUT) if answer.status == NO_ANSWER else answer
+
+    def _keep(self, last: Grant, query: dict[str, Any]) -> Answer:
+        self.requests.pause(max(last.given + last.validity * RENEW_AFTER - time.monotonic(), SHORTEST_PAUSE))
+        while True:
+            answer = self._post(query)
+            if answer.status == 200:
+                return answer
+            if answer.status in (409, 412):
+                raise Refused(answer.error)
+            self.requests.pause(self.RETRY)
+
+    def _post(self, query: dict[str, Any]) -> Answer:
+        return self.requests.ask("POST", self._path, query)
+
+
+def _grant(answer: Answer, index: int = 0) -> Grant:
+    given = answer.sent + answer.seconds("waited_ms")
+    return Grant(answer.field("term", int), answer.field("epoch", int), index, given, answer.seconds("valid_for_ms"))
+
+
+class Leader(Right):
+    # Shorter answers come near the end of a lease, when work would have to stop at once.
+    SHORTEST_VALIDITY = 0.1
+
+    def __init__(self, contact: Contact) -> None:
+        super().__init__(contact, "leadership", "/leader")
+        self._seen = ""
+        self._not_before = 0.0
+
+    def take(self) -> Grant:
+        while True:
+            answer = self._poll(LONGEST_WAIT)
+            if answer.status == 200:
+                grant = _grant(answer)
+                if grant.validity >= self.SHORTEST_VALIDITY and grant.is_fresh():
+                    return grant
+                # A better answer can have the same version, so a long poll would not bring it.
+                self._seen, self._not_before = "", answer.sent + self.RETRY
+
+    def renew(self, last: Grant) -> Grant:
+        while True:
+            answer = self._poll(max(last.validity * RENEW_AFTER, SHORTEST_PAUSE))
+            if answer.status == 200:
+                return _grant(answer)
+            if answer.status != NO_ANSWER:
+                raise Refused("this process no longer leads")
+
+    def _poll(self, wait: float) -> Answer:
+        self.requests.pause(self._not_before - time.monotonic())
+        seen, query = self._seen, {"owner": self._id}
+        if seen:
+            query.update(wait=milliseconds(wait), seen=seen)
+        answer = self.requests.ask("GET", self._path, query, wait if seen else 0)
+        if answer.status == NO_ANSWER:
+            self._seen, self._not_before = "", time.monotonic() + self.RETRY
+            return answer
+        self._seen = answer.field("version", str)
+        if answer.body.get("owner") != self._id:
+            raise SettingError(f"{self.label}: the sidecar at {self.contact.address.text} {TOO_OLD}")
+        if answer.has_retry_after or self._seen == seen:
+            self._not_before = answer.sent + min(wait, self.RETRY)
+        return answer
+
+
+class NamedLock(Right):
+    # One doubt can follow another, such as a dead holder after a failover of the store.
+    EXTENSIONS = 3
+    # The sidecar needs a call to the store after a doubt has ended.
+    AFTER_DOUBT = 1
+
+    def __init__(self, contact: Contact, name: str, wait: float, of: int, valid_for: float) -> None:
+        super().__init__(contact, f"lock {name!r}", "/locks/" + quote(name, safe="").replace(".", "%2E"))
+        self._wait, self._of = wait, of
+        self._query = {"owner": self._id, "valid_for": milliseconds(valid_for)}
+
+    def take(self) -> Grant:
+        wait_ends = self._began + self._wait
+        give_up, extensions = max(wait_ends, self._began + self.contact.start_timeout), self.EXTENSIONS
+        while True:
+            # A long wait would hide for too long that nothing answers at this address.
+            wait = min(max(wait_ends - time.monotonic(), 0), LONGEST_WAIT) if self.contact.has_answered else 0
+            query = {**self._query, "of": self._of, "wait": milliseconds(wait)}
+            answer = self.requests.ask("POST", self._path, query, wait)
+            now = time.monotonic()
+            if answer.status == 409:
+                if now >= wait_ends:
+                    busy = Busy(f"{self.label}: {answer.error}; try again later, or raise wait")
+                    busy.holder = answer.field("holder", str)
+                    raise busy
+                self.requests.pause(min(answer.sent + min(wait, self.RETRY), wait_ends) - now)
+                continue
+            cause, doubt = answer.error, answer.seconds("known_in_ms") if "known_in_ms" in answer.body else None
+            if answer.status == 200:
+                grant = _grant(answer, answer.field("index", int))
+                if grant.is_fresh():
+                    return grant
+                cause, doubt = "the answers expire before they arrive; raise valid_for", 0
+            if now >= give_up:
+                if doubt is None or not extensions:
+                    raise Unavailable(f"{self.label}: {cause}")
+                give_up, extensions = now + doubt + self.AFTER_DOUBT, extensions - 1
+            self.requests.pause(self.RETRY)
+
+    def renew(self, last: Grant) -> Grant:
+        return _grant(self._keep(last, {**self._query, "term": last.term}), last.slot)
+
+
+class Run(Right):
+    # Each try is a write to the store.
+    RETRY = 0.5
+    # Outlasts a restart of the sidecar or an election in the store.
+    SHORTEST_PATIENCE = 60
+
+    def __init__(self, contact: Contact, name: str, times: dict[str, str], ttl: float) -> None:
+        super().__init__(contact, f"job {name!r}", f"/once/{name}")
+        self._ttl = ttl
+        # Without it, a late retry would take the next scheduled time.
+        slot = datetime.now(timezone.utc).strftime("%Y-%m-%dT%H:%M:%SZ")
+        self._start = {**times, "slot": slot, "ttl": milliseconds(ttl)}
+        self._run = {"run": self._id}
+        self._logged: dict[str, object] = {}
+        self._reporting = Requests(contact, self.label)
+
+    def take(self) -> Grant | None:
+        # After a replica has died, the next start gets 503 for one ttl.
+        give_up = self._began + max(self.SHORTEST_PATIENCE, 2 * self._ttl)
+        while True:
+            answer = self._post(self._start)
+            if answer.status == 409:
+                answer.field("yours", bool)
+                return None
+            cause = answer.error
+            if answer.status == 200:
+                grant, cause = self._grant(answer), "the answers expire before they arrive; raise ttl"
+                if grant.is_fresh():
+                    return grant
+            left = give_up - time.monotonic()
+            if left <= 0:
+                raise Unavailable(f"{self.label} was not started: {cause}")
+            advice = answer.seconds("ask_again_in_ms") if "ask_again_in_ms" in answer.body else 0
+            self.requests.pause(max(min(advice, left), self.RETRY))
+
+    def renew(self, last: Grant) -> Grant:
+        return self._grant(self._keep(last, self._start))
+
+    def give_back(self, exit_code: int | None) -> None:
+        path, query = f"{self._path}/end", self._run if exit_code is None else {**self._run, "exit_code": exit_code}
+        give_up, answer = time.monotonic() + self._ttl, None
+        with suppress(Aborted), closing(self._reporting) as requests:
+            while answer is None:
+                tried = requests.send("POST", path, query, TIMEOUT)
+                if tried.status in (NO_ANSWER, 503) and time.monotonic() < give_up:
+                    requests.pause(self.RETRY)
+                else:
+                    answer = tried
+        answer = answer or self._try_twice("POST", path, query)
+        self._log(answer)
+        # A run that was stopped may never have been granted, or may have been replaced.
+        if answer.status != 200 and (answer.status != 409 or exit_code is not None):
+            log.warning("%s: the end of the run may not be recorded: %s", self.label, answer.error)
+
+    def hurry(self) -> None:
+        self._reporting.abort()
+
+    def _post(self, query: dict[str, Any]) -> Answer:
+        answer = super()._post({**query, **self._run})
+        self._log(answer)
+        return answer
+
+    def _log(self, answer: Answer) -> None:
+        for name in ("report", "warning"):
+            text = answer.body.get(name)
+            if text and text != self._logged.get(name):
+                self._logged[name] = text
+                log.warning("%s: %s", self.label, text)
+
+    def _grant(self, answer: Answer) -> Grant:
+        self._run.setdefault("by", answer.field("by", str))
+        try:
+            slot = datetime.fromisoformat(answer.field("slot", str).replace("Z", "+00:00"))
+        except ValueError:
+            raise Foreign from None
+        return Grant(int(slot.timestamp()), 0, 0, answer.sent, self._ttl)

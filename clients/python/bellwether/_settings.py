@@ -1,0 +1,79 @@
+"""Checks of what the caller passes."""
+
+from __future__ import annotations
+
+import math
+import re
+from datetime import timedelta
+from typing import NamedTuple, Union
+
+from ._errors import SettingError
+
+Duration = Union[float, timedelta]
+
+
+class Address(NamedTuple):
+    text: str
+    host_header: str
+    # A path, or a host and a port.
+    target: str | tuple[str, int]
+
+
+def address(setting: str, text: object) -> Address:
+    if isinstance(text, str):
+        if re.fullmatch(r"unix:/[^\0]+", text):
+            return Address(text, "localhost", text.removeprefix("unix:"))
+        found = re.fullmatch(r"http://((\[[0-9a-fA-F:.]+\]|(?:[\w-]{1,63}\.)*[\w-]{1,63}\.?):(\d{1,5}))/?", text, re.A)
+        if found and 0 < int(found[3]) < 2**16:
+            return Address(text, found[1], (found[2].strip("[]"), int(found[3])))
+    raise SettingError(f"{setting}: {text!r} is no address; write it like http://127.0.0.1:4040 or unix:/path")
+
+
+def seconds(setting: str, value: object, least: float = 0, most: float = math.inf) -> float:
+    number = value.total_seconds() if isinstance(value, timedelta) else value
+    if isinstance(number, (int, float)) and not isinstance(number, bool) and least <= number <= most:
+        return number
+    allowed = f"at least {least}" if most == math.inf else f"{least} to {most}"
+    raise SettingError(f"{setting}: {value!r} is not allowed; give {allowed} seconds, as a number or a timedelta")
+
+
+def milliseconds(duration: float) -> str:
+    return f"{round(duration * 1000)}ms"
+
+
+def lock_name(name: object) -> str:
+    # Lone surrogates have no UTF-8.
+    if (
+        isinstance(name, str)
+        and not re.search("[\0-\x1f\x7f-\x9f\ud800-\udfff]", name)
+        and 0 < len(name.encode()) <= 200
+    ):
+        return name
+    raise SettingError(f"name: {name!r} cannot name a lock; use 1 to 200 bytes of text without control characters")
+
+
+def holders(of: object) -> int:
+    if isinstance(of, int) and not isinstance(of, bool) and 1 <= of <= 1024:
+        return of
+    raise SettingError(f"of: {of!r} is not allowed; give a whole number from 1 to 1024")
+
+
+def job_name(name: object) -> str:
+    if isinstance(name, str) and re.fullmatch(r"[a-z0-9]([a-z0-9_-]{0,61}[a-z0-9])?", name):
+        return name
+    raise SettingError(f"name: {name!r} cannot name a job; use 1 to 63 of a-z and 0-9, with - or _ only in between")
+
+
+def job_times(schedule: object, timezone: object, every: object) -> dict[str, str]:
+    """The parameters that tell the sidecar when a job is due."""
+    if (schedule is None) == (every is None):
+        raise SettingError("schedule, every: a job needs exactly one of them, such as '0 2 * * *' or every=3600")
+    if every is not None:
+        if timezone is not None:
+            raise SettingError("timezone: it has no effect with every; remove it, or give a schedule")
+        return {"every": milliseconds(seconds("every", every, 10, 366 * 86400))}
+    if not isinstance(schedule, str) or not re.fullmatch(r"\s*(@\w+|\S+(\s+\S+){4})\s*", schedule):
+        raise SettingError(f"schedule: {schedule!r} is no schedule; give the five fields of a crontab, or '@daily'")
+    if not isinstance(timezone, str) or not timezone:
+        raise SettingError(f"timezone: {timezone!r} names no zone; give that of your scheduler, such as 'UTC'")
+    return {"schedule": schedule, "timezone": timezone}

@@ -1,0 +1,74 @@
+"""The three calls of the package."""
+
+from __future__ import annotations
+
+import math
+import os
+
+from . import _settings as check
+from ._forms import Job, Leadership, Lock
+from ._requests import Contact
+from ._rights import Leader, NamedLock, Run
+from ._settings import Duration
+
+DEFAULT_API = "http://127.0.0.1:4040"
+# The sidecar's limit for `valid_for` and `ttl`.
+HOUR = 3600
+
+
+class Sidecar:
+    """A sidecar's local API. Threads, tasks and forked processes can share this object.
+
+    `api` is `http://host:port` or `unix:/path`. Without it, each call reads the variable BELLWETHER_API.
+    While the sidecar has never answered, a call raises Unavailable after `start_timeout`.
+    Durations are seconds or a timedelta.
+    """
+
+    def __init__(self, api: str | None = None, start_timeout: Duration = 10) -> None:
+        self._address = None if api is None else check.address("api", api)
+        self._start_timeout = check.seconds("start_timeout", start_timeout)
+        self._last: Contact | None = None
+
+    def leadership(self) -> Leadership:
+        """Waits until this process is the one leader among all processes of all replicas.
+
+        A loss is no error. A `with` block ends for good. A decorated function is called again in each new hold,
+        until it returns while its hold lasts, or raises an error.
+        """
+        return Leadership(lambda: Leader(self._contact()))
+
+    def lock(self, name: str, wait: Duration | None = None, of: int = 1, valid_for: Duration = 5) -> Lock:
+        """Holds a lock, of which up to `of` holders can have one place each. It is not re-entrant.
+
+        Raises Busy after `wait`, which has no limit by default, and Lost if the hold ends before the work does.
+        If this process dies, the lock stays taken for `valid_for`.
+        """
+        name, of = check.lock_name(name), check.holders(of)
+        longest = math.inf if wait is None else check.seconds("wait", wait)
+        validity = check.seconds("valid_for", valid_for, 0.01, HOUR)
+        return Lock(lambda: NamedLock(self._contact(), name, longest, of, validity))
+
+    def once(
+        self,
+        name: str,
+        schedule: str | None = None,
+        *,
+        timezone: str | None = None,
+        every: Duration | None = None,
+        ttl: Duration = 30,
+    ) -> Job:
+        """Decorates a job that every process calls when it is due. One runs it, and the others get None.
+
+        Give the scheduler's `schedule` (a crontab's five fields) and `timezone`, or its interval as `every`.
+        Raises Lost if the hold ends before the work does. A run that is not renewed for `ttl` counts as lost.
+        """
+        name, times = check.job_name(name), check.job_times(schedule, timezone, every)
+        validity = check.seconds("ttl", ttl, 2, HOUR)
+        return Job(lambda: Run(self._contact(), name, times, validity))
+
+    def _contact(self) -> Contact:
+        address = self._address or check.address("BELLWETHER_API", os.environ.get("BELLWETHER_API") or DEFAULT_API)
+        contact = self._last
+        if contact is None or contact.address != address:
+            contact = self._last = Contact(address, self._start_timeout)
+        return contact
