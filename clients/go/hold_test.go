@@ -1,0 +1,65 @@
+package bellwether
+
+import (
+	"context"
+	"testing"
+	"time"
+)
+
+// pass moves the hold's clock on without waking a timer, as a pause of the process does.
+func (h *Hold) pass(d time.Duration) {
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	h.deadline = h.deadline.Add(-d)
+}
+
+func holdOfAnHour() (context.Context, *Hold) {
+	ctx, signal := context.WithCancelCause(background)
+	g := grant{from: time.Now(), validity: time.Hour}
+	return ctx, &Hold{deadline: g.deadline(), margin: g.margin(), signal: signal, expired: ErrLost}
+}
+
+func TestAHoldEndsAQuarterBeforeItsDeadline(t *testing.T) {
+	ctx, hold := holdOfAnHour()
+	hold.pass(40 * time.Minute)
+	if left := hold.Remaining(); left <= 15*time.Minute || left > 20*time.Minute || ctx.Err() != nil {
+		t.Fatalf("%v remain, %v", left, ctx.Err())
+	}
+	hold.pass(5 * time.Minute)
+	if hold.Valid() || hold.Remaining() != 0 {
+		t.Error("it is still valid")
+	}
+	wantError(t, context.Cause(ctx), ErrLost)
+}
+
+func TestALateGrantDoesNotUndoAnEndThatNobodyHasNoticed(t *testing.T) {
+	_, hold := holdOfAnHour()
+	hold.pass(45 * time.Minute)
+	hold.extend(grant{from: time.Now(), validity: time.Hour})
+	if hold.Valid() {
+		t.Error("it is valid again")
+	}
+}
+
+func TestAShortGrantShortensNeitherDeadlineNorMargin(t *testing.T) {
+	_, hold := holdOfAnHour()
+	deadline := hold.deadline
+	hold.extend(grant{from: time.Now(), validity: time.Second})
+	if hold.deadline != deadline || hold.margin != 15*time.Minute {
+		t.Errorf("deadline moved by %v, margin %v", hold.deadline.Sub(deadline), hold.margin)
+	}
+}
+
+func TestAGrantCountsFromTheSending(t *testing.T) {
+	sent := time.Now().Add(-time.Hour)
+	g := answer{Term: new(uint64), sent: sent, Waited: 2000, ValidFor: 1000}.grant()
+	if g.deadline().Sub(sent) != 3*time.Second || g.isUsable() {
+		t.Errorf("%+v", g)
+	}
+}
+
+func TestAZeroHoldIsNotValid(t *testing.T) {
+	if new(Hold).Valid() {
+		t.Error("it is valid")
+	}
+}

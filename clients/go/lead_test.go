@@ -1,0 +1,91 @@
+package bellwether
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+func TestTheWorkRunsAgainAfterALoss(t *testing.T) {
+	for name, refusal := range map[string][2]int{"stand-down": {503, 7}, "another term": {200, 8}} {
+		t.Run(name, func(t *testing.T) {
+			var holds atomic.Int32
+			s := serve(t, func(r *http.Request) reply {
+				if isRenewal(r) && holds.Load() < 2 {
+					return leader(r, refusal[0], refusal[1], 3_600_000)
+				}
+				return lasting(r)
+			})
+			ctx, cancel := context.WithCancel(background)
+			defer cancel()
+			err := s.Lead(ctx, func(ctx context.Context, _ *Hold) error {
+				if holds.Add(1) == 1 {
+					<-ctx.Done()
+					wantError(t, context.Cause(ctx), ErrLost)
+					return context.Cause(ctx)
+				}
+				cancel()
+				return nil
+			})
+			wantError(t, err, context.Canceled)
+			s.awaitMore("DELETE", 1)
+			if backs := s.seen("DELETE"); holds.Load() != 2 || idOf(backs[0]) == idOf(backs[len(backs)-1]) {
+				t.Errorf("%d holds, %q", holds.Load(), backs)
+			}
+		})
+	}
+}
+
+func TestAStandbyWaitsInTheSidecar(t *testing.T) {
+	s := serve(t, func(r *http.Request) reply {
+		if r.FormValue("seen") == "" {
+			return leader(r, 503, 6, 0)
+		} else if r.FormValue("seen") == "v503" && r.FormValue("wait") == "30000ms" {
+			return leader(r, 200, 7, 3_600_000)
+		}
+		return reply{}
+	})
+	wantError(t, s.Lead(background, func(context.Context, *Hold) error {
+		s.await("seen=v200&wait=900000ms")
+		return nil
+	}), nil)
+}
+
+func TestAShortAnswerStartsNoWork(t *testing.T) {
+	t.Parallel()
+	var count atomic.Int32
+	s := serve(t, func(r *http.Request) reply {
+		if count.Add(1) == 1 {
+			return leader(r, 200, 6, 99)
+		}
+		return lasting(r)
+	})
+	wantError(t, s.Lead(background, func(_ context.Context, hold *Hold) error {
+		if second := s.seen("GET")[1]; hold.Term != 7 || strings.Contains(second, "seen") {
+			t.Errorf("term %d, %s", hold.Term, second)
+		}
+		return nil
+	}), nil)
+}
+
+func TestASidecarWithoutRoomToWaitGetsNoBusyLoop(t *testing.T) {
+	t.Parallel()
+	for _, status := range []int{200, 503} {
+		ctx, cancel := context.WithCancel(background)
+		var count atomic.Int32
+		s := serve(t, func(r *http.Request) reply {
+			if count.Add(1) == 3 {
+				cancel()
+			}
+			answer := leader(r, status, 7, 3_600_000)
+			return reply{status, `{"name":"crowded",` + answer.body[1:]}
+		})
+		start := time.Now()
+		if wantError(t, s.Lead(ctx, untilDone), context.Canceled); time.Since(start) < 2*retryPause {
+			t.Errorf("%d: three requests in %v", status, time.Since(start))
+		}
+	}
+}
