@@ -1,97 +1,238 @@
 using System.Diagnostics;
-using System.Net;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
 
-/// <summary>Work that only the leader does. The sidecar says whether this replica leads.</summary>
-static class Leader
+/// <summary>Work that one process of all replicas does. Copy this file without its Main, and call Lead.</summary>
+public sealed class Leader
 {
-    static readonly string Sidecar = Environment.GetEnvironmentVariable("SIDECAR") ?? "http://localhost:4040";
-    static readonly HttpClient Client = new(new SocketsHttpHandler { UseProxy = false }); // Not the proxy in $http_proxy.
-    static readonly TimeSpan LongestPiece = TimeSpan.FromMilliseconds(50);
-    // The request needs time too. A resignation waits this long.
-    static readonly TimeSpan ValidFor = LongestPiece + TimeSpan.FromMilliseconds(50);
-    static readonly TimeSpan AnswerValidity = TimeSpan.FromSeconds(1); // The sidecar's --answer-validity.
-
-    static Leader()
-    {
-        if (ValidFor > AnswerValidity)
-        {
-            throw new InvalidOperationException("a piece of work is too long for an answer: split it, or see docs/application.md#long-work");
-        }
-    }
-
-    /// <summary>Whether this replica leads, and the sidecar's answer. Without an answer it does not lead.</summary>
-    static async Task<(bool Leads, JsonNode? Answer)> Ask(string query, TimeSpan timeout)
-    {
-        using var deadline = new CancellationTokenSource(timeout);
-        try
-        {
-            using var response = await Client.GetAsync($"{Sidecar}/leader{query}", deadline.Token);
-            var answer = JsonNode.Parse(await response.Content.ReadAsStringAsync(deadline.Token));
-            return (response.StatusCode == HttpStatusCode.OK, answer);
-        }
-        catch (Exception error) when (error is HttpRequestException or OperationCanceledException or JsonException)
-        {
-            return (false, null);
-        }
-    }
-
-    /// <summary>How much time is left in which this replica surely leads.</summary>
-    static async Task<TimeSpan> LeadsFor()
-    {
-        var sent = Stopwatch.StartNew();
-        var (leads, answer) = await Ask($"?valid_for={(long)ValidFor.TotalMilliseconds}ms", TimeSpan.FromSeconds(1));
-        if (!leads)
-        {
-            return TimeSpan.Zero;
-        }
-        var validForMs = (int)answer!["valid_for_ms"]!;
-        if (validForMs <= LongestPiece.TotalMilliseconds)
-        {
-            // Normal just before a lease ends. If it lasts, the sidecar's --answer-validity is too short.
-            Console.Error.WriteLine($"no work: the answer is valid for only {validForMs} ms");
-        }
-        return TimeSpan.FromMilliseconds(validForMs) - sent.Elapsed;
-    }
-
-    /// <summary>Asks before each piece of work.</summary>
-    static async Task Work(CancellationToken stop)
+    internal static Task Main() => Leader.Lead(async (leader, stop) =>
     {
         Console.WriteLine("the work starts");
-        while (!stop.IsCancellationRequested)
+        try
         {
-            if (await LeadsFor() > LongestPiece)
+            while (leader.Valid)
             {
                 Console.WriteLine("one piece of work");
+                await Task.Delay(100, stop);
             }
-            await Task.Delay(100);
         }
-        Console.WriteLine("the work stops");
-    }
+        finally
+        {
+            Console.WriteLine("the work stops");
+        }
+    });
 
-    /// <summary>Starts the work when this replica becomes the leader, and stops it when it no longer leads.</summary>
-    static async Task Follow()
+    /// <summary>
+    /// Runs the work each time this process begins to lead, and cancels the work's token when that ends.
+    /// Returns when the work returns while this process still leads. The work's own error is passed on.
+    /// </summary>
+    /// <exception cref="IOException">The address is wrong, or the sidecar is too old or refuses.</exception>
+    public static async Task Lead(Func<Leader, CancellationToken, Task> work, CancellationToken cancel = default)
     {
-        var (seen, term) = ("", 0L);
-        var (stop, worker) = (new CancellationTokenSource(), Task.CompletedTask);
+        var api = Environment.GetEnvironmentVariable("BELLWETHER_API") is { Length: > 0 } set
+            ? set : "http://127.0.0.1:4040";
+        if (!Regex.IsMatch(api, @"^http://([A-Za-z0-9.-]+|\[[0-9a-fA-F:]+]):\d+$"))
+            throw new IOException($"BELLWETHER_API is {api}; write http://host:port (no unix socket here)");
         while (true)
         {
-            // This answer permits no work, so it needs no validity.
-            var (leads, answer) = await Ask($"?valid_for=0s&wait=30s&seen={seen}", TimeSpan.FromSeconds(35));
-            seen = (string?)answer?["version"] ?? ""; // Empty after an error, so that the next answer comes at once.
-            var newTerm = leads ? (long)answer!["term"]! : 0;
-            if (newTerm != term) // Between two terms of this replica, another one may have led.
-            {
-                stop.Cancel();
-                await worker;
-                stop = new CancellationTokenSource();
-                worker = leads ? Work(stop.Token) : Task.CompletedTask;
-                term = newTerm;
-            }
-            await Task.Delay(100); // Limits the rate of retries.
+            cancel.ThrowIfCancellationRequested();
+            using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+            if (await new Leader(api, stop, cancel).Run(work)) return;
         }
     }
 
-    static Task Main() => Follow();
+    /// <summary>Ask before each action. It reads the clock, so it is right even after a pause.</summary>
+    public bool Valid
+    {
+        get
+        {
+            lock (clock)
+            {
+                if (ended || cancel.IsCancellationRequested) return false;
+                ended = TimeLeft <= 0 || stop.IsCancellationRequested;
+                if (ended) Warn("the sidecar has not renewed the leadership in time, so the work must stop");
+                return !ended;
+            }
+        }
+    }
+
+    /// <summary>For fencing. Compare the epochs first.</summary>
+    public long Term { get; private set; }
+
+    public long Epoch { get; private set; }
+
+    // All times are in milliseconds.
+    const int LongPoll = 30_000; // So rarely does a standby ask.
+    const int Timeout = 5_000; // What a busy sidecar may need beyond the wait.
+    const int StartTimeout = 10_000; // The sidecar may start later than the application.
+    const int Pause = 100; // Limits the rate of retries.
+    const int ValidityMin = 100; // Less is over before the work has started.
+    static readonly HttpClient Client = new(new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false })
+    {
+        MaxResponseContentBufferSize = 65_536, // Far more than a sidecar sends.
+    };
+    static volatile bool everAnswered; // Then the address is right, and silence is a restart.
+
+    readonly string api, owner = Guid.NewGuid().ToString();
+    readonly CancellationTokenSource stop;
+    readonly CancellationToken cancel;
+    readonly Stopwatch clock = Stopwatch.StartNew();
+    string seen = "";
+    int pause;
+    long nextWarning, deadline, margin;
+    bool ended;
+
+    sealed record Answer(bool Leads, long Term, long Epoch, long ValidFrom, long ValidFor);
+
+    Leader(string api, CancellationTokenSource stop, CancellationToken cancel) =>
+        (this.api, this.stop, this.cancel) = (api, stop, cancel);
+
+    long Now => clock.ElapsedMilliseconds;
+
+    long TimeLeft => deadline - margin - Now;
+
+    /// <summary>Returns whether the work has returned while this process still led.</summary>
+    async Task<bool> Run(Func<Leader, CancellationToken, Task> work)
+    {
+        using var returned = new CancellationTokenSource();
+        var renewal = Task.CompletedTask;
+        try
+        {
+            var first = await Take();
+            (Term, Epoch) = (first.Term, first.Epoch);
+            stop.CancelAfter((int)Math.Max(0, TimeLeft));
+            renewal = Task.Run(() => Renew(first, returned.Token));
+            await work(this, stop.Token);
+            return Valid;
+        }
+        catch (OperationCanceledException) when (!Valid)
+        {
+            return false;
+        }
+        finally
+        {
+            End();
+            returned.Cancel(); // Only now, so that work that stops slowly still keeps the others out.
+            await renewal;
+            await GiveBack();
+        }
+    }
+
+    async Task<Answer> Take()
+    {
+        while (true)
+        {
+            if (await Ask(LongPoll, cancel) is not { Leads: true } answer) continue;
+            if (answer.ValidFor >= ValidityMin && Extend(answer) > 0) return answer;
+            (seen, pause) = ("", Pause); // A longer validity does not end a long poll.
+        }
+    }
+
+    async Task Renew(Answer last, CancellationToken returned)
+    {
+        try
+        {
+            while (true)
+            {
+                // A long poll, so that it also hears at once when the sidecar stands down.
+                if (await Ask((int)Math.Max(10, last.ValidFor / 4), returned) is not { } answer) continue;
+                if (!answer.Leads || (answer.Term, answer.Epoch) != (Term, Epoch)) break;
+                last = answer;
+                lock (clock)
+                {
+                    // A late answer must not undo the end.
+                    if (Valid) stop.CancelAfter((int)Math.Max(0, Extend(answer)));
+                }
+            }
+        }
+        catch (Exception error)
+        {
+            if (!returned.IsCancellationRequested) Warn(error.Message);
+        }
+        End();
+    }
+
+    /// <summary>Lets the next leader start at once. If this fails, it starts when the answers have expired.</summary>
+    async Task GiveBack()
+    {
+        for (var attempt = 0; attempt < 2; attempt++)
+        {
+            using var timeout = new CancellationTokenSource(1000);
+            try
+            {
+                using var response = await Client.DeleteAsync($"{api}/leader?owner={owner}", timeout.Token);
+                return;
+            }
+            catch (Exception error) when (error is HttpRequestException or OperationCanceledException) { }
+        }
+    }
+
+    /// <summary>Returns null if it is worth asking again.</summary>
+    async Task<Answer?> Ask(int longestWait, CancellationToken abort)
+    {
+        await Task.Delay(pause, abort);
+        var (wait, sent) = (seen == "" ? 0 : longestWait, Now);
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(abort);
+        timeout.CancelAfter(wait + Timeout);
+        try
+        {
+            var url = $"{api}/leader?owner={owner}&wait={wait}ms&seen={seen}";
+            using var response = await Client.GetAsync(url, timeout.Token);
+            var (status, text) = ((int)response.StatusCode, (await response.Content.ReadAsStringAsync()).Trim());
+            var body = Parse(text);
+            if (body["owner"]?.ToString() != owner)
+            {
+                if (status == 503 && body["error"] != null) return Failed($"{status} {text}");
+                var why = status is 400 or 403
+                    ? "refuses" : "is no sidecar, or too old: this needs Bellwether 0.3.0 or newer";
+                throw new IOException($"BELLWETHER_API: {api} {why}: {status} {text}");
+            }
+            (everAnswered, nextWarning, seen) = (true, 0, (string)body["version"]!);
+            pause = response.Headers.RetryAfter == null ? 0 : Pause;
+            long Get(string field) => (long)body[field]!;
+            return new(status == 200, Get("term"), Get("epoch"), sent + Get("waited_ms"), Get("valid_for_ms"));
+        }
+        catch (Exception error) when (error is HttpRequestException or OperationCanceledException)
+        {
+            abort.ThrowIfCancellationRequested();
+            return Failed(error is HttpRequestException ? error.Message : "timed out");
+        }
+    }
+
+    Answer? Failed(string cause)
+    {
+        var text = $"no sidecar answers at {api}: {cause}; start it, or set BELLWETHER_API";
+        if (!everAnswered && Now >= StartTimeout) throw new IOException(text);
+        if (nextWarning == 0) nextWarning = Now + 1000; // A quick restart needs no warning.
+        if (Now >= nextWarning)
+        {
+            Warn(text);
+            nextWarning = Now + 60_000;
+        }
+        (seen, pause) = ("", Pause);
+        return null;
+    }
+
+    /// <summary>Returns the time left.</summary>
+    long Extend(Answer answer)
+    {
+        deadline = Math.Max(deadline, answer.ValidFrom + answer.ValidFor);
+        margin = Math.Max(margin, answer.ValidFor / 4); // The work needs time to stop.
+        return TimeLeft;
+    }
+
+    void End()
+    {
+        lock (clock) ended = true;
+        stop.CancelAfter(0); // Cancel() would run the work's callbacks on this thread.
+    }
+
+    static JsonObject Parse(string text)
+    {
+        try { return JsonNode.Parse(text) as JsonObject ?? new(); }
+        catch (JsonException) { return new(); }
+    }
+
+    static void Warn(string text) => Console.Error.WriteLine($"bellwether: {text}");
 }

@@ -1,100 +1,244 @@
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+
+import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse.BodyHandlers;
-import java.time.Duration;
+import java.nio.channels.ClosedByInterruptException;
+import java.util.UUID;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeoutException;
 import java.util.regex.Pattern;
 
-/** Work that only the leader does. The sidecar says whether this replica leads. */
-class Leader {
-    static final String SIDECAR = System.getenv().getOrDefault("SIDECAR", "http://localhost:4040");
-    static final HttpClient CLIENT = HttpClient.newHttpClient();
-    static final Duration LONGEST_PIECE = Duration.ofMillis(50);
-    // The request needs time too. A resignation waits this long.
-    static final Duration VALID_FOR = LONGEST_PIECE.plusMillis(50);
-    static final Duration ANSWER_VALIDITY = Duration.ofSeconds(1); // The sidecar's --answer-validity.
+/** Work that one process of all replicas does. Copy this file without its main, and call {@link #lead}. */
+public final class Leader {
+    public static void main(String[] arguments) throws Exception {
+        Leader.lead(leader -> {
+            System.out.println("the work starts");
+            try {
+                while (leader.valid()) {
+                    System.out.println("one piece of work");
+                    Thread.sleep(100);
+                }
+            } finally {
+                System.out.println("the work stops");
+            }
+        });
+    }
 
-    static {
-        if (VALID_FOR.compareTo(ANSWER_VALIDITY) > 0) {
-            throw new IllegalStateException("a piece of work is too long for an answer: split it, or see docs/application.md#long-work");
+    public interface Work {
+        void run(Leader leader) throws Exception;
+    }
+
+    /**
+     * Runs the work on a new thread each time this process begins to lead, and interrupts it when that ends.
+     * Returns when the work returns while this process still leads. To stop, interrupt the calling thread.
+     *
+     * @throws IOException if the address is wrong, or the sidecar is too old or refuses this process
+     * @throws ExecutionException with the work's own error
+     */
+    public static void lead(Work work) throws IOException, InterruptedException, ExecutionException {
+        var api = System.getenv().getOrDefault("BELLWETHER_API", "");
+        if (!api.matches("(http://([A-Za-z0-9.-]+|\\[[0-9a-fA-F:]+]):\\d+)?")) {
+            throw new IOException("BELLWETHER_API is " + api + "; write http://host:port (no unix socket here)");
+        }
+        for (boolean done = false; !done; ) {
+            var leader = new Leader(api.isEmpty() ? "http://127.0.0.1:4040" : api);
+            try {
+                leader.take();
+                done = leader.run(work);
+            } finally {
+                leader.giveBack();
+            }
         }
     }
 
-    /** Whether this replica leads, and the sidecar's answer as JSON. */
-    record Answer(boolean leads, String json) {
-        /** One field. With a JSON library, use that instead. */
+    /** Ask before each action. It reads the clock, so it is right even after a pause of this process. */
+    public synchronized boolean valid() {
+        if (!ended && timeLeft() <= 0) {
+            warn("the sidecar has not renewed the leadership in time, so the work must stop");
+            end();
+        }
+        return !ended;
+    }
+
+    /** For fencing. Compare the epochs first. */
+    public long term() { return first.number("term"); }
+
+    public long epoch() { return first.number("epoch"); }
+
+    // All times are in milliseconds.
+    private static final long LONG_POLL = 30_000; // So rarely does a standby ask.
+    private static final long TIMEOUT = 5_000; // What a busy sidecar may need beyond the wait.
+    private static final long START_TIMEOUT = 10_000; // The sidecar may start later than the application.
+    private static final long PAUSE = 100; // Limits the rate of retries.
+    private static final long VALIDITY_MIN = 100; // Less is over before the work has started.
+    private static final int BODY_MAX = 65_536; // Far more bytes than a sidecar sends.
+    private static final HttpClient CLIENT =
+            HttpClient.newBuilder().proxy(HttpClient.Builder.NO_PROXY).version(HttpClient.Version.HTTP_1_1).build();
+    private static volatile boolean everAnswered; // Then the address is right, and silence is a restart.
+
+    private final String api, owner = UUID.randomUUID().toString();
+    private final long born = System.nanoTime();
+    private Answer first;
+    private String seen = "";
+    private long pause, nextWarning, deadline, margin;
+    private boolean ended;
+
+    private record Answer(long sent, int status, String body) {
+        /** With a JSON library, use that instead. */
         String get(String field) {
-            var matcher = Pattern.compile("\"" + field + "\":\"?([^\",}]*)").matcher(json);
+            var matcher = Pattern.compile("\"" + field + "\":\"?([^\",}]*)").matcher(body);
             return matcher.find() ? matcher.group(1) : "";
         }
+
+        long number(String field) { return Long.parseLong(get(field)); }
     }
 
-    /** Without an answer this replica does not lead. */
-    static Answer ask(String query, Duration timeout) throws InterruptedException {
-        var request = HttpRequest.newBuilder(URI.create(SIDECAR + "/leader" + query)).timeout(timeout).build();
-        try {
-            var response = CLIENT.send(request, BodyHandlers.ofString());
-            return new Answer(response.statusCode() == 200, response.body());
-        } catch (IOException noAnswer) {
-            return new Answer(false, "");
-        }
-    }
+    private Leader(String api) { this.api = api; }
 
-    /** How much time is left in which this replica surely leads. */
-    static Duration leadsFor() throws InterruptedException {
-        long sent = System.nanoTime();
-        var answer = ask("?valid_for=" + VALID_FOR.toMillis() + "ms", Duration.ofSeconds(1));
-        if (!answer.leads()) {
-            return Duration.ZERO;
-        }
-        long validForMs = Long.parseLong(answer.get("valid_for_ms"));
-        if (validForMs <= LONGEST_PIECE.toMillis()) {
-            // Normal just before a lease ends. If it lasts, the sidecar's --answer-validity is too short.
-            System.err.println("no work: the answer is valid for only " + validForMs + " ms");
-        }
-        return Duration.ofMillis(validForMs).minusNanos(System.nanoTime() - sent);
-    }
-
-    /** Asks before each piece of work, until the thread is interrupted. */
-    static void work() {
-        System.out.println("the work starts");
-        try {
-            while (true) {
-                if (leadsFor().compareTo(LONGEST_PIECE) > 0) {
-                    System.out.println("one piece of work");
-                }
-                Thread.sleep(100);
-            }
-        } catch (InterruptedException stopped) {
-            System.out.println("the work stops");
-        }
-    }
-
-    /** Starts the work when this replica becomes the leader, and stops it when it no longer leads. */
-    static void follow() throws InterruptedException {
-        String seen = "", term = "";
-        var worker = new Thread();
+    private void take() throws IOException, InterruptedException {
         while (true) {
-            // This answer permits no work, so it needs no validity.
-            var answer = ask("?valid_for=0s&wait=30s&seen=" + seen, Duration.ofSeconds(35));
-            seen = answer.get("version"); // Empty after an error, so that the next answer comes at once.
-            var newTerm = answer.leads() ? answer.get("term") : "";
-            if (!newTerm.equals(term)) { // Between two terms of this replica, another one may have led.
-                worker.interrupt();
-                worker.join();
-                if (answer.leads()) {
-                    worker = new Thread(Leader::work);
-                    worker.setDaemon(true);
-                    worker.start();
-                }
-                term = newTerm;
+            first = ask(LONG_POLL);
+            if (first != null && first.status == 200) {
+                if (first.number("valid_for_ms") >= VALIDITY_MIN && extend(first) > 0) return;
+                seen = ""; // A longer validity does not end a long poll.
+                pause = PAUSE;
             }
-            Thread.sleep(100); // Limits the rate of retries.
         }
     }
 
-    public static void main(String[] arguments) throws InterruptedException {
-        follow();
+    /** Returns whether the work has returned while this process still led. */
+    private boolean run(Work work) throws InterruptedException, ExecutionException {
+        var result = new FutureTask<>(() -> {
+            try {
+                work.run(this);
+                return valid();
+            } catch (InterruptedException | ClosedByInterruptException told) {
+                if (valid()) throw told;
+                return false;
+            } finally {
+                end();
+            }
+        });
+        Thread renewal = new Thread(this::renew, "leader-renewal"), worker = new Thread(result, "leader-work");
+        try {
+            renewal.start();
+            worker.start();
+            synchronized (this) {
+                while (valid()) wait(Math.max(1, timeLeft()));
+            }
+        } finally {
+            end();
+            stop(worker);
+            stop(renewal); // Only now, so that work that stops slowly still keeps the others out.
+        }
+        return result.get();
     }
+
+    private void renew() {
+        try {
+            for (var last = first; ; ) {
+                // A long poll, so that it also hears at once when the sidecar stands down.
+                var answer = ask(Math.max(10, last.number("valid_for_ms") / 4));
+                if (answer == null) continue;
+                if (answer.status != 200 || answer.number("term") != term() || answer.number("epoch") != epoch()) break;
+                valid(); // A late answer must not undo the end.
+                extend(last = answer);
+            }
+        } catch (IOException refused) {
+            warn(refused.getMessage());
+        } catch (InterruptedException workHasReturned) {
+            // Nothing is left to renew.
+        }
+        end();
+    }
+
+    /** Lets the next leader start at once. If this fails, it starts when the last answer has expired. */
+    private void giveBack() {
+        var request = HttpRequest.newBuilder(URI.create(api + "/leader?owner=" + owner)).DELETE().build();
+        for (int attempt = 0; attempt < 2; attempt++) {
+            var call = CLIENT.sendAsync(request, BodyHandlers.discarding());
+            if (call.copy().orTimeout(1000, MILLISECONDS).handle((answer, error) -> error == null).join()) return;
+            call.cancel(true);
+        }
+    }
+
+    /** Returns null if it is worth asking again. */
+    private Answer ask(long longestWait) throws IOException, InterruptedException {
+        Thread.sleep(pause);
+        long wait = seen.isEmpty() ? 0 : longestWait, sent = now();
+        var uri = URI.create(api + "/leader?owner=" + owner + "&wait=" + wait + "ms&seen=" + seen);
+        var body = new ByteArrayOutputStream();
+        var call = CLIENT.sendAsync(HttpRequest.newBuilder(uri).build(), BodyHandlers.ofByteArrayConsumer(
+                part -> part.ifPresent(bytes -> body.write(bytes, 0, Math.min(bytes.length, BODY_MAX - body.size())))));
+        try {
+            var response = call.get(wait + TIMEOUT, MILLISECONDS);
+            var answer = new Answer(sent, response.statusCode(), body.toString(UTF_8));
+            if (!answer.get("owner").equals(owner)) {
+                var said = answer.status + " " + answer.body.strip();
+                if (answer.status == 503 && !answer.get("error").isEmpty()) return failed(said);
+                throw new IOException("BELLWETHER_API: " + api + (answer.status == 400 || answer.status == 403
+                        ? " refuses: " : " is no sidecar, or too old: this needs Bellwether 0.3.0 or newer: ") + said);
+            }
+            everAnswered = true;
+            nextWarning = 0;
+            seen = answer.get("version");
+            pause = response.headers().firstValue("Retry-After").isPresent() ? PAUSE : 0;
+            return answer;
+        } catch (ExecutionException | TimeoutException error) {
+            return failed(String.valueOf(error.getCause() == null ? error : error.getCause()));
+        } finally {
+            call.cancel(true);
+        }
+    }
+
+    private Answer failed(String cause) throws IOException {
+        var text = "no sidecar answers at " + api + ": " + cause + "; start it, or set BELLWETHER_API";
+        if (!everAnswered && now() >= START_TIMEOUT) throw new IOException(text);
+        if (nextWarning == 0) nextWarning = now() + 1000; // A quick restart needs no warning.
+        if (now() >= nextWarning) {
+            warn(text);
+            nextWarning = now() + 60_000;
+        }
+        seen = "";
+        pause = PAUSE;
+        return null;
+    }
+
+    /** Returns the time left. */
+    private synchronized long extend(Answer answer) {
+        deadline = Math.max(deadline, answer.sent + answer.number("waited_ms") + answer.number("valid_for_ms"));
+        margin = Math.max(margin, answer.number("valid_for_ms") / 4); // The work needs time to stop.
+        return timeLeft();
+    }
+
+    private synchronized void end() {
+        ended = true;
+        notifyAll();
+    }
+
+    private long timeLeft() { return deadline - margin - now(); }
+
+    private long now() { return (System.nanoTime() - born) / 1_000_000; }
+
+    /** Waits for the thread even if the caller is interrupted: no other process may lead while the work runs. */
+    private static void stop(Thread thread) {
+        thread.interrupt();
+        boolean interrupted = false;
+        while (thread.isAlive()) {
+            try {
+                thread.join();
+            } catch (InterruptedException later) {
+                interrupted = true;
+            }
+        }
+        if (interrupted) Thread.currentThread().interrupt();
+    }
+
+    private static void warn(String text) { System.err.println("bellwether: " + text); }
 }

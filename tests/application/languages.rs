@@ -1,357 +1,152 @@
-//! The programs of docs/application.md, with real sidecars.
+//! The examples in Java and C#, with real sidecars. tests/clients has the languages with a package.
 
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::{TcpListener, TcpStream};
-use std::path::{Path, PathBuf};
+use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
 use std::process::{Command, Stdio};
-use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use nix::sys::signal::Signal;
+use serde_json::Value;
+use support::ports::free_loopback_address;
 use support::sidecar::LockStore;
-use support::{Process, Sidecar, skip, wait_for};
+use support::{Moment, Process, Sidecar, skip, wait_for, wait_until};
+use tempfile::{NamedTempFile, TempDir};
 
 use crate::group::NEVER_EXPIRES;
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
-const RUNTIMES: [&str; 5] = ["python3", "node", "go", "java", "dotnet"];
-/// The first .NET that runs a single file.
-const DOTNET_MIN: u32 = 10;
-/// `dotnet` would need a package from the network to compile ahead of time.
-const NOT_AHEAD_OF_TIME: &str = "--property:PublishAot=false";
-/// These make Go compile the standard library without optimization, as for the linters that scripts/tools.sh builds.
-/// So it may be in Go's cache already.
-const GO_BUILD: [&str; 4] = ["build", "-trimpath", "-gcflags=all=-N -l -dwarf=false", "-o"];
-const NO_C: (&str, &str) = ("CGO_ENABLED", "0");
-/// A program that ends soon needs no optimized code. This halves its processor time.
-const JAVA_STARTS_FAST: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
-/// The time limit for conditions that must come true. Java compiles its program at the start, and the machine may be busy.
+/// The time limit for conditions that must come true. The machine may be busy.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// Longer than the timeout of a program's request and the pause after it.
-const REQUEST_IS_OVER: Duration = Duration::from_secs(2);
+/// Of an answer. The tests wait for longer than this, and the work survives a stall of half of it.
+const VALIDITY: Duration = Duration::from_secs(8);
+/// A program that ends soon needs no optimized code, and one without TLS no certificates. This halves its cost.
+const JAVA_STARTS_FAST: [&str; 3] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Djavax.net.ssl.trustStore=NONE"];
+/// The oldest .NET that still gets fixes.
+const DOTNET_MIN: u32 = 8;
 
-const STARTS: &str = "the work starts";
-const PIECE: &str = "one piece of work";
-const STOPS: &str = "the work stops";
-const TOO_BRIEF: &str = "no work: the answer is valid for only 40 ms";
+/// Other code that uses both examples. It obeys lines on its input: `lead NAME` and `run NAME TTL` begin a call.
+/// The work goes on, even when told to stop, until `end NAME` or `fail NAME`. `cancel NAME` cancels the call.
+const JAVA_CALLER: &str = r#"
+import java.util.concurrent.*;
 
-fn is_installed(runtime: &str) -> bool {
-    let argument = if runtime == "go" { "version" } else { "--version" };
-    Command::new(runtime).arg(argument).stderr(Stdio::null()).output().is_ok_and(|output| {
-        let version = String::from_utf8_lossy(&output.stdout);
-        let major = version.split('.').next().and_then(|major| major.parse::<u32>().ok());
-        output.status.success() && (runtime != "dotnet" || major >= Some(DOTNET_MIN))
-    })
-}
-
-/// Runs a command to its end and returns its stdout.
-fn run(command: &mut Command) -> Result<String> {
-    let output = command.output().with_context(|| format!("{command:?}"))?;
-    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    ensure!(output.status.success(), "{command:?}: {stdout}{stderr}");
-    Ok(stdout.into_owned())
-}
-
-fn address(sidecar: &Sidecar) -> String {
-    format!("http://{}", sidecar.http())
-}
-
-fn start_sidecar(name: &str, store: &LockStore) -> Result<Sidecar> {
-    Sidecar::start(&store.sidecar(env!("CARGO_BIN_EXE_bellwether"), name).with(&NEVER_EXPIRES))
-}
-
-/// The command that runs a program of the examples, without the extension of its file. Compiles it first if necessary.
-fn command(runtime: &str, example: &str, folder: &Path) -> Result<Command> {
-    command_in(&Path::new(EXAMPLES).join(example), runtime, example, folder)
-}
-
-fn command_in(sources: &Path, runtime: &str, example: &str, folder: &Path) -> Result<Command> {
-    let built = folder.join(format!("{runtime}-{example}"));
-    let mut command = Command::new(runtime);
-    match runtime {
-        "python3" => {
-            command.args(["-u", &format!("{example}.py")]);
-        }
-        "node" => {
-            command.arg(format!("{example}.mjs"));
-        }
-        "java" => {
-            command.args(JAVA_STARTS_FAST).arg(format!("{}.java", capitalized(example)));
-        }
-        // `go run` and `dotnet run` start the program as another process, which would outlive a killed test.
-        "go" => {
-            command.args(GO_BUILD).arg(&built).arg(format!("{example}.go")).env(NO_C.0, NO_C.1);
-            run(command.current_dir(sources))?;
-            command = Command::new(&built);
-        }
-        _ => {
-            let program = capitalized(example);
-            command.args(["build", &format!("{program}.cs"), NOT_AHEAD_OF_TIME, "--output"]).arg(&built);
-            run(command.current_dir(sources))?;
-            command = Command::new(runtime);
-            command.arg(built.join(format!("{program}.dll")));
+class Caller {
+    public static void main(String[] arguments) {
+        var orders = new java.util.HashMap<String, java.util.function.Consumer<String>>();
+        for (var input = new java.util.Scanner(System.in); input.hasNextLine(); ) {
+            var words = input.nextLine().split(" ");
+            var name = words[1];
+            if (!words[0].matches("lead|run")) { orders.get(name).accept(words[0]); continue; }
+            var end = new CompletableFuture<String>();
+            var call = new Thread(() -> {
+                try {
+                    boolean ran = true;
+                    if (words[0].equals("lead")) Leader.lead(leader -> work(name, end, leader::valid));
+                    else ran = Once.run(name, "0 2 * * *", "UTC", java.time.Duration.ofSeconds(Long.decode(words[2])),
+                            run -> work(name, end, run::valid));
+                    System.out.println(name + (ran ? " returned" : " skipped"));
+                } catch (Exception error) {
+                    System.out.println(name + " threw " + error);
+                }
+            });
+            orders.put(name, order -> { if (order.equals("cancel")) call.interrupt(); else end.complete(order); });
+            call.start();
         }
     }
-    command.current_dir(sources).stdin(Stdio::null());
-    Ok(command)
-}
 
-fn capitalized(name: &str) -> String {
-    name[..1].to_uppercase() + &name[1..]
-}
-
-/// A running program of `examples/leader`.
-struct Program {
-    runtime: &'static str,
-    output: PathBuf,
-    _process: Process,
-}
-
-impl Program {
-    fn start(runtime: &'static str, folder: &Path, sidecar: &Sidecar) -> Result<Self> {
-        let mut command = command(runtime, "leader", folder)?;
-        let output = folder.join(format!("{runtime}.out"));
-        let file = File::create(&output)?;
-        command.env("SIDECAR", address(sidecar)).stderr(file.try_clone()?).stdout(file);
-        Ok(Self { runtime, output, _process: Process::spawn(command)? })
-    }
-
-    /// How often the program has printed this line.
-    fn count(&self, line: &str) -> Result<usize> {
-        Ok(fs::read_to_string(&self.output)?.lines().filter(|&printed| printed == line).count())
-    }
-
-    /// Waits until the program has printed this line so many times.
-    fn wait_for(&self, line: &str, times: usize) -> Result<()> {
-        let what = format!("{} prints {line:?} {times} times", self.runtime);
-        wait_for(&what, PATIENCE, || Ok(self.count(line)? >= times))
-    }
-
-    fn wait_for_another_piece(&self) -> Result<()> {
-        self.wait_for(PIECE, self.count(PIECE)? + 1)
+    static void work(String name, CompletableFuture<String> end, Callable<Boolean> valid) throws Exception {
+        System.out.println(name + " starts");
+        try {
+            end.get();
+        } catch (InterruptedException told) {
+            System.out.println(name + " is told" + (valid.call() ? ", but valid" : " and not valid"));
+        }
+        if (end.join().equals("fail")) throw new Exception("the work failed");
     }
 }
+"#;
 
-/// One test for both kinds of programs, so that each compiler compiles its standard library only once.
+/// Like [`JAVA_CALLER`]. It also starts the examples, because a project has only one entry point.
+const CSHARP_CALLER: &str = r#"
+static class Caller
+{
+    static async Task Main(string[] arguments)
+    {
+        if (arguments[0] != "Caller") { await (arguments[0] == "Leader" ? Leader.Main() : Once.Main()); return; }
+        var orders = new Dictionary<string, Action<string>>();
+        while (Console.ReadLine()?.Split(' ') is [var verb, var name, .. var rest])
+        {
+            if (verb is not ("lead" or "run")) { orders[name](verb); continue; }
+            var (end, cancel) = (new TaskCompletionSource<string>(), new CancellationTokenSource());
+            orders[name] = order => { if (order == "cancel") cancel.Cancel(); else end.SetResult(order); };
+            _ = Task.Run(async () =>
+            {
+                try
+                {
+                    var ran = true;
+                    if (verb == "lead") await Leader.Lead((it, stop) => Work(() => it.Valid, stop), cancel.Token);
+                    else ran = await Once.Run(name, "0 2 * * *", "UTC", TimeSpan.FromSeconds(int.Parse(rest[0])),
+                        (it, stop) => Work(() => it.Valid, stop), cancel.Token);
+                    Console.WriteLine(name + (ran ? " returned" : " skipped"));
+                }
+                catch (Exception error)
+                {
+                    Console.WriteLine($"{name} threw {error.Message}");
+                }
+            });
+
+            async Task Work(Func<bool> valid, CancellationToken stop)
+            {
+                Console.WriteLine($"{name} starts");
+                using var told = stop.Register(
+                    () => Console.WriteLine($"{name} is told" + (valid() ? ", but valid" : " and not valid")));
+                if (await end.Task == "fail") throw new Exception("the work failed");
+            }
+        }
+    }
+}
+"#;
+
+/// With the settings of `dotnet new console`, for whichever .NET is installed. It needs no package from the network.
+const CSHARP_PROJECT: &str = r#"
+<Project Sdk="Microsoft.NET.Sdk">
+  <PropertyGroup>
+    <OutputType>Exe</OutputType>
+    <TargetFramework>net$(BundledNETCoreAppTargetFrameworkVersion)</TargetFramework>
+    <ImplicitUsings>enable</ImplicitUsings>
+    <Nullable>enable</Nullable>
+    <StartupObject>Caller</StartupObject>
+    <TreatWarningsAsErrors>true</TreatWarningsAsErrors>
+    <UseAppHost>false</UseAppHost>
+    <RunAnalyzers>false</RunAnalyzers>
+    <NuGetAudit>false</NuGetAudit>
+  </PropertyGroup>
+</Project>
+"#;
+
 #[test]
-fn every_program_works_only_while_its_replica_leads_and_every_job_runs_on_one_replica() -> Result<()> {
-    let (runtimes, missing): (Vec<_>, Vec<_>) = RUNTIMES.into_iter().partition(|runtime| is_installed(runtime));
-    ensure!(!runtimes.is_empty(), "none of {RUNTIMES:?} is installed");
-    let folder = tempfile::TempDir::new()?;
-    every_program_works_only_while_its_replica_leads(&runtimes, folder.path())?;
-    every_program_refuses_a_piece_that_is_too_long(&runtimes)?;
-    every_job_runs_on_one_replica(&runtimes, folder.path())?;
-    if !missing.is_empty() {
-        return skip(&format!("not installed or too old: {}; passed with {}", missing.join(", "), runtimes.join(", ")));
+fn the_java_examples_work_in_one_process_at_a_time_and_fail_loudly() -> Result<()> {
+    if major_version("javac") < Some(17) {
+        return skip("not installed: a JDK 17 or newer");
     }
-    Ok(())
-}
-
-fn every_program_works_only_while_its_replica_leads(runtimes: &[&'static str], folder: &Path) -> Result<()> {
-    let store = LockStore::file()?;
-    let mut sidecar = start_sidecar("web-0", &store)?;
-    sidecar.wait_until_leading(PATIENCE)?;
-    let start = |runtime: &&'static str| Program::start(runtime, folder, &sidecar);
-    let programs = runtimes.iter().map(start).collect::<Result<Vec<_>>>()?;
-    let each = |check: &dyn Fn(&Program) -> Result<()>| programs.iter().try_for_each(check);
-    let pieces = || programs.iter().map(|program| program.count(PIECE)).collect::<Result<Vec<_>>>();
-    each(&|program| program.wait_for(STARTS, 1))?;
-    each(&Program::wait_for_another_piece)?;
-
-    // The sidecar does not answer. The long poll cannot notice this yet, but the request before each piece does.
-    sidecar.freeze()?;
-    wait_for("the work stops while the sidecar does not answer", PATIENCE, || {
-        let before = pieces()?;
-        thread::sleep(REQUEST_IS_OVER);
-        Ok(pieces()? == before)
-    })?;
-    sidecar.thaw()?;
-    each(&Program::wait_for_another_piece)?;
-
-    // Another replica leads. At first nothing listens at the address of the programs.
-    let other = start_sidecar("web-1", &store)?;
-    other.wait_for(PATIENCE, |_, body| body["name"] == "web-0")?;
-    sidecar.signal(Signal::SIGTERM)?;
-    sidecar.wait_exit(PATIENCE)?;
-    each(&|program| program.wait_for(STOPS, 1))?;
-    let before = pieces()?;
-    sidecar.restart()?;
-    sidecar.wait_for(PATIENCE, |_, body| body["name"] == "web-1")?;
-    thread::sleep(REQUEST_IS_OVER);
-    let after = pieces()?;
-    ensure!(after == before, "pieces of work while another replica leads: {before:?}, then {after:?}");
-
-    ensure!(other.resign("10m")? == 202, "web-1 resigns");
-    each(&|program| program.wait_for(STARTS, 2))?;
-    each(&Program::wait_for_another_piece)?;
-
-    // The answers are valid for less than the programs ask for, and for less than a piece takes.
-    sidecar.kill9()?;
-    each(&|program| program.wait_for(STOPS, 2))?;
-    let (before, listener) = (pieces()?, TcpListener::bind(sidecar.http())?);
-    listener.set_nonblocking(true)?;
-    wait_for("the work starts again", PATIENCE, || {
-        answer_too_briefly(&listener)?;
-        programs.iter().try_fold(true, |all, program| Ok(all && program.count(STARTS)? >= 3))
-    })?;
-    let mut answered = 0;
-    wait_for("the programs ask before their pieces, and say why they do no work", PATIENCE, || {
-        answered += answer_too_briefly(&listener)?;
-        let enough = answered >= 5 * programs.len();
-        programs.iter().try_fold(enough, |all, program| Ok(all && program.count(TOO_BRIEF)? >= 1))
-    })?;
-    let after = pieces()?;
-    ensure!(after == before, "pieces of work without enough time: {before:?}, then {after:?}");
-    Ok(())
-}
-
-/// Runs copies of the programs whose longest piece, which is their first `50`, takes 2 s.
-fn every_program_refuses_a_piece_that_is_too_long(runtimes: &[&str]) -> Result<()> {
-    let copies = tempfile::TempDir::new()?;
-    let folder = copies.path();
-    for entry in fs::read_dir(format!("{EXAMPLES}/leader"))? {
-        let entry = entry?;
-        fs::write(folder.join(entry.file_name()), fs::read_to_string(entry.path())?.replacen("50", "2000", 1))?;
-    }
-    for runtime in runtimes {
-        let stderr = tempfile::NamedTempFile::new()?;
-        let mut program = command_in(folder, runtime, "leader", folder)?;
-        program.stderr(stderr.reopen()?);
-        let mut process = Process::spawn(program)?;
-        let (exit, said) = (process.wait_exit(PATIENCE)?, fs::read_to_string(stderr.path())?);
-        ensure!(!exit.success() && said.contains("too long for an answer"), "{runtime}: {exit}: {said}");
-    }
-    Ok(())
-}
-
-/// Answers the pending requests as a leader whose answers are valid for 40 ms. Each request must limit its validity.
-/// Returns how many of them were for a piece of work.
-fn answer_too_briefly(listener: &TcpListener) -> Result<usize> {
-    const BODY: &str = r#"{"leading":true,"term":1,"valid_for_ms":40,"version":"1"}"#;
-    let mut for_pieces = 0;
-    while let Ok((mut stream, _)) = listener.accept() {
-        stream.set_read_timeout(Some(REQUEST_IS_OVER))?;
-        let Some(request) = read_request(&stream) else { continue };
-        let is_for_piece = request.starts_with("GET /leader?valid_for=100ms ");
-        ensure!(is_for_piece || request.starts_with("GET /leader?valid_for=0s&wait="), "{request}");
-        let sent =
-            write!(stream, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{BODY}", BODY.len());
-        // On a busy machine the program may have given up.
-        for_pieces += usize::from(is_for_piece && sent.is_ok());
-    }
-    Ok(for_pieces)
-}
-
-/// Reads the head of a request, and returns its first line.
-fn read_request(stream: &TcpStream) -> Option<String> {
-    let lines = BufReader::new(stream).lines().map_while(Result::ok);
-    let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
-    head.into_iter().next()
-}
-
-fn every_job_runs_on_one_replica(runtimes: &[&'static str], folder: &Path) -> Result<()> {
-    let store = LockStore::file()?;
-    let sidecars = [start_sidecar("web-0", &store)?, start_sidecar("web-1", &store)?];
-    let mut programs = Vec::new();
-    for runtime in runtimes {
-        let mut program = command(runtime, "once", folder)?;
-        let mut printed = String::new();
-        for sidecar in &sidecars {
-            printed += &run(program.env("SIDECAR", address(sidecar)))?;
-        }
-        ensure!(printed == "the report runs here\n", "{runtime}: {printed:?}");
-        ensure!(sidecars[0].request("DELETE", "/once/nightly-report", &[])?.status == 200, "the run is forgotten");
-        programs.push(program);
-    }
-    // In parallel, because the programs pause between their requests.
-    thread::scope(|scope| {
-        let retry = |program| scope.spawn(|| fails_after(program, &[None, Some(503), Some(400)]));
-        let retries: Vec<_> = programs.into_iter().map(retry).collect();
-        every_job_gives_up_with_the_reason(runtimes)?;
-        retries.into_iter().try_for_each(|retry| retry.join().expect("the thread does not panic"))
-    })
-}
-
-/// Runs copies of the programs with no time for retries, because the originals try for a minute.
-fn every_job_gives_up_with_the_reason(runtimes: &[&str]) -> Result<()> {
-    let copies = tempfile::TempDir::new()?;
-    let folder = copies.path();
-    for entry in fs::read_dir(format!("{EXAMPLES}/once"))? {
-        let entry = entry?;
-        fs::write(folder.join(entry.file_name()), fs::read_to_string(entry.path())?.replace("60", "0"))?;
-    }
-    runtimes.iter().try_for_each(|runtime| fails_after(command_in(folder, runtime, "once", folder)?, &[Some(503)]))
-}
-
-/// The program must repeat one request until it has got these statuses, and then fail with the last message. `None`
-/// closes the connection without an answer.
-fn fails_after(mut program: Command, statuses: &[Option<u16>]) -> Result<()> {
-    let sidecar = TcpListener::bind("127.0.0.1:0")?;
-    sidecar.set_nonblocking(true)?;
-    let (address, stderr) = (sidecar.local_addr()?, tempfile::NamedTempFile::new()?);
-    // Go uses no proxy for `localhost` in lower case. A request to a proxy has a whole URL in its first line.
-    program.env("SIDECAR", format!("http://LOCALHOST:{}", address.port())).stderr(stderr.reopen()?);
-    program.envs(["http_proxy", "HTTP_PROXY"].map(|name| (name, format!("http://{address}"))));
-    program.env("NODE_USE_ENV_PROXY", "1").env_remove("no_proxy").env_remove("NO_PROXY");
-    let name = format!("{program:?}");
-    let (mut process, mut requests) = (Process::spawn(program)?, Vec::new());
-    wait_for(&format!("{name} ends"), PATIENCE, || {
-        let Ok((mut stream, _)) = sidecar.accept() else { return Ok(process.exited()?.is_some()) };
-        let request = read_request(&stream);
-        if let Some(status) = statuses.get(requests.len()).with_context(|| format!("{name} asks too often"))? {
-            let body = format!(r#"{{"error":"reason {}"}}"#, requests.len() + 1);
-            write!(
-                stream,
-                "HTTP/1.1 {status} No\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
-                body.len()
-            )?;
-        }
-        requests.extend(request);
-        Ok(false)
-    })?;
-    let (exit, said) = (process.wait_exit(PATIENCE)?, fs::read_to_string(stderr.path())?);
-    ensure!(!exit.success() && said.contains(&format!("reason {}", statuses.len())), "{name}: {exit}: {said}");
-    ensure!(requests.iter().all(|it| it.starts_with("POST /once/") && *it == requests[0]), "{name}: {requests:?}");
-    Ok(())
+    let mut javac = Command::new("javac");
+    javac.args(JAVA_STARTS_FAST.map(|flag| format!("-J{flag}")));
+    javac.args(["-Xlint:all", "-Werror", "Leader.java", "Once.java", "Caller.java"]);
+    let folder = compile(javac, "java", &[("Caller.java", JAVA_CALLER)])?;
+    check(&Language { runtime: "java", arguments: &JAVA_STARTS_FAST, folder: folder.path() })
 }
 
 #[test]
-fn the_long_job_runs_on_one_replica_and_reports_its_end() -> Result<()> {
-    if !is_installed("python3") {
-        return skip("not installed: python3");
+fn the_csharp_examples_work_in_one_process_at_a_time_and_fail_loudly() -> Result<()> {
+    if major_version("dotnet") < Some(DOTNET_MIN) {
+        return skip(&format!("not installed: a .NET SDK {DOTNET_MIN} or newer"));
     }
-    let store = LockStore::file()?;
-    let sidecars = [start_sidecar("web-0", &store)?, start_sidecar("web-1", &store)?];
-    let mut program = Command::new("python3");
-    program.arg(format!("{EXAMPLES}/once/long_job.py"));
-    let mut printed = String::new();
-    for sidecar in &sidecars {
-        printed += &run(program.env("SIDECAR", address(sidecar)))?;
-    }
-    ensure!(printed == "one step of the export\n".repeat(3), "{printed:?}");
-    let jobs = sidecars[1].request("GET", "/once", &[])?.json();
-    ensure!(jobs["jobs"][0]["state"] == "ended" && jobs["jobs"][0]["exit_code"] == 0, "{jobs}");
-    Ok(())
-}
-
-#[test]
-fn an_import_of_the_node_files_gives_their_functions_and_starts_nothing() -> Result<()> {
-    const IMPORT: &str = "import { follow, leadsForMs, work } from './leader/leader.mjs'; \
-                          import { isMine } from './once/once.mjs';";
-    if !is_installed("node") {
-        return skip("not installed: node");
-    }
-    let store = LockStore::file()?;
-    let sidecar = start_sidecar("web-0", &store)?;
-    sidecar.wait_until_leading(PATIENCE)?;
-    let mut node = Command::new("node");
-    node.args(["--input-type=module", "--eval", IMPORT]).current_dir(EXAMPLES).env("SIDECAR", address(&sidecar));
-    let mut process = Process::spawn(node)?;
-    ensure!(process.wait_exit(PATIENCE)?.success(), "the import fails");
-    ensure!(sidecar.request("DELETE", "/once/nightly-report", &[])?.status == 404, "the import has taken a run");
-    Ok(())
+    let mut dotnet = Command::new("dotnet");
+    // A build server would outlive the test.
+    dotnet.args(["build", "--disable-build-servers", "--output", "built"]).env("DOTNET_CLI_TELEMETRY_OPTOUT", "1");
+    let folder = compile(dotnet, "cs", &[("Caller.cs", CSHARP_CALLER), ("Caller.csproj", CSHARP_PROJECT)])?;
+    check(&Language { runtime: "dotnet", arguments: &["built/Caller.dll"], folder: folder.path() })
 }
 
 #[test]
@@ -366,4 +161,240 @@ fn the_page_links_to_every_program() -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// All scenarios share one compilation and few processes, because those are what the test costs.
+fn check(language: &Language) -> Result<()> {
+    // It waits for a sidecar for 10 s, so it starts first.
+    let nowhere = url(free_loopback_address()?);
+    let misled = language.call_both(&nowhere)?;
+
+    let store = LockStore::file()?;
+    let start = |name| {
+        let options = store.sidecar(env!("CARGO_BIN_EXE_bellwether"), name).with(&NEVER_EXPIRES);
+        Sidecar::start(&options.with(&["--answer-validity", &format!("{}s", VALIDITY.as_secs())]))
+    };
+    let mut sidecar = start("web-0")?;
+    sidecar.wait_until_leading(PATIENCE)?;
+    let standby = start("web-1")?;
+    let mut caller = language.start("Caller", &url(sidecar.http()))?;
+
+    a_call_starts_nothing_else_and_gives_back(&mut caller, &sidecar)?;
+    a_job_runs_on_one_replica(language, &mut caller, &standby)?;
+    caller.order("run export 20", "export starts")?;
+    let example = long_work_keeps_other_processes_out(language, &mut caller, &sidecar)?;
+    a_long_job_is_renewed_and_reports_its_failure(&mut caller, &standby)?;
+    work_is_told_when_the_sidecar_hangs(&mut caller, &example, &mut sidecar)?;
+    work_stops_for_a_handover(&example, &sidecar, &standby)?;
+    caller.ends()?;
+
+    misled.both_threw(&format!("no sidecar answers at {nowhere}"))?;
+    language.call_both("unix:/run/bellwether.sock")?.both_threw("no unix socket")?;
+    an_old_sidecar_is_an_error(language)
+}
+
+fn a_call_starts_nothing_else_and_gives_back(caller: &mut Program, sidecar: &Sidecar) -> Result<()> {
+    caller.order("lead brief", "brief starts")?;
+    ensure!(!is_free(sidecar)?, "the work runs without being the owner");
+    caller.order("end brief", "brief returned")?;
+    // The last answer alone would last for longer.
+    wait_for("the leadership is given back", VALIDITY / 2, || is_free(sidecar))?;
+    ensure!(job(sidecar, "nightly-report")?.is_null(), "the example's own job has run");
+    ensure!(caller.count("the work starts")? == 0, "the example's own work has run");
+    Ok(())
+}
+
+fn a_job_runs_on_one_replica(language: &Language, caller: &mut Program, other: &Sidecar) -> Result<()> {
+    let mut example = language.start("Once", &url(other.http()))?;
+    example.ends()?;
+    ensure!(example.printed()? == "the report runs here\n", "{}", example.printed()?);
+    let run = job(other, "nightly-report")?;
+    ensure!(run["state"] == "ended" && run["exit_code"] == 0, "{run}");
+    caller.order("run nightly-report 30", "nightly-report skipped")
+}
+
+/// Returns the example, which leads by then.
+fn long_work_keeps_other_processes_out(
+    language: &Language,
+    caller: &mut Program,
+    sidecar: &Sidecar,
+) -> Result<Program> {
+    caller.order("lead long", "long starts")?;
+    let first_answer_is_over = Moment::now().after(VALIDITY);
+    let example = language.start("Leader", &url(sidecar.http()))?;
+    wait_until(first_answer_is_over);
+    ensure!(caller.count("is told")? == 0, "{}", caller.printed()?);
+    caller.order("cancel long", "long is told and not valid")?;
+    ensure!(!is_free(sidecar)?, "the leadership is given back while the work still runs");
+    ensure!(example.count("the work starts")? == 0, "two processes lead");
+    caller.order("end long", "long threw")?;
+    example.wait_for("one piece of work", 1)?;
+    Ok(example)
+}
+
+fn a_long_job_is_renewed_and_reports_its_failure(caller: &mut Program, other: &Sidecar) -> Result<()> {
+    wait_for("the run is renewed", PATIENCE, || {
+        let run = job(other, "export")?;
+        ensure!(run["state"] == "running", "{run}");
+        Ok(run["renewed_at"].as_str() > run["taken_at"].as_str())
+    })?;
+    let again = "/once/export?schedule=0+2+*+*+*&timezone=UTC&again=true&run=01890a5d-ac96-774b-bcce-b302099a8057";
+    let second = other.request("POST", again, &[])?;
+    ensure!(second.status == 409, "a second run beside the first: {}", second.text());
+    caller.order("fail export", "the work failed")?;
+    let run = job(other, "export")?;
+    ensure!(run["exit_code"] == 1 && run["trouble"] == "failed", "{run}");
+    Ok(())
+}
+
+fn work_is_told_when_the_sidecar_hangs(caller: &mut Program, example: &Program, sidecar: &mut Sidecar) -> Result<()> {
+    caller.order(&format!("run import {}", VALIDITY.as_secs()), "import starts")?;
+    let starts = example.count("the work starts")?;
+    sidecar.freeze()?;
+    caller.wait_for("import is told and not valid", 1)?;
+    example.wait_for("the work stops", starts)?;
+    example.wait_for("has not renewed the leadership in time", 1)?;
+    sidecar.thaw()?;
+    example.wait_for("the work starts", starts + 1)?;
+    caller.order("end import", "import has lost its run")?;
+    let run = job(sidecar, "import")?;
+    ensure!(run["state"] == "lost", "{run}");
+    Ok(())
+}
+
+fn work_stops_for_a_handover(example: &Program, sidecar: &Sidecar, standby: &Sidecar) -> Result<()> {
+    ensure!(sidecar.resign("10m")? == 202, "web-0 does not resign");
+    standby.wait_until_leading(PATIENCE)?;
+    ensure!(example.count("the work stops")? == example.count("the work starts")?, "the work outlasts the term");
+    Ok(())
+}
+
+/// Plays a leader that knows neither `owner` nor `/once`.
+fn an_old_sidecar_is_an_error(language: &Language) -> Result<()> {
+    const LEADS: &str = r#"{"leading":true,"epoch":0,"term":1,"valid_for_ms":1000,"version":"1"}"#;
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    listener.set_nonblocking(true)?;
+    let caller = language.call_both(&url(listener.local_addr()?))?;
+    wait_for("both calls end", PATIENCE, || {
+        if let Ok((mut stream, _)) = listener.accept() {
+            stream.set_read_timeout(Some(PATIENCE))?;
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head: String = lines.take_while(|line| !line.is_empty()).collect();
+            let (status, body) = if head.starts_with("GET /leader") { (200, LEADS) } else { (404, "{}") };
+            let length = body.len();
+            // On a busy machine the program may have given up.
+            write!(stream, "HTTP/1.1 {status} -\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}").ok();
+        }
+        ensure!(caller.count(" starts")? == 0, "{}", caller.printed()?);
+        Ok(caller.count(" threw ")? == 2)
+    })?;
+    caller.both_threw("needs Bellwether 0.3.0 or newer")
+}
+
+/// Whether another process could lead on this replica now.
+fn is_free(sidecar: &Sidecar) -> Result<bool> {
+    let status = sidecar.request("GET", "/leader?owner=test", &[])?.status;
+    sidecar.request("DELETE", "/leader?owner=test", &[])?;
+    Ok(status == 200)
+}
+
+/// The job's last run, or null.
+fn job(sidecar: &Sidecar, name: &str) -> Result<Value> {
+    let answer = sidecar.request("GET", "/once", &[])?.json();
+    let jobs = answer["jobs"].as_array().with_context(|| format!("no jobs in {answer}"))?;
+    Ok(jobs.iter().find(|job| job["job"] == name).cloned().unwrap_or_default())
+}
+
+fn url(address: SocketAddr) -> String {
+    format!("http://{address}")
+}
+
+fn major_version(program: &str) -> Option<u32> {
+    let mut command = Command::new(program);
+    let output = command.arg("--version").output().ok().filter(|output| output.status.success())?;
+    String::from_utf8_lossy(&output.stdout).trim_start_matches("javac ").split(['.', '-', '\n']).next()?.parse().ok()
+}
+
+/// Runs the compiler in a new folder with both examples and these files.
+fn compile(mut compiler: Command, extension: &str, files: &[(&str, &str)]) -> Result<TempDir> {
+    let folder = TempDir::new()?;
+    for (example, class) in [("leader", "Leader"), ("once", "Once")] {
+        let name = format!("{class}.{extension}");
+        fs::copy(format!("{EXAMPLES}/{example}/{name}"), folder.path().join(name))?;
+    }
+    files.iter().try_for_each(|(name, text)| fs::write(folder.path().join(name), text))?;
+    let output = compiler.current_dir(&folder).output()?;
+    let said = [output.stdout, output.stderr].concat();
+    ensure!(output.status.success(), "{compiler:?}: {}", String::from_utf8_lossy(&said));
+    Ok(folder)
+}
+
+/// How to start a compiled class.
+struct Language<'a> {
+    runtime: &'a str,
+    arguments: &'a [&'a str],
+    folder: &'a Path,
+}
+
+impl Language<'_> {
+    fn start(&self, class: &str, api: &str) -> Result<Program> {
+        let output = NamedTempFile::new()?;
+        let file = File::options().append(true).open(&output)?;
+        let mut command = Command::new(self.runtime);
+        command.args(self.arguments).arg(class).current_dir(self.folder).env("BELLWETHER_API", api);
+        // Nothing listens there, so a program that obeys the variable reaches no sidecar.
+        command.env("http_proxy", url(free_loopback_address()?)).env_remove("no_proxy").env_remove("NO_PROXY");
+        command.env_remove("CLASSPATH").stdin(Stdio::piped()).stderr(file.try_clone()?).stdout(file);
+        Ok(Program { process: Process::spawn(command)?, output })
+    }
+
+    fn call_both(&self, api: &str) -> Result<Program> {
+        let mut caller = self.start("Caller", api)?;
+        caller.send("lead leader\nrun job 30")?;
+        Ok(caller)
+    }
+}
+
+struct Program {
+    process: Process,
+    output: NamedTempFile,
+}
+
+impl Program {
+    fn printed(&self) -> Result<String> {
+        Ok(fs::read_to_string(&self.output)?)
+    }
+
+    fn count(&self, text: &str) -> Result<usize> {
+        Ok(self.printed()?.matches(text).count())
+    }
+
+    fn wait_for(&self, text: &str, times: usize) -> Result<()> {
+        wait_for(&format!("{text:?} is printed {times} times"), PATIENCE, || Ok(self.count(text)? >= times))
+            .with_context(|| self.printed().unwrap_or_default())
+    }
+
+    fn send(&mut self, line: &str) -> Result<()> {
+        Ok(writeln!(self.process.child_mut().stdin.as_ref().context("the input is closed")?, "{line}")?)
+    }
+
+    fn order(&mut self, line: &str, reply: &str) -> Result<()> {
+        self.send(line)?;
+        self.wait_for(reply, 1)
+    }
+
+    fn both_threw(&self, text: &str) -> Result<()> {
+        self.wait_for(" threw ", 2)?;
+        let printed = self.printed()?;
+        let mut errors = printed.lines().filter(|line| line.contains(" threw "));
+        ensure!(errors.all(|error| error.contains(text) && error.contains("BELLWETHER_API")), "{printed}");
+        Ok(())
+    }
+
+    /// A thread that a call has left behind would keep Java running.
+    fn ends(&mut self) -> Result<()> {
+        drop(self.process.child_mut().stdin.take());
+        ensure!(self.process.wait_exit(PATIENCE)?.success(), "{}", self.printed()?);
+        Ok(())
+    }
 }
