@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"time"
 )
@@ -117,7 +118,7 @@ func (c *call) failure(a answer) error {
 	if a.status < http.StatusInternalServerError || a.Error == "" {
 		return c.unexpected(a)
 	}
-	c.sidecar.answered.Store(c.address.text)
+	c.noteAnswer()
 	return errors.New(a.Error)
 }
 
@@ -135,26 +136,32 @@ func (c *call) tooOld() error {
 		"or set BELLWETHER_API to its --http", c.what, c.address.text)
 }
 
+func (c *call) noteAnswer() { c.sidecar.answered.Store(c.address.text) }
+
 func (c *call) hasAnswered() bool { return c.sidecar.answered.Load() == c.address.text }
 
 func (c *call) succeeded() {
-	c.sidecar.answered.Store(c.address.text)
+	c.noteAnswer()
 	c.failingSince = time.Time{}
 }
 
-func (c *call) failed(sent time.Time, cause error) {
+func (c *call) failed(cause error) {
+	now := time.Now()
 	if c.failingSince.IsZero() {
-		c.failingSince, c.warnedAt = sent, time.Time{}
+		c.failingSince, c.warnedAt = now, time.Time{}
 	}
-	if time.Since(c.failingSince) >= warnAfter && time.Since(c.warnedAt) >= warnEvery {
-		c.warnedAt = time.Now()
+	// A request that has timed out has been failing for seconds.
+	var network net.Error
+	isLasting := now.Sub(c.failingSince) >= warnAfter || errors.As(cause, &network) && network.Timeout()
+	if isLasting && now.Sub(c.warnedAt) >= warnEvery {
+		c.warnedAt = now
 		c.log.Warn("bellwether: requests to the sidecar fail; trying again", "error", cause)
 	}
 }
 
 // retry pauses after a failed request to take a right. It returns an error if the call must end instead.
 // A zero limit is none.
-func (c *call) retry(ctx context.Context, sent time.Time, cause error, pause time.Duration, limit time.Time) error {
+func (c *call) retry(ctx context.Context, cause error, pause time.Duration, limit time.Time) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -171,7 +178,7 @@ func (c *call) retry(ctx context.Context, sent time.Time, cause error, pause tim
 				c.what, c.address.text, time.Since(c.began).Round(time.Millisecond), cause, fix)
 		}
 	}
-	c.failed(sent, cause)
+	c.failed(cause)
 	return sleep(ctx, pause)
 }
 

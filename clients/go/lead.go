@@ -67,7 +67,7 @@ func (l *leadership) take(ctx context.Context) (grant, error) {
 	for {
 		a, err := l.poll(ctx, longestWait)
 		if err == nil && a.status == http.StatusOK {
-			l.sidecar.answered.Store(l.address.text)
+			l.noteAnswer()
 			g := a.grant()
 			if g.validity < shortestLeadership {
 				err = fmt.Errorf("the answer is valid for only %v; the sidecar may not reach its store", g.validity)
@@ -80,7 +80,7 @@ func (l *leadership) take(ctx context.Context) (grant, error) {
 			l.seen = "" // A better answer has the same version.
 		}
 		if err != nil {
-			err = l.retry(ctx, a.sent, err, retryPause, time.Time{})
+			err = l.retry(ctx, err, retryPause, time.Time{})
 		} else if l.succeeded(); l.isCrowded {
 			err = sleep(ctx, retryPause)
 		}

@@ -89,3 +89,18 @@ func TestASidecarWithoutRoomToWaitGetsNoBusyLoop(t *testing.T) {
 		}
 	}
 }
+
+func TestALongPollThatEndsInOneFailureDoesNotWarn(t *testing.T) {
+	t.Parallel()
+	var count atomic.Int32
+	s := serve(t, func(r *http.Request) reply {
+		if count.Add(1) == 1 {
+			time.Sleep(warnAfter)
+			return reply{503, `{"error":"this sidecar is stopping"}`}
+		}
+		return lasting(r)
+	})
+	if wantError(t, s.Lead(background, nothing), nil); len(s.seen("is stopping")) > 0 {
+		t.Error(s.seen("WARN"))
+	}
+}

@@ -130,7 +130,7 @@ func (l *lock) take(ctx context.Context) (grant, error) {
 				l.succeeded()
 				return a.grant(), nil
 			}
-			l.sidecar.answered.Store(l.address.text)
+			l.noteAnswer()
 			err = errTooLate
 		}
 		// After the wait only one doubt counts. Else holders that die in turn could keep the caller for ever.
@@ -138,7 +138,7 @@ func (l *lock) take(ctx context.Context) (grant, error) {
 			limit, hasDoubted = later(limit, time.Now().Add(a.KnownIn.duration()+doubtSlack)), l.waitLeft() == 0
 		}
 		if err != nil {
-			err = l.retry(ctx, a.sent, err, retryPause, limit)
+			err = l.retry(ctx, err, retryPause, limit)
 		} else if l.succeeded(); l.waitLeft() == 0 {
 			busy := newError(ErrBusy, "%s is busy: %s; try later, or wait longer than %v", l.what, a.Error, *l.wait)
 			busy.Holder = a.Holder

@@ -52,6 +52,16 @@ func TestBusyComesAfterTheWaitAndNamesTheHolder(t *testing.T) {
 	}
 }
 
+func TestAnAnswerThatCameTooLateStartsNoWork(t *testing.T) {
+	t.Parallel()
+	s := serve(t, func(r *http.Request) reply {
+		time.Sleep(20 * time.Millisecond)
+		return granted(r, 20)
+	})
+	s.StartTimeout = time.Nanosecond
+	wantError(t, s.Lock(background, "a", never(t), Wait(0)), ErrUnavailable, "too late")
+}
+
 func TestADoubtAboutTheHolderProlongsTheWait(t *testing.T) {
 	t.Parallel()
 	var count atomic.Int32

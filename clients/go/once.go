@@ -157,7 +157,7 @@ func (r *jobRun) take(ctx context.Context) (grant, error) {
 			}
 			err = errTooLate
 		}
-		if err := r.retry(ctx, a.sent, err, max(a.AskAgainIn.duration(), jobRetryPause), limit); err != nil {
+		if err := r.retry(ctx, err, max(a.AskAgainIn.duration(), jobRetryPause), limit); err != nil {
 			return grant{}, err
 		}
 	}

@@ -95,7 +95,6 @@ func (c *call) keep(r right, hold *Hold, last grant) (stop func()) {
 		defer running.Done()
 		var err error
 		for sleep(ctx, r.pause(last, err)) == nil {
-			sent := time.Now()
 			var next grant
 			switch next, err = r.renew(ctx, last); {
 			case ctx.Err() != nil:
@@ -104,7 +103,7 @@ func (c *call) keep(r right, hold *Hold, last grant) (stop func()) {
 				hold.end(err)
 				return
 			case err != nil:
-				c.failed(sent, err)
+				c.failed(err)
 			default:
 				c.succeeded()
 				hold.extend(next)

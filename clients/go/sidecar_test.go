@@ -134,13 +134,15 @@ func TestASidecarThatHasAnsweredIsAwaitedWithAWarning(t *testing.T) {
 func TestAnOutageWarnsAfterASecondAndThenEachMinute(t *testing.T) {
 	warnings := 0
 	c := &call{log: loggerThatCalls(func() { warnings++ })}
-	c.failed(time.Now().Add(time.Hour), io.EOF) // No stall makes this failure a second old.
+	c.failed(io.EOF)
 	c.failingSince = time.Now().Add(-warnAfter)
-	c.failed(time.Now(), io.EOF)
-	c.failed(time.Now(), io.EOF)
+	c.failed(io.EOF)
+	c.failed(io.EOF)
 	c.warnedAt = c.warnedAt.Add(-warnEvery)
-	c.failed(time.Now(), io.EOF)
-	if warnings != 2 {
+	c.failed(io.EOF)
+	c.failingSince = time.Time{}
+	c.failed(os.ErrDeadlineExceeded)
+	if warnings != 3 {
 		t.Errorf("%d warnings", warnings)
 	}
 }
