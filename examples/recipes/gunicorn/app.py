@@ -1,0 +1,60 @@
+"""Flask with a scheduled job and a leader's work, for any number of workers and replicas: gunicorn app:app"""
+
+import os
+import threading
+from collections.abc import Callable
+
+import bellwether
+from apscheduler.schedulers.background import BackgroundScheduler
+from flask import Flask
+
+TICK_SECONDS = int(os.environ.get("TICK_SECONDS", "60"))
+
+app = Flask(__name__)
+stopping = threading.Event()
+
+
+@app.get("/")
+def home() -> str:
+    return "Every worker serves requests.\n"
+
+
+@bellwether.once("tick", every=TICK_SECONDS)
+def tick() -> None:
+    print(f"tick {os.getpid()} {bellwether.current().term}\n", end="", flush=True)
+
+
+@bellwether.leadership()
+def lead() -> None:
+    hold = bellwether.current()
+    while not hold.wait(0.1) and not stopping.is_set():
+        print(f"leading {os.getpid()} {hold.term}\n", end="", flush=True)
+
+
+def keep_leading() -> None:
+    # An error would end the thread, and this worker would never lead again.
+    while not stopping.is_set():
+        try:
+            lead()
+        except Exception:
+            app.logger.exception("the leader's work has failed")
+            stopping.wait(5)
+
+
+def start_background() -> Callable[[], None]:
+    """Returns the function that stops it."""
+    scheduler = BackgroundScheduler(timezone="UTC")
+    # All workers must call the job at about the same time: hence a common start date, and no very late call.
+    scheduler.add_job(
+        tick, "interval", seconds=TICK_SECONDS, start_date="2000-01-01", misfire_grace_time=TICK_SECONDS // 3
+    )
+    scheduler.start()
+    leader = threading.Thread(target=keep_leading, daemon=True)
+    leader.start()
+
+    def stop() -> None:
+        stopping.set()
+        scheduler.shutdown()  # Waits for a job that runs.
+        leader.join(timeout=1)  # A leader gives back and ends. A thread that waits for its turn ends with the process.
+
+    return stop
