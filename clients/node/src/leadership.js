@@ -6,6 +6,8 @@ import { checkOptions, checkWork } from "./settings.js";
 
 /** A shorter answer comes near the end of a lease. The work would have to stop at once. */
 const START_VALIDITY = 100;
+/** After so many such answers in a row, neither the end of a lease nor one pause explains them. */
+const SHORT_ANSWERS = 5;
 
 /**
  * @typedef {object} LeadershipOptions
@@ -65,10 +67,15 @@ async function poll(call, seen, wait, signal) {
 async function take(call) {
   /** @type {string | undefined} */
   let seen;
+  let shortAnswers = 0;
   for (;;) {
     const state = await poll(call, seen, LONG_POLL, call.signal);
     if (state?.grant && state.grant.validFor >= START_VALIDITY && isFresh(state.grant)) {
       return rightOf(call, state.grant, state.fence, state.version);
+    }
+    shortAnswers = state?.grant ? shortAnswers + 1 : 0;
+    if (shortAnswers === SHORT_ANSWERS) {
+      call.warn("the answers end before the work can start; raise --answer-validity, or block the event loop less");
     }
     if (now() >= call.giveUpAt(Infinity)) throw call.unavailable();
     // A longer validity does not change the version, so only a 503 is worth a long poll.
