@@ -2,7 +2,7 @@
 #
 # Each target fetches the tools that it needs and that the machine lacks (protoc, etcd, Kubernetes, PostgreSQL, Helm, linters). It
 # needs no root for this and keeps them in ~/.cache/bellwether: see scripts/tools.sh. Install these yourself: Rust (rustup or a
-# package), make, git, and Python with pip; Go for lint; Go, a JDK and Maven for the benchmarks.
+# package), make, git, and Python with pip; Go for lint and dist; Go, a JDK and Maven for the benchmarks.
 
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
@@ -149,8 +149,8 @@ faults-locks: ## Cause these faults while clients use 50 locks by name; report i
 	  --exact locks::random::as_make_says --ignored --nocapture
 
 .PHONY: lint
-lint: ## Check formatting, clippy, dependencies, scripts, YAML, charts and manifests, workflows, links, spelling
-	@$(WITH) protoc helm kubectl lint actionlint lychee -- scripts/lint.sh
+lint: ## Check formatting, clippy, dependencies, client packages, scripts, YAML, charts and manifests, workflows, links, spelling
+	@$(WITH) protoc helm kubectl lint npm node-tools recipes actionlint lychee -- scripts/lint.sh
 
 .PHONY: advisories
 advisories: ## Look the crates up in the RustSec database of vulnerabilities (needs the network)
@@ -206,8 +206,8 @@ image-archive: ## Write an image file without Docker, for docker load, podman lo
 	  scripts/image-archive.py $(IMAGE_ARGS) --architecture '$(ARCH)' "$$folder" "$$archive" && printf '%s\n' "$$archive"
 
 .PHONY: dist
-dist: ## Build and test all release files: archive, Debian package, wheel, image, charts, SBOM, checksums; prints their folder
-	@$(WITH) protoc helm packaging wheel -- scripts/dist.sh '$(ARCH)'
+dist: ## Build and test all release files: archive, Debian package, wheel, client packages, image, charts, SBOM; prints their folder
+	@$(WITH) protoc helm packaging wheel npm node-tools -- scripts/dist.sh '$(ARCH)'
 
 .PHONY: publish
 publish: ## Push the image and the charts to REGISTRY=host/path, and collect the release's files in target/publish

@@ -33,21 +33,16 @@ check_rust() {
   check "the example on the core's first page" cargo test --doc --package bellwether-core --locked --quiet
 }
 
-check_go() {
-  local folder unformatted
-  unformatted=$(gofmt -l examples tests/leader_port) && [[ -z $unformatted ]] || { printf 'run gofmt -w %s\n' "$unformatted"; return 1; }
-  for folder in examples/leader examples/once tests/leader_port/clients; do
-    # With the flags of scripts/tools.sh, the standard library is in Go's cache already.
-    CGO_ENABLED=0 go vet -trimpath -gcflags 'all=-N -l -dwarf=false' "$folder"/*.go || return
-  done
-}
-
 check_texts() {
   check "shell scripts" shellcheck --severity=style "${scripts[@]}"
-  check "Python" ruff check --no-cache scripts/*.py examples/leader/*.py examples/once/*.py tests/leader_port/clients/*.py
+  check "Python" ruff check --no-cache scripts/*.py tests/leader_port/clients/*.py
   check "types of Python" lint-python -m mypy --cache-dir "$work/mypy" --disallow-untyped-defs --ignore-missing-imports \
-    --no-error-summary scripts/*.py examples/leader/*.py examples/once/*.py
-  check "Go" check_go
+    --no-error-summary scripts/*.py
+  check "Python package, examples and recipes" scripts/lint-clients.sh python
+  check "Node.js package, examples and recipes" scripts/lint-clients.sh node
+  check "Go package, examples and recipes" scripts/lint-clients.sh go
+  check "Java examples" scripts/lint-clients.sh java
+  check "versions of the packages" scripts/lint-clients.sh versions
   check "YAML" yamllint --strict .
   check "charts, manifests, rules, dashboard, Dockerfile" scripts/lint-charts.sh
   check "their checks bite" scripts/lint-charts.sh --self-test
