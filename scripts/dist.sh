@@ -3,9 +3,9 @@
 #
 #   scripts/dist.sh [ARCH]      amd64 or arm64, by default this machine's
 #
-# All of it has the binary of the image, which is static. Needed: protoc, cargo-deb, cargo-cyclonedx, helm-4 and
-# wheel-python (scripts/tools.sh). The same commit gives the same files, except for the charts and the SBOM, which have the
-# time in them. Files for another architecture are not tested.
+# Wherever the program is, it is the static binary of the image. Needed: protoc, cargo-deb, cargo-cyclonedx, helm-4,
+# wheel-python, npm and node-tools (scripts/tools.sh). The same commit gives the same files, except for the charts and the
+# SBOM, which have the time in them. Files for another architecture are not tested.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -57,6 +57,8 @@ write_wheel() {
   SOURCE_DATE_EPOCH=$committed_at wheel-python -m wheel pack --dest-dir "$release" "$tree"
 }
 
+write_clients() { scripts/pack-clients.py "$release"; }
+
 write_image() {
   local archive
   archive=$(make --silent --no-print-directory image-archive ARCH="$arch")
@@ -78,7 +80,7 @@ write_charts() {
 
 rm -rf target/dist
 mkdir -p "$files" "$release"
-for step in collect_files write_archive write_debian_package write_wheel write_image write_charts write_sbom; do
+for step in write_clients collect_files write_archive write_debian_package write_wheel write_image write_charts write_sbom; do
   say "dist: ${step//_/ }"
   "$step" >&2 # some tools print the path of their package
 done

@@ -35,7 +35,8 @@ log_in() {
   crane auth login "${registry%%/*}" --username "${REGISTRY_USER:?REGISTRY_TOKEN needs it}" --password-stdin <<<"$REGISTRY_TOKEN"
 }
 
-# The SBOM has the same name in each folder. That of the first one is kept.
+# The SBOM and the client packages have the same names in each folder, and their bytes may differ. Those of the first
+# folder are kept.
 collect_files() {
   local folder
   mkdir "$files"

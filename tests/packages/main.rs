@@ -1,8 +1,9 @@
-//! Installs and runs what `make dist` writes: the archive, the Debian package, the wheel, the charts and the SBOM. The
-//! image is tested in tests/image and tests/node.
+//! Installs and runs what `make dist` writes: the archive, the Debian package, the wheel, the client packages, the
+//! charts and the SBOM. The image is tested in tests/image and tests/node.
 //!
 //! `BELLWETHER_RELEASE` names the folder with the files. scripts/test.sh sets it.
 
+mod clients;
 mod publish;
 mod wheel;
 
@@ -34,6 +35,11 @@ fn file(ending: &str) -> Result<PathBuf> {
     }
     ensure!(found.len() == 1, "expected one file that ends with {ending}, found {found:?}");
     Ok(found.remove(0))
+}
+
+/// Like [`file`], as an argument for a program.
+fn path_of(ending: &str) -> Result<String> {
+    Ok(file(ending)?.to_str().context("the path is not UTF-8")?.to_owned())
 }
 
 /// Runs a program to its end and returns its output.

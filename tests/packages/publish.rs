@@ -13,6 +13,8 @@ use tempfile::TempDir;
 use crate::{VERSION, architecture, file, release, run};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+/// Each architecture builds a file of this name.
+const NPM_TARBALL: &str = concat!("bellwether-client-", env!("CARGO_PKG_VERSION"), ".tgz");
 /// Long enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -44,10 +46,11 @@ impl Registry {
     }
 }
 
-/// A folder like that of `make dist`, with only an image of one text file.
+/// A folder like that of `make dist`, with only an image of one text file, and a client package.
 fn built_for(architecture: &str) -> Result<TempDir> {
     let (contents, folder) = (TempDir::new()?, TempDir::new()?);
     fs::write(contents.path().join("bellwether"), "another program")?;
+    fs::write(folder.path().join(NPM_TARBALL), "compressed in another way")?;
     let archive = folder.path().join(format!("bellwether-{VERSION}-image-{architecture}.tar"));
     let flags = ["--tag", "bellwether:test", "--architecture", architecture].map(Path::new);
     run(&format!("{ROOT}/scripts/image-archive.py"), flags.into_iter().chain([contents.path(), &archive]))?;
@@ -82,8 +85,11 @@ fn the_published_chart_names_an_image_for_both_architectures() -> Result<()> {
     let files = registry.output.path().join("files");
     let checked =
         run("sh", ["-c", "cd \"$1\" && sha256sum --check --strict SHA256SUMS", "sh", &files.to_string_lossy()])?;
-    let wheel = file(".whl")?;
-    ensure!(checked.contains(&*wheel.file_name().context("the wheel has no name")?.to_string_lossy()), "{checked}");
+    for entry in fs::read_dir(release()?)? {
+        let name = entry?.file_name().to_string_lossy().into_owned();
+        ensure!(name == "SHA256SUMS" || checked.contains(&format!("{name}: OK")), "no {name} in {checked}");
+    }
+    ensure!(fs::read(files.join(NPM_TARBALL))? == fs::read(file(NPM_TARBALL)?)?, "the first folder's file is kept");
     ensure!(checked.lines().count() + 1 == fs::read_dir(&files)?.count(), "{checked}");
     let subjects = fs::read_to_string(registry.output.path().join("subjects"))?;
     let digest = run("crane", ["digest", &image])?.trim().replace("sha256:", "");

@@ -1,6 +1,7 @@
-//! The Python wheel.
+//! The Python wheel with the program.
 
 use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -8,15 +9,37 @@ use support::Sidecar;
 use support::sidecar::LockStore;
 use tempfile::TempDir;
 
-use crate::{VERSION, file, files_below, run, unpacked_archive};
+use crate::{VERSION, files_below, path_of, run, unpacked_archive};
 
 /// A Python with pip and twine, from scripts/tools.sh.
-const PYTHON: &str = "wheel-python";
+pub const PYTHON: &str = "wheel-python";
 /// Long enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-fn wheel() -> Result<String> {
-    Ok(file(".whl")?.to_str().context("the path is not UTF-8")?.to_owned())
+pub fn wheel() -> Result<String> {
+    path_of(&format!("{}.whl", std::env::consts::ARCH))
+}
+
+/// A new virtual environment.
+pub struct Environment(TempDir);
+
+impl Environment {
+    pub fn new() -> Result<Self> {
+        let environment = Self(TempDir::new()?);
+        // Debian's Python cannot put pip into an environment without a further package.
+        run("python3", ["-m", "venv", "--without-pip", &environment.root().to_string_lossy()])?;
+        Ok(environment)
+    }
+
+    pub fn root(&self) -> &Path {
+        self.0.path()
+    }
+
+    pub fn pip(&self, arguments: &[&str]) -> Result<String> {
+        let root = self.root().to_string_lossy();
+        let pip = ["-m", "pip", "--isolated", "--disable-pip-version-check", "--no-cache-dir", "--python", &root];
+        run(PYTHON, pip.iter().chain(arguments))
+    }
 }
 
 #[test]
@@ -30,18 +53,10 @@ fn the_wheel_is_for_glibc_and_musl_and_has_valid_metadata() -> Result<()> {
 
 #[test]
 fn pip_installs_a_program_that_elects_a_leader_and_removes_all_of_it() -> Result<()> {
-    let folder = TempDir::new()?;
-    let (root, venv) = (folder.path(), folder.path().to_str().context("the path is not UTF-8")?);
-    // Debian's Python cannot put pip into an environment without a further package.
-    run("python3", ["-m", "venv", "--without-pip", venv])?;
-    let pip = |arguments: &[&str]| {
-        run(
-            PYTHON,
-            ["-m", "pip", "--isolated", "--disable-pip-version-check", "--python", venv].iter().chain(arguments),
-        )
-    };
+    let environment = Environment::new()?;
+    let root = environment.root();
     let before = files_below(root)?;
-    pip(&["install", "--no-index", &wheel()?])?;
+    environment.pip(&["install", "--no-index", &wheel()?])?;
 
     let installed = files_below(root)?;
     let (_folder, archive) = unpacked_archive()?;
@@ -59,7 +74,7 @@ fn pip_installs_a_program_that_elects_a_leader_and_removes_all_of_it() -> Result
     ensure!(two.wait_until_leading(PATIENCE)? > term);
     drop(two);
 
-    pip(&["uninstall", "--yes", "bellwether-sidecar"])?;
+    environment.pip(&["uninstall", "--yes", "bellwether-sidecar"])?;
     let after = files_below(root)?;
     ensure!(after == before, "{:?}", after.symmetric_difference(&before));
     Ok(())
