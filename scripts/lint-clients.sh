@@ -21,11 +21,18 @@ files() {
   done
 }
 
+# ruff_checks ARGUMENT…
+ruff_checks() {
+  try ruff check --quiet --no-cache "$@"
+  try ruff format --quiet --no-cache --diff "$@"
+}
+
 check_python() {
   local settings=clients/python/pyproject.toml sources recipe
-  mapfile -t sources < <(files {clients,examples,tests/clients}/'*.py')
-  try ruff check --quiet --no-cache --config "$settings" "${sources[@]}"
-  try ruff format --quiet --no-cache --config "$settings" --diff "${sources[@]}"
+  # Two runs, because ruff sorts the package's import as local in its tests, and as that of a library elsewhere.
+  ruff_checks clients/python
+  mapfile -t sources < <(files {examples,tests/clients}/'*.py')
+  ruff_checks --config "$settings" "${sources[@]}"
   export MYPYPATH=clients/python
   local mypy=(lint-python -m mypy --config-file "$settings" --strict --cache-dir "$work/mypy" --no-error-summary
     --python-executable "$(type -P recipes-python)")
