@@ -1,0 +1,155 @@
+"""A sidecar that answers as the test says, and a clock that the test can move."""
+
+from __future__ import annotations
+
+import json
+import logging
+import os
+import queue
+import socket
+import tempfile
+import threading
+import time
+import unittest
+from contextlib import suppress
+from typing import Any, Callable, NamedTuple, Union
+from unittest import mock
+from urllib.parse import parse_qsl
+
+import bellwether
+
+# Only a test that fails waits this long.
+PATIENCE = 60
+# No stall of the machine ends an answer that is valid for so long.
+LONG = 1000
+
+
+class Request(NamedTuple):
+    method: str
+    path: str
+    query: dict[str, str]
+    head: str
+
+
+# A status and a body, or raw bytes after which the connection closes, or None for silence.
+Reply = Union[tuple[int, dict[str, Any]], bytes, None]
+Step = Union[Reply, Callable[[], Reply]]
+
+
+def yes(**fields: Any) -> Reply:
+    """Fits all three kinds of right."""
+    times = {"waited_ms": 0, "valid_for_ms": LONG * 1000, "slot": "2026-01-01T02:00:00Z"}
+    return 200, {"term": 7, "epoch": 1, "index": 2, "version": "v1", "by": "a", **times, **fields}
+
+
+STANDBY: Reply = 503, {"leading": False, "version": "v0"}
+AWAY: Reply = 503, {"error": "the store is away"}
+HELD: Reply = 409, {"error": "b holds the lock", "holder": "b"}
+OVER: Reply = 412, {"error": "that term is over"}
+TAKEN: Reply = 409, {"error": "b took this run", "yours": False, "by": "b"}
+
+
+def is_giving_back(request: Request) -> bool:
+    return request.method == "DELETE" or request.path.endswith("/end")
+
+
+class Case(unittest.TestCase):
+    """Requests get the steps of `script` and `endings` in turn. After these, silence, and a yes to giving back."""
+
+    def setUp(self) -> None:
+        self.script: list[Step] = []
+        self.endings: list[Step] = []
+        self.requests: list[Request] = []
+        self.unanswered: queue.Queue[Callable[[Reply], None]] = queue.Queue()
+        self.warnings: list[str] = []
+        self.skipped = 0.0
+        monotonic = time.monotonic
+        self.patch("time.monotonic", lambda: monotonic() + self.skipped)
+        self.patch("bellwether._requests.TIMEOUT", 10 * LONG)
+        self.patch("bellwether._rights.TIMEOUT", 10 * LONG)
+        self.patch("bellwether._rights.GIVE_BACK_TIMEOUT", LONG)
+        self.patch("bellwether._rights.Right.RETRY", 0.001)
+        self.patch("bellwether._rights.Run.RETRY", 0.001)
+        handler = mock.Mock(level=0, handle=lambda record: self.warnings.append(record.getMessage()))
+        patcher = mock.patch.object(logging.getLogger("bellwether"), "handlers", [handler])
+        patcher.start()
+        self.addCleanup(patcher.stop)
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.folder = folder.name
+        self.api = f"unix:{self.listen(socket.AF_UNIX, os.path.join(self.folder, 'api'))}"
+        self.sidecar = bellwether.Sidecar(self.api, start_timeout=LONG)
+
+    def tearDown(self) -> None:
+        self.assertEqual([thread for thread in threading.enumerate() if "bellwether" in thread.name], [])
+
+    def patch(self, name: str, value: object) -> None:
+        patcher = mock.patch(name, value)
+        patcher.start()
+        self.addCleanup(patcher.stop)
+
+    def after(self, seconds: float, reply: Reply) -> Step:
+        """A reply that takes this long on the moved clock."""
+
+        def step() -> Reply:
+            self.skipped += seconds
+            return reply
+
+        return step
+
+    def silence(self) -> Callable[[Reply], None]:
+        """Waits for the next request that has got no answer. The result answers it."""
+        return self.unanswered.get(timeout=PATIENCE)
+
+    def given_back(self) -> list[Request]:
+        return [request for request in self.requests if is_giving_back(request)]
+
+    def exit_codes(self) -> list[str | None]:
+        return [request.query.get("exit_code") for request in self.given_back()]
+
+    def listen(self, family: int, address: Any) -> Any:
+        listener = socket.socket(family)
+        listener.bind(address)
+        listener.listen()
+        name = listener.getsockname()
+        is_over = threading.Event()
+
+        def accept() -> None:
+            with listener:
+                while True:
+                    connection, _ = listener.accept()
+                    threading.Thread(target=self._serve, args=[connection], daemon=True).start()
+                    if is_over.is_set():
+                        return
+
+        def stop() -> None:
+            is_over.set()
+            with socket.socket(family) as waker, suppress(OSError):
+                waker.connect(name)
+            thread.join()
+
+        thread = threading.Thread(target=accept, daemon=True)
+        thread.start()
+        self.addCleanup(stop)
+        return name
+
+    def _serve(self, connection: socket.socket) -> None:
+        with connection, suppress(OSError):
+            while head := connection.recv(8192).decode():
+                method, target, _ = head.split(" ", 2)
+                path, _, query = target.partition("?")
+                request = Request(method, path, dict(parse_qsl(query)), head)
+                self.requests.append(request)
+                steps, last = (self.endings, yes()) if is_giving_back(request) else (self.script, None)
+                step = steps.pop(0) if steps else last
+                self._answer(connection, request, step() if callable(step) else step)
+
+    def _answer(self, connection: socket.socket, request: Request, reply: Reply) -> None:
+        if reply is None:
+            self.unanswered.put(lambda late: self._answer(connection, request, late))
+        elif isinstance(reply, bytes):
+            connection.sendall(reply)
+            connection.shutdown(socket.SHUT_WR)
+        else:
+            body = json.dumps({"owner": request.query.get("owner"), **reply[1]})
+            connection.sendall(f"HTTP/1.1 {reply[0]} X\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())

@@ -1,0 +1,174 @@
+"""When a hold begins and ends, and what the sidecar is told."""
+
+from __future__ import annotations
+
+import threading
+from typing import Any
+
+from scripted import AWAY, HELD, LONG, OVER, PATIENCE, STANDBY, TAKEN, Case, yes
+
+import bellwether
+
+
+class Holds(Case):
+    def test_a_late_yes_does_not_undo_the_end_but_the_renewals_go_on(self) -> None:
+        self.script = [yes()]
+        with self.sidecar.leadership() as hold:
+            answer = self.silence()
+            self.skipped += LONG / 2
+            self.assertTrue(hold.valid())
+            self.assertTrue(LONG / 4 < hold.remaining() <= LONG / 2)
+            self.skipped += LONG / 4
+            answer(yes(waited_ms=LONG * 750))
+            self.silence()
+            self.assertEqual((hold.valid(), hold.remaining(), hold.wait()), (False, 0, True))
+            self.assertEqual(self.given_back(), [])
+        self.assertEqual(len(self.given_back()), 1)
+
+    def test_a_renewal_counts_from_its_sending(self) -> None:
+        self.script = [yes(), self.after(LONG / 2, yes(waited_ms=LONG * 250))]
+        with self.sidecar.leadership() as hold:
+            self.silence()
+            self.assertTrue(LONG / 2 < hold.remaining() <= LONG * 3 / 4)
+        self.assertFalse(hold.valid())
+
+    def test_the_loss_is_signalled_while_a_request_hangs(self) -> None:
+        # A stall can use up a short answer, and the package then asks again.
+        def short() -> Any:
+            self.script.append(short)
+            return None if "seen" in self.requests[-1].query else yes(valid_for_ms=100)
+
+        self.script = [short]
+        told = threading.Event()
+        with self.sidecar.leadership() as hold:
+            hold.on_lost(told.set)
+            self.assertTrue(told.wait(PATIENCE))
+        self.assertIn("not renewed in time", self.warnings[-1])
+
+    def test_callbacks_run_only_for_a_loss_and_survive_each_other(self) -> None:
+        self.script, calls = [yes()], []
+        with self.sidecar.leadership() as hold:
+            hold.on_lost(lambda: 1 / 0)
+            hold.on_lost(lambda: calls.append(len(self.given_back())))
+            self.silence()(STANDBY)
+            hold.wait()
+        hold.on_lost(lambda: calls.append(-1))
+        self.script = [yes()]
+        with self.sidecar.lock("a") as hold:
+            hold.on_lost(lambda: calls.append(-2))
+        self.assertEqual((calls, self.warnings), ([0, -1], ["a callback of on_lost has failed"]))
+
+    def test_current_is_the_innermost_hold(self) -> None:
+        self.script = [yes(), yes()]
+        with self.sidecar.lock("a") as outer:
+            with self.sidecar.lock("b") as inner:
+                self.assertIs(bellwether.current(), inner)
+            self.assertIs(bellwether.current(), outer)
+        self.assertRaises(bellwether.SettingError, bellwether.current)
+
+
+class Leadership(Case):
+    def test_work_starts_only_with_a_fresh_and_long_answer(self) -> None:
+        self.script = [STANDBY, yes(term=1, valid_for_ms=99), self.after(LONG, yes(term=2)), yes(term=3)]
+        with self.sidecar.leadership() as hold:
+            self.assertEqual(hold.term, 3)
+        self.assertEqual([request.query.get("seen") for request in self.requests[:4]], [None, "v0", None, None])
+
+    def test_each_new_term_runs_the_function_again_as_a_new_owner(self) -> None:
+        self.script, terms = [yes(term=1), None, yes(term=2), None, yes(term=3)], []
+        changes = {1: yes(term=2), 2: yes(term=2, epoch=2)}
+
+        @self.sidecar.leadership()
+        def lead(last: int) -> str:
+            hold = bellwether.current()
+            terms.append(hold.term)
+            if hold.term == last:
+                return "done"
+            self.silence()(changes[hold.term])
+            return str(hold.wait(PATIENCE))
+
+        self.assertEqual((lead(3), terms), ("done", [1, 2, 3]))
+        self.assertEqual(len({request.query["owner"] for request in self.given_back()}), 3)
+
+    def test_an_outage_after_the_first_answer_is_reported_each_minute_and_outlasted(self) -> None:
+        self.script = [STANDBY, b"", self.after(LONG, b""), b"", self.after(60, b""), yes()]
+        with self.sidecar.leadership():
+            self.assertIn(len(self.warnings), (2, 3))  # The third needs a stall.
+        self.assertIn(f"{self.api} does not answer", self.warnings[0])
+
+
+class Locks(Case):
+    def test_a_refused_renewal_raises_lost_unless_the_work_fails(self) -> None:
+        for error in (bellwether.Lost, KeyError):
+            self.script = [self.after(LONG / 4, yes()), AWAY]
+            with self.assertRaises(error), self.sidecar.lock("a") as hold:
+                self.silence()(OVER)
+                self.assertTrue(hold.wait(PATIENCE))
+                if error is KeyError:
+                    raise KeyError
+        self.assertEqual([request.query.get("term") for request in self.requests[:3]], [None, "7", "7"])
+
+    def test_a_long_wait_is_split_and_ends_with_the_holder(self) -> None:
+        self.script = [HELD, HELD, self.after(LONG, HELD)]
+        with self.assertRaises(bellwether.Busy) as busy, self.sidecar.lock("a", wait=LONG):
+            self.fail()
+        self.assertEqual(busy.exception.holder, "b")
+        self.assertEqual([request.query["wait"] for request in self.requests], ["0ms", "30000ms", "30000ms"])
+
+    def test_only_a_doubt_extends_the_wait_and_not_for_ever(self) -> None:
+        doubt = self.after(LONG * 2, (503, {"error": "b may be dead", "known_in_ms": LONG * 1000}))
+        work: Any = self.sidecar.lock("a", wait=0)(lambda: bellwether.current().index)
+        self.script = [AWAY, doubt, yes()]
+        self.assertEqual(work(), 2)
+        self.script = [self.after(LONG, AWAY), yes()]
+        self.assertRaisesRegex(bellwether.Unavailable, "the store is away", work)
+        self.script = [doubt] * 9 + [yes()]
+        self.assertRaisesRegex(bellwether.Unavailable, "b may be dead", work)
+
+    def test_giving_back_is_tried_twice_and_raises_nothing(self) -> None:
+        self.script, self.endings = [yes()], [b"", b"", b""]
+        with self.sidecar.lock("a"):
+            pass
+        self.assertEqual(len(self.given_back()), 2)
+
+
+class Jobs(Case):
+    def run_job(self, work: Any = lambda: bellwether.current().term) -> Any:
+        job: Any = self.sidecar.once("report", "0 2 * * *", timezone="UTC", ttl=LONG)(work)
+        return job()
+
+    def test_retries_and_renewals_repeat_the_first_request(self) -> None:
+        doubt = 503, {"error": "b may still run", "by": "b", "ask_again_in_ms": 1, "report": "a run was lost"}
+        self.script = [doubt, doubt, self.after(LONG / 4, yes())]
+        self.run_job(self.silence)
+        first, *_, take, renewal, end = (request.query for request in self.requests)
+        self.assertEqual((take, renewal), (first, {**first, "by": "a"}))
+        self.assertEqual(end, {"run": first["run"], "by": "a", "exit_code": "0"})
+        self.assertEqual(self.warnings.count("job 'report': a run was lost"), 1)
+
+    def test_a_skipped_run_returns_none_and_reports_no_end(self) -> None:
+        self.script = [TAKEN]
+        self.assertEqual((self.run_job(), self.given_back()), (None, []))
+
+    def test_the_end_says_how_the_work_ended(self) -> None:
+        def interrupt() -> None:
+            raise KeyboardInterrupt
+
+        def lose() -> None:
+            self.silence()(TAKEN)
+            bellwether.current().wait(PATIENCE)
+
+        self.script = [yes(), yes(), yes(), self.after(LONG / 4, yes())]
+        self.assertEqual(self.run_job(), 1767232800)
+        self.assertRaises(ZeroDivisionError, self.run_job, lambda: 1 / 0)
+        self.assertRaises(KeyboardInterrupt, self.run_job, interrupt)
+        self.assertRaises(bellwether.Lost, self.run_job, lose)
+        self.assertEqual(self.exit_codes(), ["0", "1", None, None])
+
+    def test_the_start_and_the_end_give_up_on_a_store_that_stays_away(self) -> None:
+        self.script = [self.after(LONG, AWAY), self.after(LONG, AWAY), yes()]
+        self.assertRaises(bellwether.Unavailable, self.run_job)
+        self.endings = [AWAY, b"", self.after(LONG, AWAY)]
+        self.run_job()
+        self.assertEqual(self.exit_codes(), ["0"] * 3)
+        self.assertIn("may not be recorded: the store is away", self.warnings[-1])

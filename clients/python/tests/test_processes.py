@@ -1,0 +1,69 @@
+"""Importing, Ctrl-C and fork, each in a process of its own."""
+
+from __future__ import annotations
+
+import signal
+import subprocess
+import sys
+import textwrap
+from pathlib import Path
+
+from scripted import PATIENCE, Case, yes
+
+# The child's clock is real, and a stall must not make it send a request twice.
+PRELUDE = """
+import os, signal, sys, threading, bellwether
+bellwether._requests.TIMEOUT = bellwether._rights.GIVE_BACK_TIMEOUT = 1000
+"""
+
+
+class Processes(Case):
+    def start(self, program: str, api: str = "") -> subprocess.Popen[str]:
+        process = subprocess.Popen(
+            [sys.executable, "-B", "-Wignore::DeprecationWarning", "-c", PRELUDE + textwrap.dedent(program)],
+            cwd=Path(__file__).parent.parent,
+            env={"BELLWETHER_API": api or self.api},
+            stdout=subprocess.PIPE,
+            text=True,
+        )
+        self.addCleanup(process.kill)
+        return process
+
+    def assert_prints(self, process: subprocess.Popen[str], *lines: str) -> None:
+        self.assertEqual(tuple(process.communicate(timeout=PATIENCE)[0].splitlines()), lines)
+
+    def test_importing_and_defining_do_nothing(self) -> None:
+        program = """
+            bellwether.once("a", every=60)(print)
+            print(threading.active_count())
+        """
+        self.assert_prints(self.start(program, api="nonsense"), "1")
+
+    def test_ctrl_c_ends_a_wait_and_gives_back(self) -> None:
+        process = self.start("""
+            signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job inherits SIG_IGN.
+            try:
+                bellwether.lock("a")(print)("started")
+            except KeyboardInterrupt:
+                print("interrupted", threading.active_count())
+        """)
+        self.silence()
+        process.send_signal(signal.SIGINT)
+        self.assert_prints(process, "interrupted 1")
+        self.assertEqual(len(self.given_back()), 1)
+
+    def test_a_forked_child_has_no_part_in_the_hold_and_can_take_its_own(self) -> None:
+        self.script = [yes(), yes()]
+        process = self.start("""
+            try:
+                with bellwether.lock("parent") as hold:
+                    if os.fork():
+                        os.wait()
+                    print(hold.valid(), hold.wait(0), flush=True)
+            except bellwether.Lost:
+                with bellwether.lock("child") as hold:
+                    print(hold.valid())
+        """)
+        self.assert_prints(process, "False True", "True", "True False")
+        self.assertEqual([request.path for request in self.given_back()], ["/locks/child", "/locks/parent"])
+        self.assertEqual(len({request.query["owner"] for request in self.requests}), 2)
