@@ -21,7 +21,7 @@ fn a_release_with_a_lease_has_one_leader_in_its_test_an_eviction_a_rolling_updat
     let leader = scenario.wait_for_leader(|_| true)?;
     let time = time_to_first_leader(&scenario, &leader)?;
     scenario.write_down(&format!("the first leader {:.1} s after the first sidecar's start", time.as_secs_f64()))?;
-    scenario.helm(&["test", "demo", "--timeout", "120s"])?;
+    scenario.helm_test()?;
     ensure!(scenario.judge(watching)?.takeovers.is_empty(), "the first leader has lost the lead");
 
     scenario.title = "eviction of the leader's pod";
@@ -84,7 +84,7 @@ fn a_release_with_a_queue_hands_over_and_passes_its_own_test() -> Result<()> {
     scenario.install(&["--set", "lock.kind=queue"])?;
     let leader = scenario.wait_for_leader(|_| true)?;
     watching.catch_up();
-    scenario.helm(&["test", "no", "--timeout", "120s"])?;
+    scenario.helm_test()?;
     let name = leader["metadata"]["name"].as_str().context("a pod has a name")?;
     scenario.kubectl(&["delete", "pod", name, "--wait=false"])?;
     scenario.wait_for_leader(|next| next["metadata"]["name"] != leader["metadata"]["name"])?;

@@ -38,7 +38,7 @@ fn pods_with_ipv6_only_work_with_the_default_values() -> Result<()> {
         let get = ["exec", "deployment/demo-bellwether", "-c", "poller", "--", "/bin/busybox", "wget", "-qO-", url];
         scenario.wait_for(url, || Ok(scenario.kubectl(&get).ok()))?;
     }
-    scenario.helm(&["test", "demo", "--timeout", "120s"])?;
+    scenario.helm_test()?;
     replace_all_pods(&scenario, "deployment", &[])
 }
 

@@ -29,7 +29,7 @@ fn a_release_with_postgres_uses_its_secrets_hands_over_and_passes_its_own_test()
     let holder = server.sql("SELECT holder FROM bellwether")?;
     ensure!(holder.starts_with(name), "{name} leads, but the row names {holder}");
     watching.catch_up();
-    scenario.helm(&["test", "demo", "--timeout", "120s"])?;
+    scenario.helm_test()?;
 
     scenario.kubectl(&["delete", "pod", name, "--wait=false"])?;
     scenario.wait_for_leader(|next| next["metadata"]["name"] != name)?;

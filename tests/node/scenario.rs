@@ -6,7 +6,7 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Value, json};
 use support::audit::ObservedTerm;
 use support::cluster::Cluster;
@@ -19,6 +19,9 @@ use crate::watching::{PodWatcher, leader, name_of, pods_with_a_sidecar};
 /// The longest time for anything. Containers start within seconds, but they share two processors with other scenarios.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 const PATIENCE_TEXT: &str = "120s";
+/// The pod of `helm test` starts two containers in turn, and the kubelet waits before it repeats a failed one. On a busy
+/// machine, that can take longer than the chart's default.
+const PATIENT_TEST: [&str; 2] = ["--set", "test.timeoutSeconds=240"];
 /// The usual interval between requests: short enough to see short times without a leader.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -64,7 +67,7 @@ impl Scenario {
     /// `helm install` with these arguments; returns when everything is ready.
     pub fn install(&self, arguments: &[&str]) -> Result<HelmOutput> {
         let chart = chart();
-        self.install_chart(chart.to_str().context("the path is text")?, &[arguments, self.lock].concat())
+        self.install_chart(chart.to_str().context("the path is text")?, &[arguments, self.lock, &PATIENT_TEST].concat())
     }
 
     pub fn install_chart(&self, chart: &str, arguments: &[&str]) -> Result<HelmOutput> {
@@ -78,6 +81,13 @@ impl Scenario {
         self.helm(
             &[&["upgrade", self.release, chart, "--wait", "--timeout", PATIENCE_TEXT], arguments, self.lock].concat(),
         )
+    }
+
+    /// `helm test`. Its error has the log of the test's pod, which Helm leaves out.
+    pub fn helm_test(&self) -> Result<()> {
+        let Err(error) = self.helm(&["test", self.release, "--timeout", "5m"]) else { return Ok(()) };
+        let log = self.kubectl(&["logs", "-l", "app.kubernetes.io/component=test", "--all-containers", "--prefix"]);
+        bail!("{error}\n{log:?}\n{}", self.describe()?)
     }
 
     pub fn helm(&self, arguments: &[&str]) -> Result<HelmOutput> {
