@@ -59,11 +59,25 @@ paths:
 
         `ETag` is the version. `If-None-Match` is ignored: a client for which everything but 200 means "no" would take a 304 for a
         "no" of the leader.
-      parameters:
+
+        **With `owner`**, one owner at a time gets 200. Another one gets 503 until the first one's answers have expired or were given
+        back. The term is the same for all owners. A 200 is valid for `waited_ms` + `valid_for_ms` after you *sent* the request, so an
+        owner may act on a long poll. That poll also ends when another owner begins or ends to act. A sidecar that has resumed its term
+        refuses all owners until the answers from before its restart have expired.
+      parameters: &leader_parameters
         - $ref: '#/components/parameters/Identity'
         - $ref: '#/components/parameters/ValidFor'
         - $ref: '#/components/parameters/Wait'
         - $ref: '#/components/parameters/Seen'
+        - name: owner
+          in: query
+          description: >-
+            A new random id for each time that a process wants to lead, such as a UUID. The request must then come from loopback or the
+            unix socket, as for `/resign`, and a parameter that is unknown or repeated is refused.
+          schema: &owner_id
+            type: string
+            minLength: 1
+            maxLength: 128
       responses:
         '200':
           description: It leads, for `valid_for_ms` at least.
@@ -115,8 +129,18 @@ paths:
                 wait:
                   value:
                     error: 'wait: "1h" is longer than 5m; write it like ?wait=30s&seen=<version>'
+        '403':
+          description: This sender may not be an owner, or `--answer-validity` is below the 100 ms that an owner needs.
+          headers: *plain_headers
+          content: &foreign_host
+            application/json:
+              schema: *error
+              examples:
+                host:
+                  value:
+                    error: the Host of the request is not localhost, 127.0.0.1 or [::1]
         '503':
-          description: It does not lead, or `identity` names another sidecar.
+          description: It does not lead, or `identity` names another sidecar, or another owner acts.
           headers: *versioned_headers
           content:
             application/json:
@@ -158,21 +182,50 @@ paths:
     head:
       operationId: headLeader
       summary: The status and headers of `GET /leader`
-      parameters:
-        - $ref: '#/components/parameters/Identity'
-        - $ref: '#/components/parameters/ValidFor'
-        - $ref: '#/components/parameters/Wait'
-        - $ref: '#/components/parameters/Seen'
+      parameters: *leader_parameters
       responses:
         '200':
           description: It leads.
           headers: *versioned_headers
         '400':
-          description: A parameter cannot be read, or `wait` is too long.
+          description: As GET.
+          headers: *plain_headers
+        '403':
+          description: As GET.
           headers: *plain_headers
         '503':
-          description: It does not lead, or `identity` names another sidecar.
+          description: As GET.
           headers: *versioned_headers
+    delete:
+      operationId: giveBack
+      summary: An owner gives its answers back
+      description: |
+        Send it when the work has stopped. Another owner, or a handover that waits for these answers, goes on at once. The replica does
+        not resign. To repeat the request does no harm, but use a new id afterwards: a late request would give back newer answers.
+      parameters:
+        - name: owner
+          in: query
+          required: true
+          description: The id that got the answers.
+          schema: *owner_id
+      responses:
+        '204':
+          description: The owner has no valid answer any more, or never had one.
+          headers: *plain_headers
+        '400':
+          description: '`owner` is missing or not valid, or there is another parameter.'
+          headers: *plain_headers
+          content:
+            application/json:
+              schema: *error
+              examples:
+                owner:
+                  value:
+                    error: 'owner is missing: a random id for one use; write it like ?owner=<the id that got the answers>'
+        '403':
+          description: This sender may not do this.
+          headers: *plain_headers
+          content: *foreign_host
   /events:
     get:
       operationId: getEvents
@@ -529,13 +582,7 @@ paths:
         '403':
           description: This sender may not do this.
           headers: *plain_headers
-          content:
-            application/json:
-              schema: *error
-              examples:
-                host:
-                  value:
-                    error: the Host of the request is not localhost, 127.0.0.1 or [::1]
+          content: *foreign_host
         '409':
           description: It does not lead.
           headers: *plain_headers
@@ -743,13 +790,7 @@ paths:
             This sender may not do this. A start is also refused if the sidecar has `--never-lead`, or if the job is new and the election
             has 1,000 jobs.
           headers: *plain_headers
-          content:
-            application/json:
-              schema: *error
-              examples:
-                host:
-                  value:
-                    error: the Host of the request is not localhost, 127.0.0.1 or [::1]
+          content: *foreign_host
         '409':
           description: Another replica has this run. Do not start. The body names it, and the state of the run.
           headers: *plain_headers
@@ -966,10 +1007,7 @@ paths:
           in: query
           required: true
           description: A new random id for each use of the lock, such as a UUID. Whoever knows it can release the lock, so no answer has it.
-          schema:
-            type: string
-            minLength: 1
-            maxLength: 128
+          schema: *owner_id
         - name: wait
           in: query
           description: >-
@@ -1022,7 +1060,7 @@ paths:
               examples:
                 owner:
                   value:
-                    error: 'owner is missing: a random id for one use of the lock; write it like ?owner=$(uuidgen)'
+                    error: 'owner is missing: a random id for one use; write it like ?owner=$(uuidgen)'
         '403':
           description: >-
             It is useless to ask again at once. This sender may not do this, or the store refuses, or a limit is reached. A sidecar has
@@ -1090,13 +1128,7 @@ paths:
         '403':
           description: This sender may not do this.
           headers: *plain_headers
-          content:
-            application/json:
-              schema: *error
-              examples:
-                host:
-                  value:
-                    error: the Host of the request is not localhost, 127.0.0.1 or [::1]
+          content: *foreign_host
         '413':
           $ref: '#/components/responses/BodyNotWanted'
         '503':
@@ -1343,6 +1375,14 @@ components:
       allOf:
         - $ref: '#/components/schemas/LeaderFields'
       unevaluatedProperties: false
+      properties:
+        owner:
+          type: string
+          description: The `owner` of the request. A sidecar before 0.3.0 ignores that parameter, and leaves this field out.
+        waited_ms:
+          type: integer
+          minimum: 0
+          description: How long the request of an owner has waited in the sidecar.
     LeaderFields:
       type: object
       required:

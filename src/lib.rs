@@ -12,7 +12,7 @@
     )
 )]
 
-pub use bellwether_core::{election, once, protections, records};
+pub use bellwether_core::{election, once, owners, protections, records};
 pub use bellwether_stores as stores;
 
 pub mod api;

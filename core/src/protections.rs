@@ -24,6 +24,8 @@ pub enum Protection {
     LatestSend,
     /// A confirm counts although its raft term is not that of its keep-alive.
     NoRaftTermCheck,
+    /// A process that resumes a term answers an owner at once, although another one may have a valid answer.
+    NoInheritedOwner,
 
     /// Candidates claim in the order of their registration, whatever the revision of their pods.
     NoRevisionOrder,

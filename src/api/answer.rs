@@ -62,12 +62,21 @@ impl<'a> ViewSnapshot<'a> {
         Self { leading, ..self }
     }
 
+    /// The same moment for an owner. `is_refused`: whether another owner acts.
+    pub(super) fn for_owner(self, is_refused: bool) -> Self {
+        Self { version: self.version.for_owner(is_refused), ..self }
+    }
+
     pub(super) fn version(&self) -> AnswerVersion {
         self.version
     }
 
     pub(super) fn leading(&self) -> Option<Leading> {
         self.leading
+    }
+
+    pub(super) fn boot(&self) -> Instant {
+        self.now.boot
     }
 
     pub(super) fn wall(&self) -> WallTime {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, Response, header};
+use axum::http::{HeaderMap, Response, header};
 
 use super::answer::{LeaderBody, ViewSnapshot};
 use super::local_api::with_term_headers;
@@ -50,8 +50,7 @@ impl CachedAnswer {
         let (head, _no_body) = with_term_headers(Response::new(Body::empty()), snapshot).into_parts();
         let mut headers = head.headers;
         headers.insert(header::CONTENT_TYPE, JSON);
-        let tag = HeaderValue::try_from(format!("\"{}\"", snapshot.version()));
-        headers.insert(header::ETAG, tag.expect("a version is made of hexadecimal digits and hyphens"));
+        headers.insert(header::ETAG, snapshot.version().entity_tag());
         Self {
             view: Arc::clone(view),
             version: snapshot.version(),

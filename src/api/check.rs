@@ -11,6 +11,7 @@ use axum::http::{Response, StatusCode, Uri};
 use super::Shared;
 use super::answer::LeaderBody;
 use super::local_api::{AnswerExtension, record_promise, with_term_headers};
+use super::owners::refuse_owner;
 use super::query::{bad_request, query_pairs, truncated};
 use super::refusal::{Refusal, json};
 use super::validity::AskedValidity;
@@ -33,6 +34,7 @@ pub(super) async fn check(
     asked: AskedValidity,
     uri: Uri,
 ) -> Result<Response<Body>, Refusal> {
+    refuse_owner(&uri)?;
     let query = CheckQuery::read(&uri, shared.info.identity.as_str())?;
     let view = shared.view();
     let snapshot = shared.snapshot(&view).limited_to(asked);

@@ -27,6 +27,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError};
 
 use super::connection::OrdinaryConnections;
 use super::events::Events;
+use super::owners::OwnerRequest;
 use super::validity::AskedValidity;
 use super::version::AnswerVersion;
 use super::watched::WatchedStream;
@@ -121,12 +122,13 @@ pub(super) enum Resumed {
 }
 
 /// Marks a request that has waited and is read again.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct ResumedPoll {
     /// Whether the request meant this sidecar.
     pub(super) is_addressed: bool,
     /// The request's `valid_for`.
     pub(super) asked: AskedValidity,
+    pub(super) of_owner: Option<OwnerRequest>,
 }
 
 /// A poll that waits until the version changes.
@@ -174,12 +176,17 @@ impl WaitingPoll {
     pub(super) async fn run(self, io: &mut WatchedStream, read: Bytes) -> Option<FinishedWait> {
         let Self { shared, seen, max_wait, method, keeps_alive, waited } = self;
         let mut later = read.to_vec();
-        let mut changes = shared.changes();
+        let (mut changes, mut owner_changes) = (shared.changes(), shared.promises().owner_changes());
+        let owner = waited.of_owner.as_ref().map(|request| &request.owner);
         let mut over = std::pin::pin!(tokio::time::sleep(max_wait));
-        // The version is compared only after the subscription above: an earlier change sends no notification.
-        while shared.version() == seen {
+        // The version is compared only after the subscriptions above: an earlier change sends no notification.
+        while let (version, refused_for) = shared.version_for(owner)
+            && version == seen
+        {
             tokio::select! {
                 _ = changes.changed() => {}
+                _ = owner_changes.changed(), if owner.is_some() => {}
+                () = tokio::time::sleep(refused_for.unwrap_or_default()), if refused_for.is_some() => {}
                 () = &mut over => break,
                 reading = poll_fn(|cx| poll_read_ahead(io, cx, &mut later)) => match reading {
                     ReadEnd::Gone => return None,

@@ -13,6 +13,7 @@ use super::cached_answer::CachedAnswer;
 use super::connection::AnswerInProgress;
 use super::detached::{Detached, ResumedPoll, WaitingPoll};
 use super::local_api::{AnswerExtension, record_promise};
+use super::owners::OwnerRequest;
 use super::query::{bad_request, query_pairs, truncated};
 use super::refusal::Refusal;
 use super::validity::AskedValidity;
@@ -42,24 +43,30 @@ pub(super) async fn leader(
     asked: AskedValidity,
     request: Request<Body>,
 ) -> Result<Response<Body>, Refusal> {
+    let answer_to = |poll: &ResumedPoll| match &poll.of_owner {
+        Some(of_owner) => of_owner.answer(&shared, &answer, poll.is_addressed, poll.asked),
+        None => current_answer(&shared, &answer, poll.is_addressed, poll.asked),
+    };
     if let Some(waited) = request.extensions().get::<ResumedPoll>() {
-        return Ok(current_answer(&shared, &answer, waited.is_addressed, waited.asked));
+        return Ok(answer_to(waited));
     }
     let query = LeaderQuery::read(request.uri(), shared.info.identity.as_str())?;
+    let poll =
+        ResumedPoll { is_addressed: query.is_addressed, asked, of_owner: OwnerRequest::read(&shared, &request)? };
+    let owner = poll.of_owner.as_ref().map(|request| &request.owner);
     // A client that has not seen the current version gets it at once.
     let waits_with = query.seen.filter(|_| !query.wait.is_zero());
-    let seen = waits_with.and_then(|seen| Some(shared.version()).filter(|present| present.matches(&seen)));
+    let seen = waits_with.and_then(|seen| Some(shared.version_for(owner).0).filter(|present| present.matches(&seen)));
     let Some(seen) = seen else {
-        return Ok(current_answer(&shared, &answer, query.is_addressed, asked));
+        return Ok(answer_to(&poll));
     };
     let Some(slot) = shared.push_slots.take(PushKind::Polls) else {
         // The current answer, at once: a refusal would tell a leader that it does not lead.
-        let mut response = current_answer(&shared, &answer, query.is_addressed, asked);
+        let mut response = answer_to(&poll);
         response.headers_mut().insert(header::RETRY_AFTER, RETRY_AFTER);
         return Ok(response);
     };
-    let resumed = ResumedPoll { is_addressed: query.is_addressed, asked };
-    let wait = WaitingPoll::new(&shared, &request, resumed, seen, query.wait);
+    let wait = WaitingPoll::new(&shared, &request, poll, seen, query.wait);
     match answer.detach(Detached::WaitingPoll(wait, slot)).await {}
 }
 

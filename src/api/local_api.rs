@@ -17,6 +17,7 @@ use super::events::events;
 use super::leader::leader;
 use super::locks;
 use super::once;
+use super::owners::give_back;
 use super::refusal::{Refusal, json};
 use super::resign::resign;
 use super::validity::AskedValidity;
@@ -33,7 +34,7 @@ pub(super) fn routes(shared: Arc<Shared>) -> Router {
     let lock = get(locks::show).post(locks::take_or_keep).delete(locks::release);
     let ours = Router::new()
         .route("/", get(name))
-        .route("/leader", get(leader))
+        .route("/leader", get(leader).delete(give_back))
         .route("/events", get(events))
         .route("/check", get(check))
         .route("/status", get(status))

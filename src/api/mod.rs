@@ -19,6 +19,7 @@ mod listener;
 mod local_api;
 mod locks;
 mod once;
+mod owners;
 mod probes;
 mod promises;
 mod query;

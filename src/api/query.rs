@@ -5,6 +5,7 @@ use std::fmt::Display;
 use axum::http::{StatusCode, Uri};
 
 use super::refusal::Refusal;
+use crate::locks::Owner;
 
 /// The parameters of a request, all with known names.
 pub(super) struct Parameters {
@@ -49,6 +50,15 @@ impl Parameters {
     pub(super) fn missing(&self, name: &str, what: &str) -> Refusal {
         bad_request(format!("{name} is missing: {what}; write it like {}", self.example))
     }
+}
+
+/// Reads the parameter `owner`, which is required.
+pub(super) fn read_owner(query: &Parameters) -> Result<Owner, Refusal> {
+    // All bytes that are not UTF-8 arrive as the same character, so two owners could look like one.
+    let read = |text: &str| {
+        if text.contains(char::REPLACEMENT_CHARACTER) { Err("is not UTF-8; use a UUID") } else { Owner::parse(text) }
+    };
+    query.read("owner", read)?.ok_or_else(|| query.missing("owner", "a random id for one use"))
 }
 
 /// Whether every `identity` in the query names this sidecar. True if there is none.

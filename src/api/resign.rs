@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderMap, HeaderValue, Response, StatusCode, Uri, header};
+use axum::http::{HeaderValue, Response, StatusCode, Uri, header};
 use serde::Serialize;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::timeout;
@@ -15,7 +15,7 @@ use super::Shared;
 use super::connection::Peer;
 use super::query::{bad_request, query_pairs, truncated};
 use super::refusal::{Refusal, json};
-use super::sender::check_sender;
+use super::sender::Allowed;
 use crate::election::{Event, HandoverRefusal, Identity, NotLeading, SUCCESSOR_CHECK_TIMEOUT, Term, View};
 use crate::stores::input::{FaultPhrase, HumanDuration, check_identity, parse_duration};
 use crate::stores::timestamps::millis;
@@ -61,11 +61,10 @@ struct Parameters {
 
 pub(super) async fn resign(
     State(shared): State<Arc<Shared>>,
+    _allowed: Allowed,
     Extension(peer): Extension<Peer>,
     uri: Uri,
-    headers: HeaderMap,
 ) -> Result<Response<Body>, Refusal> {
-    check_sender(peer, &uri, &headers, shared.info.allow_remote_resign)?;
     let Parameters { cooldown, to } = parameters(&uri)?;
     let mut term = leading_term(&shared)?;
     match &to {

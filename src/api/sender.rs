@@ -1,4 +1,4 @@
-//! Which clients may make this sidecar resign, or take a run of a job.
+//! Which clients may make this sidecar resign, be an owner, or take a lock or a run of a job.
 //!
 //! Any web page can make a browser on this machine send requests to loopback. It can use the loopback address
 //! (cross-site request forgery), or a name of its own that resolves to that address (DNS rebinding). The headers reveal
@@ -7,10 +7,14 @@
 //! A reverse proxy on this machine connects from loopback too, for clients anywhere. Only its headers can reveal that.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
+use axum::http::{Extensions, HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
 
+use super::Shared;
 use super::connection::Peer;
 use super::query::truncated;
 use super::refusal::Refusal;
@@ -19,8 +23,30 @@ use super::refusal::Refusal;
 const PROXY_HEADERS: [&str; 7] =
     ["forwarded", "via", "x-real-ip", "x-client-ip", "true-client-ip", "cf-connecting-ip", "x-envoy-external-address"];
 
+/// A client that may do this.
+pub(super) struct Allowed;
+
+impl FromRequestParts<Arc<Shared>> for Allowed {
+    type Rejection = Refusal;
+
+    fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> impl Future<Output = Result<Self, Refusal>> {
+        std::future::ready(check_request(shared, &parts.extensions, &parts.uri, &parts.headers).map(|()| Self))
+    }
+}
+
+/// [`check_sender`] for the parts of a request.
+pub(super) fn check_request(
+    shared: &Shared,
+    extensions: &Extensions,
+    uri: &Uri,
+    headers: &HeaderMap,
+) -> Result<(), Refusal> {
+    let peer = *extensions.get::<Peer>().expect("every connection has one");
+    check_sender(peer, uri, headers, shared.info.allow_remote_resign)
+}
+
 /// Refuses a client that may not do this. `allow_remote` is `--allow-remote-resign`.
-pub(super) fn check_sender(peer: Peer, uri: &Uri, headers: &HeaderMap, allow_remote: bool) -> Result<(), Refusal> {
+fn check_sender(peer: Peer, uri: &Uri, headers: &HeaderMap, allow_remote: bool) -> Result<(), Refusal> {
     let forbidden = |error: &str| Err(Refusal::new(StatusCode::FORBIDDEN, error));
     if !peer.is_local() && !allow_remote {
         return forbidden(

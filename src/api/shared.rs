@@ -15,7 +15,7 @@ use super::{Clock, Compat, HttpConfig};
 use crate::driver::ElectionConfig;
 use crate::election::{ClockReading, Event, Identity, Instant, Participation, Timings, View};
 use crate::jobs::Jobs;
-use crate::locks::LockClient;
+use crate::locks::{LockClient, Owner};
 use crate::telemetry::metrics::Metrics;
 
 /// The driver's loop turns at least once a second. After ten missed turns in a row the driver is stuck.
@@ -182,6 +182,15 @@ impl Shared {
     /// may be built from it.
     pub(super) fn version(&self) -> AnswerVersion {
         AnswerVersion::of(self.nonce, &self.view.borrow(), self.now())
+    }
+
+    /// [`Self::version`] as this owner sees it, and for how long at most another owner acts.
+    pub(super) fn version_for(&self, owner: Option<&Owner>) -> (AnswerVersion, Option<Duration>) {
+        let refused_for = owner.and_then(|owner| {
+            let now = self.now().boot;
+            self.promises.refuses(owner, now).map(|until| until.since(now))
+        });
+        (self.version().for_owner(refused_for.is_some()), refused_for)
     }
 
     /// Notifies whenever [`Self::version`] may have changed.

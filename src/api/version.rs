@@ -3,6 +3,8 @@
 use std::fmt;
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 
+use axum::http::HeaderValue;
+
 use crate::election::{ClockReading, View};
 
 /// A random number per process. A restarted sidecar counts its versions from the beginning again. So without this
@@ -25,11 +27,24 @@ pub(super) struct AnswerVersion {
     changes: u64,
     /// `until` has passed, and the driver has not published that yet.
     expired: bool,
+    /// The answer is for an owner, and another one acts.
+    is_refused: bool,
 }
 
 impl AnswerVersion {
     pub(super) fn of(nonce: ProcessNonce, view: &View, now: ClockReading) -> Self {
-        Self { nonce, changes: view.answer_version, expired: view.lead.is_some() && !view.leads(now) }
+        let expired = view.lead.is_some() && !view.leads(now);
+        Self { nonce, changes: view.answer_version, expired, is_refused: false }
+    }
+
+    /// The version of an owner's answer. `is_refused`: whether another owner acts.
+    pub(super) fn for_owner(self, is_refused: bool) -> Self {
+        Self { is_refused, ..self }
+    }
+
+    /// The value of the header `ETag`.
+    pub(super) fn entity_tag(self) -> HeaderValue {
+        HeaderValue::try_from(format!("\"{self}\"")).expect("a version is made of hexadecimal digits and hyphens")
     }
 
     /// Whether `text`, which a client has sent, is this version. The quotes of an `ETag` are allowed, but not needed.
@@ -41,6 +56,7 @@ impl AnswerVersion {
 
 impl fmt::Display for AnswerVersion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}-{}-{}", self.nonce.0, self.changes, u8::from(self.expired))
+        let flags = u8::from(self.expired) + 2 * u8::from(self.is_refused);
+        write!(f, "{:016x}-{}-{flags}", self.nonce.0, self.changes)
     }
 }

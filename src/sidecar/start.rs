@@ -50,7 +50,8 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let locks = locks.collect::<Result<_, _>>().map_err(SidecarError::Descriptors)?;
     let work = Work::new(config.work.as_ref(), me, locks)?;
     let recovery = state_dir.as_mut().map_or(Recovery::Nothing, StateDir::inherit);
-    let settings = Settings { nonce, recovery, remembers: state_dir.is_some(), ..settings(config, &pod_label)? };
+    let settings =
+        Settings { nonce, recovery: recovery.clone(), remembers: state_dir.is_some(), ..settings(config, &pod_label)? };
     let election = Election::new(lock, settings);
     let metrics = Metrics::new(&me.name().name, &me.timings, api_server_use(config, &pod_label));
     let metrics = Arc::new(metrics.expect("each metric has a name of its own"));
@@ -59,6 +60,7 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let locks = SidecarLocks::start(me, random()?, Arc::clone(&metrics));
     let shared =
         Shared::new(info, clock::now, election.views(), commander, Arc::clone(&metrics), jobs, locks.client.clone());
+    shared.promises().inherit(&recovery);
     let app_probes = AppProbes::start(config.app_health.as_ref());
     log_start(config, &local_api, &telemetry);
     Reporter::announce_label(&config.pod_label);

@@ -189,7 +189,7 @@ async fn unknown_paths_and_wrong_methods_are_refused_in_json() -> Result<()> {
     let answer = client.get("/not-leader").await?;
     assert_eq!((answer.status, &answer.json()["error"]), (404, &"there is nothing at /not-leader".into()));
     let answer = client.ask("POST", "/leader").await?;
-    assert_eq!((answer.status, answer.header("allow")), (405, Some("GET,HEAD")));
+    assert_eq!((answer.status, answer.header("allow")), (405, Some("GET,HEAD,DELETE")));
     assert!(answer.json()["error"].as_str().is_some_and(|error| error.contains("POST")), "{}", answer.body);
     Ok(())
 }

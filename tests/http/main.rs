@@ -14,6 +14,7 @@ mod leader;
 mod locks;
 mod long_poll;
 mod openapi;
+mod owners;
 mod promises;
 mod resign;
 mod sidecar;

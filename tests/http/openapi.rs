@@ -152,6 +152,13 @@ impl DocumentedAnswers {
         self.sidecar.publish(leading());
         self.ask_both("/leader", 200).await?;
         self.ask_both("/leader?identity=web-2", 503).await?;
+        self.ask_both("/leader?owner=a", 200).await?;
+        self.ask_both("/leader?owner=b", 503).await?;
+        self.ask("DELETE", "/leader?owner=a", 204).await?;
+        self.ask("DELETE", "/leader", 400).await?;
+        for method in ["GET", "HEAD", "DELETE"] {
+            self.ask_with(method, "/leader?owner=a", &["Host: evil.example"], 403).await?;
+        }
         self.ask_both("/", 200).await?;
         self.ask_both("/status", 200).await?;
         advance(LEAD);

@@ -14,8 +14,9 @@ use crate::sidecar::{LEAD, OTHER, Options, Sidecar, advance, leading, pause_afte
 use bellwether::protections::Protection;
 
 /// Every kind of request whose answer can say that this replica leads.
-pub const REQUESTS: [(Option<Compat>, &str); 10] = [
+pub const REQUESTS: [(Option<Compat>, &str); 11] = [
     (None, "/leader"),
+    (None, "/leader?owner=a"),
     (None, "/leader?identity=web-1"),
     (None, "/check?term=48300"),
     (None, "/status"),
@@ -141,7 +142,8 @@ async fn control_without_the_check_per_request_a_lead_would_not_end() -> Result<
 /// longer than the lead.
 async fn received_after_a_pause(compat: Option<Compat>, path: &str) -> Result<String> {
     let (_sidecar, mut client) = answered(compat, path).await?;
-    pause_after_readings(1, LEAD);
+    // For an owner, the first reading is that of the request's arrival.
+    pause_after_readings(1 + u32::from(path.contains("owner")), LEAD);
     client.send(request("GET", path, &["Host: localhost", "Connection: close"]).as_bytes()).await?;
     Ok(String::from_utf8(client.until_closed().await?)?)
 }

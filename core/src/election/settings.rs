@@ -128,6 +128,15 @@ pub enum Recovery {
 }
 
 impl Recovery {
+    /// When the last answer of the earlier process expires, for a process that starts now.
+    pub(crate) fn answers_until(&self, now: Instant) -> Instant {
+        match self {
+            Self::Nothing => now,
+            Self::Resume(memory) => now.after(memory.validity),
+            Self::Release { not_before, .. } => *not_before,
+        }
+    }
+
     /// The state that the earlier process saved.
     #[must_use]
     pub const fn memory(&self) -> Option<&Memory> {

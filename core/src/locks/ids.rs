@@ -41,7 +41,8 @@ impl fmt::Display for LockName {
     }
 }
 
-/// One use of a lock. The client makes it up. It is never stored or shown, because it can release the lock.
+/// One use of a lock, or of the lead. The client makes it up. It is never stored or shown to others, because it can
+/// release the lock.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Owner(Arc<str>);
 
@@ -54,7 +55,7 @@ impl Owner {
         if (1..=OWNER_BYTES_MAX).contains(&text.len()) {
             Ok(Self(text.into()))
         } else {
-            Err("must have 1 to 128 bytes; make a new random id for each use of a lock, such as a UUID")
+            Err("must have 1 to 128 bytes; make a new random id for each use, such as a UUID")
         }
     }
 

@@ -50,6 +50,7 @@ use super::answer::{LeaderBody, Leading, ViewSnapshot};
 use super::connection::AnswerInProgress;
 use super::detached::Detached;
 use super::local_api::AnswerExtension;
+use super::owners::refuse_owner;
 use super::query::is_addressed_to;
 use super::refusal::Refusal;
 use super::validity::AskedValidity;
@@ -99,14 +100,15 @@ pub(super) async fn events(
     Extension(answer): AnswerExtension,
     asked: AskedValidity,
     request: Request<Body>,
-) -> Response<Body> {
+) -> Result<Response<Body>, Refusal> {
     let (request, _no_body) = request.into_parts();
+    refuse_owner(&request.uri)?;
     let is_addressed = is_addressed_to(&request.uri, shared.info.identity.as_str());
     let write_event = move |snapshot: &ViewSnapshot<'_>| {
         let leading = snapshot.leading().filter(|_| is_addressed);
         EventContent::json(Some("leader"), &LeaderBody::of(snapshot, is_addressed).into_event_body(), leading)
     };
-    stream(&shared, &answer, &request, RequestPath::Events, HEARTBEAT, asked, Box::new(write_event)).await
+    Ok(stream(&shared, &answer, &request, RequestPath::Events, HEARTBEAT, asked, Box::new(write_event)).await)
 }
 
 /// Answers with an event stream. `write_event` writes an event from the newest view, at first and after each change

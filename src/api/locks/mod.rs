@@ -16,12 +16,11 @@ use axum::response::IntoResponse as _;
 
 use self::parameters::{read_nothing, read_release, read_wish};
 use super::Shared;
-use super::connection::Peer;
 use super::detached::{Detached, WaitingTake};
 use super::local_api::{AnswerExtension, with_term};
 use super::query::{bad_request, truncated};
 use super::refusal::{RETRY_AFTER, Refusal, json, whole_seconds};
-use super::sender::check_sender;
+use super::sender::Allowed;
 use crate::election::NotLeading;
 use crate::locks::{Doubt, DoubtJson, Failure, GrantJson, HeldJson, LockName, Reply, Request, Wish};
 use crate::telemetry::metrics::PushKind;
@@ -40,19 +39,6 @@ impl<S: Send + Sync> FromRequestParts<S> for Name {
         let path = path.map_err(|_why| bad_request("the lock's name is not UTF-8; percent-encode its UTF-8".into()))?;
         let name = path.map(|Path(name)| name).unwrap_or_default();
         LockName::parse(&name).map(Self).map_err(|why| bad_request(format!("{:?} {why}", truncated(&name))))
-    }
-}
-
-/// A client that may take and release locks.
-pub(super) struct Allowed;
-
-impl FromRequestParts<Arc<Shared>> for Allowed {
-    type Rejection = Refusal;
-
-    fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> impl Future<Output = Result<Self, Refusal>> {
-        let peer = *parts.extensions.get::<Peer>().expect("every connection has one");
-        let checked = check_sender(peer, &parts.uri, &parts.headers, shared.info.allow_remote_resign);
-        std::future::ready(checked.map(|()| Self))
     }
 }
 

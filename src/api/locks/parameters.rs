@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::http::Uri;
 
-use crate::api::query::{Parameters, bad_request, query_pairs};
+use crate::api::query::{Parameters, bad_request, query_pairs, read_owner};
 use crate::api::refusal::Refusal;
 use crate::election::Revision;
 use crate::locks::{Owner, SLOTS_MAX, VALID_FOR_DEFAULT, VALID_FOR_MAX, VALID_FOR_MIN, Wish};
@@ -51,14 +51,6 @@ pub(super) fn read_release(uri: &Uri) -> Result<Owner, Refusal> {
 pub(super) fn read_nothing(uri: &Uri) -> Result<(), Refusal> {
     let why = "GET only shows who holds a lock, and has no parameters; to take or keep a lock, use POST";
     query_pairs(uri).next().map_or(Ok(()), |_| Err(bad_request(why.into())))
-}
-
-fn read_owner(query: &Parameters) -> Result<Owner, Refusal> {
-    // All bytes that are not UTF-8 arrive as the same character, so two owners could look like one.
-    let read = |text: &str| {
-        if text.contains(char::REPLACEMENT_CHARACTER) { Err("is not UTF-8; use a UUID") } else { Owner::parse(text) }
-    };
-    query.read("owner", read)?.ok_or_else(|| query.missing("owner", "a random id for one use of the lock"))
 }
 
 fn read_duration(text: &str, allowed: RangeInclusive<Duration>) -> Result<Duration, FaultPhrase> {

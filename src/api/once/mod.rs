@@ -13,10 +13,9 @@ use axum::http::{Response, StatusCode, Uri, header};
 use serde::Serialize;
 
 use self::parameters::{read_ask, read_end};
-use super::connection::Peer;
 use super::query::{bad_request, truncated};
 use super::refusal::{Refusal, json, whole_seconds};
-use super::sender::check_sender;
+use super::sender::Allowed;
 use super::{HttpError, Shared};
 use crate::election::Participation;
 use crate::jobs::{ASK_AGAIN, AnswerJson, JobError, RunJson};
@@ -45,8 +44,7 @@ impl FromRequestParts<Arc<Shared>> for Job {
     type Rejection = Refusal;
 
     async fn from_request_parts(parts: &mut Parts, shared: &Arc<Shared>) -> Result<Self, Refusal> {
-        let peer = *parts.extensions.get::<Peer>().expect("every connection has one");
-        check_sender(peer, &parts.uri, &parts.headers, shared.info.allow_remote_resign)?;
+        Allowed::from_request_parts(parts, shared).await?;
         let name =
             Path::<String>::from_request_parts(parts, shared).await.map_err(|fault| bad_request(fault.body_text()))?;
         JobName::parse(&name).map(Self).map_err(|why| bad_request(format!("{:?} {why}", truncated(&name))))

@@ -13,7 +13,8 @@
 //! The same holds for clients that wait for changes. A waiting poll holds no guard, and takes one when it is answered
 //! (`detached.rs`). An event stream takes a guard for each write, and gives it back after the write (`events.rs`).
 //!
-//! A [`ReleaseHold`] is a promise that can end early. It is made under a guard too, so the same order protects it.
+//! A [`ReleaseHold`] and the answers of an owner are promises that can end early. They are made under a guard too, so
+//! the same order protects them.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,7 +23,9 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
 use super::Clock;
-use crate::election::Instant;
+use crate::election::{Instant, Recovery};
+use crate::locks::Owner;
+use crate::owners::ActingOwner;
 
 /// While a promise is valid, the boot clock is read at least this often. Timers use the monotonic clock, which stops
 /// while the machine is suspended. The promise continues to expire during that time, so a release need not wait for
@@ -41,6 +44,8 @@ pub struct Promises {
     released: Notify,
     /// Each [`ReleaseHold`] is one of its receivers.
     holds: watch::Sender<()>,
+    /// Notifies when the owner changes, but not when it gets another answer.
+    acting: watch::Sender<ActingOwner>,
 }
 
 #[derive(Debug)]
@@ -71,7 +76,40 @@ impl Promises {
     pub fn new(clock: Clock) -> Arc<Self> {
         let hold_limit = HoldLimit::NotStarted(Duration::ZERO);
         let state = PromiseState { generation: 0, in_flight: VecDeque::new(), promised: None, hold_limit };
-        Arc::new(Self { clock, state: Mutex::new(state), released: Notify::new(), holds: watch::Sender::new(()) })
+        let (holds, acting) = (watch::Sender::new(()), watch::Sender::new(ActingOwner::Nobody));
+        Arc::new(Self { clock, state: Mutex::new(state), released: Notify::new(), holds, acting })
+    }
+
+    /// Refuses all owners while an answer of the earlier process can be valid. Call this before requests are served.
+    pub fn inherit(&self, recovery: &Recovery) {
+        self.acting.send_replace(ActingOwner::after(recovery, (self.clock)().boot));
+    }
+
+    /// Records that this owner may rely on an answer until `end`, unless another one acts. Returns whether it may. The
+    /// caller must have a guard.
+    pub(super) fn promise_to(&self, owner: &Owner, now: Instant, end: Instant) -> bool {
+        let mut is_granted = false;
+        self.acting.send_if_modified(|acting| {
+            let is_new = !acting.is(owner);
+            is_granted = acting.grant(owner, now, end);
+            is_granted && is_new
+        });
+        is_granted
+    }
+
+    /// Ends the promises to this owner.
+    pub(super) fn give_back(&self, owner: &Owner) {
+        self.acting.send_modify(|acting| acting.give_back(owner));
+    }
+
+    /// Until when this owner is refused, unless the acting one gets another answer or gives its answers back.
+    pub(super) fn refuses(&self, owner: &Owner, now: Instant) -> Option<Instant> {
+        self.acting.borrow().refuses(owner, now)
+    }
+
+    /// Notifies when the acting owner may have changed.
+    pub(super) fn owner_changes(&self) -> watch::Receiver<ActingOwner> {
+        self.acting.subscribe()
     }
 
     /// Call this before the view is borrowed. Drop the guard when the socket has the answer.
@@ -107,6 +145,15 @@ impl Promises {
             biased;
             () = self.holds.closed() => {}
             () = self.reached(holds_end) => {}
+        }
+        let mut acting = self.owner_changes();
+        let to_owner = acting.borrow().promised();
+        if let Some(end) = to_owner {
+            tokio::select! {
+                biased;
+                _given_back = acting.wait_for(|acting| acting.promised().is_none()) => {}
+                () = self.reached(end) => {}
+            }
         }
         let Some(promised) = self.state().promised else { return };
         self.reached(promised).await;

@@ -14,9 +14,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
 use serde_json::Value;
-use support::Moment;
 use support::etcd::EtcdServer;
 use support::state_dir::{backdate, state};
+use support::{Moment, Sidecar};
 use tempfile::TempDir;
 
 use crate::group::{LeadingAnswer, NEVER_EXPIRES, PATIENCE, SidecarGroup, one_member, wait_for};
@@ -104,6 +104,36 @@ async fn a_leader_that_is_killed_and_back_in_time_goes_on_with_its_term_and_leav
     ensure!(!folder.file().exists(), "{:?}", folder.state());
     let audit = group.end()?;
     ensure!(audit.terms.len() == 2, "{audit}");
+    Ok(())
+}
+
+/// The status that a second owner gets from a leader that was killed, and has resumed its term.
+async fn status_of_a_second_owner(sabotage: Option<&str>) -> Result<u16> {
+    let (etcd, folder) = (one_member().await?, StateFolder::new()?);
+    let group = SidecarGroup::new(etcd.endpoints(), &[&RESUMABLE, &["--answer-validity=60s", "--drain-timeout=60s"]]);
+    let options = group.options("leader").with(&folder.flags()?);
+    let options = sabotage.into_iter().fold(options, |options, name| options.with_env("BELLWETHER_SABOTAGE", name));
+    let mut leader = Sidecar::start(&options)?;
+    let term = leader.wait_until_leading(PATIENCE)?;
+    ensure!(leader.request("GET", "/leader?owner=a", &[])?.status == 200);
+    folder.wait_until_saved()?;
+    leader.kill9()?;
+    folder.backdate()?;
+    leader.restart()?;
+    ensure!(leader.wait_until_leading(PATIENCE)? == term);
+    Ok(leader.request("GET", "/leader?owner=b", &[])?.status)
+}
+
+#[tokio::test]
+async fn a_leader_that_resumes_refuses_owners_while_an_answer_from_before_can_be_valid() -> Result<()> {
+    ensure!(status_of_a_second_owner(None).await? == 503);
+    Ok(())
+}
+
+#[cfg(feature = "sabotage")]
+#[tokio::test]
+async fn control_without_that_wait_two_owners_have_valid_answers() -> Result<()> {
+    ensure!(status_of_a_second_owner(Some("no-inherited-owner")).await? == 200);
     Ok(())
 }
 

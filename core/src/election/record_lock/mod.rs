@@ -172,7 +172,7 @@ impl RecordLock {
         let me = Holder::of(&settings.identity, settings.nonce);
         Self {
             recovery: settings.recovery.clone(),
-            inherited_answers_until: resume::answers_until(&settings.recovery, now.boot),
+            inherited_answers_until: settings.recovery.answers_until(now.boot),
             observed: ObservedRecord::unknown(settings.timings.lease_ttl()),
             held_timings: settings.timings,
             settings,

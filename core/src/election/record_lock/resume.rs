@@ -14,15 +14,6 @@ use crate::election::notice::{Notice, Reason};
 use crate::election::settings::{Held, Memory, Recovery};
 use crate::protections::Protection;
 
-/// When the last answer of the earlier process expires, for a process that starts now.
-pub(super) fn answers_until(recovery: &Recovery, now: Instant) -> Instant {
-    match recovery {
-        Recovery::Nothing => now,
-        Recovery::Resume(memory) => now.after(memory.validity),
-        Recovery::Release { not_before, .. } => *not_before,
-    }
-}
-
 impl RecordLock {
     /// Decides to release the lock of the earlier process if it is too late to resume, or leadership does not want it.
     pub(super) fn advance_recovery(&mut self, now: ClockReading) {
