@@ -13,6 +13,7 @@ const say = (event, time = Date.now()) => console.log(`${time * 1000} ${event}`)
 /** `end` and `fail`, until a work obeys them. */
 const commands = [];
 let ignoresLoss = false;
+/** @type {(value?: unknown) => void} */
 let wake = () => {};
 
 const input = createInterface({ input: process.stdin });

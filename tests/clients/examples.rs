@@ -1,0 +1,57 @@
+//! The programs of `examples/leader` and `examples/once` that use a package.
+
+use std::process::Command;
+
+use anyhow::{Context as _, Result, ensure};
+
+use crate::PATIENCE;
+use crate::application::Application;
+use crate::program::wait_for;
+use crate::runner::{Runner, build_go, in_parallel, with_installed};
+use crate::step::Timing;
+use crate::step::Worker::{A, B};
+
+fn in_each_language(example: &str, test: impl Fn(&mut Application, Runner) -> Result<()> + Sync) -> Result<()> {
+    with_installed(&[Runner::Threads, Runner::Node, Runner::Go], |runners| {
+        in_parallel(runners, |&runner| {
+            Application::test(example, Timing::Long, |application| test(application, runner)).context(runner)
+        })
+    })
+}
+
+fn command(runner: Runner, example: &str) -> Result<Command> {
+    let extension = match runner {
+        Runner::Threads | Runner::Asyncio => "py",
+        Runner::Node => "mjs",
+        Runner::Go => return build_go("examples", &format!("{example}/{example}.go")).map(Command::new),
+    };
+    let mut command = runner.command();
+    command.arg(format!("{example}.{extension}"));
+    Ok(command)
+}
+
+#[test]
+fn the_leader_examples_work_until_their_replica_resigns() -> Result<()> {
+    in_each_language("leader", |application, runner| {
+        application.start(A, command(runner, "leader")?)?;
+        wait_for("two pieces", || Ok(application.stdout.text().starts_with(&"one piece of work\n".repeat(2))))?;
+        application.replicas.sidecar(B)?.wait_for(PATIENCE, |_, body| body["name"] == "a")?;
+        ensure!(application.replicas.sidecar(A)?.resign("10m")? == 202, "a does not lead");
+        // No answer expires. So b leads only after the work has returned, and the package has given back.
+        application.replicas.sidecar(B)?.wait_until_leading(PATIENCE)?;
+        ensure!(application.programs[0].process.exited()?.is_none(), "it does not wait for the next hold");
+        Ok(())
+    })
+}
+
+#[test]
+fn the_once_examples_run_on_one_of_two_replicas() -> Result<()> {
+    in_each_language("once", |application, runner| {
+        for worker in [A, B] {
+            let exit = application.start(worker, command(runner, "once")?)?.process.wait_exit(PATIENCE)?;
+            ensure!(exit.success(), "{worker:?} has ended with {exit}");
+        }
+        ensure!(application.stdout.text() == "the report runs here\n", "not one report");
+        Ok(())
+    })
+}

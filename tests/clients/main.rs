@@ -1,0 +1,22 @@
+//! The packages in `clients/`, against real sidecars. Start with [`table`].
+
+mod actor;
+mod application;
+mod audit;
+mod examples;
+mod handover;
+mod own_tests;
+mod program;
+mod recipes;
+mod replicas;
+mod runner;
+mod step;
+mod table;
+mod trial;
+
+use std::time::Duration;
+
+const REPOSITORY: &str = env!("CARGO_MANIFEST_DIR");
+const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
+/// The time limit for conditions that must come true. Only failing tests reach it.
+const PATIENCE: Duration = Duration::from_secs(60);

@@ -1,0 +1,31 @@
+//! The tests that each package has in its own language.
+
+use anyhow::{Result, ensure};
+
+use crate::runner::{GO_FLAGS, Runner, in_repository, run, with_installed};
+
+/// All three tools succeed if they find no test, and then print `without_tests`.
+fn pass(runner: Runner, folder: &str, arguments: &[&str], without_tests: &str) -> Result<()> {
+    with_installed(&[runner], |_| {
+        let printed = run(runner.command().args(arguments).current_dir(in_repository(folder)))?;
+        ensure!(!printed.contains(without_tests), "{printed}");
+        Ok(())
+    })
+}
+
+#[test]
+fn the_tests_of_the_python_package_pass() -> Result<()> {
+    pass(Runner::Threads, "clients/python", &["-m", "unittest", "discover", "-s", "tests"], "Ran 0 tests")
+}
+
+#[test]
+fn the_tests_of_the_node_package_pass() -> Result<()> {
+    pass(Runner::Node, "clients/node", &["--test", "--test-reporter=tap"], "# pass 0")
+}
+
+#[test]
+fn the_tests_of_the_go_package_pass() -> Result<()> {
+    // `make lint` runs vet.
+    let arguments = [&["test", "-count=1", "-vet=off"][..], &GO_FLAGS, &["./..."]].concat();
+    pass(Runner::Go, "clients/go", &arguments, "no test")
+}

@@ -1,0 +1,121 @@
+//! The words of the table.
+
+use std::time::Duration;
+
+use strum::Display;
+
+/// What the actors ask for.
+#[derive(Clone, Copy, Debug, Display, PartialEq, Eq)]
+#[strum(serialize_all = "lowercase")]
+pub enum Kind {
+    Leadership,
+    Lock,
+    Once,
+}
+
+/// How long leases and answers last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Timing {
+    /// Longer than a test waits. So if the next worker starts, the last one has given its right back.
+    Long,
+    /// Seconds. On a busy machine a hold can end early, and the trial then cannot judge.
+    Short,
+    /// As a user has them.
+    Default,
+}
+
+impl Timing {
+    /// Of an answer. The short one is the shortest `ttl` of a job. A quarter of the long one exceeds [`crate::PATIENCE`],
+    /// so a worker cannot learn of a change from its next renewal.
+    pub const fn validity(self) -> Duration {
+        Duration::from_secs(match self {
+            Self::Long => 300,
+            Self::Short => 2,
+            Self::Default => 1,
+        })
+    }
+}
+
+/// A process of the application. Those with `A` in their name share the sidecar of replica a, the others that of b.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Worker {
+    A,
+    A2,
+    B,
+    /// A rival only shows when the right is free. So Go plays it, in a tenth of the processor time.
+    RivalA,
+    RivalB,
+}
+
+impl Worker {
+    pub const fn replica(self) -> &'static str {
+        match self {
+            Self::A | Self::A2 | Self::RivalA => "a",
+            Self::B | Self::RivalB => "b",
+        }
+    }
+}
+
+/// A worker and its sidecar start with the first step that names them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    // Settings for the sidecars and workers that start later.
+    /// The store of the whole scenario is etcd, and not a file.
+    InEtcd,
+    /// The sidecar is the latest release.
+    OldSidecar,
+    /// Nothing listens at the worker's address.
+    NoSidecar,
+    OtherElection,
+    Flag(&'static str, &'static str),
+    /// Options of the call, in JSON.
+    Options(&'static str),
+    UnixSocket(bool),
+    /// The variables name a proxy, which must get no connection.
+    ProxyVariables,
+
+    // What happens to a worker's sidecar.
+    Resign(Worker),
+    Terminate(Worker),
+    /// After its orderly exit.
+    Restart(Worker),
+    Kill(Worker),
+    FreezeSidecar(Worker),
+    ThawSidecar(Worker),
+    CutOffStore(Worker),
+
+    // What happens to a worker.
+    Freeze(Worker),
+    Thaw(Worker),
+    /// Its work returns.
+    End(Worker),
+    /// Its work raises an error.
+    Fail(Worker),
+    /// From now on its work goes on after the signal of a loss.
+    IgnoreSignal(Worker),
+
+    // What a worker must do next.
+    /// It prints nothing for a while: its work does not start, and it has no valid hold.
+    Waits(Worker),
+    /// Its work starts, and the hold is valid.
+    Works(Worker),
+    /// Its hold is still valid after a while.
+    IsValid(Worker),
+    /// Its hold is still valid after three short validities.
+    GoesOn(Worker),
+    /// Its hold is valid until the next run of the job is due.
+    GoesOnUntilNextRun(Worker),
+    /// The signal of the loss reaches its work.
+    Told(Worker),
+    /// It has printed a warning.
+    Warned(Worker),
+    Returns(Worker),
+    Skips(Worker),
+    /// The call ends with this kind of error, and the message has this text.
+    Raises(Worker, &'static str, &'static str),
+    /// The call ends with the error `lost`. For leadership a loss is no error, and the call waits for the next hold.
+    Lost(Worker),
+
+    /// The state of the job's last run, and its exit code.
+    JobIs(&'static str, Option<u64>),
+}

@@ -1,0 +1,113 @@
+//! The scenarios. Every runner plays every row, for each kind that the row names. [`Step`] explains the words.
+//! After each trial, [`crate::audit`] checks that no two holds were valid at once.
+
+use anyhow::{Result, ensure};
+
+use crate::runner::{Runner, in_parallel, with_installed};
+use crate::step::Kind::{Leadership, Lock, Once};
+use crate::step::Step::{self, *};
+use crate::step::Timing::{Default, Long, Short};
+use crate::step::Worker::{A, A2, B, RivalA, RivalB};
+use crate::trial::{Row, Trial, play};
+
+const FAILED: &str = "the work failed";
+
+macro_rules! scenarios {
+    ($($name:ident { $($($kind:ident)|+, $timing:ident: $steps:expr;)+ })+) => {$(
+        #[test]
+        fn $name() -> Result<()> {
+            play(stringify!($name), &[$(Row { kinds: &[$($kind),+], timing: $timing, steps: &$steps }),+])
+        }
+    )+};
+}
+
+scenarios! {
+    work_that_returns_makes_way_for_the_next_worker {
+        Leadership, Long: [Works(A), Waits(A2), End(A), Returns(A), Works(A2)];
+        Lock, Long: [Works(A), Waits(RivalB), Options(r#"{"wait_ms": 0}"#), Raises(A2, "busy", ""),
+            End(A), Returns(A), Works(RivalB)];
+        Once, Long: [Works(A), Skips(B), End(A), Returns(A), JobIs("ended", Some(0))];
+    }
+    an_error_of_the_work_is_passed_on_and_the_right_is_given_back {
+        Leadership | Lock, Long: [Works(A), Waits(RivalA), Fail(A), Raises(A, "work", FAILED), Works(RivalA)];
+        Once, Long: [Works(A), Fail(A), Raises(A, "work", FAILED), JobIs("ended", Some(1))];
+    }
+    a_resignation_hands_the_work_over {
+        Leadership, Long: [Works(A), Waits(B), Resign(A), Told(A), Works(B)];
+    }
+    sigterm_hands_the_work_over_and_the_sidecar_may_return {
+        Leadership, Long: [Works(A), Waits(RivalB), Terminate(A), Told(A), Works(RivalB),
+            Restart(A), Terminate(RivalB), Told(RivalB), Works(A)];
+        Lock, Long: [Works(A), Terminate(A), Waits(RivalB), End(A), Returns(A), Works(RivalB)];
+        Once, Long: [Works(A), Terminate(A), End(A), Restart(A), Returns(A), JobIs("ended", Some(0))];
+    }
+    a_killed_sidecar_ends_the_work {
+        Leadership | Lock, Short: [Works(A), Waits(B), Kill(A), Told(A), Lost(A), Works(B), Warned(A)];
+        Once, Short: [Works(A), GoesOnUntilNextRun(A), Kill(A), Works(B), Told(A), Lost(A), Warned(A)];
+    }
+    a_frozen_sidecar_ends_the_work {
+        Leadership | Lock, Short: [Works(A), Waits(RivalB), FreezeSidecar(A), Told(A), Works(RivalB),
+            ThawSidecar(A), Lost(A)];
+        Once, Short: [Works(A), GoesOnUntilNextRun(A), FreezeSidecar(A), Works(RivalB), Told(A),
+            ThawSidecar(A), Lost(A)];
+    }
+    // The work ignores the signal, so it still calls `valid` after the thaw.
+    a_frozen_application_is_replaced_and_its_hold_is_not_valid_after_the_thaw {
+        Leadership | Lock, Short: [Works(A), IgnoreSignal(A), Waits(RivalA), Freeze(A), Works(RivalA),
+            Thaw(A), Told(A), Waits(A), End(A), Lost(A)];
+        // Its own sidecar has just seen a renewal, and would skip the next run.
+        Once, Short: [Works(A), IgnoreSignal(A), GoesOnUntilNextRun(A), Freeze(A), Works(RivalB),
+            Thaw(A), Told(A), Waits(A), End(A), Lost(A)];
+    }
+    a_store_that_is_away_ends_the_work {
+        Leadership | Lock, Short: [InEtcd, Works(A), Waits(RivalB), CutOffStore(A), Told(A), Lost(A), Works(RivalB)];
+        Once, Short: [InEtcd, Works(A), GoesOnUntilNextRun(A), CutOffStore(A), Works(RivalB), Told(A), Lost(A)];
+    }
+    work_outlasts_several_validities {
+        Leadership, Short: [Works(A), Waits(RivalA), GoesOn(A), Waits(RivalA)];
+        Lock, Short: [Works(A), Waits(RivalA), GoesOn(A), End(A), Returns(A), Works(RivalA)];
+        Once, Short: [Works(A), GoesOn(A), Skips(RivalA), End(A), Returns(A), JobIs("ended", Some(0))];
+    }
+    work_that_ignores_the_signal_delays_a_handover_and_stays_lost {
+        Leadership, Long: [Works(A), IgnoreSignal(A), Waits(RivalB), Resign(A), Told(A), Waits(RivalB),
+            End(A), Works(RivalB)];
+        Lock, Short: [Works(A), IgnoreSignal(A), FreezeSidecar(A), Told(A), ThawSidecar(A), Waits(A),
+            End(A), Lost(A), Works(RivalA)];
+        Once, Short: [Works(A), IgnoreSignal(A), FreezeSidecar(A), Told(A), ThawSidecar(A), Waits(A),
+            End(A), Lost(A), JobIs("lost", None)];
+    }
+    a_unix_socket_works_and_proxy_variables_are_ignored {
+        Leadership, Long: [ProxyVariables, UnixSocket(true), Works(A), End(A), Returns(A), UnixSocket(false), Works(A2)];
+        Lock, Long: [ProxyVariables, UnixSocket(true), Works(A), End(A), Returns(A), Works(RivalA)];
+        Once, Long: [ProxyVariables, UnixSocket(true), Works(A), End(A), Returns(A), JobIs("ended", Some(0))];
+    }
+    a_missing_sidecar_is_an_error {
+        Leadership | Lock | Once, Long: [NoSidecar, Options(r#"{"start_timeout_ms": 200}"#),
+            Raises(A, "unavailable", "BELLWETHER_API")];
+    }
+    // That release has all that a job needs.
+    a_sidecar_that_is_too_old_is_an_error {
+        Leadership | Lock, Long: [OldSidecar, Raises(A, "setting", "0.3.0 or newer")];
+        Once, Long: [OldSidecar, Works(A), End(A), Returns(A), JobIs("ended", Some(0))];
+    }
+    a_setting_that_can_never_work_is_an_error {
+        Leadership, Default: [Flag("--answer-validity", "50ms"), Raises(A, "setting", "--answer-validity")];
+        Lock, Long: [Options(r#"{"of": 2000}"#), Raises(A, "setting", "2000")];
+        Once, Long: [Options(r#"{"every_ms": null, "schedule": "0 2 * * *", "timezone": "Mars/Olympus"}"#),
+            Raises(A, "setting", "Mars/Olympus")];
+    }
+}
+
+#[test]
+fn control_the_audit_finds_the_two_leaders_of_two_elections() -> Result<()> {
+    const STEPS: [Step; 4] = [Works(A), OtherElection, Works(RivalB), IsValid(A)];
+    with_installed(&Runner::ALL, |runners| {
+        in_parallel(runners, |&runner| {
+            let mut trial = Trial::new(runner, Leadership, Long, None)?;
+            trial.take(&STEPS)?;
+            let found = trial.audit().err().map(|error| error.to_string());
+            ensure!(found.as_ref().is_some_and(|it| it.contains("overlap")), "{runner}: {found:?}\n{}", trial.output());
+            Ok(())
+        })
+    })
+}
