@@ -2,6 +2,7 @@ package bellwether
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -14,7 +15,8 @@ const shortestLeadership = 100 * time.Millisecond
 // Lead waits until this process leads, and runs work. Of all processes on the leading replica, one leads at a time.
 //
 // To lose the leadership is no error: the work's context is cancelled, and Lead runs the work again when this process
-// leads again. Lead returns when the work returns while it still leads, when the work fails, or when ctx is done.
+// leads again. Lead returns when the work returns or fails while it still leads, or when ctx is done.
+// All calls share one leadership.
 //
 // Its own errors are [ErrSetting], and [ErrUnavailable] if the sidecar has never answered.
 func Lead(ctx context.Context, work Work) error { return defaultSidecar.Lead(ctx, work) }
@@ -25,10 +27,29 @@ func (s *Sidecar) Lead(ctx context.Context, work Work) error {
 	if err != nil {
 		return err
 	}
+	defer s.leaders.Add(-1)
+	if s.leaders.Add(1) > 1 {
+		c.log.Warn("bellwether: this process has another call of Lead, and only one can lead; " +
+			"start all work in one call, or give each work a lock of its own")
+	}
 	for {
-		if how, err := c.run(ctx, &leadership{call: c, owner: newUUID()}, work); how != lost {
+		if how, err := c.run(ctx, &leadership{call: c, owner: newUUID()}, c.excuseLateErrors(work)); how != lost {
 			return err
 		}
+	}
+}
+
+// Work that is stopped can fail in any way, and a handover must not keep this process from leading again.
+func (c *call) excuseLateErrors(work Work) Work {
+	return func(ctx context.Context, hold *Hold) error {
+		err := work(ctx, hold)
+		if err == nil || hold.Valid() {
+			return err
+		}
+		if !errors.Is(err, ctx.Err()) && !errors.Is(err, context.Cause(ctx)) {
+			c.log.Warn("bellwether: the work has failed after its hold had ended", "error", err)
+		}
+		return nil
 	}
 }
 

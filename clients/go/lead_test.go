@@ -2,6 +2,7 @@ package bellwether
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -36,6 +37,28 @@ func TestTheWorkRunsAgainAfterALoss(t *testing.T) {
 				t.Errorf("%d holds, %q", holds.Load(), backs)
 			}
 		})
+	}
+}
+
+func TestOnlyAnErrorWithinTheHoldEndsLead(t *testing.T) {
+	s, holds := serve(t, lasting), 0
+	late, own := errors.New("signal: killed"), errors.New("its own")
+	wantError(t, s.Lead(background, func(_ context.Context, hold *Hold) error {
+		if holds++; holds > 1 {
+			return own
+		}
+		hold.pass(time.Hour)
+		return late
+	}), own)
+	s.await(late.Error())
+}
+
+func TestASecondLeadInOneProcessWarns(t *testing.T) {
+	s := serve(t, lasting)
+	wantError(t, s.Lead(background, func(ctx context.Context, _ *Hold) error { return s.Lead(ctx, nothing) }), nil)
+	wantError(t, s.Lead(background, nothing), nil)
+	if warnings := s.seen("only one"); len(warnings) != 1 {
+		t.Error(warnings)
 	}
 }
 

@@ -44,7 +44,8 @@ type Job struct {
 }
 
 // Validate returns an [ErrSetting] for what [Once] would refuse without asking the sidecar. Call it when the program
-// starts, so that a mistake does not wait until the job is due. Only the sidecar reads Schedule and Timezone.
+// starts, so that a mistake does not wait until the job is due. Only the sidecar checks the values in Schedule, and
+// the name in Timezone.
 func (j Job) Validate() error {
 	var why string
 	switch {
@@ -53,6 +54,8 @@ func (j Job) Validate() error {
 		why = `Name is not valid; use up to 63 of a-z, 0-9, "-" and "_", with a letter or digit at both ends`
 	case (j.Schedule == "") == (j.Every == 0):
 		why = "it has both or neither of Schedule and Every; set one"
+	case j.Schedule != "" && !isSchedule(strings.Fields(j.Schedule)):
+		why = fmt.Sprintf(`Schedule: %q is not valid; use five fields such as "0 2 * * *", or Every`, j.Schedule)
 	case j.Schedule != "" && j.Timezone == "":
 		why = `Timezone is missing; set the zone in which your scheduler reads Schedule, such as "UTC"`
 	case j.Schedule == "" && j.Timezone != "":
@@ -65,6 +68,10 @@ func (j Job) Validate() error {
 		return nil
 	}
 	return newError(ErrSetting, "the job %q: %s", j.Name, why)
+}
+
+func isSchedule(fields []string) bool {
+	return len(fields) == 5 || len(fields) == 1 && strings.HasPrefix(fields[0], "@")
 }
 
 // Once runs work, unless another process has this run of the job. It is no scheduler: call it on every replica when

@@ -147,6 +147,9 @@ func TestWorkThatStopsSlowlyStillKeepsOthersOut(t *testing.T) {
 
 func TestAnErrorOfTheWorkOutranksTheLoss(t *testing.T) {
 	forEachKind(t, func(t *testing.T, k kind) {
+		if k.name == "leadership" {
+			return // TestOnlyAnErrorWithinTheHoldEndsLead
+		}
 		own := newError(ErrLost, "another lock is lost")
 		err := k.call(background, serve(t, lasting).Sidecar, func(_ context.Context, hold *Hold) error {
 			hold.pass(time.Hour)

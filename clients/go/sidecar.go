@@ -30,6 +30,8 @@ type Sidecar struct {
 
 	// An address and no flag, because BELLWETHER_API can change between calls.
 	answered atomic.Value
+	// The calls of Lead that have not returned.
+	leaders atomic.Int32
 }
 
 var defaultSidecar Sidecar

@@ -44,6 +44,8 @@ func TestWrongSettingsSendNothing(t *testing.T) {
 		{Name: strings.Repeat("a", 64)}: "Name",
 		{Name: "a"}:                     "neither",
 		{Name: "a", Schedule: "@daily", Every: time.Hour}: "both",
+		{Name: "a", Schedule: "0 0 2 * * *"}:              "five fields",
+		{Name: "a", Schedule: "@every 1h"}:                "five fields",
 		{Name: "a", Schedule: "@daily"}:                   "Timezone",
 		{Name: "a", Every: time.Hour, Timezone: "UTC"}:    "Timezone",
 		{Name: "a", Every: -time.Hour}:                    "Every",

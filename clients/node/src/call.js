@@ -24,6 +24,7 @@ export const RETRY = 100;
  * @property {string | undefined} api
  * @property {number} startTimeout
  * @property {(message: string) => void} onWarning
+ * @property {number} leaders How many calls lead or wait to.
  * @property {string} [answered] The address that has answered last.
  */
 

@@ -141,7 +141,7 @@ async function keep(call, right, lifetime, stop) {
  * @param {any} error
  * @param {AbortSignal} signal
  */
-function isCancellation(error, { aborted, reason }) {
+export function isCancellation(error, { aborted, reason }) {
   const names = ["AbortError", "CanceledError"];
   return aborted && (error === reason || error?.cause === reason || names.includes(error?.name));
 }

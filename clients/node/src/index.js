@@ -33,7 +33,7 @@ export class Sidecar {
     if (api !== undefined) readAddress(api);
     checkDuration("startTimeout", startTimeout, 0, Infinity);
     check(typeof onWarning === "function", "onWarning", onWarning, "a function that takes a message");
-    this.#client = { api, startTimeout, onWarning };
+    this.#client = { api, startTimeout, onWarning, leaders: 0 };
   }
 
   /**
@@ -73,8 +73,8 @@ const shared = new Sidecar();
 
 /**
  * Runs the work whenever this process leads: one process of all workers of all replicas. When `hold.signal` aborts,
- * the work must stop, and it runs again in the next hold. The call ends when the work throws an error of its own, or
- * returns while the hold lasts.
+ * the work must stop, and it runs again in the next hold. The call ends when the work returns or throws while the hold
+ * lasts. All calls share one leadership.
  * @template T
  * @param {(hold: Hold) => T} work
  * @param {LeadershipOptions} [options]

@@ -1,13 +1,17 @@
+import { inspect } from "node:util";
 import { Call, LONG_POLL, RETRY } from "./call.js";
 import { now, sleepUntil } from "./clock.js";
 import { SettingError } from "./errors.js";
-import { isFresh, quarter, RENEW_MIN, resultOf, runWork } from "./hold.js";
+import { isCancellation, isFresh, quarter, RENEW_MIN, resultOf, runWork } from "./hold.js";
 import { checkOptions, checkWork } from "./settings.js";
 
 /** A shorter answer comes near the end of a lease. The work would have to stop at once. */
 const START_VALIDITY = 100;
 /** After so many such answers in a row, neither the end of a lease nor one pause explains them. */
 const SHORT_ANSWERS = 5;
+const SECOND_CALL =
+  "this process has another call of it, and only one can lead; " +
+  "start all work in one call, or give each work a lock of its own";
 
 /**
  * @typedef {object} LeadershipOptions
@@ -28,16 +32,36 @@ export async function lead(client, work, options = {}) {
     const call = new Call(client, "leadership", options.signal);
     let mayHold = true;
     try {
+      if (client.leaders++ > 0) call.warn(SECOND_CALL);
       const right = await take(call).catch((error) => {
         mayHold = !(error instanceof SettingError);
         throw error;
       });
-      const outcome = await runWork(call, right, work);
+      const outcome = await runWork(call, right, (hold) => excuseLateErrors(call, work, hold));
       if (outcome.end !== "lost") return resultOf(outcome);
     } finally {
+      client.leaders--;
       if (mayHold) await call.giveBack({ method: "DELETE", path: "/leader", query: { owner: call.id } });
       call.close();
     }
+  }
+}
+
+/**
+ * Work that is stopped can fail in any way, and a handover must not keep this process from leading again.
+ * @template T
+ * @param {Call} call
+ * @param {(hold: import("./hold.js").Hold) => T} work
+ * @param {import("./hold.js").Hold} hold
+ * @returns {Promise<Awaited<T>>}
+ */
+async function excuseLateErrors(call, work, hold) {
+  try {
+    return await work(hold);
+  } catch (error) {
+    if (hold.valid() || isCancellation(error, hold.signal)) throw error;
+    call.warn(`the work has failed after its hold had ended: ${inspect(error)}`);
+    throw hold.signal.reason;
   }
 }
 

@@ -68,11 +68,11 @@ function readTimes({ schedule, timezone, every }) {
     checkDuration("every", every, EVERY_MIN, EVERY_MAX);
     return { every: duration(every) };
   }
-  // Schedulers for Node.js allow a sixth field, for seconds.
-  const isSchedule = typeof schedule === "string" && /^(@\w+|\S+(\s+\S+){4})$/.test(schedule.trim());
-  check(isSchedule, "schedule", schedule, 'five fields such as "0 2 * * *", a name such as "@daily", or every');
+  // Schedulers for Node.js allow the seconds in front. Second 0 means the same as five fields.
+  const fields = /^(?:0\s+)?(\S+(?:\s+\S+){4})$|^@\w+$/.exec(typeof schedule === "string" ? schedule.trim() : "");
+  check(fields, "schedule", schedule, 'five fields such as "0 2 * * *", a name such as "@daily", or every');
   check(typeof timezone === "string" && timezone, "timezone", timezone, `the scheduler's zone, such as "UTC"`);
-  return { schedule, timezone };
+  return { schedule: fields?.[1] ?? schedule, timezone };
 }
 
 /** One start of a job. */

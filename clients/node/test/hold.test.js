@@ -95,6 +95,33 @@ test("leadership runs the work again after each kind of loss, under a new owner"
   assert.equal(new Set(requests.filter(givesBack).map(({ query }) => query.owner)).size, 4);
 });
 
+test("only an error within the hold ends leadership", async (t) => {
+  let starts = 0;
+  const { sidecar, warnings } = await stage(t, (request) =>
+    (request.query.seen && starts === 1 ? standby : grant)(request),
+  );
+  const work = async (hold) => {
+    if (++starts === 1) await told(hold);
+    throw new RangeError(`start ${starts}`);
+  };
+  await assert.rejects(sidecar.leadership(work), /start 2/);
+  assert.match(warnings.join(), /start 1/);
+});
+
+test("a second call of leadership in one process warns", async (t) => {
+  const { sidecar, warnings } = await stage(t);
+  await sidecar.leadership(() => sidecar.leadership(() => {}));
+  await sidecar.leadership(() => {});
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0], /only one/);
+});
+
+test("a sixth field is accepted if it is second 0", async (t) => {
+  const { sidecar, requests } = await stage(t);
+  await sidecar.once("name", { schedule: "0 */5 * * * *", timezone: "UTC" }, () => {})();
+  assert.equal(requests[0].query.schedule, "*/5 * * * *");
+});
+
 test("an error of the work wins over a loss", async (t) => {
   const { sidecar } = await stage(t, (request) => (request.query.term ? [412, { error: "over" }] : grant(request)));
   const work = async (hold) => {

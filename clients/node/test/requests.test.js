@@ -74,7 +74,7 @@ test("wrong settings fail before any request", async (t) => {
     [{}, "schedule is"],
     [{ schedule: "@daily" }, "timezone is"],
     [{ schedule: "@daily", timeZone: "UTC" }, "timeZone"],
-    [{ schedule: "0 0 2 * * *", timezone: "UTC" }, "five fields"],
+    [{ schedule: "30 0 2 * * *", timezone: "UTC" }, "five fields"],
     [{ ...EVERY, schedule: "@daily" }, "not both"],
     [{ ...EVERY, timezone: "UTC" }, "timezone is"],
     [{ every: 60 }, "every is 60; use milliseconds"],

@@ -6,11 +6,12 @@ import asyncio
 import functools
 import inspect
 import threading
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Iterator
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Callable, TypeVar, cast, overload
 
 from ._blocks import Block, outlast
-from ._errors import SettingError
+from ._errors import SettingError, log
 from ._hold import Hold
 from ._rights import Right
 
@@ -32,14 +33,20 @@ class Form:
             raise block.loss
         return False
 
+    @contextmanager
+    def _around_work(self, hold: Hold | None) -> Iterator[None]:
+        yield
+
     def _decorate(self, work: Callable[..., Any]) -> Callable[..., Any]:
-        if not callable(work) or inspect.isgeneratorfunction(work) or inspect.isasyncgenfunction(work):
-            raise SettingError(f"{work!r} does not do its work when it is called; decorate a function without yield")
+        # Below `contextmanager` there is a generator too.
+        inner = inspect.unwrap(work)
+        if not callable(work) or inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner):
+            raise SettingError(f"{work!r} does not do its work when it is called; use a with block inside of it")
 
         def call(*args: Any, **kwargs: Any) -> Any:
             while True:
                 block = Block(self._new_right())
-                with block as hold:
+                with block as hold, self._around_work(hold):
                     result = work(*args, **kwargs) if hold else None
                     if inspect.iscoroutine(result):
                         result.close()
@@ -58,7 +65,8 @@ class Form:
 
     async def _attempt(self, block: Block, work: Callable[[], Any]) -> Any:
         async with block as hold:
-            return await work() if hold else None
+            with self._around_work(hold):
+                return await work() if hold else None
 
 
 class Job(Form):
@@ -127,6 +135,16 @@ class Leadership(Scope):
 
     def _starts_again(self, block: Block) -> bool:
         return block.loss is not None
+
+    @contextmanager
+    def _around_work(self, hold: Hold | None) -> Iterator[None]:
+        # Work that is stopped can fail in any way, and a handover must not keep this process from leading again.
+        try:
+            yield
+        except Exception:
+            if hold is None or hold.valid():
+                raise
+            log.warning("leadership: the work has failed after its hold had ended", exc_info=True)
 
     async def _attempt(self, block: Block, work: Callable[[], Any]) -> Any:
         # In one task, Python before 3.11 takes the caller's cancellation during a loss for part of that loss.

@@ -48,7 +48,10 @@ class Keeper:
             hold._end(RETURNED)
             if hold._why_ended != RETURNED:
                 loss = self._loss(hold._why_ended)
-        if isinstance(error, Exception):
+        # A command line's `main` ends like this.
+        if isinstance(error, SystemExit) and error.code in (None, 0):
+            error = None
+        if isinstance(error, (Exception, SystemExit)):
             self._exit_code = 1
         elif error:
             self.right.hurry()
@@ -78,6 +81,7 @@ class Keeper:
         except Exception as error:
             log.warning("giving back has failed: %s", self._explain(error))
         finally:
+            self.right.close()
             if not self.decided.done():
                 self.decided.set_result(None)
             self.finished.set_result(None)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
 
@@ -32,6 +32,8 @@ class Contact:
     address: Address
     start_timeout: float
     has_answered: bool = False
+    # The process id of each call that leads or waits to. A forked child inherits those of its parent.
+    leaders: list[int] = field(default_factory=list)
 
 
 @dataclass

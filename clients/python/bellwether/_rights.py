@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 import uuid
 from abc import ABC, abstractmethod
@@ -54,6 +55,9 @@ class Right(ABC):
     def hurry(self) -> None:  # noqa: B027
         """Tells `give_back`, from another thread, that the caller wants to stop."""
 
+    def close(self) -> None:  # noqa: B027
+        """Comes last, after each `take`."""
+
     def _try_twice(self, method: str, path: str, query: dict[str, Any]) -> Answer:
         with closing(Requests(self.contact, self.label)) as requests:
             answer = requests.send(method, path, query, GIVE_BACK_TIMEOUT)
@@ -65,8 +69,10 @@ class Right(ABC):
             answer = self._post(query)
             if answer.status == 200:
                 return answer
-            if answer.status in (409, 412):
+            if answer.status == 409:
                 raise Refused(answer.error)
+            if answer.status == 412:
+                raise Refused("the sidecar no longer has the lock in this term")
             self.requests.pause(self.RETRY)
 
     def _post(self, query: dict[str, Any]) -> Answer:
@@ -86,8 +92,18 @@ class Leader(Right):
         super().__init__(contact, "leadership", "/leader")
         self._seen = ""
         self._not_before = 0.0
+        self._pid = os.getpid()
+
+    def close(self) -> None:
+        self.contact.leaders.remove(self._pid)
 
     def take(self) -> Grant:
+        self.contact.leaders.append(self._pid)
+        if self.contact.leaders.count(self._pid) > 1:
+            log.warning(
+                "leadership: this process has another call of it, and only one can lead; "
+                "start all work in one call, or give each work a lock of its own"
+            )
         while True:
             answer = self._poll(LONGEST_WAIT)
             if answer.status == 200:

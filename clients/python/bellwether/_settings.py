@@ -75,5 +75,5 @@ def job_times(schedule: object, timezone: object, every: object) -> dict[str, st
     if not isinstance(schedule, str) or not re.fullmatch(r"\s*(@\w+|\S+(\s+\S+){4})\s*", schedule):
         raise SettingError(f"schedule: {schedule!r} is no schedule; give the five fields of a crontab, or '@daily'")
     if not isinstance(timezone, str) or not timezone:
-        raise SettingError(f"timezone: {timezone!r} names no zone; give that of your scheduler, such as 'UTC'")
+        raise SettingError(f"timezone: {timezone!r} is no name; give your scheduler's zone as text, such as 'UTC'")
     return {"schedule": schedule, "timezone": timezone}

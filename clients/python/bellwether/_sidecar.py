@@ -33,7 +33,7 @@ class Sidecar:
         """Waits until this process is the one leader among all processes of all replicas.
 
         A loss is no error. A `with` block ends for good. A decorated function is called again in each new hold,
-        until it returns while its hold lasts, or raises an error.
+        until it returns or raises an error while its hold lasts. All functions share one leadership.
         """
         return Leadership(lambda: Leader(self._contact()))
 

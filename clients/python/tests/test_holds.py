@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 from typing import Any
 
@@ -90,6 +91,30 @@ class Leadership(Case):
         self.assertEqual((lead(3), terms), ("done", [1, 2, 3]))
         self.assertEqual(len({request.query["owner"] for request in self.given_back()}), 3)
 
+    def test_only_an_error_within_the_hold_ends_the_call(self) -> None:
+        self.script = [yes(term=1), STANDBY, yes(term=2)]
+
+        @self.sidecar.leadership()
+        def lead() -> None:
+            hold = bellwether.current()
+            if hold.term == 1:
+                hold.wait(PATIENCE)
+            raise KeyError(hold.term)
+
+        self.assertRaisesRegex(KeyError, "2", lead)
+        self.assertEqual(self.warnings, ["leadership: the work has failed after its hold had ended"])
+
+    def test_a_second_call_in_one_process_warns(self) -> None:
+        self.script = [yes()]
+        with self.sidecar.leadership():
+            self.silence()
+            self.script = [yes()]
+            with self.sidecar.leadership():
+                self.silence()
+        self.script = [yes()]
+        with self.sidecar.leadership():
+            self.assertEqual(["only one" in warning for warning in self.warnings], [True])
+
     def test_an_outage_after_the_first_answer_is_reported_each_minute_and_outlasted(self) -> None:
         self.script = [STANDBY, b"", self.after(LONG, b""), b"", self.after(60, b""), yes()]
         with self.sidecar.leadership():
@@ -163,7 +188,10 @@ class Jobs(Case):
         self.assertRaises(ZeroDivisionError, self.run_job, lambda: 1 / 0)
         self.assertRaises(KeyboardInterrupt, self.run_job, interrupt)
         self.assertRaises(bellwether.Lost, self.run_job, lose)
-        self.assertEqual(self.exit_codes(), ["0", "1", None, None])
+        self.script = [yes(), yes(), yes()]
+        for code in (0, None, "no input"):
+            self.assertRaises(SystemExit, self.run_job, lambda code=code: sys.exit(code))
+        self.assertEqual(self.exit_codes(), ["0", "1", None, None, "0", "0", "1"])
 
     def test_the_start_and_the_end_give_up_on_a_store_that_stays_away(self) -> None:
         self.script = [self.after(LONG, AWAY), self.after(LONG, AWAY), yes()]

@@ -7,6 +7,7 @@ import math
 import os
 import pickle
 import socket
+from contextlib import contextmanager
 from datetime import timedelta
 from typing import Any
 from unittest import mock
@@ -53,6 +54,7 @@ class Arguments(Case):
             return coroutine()
 
         self.assertRaises(SettingError, self.sidecar.lock("a"), generator)
+        self.assertRaises(SettingError, self.sidecar.lock("a"), contextmanager(generator))
         self.script = [yes()]
         self.assertRaises(SettingError, self.sidecar.once("a", every=60, ttl=3600)(wrapper))
         self.assertEqual(self.exit_codes(), ["1"])
