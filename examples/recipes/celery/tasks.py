@@ -27,7 +27,8 @@ class Aligned(schedules.schedule):
 
     def is_due(self, last_run_at: datetime) -> tuple[bool, float]:
         ticks, since = divmod(time.time(), self.seconds)
-        return ticks > last_run_at.timestamp() // self.seconds, self.seconds - since
+        # Beat counts the pause from the end of the sending, which waits while the sidecar is away.
+        return ticks > last_run_at.timestamp() // self.seconds, min(self.seconds - since, 1)
 
 
 class OnceScheduler(beat.Scheduler):

@@ -54,7 +54,7 @@ def start_background() -> Callable[[], None]:
 
     def stop() -> None:
         stopping.set()
-        scheduler.shutdown()  # Waits for a job that runs.
+        scheduler.shutdown()  # Waits for a job that runs, until gunicorn's timeouts end the worker.
         leader.join(timeout=1)  # A leader gives back and ends. A thread that waits for its turn ends with the process.
 
     return stop

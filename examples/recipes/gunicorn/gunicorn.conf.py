@@ -1,4 +1,7 @@
-"""Starts the threads in each worker. At import, --preload would start them in the master, and no worker has them."""
+"""Starts the threads in each worker. At import, --preload would start them in the master, and no worker has them.
+
+With gevent and --preload, call gevent.monkey.patch_all() at the top of this file. Otherwise workers hang at their exit.
+"""
 
 from typing import Any
 

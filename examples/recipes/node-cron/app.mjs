@@ -13,5 +13,5 @@ const tick = once("tick", { every: seconds * 1000 }, async (hold) => {
 
 // By default node-cron drops a tick that is one second late. After half of `every`, it would use up the next run.
 cron.schedule(`*/${seconds} * * * * *`, tick, { missedExecutionTolerance: (seconds * 1000) / 3 });
-// Without it, SIGTERM would cut a run short, and the run would count as lost.
-process.once("SIGTERM", () => cron.shutdown());
+// Without it, a signal would cut a run short, and the run would count as lost. Close your server here too.
+for (const signal of ["SIGTERM", "SIGINT"]) process.once(signal, () => cron.shutdown());

@@ -42,11 +42,12 @@ func main() {
 
 	scheduler := cron.New()
 	scheduler.Schedule(onTheClock(every), cron.FuncJob(func() {
-		if _, err := bellwether.Once(ctx, job, tick); err != nil {
+		// Not ctx: a run that is cancelled counts as lost.
+		if _, err := bellwether.Once(context.Background(), job, tick); err != nil {
 			log.Print(err)
 		}
 	}))
 	scheduler.Start()
 	<-ctx.Done()
-	<-scheduler.Stop().Done() // A run that was stopped still has to report that.
+	<-scheduler.Stop().Done() // Lets a run finish.
 }
