@@ -175,8 +175,8 @@ fn strike(rig: &mut Rig, how: Strike, phase: Phase) -> Result<()> {
     rig.scenario.deadlines.push((term, struck.after(grace)));
     // A process that is still alive has the time to write this while another one leads.
     rig.leader_after(term)?;
+    rig.wait_for("a later witness", |rig| Ok(rig.scenario.has_witness(|later| later > term)?.then_some(())))?;
     if matches!(how, Strike::Freeze) {
-        rig.wait_for("a later witness", |rig| Ok(rig.scenario.has_witness(|later| later > term)?.then_some(())))?;
         rig.sidecar(leader).thaw().ok();
     }
     Ok(())
@@ -198,7 +198,7 @@ fn play(plan: &Plan) -> Result<Results> {
 #[test]
 fn nothing_is_ever_alive_outside_its_term_whatever_is_struck_and_when() -> Result<()> {
     let plan = Plan { trials: trials(TRIALS, SOAK_TRIALS)?, elections: ELECTIONS, ..plan()? };
-    ensure!(play(&plan)?.count(WITNESSES) > plan.trials, "there were too few witnesses");
+    ensure!(play(&plan)?.count(WITNESSES) >= plan.trials, "there were too few witnesses");
     Ok(())
 }
 

@@ -92,12 +92,13 @@ class Leadership(Case):
         self.assertEqual(len({request.query["owner"] for request in self.given_back()}), 3)
 
     def test_only_an_error_within_the_hold_ends_the_call(self) -> None:
-        self.script = [yes(term=1), STANDBY, yes(term=2)]
+        self.script = [yes(term=1), None, yes(term=2)]
 
         @self.sidecar.leadership()
         def lead() -> None:
             hold = bellwether.current()
             if hold.term == 1:
+                self.silence()(STANDBY)
                 hold.wait(PATIENCE)
             raise KeyError(hold.term)
 
