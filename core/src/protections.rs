@@ -163,6 +163,15 @@ pub enum Protection {
     /// A process does not compare its locks with the store, so it misses deleted records and late claims.
     NoAudit,
 
+    /// A shard that must move is released at once, although answers that list it are valid.
+    NoShardWait,
+    /// `stopped` releases all shards that must move, whatever version it names.
+    NoStoppedVersion,
+    /// A member claims shards although the read after its own write has shown another `of`.
+    NoSecondMemberRead,
+    /// An owner that restarts again and again gets shards at once each time.
+    NoRestartDelay,
+
     /// An event is sent although its term has ended while it waited for the socket.
     StaleEvents,
     /// The lock is released, or claimed again, although the work may still run.

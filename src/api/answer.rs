@@ -217,7 +217,7 @@ pub(super) struct StatusBody<'a> {
     jeopardy_episodes: u64,
     timings: TimingsBody,
     endpoints: Vec<EndpointBody<'a>>,
-    /// Whether it was asked for a lock by name since its start. Left out if it was not.
+    /// Whether it was asked for a lock by name or for shards since its start. Left out if it was not.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     uses_locks: bool,
 }

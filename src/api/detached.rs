@@ -142,8 +142,10 @@ pub(super) struct WaitingPoll {
     waited: ResumedPoll,
 }
 
-/// A request that waits for a lock by name.
+/// A request that waits for a lock by name, or for a change of its shards.
 pub(super) struct WaitingTake {
+    /// The metrics count it under this path.
+    path: &'static str,
     response: BoxFuture<'static, Response<Body>>,
     keeps_alive: bool,
 }
@@ -152,6 +154,7 @@ pub(super) struct WaitingTake {
 #[derive(Debug)]
 pub(super) struct FinishedWait {
     resumed: Resumed,
+    path: &'static str,
     method: Method,
     keeps_alive: bool,
     /// What the client has sent after its request.
@@ -195,7 +198,7 @@ impl WaitingPoll {
                 },
             }
         }
-        Some(FinishedWait { resumed: Resumed::Poll(waited), method, keeps_alive, later })
+        Some(FinishedWait { resumed: Resumed::Poll(waited), path: "/leader", method, keeps_alive, later })
     }
 }
 
@@ -203,22 +206,29 @@ impl WaitingTake {
     /// `response` waits for the lock. It is dropped when the client has gone.
     pub(super) fn new(
         request: &Request<Body>,
+        path: &'static str,
         response: impl Future<Output = Response<Body>> + Send + 'static,
     ) -> Self {
-        Self { response: Box::pin(response), keeps_alive: keeps_alive(request) }
+        Self { path, response: Box::pin(response), keeps_alive: keeps_alive(request) }
     }
 
     /// As [`WaitingPoll::run`]. A client that sends too much meanwhile counts as gone, because its end could no longer
     /// be seen.
     pub(super) async fn run(self, io: &mut WatchedStream, read: Bytes) -> Option<FinishedWait> {
-        let Self { response, keeps_alive } = self;
+        let Self { path, response, keeps_alive } = self;
         let mut later = read.to_vec();
         let response = tokio::select! {
             biased;
             _end = poll_fn(|cx| poll_read_ahead(io, cx, &mut later)) => return None,
             response = response => response,
         };
-        Some(FinishedWait { resumed: Resumed::Take(Box::new(response)), method: Method::POST, keeps_alive, later })
+        Some(FinishedWait {
+            resumed: Resumed::Take(Box::new(response)),
+            path,
+            method: Method::POST,
+            keeps_alive,
+            later,
+        })
     }
 }
 
@@ -232,13 +242,9 @@ impl FinishedWait {
     /// Gives HTTP a request to read, and then what the client has sent after its own. The connection closes after the
     /// answer if the client said so, or if it cannot become an ordinary one again.
     pub(super) fn resume(self, io: &mut WatchedStream, ordinary_connections: &OrdinaryConnections) {
-        let path = match self.resumed {
-            Resumed::Poll(_) => "/leader",
-            Resumed::Take(_) => "/locks/",
-        };
         let has_room = io.connection().resume(self.resumed, ordinary_connections);
         let connection = if self.keeps_alive && has_room { "" } else { "connection: close\r\n" };
-        let mut bytes = format!("{} {path} HTTP/1.1\r\n{connection}\r\n", self.method).into_bytes();
+        let mut bytes = format!("{} {} HTTP/1.1\r\n{connection}\r\n", self.method, self.path).into_bytes();
         bytes.extend_from_slice(&self.later);
         io.read_first(bytes.into());
     }

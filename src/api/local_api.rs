@@ -15,7 +15,7 @@ use super::compat;
 use super::connection::AnswerInProgress;
 use super::events::events;
 use super::leader::leader;
-use super::locks;
+use super::locks::{self, shards};
 use super::once;
 use super::owners::give_back;
 use super::refusal::{Refusal, json};
@@ -32,6 +32,7 @@ pub(super) type AnswerExtension = Extension<Arc<AnswerInProgress>>;
 
 pub(super) fn routes(shared: Arc<Shared>) -> Router {
     let lock = get(locks::show).post(locks::take_or_keep).delete(locks::release);
+    let group = get(shards::show).post(shards::ask).delete(shards::leave);
     let ours = Router::new()
         .route("/", get(name))
         .route("/leader", get(leader).delete(give_back))
@@ -46,6 +47,9 @@ pub(super) fn routes(shared: Arc<Shared>) -> Router {
         // A wildcard does not match the empty name, which must get its own error.
         .route("/locks/", lock.clone())
         .route("/locks/{*name}", lock)
+        .route("/shards", get(shards::list))
+        .route("/shards/", group.clone())
+        .route("/shards/{*group}", group)
         .method_not_allowed_fallback(wrong_method);
     let all = match shared.info.compat {
         Some(compat) => compat::add_routes(ours, compat),
@@ -80,7 +84,7 @@ pub(super) async fn unknown_path(uri: Uri) -> Refusal {
     let path: String = uri.path().chars().take(100).collect();
     let remedy = match path.as_str() {
         "/metrics" | "/livez" | "/readyz" => "; metrics and probes are on port 4041 (--telemetry)",
-        "/leader" | "/events" | "/check" | "/status" | "/resign" | "/once" | "/locks" => {
+        "/leader" | "/events" | "/check" | "/status" | "/resign" | "/once" | "/locks" | "/shards" => {
             "; the local API is on port 4040 (--http)"
         }
         _ => "",

@@ -1,5 +1,5 @@
-//! The local API (`/leader`, `/events`, `/check`, `/status`, `/`, `/resign`, `/once`, `/locks`) and the telemetry
-//! (`/livez`, `/readyz`, `/metrics`), each on its own listeners.
+//! The local API (`/leader`, `/events`, `/check`, `/status`, `/`, `/resign`, `/once`, `/locks`, `/shards`) and the
+//! telemetry (`/livez`, `/readyz`, `/metrics`), each on its own listeners.
 //!
 //! Every answer is computed at the time of its request, from the view that the driver has published and the clock. The
 //! promise of an answer is recorded in [`Promises`] before the answer is sent. The number of connections is limited,

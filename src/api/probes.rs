@@ -53,6 +53,7 @@ async fn readyz(State(shared): State<Arc<Shared>>) -> Result<Response<Body>, Ref
 async fn metrics(State(shared): State<Arc<Shared>>) -> Response<Body> {
     if let Some(counts) = shared.locks.counts() {
         shared.metrics.set_lock_counts(counts);
+        shared.metrics.set_group_counts(&shared.locks.group_counts());
     }
     let view = shared.view();
     match shared.metrics.render(&view, shared.now()) {

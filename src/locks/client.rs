@@ -6,8 +6,10 @@ use tokio::sync::oneshot;
 
 use super::state::SharedLocks;
 use super::{
-    Counts, Doubt, Failure, HoldersJson, LockEvent, LockName, REPLY_TIMEOUT, Reply, Request, Ticket, list_holders,
+    Counts, Doubt, Failure, GroupCounts, GroupName, GroupsJson, HoldersJson, LockEvent, LockName, REPLY_TIMEOUT, Reply,
+    Request, ShardReply, ShardRequest, Ticket, list_groups, list_holders,
 };
+use crate::stores::clock;
 
 /// Asks the locks of this process. Replies that need the store come only while the [driver](super::LockDriver) runs.
 #[derive(Clone, Debug)]
@@ -17,7 +19,7 @@ pub struct LockClient(pub(super) Arc<SharedLocks>);
 struct OpenRequest<'a> {
     shared: &'a SharedLocks,
     ticket: Ticket,
-    name: LockName,
+    cancel: LockEvent,
 }
 
 impl LockClient {
@@ -29,9 +31,22 @@ impl LockClient {
             let (ticket, name) = (Ticket(state.tickets), request.name.clone());
             state.open.insert(ticket, sender);
             self.0.turn(&mut state, LockEvent::Request(ticket, request));
-            OpenRequest { shared: &self.0, ticket, name }
+            OpenRequest { shared: &self.0, ticket, cancel: LockEvent::Cancel(ticket, name) }
         });
         reply.await.unwrap_or(Reply::Unknown(Doubt::Stopping))
+    }
+
+    /// The same about shards.
+    pub async fn ask_for_shards(&self, request: ShardRequest) -> ShardReply {
+        let (sender, reply) = oneshot::channel();
+        let _open = self.0.state().map(move |mut state| {
+            state.tickets += 1;
+            let (ticket, group) = (Ticket(state.tickets), request.group.clone());
+            state.open_for_shards.insert(ticket, sender);
+            self.0.turn(&mut state, LockEvent::ShardRequest(ticket, request));
+            OpenRequest { shared: &self.0, ticket, cancel: LockEvent::CancelShards(ticket, group) }
+        });
+        reply.await.unwrap_or(ShardReply::Unknown(Doubt::Stopping))
     }
 
     /// Begins the end. The driver ends when no answer is valid any more.
@@ -46,14 +61,31 @@ impl LockClient {
         self.0.state().filter(|state| state.tickets > 0).map(|state| state.locks.counts())
     }
 
+    /// The groups of shards that this process has been asked about.
+    pub fn group_counts(&self) -> Vec<GroupCounts> {
+        self.0.state().map(|state| state.locks.group_counts(clock::now().boot)).unwrap_or_default()
+    }
+
     /// Reads from the store who holds this lock, or all locks. Ends within [`REPLY_TIMEOUT`].
     ///
     /// # Errors
     /// When the store fails, or other lists take all the time.
     pub async fn holders(&self, name: Option<&LockName>) -> Result<HoldersJson, Failure> {
+        self.in_turn(list_holders(&*self.0.claims, name, self.0.attempt_timeout)).await
+    }
+
+    /// Reads from the store who has the shards of this group, or of all groups.
+    ///
+    /// # Errors
+    /// As [`holders`](Self::holders).
+    pub async fn groups(&self, group: Option<&GroupName>) -> Result<GroupsJson, Failure> {
+        self.in_turn(list_groups(&*self.0.claims, group, &self.group_counts(), self.0.attempt_timeout)).await
+    }
+
+    async fn in_turn<T>(&self, list: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
         let list = async {
             let _turn = self.0.lists.acquire().await;
-            list_holders(&*self.0.claims, name, self.0.attempt_timeout).await
+            list.await
         };
         let late = |_elapsed| Err(Failure::Unavailable("the store has not answered in time".into()));
         tokio::time::timeout(REPLY_TIMEOUT, list).await.unwrap_or_else(late)
@@ -63,9 +95,9 @@ impl LockClient {
 impl Drop for OpenRequest<'_> {
     fn drop(&mut self) {
         if let Some(mut state) = self.shared.state()
-            && state.open.remove(&self.ticket).is_some()
+            && (state.open.remove(&self.ticket).is_some() || state.open_for_shards.remove(&self.ticket).is_some())
         {
-            self.shared.turn(&mut state, LockEvent::Cancel(self.ticket, self.name.clone()));
+            self.shared.turn(&mut state, self.cancel.clone());
         }
     }
 }

@@ -94,6 +94,7 @@ impl Drop for LockDriver {
         if let Some(mut state) = self.0.state() {
             state.has_ended = true;
             state.open.clear();
+            state.open_for_shards.clear();
         }
     }
 }

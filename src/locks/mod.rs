@@ -1,5 +1,5 @@
-//! Locks by name: connects the core's [`Locks`] with a store and the clock. The sidecar's `/locks` uses this, and so
-//! does `bellwether lock` without a sidecar.
+//! Locks by name and shards: connects the core's [`Locks`] with a store and the clock. The sidecar's `/locks` and `/shards`
+//! use this, and so does `bellwether lock` without a sidecar.
 //!
 //! A [`LockClient`] hands its request to the core itself, so no queue can grow, and a reply that needs no store wakes no
 //! other task. The [`LockDriver`] does all that takes time: the calls, the watch and the timer.
@@ -8,6 +8,7 @@ mod client;
 mod driver;
 mod holders;
 mod json;
+mod shards_json;
 mod state;
 
 use std::sync::Arc;
@@ -16,8 +17,9 @@ pub use bellwether_core::locks::*;
 
 pub use self::client::LockClient;
 pub use self::driver::LockDriver;
-pub use self::holders::list_holders;
+pub use self::holders::{list_groups, list_holders};
 pub use self::json::{DoubtJson, GrantJson, HeldJson, HolderJson, HoldersJson};
+pub use self::shards_json::{GroupJson, GroupsJson, MemberJson, ShardJson, ShardListJson};
 use self::state::SharedLocks;
 use crate::stores::contract::Claims;
 

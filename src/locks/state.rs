@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, Semaphore, oneshot};
 
-use super::{Call, LockEffect, LockEvent, LockNotice, LockSettings, Locks, Reply, Ticket};
+use super::{Call, LockEffect, LockEvent, LockNotice, LockSettings, Locks, Reply, ShardReply, Ticket};
 use crate::election::Instant;
 use crate::stores::clock;
 use crate::stores::contract::Claims;
@@ -31,6 +31,8 @@ pub(super) struct State {
     pub(super) tickets: u64,
     /// The requests that have no reply yet.
     pub(super) open: BTreeMap<Ticket, oneshot::Sender<Reply>>,
+    /// The same about shards.
+    pub(super) open_for_shards: BTreeMap<Ticket, oneshot::Sender<ShardReply>>,
     /// The core limits these, because it has at most one open call for each subject.
     pub(super) orders: Vec<Order>,
     /// When the driver's timer fires.
@@ -53,8 +55,15 @@ impl SharedLocks {
     pub(super) fn new(claims: Arc<dyn Claims>, settings: LockSettings) -> Self {
         let attempt_timeout = settings.timings.attempt_timeout();
         let locks = Locks::new(settings);
-        let state =
-            State { locks, tickets: 0, open: BTreeMap::new(), orders: Vec::new(), timer: None, has_ended: false };
+        let state = State {
+            locks,
+            tickets: 0,
+            open: BTreeMap::new(),
+            open_for_shards: BTreeMap::new(),
+            orders: Vec::new(),
+            timer: None,
+            has_ended: false,
+        };
         let (wake_driver, lists) = (Notify::new(), Semaphore::new(LISTS_MAX));
         Self { claims, attempt_timeout, wake_driver, lists, state: Mutex::new(state) }
     }
@@ -88,6 +97,11 @@ impl State {
             match effect {
                 LockEffect::Reply(ticket, reply) => {
                     if let Some(client) = self.open.remove(&ticket) {
+                        client.send(reply).ok();
+                    }
+                }
+                LockEffect::ShardReply(ticket, reply) => {
+                    if let Some(client) = self.open_for_shards.remove(&ticket) {
                         client.send(reply).ok();
                     }
                 }

@@ -21,8 +21,8 @@ flags! {
         /// The addresses where the application asks who leads: <ip>:<port>, localhost:<port> or unix:<path>. Separate
         /// them with commas, or repeat the flag [default: localhost:4040, IPv4 and, where there is one, IPv6]
         http: Flag<Vec<HttpListen>> = Takes::value("ADDRESS,…", parse_http_item).repeated(),
-        /// Accept POST /resign, /leader?owner=, and POST and DELETE on /once and /locks, from other machines too
-        /// [default: only from loopback and unix sockets]
+        /// Accept POST /resign, /leader?owner=, and POST and DELETE on /once, /locks and /shards, from other machines
+        /// too [default: only from loopback and unix sockets]
         allow_remote_resign: Flag<bool> = Takes::switch(),
         /// The address of /livez, /readyz and /metrics [default: 0.0.0.0:4041]
         telemetry: Flag<SocketAddr> = Takes::value("ADDRESS", parse_telemetry),

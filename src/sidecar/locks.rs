@@ -1,4 +1,4 @@
-//! The sidecar's locks by name. They have a task of their own, so the election never waits for them.
+//! The sidecar's locks by name and shards. They have a task of their own, so the election never waits for them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,9 +48,13 @@ impl SidecarLocks {
         if held > 0 {
             info!(held, "waiting up to {} for the owners of locks by name to release them", HumanDuration(timeout));
         }
+        let shards: usize = self.client.group_counts().iter().map(|group| group.held).sum();
+        if shards > 0 {
+            info!(shards, "waiting up to {} for the owners of shards to stop their work", HumanDuration(timeout));
+        }
         self.client.stop();
         tokio::time::timeout(timeout, self.ended()).await.unwrap_or_else(|_elapsed| {
-            warn!("the locks by name were not released in time; they are free when their session has expired");
+            warn!("locks by name or shards were not released in time; they are free when their session has expired");
             Ok(())
         })
     }

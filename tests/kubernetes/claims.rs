@@ -5,7 +5,7 @@ use bellwether::election::{Epoch, Identity, Server, WallTime};
 use bellwether::stores::contract::ClaimsUser;
 use bellwether::stores::settings::parse_store;
 use bellwether_core::locks::{
-    Answer, Call, Claimant, Failure, LockName, Operation, SessionId, SessionRecord, Slot, Subject,
+    Answer, Call, Claimant, Failure, LockName, Operation, Purpose, SessionId, SessionRecord, Slot, Subject,
 };
 use serde_json::{Value, json};
 use support::kubernetes::{ApiServer, Content, PodOptions};
@@ -57,7 +57,7 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
     apply_templates(server, namespace, &[ROLE_FILE], &["--set", "lock.kind=lease,rbac.locks=true"])?;
     wait_for_right("delete")?;
     let Answer::Written(first) = call(Operation::OpenSession(ID, session.clone()))? else { bail!("no session") };
-    let by = Claimant { session: ID, identity, epoch: Epoch(0), since: NOW };
+    let by = Claimant { session: ID, identity, epoch: Epoch(0), since: NOW, purpose: Purpose::Lock };
     let Answer::Claimed(claim, _) = call(Operation::Claim(slot.clone(), by))? else { bail!("no claim") };
 
     change_all(json!({"labels": {"team": "shop"}, "finalizers": ["example.com/backup"]}))?;

@@ -3,14 +3,15 @@
 //! Each call is atomic, and each read shows all writes that were answered before it was sent. A call that has failed
 //! may still be carried out later, but only once.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::ids::{LockName, SessionId, Slot};
+use super::ids::{GroupName, LockName, SessionId, Slot, Space};
 use crate::election::{Epoch, Identity, RaftTerm, Revision, Server, WallTime};
 use crate::records::{Lookup, Stored, Version};
 
-/// The longest answer to [`Operation::ListClaims`] and [`Operation::ListSessions`]. It stays below a megabyte.
+/// The longest answer to a list of claims or of sessions. It stays below a megabyte.
 pub const LISTED_MAX: usize = 1000;
 
 /// Who has claimed a slot.
@@ -24,6 +25,46 @@ pub struct Claimant {
     pub epoch: Epoch,
     /// When it first claimed, by its own clock. For people.
     pub since: WallTime,
+    /// It fits the space of the slot's name.
+    pub purpose: Purpose,
+}
+
+/// What a claim is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Purpose {
+    /// A lock by name.
+    Lock,
+    /// A membership in a group.
+    Member {
+        /// How many shards the group has for this member.
+        of: u16,
+    },
+    /// A shard.
+    Shard {
+        /// The slot of its owner's membership.
+        member: u16,
+    },
+}
+
+impl Purpose {
+    /// Where such claims are.
+    pub const fn space(self) -> Space {
+        match self {
+            Self::Lock => Space::Locks,
+            Self::Member { .. } => Space::Members,
+            Self::Shard { .. } => Space::Shards,
+        }
+    }
+
+    /// The `of` of a membership.
+    pub const fn of(self) -> Option<u16> {
+        if let Self::Member { of } = self { Some(of) } else { None }
+    }
+
+    /// The `member` of a shard.
+    pub const fn member(self) -> Option<u16> {
+        if let Self::Shard { member } = self { Some(member) } else { None }
+    }
 }
 
 /// The record of a slot. It exists from the claim to the release.
@@ -48,6 +89,13 @@ pub struct SessionRecord {
     pub has_gone: bool,
 }
 
+impl SessionRecord {
+    /// Clocks differ, so this is only a reason to watch the session, or to tell people.
+    pub fn looks_old(&self, now: WallTime) -> bool {
+        self.has_gone || now.since(self.renewed) > self.lease
+    }
+}
+
 /// The one permanent record of an election's locks, in a store that can lose writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ServerRecord {
@@ -66,8 +114,10 @@ pub enum Subject {
     Upkeep,
     /// The session of another process.
     Peer(SessionId),
-    /// A lock.
-    Name(LockName),
+    /// A lock, by its first slot. Or one membership, or one shard.
+    Name(Slot),
+    /// The lists that show the members and the shards of a group.
+    Group(GroupName),
 }
 
 /// One call.
@@ -91,19 +141,21 @@ pub enum Operation {
     Claim(Slot, Claimant),
     /// Deletes this version of a slot's record: [`Answer::Deleted`].
     Release(Slot, Version),
-    /// Reads the first `slots` slots of a name: [`Answer::Claims`].
+    /// Reads some slots of a name: [`Answer::Claims`].
     Read {
         /// The lock.
         name: LockName,
-        /// At least 1.
-        slots: u16,
-        /// The watch must report the release of these claims.
+        /// 1 to [`SLOTS_MAX`](super::SLOTS_MAX) of them.
+        slots: Range<u16>,
+        /// The watch must report the release of these claims. It does so anyway for members and shards.
         waits: bool,
     },
     /// Lists all slots whose records name this session: [`Answer::Slots`]. The list may be a moment old.
     ListOwn(SessionId),
     /// Lists up to [`LISTED_MAX`] claims of any other sessions than these: [`Answer::Claims`].
     ListClaims(Vec<SessionId>),
+    /// Lists up to [`LISTED_MAX`] claims in one space, for people: [`Answer::Claims`].
+    ListSpace(Space),
 
     /// Creates a session: [`Answer::Written`]. In etcd that is a lease, with one key attached to it.
     OpenSession(SessionId, SessionRecord),
@@ -189,6 +241,15 @@ pub enum WatchReport {
     Began,
     /// The record of a slot was deleted. It named this session, if the store can tell.
     Released(Slot, Option<SessionId>),
+    /// The record of a member of this group was written.
+    Joined(GroupName),
     /// The watch has ended or could not begin. Nothing follows.
     Ended,
+}
+
+impl WatchReport {
+    /// What a watch reports when the record of this slot is created.
+    pub fn of_claim(slot: &Slot) -> Option<Self> {
+        slot.name.group().filter(|_| slot.name.space() == Space::Members).map(Self::Joined)
+    }
 }

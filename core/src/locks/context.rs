@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::calls::{Call, Operation, Subject};
-use super::ids::{SessionId, Ticket};
+use super::ids::{SessionId, Slot, Ticket};
 use super::messages::{Counts, Doubt, LockEffect, LockNotice, LockSettings, Reply};
 use super::peers::Peers;
 use super::schedule::Schedule;
@@ -28,6 +28,8 @@ pub(super) struct Context {
     pub(super) highest_token: Revision,
     /// The text of the last failure, until the session gets an answer.
     pub(super) failure: Option<Arc<str>>,
+    /// The memberships and shards whose groups must look at them, each with the reason if its claim was refused.
+    pub(super) group_news: VecDeque<(Slot, Option<Arc<str>>)>,
     pub(super) effects: VecDeque<LockEffect>,
 }
 
@@ -50,6 +52,7 @@ impl Context {
             counts: Counts::default(),
             highest_token: Revision(0),
             failure: None,
+            group_news: VecDeque::new(),
             effects: VecDeque::new(),
             settings,
         }

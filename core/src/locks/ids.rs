@@ -1,4 +1,4 @@
-//! The names of locks, their owners and their sessions.
+//! The names of locks and of groups of shards, their owners and their sessions.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,15 +7,44 @@ use std::sync::Arc;
 pub const NAME_BYTES_MAX: usize = 200;
 /// Room for a UUID after a host name.
 pub const OWNER_BYTES_MAX: usize = 128;
-/// The largest `of`. One call reads all slots of a name.
+/// The largest `of` of a lock, and the most members of a group. One call reads so many slots.
 pub const SLOTS_MAX: u16 = 1024;
+/// The largest `of` of a group. One process may get all shards, and the list of them stays below half a megabyte.
+pub const SHARDS_MAX: u16 = 10 * SLOTS_MAX;
+
+/// Equal texts in different spaces are different names, so no lock is ever taken for a shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Space {
+    /// Locks by name.
+    Locks,
+    /// Each slot is one member of a group.
+    Members,
+    /// Each slot is one shard of a group.
+    Shards,
+}
+
+impl Space {
+    /// Every space.
+    pub const ALL: [Self; 3] = [Self::Locks, Self::Members, Self::Shards];
+
+    /// All indexes are below this.
+    pub const fn slots_max(self) -> u16 {
+        match self {
+            Self::Locks | Self::Members => SLOTS_MAX,
+            Self::Shards => SHARDS_MAX,
+        }
+    }
+}
 
 /// The name of a lock: any text without control characters. Case counts.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LockName(Arc<str>);
+pub struct LockName {
+    space: Space,
+    text: Arc<str>,
+}
 
 impl LockName {
-    /// Checks a name.
+    /// Checks a name in [`Space::Locks`].
     ///
     /// # Errors
     /// A phrase that follows the name.
@@ -26,7 +55,64 @@ impl LockName {
         if text.contains(char::is_control) {
             return Err("is not a lock's name; remove its line breaks, tabs and other control characters");
         }
-        Ok(Self(text.into()))
+        Ok(Self { space: Space::Locks, text: text.into() })
+    }
+
+    /// The same text in another space.
+    #[must_use]
+    pub fn in_space(self, space: Space) -> Self {
+        Self { space, ..self }
+    }
+
+    /// What its slots are.
+    pub const fn space(&self) -> Space {
+        self.space
+    }
+
+    /// One of its slots.
+    pub fn slot(&self, index: u16) -> Slot {
+        Slot { name: self.clone(), index }
+    }
+
+    /// The group whose members or shards its slots are.
+    pub fn group(&self) -> Option<GroupName> {
+        (self.space != Space::Locks).then(|| GroupName(Arc::clone(&self.text)))
+    }
+
+    /// The text as it was given.
+    pub fn as_str(&self) -> &str {
+        &self.text
+    }
+}
+
+impl fmt::Display for LockName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+/// The name of a group of shards. It has the form of a lock's name.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct GroupName(Arc<str>);
+
+impl GroupName {
+    /// Checks a name.
+    ///
+    /// # Errors
+    /// A phrase that follows the name.
+    pub fn parse(text: &str) -> Result<Self, &'static str> {
+        let why = "is not a group's name; use 1 to 200 bytes without line breaks, tabs and other control characters";
+        LockName::parse(text).map(|name| Self(name.text)).or(Err(why))
+    }
+
+    /// The name of its members' slots.
+    pub fn members(&self) -> LockName {
+        LockName { space: Space::Members, text: Arc::clone(&self.0) }
+    }
+
+    /// The name of its shards' slots.
+    pub fn shards(&self) -> LockName {
+        LockName { space: Space::Shards, text: Arc::clone(&self.0) }
     }
 
     /// The text as it was given.
@@ -35,7 +121,7 @@ impl LockName {
     }
 }
 
-impl fmt::Display for LockName {
+impl fmt::Display for GroupName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
@@ -43,7 +129,7 @@ impl fmt::Display for LockName {
 
 /// One use of a lock, or of the lead. The client makes it up. It is never stored or shown to others, because it can
 /// release the lock.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Owner(Arc<str>);
 
 impl Owner {
@@ -70,7 +156,7 @@ impl Owner {
 pub struct Slot {
     /// The lock.
     pub name: LockName,
-    /// Below [`SLOTS_MAX`].
+    /// Below [`Space::slots_max`].
     pub index: u16,
 }
 

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::ids::SHARDS_MAX;
+
 /// A new store chooses one of these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum StoreKind {
@@ -32,6 +34,14 @@ impl StoreKind {
         match self {
             Self::Lease => 2_000,
             Self::Etcd | Self::File | Self::Postgres => 10_000,
+        }
+    }
+
+    /// How many shards the groups of one process may have together. It may get them all, and one call lists them all.
+    pub const fn shards_max(self) -> u16 {
+        match self {
+            Self::Lease => 2_048,
+            Self::Etcd | Self::File | Self::Postgres => SHARDS_MAX,
         }
     }
 

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::calls::{Answer, Call, Failure, Subject, WatchReport};
-use super::ids::{LockName, Owner, SessionId, Slot, Ticket};
+use super::ids::{GroupName, LockName, Owner, SessionId, Slot, Ticket};
 use super::kind::StoreKind;
+use super::shard_messages::{ShardReply, ShardRequest};
 use crate::election::{Epoch, Identity, Revision, Term, Timings};
 
 /// Long enough for a client that renews once a second, and short enough that a dead client blocks nobody for long.
@@ -135,6 +136,10 @@ pub enum LockEvent {
     Request(Ticket, Request),
     /// The client of this request has gone.
     Cancel(Ticket, LockName),
+    /// A client asks about shards.
+    ShardRequest(Ticket, ShardRequest),
+    /// The client of this request about shards has gone.
+    CancelShards(Ticket, GroupName),
     /// A call has ended. Each call ends exactly once, after `--attempt-timeout` at the latest.
     Answered(Subject, Result<Answer, Failure>),
     /// From the watch that is open.
@@ -150,6 +155,8 @@ pub enum LockEffect {
     Call(Call),
     /// Answer a client.
     Reply(Ticket, Reply),
+    /// Answer a client that has asked about shards.
+    ShardReply(Ticket, ShardReply),
     /// Open the watch.
     Watch,
     /// Close the watch, and report nothing more from it.
@@ -177,11 +184,15 @@ pub enum LockNotice {
     ClaimDeleted(Slot),
     /// The lock could not be written on the new server in time.
     NotRewritten(Slot),
+    /// A member of this group has neither asked again nor left, so this many shards were released.
+    MemberSilent(GroupName, usize),
+    /// Members of this group have ended soon after their start, so a new one gets no shards for this long.
+    MemberDelayed(GroupName, Duration),
     /// A call has failed.
     Failed(Arc<str>),
 }
 
-/// For the metrics.
+/// For the metrics. Members and shards do not count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Counts {
     /// The slots that owners hold through this process.

@@ -14,6 +14,8 @@
 //!    and writes its claims again, with their terms (`session.rs`).
 //! 5. That write is possible only until claims are allowed on the new server. The store checks that, because a call can
 //!    arrive at any later time ([`Operation::Rewrite`]).
+//!
+//! Shards are such locks, which the members of a group take and release for their owners (`shards/`).
 
 mod calls;
 mod command;
@@ -22,22 +24,33 @@ mod ids;
 mod kind;
 mod messages;
 mod name;
+mod names;
 mod peers;
 mod process;
 mod schedule;
 mod server;
 mod session;
+mod shard_messages;
+mod shards;
 mod upkeep;
 mod watch;
 
 pub use calls::{
-    Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, ServerRecord, SessionRecord, Subject, WatchReport,
+    Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, Purpose, ServerRecord, SessionRecord, Subject,
+    WatchReport,
 };
 pub use command::{CommandAction, CommandResult, Heard, LockCommand, StopTimes};
-pub use ids::{LockName, NAME_BYTES_MAX, OWNER_BYTES_MAX, Owner, SLOTS_MAX, SessionId, Slot, Ticket};
+pub use ids::{
+    GroupName, LockName, NAME_BYTES_MAX, OWNER_BYTES_MAX, Owner, SHARDS_MAX, SLOTS_MAX, SessionId, Slot, Space, Ticket,
+};
 pub use kind::StoreKind;
 pub use messages::{
     Counts, Doubt, Grant, LockEffect, LockEvent, LockNotice, LockSettings, REPLY_TIMEOUT, Reply, Request,
     VALID_FOR_DEFAULT, VALID_FOR_MAX, VALID_FOR_MIN, WAITERS_MAX, Wish,
 };
 pub use process::Locks;
+pub use shard_messages::{
+    GROUPS_MAX, GroupCounts, ListVersion, ListWish, OWNERS_MAX, SHARDS_VALID_FOR_MIN, ShardList, ShardReply,
+    ShardRequest, ShardWish,
+};
+pub use shards::assign;

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::calls::{Answer, Failure, Operation, SessionRecord};
-use super::ids::{LockName, SessionId};
+use super::ids::{SessionId, Slot};
 use crate::election::{ClockReading, Identity, Instant};
 use crate::protections::Protection;
 use crate::records::{Stored, Version};
@@ -22,7 +22,7 @@ struct Peer {
     seen: Option<Seen>,
     call: CallState,
     /// The names that want to know the next answer.
-    names: BTreeSet<LockName>,
+    names: BTreeSet<Slot>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -65,15 +65,10 @@ pub(super) enum Standing {
 /// What an answer means for the names.
 #[derive(Debug)]
 pub(super) struct News {
-    pub(super) names: BTreeSet<LockName>,
+    pub(super) names: BTreeSet<Slot>,
     pub(super) has_ended: bool,
     /// This process has ended the session of that replica.
     pub(super) ended_here: Option<Identity>,
-}
-
-/// Only a reason to watch a session, because clocks differ.
-pub(super) fn looks_old(record: &SessionRecord, now: ClockReading) -> bool {
-    record.has_gone || now.wall.since(record.renewed) > record.lease
 }
 
 impl Peers {
@@ -86,9 +81,17 @@ impl Peers {
     }
 
     /// Watches the session until it is renewed or ended. `name` is told the next answer.
-    pub(super) fn follow(&mut self, id: SessionId, name: Option<&LockName>) {
+    pub(super) fn follow(&mut self, id: SessionId, name: Option<&Slot>) {
         let call = CallState::NotBefore(Instant::from_nanos(0));
         self.0.entry(id).or_insert(Peer { seen: None, call, names: BTreeSet::new() }).names.extend(name.cloned());
+    }
+
+    /// A list has shown the session. Its lease counts from now, as after a read.
+    pub(super) fn on_listed(&mut self, now: ClockReading, id: SessionId, stored: Stored<SessionRecord>) {
+        self.follow(id, None);
+        if let Some(peer @ Peer { call: CallState::NotBefore(_), .. }) = self.0.get_mut(&id) {
+            peer.observe(now, stored);
+        }
     }
 
     /// Any process may have ended. Returns the sessions.
@@ -158,7 +161,7 @@ impl Peer {
     /// Returns whether it has not been seen to renew.
     fn observe(&mut self, now: ClockReading, Stored { version, content }: Stored<SessionRecord>) -> bool {
         let wait = if content.has_gone || Protection::NoSessionWait.is_off() { Duration::ZERO } else { content.lease };
-        let first = if looks_old(&content, now) { SeenState::LooksOld } else { SeenState::Alive };
+        let first = if content.looks_old(now.wall) { SeenState::LooksOld } else { SeenState::Alive };
         let (expires, state, is_renewed) = match self.seen.take() {
             None => (now.boot.after(wait), first, false),
             Some(seen) if seen.version == version => (seen.expires.min(now.boot.after(wait)), seen.state, false),

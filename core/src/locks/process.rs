@@ -1,44 +1,48 @@
 //! The locks of one process. This file passes each event to the parts that it concerns.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::calls::{Answer, Failure, LISTED_MAX, Operation, Subject, WatchReport};
 use super::context::{Context, Phase};
-use super::ids::{LockName, SessionId, Slot, Ticket};
+use super::ids::{SessionId, Slot, Ticket};
 use super::messages::{Counts, LockEffect, LockEvent, LockNotice, LockSettings, Reply, Request, Wish};
 use super::name::Name;
-use super::peers::looks_old;
+use super::names::{Names, Turn, locate};
 use super::session::{Change, Need};
+use super::shard_messages::GroupCounts;
+use super::shards::Groups;
 use crate::election::{ClockReading, Instant};
-
-/// Besides those that are held, names are remembered until their records are deleted. A slow store must not let them pile up.
-const NAMES_PER_HELD_MAX: usize = 3;
 
 /// The state machine. After each input, carry out all effects from [`poll_effect`](Self::poll_effect), then wait no
 /// longer than [`poll_timeout`](Self::poll_timeout). It sends nothing before the first request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Locks {
-    /// Each is in a box, so that the unused room of the map is small.
-    names: BTreeMap<LockName, Box<Name>>,
+    names: Names,
+    groups: Groups,
     cx: Context,
 }
 
 impl Locks {
     /// A process without locks and without a session.
     pub fn new(settings: LockSettings) -> Self {
-        Self { names: BTreeMap::new(), cx: Context::new(settings) }
+        Self { names: Names::new(), groups: Groups::default(), cx: Context::new(settings) }
     }
 
     /// Handles one event.
     pub fn handle_event(&mut self, now: ClockReading, event: LockEvent) {
         match event {
             LockEvent::Request(ticket, request) => self.on_request(now, ticket, request),
-            LockEvent::Cancel(ticket, name) => self.update(now, &name, |name, _| name.on_cancel(ticket)),
+            LockEvent::Cancel(ticket, name) => self.update(now, &name.slot(0), |name, _| name.on_cancel(ticket)),
+            LockEvent::ShardRequest(ticket, request) => {
+                self.with_groups(now, |groups, turn| groups.on_request(turn, ticket, request));
+            }
+            LockEvent::CancelShards(ticket, group) => self.groups.on_cancel(&group, ticket),
             LockEvent::Answered(subject, result) => self.on_result(now, subject, result),
             LockEvent::Watch(report) => self.on_watch(now, report),
             LockEvent::Stop if self.cx.is_running() => {
                 self.cx.phase = Phase::Stopping;
                 self.update_all(now, Name::on_stop);
+                self.with_groups(now, Groups::on_stop);
             }
             LockEvent::Stop => {}
         }
@@ -51,20 +55,25 @@ impl Locks {
             match subject {
                 Subject::Name(name) => self.update(now, &name, |_, _| {}),
                 Subject::Peer(id) => self.cx.settle_peer(now.boot, id),
+                Subject::Group(group) => self.groups.wake(&group),
                 Subject::Session | Subject::Upkeep => {}
             }
         }
+        self.with_groups(now, Groups::settle);
         // The renewal goes first.
         self.advance_session(now);
         while let Some(subject) = self.cx.schedule.dequeue(self.cx.settings.kind.calls_max()) {
             match subject {
                 Subject::Name(name) => self.update(now, &name, |name, cx| name.send(now, cx)),
                 Subject::Peer(id) => self.cx.send_for_peer(now.boot, id),
-                Subject::Session | Subject::Upkeep => unreachable!("these calls wait for no others"),
+                Subject::Session | Subject::Upkeep | Subject::Group(_) => {
+                    unreachable!("these calls wait for no others")
+                }
             }
         }
         self.advance_upkeep(now);
-        self.cx.effects.extend(self.cx.watch.close_if_idle(now.boot, self.cx.counts.waiting));
+        let uses_watch = self.cx.counts.waiting > 0 || self.groups.has_members();
+        self.cx.effects.extend(self.cx.watch.close_if_idle(now.boot, uses_watch));
     }
 
     /// The instant at which [`handle_timeout`](Self::handle_timeout) is due next, if ever.
@@ -82,38 +91,31 @@ impl Locks {
         self.cx.counts
     }
 
-    /// Every change of a name goes through here, so its locks have expired first, and its next step is planned after.
-    fn update(&mut self, now: ClockReading, key: &LockName, change: impl FnOnce(&mut Name, &mut Context)) {
-        let (Some(name), cx) = (self.names.get_mut(key), &mut self.cx) else { return };
-        let (held, waiting) = (name.held().count(), name.waiting());
-        name.expire(now, cx);
-        change(name, cx);
-        name.expire(now, cx);
-        let stays = name.settle(now, cx);
-        cx.counts.held = cx.counts.held + name.held().count() - held;
-        cx.counts.waiting = cx.counts.waiting + name.waiting() - waiting;
-        if !stays {
-            self.names.remove(key);
-        }
+    /// The groups that this process has been asked about.
+    pub fn group_counts(&self, now: Instant) -> Vec<GroupCounts> {
+        self.groups.counts(now, &self.cx.settings)
     }
 
-    fn update_all(&mut self, now: ClockReading, mut change: impl FnMut(&mut Name, &mut Context)) {
-        for key in self.names.keys().cloned().collect::<Vec<_>>() {
-            self.update(now, &key, &mut change);
-        }
+    const fn turn(&mut self, now: ClockReading) -> Turn<'_> {
+        Turn { now, names: &mut self.names, cx: &mut self.cx }
     }
 
-    /// Returns whether the name is known now.
-    fn remember(&mut self, now: ClockReading, name: &LockName) -> bool {
-        if self.names.len() < NAMES_PER_HELD_MAX * self.cx.settings.kind.held_max() && !self.names.contains_key(name) {
-            self.names.insert(name.clone(), Box::new(Name::new(name.clone(), now.boot)));
-        }
-        self.names.contains_key(name)
+    fn with_groups(&mut self, now: ClockReading, change: impl FnOnce(&mut Groups, &mut Turn<'_>)) {
+        change(&mut self.groups, &mut Turn { now, names: &mut self.names, cx: &mut self.cx });
+    }
+
+    fn update(&mut self, now: ClockReading, key: &Slot, change: impl FnOnce(&mut Name, &mut Context)) {
+        self.turn(now).update(key, change);
+    }
+
+    fn update_all(&mut self, now: ClockReading, change: impl FnMut(&mut Name, &mut Context)) {
+        self.turn(now).update_all(change);
     }
 
     fn on_request(&mut self, now: ClockReading, ticket: Ticket, Request { name, owner, wish }: Request) {
-        if self.remember(now, &name) {
-            return self.update(now, &name, |name, cx| name.on_request(now, cx, ticket, owner, wish));
+        let key = Slot { name, index: 0 };
+        if self.turn(now).remember(&key) {
+            return self.update(now, &key, |name, cx| name.on_request(now, cx, ticket, owner, wish));
         }
         let reply = match wish {
             Wish::Take { .. } => Reply::Unknown(self.cx.store_doubt()),
@@ -137,6 +139,7 @@ impl Locks {
             Subject::Session => self.on_session_result(now, result),
             Subject::Upkeep => self.on_upkeep_result(now, result),
             Subject::Peer(id) => self.on_peer_result(now, id, result),
+            Subject::Group(group) => self.with_groups(now, |groups, turn| groups.on_result(turn, &group, result)),
             Subject::Name(name) => {
                 self.cx.schedule.open_calls -= 1;
                 self.update(now, &name, |name, cx| name.on_result(now, cx, result));
@@ -156,6 +159,7 @@ impl Locks {
         match change {
             Some(Change::Opened(id)) => {
                 self.cx.upkeep.on_opened(now.boot, &self.cx.settings);
+                self.groups.on_session_opened(now.boot);
                 self.cx.tell(LockNotice::SessionOpened(id));
             }
             Some(Change::Lost) => {
@@ -169,11 +173,13 @@ impl Locks {
             }
             Some(Change::Refused(why)) => {
                 self.update_all(now, |name, cx| name.reply_to_all(cx, &Reply::Refused(why.clone())));
+                self.with_groups(now, |groups, turn| groups.on_refused(turn, &why));
             }
             None => {}
         }
         if after != before {
             self.update_all(now, |_, _| {});
+            self.groups.wake_all();
         }
     }
 
@@ -191,6 +197,9 @@ impl Locks {
                 }
             });
         }
+        if news.has_ended {
+            self.with_groups(now, |groups, turn| groups.on_peer_ended(turn, id));
+        }
         self.cx.settle_peer(now.boot, id);
     }
 
@@ -199,7 +208,7 @@ impl Locks {
         match (call, result) {
             (Some(_), Ok(Answer::Slots(listed))) => self.audit(now, listed.into_iter().collect()),
             (Some((_, me)), Ok(Answer::Sessions(sessions))) => {
-                for (id, _) in sessions.iter().filter(|(id, stored)| *id != me && looks_old(&stored.content, now)) {
+                for (id, _) in sessions.iter().filter(|(id, stored)| *id != me && stored.content.looks_old(now.wall)) {
                     self.cx.peers.follow(*id, None);
                     self.cx.settle_peer(now.boot, *id);
                 }
@@ -210,9 +219,10 @@ impl Locks {
                 if claims.len() >= LISTED_MAX {
                     self.cx.upkeep.sweep_soon(now.boot);
                 }
-                for (Slot { name, index }, claim) in claims {
-                    self.remember(now, &name);
-                    self.update(now, &name, |name, cx| name.on_swept(cx, index, claim));
+                for (slot, claim) in claims {
+                    let (key, index) = locate(slot);
+                    self.turn(now).remember(&key);
+                    self.update(now, &key, |name, cx| name.on_swept(cx, index, claim));
                 }
             }
             (Some((Operation::ListOwn(_), _)), Err(failure)) => {
@@ -224,11 +234,11 @@ impl Locks {
 
     /// Reads each slot that is only in the list, or only held.
     fn audit(&mut self, now: ClockReading, mut listed: BTreeSet<Slot>) {
-        let held = self.names.iter().flat_map(|(key, name)| name.held().map(|index| Slot { name: key.clone(), index }));
+        let held = self.names.values().flat_map(|name| name.held().map(|index| name.slot(index)));
         let missing: Vec<_> = held.filter(|slot| !listed.remove(slot)).collect();
-        for Slot { name, index } in missing.into_iter().chain(listed) {
-            self.remember(now, &name);
-            self.update(now, &name, |name, _| name.check(index));
+        for (key, index) in missing.into_iter().chain(listed).map(locate) {
+            self.turn(now).remember(&key);
+            self.update(now, &key, |name, _| name.check(index));
         }
     }
 
@@ -240,13 +250,18 @@ impl Locks {
                     self.cx.settle_peer(now.boot, id);
                 }
                 self.update_all(now, |name, _| name.on_watch_began());
+                self.groups.on_watch_began(now.boot);
             }
             WatchReport::Released(_, by) if by.is_some() && by == self.cx.session.id() => {}
-            WatchReport::Released(Slot { name, index }, by) => {
-                self.update(now, &name, |name, cx| name.on_released(now, cx, index, by));
+            WatchReport::Released(slot, by) => {
+                let (key, index) = locate(slot);
+                self.update(now, &key, |name, cx| name.on_released(now, cx, index, by));
+                self.with_groups(now, |groups, turn| groups.on_released(turn, &key));
             }
+            WatchReport::Joined(group) => self.groups.on_joined(now.boot, &group),
             WatchReport::Ended => {
                 self.cx.watch.on_ended(now.boot);
+                self.groups.wake_all();
                 self.update_all(now, |_, _| {});
             }
         }
@@ -255,9 +270,9 @@ impl Locks {
     fn advance_session(&mut self, now: ClockReading) {
         let cx = &mut self.cx;
         let need = match cx.phase {
-            Phase::Running if cx.counts != Counts::default() => Need::Session,
+            Phase::Running if cx.counts != Counts::default() || self.groups.has_members() => Need::Session,
             Phase::Running => Need::Nothing,
-            Phase::Stopping if !self.names.is_empty() => Need::Nothing,
+            Phase::Stopping if !self.names.is_empty() || self.groups.has_members() => Need::Nothing,
             Phase::Stopping | Phase::Stopped => Need::End,
         };
         let next = cx.session.next_call(now, &cx.settings, need);
@@ -274,7 +289,8 @@ impl Locks {
         let cx = &mut self.cx;
         let me = cx.session.valid(now).filter(|_| cx.is_running());
         let sweeps = !cx.settings.kind.ends_sessions() && cx.session.server.allows_claims();
-        let next = me.and_then(|me| cx.upkeep.next_call(now.boot, me, cx.counts.held > 0, sweeps));
+        let holds = cx.counts.held > 0 || self.groups.has_members();
+        let next = me.and_then(|me| cx.upkeep.next_call(now.boot, me, holds, sweeps));
         if let Some((operation, me)) = cx.send_if_due(now.boot, Subject::Upkeep, next).zip(me) {
             cx.upkeep.on_sent(now.boot, &cx.settings, me, operation);
         }

@@ -1,4 +1,4 @@
-//! The one watch of a process. It is open only while requests wait for other processes.
+//! The one watch of a process. It is open only while requests wait for other processes, or a group has members here.
 
 use std::time::Duration;
 
@@ -59,8 +59,8 @@ impl Watch {
     }
 
     /// A process that uses the watch has a session, whose renewals call this often enough.
-    pub(super) fn close_if_idle(&mut self, now: Instant, waiting: usize) -> Option<LockEffect> {
-        matches!(*self, Self::Open { idle_at, .. } if waiting == 0 && now >= idle_at).then(|| {
+    pub(super) fn close_if_idle(&mut self, now: Instant, is_used: bool) -> Option<LockEffect> {
+        matches!(*self, Self::Open { idle_at, .. } if !is_used && now >= idle_at).then(|| {
             *self = Self::UNUSED;
             LockEffect::Unwatch
         })

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::election::{Instant, RaftTerm, Revision, Server, Uid};
 use crate::locks::{
-    Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, ServerRecord, SessionId, SessionRecord, Slot,
+    Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, ServerRecord, SessionId, SessionRecord, Slot, Space,
     StoreKind, WatchReport,
 };
 use crate::protections::Protection;
@@ -22,7 +22,7 @@ pub struct ClaimStore {
     /// The number of the last write of a claim. Other records count their own writes, so that the order of unrelated
     /// writes does not multiply the states of a search.
     last_number: i64,
-    /// In PostgreSQL only the release of these claims is reported.
+    /// In PostgreSQL the release of a lock is reported only if it is one of these.
     wanted: BTreeSet<Slot>,
     reports: Vec<WatchReport>,
     raft_term: RaftTerm,
@@ -89,8 +89,7 @@ impl ClaimStore {
             Operation::Release(slot, version) => (version_of(self.claims.get(slot)) == Some(version))
                 .then(|| Answer::Deleted { was_wanted: self.delete_claim(slot) }),
             Operation::Read { name, slots, waits } => {
-                let read = self.claims.iter().filter(|(slot, _)| slot.name == *name && slot.index < *slots);
-                let read: Vec<_> = read.map(owned).collect();
+                let read: Vec<_> = self.claims.range(name.slot(slots.start)..name.slot(slots.end)).map(owned).collect();
                 if *waits && is_postgres {
                     self.wanted.extend(read.iter().map(|(slot, _)| slot.clone()));
                 }
@@ -100,6 +99,10 @@ impl ClaimStore {
             Operation::ListClaims(except) => {
                 let others = self.claims.iter().filter(|(_, claim)| !except.contains(&claim.content.by.session));
                 Some(Answer::Claims(others.take(LISTED_MAX).map(owned).collect()))
+            }
+            Operation::ListSpace(space) => {
+                let listed = self.claims.iter().filter(|(slot, _)| slot.name.space() == *space);
+                Some(Answer::Claims(listed.take(LISTED_MAX).map(owned).collect()))
             }
             Operation::OpenSession(id, record) => self.write_session(now, *id, None, record),
             Operation::EndSession(id, version) => {
@@ -155,6 +158,7 @@ impl ClaimStore {
         let lacks_lease = self.kind == StoreKind::Etcd && !self.sessions.contains_key(&by.session);
         (!lacks_lease && !self.claims.contains_key(slot)).then(|| {
             let token = Revision(self.last_number + 1);
+            self.reports.extend(WatchReport::of_claim(slot));
             Answer::Claimed(self.write_claim(slot, Claim { by: by.clone(), token }), token)
         })
     }
@@ -206,7 +210,8 @@ impl ClaimStore {
     /// Deletes a claim without a condition, as an operator can. Says whether it was wanted.
     pub fn delete_claim(&mut self, slot: &Slot) -> bool {
         let (deleted, was_wanted) = (self.claims.remove(slot), self.wanted.remove(slot));
-        if let Some(claim) = deleted.filter(|_| was_wanted || self.kind != StoreKind::Postgres) {
+        let is_reported = was_wanted || self.kind != StoreKind::Postgres || slot.name.space() != Space::Locks;
+        if let Some(claim) = deleted.filter(|_| is_reported) {
             let by = (self.kind != StoreKind::File).then_some(claim.content.by.session);
             self.reports.push(WatchReport::Released(slot.clone(), by));
         }

@@ -4,6 +4,7 @@
 mod adversity;
 mod announcement;
 mod application;
+mod balance;
 mod campaign;
 mod endpoints;
 mod etcd;

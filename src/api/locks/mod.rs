@@ -3,6 +3,7 @@
 //! A 200 counts from when the client sent its request. So it does no harm if it is written late.
 
 mod parameters;
+pub(super) mod shards;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,11 +36,15 @@ impl<S: Send + Sync> FromRequestParts<S> for Name {
     type Rejection = Refusal;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Refusal> {
-        let path = <Path<String> as OptionalFromRequestParts<S>>::from_request_parts(parts, state).await;
-        let path = path.map_err(|_why| bad_request("the lock's name is not UTF-8; percent-encode its UTF-8".into()))?;
-        let name = path.map(|Path(name)| name).unwrap_or_default();
+        let name = name_in_path(parts, state, "lock").await?;
         LockName::parse(&name).map(Self).map_err(|why| bad_request(format!("{:?} {why}", truncated(&name))))
     }
+}
+
+async fn name_in_path<S: Send + Sync>(parts: &mut Parts, state: &S, what: &str) -> Result<String, Refusal> {
+    let path = <Path<String> as OptionalFromRequestParts<S>>::from_request_parts(parts, state).await;
+    let path = path.map_err(|_why| bad_request(format!("the {what}'s name is not UTF-8; percent-encode its UTF-8")))?;
+    Ok(path.map(|Path(name)| name).unwrap_or_default())
 }
 
 pub(super) async fn take_or_keep(
@@ -64,7 +69,8 @@ pub(super) async fn take_or_keep(
         let reply = if matches!(reply, Reply::Held(_)) { Reply::Refused(NO_PLACE.into()) } else { reply };
         return Ok(respond(&shared, &name, reply));
     };
-    let waiting = WaitingTake::new(&http, async move { respond(&shared, &name, take(&shared, request).await) });
+    let waiting =
+        WaitingTake::new(&http, "/locks/", async move { respond(&shared, &name, take(&shared, request).await) });
     match answer.detach(Detached::WaitingTake(waiting, slot)).await {}
 }
 
@@ -91,37 +97,39 @@ pub(super) async fn show(
 }
 
 async fn holders(shared: &Shared, name: Option<&LockName>, uri: &Uri) -> Result<Response<Body>, Refusal> {
-    read_nothing(uri)?;
-    let holders = shared.locks.holders(name).await.map_err(|failure| {
-        let why = match &failure {
-            Failure::OtherServer => "PostgreSQL has just restarted or failed over",
-            Failure::Unavailable(why) | Failure::Refused(why) => why,
-        };
-        Refusal::unavailable(format!("the locks cannot be read: {why}"))
-    })?;
+    read_nothing(uri, "GET only shows who holds a lock, and has no parameters; to take or keep a lock, use POST")?;
+    let holders = shared.locks.holders(name).await.map_err(|failure| unreadable("locks", &failure))?;
     Ok(json(StatusCode::OK, &holders))
+}
+
+fn unreadable(what: &str, failure: &Failure) -> Refusal {
+    let why = match failure {
+        Failure::OtherServer => "PostgreSQL has just restarted or failed over",
+        Failure::Unavailable(why) | Failure::Refused(why) => why,
+    };
+    Refusal::unavailable(format!("the {what} cannot be read: {why}"))
 }
 
 /// The obstacle is checked again after the reply, because it may have appeared while the request waited. Such a lock
 /// then ends like that of a silent owner: to release it could end an answer that the owner already has.
 async fn take(shared: &Shared, request: Request) -> Reply {
-    if let Some(refusal) = obstacle(shared) {
-        return refusal;
+    if let Some(doubt) = obstacle(shared) {
+        return Reply::Unknown(doubt);
     }
     let reply = shared.locks.ask(request).await;
-    obstacle(shared).unwrap_or(reply)
+    obstacle(shared).map_or(reply, Reply::Unknown)
 }
 
-/// The reply to a take while this sidecar may be using another store or lock than the other replicas. The state of the
+/// Nothing is taken while this sidecar may be using another store or lock than the other replicas. The state of the
 /// application is no obstacle: a migration runs before it starts, and it may need a lock while it ends.
-fn obstacle(shared: &Shared) -> Option<Reply> {
+fn obstacle(shared: &Shared) -> Option<Doubt> {
     let view = shared.view();
     let why = view.not_leading.as_ref().filter(|why| {
         why.forbids_jobs()
             && !matches!(why, NotLeading::StandingDown | NotLeading::AppStarting(_) | NotLeading::AppUnhealthy(_))
     })?;
     let why = format!("this sidecar takes no locks now: {}", why.sentence());
-    Some(Reply::Unknown(Doubt::Store(why.into())))
+    Some(Doubt::Store(why.into()))
 }
 
 fn respond(shared: &Shared, name: &LockName, reply: Reply) -> Response<Body> {
@@ -134,11 +142,13 @@ fn respond(shared: &Shared, name: &LockName, reply: Reply) -> Response<Body> {
             Refusal::new(StatusCode::PRECONDITION_FAILED, why).into_response()
         }
         Reply::Released => StatusCode::NO_CONTENT.into_response(),
-        Reply::Unknown(doubt) => {
-            let mut response = json(StatusCode::SERVICE_UNAVAILABLE, &DoubtJson::of(&doubt));
-            response.headers_mut().insert(header::RETRY_AFTER, whole_seconds(RETRY_AFTER));
-            response
-        }
+        Reply::Unknown(doubt) => unknown(&doubt),
         Reply::Refused(why) => Refusal::new(StatusCode::FORBIDDEN, &*why).into_response(),
     }
+}
+
+fn unknown(doubt: &Doubt) -> Response<Body> {
+    let mut response = json(StatusCode::SERVICE_UNAVAILABLE, &DoubtJson::of(doubt));
+    response.headers_mut().insert(header::RETRY_AFTER, whole_seconds(RETRY_AFTER));
+    response
 }

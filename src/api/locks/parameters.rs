@@ -1,4 +1,4 @@
-//! The query parameters of `/locks`.
+//! The query parameters of `/locks` and `/shards`.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -8,13 +8,17 @@ use axum::http::Uri;
 use crate::api::query::{Parameters, bad_request, query_pairs, read_owner};
 use crate::api::refusal::Refusal;
 use crate::election::Revision;
-use crate::locks::{Owner, SLOTS_MAX, VALID_FOR_DEFAULT, VALID_FOR_MAX, VALID_FOR_MIN, Wish};
+use crate::locks::{
+    ListVersion, ListWish, Owner, SHARDS_MAX, SHARDS_VALID_FOR_MIN, SLOTS_MAX, VALID_FOR_DEFAULT, VALID_FOR_MAX,
+    VALID_FOR_MIN, Wish,
+};
 use crate::stores::input::{FaultPhrase, HumanDuration, parse_duration};
 
 /// A client that wants to wait longer sends a new request, and so learns whether the sidecar is still alive.
 const WAIT_MAX: Duration = Duration::from_hours(1);
 const EXAMPLE: &str = "?owner=$(uuidgen)";
 const EXAMPLE_OF_A_RELEASE: &str = "?owner=<the id that took the lock>";
+const EXAMPLE_OF_A_MEMBER: &str = "?owner=$(uuidgen)&of=256";
 
 /// Reads the query of `POST /locks/<name>`.
 pub(super) fn read_wish(uri: &Uri) -> Result<(Owner, Wish), Refusal> {
@@ -24,10 +28,7 @@ pub(super) fn read_wish(uri: &Uri) -> Result<(Owner, Wish), Refusal> {
     let valid_for = query.read("valid_for", |text| read_duration(text, VALID_FOR_MIN..=VALID_FOR_MAX))?;
     let valid_for = valid_for.unwrap_or(VALID_FOR_DEFAULT);
     // Clients repeat it with `term`, where it has no effect.
-    let of = query.read("of", |text| {
-        let of = text.parse().ok().filter(|of| (1..=SLOTS_MAX).contains(of));
-        of.ok_or_else(|| format!("is not a number from 1 to {SLOTS_MAX}"))
-    })?;
+    let of = query.read("of", |text| read_of(text, SLOTS_MAX))?;
     let term = query.read("term", |text| {
         let token = text.parse().ok().filter(|token| *token >= 0);
         token.map(Revision).ok_or("is not a term; send the number in the field term of the answer")
@@ -47,10 +48,37 @@ pub(super) fn read_release(uri: &Uri) -> Result<Owner, Refusal> {
     read_owner(&Parameters::of(uri, &["owner"], EXAMPLE_OF_A_RELEASE)?.each_once()?)
 }
 
-/// Refuses a `GET` with parameters. A client that has forgotten the method would take its 200 for the lock.
-pub(super) fn read_nothing(uri: &Uri) -> Result<(), Refusal> {
-    let why = "GET only shows who holds a lock, and has no parameters; to take or keep a lock, use POST";
+/// Reads the query of `POST /shards/<group>`.
+pub(super) fn read_list_wish(uri: &Uri) -> Result<(Owner, ListWish), Refusal> {
+    let names = ["owner", "of", "valid_for", "wait", "seen", "stopped"];
+    let query = Parameters::of(uri, &names, EXAMPLE_OF_A_MEMBER)?.each_once()?;
+    let owner = read_owner(&query)?;
+    let of = query.read("of", |text| read_of(text, SHARDS_MAX))?;
+    let valid_for = query.read("valid_for", |text| read_duration(text, SHARDS_VALID_FOR_MIN..=VALID_FOR_MAX))?;
+    // A client keeps its last version while the sidecar is updated, so any text is only an unknown version.
+    let version = |name| query.read(name, |text| Ok::<_, &str>(ListVersion::parse(text))).map(Option::flatten);
+    let wish = ListWish {
+        of: of.ok_or_else(|| query.missing("of", "how many shards the group has"))?,
+        valid_for: valid_for.unwrap_or(VALID_FOR_DEFAULT),
+        wait: query.read("wait", |text| read_duration(text, Duration::ZERO..=WAIT_MAX))?.unwrap_or_default(),
+        seen: version("seen")?,
+        stopped: version("stopped")?,
+    };
+    Ok((owner, wish))
+}
+
+/// Reads the query of `DELETE /shards/<group>`.
+pub(super) fn read_leave(uri: &Uri) -> Result<Owner, Refusal> {
+    read_owner(&Parameters::of(uri, &["owner"], "?owner=<the id of the member>")?.each_once()?)
+}
+
+/// Refuses a `GET` with parameters. A client that has forgotten the method would take its 200 for a right to act.
+pub(super) fn read_nothing(uri: &Uri, why: &str) -> Result<(), Refusal> {
     query_pairs(uri).next().map_or(Ok(()), |_| Err(bad_request(why.into())))
+}
+
+fn read_of(text: &str, max: u16) -> Result<u16, String> {
+    text.parse().ok().filter(|of| (1..=max).contains(of)).ok_or_else(|| format!("is not a number from 1 to {max}"))
 }
 
 fn read_duration(text: &str, allowed: RangeInclusive<Duration>) -> Result<Duration, FaultPhrase> {

@@ -4,38 +4,38 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use hyper::{Method, StatusCode};
+use serde::de::DeserializeOwned;
 
 use super::report::{StatusReport, columns, with_age};
 use crate::cli::ask::ask;
 use crate::election::WallTime;
-use crate::locks::{Failure, HolderJson, HoldersJson, list_holders};
+use crate::locks::{Failure, HolderJson, HoldersJson};
 use crate::settings::ApiAddress;
-use crate::stores::contract::{ClaimsUser, Store};
 use crate::stores::input::printable;
 
 /// The table must leave the leader on the screen. The JSON has all.
 const ROWS_MAX: usize = 20;
 
-/// The locks that a sidecar reads from its store.
+/// What a sidecar reads from its store. `what` is the path, `locks` or `shards`.
 ///
 /// # Errors
 /// Why there is no list. The sidecar may have no right to read locks, or be of a version without them.
-pub async fn of_sidecar(address: &ApiAddress, timeout: Duration) -> Result<HoldersJson, String> {
-    let answer = ask(address, Method::GET, "/locks", timeout).await;
-    let answer = answer.map_err(|error| format!("the locks cannot be read: {error}"))?;
-    let holders = serde_json::from_str(&answer.body).ok().filter(|_| answer.status == StatusCode::OK);
-    holders.ok_or_else(|| answer.field("error").unwrap_or_else(|| "the locks cannot be read".into()))
+pub async fn of_sidecar<T: DeserializeOwned>(address: &ApiAddress, what: &str, timeout: Duration) -> Result<T, String> {
+    let answer = ask(address, Method::GET, &format!("/{what}"), timeout).await;
+    let answer = answer.map_err(|error| format!("the {what} cannot be read: {error}"))?;
+    let list = serde_json::from_str(&answer.body).ok().filter(|_| answer.status == StatusCode::OK);
+    list.ok_or_else(|| answer.field("error").unwrap_or_else(|| format!("the {what} cannot be read")))
 }
 
-/// The locks in the store. Who may not read them gets none: most elections have none, and need no such right.
+/// What was read from the store. Who may not read locks gets none: most elections have none, and need no such right.
 ///
 /// # Errors
 /// Why there is no list.
-pub async fn of_store(store: &dyn Store, timeout: Duration) -> Result<HoldersJson, String> {
-    list_holders(&*store.claims(ClaimsUser::Reader), None, timeout).await.or_else(|failure| match failure {
-        Failure::Refused(_) => Ok(HoldersJson::default()),
-        Failure::OtherServer => Err("the locks cannot be read: PostgreSQL has just restarted or failed over".into()),
-        Failure::Unavailable(why) => Err(format!("the locks cannot be read: {why}")),
+pub fn of_store<T: Default>(what: &str, read: Result<T, Failure>) -> Result<T, String> {
+    read.or_else(|failure| match failure {
+        Failure::Refused(_) => Ok(T::default()),
+        Failure::OtherServer => Err(format!("the {what} cannot be read: PostgreSQL has just restarted or failed over")),
+        Failure::Unavailable(why) => Err(format!("the {what} cannot be read: {why}")),
     })
 }
 

@@ -1,4 +1,4 @@
-//! `bellwether status`: shows the leader, since when it leads, the other candidates, the scheduled jobs and the locks.
+//! `bellwether status`: shows the leader, since when it leads, the other candidates, the jobs, the locks and the shards.
 
 mod etcd;
 mod jobs;
@@ -6,6 +6,7 @@ mod list;
 mod locks;
 mod record;
 mod report;
+mod shards;
 mod sidecar;
 mod store;
 

@@ -9,7 +9,7 @@ use strum::IntoStaticStr;
 
 use crate::election::{FRONT_SIZE, Named as _, Priority, Rank, Readiness, WallTime, order_of_claims};
 use crate::jobs::RunJson;
-use crate::locks::HolderJson;
+use crate::locks::{GroupJson, HolderJson};
 use crate::stores::input::{HumanDuration, printable};
 
 /// The part of a sidecar that was started with `--never-lead`. It has a state too, but that means nothing for an
@@ -53,6 +53,9 @@ pub struct StatusReport {
     /// More locks may be held than `locks` lists. Left out if it lists all.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub locks_are_cut: bool,
+    /// The groups of shards. Left out if there is none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub shards: Vec<GroupJson>,
 }
 
 /// The leader.
@@ -232,6 +235,7 @@ impl StatusReport {
             jobs: Vec::new(),
             locks: Vec::new(),
             locks_are_cut: false,
+            shards: Vec::new(),
         }
     }
 
@@ -258,6 +262,7 @@ impl StatusReport {
         }
         text.push_str(&super::jobs::table(&self.jobs, now));
         text.push_str(&super::locks::table(&self.locks, self.locks_are_cut, now));
+        text.push_str(&super::shards::table(&self.shards));
         text
     }
 
@@ -401,6 +406,7 @@ mod tests {
             jobs: Vec::new(),
             locks: Vec::new(),
             locks_are_cut: false,
+            shards: Vec::new(),
         }
     }
 

@@ -13,7 +13,7 @@ use crate::cli::ask::ask;
 use crate::election::{Named as _, NotLeading};
 use crate::settings::{ApiAddress, SidecarQuery};
 
-/// Requests `/status`, and then the jobs and the locks.
+/// Requests `/status`, and then the jobs, the locks and the shards.
 async fn ask_sidecar(address: &ApiAddress, timeout: Duration) -> anyhow::Result<StatusReport> {
     // Nothing acts on this answer, so a release need not wait for it.
     let answer = ask(address, Method::GET, "/status?valid_for=0s", timeout).await?;
@@ -22,9 +22,15 @@ async fn ask_sidecar(address: &ApiAddress, timeout: Duration) -> anyhow::Result<
         .with_context(|| format!("{address} did not answer with a sidecar's status"))?;
     // Locks on Leases need rights that most sidecars lack, and the API server records each refusal.
     let (uses_locks, is_lease) = (body.uses_locks, body.etcd.is_none() && body.lock.is_none());
-    let locks = OptionFuture::from((uses_locks || !is_lease).then(|| locks::of_sidecar(address, timeout)));
+    let locks = OptionFuture::from((uses_locks || !is_lease).then(|| locks::of_sidecar(address, "locks", timeout)));
     let (jobs, locks) = tokio::join!(jobs::of_sidecar(address, timeout), locks);
     let mut report = StatusReport { jobs, ..report(address, body) };
+    if locks.as_ref().is_some_and(Result::is_ok) {
+        let groups = locks::of_sidecar(address, "shards", timeout).await;
+        if uses_locks || groups.is_ok() {
+            report.add_groups(groups);
+        }
+    }
     // A failure is of no interest to those who use no locks.
     if let Some(locks) = locks.filter(|locks| uses_locks || locks.is_ok()) {
         report.add_locks(locks);
@@ -192,6 +198,7 @@ fn report(address: &ApiAddress, body: SidecarStatus) -> StatusReport {
         jobs: Vec::new(),
         locks: Vec::new(),
         locks_are_cut: false,
+        shards: Vec::new(),
     }
 }
 

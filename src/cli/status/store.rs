@@ -4,9 +4,12 @@ use super::list::ElectionList;
 use super::report::{ReportSource, StatusReport};
 use super::{Status, etcd, jobs, locks, record};
 use crate::election::WallTime;
+use crate::locks::{list_groups, list_holders};
 use crate::settings::StoreQuery;
 use crate::stores::clock;
-use crate::stores::contract::{ElectionState, LockState, StoreDescription, StoreError, Survey, SurveyScope};
+use crate::stores::contract::{
+    ClaimsUser, ElectionState, LockState, StoreDescription, StoreError, Survey, SurveyScope,
+};
 use crate::stores::formats::job::read_record;
 
 const MISSING: &str = "the store has no lock, candidate or job of this election; check --election, --namespace, --lock \
@@ -36,7 +39,13 @@ pub async fn read_status(query: &StoreQuery) -> Result<Status, StoreError> {
     });
     election.lock.as_ref().map_err(Clone::clone)?;
     let mut report = report(store, election, now);
-    report.add_locks(locks::of_store(&*query.store, *timeout).await);
+    let claims = query.store.claims(ClaimsUser::Reader);
+    let holders = list_holders(&*claims, None, *timeout).await;
+    // A store that has failed once would take as long again, and give the same note.
+    if holders.is_ok() {
+        report.add_groups(locks::of_store("shards", list_groups(&*claims, None, &[], *timeout).await));
+    }
+    report.add_locks(locks::of_store("locks", holders));
     // `bellwether lock` needs no candidate.
     if !report.locks.is_empty() {
         report.missing = false;

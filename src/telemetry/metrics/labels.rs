@@ -32,6 +32,10 @@ pub enum RequestPath {
     Locks,
     #[strum(serialize = "/locks/{name}")]
     Lock,
+    #[strum(serialize = "/shards")]
+    Groups,
+    #[strum(serialize = "/shards/{group}")]
+    Group,
     #[strum(serialize = "/livez")]
     Livez,
     #[strum(serialize = "/readyz")]
@@ -55,8 +59,8 @@ impl RequestPath {
             Self::Jobs => &["200", "503"],
             Self::Job => &["200", "400", "403", "404", "409", "503"],
             Self::JobEnd => &["200", "400", "403", "409", "503"],
-            // Most sidecars use no locks. Those that do have `bellwether_lock_replies_total`, which starts at zero.
-            Self::Locks | Self::Lock => &[],
+            // Most sidecars use no locks or shards. Those that do have metrics of their own, which start at zero.
+            Self::Locks | Self::Lock | Self::Groups | Self::Group => &[],
             Self::Livez => &["200", "503"],
             Self::Readyz => &["200", "503"],
             Self::Metrics => &["200"],
@@ -77,6 +81,9 @@ impl RequestPath {
         if path.starts_with("/locks/") {
             return Self::Lock;
         }
+        if path.starts_with("/shards/") {
+            return Self::Group;
+        }
         Self::VARIANTS.iter().copied().find(|each| each.as_str() == path).unwrap_or(Self::Other)
     }
 
@@ -85,10 +92,10 @@ impl RequestPath {
         Self::VARIANTS.iter().copied().filter(|each| *each != Self::Other)
     }
 
-    /// Whether it is about scheduled jobs or locks by name, not about the leader.
+    /// Whether it is about scheduled jobs, locks by name or shards, not about the leader.
     #[must_use]
     pub const fn waits_for_the_store(self) -> bool {
-        matches!(self, Self::Jobs | Self::Job | Self::JobEnd | Self::Locks | Self::Lock)
+        matches!(self, Self::Jobs | Self::Job | Self::JobEnd | Self::Locks | Self::Lock | Self::Groups | Self::Group)
     }
 }
 
@@ -100,6 +107,6 @@ pub enum PushKind {
     Events,
     /// A poll that waits for a change.
     Polls,
-    /// A request that waits for a lock by name.
+    /// A request that waits for a lock by name, or for a change of its shards.
     Locks,
 }

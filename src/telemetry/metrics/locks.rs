@@ -1,9 +1,9 @@
-//! Metrics of locks by name. They exist from the first request on, and no label has a lock's name.
+//! Metrics of locks by name and of shards. They exist from the first request on, and no label has a lock's name.
 
-use prometheus::{IntCounter, IntCounterVec, IntGauge};
+use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 
 use super::{MetricFactory, Metrics};
-use crate::locks::{Counts, LockNotice, Reply};
+use crate::locks::{Counts, GroupCounts, LockNotice, Reply};
 
 const RESULTS: [&str; 6] = ["granted", "held", "over", "released", "unknown", "refused"];
 const LOSSES: [&str; 4] = ["session_lost", "owner_silent", "claim_deleted", "not_rewritten"];
@@ -17,6 +17,9 @@ pub(super) struct LockMetrics {
     /// In the order of `LOSSES`.
     lost: [IntCounter; LOSSES.len()],
     failures: IntCounter,
+    shards: IntGaugeVec,
+    shards_held: IntGaugeVec,
+    shards_unowned: IntGaugeVec,
 }
 
 impl LockMetrics {
@@ -28,7 +31,7 @@ impl LockMetrics {
         )?;
         let lost = factory.counters(
             "bellwether_locks_lost_total",
-            "Locks by name that ended without a release by their owner, by the reason.",
+            "Locks by name and shards that ended without a release by their owner, by the reason.",
             &["reason"],
         )?;
         let series = |all: &IntCounterVec, value: &str| all.with_label_values(&[value]);
@@ -37,8 +40,21 @@ impl LockMetrics {
             waiting: factory.gauge("bellwether_locks_waiting", "Requests to take a lock that have no reply yet.")?,
             replies: RESULTS.map(|result| series(&replies, result)),
             lost: LOSSES.map(|reason| series(&lost, reason)),
-            failures: factory
-                .counter("bellwether_lock_store_failures_total", "Failed calls to the store for locks by name.")?,
+            failures: factory.counter(
+                "bellwether_lock_store_failures_total",
+                "Failed calls to the store for locks by name and shards.",
+            )?,
+            shards: factory.gauges("bellwether_shards", "How many shards a group has.", "group")?,
+            shards_held: factory.gauges(
+                "bellwether_shards_held",
+                "Shards that owners have through this sidecar.",
+                "group",
+            )?,
+            shards_unowned: factory.gauges(
+                "bellwether_shards_unowned",
+                "Shards that no member of the group has.",
+                "group",
+            )?,
         })
     }
 }
@@ -49,6 +65,20 @@ impl Metrics {
         let metrics = self.lock_metrics();
         metrics.held.set(counts.held.try_into().unwrap_or(i64::MAX));
         metrics.waiting.set(counts.waiting.try_into().unwrap_or(i64::MAX));
+    }
+
+    /// Replaces the series of all groups. Call this before a scrape.
+    pub fn set_group_counts(&self, groups: &[GroupCounts]) {
+        let set = |gauges: &IntGaugeVec, count: fn(&GroupCounts) -> Option<usize>| {
+            gauges.reset();
+            for (group, count) in groups.iter().filter_map(|it| Some((it.group.as_str(), count(it)?))) {
+                gauges.with_label_values(&[group]).set(count.try_into().unwrap_or(i64::MAX));
+            }
+        };
+        let metrics = self.lock_metrics();
+        set(&metrics.shards, |group| Some(group.of.into()));
+        set(&metrics.shards_held, |group| Some(group.held));
+        set(&metrics.shards_unowned, |group| group.unowned);
     }
 
     /// Counts the reply to a request about a lock.
@@ -72,10 +102,14 @@ impl Metrics {
         match notice {
             LockNotice::SessionLost(locks) => session_lost.inc_by((*locks).try_into().unwrap_or(u64::MAX)),
             LockNotice::OwnerSilent(_) => owner_silent.inc(),
+            LockNotice::MemberSilent(_, shards) => owner_silent.inc_by((*shards).try_into().unwrap_or(u64::MAX)),
             LockNotice::ClaimDeleted(_) => claim_deleted.inc(),
             LockNotice::NotRewritten(_) => not_rewritten.inc(),
             LockNotice::Failed(_) => failures.inc(),
-            LockNotice::SessionOpened(_) | LockNotice::PeerEnded(_) | LockNotice::NewServer(_) => {}
+            LockNotice::SessionOpened(_)
+            | LockNotice::PeerEnded(_)
+            | LockNotice::NewServer(_)
+            | LockNotice::MemberDelayed(..) => {}
         }
     }
 

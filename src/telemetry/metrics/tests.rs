@@ -8,7 +8,7 @@ use strum::VariantNames as _;
 
 use super::{ApiServerUse, Metrics};
 use crate::election::{CallErrorKind, Epoch, Identity, NotLeading, Timings, TimingsRequest, View};
-use crate::locks::Counts;
+use crate::locks::{Counts, GroupCounts, GroupName};
 use crate::once::{JobInterval, JobName, JobRecord, RunId, RunState};
 use crate::pod::KubernetesReport;
 
@@ -28,7 +28,7 @@ fn first_column(heading: &str) -> BTreeSet<&'static str> {
     rows(section).skip(1).flat_map(|row| row[0].split(", ")).collect()
 }
 
-/// A sidecar with the label, the leader port, locks and one job, after a scrape.
+/// A sidecar with the label, the leader port, locks, shards and one job, after a scrape.
 fn all_metrics() -> Metrics {
     let timings = Timings::new(TimingsRequest::default()).expect("the defaults are valid");
     let metrics = Metrics::new("web", &timings, ApiServerUse::Label).expect("the names differ");
@@ -49,6 +49,8 @@ fn all_metrics() -> Metrics {
     };
     metrics.observe_job(&JobName::parse("nightly").expect("the name is valid"), &record, None);
     metrics.set_lock_counts(Counts::default());
+    let group = GroupName::parse("tenants").expect("the name is valid");
+    metrics.set_group_counts(&[GroupCounts { group, of: 4, held: 1, unowned: Some(0) }]);
     metrics.observe_api_server(&KubernetesReport::PodReady(Some(true)));
     metrics.render(&View::starting(Epoch(0), now.wall), now).expect("the metrics can be written");
     metrics
@@ -76,7 +78,8 @@ fn the_pages_have_every_value_of_a_label() {
     words.extend(["Reasons not to lead", "etcd", "The API server"].into_iter().flat_map(first_column));
     // Users and clients choose these, or docs/openapi.yaml lists them.
     let is_free = |metric: &str, label: &str| {
-        matches!(label, "election" | "name" | "job_name" | "version") || metric == "bellwether_http_requests_total"
+        matches!(label, "election" | "name" | "job_name" | "group" | "version")
+            || metric == "bellwether_http_requests_total"
     };
     for family in all_metrics().registry.gather() {
         let labels = family.get_metric().iter().flat_map(prometheus::proto::Metric::get_label);

@@ -1,4 +1,4 @@
-//! Log lines about locks by name. Clients can cause thousands of notices a second, so the lines of each kind are limited.
+//! Log lines about locks by name and shards. Clients can cause thousands of notices a second, so the lines are limited.
 
 use std::collections::HashMap;
 use std::mem::{Discriminant, discriminant};
@@ -7,7 +7,7 @@ use tracing::{debug, info, warn};
 
 use super::FAULT_LOG_INTERVAL;
 use crate::election::Instant;
-use crate::locks::{LockNotice, Slot};
+use crate::locks::{LockNotice, Slot, Space};
 use crate::stores::input::{HumanDuration, printable};
 
 /// How many lines of one kind are written in a [`FAULT_LOG_INTERVAL`]. They show examples, and the metrics count all.
@@ -50,8 +50,11 @@ impl LockReporter {
 }
 
 fn log(notice: &LockNotice, left_out: Option<u64>) {
-    let lost =
-        |slot: &Slot, why: &str| warn!(name = printable(slot.name.as_str()), index = slot.index, left_out, "{why}");
+    let lost = |Slot { name, index }: &Slot, why: &str| match (name.space(), printable(name.as_str())) {
+        (Space::Locks, name) => warn!(name, index, left_out, "{why}"),
+        (Space::Members, group) => warn!(group, member = index, left_out, "{why}"),
+        (Space::Shards, group) => warn!(group, shard = index, left_out, "{why}"),
+    };
     match notice {
         LockNotice::SessionOpened(session) => info!(%session, left_out, "opened a session for locks by name"),
         LockNotice::SessionLost(0) => info!(left_out, "the session for locks by name has ended; it held no lock"),
@@ -76,6 +79,20 @@ fn log(notice: &LockNotice, left_out: Option<u64>) {
         LockNotice::NotRewritten(slot) => {
             lost(slot, "a lock is lost: it could not be written on the new server of PostgreSQL in time");
         }
+        LockNotice::MemberSilent(group, shards) => warn!(
+            group = printable(group.as_str()),
+            shards,
+            left_out,
+            "released the shards of an owner that has neither asked nor left in time; if it still works, it must ask \
+             more often or raise valid_for"
+        ),
+        LockNotice::MemberDelayed(group, delay) => warn!(
+            group = printable(group.as_str()),
+            left_out,
+            "owners here end soon after their start, so a new one gets no shards for {}; check whether the application \
+             crashes, or sends a new owner with each request",
+            HumanDuration(*delay)
+        ),
         LockNotice::Failed(error) => warn!(error = %printable(error), left_out, "a call for locks by name has failed"),
     }
 }

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::election::{Epoch, Identity, LEASE_TTL_MAX, LEASE_TTL_MIN};
-use crate::locks::{Claimant, LockName, SLOTS_MAX, SessionId, SessionRecord, Slot};
+use crate::locks::{Claimant, LockName, Purpose, SHARDS_MAX, SLOTS_MAX, SessionId, SessionRecord, Slot, Space};
 use crate::timestamps::{millis, timestamp, wall_time};
 
 /// It is raised whenever an older program would misread what a newer one writes.
@@ -33,6 +33,12 @@ struct ClaimJson {
     identity: String,
     epoch: u64,
     since: Timestamp,
+    /// Only a membership has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    of: Option<u16>,
+    /// Only a shard has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    member: Option<u16>,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -52,17 +58,39 @@ pub(crate) fn claim_json(slot: &Slot, by: &Claimant) -> String {
         identity: by.identity.to_string(),
         epoch: by.epoch.0,
         since: timestamp(by.since),
+        of: by.purpose.of(),
+        member: by.purpose.member(),
     };
     serde_json::to_string(&json).expect("numbers, texts and timestamps can be written")
 }
 
 pub(crate) fn read_claim(text: &[u8]) -> Result<(Slot, Claimant), Unreadable> {
     read(text, |json: ClaimJson| {
-        let slot =
-            Slot { name: LockName::parse(&json.name).ok()?, index: Some(json.index).filter(|it| *it < SLOTS_MAX)? };
+        let purpose = match (json.of, json.member) {
+            (None, None) => Purpose::Lock,
+            (Some(of @ 1..=SHARDS_MAX), None) => Purpose::Member { of },
+            (None, Some(member @ ..SLOTS_MAX)) => Purpose::Shard { member },
+            _ => return None,
+        };
         let (session, since) = (SessionId::parse(&json.session)?, wall_time(json.since)?);
-        Some((slot, Claimant { session, identity: Identity::new(&json.identity), epoch: Epoch(json.epoch), since }))
+        let by =
+            Claimant { session, identity: Identity::new(&json.identity), epoch: Epoch(json.epoch), since, purpose };
+        Some((slot_of(purpose.space(), &json.name, json.index)?, by))
     })
+}
+
+/// Checks the parts of a stored slot.
+pub(crate) fn slot_of(space: Space, name: &str, index: u16) -> Option<Slot> {
+    Some(Slot { name: LockName::parse(name).ok()?.in_space(space), index }).filter(|_| index < space.slots_max())
+}
+
+/// The [`short_hash`] of a name. No lock has a line break in its name, so none gets the hash of a group.
+pub(crate) fn name_hash(name: &LockName) -> String {
+    match name.space() {
+        Space::Locks => short_hash(name.as_str()),
+        Space::Members => short_hash(&format!("members\n{name}")),
+        Space::Shards => short_hash(&format!("shards\n{name}")),
+    }
 }
 
 pub(crate) fn session_json(session: &SessionRecord) -> String {

@@ -10,10 +10,11 @@ use serde_json::Value;
 
 use super::rows::{Row, server};
 use crate::election::{Revision, Server};
-use crate::formats::claim::{Unreadable, read, read_claim, read_session};
+use crate::formats::claim::{Unreadable, read, read_claim, read_session, slot_of};
 use crate::input::printable;
 use crate::locks::{
-    Answer, Claim, Failure, LockName, Operation, SLOTS_MAX, ServerRecord, SessionId, SessionRecord, Slot, WatchReport,
+    Answer, Claim, Failure, GroupName, LockName, Operation, ServerRecord, SessionId, SessionRecord, Slot, Space,
+    WatchReport,
 };
 use crate::records::{Lookup, Stored, Version};
 use crate::timestamps::{millis, timestamp};
@@ -24,6 +25,8 @@ pub(super) const LOCKS: &str = "/locks";
 pub(super) const SESSIONS: &str = "/sessions";
 /// The column `job` of the server row. No claim has it, because no name is empty.
 pub(super) const SERVER_JOB: &str = "/";
+/// The first word of the notification about a new member.
+const JOINED: &str = "joined";
 
 #[derive(Deserialize, Serialize)]
 struct ServerJson {
@@ -43,13 +46,27 @@ pub(super) fn server_json(record: &ServerRecord) -> String {
     serde_json::to_string(&json).expect("numbers and timestamps can be written")
 }
 
-pub(super) fn slot_job(slot: &Slot) -> String {
-    format!("{}/{}", slot.name, slot.index)
+/// What stands between the last slash of `job` and the index.
+const fn index_prefix(space: Space) -> &'static str {
+    match space {
+        Space::Locks => "",
+        Space::Members => "member-",
+        Space::Shards => "shard-",
+    }
 }
 
-fn slot_of(job: &str) -> Option<Slot> {
-    let (name, index) = job.rsplit_once('/')?;
-    Some(Slot { name: LockName::parse(name).ok()?, index: index.parse().ok().filter(|index| *index < SLOTS_MAX)? })
+/// The column `job` of a name's slots, without the index.
+pub(super) fn job_prefix(name: &LockName) -> String {
+    format!("{name}/{}", index_prefix(name.space()))
+}
+
+pub(super) fn slot_job(slot: &Slot) -> String {
+    format!("{}{}", job_prefix(&slot.name), slot.index)
+}
+
+fn slot_in(job: &str) -> Option<Slot> {
+    let (name, end) = job.rsplit_once('/')?;
+    Space::ALL.into_iter().find_map(|space| slot_of(space, name, end.strip_prefix(index_prefix(space))?.parse().ok()?))
 }
 
 pub(super) fn session_job(id: SessionId) -> String {
@@ -60,10 +77,17 @@ pub(super) fn release_payload(holder: &str, slot: &Slot) -> String {
     format!("{holder} {}", slot_job(slot))
 }
 
+pub(super) fn join_payload(group: &GroupName) -> String {
+    format!("{JOINED} {group}")
+}
+
 /// After a payload that cannot be read, waiters read again.
 pub(super) fn read_payload(payload: &str) -> WatchReport {
-    let released = |(holder, job)| Some(WatchReport::Released(slot_of(job)?, SessionId::parse(holder)));
-    payload.split_once(' ').and_then(released).unwrap_or(WatchReport::Began)
+    let report = |(first, rest)| match first {
+        JOINED => GroupName::parse(rest).ok().map(WatchReport::Joined),
+        holder => Some(WatchReport::Released(slot_in(rest)?, SessionId::parse(holder))),
+    };
+    payload.split_once(' ').and_then(report).unwrap_or(WatchReport::Began)
 }
 
 /// What the rows of an operation's statement mean.
@@ -74,10 +98,12 @@ pub(super) fn answer(operation: &Operation, server: Server, found: &[Value]) -> 
     Ok(match (operation, found.first()) {
         (Operation::Read { .. }, _) => Answer::Claims(rows.map(|row| claim(&row?)).collect::<Result<_, _>>()?),
         // A row that cannot be read blocks only its own name.
-        (Operation::ListClaims(_), _) => Answer::Claims(rows.filter_map(|row| claim(&row.ok()?).ok()).collect()),
+        (Operation::ListClaims(_) | Operation::ListSpace(_), _) => {
+            Answer::Claims(rows.filter_map(|row| claim(&row.ok()?).ok()).collect())
+        }
         (Operation::ListOwn(_), jobs) => {
             let jobs = jobs.and_then(Value::as_array).into_iter().flatten();
-            Answer::Slots(jobs.filter_map(|job| slot_of(job.as_str()?)).collect())
+            Answer::Slots(jobs.filter_map(|job| slot_in(job.as_str()?)).collect())
         }
         // No session is left out, because a missing one counts as ended.
         (Operation::ReadSession(_) | Operation::ListSessions, _) => {
@@ -86,9 +112,10 @@ pub(super) fn answer(operation: &Operation, server: Server, found: &[Value]) -> 
         (Operation::ReadServer, _) => {
             Answer::Server(Lookup { server, stored: rows.next().map(|row| server_record(&row?)).transpose()? })
         }
-        (Operation::Release(..) | Operation::EndSession(..), Some(holder)) => {
-            Answer::Deleted { was_wanted: holder.is_string() }
+        (Operation::Release(slot, _), Some(holder)) => {
+            Answer::Deleted { was_wanted: holder.is_string() && slot.name.space() == Space::Locks }
         }
+        (Operation::EndSession(..), Some(_)) => Answer::Deleted { was_wanted: false },
         // The core then reads the server row again, and creates it.
         (Operation::Claim(..), Some(Value::Bool(false))) => return Err(Failure::OtherServer),
         _ => match (operation, rows.next().transpose()?) {

@@ -3,11 +3,13 @@
 //! `$1` to `$3` are the key of a row, and `$4` and `$5` the server. A statement that locks the server row and a claim
 //! locks the server row first, so there is no deadlock.
 
-use super::claim_rows::{LOCKS, SERVER_JOB, SESSIONS, server_json, session_job, slot_job};
+use std::ops::Range;
+
+use super::claim_rows::{LOCKS, SERVER_JOB, SESSIONS, job_prefix, server_json, session_job, slot_job};
 use super::failure::TABLE;
 use super::rows::{IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING};
 use crate::formats::claim::{claim_json, session_json};
-use crate::locks::{Claim, Claimant, LISTED_MAX, LockName, Operation, ServerRecord, SessionId, Slot, StoreKind};
+use crate::locks::{Claim, Claimant, LISTED_MAX, LockName, Operation, ServerRecord, SessionId, Slot, Space, StoreKind};
 use crate::records::Version;
 
 const IN_ELECTION: &str = "r.namespace = $1 AND r.election = $2";
@@ -52,12 +54,20 @@ impl Statement {
             Operation::Claim(slot, by) => claim(slot, by),
             Operation::Release(slot, version) => delete(LOCKS, slot_job(slot), version),
             Operation::Rewrite(slot, version, claim) => rewrite(slot, version.as_ref(), claim),
-            Operation::Read { name, slots, waits } => read(name, *slots, *waits),
+            Operation::Read { name, slots, waits } => read(name, slots, *waits),
             Operation::ListOwn(session) => list_own(*session),
             Operation::ListClaims(except) => {
                 let except: Vec<_> = except.iter().map(SessionId::to_string).collect();
                 let others = "r.holder IS NOT NULL AND r.holder <> ALL (string_to_array($6, ' '))";
                 list(LOCKS, others, vec![except.join(" ")])
+            }
+            Operation::ListSpace(space) => {
+                let is_in_space = match space {
+                    Space::Locks => "r.holder IS NOT NULL AND NOT r.record ?| '{of,member}'",
+                    Space::Members => "r.record ? 'of'",
+                    Space::Shards => "r.record ? 'member'",
+                };
+                list(LOCKS, is_in_space, Vec::new())
             }
             Operation::OpenSession(id, record) => create(SESSIONS, session_job(*id), session_json(record)),
             Operation::RenewSession(id, version, record) => {
@@ -130,22 +140,24 @@ fn rewrite(slot: &Slot, version: Option<&Version>, claim: &Claim) -> Statement {
     Statement::new(LOCKS, slot_job(slot), &write, values).after(&lock_server_row)
 }
 
-/// The answer is the holder if a waiter has marked the row, and otherwise `true`.
+/// The answer is the holder if a waiter has marked the row or if it belongs to a group, and otherwise `true`.
 fn delete(part: &'static str, job: String, version: &Version) -> Statement {
     let commit = if part == LOCKS { COMMITS_AT_ONCE } else { "true" };
     let delete = format!(
         "DELETE FROM {TABLE} r USING s WHERE {IS_ROW} AND {IS_SERVER} AND r.uid::text = $6 AND r.version = $7::bigint
            AND {WAITS_BRIEFLY} AND {commit}
-         RETURNING CASE WHEN r.record ? 'wanted' THEN to_json(coalesce(r.holder, '')) ELSE 'true' END AS row"
+         RETURNING CASE WHEN r.record ?| '{{wanted,of,member}}' THEN to_json(coalesce(r.holder, '')) ELSE 'true' END AS row"
     );
     Statement::new(part, job, &delete, vec![version.uid.0.to_string(), version.number.0.to_string()])
 }
 
 /// A waiter gets only claims that have the mark. One that is released before it can be marked is left out, because no
 /// notification would follow. All waiters lock the rows in the same order.
-fn read(name: &LockName, slots: u16, waits: bool) -> Statement {
-    let is_slot = format!("{IN_ELECTION} AND r.job = ANY (ARRAY(SELECT $3 || '/' || generate_series(0, $6::int - 1)))");
-    let with = |found: &str| Statement::new(LOCKS, name.to_string(), found, vec![slots.to_string()]);
+fn read(name: &LockName, slots: &Range<u16>, waits: bool) -> Statement {
+    let is_slot = format!("{IN_ELECTION} AND r.job = ANY (ARRAY(SELECT $3 || generate_series($6::int, $7::int - 1)))");
+    let with = |found: &str| {
+        Statement::new(LOCKS, job_prefix(name), found, vec![slots.start.to_string(), slots.end.to_string()])
+    };
     if !waits {
         return with(&format!("SELECT to_json(r) AS row FROM {TABLE} r WHERE {is_slot}"));
     }
@@ -164,7 +176,7 @@ fn read(name: &LockName, slots: u16, waits: bool) -> Statement {
 
 /// Only the keys, because there can be many. Claims that the core has given up can come on top of those that it holds.
 fn list_own(session: SessionId) -> Statement {
-    let most = 2 * StoreKind::Postgres.held_max();
+    let most = 2 * (StoreKind::Postgres.held_max() + usize::from(StoreKind::Postgres.shards_max()));
     let select = format!(
         "SELECT to_json(ARRAY(SELECT job FROM {TABLE} r WHERE {IN_ELECTION} AND r.holder = $6 LIMIT {most})) AS row"
     );

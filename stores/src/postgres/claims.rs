@@ -10,7 +10,7 @@ use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use super::claim_rows::{LOCKS, answer, read_payload, release_payload};
+use super::claim_rows::{LOCKS, answer, join_payload, read_payload, release_payload};
 use super::claim_statements::Statement;
 use super::database::Database;
 use super::link::{IDLE_MAX, Link, Purpose};
@@ -24,7 +24,7 @@ use crate::input::HumanDuration;
 use crate::locks::{Answer, Call, Failure, Operation, StoreKind, Subject, WatchReport};
 use crate::random::random;
 
-/// How long the notification may delay the answer to a release. Waiters also read without one.
+/// How long the notification may delay the answer to a write. Waiters also read without one.
 const NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 /// The connections that only overlapping calls need are closed after so long. The application may need their places.
 const EXTRA_IDLE_MAX: Duration = Duration::from_secs(5);
@@ -37,7 +37,7 @@ pub(super) struct PostgresClaims {
     /// connection could wait for each other for ever.
     uses_pool: bool,
     listener: Listener,
-    /// Where releases of wanted claims are announced.
+    /// Where new members and the releases that others wait for are announced.
     channel: String,
 }
 
@@ -83,10 +83,11 @@ impl PostgresClaims {
         if server != call.server && *operation != Operation::ReadServer {
             return Err(Failure::OtherServer);
         }
+        let mut payload = None;
         match (operation, found.first()) {
-            (Operation::Release(slot, _), Some(Value::String(holder))) => {
-                let limit = rest(limit, began).min(NOTIFY_TIMEOUT);
-                link.notify(&self.channel, &release_payload(holder, slot), limit).await.ok();
+            (Operation::Release(slot, _), Some(Value::String(holder))) => payload = Some(release_payload(holder, slot)),
+            (Operation::Claim(slot, by), Some(Value::Object(_))) => {
+                payload = by.purpose.of().and(slot.name.group()).as_ref().map(join_payload);
             }
             // Each process begins with these two, and they rarely conflict. So only they look for the cause.
             (Operation::OpenSession(..) | Operation::WriteServer(..), None) => {
@@ -101,6 +102,9 @@ impl PostgresClaims {
                 }
             }
             _ => {}
+        }
+        if let Some(payload) = payload {
+            link.notify(&self.channel, &payload, rest(limit, began).min(NOTIFY_TIMEOUT)).await.ok();
         }
         answer(operation, server, &found)
     }

@@ -1,4 +1,4 @@
-//! Evidence for locks by name. Both parts run the shipped [`Locks`](bellwether_core::locks::Locks) against the core's
+//! Evidence for locks by name and shards. Both parts run the shipped [`Locks`](bellwether_core::locks::Locks) against the core's
 //! model of the stores. [`simulation`] plays long random runs, and [`search`] visits all states of short ones.
 
 #[cfg(test)]
@@ -49,6 +49,14 @@ pub enum Promise {
     NothingLeft,
     /// A process that is told to stop exits, but not while one of its answers is valid.
     Exits,
+    /// Owners with different values of `of` never have valid shards at the same time.
+    OneOf,
+    /// After the faults, each shard has an owner, and the members' counts differ by one at most.
+    Balance,
+    /// A balanced group writes nothing, and its metrics show no shard without an owner.
+    Calm,
+    /// A member that joins or leaves moves no more shards than it must. One that restarts every second moves none.
+    FewMoves,
     /// The code does not panic.
     NoPanic,
 }

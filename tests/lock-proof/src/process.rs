@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use bellwether_core::election::{ClockReading, Instant, WallTime};
 use bellwether_core::locks::{
-    LockEffect, LockEvent, LockSettings, Locks, Operation, REPLY_TIMEOUT, Reply, StoreKind, Subject, Ticket, Wish,
+    LockEffect, LockEvent, LockSettings, Locks, Operation, REPLY_TIMEOUT, Reply, ShardReply, ShardWish, StoreKind,
+    Subject, Ticket, Wish,
 };
 
 use crate::{Promise, Verdict, Violation};
@@ -48,7 +49,13 @@ pub(crate) struct Process {
     kind: StoreKind,
     calls: BTreeSet<Subject>,
     /// The open requests, and when their replies are due.
-    requests: BTreeMap<Ticket, (Wish, Instant)>,
+    requests: BTreeMap<Ticket, (Asked, Instant)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Asked {
+    Lock(Wish),
+    Shards(ShardWish),
 }
 
 impl Process {
@@ -88,6 +95,7 @@ impl Process {
                     Promise::FewCalls.unless(self.calls.insert(call.subject.clone()), || format!("second {call:?}"))?;
                 }
                 LockEffect::Reply(ticket, reply) => self.judge_reply(*ticket, reply)?,
+                LockEffect::ShardReply(ticket, reply) => self.judge_shard_reply(*ticket, reply)?,
                 LockEffect::Exit => {
                     Promise::OneReply.unless(self.requests.is_empty(), || format!("exit with {:?}", self.requests))?;
                 }
@@ -109,16 +117,23 @@ impl Process {
                     Wish::Take { wait, .. } => wait + REPLY_TIMEOUT,
                     Wish::Keep { .. } | Wish::Release => REPLY_TIMEOUT,
                 };
-                self.requests.insert(*ticket, (request.wish, now.after(limit)));
+                self.requests.insert(*ticket, (Asked::Lock(request.wish), now.after(limit)));
             }
-            LockEvent::Cancel(ticket, _) => drop(self.requests.remove(ticket)),
+            LockEvent::ShardRequest(ticket, request) => {
+                let limit = match request.wish {
+                    ShardWish::List(wish) => wish.wait + REPLY_TIMEOUT,
+                    ShardWish::Leave => Duration::ZERO,
+                };
+                self.requests.insert(*ticket, (Asked::Shards(request.wish), now.after(limit)));
+            }
+            LockEvent::Cancel(ticket, _) | LockEvent::CancelShards(ticket, _) => drop(self.requests.remove(ticket)),
             LockEvent::Answered(subject, _) => drop(self.calls.remove(subject)),
             LockEvent::Watch(_) | LockEvent::Stop => {}
         }
     }
 
     fn judge_reply(&mut self, ticket: Ticket, reply: &Reply) -> Verdict {
-        let wish = self.requests.remove(&ticket).map(|(wish, _)| wish);
+        let wish = if let Some((Asked::Lock(wish), _)) = self.requests.remove(&ticket) { Some(wish) } else { None };
         let fits = wish.is_some_and(|wish| match (wish, reply) {
             (Wish::Take { of, valid_for, .. }, Reply::Granted(grant)) => {
                 grant.index < of && (Duration::from_millis(1)..=valid_for).contains(&grant.valid_for)
@@ -133,5 +148,20 @@ impl Process {
             _ => false,
         });
         Promise::OneReply.unless(fits, || format!("{ticket:?} with {wish:?} gets {reply:?}"))
+    }
+
+    fn judge_shard_reply(&mut self, ticket: Ticket, reply: &ShardReply) -> Verdict {
+        let asked = self.requests.remove(&ticket).map(|(asked, _)| asked);
+        let fits = match (asked, reply) {
+            (Some(Asked::Shards(ShardWish::List(wish))), ShardReply::Listed(list)) => {
+                list.shards.iter().all(|(index, _)| *index < wish.of)
+                    && (Duration::from_millis(1)..=wish.valid_for).contains(&list.valid_for)
+            }
+            (Some(Asked::Shards(ShardWish::List(wish))), ShardReply::OtherOf(of)) => *of != wish.of,
+            (Some(Asked::Shards(ShardWish::List(_))), ShardReply::Unknown(_))
+            | (Some(Asked::Shards(_)), ShardReply::Left) => true,
+            _ => false,
+        };
+        Promise::OneReply.unless(fits, || format!("{ticket:?} with {asked:?} gets {reply:?}"))
     }
 }

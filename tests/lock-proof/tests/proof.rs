@@ -10,7 +10,7 @@ fn soak_round() -> Option<u64> {
 }
 
 fn play(kind: StoreKind, seed: u64, tally: &mut Tally) {
-    let verdict = Run { kind, seed, control: None }.play(tally);
+    let verdict = Run { kind, has_shards: false, seed, control: None }.play(tally);
     let (name, _) = STORES.into_iter().find(|(_, its)| *its == kind).expect("all stores are listed");
     assert_eq!(verdict, Ok(()), "all events: make simulate-locks LOCK={name} SEED={seed}");
 }
@@ -31,6 +31,20 @@ fn no_simulated_run_breaks_a_promise() {
         "locks of silent owners released",
         "sessions ended by others",
     ] {
+        assert!(tally.contains_key(what), "the runs have no {what}");
+    }
+}
+
+#[test]
+fn no_simulated_run_with_shards_breaks_a_promise() {
+    let mut tally = Tally::new();
+    for (name, kind) in STORES {
+        for seed in soak_round().map_or(0..10, |round| round * 200..(round + 1) * 200) {
+            let verdict = Run { kind, has_shards: true, seed, control: None }.play(&mut tally);
+            assert_eq!(verdict, Ok(()), "all events: make simulate-locks LOCK={name} SEED={seed} ARGS=--shards");
+        }
+    }
+    for what in ["frozen workers", "members delayed", "other values of `of` refused", "silent members ended"] {
         assert!(tally.contains_key(what), "the runs have no {what}");
     }
 }
@@ -57,7 +71,8 @@ fn no_state_within_the_bounds_breaks_a_promise() {
 
 #[cfg(feature = "sabotage")]
 mod controls {
-    use lock_proof::simulation::CONTROLS;
+    use bellwether_core::protections::Protection;
+    use lock_proof::simulation::{CONTROLS, SHARD_CONTROLS};
     use lock_proof::{Promise, Violation};
 
     use super::*;
@@ -65,17 +80,23 @@ mod controls {
     fn is_unsafe(violation: &Violation) -> bool {
         matches!(
             violation.promise,
-            Promise::OneHolder | Promise::TermsGrow | Promise::NoOldTermWritten | Promise::DeletionNoticed
+            Promise::OneHolder
+                | Promise::OneOf
+                | Promise::TermsGrow
+                | Promise::NoOldTermWritten
+                | Promise::DeletionNoticed
         )
     }
 
     #[test]
     fn the_simulation_finds_each_missing_protection() {
-        for (control, kind, first) in CONTROLS {
+        let all = CONTROLS.map(|it| (it, false)).into_iter().chain(SHARD_CONTROLS.map(|it| (it, true)));
+        for ((control, kind, first), has_shards) in all {
             // Its seed comes first, to save time. After a change of the core, another one may have to show it.
             let found = (first..first + 2000).find(|&seed| {
-                let verdict = Run { kind, seed, control: Some(control) }.play(&mut Tally::new());
-                verdict.is_err_and(|violation| is_unsafe(&violation))
+                let verdict = Run { kind, has_shards, seed, control: Some(control) }.play(&mut Tally::new());
+                let is_for_moves = control == Protection::NoRestartDelay;
+                verdict.is_err_and(|it| if is_for_moves { it.promise == Promise::FewMoves } else { is_unsafe(&it) })
             });
             println!("{control:?}: seed {found:?}");
             assert!(found.is_some(), "{control:?}");

@@ -8,7 +8,7 @@ use bellwether::records::Version;
 use bellwether::stores::contract::{Claims, ClaimsUser};
 use bellwether::stores::settings::parse_store;
 use bellwether_core::locks::{
-    Answer, Call, Claim, Claimant, Failure, LockName, Operation, ServerRecord, SessionId, Slot, Subject,
+    Answer, Call, Claim, Claimant, Failure, LockName, Operation, Purpose, ServerRecord, SessionId, Slot, Subject,
 };
 use support::postgres::{DATABASE, PASSWORD, Postgres};
 
@@ -29,7 +29,7 @@ fn slot(name: &str) -> Slot {
 
 fn claimant() -> Claimant {
     let since = WallTime::from_unix_nanos(0);
-    Claimant { session: SessionId(1), identity: Identity::new("web-0"), epoch: Epoch(0), since }
+    Claimant { session: SessionId(1), identity: Identity::new("web-0"), epoch: Epoch(0), since, purpose: Purpose::Lock }
 }
 
 impl Locks {
@@ -89,7 +89,7 @@ async fn a_write_passes_only_while_its_lock_is_held_and_delays_only_that_lock() 
     locks.claim("export").await?;
     assert_eq!(postgres.sql(connections)?, before, "the connection stays");
     // Neither a waiter nor a holder on a new server waits for the transaction.
-    let read = locks.call(Operation::Read { name: slot("import").name, slots: 1, waits: true }).await;
+    let read = locks.call(Operation::Read { name: slot("import").name, slots: 0..1, waits: true }).await;
     assert!(matches!(&read, Ok(Answer::Claims(claims)) if claims.len() == 1), "{read:?}");
     locks.open_on(Server::ONLY).await?;
     let again = locks.call(Operation::Rewrite(slot("import"), Some(version), Claim { by: claimant(), token })).await;

@@ -12,8 +12,8 @@ use bellwether::records::{Stored, Version};
 use bellwether::stores::contract::{Claims, ClaimsUser};
 use bellwether::stores::settings::parse_store;
 use bellwether_core::locks::{
-    Answer, Call, Claim, Claimant, Failure, LockName, Operation, ServerRecord, SessionId, SessionRecord, Slot,
-    StoreKind, Subject, WatchReport,
+    Answer, Call, Claim, Claimant, Failure, GroupName, LockName, Operation, Purpose, SLOTS_MAX, ServerRecord,
+    SessionId, SessionRecord, Slot, Space, StoreKind, Subject, WatchReport,
 };
 use futures_util::StreamExt as _;
 use futures_util::future::{join_all, try_join_all};
@@ -55,7 +55,7 @@ impl Client {
 
     async fn of(claims: Arc<dyn Claims>, id: i64) -> Result<Self> {
         let (identity, since) = (Identity::new(&format!("replica-{id}")), WallTime::from_unix_nanos(1 << 60));
-        let by = Claimant { session: SessionId(id), identity, epoch: Epoch(3), since };
+        let by = Claimant { session: SessionId(id), identity, epoch: Epoch(3), since, purpose: Purpose::Lock };
         let mut client = Self { claims, server: Server::ONLY, by, session: Version::numbered(Revision(0)) };
         if client.claims.kind() == StoreKind::Postgres {
             let Answer::Server(found) = client.call(Operation::ReadServer).await? else { bail!("no server") };
@@ -76,7 +76,7 @@ impl Client {
 
     async fn try_on(&self, server: Server, operation: Operation) -> Result<Answer, Failure> {
         let subject = match &operation {
-            Operation::Claim(slot, _) | Operation::Release(slot, _) => Subject::Name(slot.name.clone()),
+            Operation::Claim(slot, _) | Operation::Release(slot, _) => Subject::Name(slot.clone()),
             _ => Subject::Session,
         };
         self.claims.call(Call { subject, server, operation }, PATIENCE).await
@@ -94,10 +94,14 @@ impl Client {
     }
 
     async fn try_claim(&self, slot: &Slot) -> Result<Option<Stored<Claim>>> {
-        match self.call(Operation::Claim(slot.clone(), self.by.clone())).await? {
-            Answer::Claimed(version, token) => {
-                Ok(Some(Stored { version, content: Claim { by: self.by.clone(), token } }))
-            }
+        let purpose = match slot.name.space() {
+            Space::Locks => Purpose::Lock,
+            Space::Members => Purpose::Member { of: 256 },
+            Space::Shards => Purpose::Shard { member: 5 },
+        };
+        let by = Claimant { purpose, ..self.by.clone() };
+        match self.call(Operation::Claim(slot.clone(), by.clone())).await? {
+            Answer::Claimed(version, token) => Ok(Some(Stored { version, content: Claim { by, token } })),
             Answer::Conflict => Ok(None),
             other => bail!("{other:?}"),
         }
@@ -118,7 +122,7 @@ impl Client {
     }
 
     async fn read(&self, name: &LockName, slots: u16) -> Result<Vec<(Slot, Stored<Claim>)>> {
-        self.claims(Operation::Read { name: name.clone(), slots, waits: true }).await
+        self.claims(Operation::Read { name: name.clone(), slots: 0..slots, waits: true }).await
     }
 }
 
@@ -139,6 +143,7 @@ async fn check_clients(a: Client, b: Client, of_other_election: Client) -> Resul
     calls_that_are_sent_together_have_their_own_answers(&a, &b).await?;
     releases_are_reported(&a, &b).await?;
     names_stay_distinct(&a, &b, &of_other_election).await?;
+    members_and_shards_are_no_locks_and_are_always_reported(&a, &b).await?;
     if a.claims.kind() == StoreKind::Postgres {
         claims_are_written_again_and_only_on_their_server(&a, &b).await?;
     }
@@ -171,7 +176,7 @@ async fn calls_that_are_sent_together_have_their_own_answers(a: &Client, b: &Cli
     let slots: Vec<_> = (0..a.claims.kind().calls_max()).map(|at| slot(&format!("together-{at:02}"), 0)).collect();
     let together = async |operation: &dyn Fn(usize, Slot) -> Operation| {
         let call = |(at, slot): (_, &Slot)| Call {
-            subject: Subject::Name(slot.name.clone()),
+            subject: Subject::Name(slot.clone()),
             server: a.server,
             operation: operation(at, slot.clone()),
         };
@@ -269,6 +274,37 @@ async fn names_stay_distinct(a: &Client, b: &Client, of_other_election: &Client)
     Ok(())
 }
 
+async fn members_and_shards_are_no_locks_and_are_always_reported(a: &Client, b: &Client) -> Result<()> {
+    let (group, mut watch) = (GroupName::parse("g/é 1").expect("it is valid"), b.claims.watch());
+    ensure!(timeout(PATIENCE, watch.next()).await? == Some(WatchReport::Began));
+    let read = async |name, slots| b.claims(Operation::Read { name, slots, waits: false }).await;
+    ensure!(read(group.members(), 0..SLOTS_MAX).await?.is_empty() && read(group.shards(), 0..1).await?.is_empty());
+    let last = a.claims.kind().shards_max() - 1;
+    let slots = [slot("g/é 1", 7), group.members().slot(7), group.shards().slot(7), group.shards().slot(last)];
+    let mut claims = Vec::new();
+    for slot in &slots {
+        claims.push((slot.clone(), a.claim(slot).await?));
+    }
+    for (space, its) in [(Space::Locks, 0..1), (Space::Members, 1..2), (Space::Shards, 2..4)] {
+        ensure!(b.claims(Operation::ListSpace(space)).await? == claims[its], "{space:?}");
+    }
+    ensure!(b.claims(Operation::ListClaims(Vec::new())).await? == claims);
+    ensure!(read(group.members(), 0..SLOTS_MAX).await? == claims[1..2]);
+    for (range, its) in [(0..7, 2..2), (7..8, 2..3), (0..SLOTS_MAX, 2..3), (last + 1 - SLOTS_MAX..last + 1, 3..4)] {
+        ensure!(read(group.shards(), range.clone()).await? == claims[its], "{range:?}");
+    }
+    let Answer::Slots(own) = a.call(Operation::ListOwn(a.by.session)).await? else { bail!("no slots") };
+    ensure!(own.into_iter().collect::<BTreeSet<_>>() == slots.into());
+    ensure!(timeout(PATIENCE, watch.next()).await? == Some(WatchReport::Joined(group)));
+    for (slot, claim) in &claims[1..] {
+        ensure!(a.release(slot, claim).await?);
+        let report = timeout(PATIENCE, watch.next()).await?;
+        ensure!(matches!(&report, Some(WatchReport::Released(released, _)) if released == slot), "{report:?}");
+    }
+    ensure!(a.release(&claims[0].0, &claims[0].1).await?);
+    Ok(())
+}
+
 async fn claims_are_written_again_and_only_on_their_server(a: &Client, b: &Client) -> Result<()> {
     let (slot, other) = (slot("carried", 0), Server { timeline: 7, ..a.server });
     let first = a.claim(&slot).await?;
@@ -278,7 +314,7 @@ async fn claims_are_written_again_and_only_on_their_server(a: &Client, b: &Clien
         rewrite(Some(&first.version)),
         Operation::Claim(self::slot("elsewhere", 0), a.by.clone()),
         Operation::Release(slot.clone(), first.version.clone()),
-        Operation::Read { name: slot.name.clone(), slots: 1, waits: false },
+        Operation::Read { name: slot.name.clone(), slots: 0..1, waits: false },
         Operation::ReadSession(a.by.session),
         Operation::EndSession(a.by.session, a.session.clone()),
     ] {

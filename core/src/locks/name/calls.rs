@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{HeldRecord, Hold, Name, SlotState};
 use crate::election::{ClockReading, Instant, Revision};
-use crate::locks::calls::{Answer, Claim, Claimant, Failure, Operation, Subject};
+use crate::locks::calls::{Answer, Claim, Claimant, Failure, Operation, Purpose, Subject};
 use crate::locks::context::Context;
 use crate::locks::ids::{SessionId, Slot};
 use crate::locks::messages::{LockNotice, Reply};
@@ -33,6 +33,7 @@ pub(super) enum Step {
     Claim {
         index: u16,
         floor: Revision,
+        purpose: Purpose,
     },
     Release(u16),
     Rewrite(u16),
@@ -60,7 +61,10 @@ impl Name {
             (None, Some(index)) => (now.boot, Step::Rewrite(index)),
             (None, None) if !cx.session.server.allows_claims() => return None,
             (None, None) => match self.free_slot() {
-                Some(index) => (self.line.claim_at, Step::Claim { index, floor: cx.highest_token }),
+                Some(index) => {
+                    let purpose = self.wanted_for.unwrap_or(Purpose::Lock);
+                    (self.line.claim_at, Step::Claim { index, floor: cx.highest_token, purpose })
+                }
                 None => (self.next_poll(cx)?, read),
             },
         };
@@ -69,7 +73,7 @@ impl Name {
 
     /// The lowest slot that may be free, if a request can use it.
     fn free_slot(&self) -> Option<u16> {
-        let of = self.waiters.iter().map(|waiter| waiter.of).max()?;
+        let of = self.waiters.iter().map(|waiter| waiter.of).max().or(self.wanted_for.map(|_| 1))?;
         (0..of).find(|index| self.slots.get(usize::from(*index)).is_none_or(|(known, _)| known != index))
     }
 
@@ -85,17 +89,20 @@ impl Name {
     pub(in crate::locks) fn send(&mut self, now: ClockReading, cx: &mut Context) {
         let due = self.next_call(now, cx).filter(|(at, _)| *at <= now.boot);
         let (Some((_, step)), Some(session)) = (due, cx.session.id()) else { return };
-        let by = |since| Claimant { session, identity: cx.settings.identity.clone(), epoch: cx.settings.epoch, since };
+        let (identity, epoch) = (&cx.settings.identity, cx.settings.epoch);
+        let by = |since, purpose| Claimant { session, identity: identity.clone(), epoch, since, purpose };
         let operation = match step {
             Step::Read { slots, .. } => {
                 self.must_read = false;
-                Operation::Read { name: self.key.clone(), slots, waits: self.waits(now.boot) }
+                let slots = self.key.index..self.key.index + slots;
+                Operation::Read { name: self.key.name.clone(), slots, waits: self.waits(now.boot) }
             }
-            Step::Claim { index, .. } => Operation::Claim(self.slot(index), by(now.wall)),
+            Step::Claim { index, purpose, .. } => Operation::Claim(self.slot(index), by(now.wall, purpose)),
             Step::Release(index) | Step::Rewrite(index) => match self.get(index) {
                 Some(SlotState::Unused { version, .. }) => Operation::Release(self.slot(index), version.clone()),
-                Some(SlotState::Held(Hold { record: HeldRecord::Old { found, .. }, token, since, .. })) => {
-                    Operation::Rewrite(self.slot(index), found.clone(), Claim { by: by(*since), token: *token })
+                Some(SlotState::Held(hold @ Hold { record: HeldRecord::Old { found, .. }, .. })) => {
+                    let claim = Claim { by: by(hold.since, hold.purpose()), token: hold.token };
+                    Operation::Rewrite(self.slot(index), found.clone(), claim)
                 }
                 state => unreachable!("{step:?} is not for {state:?}"),
             },
@@ -115,13 +122,17 @@ impl Name {
                 self.last_read = Some(sent);
                 self.on_read(now.boot, cx, slots, found);
             }
-            (Step::Claim { index, floor }, Ok(Answer::Claimed(version, token))) => {
+            (Step::Claim { index, floor, purpose }, Ok(Answer::Claimed(version, token))) => {
                 if token <= floor {
                     self.reply_to_all(cx, &Reply::Refused(TERMS_WENT_BACK.into()));
                 }
                 cx.highest_token = cx.highest_token.max(token);
                 self.line.move_to_end(session);
-                self.grant(now, cx, index, version, token);
+                if purpose == Purpose::Lock {
+                    self.grant(now, cx, index, version, token);
+                } else {
+                    self.grant_to_group(now, cx, purpose, version, token);
+                }
             }
             // A lock whose old right has ended is gone by now: `expire` has run.
             (Step::Rewrite(index), Ok(Answer::Written(version))) => match self.hold_mut(|its, _| its == index) {
@@ -153,12 +164,12 @@ impl Name {
     }
 
     fn on_read(&mut self, now: Instant, cx: &mut Context, slots: u16, found: Vec<(Slot, Stored<Claim>)>) {
-        if found.is_empty() && !self.waiters.is_empty() && cx.settings.kind.ends_sessions() {
+        if found.is_empty() && self.is_wanted() && cx.settings.kind.ends_sessions() {
             // A claim also fails if its lease was revoked.
             cx.session.renew_early();
         }
-        let mut found: BTreeMap<_, _> = found.into_iter().map(|(slot, claim)| (slot.index, claim)).collect();
-        let name = &self.key;
+        let Slot { name, index: first } = &self.key;
+        let mut found: BTreeMap<_, _> = found.into_iter().map(|(slot, claim)| (slot.index - first, claim)).collect();
         self.slots.retain_mut(|(index, state)| {
             let version = found.get(index).map(|claim| &claim.version);
             let stays = match state {
@@ -168,7 +179,7 @@ impl Name {
                     true
                 }
                 SlotState::Held(Hold { record: HeldRecord::Written(own), .. }) if version != Some(own) => {
-                    cx.tell(LockNotice::ClaimDeleted(Slot { name: name.clone(), index: *index }));
+                    cx.tell(LockNotice::ClaimDeleted(name.slot(first + *index)));
                     false
                 }
                 SlotState::Held(_) => true,
@@ -190,6 +201,8 @@ impl Name {
                 let state = SlotState::of_record(cx, claim);
                 if let SlotState::Foreign { session, .. } = state {
                     self.line.on_other_holder(session);
+                    // One read of the group replaces the polls of all its names.
+                    self.wanted_for = None;
                 }
                 self.set(index, Some(state));
             }

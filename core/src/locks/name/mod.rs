@@ -1,7 +1,10 @@
 //! One name in one process: its owners, its waiters, and what is known of its records. It has one open call at most, so
 //! each answer is newer than all earlier ones.
+//!
+//! Each membership and each shard is a name of its own with one slot, so that their calls run side by side.
 
 mod calls;
+mod for_group;
 mod line;
 mod requests;
 
@@ -9,10 +12,11 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use self::calls::OpenCall;
+pub(super) use self::for_group::Progress;
 use self::line::Line;
-use super::calls::{Claim, Subject};
+use super::calls::{Claim, Purpose, Subject};
 use super::context::Context;
-use super::ids::{LockName, Owner, SessionId, Slot, Ticket};
+use super::ids::{Owner, SessionId, Slot, Ticket};
 use super::messages::{LockNotice, REPLY_TIMEOUT, Reply};
 use super::peers::Standing;
 use crate::election::{ClockReading, Identity, Instant, Revision, Until, WallTime};
@@ -21,13 +25,16 @@ use crate::records::{Stored, Version};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Name {
-    key: LockName,
+    /// The first slot. All indexes here count from it.
+    key: Slot,
     /// Sorted by index. A slot that is not here may be free. A map would take ten times the memory for one slot.
     slots: Vec<(u16, SlotState)>,
     /// How many slots a read covers.
     width: u16,
     /// Oldest first.
     waiters: VecDeque<Waiter>,
+    /// What a group wants the slot for, until it is claimed or found taken.
+    wanted_for: Option<Purpose>,
     /// Requests that are answered when their slot's record is deleted, or at this time.
     releases: Vec<(Ticket, u16, Instant)>,
     call: Option<OpenCall>,
@@ -56,13 +63,26 @@ enum SlotState {
     },
 }
 
-/// A lock of an owner.
+/// A claim that this process has seen succeed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Hold {
-    owner: Owner,
+    user: User,
     token: Revision,
     since: WallTime,
     record: HeldRecord,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum User {
+    Owner(Tenure),
+    /// The group gives the answers, and says when to release.
+    Group(Purpose),
+}
+
+/// How long an owner has its lock.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Tenure {
+    owner: Owner,
     /// When the last valid answer ends.
     promised_until: Instant,
     /// When the lock is released if its owner stays silent.
@@ -90,12 +110,13 @@ struct Waiter {
 }
 
 impl Name {
-    pub(super) const fn new(key: LockName, now: Instant) -> Self {
+    pub(super) const fn new(key: Slot, now: Instant) -> Self {
         Self {
             key,
             slots: Vec::new(),
             width: 1,
             waiters: VecDeque::new(),
+            wanted_for: None,
             releases: Vec::new(),
             call: None,
             pause_until: now,
@@ -116,7 +137,7 @@ impl Name {
     /// Ends the locks whose time is over. It must run before any other step.
     pub(super) fn expire(&mut self, now: ClockReading, cx: &mut Context) {
         let notice = |(index, state): &(u16, SlotState)| match state {
-            SlotState::Held(hold) if now.boot >= hold.kept_until => {
+            SlotState::Held(hold) if hold.kept_until().is_some_and(|at| now.boot >= at) => {
                 Some((*index, LockNotice::OwnerSilent(self.slot(*index))))
             }
             SlotState::Held(Hold { record: HeldRecord::Old { until, .. }, .. }) if until.passed(now) => {
@@ -152,7 +173,7 @@ impl Name {
         let subject = Subject::Name(self.key.clone());
         let call_at = cx.queue_if_due(now.boot, &subject, self.next_call(now, cx).map(|(at, _)| at));
         let has_work = self.slots.iter().any(|(_, state)| !matches!(state, SlotState::Foreign { .. }));
-        let is_busy = has_work || awaits_peer || self.must_read || self.call.is_some() || !self.waiters.is_empty();
+        let is_busy = has_work || awaits_peer || self.must_read || self.call.is_some() || self.is_wanted();
         let forget_at = Some(self.line.keep_until).filter(|at| !is_busy && cx.is_running() && now.boot < *at);
         cx.schedule.wake(subject, self.deadlines().filter(|at| *at > now.boot).chain(call_at).chain(forget_at).min());
         is_busy || forget_at.is_some()
@@ -160,10 +181,10 @@ impl Name {
 
     fn deadlines(&self) -> impl Iterator<Item = Instant> {
         let holds = self.slots.iter().flat_map(|(_, state)| match state {
-            SlotState::Held(Hold { kept_until, record: HeldRecord::Old { until, .. }, .. }) => {
-                [Some(*kept_until), Some(until.boot())]
+            SlotState::Held(hold @ Hold { record: HeldRecord::Old { until, .. }, .. }) => {
+                [hold.kept_until(), Some(until.boot())]
             }
-            SlotState::Held(hold) => [Some(hold.kept_until), None],
+            SlotState::Held(hold) => [hold.kept_until(), None],
             SlotState::Foreign { .. } | SlotState::Unused { .. } => [None, None],
         });
         let waiters = self.waiters.iter().flat_map(|waiter| [waiter.deadline, waiter.deadline.after(REPLY_TIMEOUT)]);
@@ -269,6 +290,10 @@ impl Name {
         self.set(index, unused);
     }
 
+    fn is_wanted(&self) -> bool {
+        !self.waiters.is_empty() || self.wanted_for.is_some()
+    }
+
     /// Whether a request is still within its `wait`.
     fn waits(&self, now: Instant) -> bool {
         self.waiters.iter().any(|waiter| now < waiter.deadline)
@@ -286,8 +311,8 @@ impl Name {
         self.foreign(of).next().is_some()
     }
 
-    fn slot(&self, index: u16) -> Slot {
-        Slot { name: self.key.clone(), index }
+    pub(super) fn slot(&self, index: u16) -> Slot {
+        self.key.name.slot(self.key.index + index)
     }
 
     fn get(&self, index: u16) -> Option<&SlotState> {
@@ -312,6 +337,25 @@ impl Name {
             }
             (Err(_), None) => {}
         }
+    }
+}
+
+impl Hold {
+    const fn kept_until(&self) -> Option<Instant> {
+        if let User::Owner(tenure) = &self.user { Some(tenure.kept_until) } else { None }
+    }
+
+    /// For how long an answer about it may be valid.
+    fn right(&self, now: ClockReading, cx: &Context) -> Duration {
+        let until = match self.record {
+            HeldRecord::Written(_) => cx.session.until(),
+            HeldRecord::Old { until, .. } => Some(until),
+        };
+        until.map_or(Duration::ZERO, |until| until.remaining(now))
+    }
+
+    const fn purpose(&self) -> Purpose {
+        if let User::Group(purpose) = self.user { purpose } else { Purpose::Lock }
     }
 }
 

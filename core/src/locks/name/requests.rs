@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{HeldRecord, Hold, Name, SlotState, Waiter};
+use super::{HeldRecord, Hold, Name, SlotState, Tenure, User, Waiter};
 use crate::election::{ClockReading, Instant, Revision, Term};
 use crate::locks::context::Context;
 use crate::locks::ids::{Owner, Ticket};
@@ -24,7 +24,7 @@ impl Name {
             // Otherwise each such request would make the process read the sessions that hold the other slots.
             self.slots.retain(|(_, state)| !matches!(state, SlotState::Foreign { .. }));
         }
-        let reply = match (wish, self.hold_mut(|_, hold| hold.owner == owner)) {
+        let reply = match (wish, self.hold_mut(|_, hold| hold.belongs_to(&owner))) {
             (Wish::Release, held) => {
                 let held = held.map(|(index, _)| index);
                 return self.release(now.boot, cx, ticket, &owner, held);
@@ -69,14 +69,17 @@ impl Name {
     pub(in crate::locks) fn on_stop(&mut self, cx: &mut Context) {
         self.reply_to_all(cx, &Reply::Unknown(Doubt::Stopping));
         for (_, state) in &mut self.slots {
-            if let SlotState::Held(hold) = state {
-                hold.kept_until = hold.promised_until;
+            if let SlotState::Held(Hold { user: User::Owner(tenure), .. }) = state {
+                tenure.kept_until = tenure.promised_until;
             }
         }
     }
 
     pub(in crate::locks) fn reply_to_all(&mut self, cx: &mut Context, reply: &Reply) {
         self.reply_to_waiters(cx, |_| Some(reply.clone()));
+        if let (Some(_), Reply::Refused(why)) = (self.wanted_for.take(), reply) {
+            cx.group_news.push_back((self.key.clone(), Some(why.clone())));
+        }
     }
 
     fn reply_to_waiters(&mut self, cx: &mut Context, reply: impl Fn(&Waiter) -> Option<Reply>) {
@@ -89,10 +92,10 @@ impl Name {
         let Some(owner) = first.map(|waiter| waiter.owner.clone()) else {
             return self.set(index, Some(SlotState::Unused { version, was_held: false }));
         };
-        let (record, at) = (HeldRecord::Written(version), now.boot);
-        let mut hold = Hold { owner, token, since: now.wall, record, promised_until: at, kept_until: at };
+        let user = User::Owner(Tenure { owner, promised_until: now.boot, kept_until: now.boot });
+        let mut hold = Hold { user, token, since: now.wall, record: HeldRecord::Written(version) };
         self.waiters.retain(|waiter| {
-            let is_owner = waiter.owner == hold.owner;
+            let is_owner = hold.belongs_to(&waiter.owner);
             if is_owner {
                 let reply = hold.answer(now, cx, index, waiter.arrived, waiter.valid_for);
                 cx.reply(waiter.ticket, reply);
@@ -143,20 +146,21 @@ impl Name {
 }
 
 impl Hold {
+    fn belongs_to(&self, owner: &Owner) -> bool {
+        matches!(&self.user, User::Owner(tenure) if tenure.owner == *owner)
+    }
+
     /// Keeps the lock for `valid_for`, and promises as much of that as the right allows.
     fn answer(&mut self, now: ClockReading, cx: &Context, index: u16, arrived: Instant, valid_for: Duration) -> Reply {
         if !cx.is_running() {
             return Reply::Unknown(Doubt::Stopping);
         }
-        let until = match self.record {
-            HeldRecord::Written(_) => cx.session.until(),
-            HeldRecord::Old { until, .. } => Some(until),
-        };
-        let promised = until.map_or(Duration::ZERO, |until| until.remaining(now).min(valid_for));
-        self.promised_until = self.promised_until.max(now.boot.after(promised));
-        self.kept_until = now.boot.after(valid_for);
+        let promised = self.right(now, cx).min(valid_for);
+        let User::Owner(tenure) = &mut self.user else { unreachable!("no owner asks for the slot of a group") };
+        tenure.promised_until = tenure.promised_until.max(now.boot.after(promised));
+        tenure.kept_until = now.boot.after(valid_for);
         if !Protection::NoAnswerWait.is_off() {
-            self.kept_until = self.kept_until.max(self.promised_until);
+            tenure.kept_until = tenure.kept_until.max(tenure.promised_until);
         }
         if promised < Duration::from_millis(1) {
             return Reply::Unknown(Doubt::Jeopardy);

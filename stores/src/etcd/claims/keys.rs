@@ -3,9 +3,9 @@
 use etcd_client::KeyValue;
 
 use crate::election::{Revision, Uid};
-use crate::formats::claim::{Unreadable, read_claim};
+use crate::formats::claim::{Unreadable, read_claim, slot_of};
 use crate::lock_key::LockKeyName;
-use crate::locks::{Claim, LockName, SessionId, Slot};
+use crate::locks::{Claim, LockName, SessionId, Slot, Space};
 use crate::records::{Stored, Version};
 
 /// The keys of one election's locks.
@@ -13,8 +13,6 @@ use crate::records::{Stored, Version};
 pub(super) struct ClaimKeys {
     /// What all keys start with.
     pub(super) prefix: String,
-    /// What the keys of claims start with.
-    pub(super) names: String,
     /// What the keys of sessions start with.
     pub(super) sessions: String,
 }
@@ -22,28 +20,32 @@ pub(super) struct ClaimKeys {
 impl ClaimKeys {
     pub(super) fn new(lock: &LockKeyName) -> Self {
         let prefix = lock.locks_prefix();
-        Self { names: format!("{prefix}names/"), sessions: format!("{prefix}sessions/"), prefix }
+        Self { sessions: format!("{prefix}sessions/"), prefix }
     }
 
     pub(super) fn session(&self, id: SessionId) -> String {
         format!("{}{id}", self.sessions)
     }
 
-    /// The name has no slash and the index has four digits, so the first slots of a name are one range.
-    pub(super) fn slot(&self, name: &LockName, index: u16) -> String {
-        format!("{}{}/{index:04}", self.names, name.as_str().replace('%', "%25").replace('/', "%2F"))
+    /// What the keys of the claims in one space start with.
+    pub(super) fn space(&self, space: Space) -> String {
+        format!("{}{}/", self.prefix, folder(space))
     }
 
-    /// The first key after those of claims: `0` follows the slash.
-    pub(super) fn end_of_names(&self) -> String {
-        format!("{}names0", self.prefix)
+    /// The name has no slash and the index has a fixed width, so consecutive slots of a name are one range.
+    pub(super) fn slot(&self, name: &LockName, index: u16) -> String {
+        let (space, name) = (name.space(), name.as_str().replace('%', "%25").replace('/', "%2F"));
+        let width = if space == Space::Shards { 5 } else { 4 };
+        format!("{}{}/{name}/{index:0width$}", self.prefix, folder(space))
     }
 
     pub(super) fn slot_in(&self, key: &[u8]) -> Option<Slot> {
         let key = str::from_utf8(key).ok()?;
-        let (name, index) = key.strip_prefix(&self.names)?.split_once('/')?;
-        let name = LockName::parse(&name.replace("%2F", "/").replace("%25", "%")).ok()?;
-        Some(Slot { name, index: index.parse().ok()? }).filter(|slot| self.slot(&slot.name, slot.index) == key)
+        let (its_folder, rest) = key.strip_prefix(&self.prefix)?.split_once('/')?;
+        let space = Space::ALL.into_iter().find(|space| folder(*space) == its_folder)?;
+        let (name, index) = rest.split_once('/')?;
+        let slot = slot_of(space, &name.replace("%2F", "/").replace("%25", "%"), index.parse().ok()?);
+        slot.filter(|slot| self.slot(&slot.name, slot.index) == key)
     }
 
     /// A key without the lease of its session was copied or edited, and etcd would never delete it.
@@ -54,6 +56,14 @@ impl ClaimKeys {
         }
         let version = version(by.session, Revision(kv.mod_revision()));
         Ok((slot, Stored { version, content: Claim { by, token: Revision(kv.create_revision()) } }))
+    }
+}
+
+const fn folder(space: Space) -> &'static str {
+    match space {
+        Space::Locks => "names",
+        Space::Members => "members",
+        Space::Shards => "shards",
     }
 }
 
@@ -77,6 +87,9 @@ mod tests {
         let (keys, name) = (ClaimKeys::new(&lock), LockName::parse("a/%2F é").expect("the name is valid"));
         let key = keys.slot(&name, 7);
         assert_eq!(key, "/bellwether/shop/web/locks/names/a%2F%252F é/0007");
+        let in_space = |space| keys.slot(&name.clone().in_space(space), 7);
+        assert_eq!(in_space(Space::Members), "/bellwether/shop/web/locks/members/a%2F%252F é/0007");
+        assert_eq!(in_space(Space::Shards), "/bellwether/shop/web/locks/shards/a%2F%252F é/00007");
         assert_eq!(keys.slot_in(key.as_bytes()), Some(Slot { name, index: 7 }));
         assert_eq!(keys.slot_in(b"/bellwether/shop/web/locks/names/a/7"), None);
         let of_queue = ClaimKeys::new(&lock.with(Layout::Queue));

@@ -133,9 +133,10 @@ impl EtcdClaims {
         let (link, keys) = (&link, &self.keys);
         let outcome: Result<Outcome, CallError> = match &operations[0] {
             Operation::Claim(..) | Operation::Release(..) => return names::write(link, keys, operations).await.map(Ok),
-            Operation::Read { name, slots, .. } => names::read(link, keys, name, *slots).await,
+            Operation::Read { name, slots, .. } => names::read(link, keys, name, slots).await,
             Operation::ListOwn(id) => names::list_own(link, keys, *id).await.map(Ok),
-            Operation::ListClaims(except) => names::list(link, keys, except).await.map(Ok),
+            Operation::ListClaims(except) => names::list(link, keys, &keys.prefix, except).await.map(Ok),
+            Operation::ListSpace(space) => names::list(link, keys, &keys.space(*space), &[]).await.map(Ok),
             Operation::OpenSession(id, record) => {
                 let unchecked = (self.user == ClaimsUser::Command).then_some(&self.lock);
                 // Boxed, because it would make the future of every call several times larger.

@@ -1,5 +1,7 @@
 //! The calls about claims.
 
+use std::ops::Range;
+
 use etcd_client::{Compare, CompareOp, GetOptions, PutOptions, Txn, TxnOp, TxnOpResponse};
 use tonic::Request;
 use tonic::client::Grpc;
@@ -18,8 +20,8 @@ use crate::locks::{Answer, LISTED_MAX, LockName, Operation, SessionId};
 
 /// This many of the largest claims are far below the 4 MiB that one answer may have.
 const PAGE_KEYS_MAX: i64 = 500;
-/// Room for the keys of 10,000 claims with the longest names, all escaped, below a long lock key. They can have more
-/// than the usual 4 MiB.
+/// Room for the keys of the most locks and shards with the longest names, all escaped, below a long lock key. They can
+/// have more than the usual 4 MiB.
 const OWN_KEYS_BYTES_MAX: usize = 32 << 20;
 
 /// etcdserverpb.LeaseTimeToLiveRequest
@@ -83,9 +85,14 @@ fn transaction(keys: &ClaimKeys, operation: &Operation) -> Txn {
     Txn::new().when(is_unchanged).and_then([TxnOp::delete(key, None)])
 }
 
-pub(super) async fn read(link: &Session, keys: &ClaimKeys, name: &LockName, slots: u16) -> Result<Outcome, CallError> {
-    let options = GetOptions::new().with_range(keys.slot(name, slots)).with_limit(slots.into());
-    let found = link.client().await?.get(keys.slot(name, 0), Some(options)).await;
+pub(super) async fn read(
+    link: &Session,
+    keys: &ClaimKeys,
+    name: &LockName,
+    slots: &Range<u16>,
+) -> Result<Outcome, CallError> {
+    let options = GetOptions::new().with_range(keys.slot(name, slots.end)).with_limit((slots.end - slots.start).into());
+    let found = link.client().await?.get(keys.slot(name, slots.start), Some(options)).await;
     let found = found.map_err(|error| from_client_error(&error))?;
     let claims = found.kvs().iter().map(|kv| {
         keys.claim_in(kv)
@@ -106,11 +113,18 @@ pub(super) async fn list_own(link: &Session, keys: &ClaimKeys, id: SessionId) ->
 }
 
 /// Reads pages of one revision. It leaves out keys that cannot be read: a request for their lock reports them.
-pub(super) async fn list(link: &Session, keys: &ClaimKeys, except: &[SessionId]) -> Result<Answer, CallError> {
+pub(super) async fn list(
+    link: &Session,
+    keys: &ClaimKeys,
+    prefix: &str,
+    except: &[SessionId],
+) -> Result<Answer, CallError> {
     let mut client = link.client().await?;
-    let (mut claims, mut from, mut revision) = (Vec::new(), keys.names.as_bytes().to_vec(), None);
+    let (mut claims, mut from, mut revision) = (Vec::new(), prefix.as_bytes().to_vec(), None);
+    // `0` follows the slash.
+    let end = format!("{}0", prefix.strip_suffix('/').unwrap_or(prefix));
     while claims.len() < LISTED_MAX {
-        let options = GetOptions::new().with_range(keys.end_of_names()).with_limit(PAGE_KEYS_MAX);
+        let options = GetOptions::new().with_range(end.as_str()).with_limit(PAGE_KEYS_MAX);
         let page = client.get(from, Some(options.with_revision(revision.unwrap_or(0)))).await;
         let page = page.map_err(|error| from_client_error(&error))?;
         revision.get_or_insert(header(page.header())?.revision.0);

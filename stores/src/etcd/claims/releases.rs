@@ -1,8 +1,8 @@
-//! The watch for deleted claims.
+//! The watch for deleted claims and for new members.
 
 use std::time::Duration;
 
-use etcd_client::{Event, WatchFilterType, WatchOptions, WatchStream};
+use etcd_client::{Event, EventType, WatchFilterType, WatchOptions, WatchStream};
 use futures_util::{StreamExt as _, stream};
 
 use super::keys::ClaimKeys;
@@ -10,33 +10,38 @@ use crate::contract::Releases;
 use crate::etcd::endpoint::Session;
 use crate::etcd::pool::{Endpoints, Pool};
 use crate::etcd::watch::{next_response, open};
-use crate::locks::{SessionId, WatchReport};
+use crate::locks::{SessionId, Space, WatchReport};
 
 /// A failure moves all calls about names to another endpoint, so a busy one gets as long as for those.
 const OPEN_TIMEOUT: Duration = Duration::from_millis(2500);
 
 /// It also ends when calls leave its endpoint. Pings would need eight seconds to show that this one is silent.
 pub(super) fn watch<'a>(pool: &'a Pool, keys: &'a ClaimKeys) -> Releases<'a> {
-    let next = move |(known, mut deletions): (Endpoints, WatchStream)| async move {
+    let next = move |(known, [mut deletions, mut joins]): (Endpoints, [WatchStream; 2])| async move {
         let response = tokio::select! {
             response = next_response(&mut deletions) => response.ok()?,
+            response = next_response(&mut joins) => response.ok()?,
             () = pool.has_left(&known) => return None,
         };
-        let reports: Vec<_> = response.events().iter().filter_map(|event| released(keys, event)).collect();
-        Some((stream::iter(reports), (known, deletions)))
+        let reports: Vec<_> = response.events().iter().filter_map(|event| report(keys, event)).collect();
+        Some((stream::iter(reports), (known, [deletions, joins])))
     };
     let reports = move |begun| stream::iter([WatchReport::Began]).chain(stream::unfold(begun, next).flatten());
     stream::once(begin(pool, keys)).flat_map(stream::iter).flat_map(reports).boxed()
 }
 
-async fn begin(pool: &Pool, keys: &ClaimKeys) -> Option<(Endpoints, WatchStream)> {
+/// There are two watches, because one for both would also report every claim of a lock or a shard.
+async fn begin(pool: &Pool, keys: &ClaimKeys) -> Option<(Endpoints, [WatchStream; 2])> {
     let known = pool.endpoints().await.ok()?;
-    // The end of one session can delete more than fits into one response, so etcd may send fragments.
-    let options =
-        &WatchOptions::new().with_prefix().with_filters([WatchFilterType::NoPut]).with_prev_key().with_fragment();
-    let open = |link: Session| async move { open(&link, &keys.names, options.clone()).await };
+    let without = |events| WatchOptions::new().with_prefix().with_filters([events]);
+    let open = |link: Session| async move {
+        // The end of one session can delete more than fits into one response, so etcd may send fragments.
+        let deletions = open(&link, &keys.prefix, without(WatchFilterType::NoPut).with_prev_key().with_fragment());
+        let members = keys.space(Space::Members);
+        Ok(tokio::try_join!(deletions, open(&link, &members, without(WatchFilterType::NoDelete)))?.into())
+    };
     match known.in_use().call(OPEN_TIMEOUT, open).await {
-        Ok(deletions) => Some((known, deletions)),
+        Ok(watches) => Some((known, watches)),
         Err(error) => {
             pool.handle_failure(&known, &error).await;
             None
@@ -44,7 +49,10 @@ async fn begin(pool: &Pool, keys: &ClaimKeys) -> Option<(Endpoints, WatchStream)
     }
 }
 
-fn released(keys: &ClaimKeys, event: &Event) -> Option<WatchReport> {
-    let by = event.prev_kv().map(|kv| SessionId(kv.lease()));
-    Some(WatchReport::Released(keys.slot_in(event.kv()?.key())?, by))
+fn report(keys: &ClaimKeys, event: &Event) -> Option<WatchReport> {
+    let slot = keys.slot_in(event.kv()?.key())?;
+    match event.event_type() {
+        EventType::Put => WatchReport::of_claim(&slot),
+        EventType::Delete => Some(WatchReport::Released(slot, event.prev_kv().map(|kv| SessionId(kv.lease())))),
+    }
 }

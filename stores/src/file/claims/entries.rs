@@ -1,8 +1,8 @@
 //! The names in the folder of an election's locks. A name that has `+` is a draft.
 
 use crate::election::{Revision, Uid, WallTime};
-use crate::formats::claim::short_hash;
-use crate::locks::{SLOTS_MAX, SessionId, Slot};
+use crate::formats::claim::name_hash;
+use crate::locks::{SHARDS_MAX, SessionId, Slot};
 use crate::records::Version;
 
 /// The record whose file is named after the last token.
@@ -12,13 +12,17 @@ pub(super) const KEEP: &str = "keep";
 
 /// A name of a lock can be too long for a file, and can differ from another only in case.
 pub(super) fn claim(slot: &Slot) -> String {
-    format!("{}.{}", short_hash(slot.name.as_str()), slot.index)
+    of_hash(&name_hash(&slot.name), slot.index)
+}
+
+pub(super) fn of_hash(hash: &str, index: u16) -> String {
+    format!("{hash}.{index}")
 }
 
 /// The hash of the name, and the index.
 pub(super) fn claim_in(entry: &str) -> Option<(&str, u16)> {
     let (hash, index) = entry.split_once('.').filter(|(hash, _)| hash.len() == 32)?;
-    Some((hash, index.parse().ok().filter(|index| *index < SLOTS_MAX)?))
+    Some((hash, index.parse().ok().filter(|index| *index < SHARDS_MAX)?))
 }
 
 pub(super) fn session(id: SessionId) -> String {

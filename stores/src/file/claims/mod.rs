@@ -27,7 +27,7 @@ use super::watch::Watcher;
 use crate::contract::{Claims, ClaimsUser, Releases};
 use crate::formats::claim::Unreadable;
 use crate::input::HumanDuration;
-use crate::locks::{Answer, Call, Failure, LISTED_MAX, Operation, StoreKind, Subject, WatchReport};
+use crate::locks::{Answer, Call, Failure, LISTED_MAX, Operation, Space, StoreKind, Subject, WatchReport};
 use crate::random::random;
 
 pub(super) struct FileClaims {
@@ -69,10 +69,12 @@ impl Claims for FileClaims {
     fn call(&self, call: Call, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
         let threads = match call.subject {
             Subject::Session => &self.for_session,
-            Subject::Upkeep => &self.for_upkeep,
+            Subject::Upkeep | Subject::Group(_) => &self.for_upkeep,
             Subject::Peer(_) | Subject::Name(_) => &self.for_names,
         };
-        if let Operation::Read { name, waits: true, .. } = &call.operation {
+        if let Operation::Read { name, waits, .. } = &call.operation
+            && (*waits || name.space() != Space::Locks)
+        {
             self.wanted.add(name);
         }
         let files = Arc::clone(&self.files);
@@ -132,13 +134,16 @@ impl ClaimFiles {
         match operation {
             Operation::Claim(slot, by) => names::claim(records, slot, by),
             Operation::Release(slot, version) => names::release(records, slot, version),
-            Operation::Read { name, slots, .. } => reader.read(name, *slots),
+            Operation::Read { name, slots, .. } => reader.read(name, slots.clone()),
             Operation::ListOwn(id) => {
-                let own = reader.list_claims(|session| session == *id, usize::MAX)?;
+                let own = reader.list_claims(|by| by.session == *id, usize::MAX)?;
                 Ok(Answer::Slots(own.into_iter().map(|(slot, _)| slot).collect()))
             }
             Operation::ListClaims(except) => {
-                reader.list_claims(|session| !except.contains(&session), LISTED_MAX).map(Answer::Claims)
+                reader.list_claims(|by| !except.contains(&by.session), LISTED_MAX).map(Answer::Claims)
+            }
+            Operation::ListSpace(space) => {
+                reader.list_claims(|by| by.purpose.space() == *space, LISTED_MAX).map(Answer::Claims)
             }
             Operation::OpenSession(id, record) => {
                 self.show_use(parent.0, &records.0)?;
@@ -216,7 +221,7 @@ fn watched_folder(location: &Location) -> Result<PathBuf, FolderFault> {
 }
 
 fn without_folder(operation: &Operation) -> Answer {
-    if matches!(operation, Operation::Read { .. } | Operation::ListClaims(_)) {
+    if matches!(operation, Operation::Read { .. } | Operation::ListClaims(_) | Operation::ListSpace(_)) {
         Answer::Claims(Vec::new())
     } else if matches!(operation, Operation::ReadSession(_) | Operation::ListSessions) {
         Answer::Sessions(Vec::new())

@@ -1,13 +1,15 @@
 //! The calls about claims.
 
+use std::ops::Range;
+
 use super::entries::{self, COUNTER, version_in};
 use super::record_folders::{Fault, RecordFolders, TRIES_MAX};
 use super::{Reader, unless_foreign};
 use crate::clock;
 use crate::election::{Epoch, Identity, Revision, WallTime};
 use crate::file::record::is_blank;
-use crate::formats::claim::{Unreadable, claim_json, read_claim};
-use crate::locks::{Answer, Claim, Claimant, LockName, SessionId, Slot};
+use crate::formats::claim::{Unreadable, claim_json, name_hash, read_claim};
+use crate::locks::{Answer, Claim, Claimant, LockName, Purpose, SessionId, Slot};
 use crate::random::random;
 use crate::records::{Stored, Version};
 
@@ -71,10 +73,11 @@ pub(super) fn release(records: &RecordFolders<'_>, slot: &Slot, version: &Versio
 }
 
 impl Reader<'_> {
-    pub(super) fn read(&self, name: &LockName, slots: u16) -> Result<Answer, Fault> {
+    pub(super) fn read(&self, name: &LockName, slots: Range<u16>) -> Result<Answer, Fault> {
         let mut claims = Vec::new();
-        for slot in (0..slots).map(|index| Slot { name: name.clone(), index }) {
-            if let Some(found) = self.read_claim(&entries::claim(&slot))? {
+        let hash = name_hash(name);
+        for slot in slots.map(|index| name.slot(index)) {
+            if let Some(found) = self.read_claim(&entries::of_hash(&hash, slot.index))? {
                 let by = found.content.map_or_else(nobody, |(_, by)| by);
                 claims.push((slot, stored(found.version, by)));
             }
@@ -82,16 +85,16 @@ impl Reader<'_> {
         Ok(Answer::Claims(claims))
     }
 
-    /// Up to `limit` claims whose sessions `is_wanted` accepts.
+    /// Up to `limit` claims that `is_wanted` accepts.
     pub(super) fn list_claims(
         &self,
-        is_wanted: impl Fn(SessionId) -> bool,
+        is_wanted: impl Fn(&Claimant) -> bool,
         limit: usize,
     ) -> Result<Vec<(Slot, Stored<Claim>)>, Fault> {
         let mut claims = Vec::new();
         for entry in self.list(|entry| entries::claim_in(entry).is_some())? {
             match unless_foreign(self.read_claim(&entry))? {
-                Some(Stored { version, content: Some((slot, by)) }) if is_wanted(by.session) => {
+                Some(Stored { version, content: Some((slot, by)) }) if is_wanted(&by) => {
                     claims.push((slot, stored(version, by)));
                 }
                 // Its name is lost, so the core cannot release it.
@@ -123,5 +126,6 @@ fn stored(version: Version, by: Claimant) -> Stored<Claim> {
 }
 
 fn nobody() -> Claimant {
-    Claimant { session: NO_SESSION, identity: Identity::new(""), epoch: Epoch(0), since: WallTime::from_unix_nanos(0) }
+    let (identity, since) = (Identity::new(""), WallTime::from_unix_nanos(0));
+    Claimant { session: NO_SESSION, identity, epoch: Epoch(0), since, purpose: Purpose::Lock }
 }

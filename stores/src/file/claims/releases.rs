@@ -1,4 +1,4 @@
-//! The watch for released claims, and for the end of a command's process.
+//! The watch for released claims and new members, and for the end of a command's process.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,21 +13,22 @@ use tokio::time::sleep;
 use super::{FileClaims, entries};
 use crate::contract::Releases;
 use crate::file::watch::REREAD_PAUSES;
-use crate::formats::claim::short_hash;
-use crate::locks::{LockName, Slot, WAITERS_MAX, WatchReport};
+use crate::formats::claim::name_hash;
+use crate::locks::{LockName, WAITERS_MAX, WatchReport};
 
 /// Nobody says when a wait is over, so the names are forgotten all at once. With this many, that is rare.
 const WANTED_MAX: usize = 2 * WAITERS_MAX;
 
-/// A release removes the folder of the claim. A command that ends in order has removed its sign of life before it closes
-/// that, and `IN_EXCL_UNLINK` leaves such files out.
+/// A claim moves its folder here, and a release removes it. A command that ends in order has removed its sign of life
+/// before it closes that, and `IN_EXCL_UNLINK` leaves such files out.
 pub(super) const EVENTS: AddWatchFlags = AddWatchFlags::IN_DELETE
+    .union(AddWatchFlags::IN_MOVED_TO)
     .union(AddWatchFlags::IN_CLOSE_WRITE)
     .union(AddWatchFlags::IN_MOVE_SELF)
     .union(AddWatchFlags::IN_DONT_FOLLOW)
     .union(AddWatchFlags::from_bits_retain(libc::IN_EXCL_UNLINK));
 
-/// The names that were read with `waits`, by their hashes. An event has only the hash.
+/// The names that were read with `waits` or for a group, by their hashes. An event has only the hash.
 #[derive(Default)]
 pub(super) struct Wanted {
     names: Mutex<HashMap<String, LockName>>,
@@ -36,7 +37,7 @@ pub(super) struct Wanted {
 
 impl Wanted {
     pub(super) fn add(&self, name: &LockName) {
-        let (hash, mut names) = (short_hash(name.as_str()), self.names());
+        let (hash, mut names) = (name_hash(name), self.names());
         if names.len() == WANTED_MAX && !names.contains_key(&hash) {
             names.clear();
             self.forgotten.notify_one();
@@ -44,9 +45,14 @@ impl Wanted {
         names.insert(hash, name.clone());
     }
 
-    fn released(&self, event: &InotifyEvent) -> Option<WatchReport> {
+    fn report(&self, event: &InotifyEvent) -> Option<WatchReport> {
         let (hash, index) = entries::claim_in(event.name.as_ref()?.to_str()?)?;
-        Some(WatchReport::Released(Slot { name: self.names().get(hash)?.clone(), index }, None))
+        let slot = self.names().get(hash)?.slot(index);
+        if event.mask.contains(AddWatchFlags::IN_MOVED_TO) {
+            WatchReport::of_claim(&slot)
+        } else {
+            Some(WatchReport::Released(slot, None))
+        }
     }
 
     fn names(&self) -> MutexGuard<'_, HashMap<String, LockName>> {
@@ -78,7 +84,7 @@ async fn next_reports(
     if has(AddWatchFlags::IN_IGNORED | AddWatchFlags::IN_MOVE_SELF) {
         return None;
     }
-    let mut reports: Vec<_> = events.iter().filter_map(|event| claims.wanted.released(event)).collect();
+    let mut reports: Vec<_> = events.iter().filter_map(|event| claims.wanted.report(event)).collect();
     // Signs of life are the only files in this folder that are written.
     if has(AddWatchFlags::IN_CLOSE_WRITE | AddWatchFlags::IN_Q_OVERFLOW) {
         reports.push(WatchReport::Began);

@@ -7,6 +7,7 @@ mod objects;
 mod requests;
 mod sessions;
 
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -108,6 +109,10 @@ impl ClaimLeases {
         let with_labels = |selector: String| ListParams::default().labels(&selector);
         // A claim that cannot be read must not hide the others. The read of its name reports it.
         let claim = |object: &DynamicObject| objects.claim_in(object).ok();
+        let list_claims = async |selector| {
+            let params = with_labels(selector).limit(u32::try_from(LISTED_MAX).unwrap_or(u32::MAX));
+            requests.list(&params, LISTED_MAX, |object| Ok(claim(object))).await.map(Answer::Claims)
+        };
         Ok(match operation {
             Operation::Claim(slot, by) => match requests.create(&objects.new_claim(&slot, &by)).await? {
                 Some(created) => Answer::Claimed(objects::version(&created), objects::token(&created)?),
@@ -119,11 +124,8 @@ impl ClaimLeases {
                 let slot = |object: &DynamicObject| Ok(claim(object).map(|(slot, _)| slot));
                 Answer::Slots(requests.list(&with_labels(objects.claims_of(id)), usize::MAX, slot).await?)
             }
-            Operation::ListClaims(except) => {
-                let limit = u32::try_from(LISTED_MAX).unwrap_or(u32::MAX);
-                let params = with_labels(objects.claims_except(&except)).limit(limit);
-                Answer::Claims(requests.list(&params, LISTED_MAX, |object| Ok(claim(object))).await?)
-            }
+            Operation::ListClaims(except) => list_claims(objects.claims_except(&except)).await?,
+            Operation::ListSpace(space) => list_claims(objects.claims_in(space)).await?,
             Operation::OpenSession(id, session) => self.sessions.open((requests, objects), id, &session).await?,
             Operation::RenewSession(id, version, session) => {
                 self.sessions.renew((requests, objects), id, &version, &session).await?
@@ -166,17 +168,18 @@ impl ClaimLeases {
         }
     }
 
-    async fn read(&self, requests: &Requests, name: LockName, slots: u16) -> Result<Answer, Fault> {
-        if slots == 1 {
-            let found = requests.get(&self.objects.claim_name(&Slot { name, index: 0 })).await?;
+    async fn read(&self, requests: &Requests, name: LockName, slots: Range<u16>) -> Result<Answer, Fault> {
+        if slots.len() == 1 {
+            let found = requests.get(&self.objects.claim_name(&name.slot(slots.start))).await?;
             let claim = found.map(|object| self.objects.claim_in(&object)).transpose()?;
             return Ok(Answer::Claims(claim.into_iter().collect()));
         }
         let params = ListParams::default().labels(&self.objects.claims_on(&name));
         let wanted = |object: &DynamicObject| {
-            Ok(Some(self.objects.claim_in(object)?).filter(|(slot, _)| slot.name == name && slot.index < slots))
+            Ok(Some(self.objects.claim_in(object)?)
+                .filter(|(slot, _)| slot.name == name && slots.contains(&slot.index)))
         };
-        Ok(Answer::Claims(requests.list(&params, slots.into(), wanted).await?))
+        Ok(Answer::Claims(requests.list(&params, slots.len(), wanted).await?))
     }
 
     async fn open_watch(&self) -> Result<Releases<'_>, ApiFault> {
@@ -189,12 +192,19 @@ impl ClaimLeases {
         let events = with_timeout(OPERATION, self.config.leases(clients.watches).watch(&params, &now)).await?;
         let releases = events
             .take_while(|event| future::ready(!matches!(event, Ok(WatchEvent::Error(_)) | Err(_))))
-            .filter_map(|event| {
-                let claim =
-                    if let Ok(WatchEvent::Deleted(it)) = event { self.objects.claim_in(&it).ok() } else { None };
-                future::ready(claim.map(|(slot, claim)| WatchReport::Released(slot, Some(claim.content.by.session))))
-            });
+            .filter_map(|event| future::ready(event.ok().and_then(|event| self.report(&event))));
         Ok(stream::iter([WatchReport::Began]).chain(releases).take_until(sleep(WATCH_TIMEOUT)).boxed())
+    }
+
+    fn report(&self, event: &WatchEvent<DynamicObject>) -> Option<WatchReport> {
+        match event {
+            WatchEvent::Added(object) => WatchReport::of_claim(&self.objects.claim_in(object).ok()?.0),
+            WatchEvent::Deleted(object) => {
+                let (slot, claim) = self.objects.claim_in(object).ok()?;
+                Some(WatchReport::Released(slot, Some(claim.content.by.session)))
+            }
+            WatchEvent::Modified(_) | WatchEvent::Bookmark(_) | WatchEvent::Error(_) => None,
+        }
     }
 
     /// Waits as long as the API server has asked, and returns the time that is left. A call needs at least half of it.

@@ -7,14 +7,14 @@ use kube::api::DynamicObject;
 use serde_json::json;
 
 use crate::election::{Revision, Uid};
-use crate::formats::claim::{Unreadable, claim_json, read_claim, read_session, session_json, short_hash};
+use crate::formats::claim::{Unreadable, claim_json, name_hash, read_claim, read_session, session_json, short_hash};
 use crate::lease::{lease_resource, object};
-use crate::locks::{Claim, Claimant, Failure, LockName, SessionId, SessionRecord, Slot};
+use crate::locks::{Claim, Claimant, Failure, LockName, SessionId, SessionRecord, Slot, Space};
 use crate::records::{Stored, Version};
 
 /// The label with the name of the election's Lease, or with its hash if the name is too long for a label.
 const LEASE_LABEL: &str = "bellwether.dev/lease";
-/// The label that says `claim` or `session`.
+/// The label that says `session`, or the [`kind`] of a claim.
 const KIND_LABEL: &str = "bellwether.dev/kind";
 /// The label with the session's id. Both kinds have it.
 pub(in crate::lease) const SESSION_LABEL: &str = "bellwether.dev/session";
@@ -55,7 +55,7 @@ impl Objects {
     }
 
     pub(super) fn claim_name(&self, slot: &Slot) -> String {
-        format!("{}.lock.{}.{}", self.lease, short_hash(slot.name.as_str()), slot.index)
+        format!("{}.lock.{}.{}", self.lease, name_hash(&slot.name), slot.index)
     }
 
     pub(super) fn session_name(&self, id: SessionId) -> String {
@@ -67,11 +67,15 @@ impl Objects {
     }
 
     pub(super) fn all_claims(&self) -> String {
-        format!("{LEASE_LABEL}={},{KIND_LABEL}=claim", self.label)
+        format!("{LEASE_LABEL}={},{KIND_LABEL} in ({})", self.label, Space::ALL.map(kind).join(","))
+    }
+
+    pub(super) fn claims_in(&self, space: Space) -> String {
+        format!("{LEASE_LABEL}={},{KIND_LABEL}={}", self.label, kind(space))
     }
 
     pub(super) fn claims_on(&self, name: &LockName) -> String {
-        format!("{},{NAME_LABEL}={}", self.all_claims(), short_hash(name.as_str()))
+        format!("{},{NAME_LABEL}={}", self.claims_in(name.space()), name_hash(name))
     }
 
     pub(super) fn claims_of(&self, session: SessionId) -> String {
@@ -89,8 +93,8 @@ impl Objects {
     pub(super) fn new_claim(&self, slot: &Slot, by: &Claimant) -> DynamicObject {
         let spec = json!({"holderIdentity": by.identity.as_str(), "acquireTime": object::time(Some(by.since))});
         let mut object = DynamicObject::new(&self.claim_name(slot), &lease_resource()).data(json!({ "spec": spec }));
-        self.fill(&mut object, "claim", by.session, claim_json(slot, by));
-        object.labels_mut().insert(NAME_LABEL.to_owned(), short_hash(slot.name.as_str()));
+        self.fill(&mut object, kind(slot.name.space()), by.session, claim_json(slot, by));
+        object.labels_mut().insert(NAME_LABEL.to_owned(), name_hash(&slot.name));
         object
     }
 
@@ -144,6 +148,14 @@ impl Objects {
     }
 }
 
+const fn kind(space: Space) -> &'static str {
+    match space {
+        Space::Locks => "claim",
+        Space::Members => "member",
+        Space::Shards => "shard",
+    }
+}
+
 /// A claim is written once, so its version is only its uid.
 pub(super) fn version(object: &DynamicObject) -> Version {
     Version { uid: Uid(object.uid().unwrap_or_default().into()), ..Version::numbered(Revision(writes(object))) }
@@ -186,6 +198,8 @@ mod tests {
         let slot = Slot { name: LockName::parse("abc").expect("the name is valid"), index: SLOTS_MAX - 1 };
         let web = Objects::of("web");
         assert_eq!(web.claim_name(&slot), "web.lock.ba7816bf8f01cfea414140de5dae2223.1023");
+        let shard = slot.name.clone().in_space(Space::Shards).slot(7);
+        assert_eq!(web.claim_name(&shard), "web.lock.b53759617ad87513928180983bbf98cb.7");
         assert_eq!(web.session_name(SessionId(171)), "web.session.00000000000000ab");
         let longest = Objects::of(&"x".repeat(LEASE_NAME_BYTES_MAX));
         assert_eq!((longest.claim_name(&slot).len(), longest.label.len(), longest.check_length()), (253, 32, Ok(())));

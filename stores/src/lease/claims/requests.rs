@@ -35,7 +35,7 @@ pub(super) fn failure(ApiFault { code, message, .. }: &ApiFault, namespace: &str
             return Failure::Unavailable(why.into());
         }
         ApiCode::Forbidden | ApiCode::Rejected => format!(
-            "the API server refuses: {message}; locks by name need to get, list, watch, create, update and delete Leases \
+            "the API server refuses: {message}; locks by name and shards need to get, list, watch, create, update and delete Leases \
              in the namespace {namespace}, and admission policies must allow that. With the chart, set rbac.locks to true, and \
              use its service account and its election; see docs/kubernetes-rights.md"
         ),

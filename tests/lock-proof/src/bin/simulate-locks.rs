@@ -1,11 +1,12 @@
-//! `make simulate-locks`: locks by name on machines that fail, one run for each seed and store.
+//! `make simulate-locks`: locks by name and shards on machines that fail, one run for each seed and store.
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use bellwether_core::locks::StoreKind;
 use bellwether_core::protections::Protection;
 use clap::Parser;
-use lock_proof::simulation::{CONTROLS, Run, STORES, Tally};
+use lock_proof::simulation::{CONTROLS, Run, SHARD_CONTROLS, STORES, Tally};
 
 /// How many of its last events a run that fails prints.
 const EVENTS_SHOWN: usize = 40;
@@ -28,6 +29,9 @@ struct Arguments {
     /// Play only this store: file, postgres, lease or etcd.
     #[arg(long, value_name = "STORE", value_parser = store)]
     lock: Option<StoreKind>,
+    /// Let the machines also share the shards of a group.
+    #[arg(long)]
+    shards: bool,
     /// Remove a rule, and check that the simulation detects it. A wrong name lists all.
     #[arg(long, value_name = "NAME", value_parser = control)]
     control: Option<(Protection, StoreKind)>,
@@ -39,18 +43,19 @@ fn store(name: &str) -> Result<StoreKind, String> {
 }
 
 fn control(name: &str) -> Result<(Protection, StoreKind), String> {
-    let found = CONTROLS.into_iter().find(|(protection, ..)| protection.name() == name).map(|(it, kind, _)| (it, kind));
-    found.ok_or_else(|| format!("choose one of {}", CONTROLS.map(|(protection, ..)| protection.name()).join(", ")))
+    let all = || CONTROLS.into_iter().chain(SHARD_CONTROLS).map(|(protection, kind, _)| (protection, kind));
+    let names = || all().map(|(protection, _)| protection.name()).collect::<BTreeSet<_>>();
+    all().find(|(it, _)| it.name() == name).ok_or_else(|| format!("choose one of {:?}", names()))
 }
 
 fn main() -> ExitCode {
-    let Arguments { seeds, from, seed: only, lock, control } = Arguments::parse();
+    let Arguments { seeds, from, seed: only, lock, shards, control } = Arguments::parse();
     let (lock, control) = (lock.or(control.map(|(_, kind)| kind)), control.map(|(protection, _)| protection));
     let seeds = only.map_or(from..from.saturating_add(seeds), |seed| seed..seed.saturating_add(1));
     for (name, kind) in STORES.into_iter().filter(|(_, kind)| lock.is_none_or(|lock| lock == *kind)) {
         let mut tally = Tally::new();
         for seed in seeds.clone() {
-            let run = Run { kind, seed, control };
+            let run = Run { kind, has_shards: shards, seed, control };
             let verdict = run.play(&mut tally);
             if only.is_some() || verdict.is_err() {
                 let events = run.events();
@@ -59,7 +64,8 @@ fn main() -> ExitCode {
             }
             if let Err(violation) = verdict {
                 let without = control.map(|it| format!(" CONTROL={}", it.name())).unwrap_or_default();
-                println!("{violation}\nall events: make simulate-locks LOCK={name} SEED={seed}{without}");
+                let arguments = if shards { " ARGS=--shards" } else { "" };
+                println!("{violation}\nall events: make simulate-locks LOCK={name} SEED={seed}{without}{arguments}");
                 return ExitCode::from(u8::from(control.is_none()));
             }
         }

@@ -119,7 +119,7 @@ impl World<'_> {
         let name = match self.phase {
             Phase::Faults => self.random.index(self.plan.names.len()),
             Phase::Turns(name) => name,
-            Phase::Rest | Phase::Stops | Phase::Over => return Ok(()),
+            Phase::Shards(_) | Phase::Rest | Phase::Stops | Phase::Over => return Ok(()),
         };
         let (at, number) = (self.clients[client].machine, self.number());
         let owner = Owner::parse(&format!("p{at}-{}-{number}", self.machines[at].life)).expect("it is short");

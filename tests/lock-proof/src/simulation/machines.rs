@@ -48,6 +48,7 @@ impl World<'_> {
         self.machines[at] = Machine { process: Some(Process::new(settings, plan.clock)), life, ..Machine::default() };
         self.log(format_args!("p{at} starts"));
         self.begin_clients(at);
+        self.connect_workers(at);
     }
 
     pub fn end_process(&mut self, at: usize) {
@@ -112,6 +113,7 @@ impl World<'_> {
             match effect {
                 LockEffect::Call(call) => self.send(at, call),
                 LockEffect::Reply(ticket, reply) => self.receive(ticket, &reply)?,
+                LockEffect::ShardReply(ticket, reply) => self.receive_shards(ticket, &reply)?,
                 LockEffect::Watch => self.open_watch(at),
                 LockEffect::Unwatch => {
                     self.machines[at].watch = None;
@@ -144,6 +146,8 @@ const fn name_of(notice: &LockNotice) -> &'static str {
         LockNotice::OwnerSilent(_) => "locks of silent owners released",
         LockNotice::ClaimDeleted(_) => "deleted claims noticed",
         LockNotice::NotRewritten(_) => "claims not written again in time",
+        LockNotice::MemberSilent(..) => "silent members ended",
+        LockNotice::MemberDelayed(..) => "members delayed",
         LockNotice::Failed(_) => "failed calls reported",
     }
 }

@@ -6,6 +6,8 @@ mod machines;
 mod network;
 mod phases;
 mod plan;
+mod shard_phases;
+mod workers;
 mod world;
 
 use std::collections::BTreeMap;
@@ -42,6 +44,16 @@ pub const CONTROLS: [(Protection, StoreKind, u64); 14] = [
     (Protection::NoConfirm, StoreKind::Etcd, 24),
 ];
 
+/// The same for runs with shards.
+pub const SHARD_CONTROLS: [(Protection, StoreKind, u64); 6] = [
+    (Protection::NoShardWait, StoreKind::Etcd, 0),
+    (Protection::NoStoppedVersion, StoreKind::Etcd, 0),
+    (Protection::NoSecondMemberRead, StoreKind::Lease, 0),
+    (Protection::NoRestartDelay, StoreKind::File, 0),
+    (Protection::NoAnswerWait, StoreKind::File, 0),
+    (Protection::NoRewrite, StoreKind::Postgres, 0),
+];
+
 /// How often each thing has happened. It shows that the runs reach what they are meant to test.
 pub type Tally = BTreeMap<&'static str, u64>;
 
@@ -50,6 +62,8 @@ pub type Tally = BTreeMap<&'static str, u64>;
 pub struct Run {
     /// The store.
     pub kind: StoreKind,
+    /// Whether the machines also share the shards of a group.
+    pub has_shards: bool,
     /// Chooses everything else.
     pub seed: u64,
     /// The protection to turn off.
@@ -74,7 +88,7 @@ impl Run {
 
     fn play_with(self, tally: &mut Tally, lines: Option<&mut Vec<String>>) -> Result<(), Violation> {
         turn_off(self.control);
-        catch_unwind(AssertUnwindSafe(|| world::World::new(self.kind, self.seed, tally, lines).play()))
+        catch_unwind(AssertUnwindSafe(|| world::World::new(self, tally, lines).play()))
             .unwrap_or_else(|_| Promise::NoPanic.unless(false, || "its message is on standard error".into()))
     }
 }

@@ -104,6 +104,7 @@ impl World<'_> {
             };
         Promise::FewCalls.unless(!matches!(outcome, Err(Failure::Refused(_))), || format!("{call:?} is refused"))?;
         self.rights.judge_write(&call.operation, &outcome)?;
+        self.judge_calm(call)?;
         match (&call.operation, &outcome) {
             (Operation::Claim(slot, by), Ok(Answer::Claimed(_, token)))
                 if self.deleted_sessions.contains_key(&by.session) =>

@@ -5,11 +5,12 @@ use std::time::Duration;
 use bellwether_core::locks::SessionId;
 
 use super::clients::{Client, VALID_FOR_LONGEST, WAIT_LONGEST};
+use super::shard_phases::ShardPhase;
 use super::world::{Event, World};
 use crate::{Promise, Verdict};
 
 /// Twenty of the shortest leases.
-const FAULTS_LAST: Duration = Duration::from_secs(40);
+pub(super) const FAULTS_LAST: Duration = Duration::from_secs(40);
 const REVIEW_INTERVAL: Duration = Duration::from_millis(250);
 /// A process looks for the records of dead processes only now and then.
 const SWEEP_TIME: Duration = Duration::from_mins(5);
@@ -19,6 +20,8 @@ pub(super) enum Phase {
     Faults,
     /// All clients want this name, again and again, until each has had it.
     Turns(usize),
+    /// In a run with shards, these take the place of the turns.
+    Shards(ShardPhase),
     /// Nobody wants a lock.
     Rest,
     /// All processes are told to stop.
@@ -31,7 +34,9 @@ impl World<'_> {
         self.schedule(self.now + REVIEW_INTERVAL, Event::Review);
         let (lasted, lease) = (self.now - self.phase_began, self.plan.longest_lease);
         let next = match self.phase {
-            Phase::Faults => (lasted >= FAULTS_LAST).then_some(Phase::Turns(0)),
+            Phase::Faults if lasted < FAULTS_LAST => None,
+            Phase::Faults => Some(self.plan.shards.map_or(Phase::Turns(0), |_| Phase::Shards(ShardPhase::Heals))),
+            Phase::Shards(phase) => self.review_shards(phase, lasted)?,
             Phase::Turns(name) => {
                 // A stop, a wait on a new server and the end of a dead session can follow each other.
                 let limit = self.healed_at() + WAIT_LONGEST + VALID_FOR_LONGEST + lease * 4;
@@ -75,7 +80,7 @@ impl World<'_> {
                 let is_empty = self.store.claims().is_empty() && self.store.sessions().is_empty();
                 Promise::NothingLeft.unless(is_empty, || format!("after all exits: {:?}", self.store))
             }
-            Phase::Faults | Phase::Turns(_) | Phase::Rest => Ok(()),
+            Phase::Faults | Phase::Turns(_) | Phase::Shards(_) | Phase::Rest => Ok(()),
         }
     }
 }

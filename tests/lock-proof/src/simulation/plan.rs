@@ -51,6 +51,8 @@ pub(super) struct Plan {
     /// How long owners hold a lock at most.
     pub work: Duration,
     pub longest_lease: Duration,
+    /// The `of` of the group of shards, and the one that some owners have during the faults.
+    pub shards: Option<[u16; 2]>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -68,7 +70,7 @@ pub(super) const fn kind_of(operation: &Operation) -> usize {
         Operation::Claim(..) => 0,
         Operation::Release(..) | Operation::EndSession(..) => 1,
         Operation::Read { .. } | Operation::ReadSession(_) | Operation::Confirm(_) => 2,
-        Operation::ListOwn(_) | Operation::ListClaims(_) | Operation::ListSessions => 3,
+        Operation::ListOwn(_) | Operation::ListClaims(_) | Operation::ListSpace(_) | Operation::ListSessions => 3,
         Operation::OpenSession(..) | Operation::RenewSession(..) | Operation::KeepAlive(_) => 4,
         Operation::ReadServer | Operation::WriteServer(..) => 5,
         Operation::Rewrite(..) => 6,
@@ -103,6 +105,7 @@ impl Plan {
             faults: Vec::new(),
             fault_gap: random.millis(&[2000, 6000, 15_000]),
             loss: 0,
+            shards: None,
             unlucky: None,
             latency: random.millis(&[1, 4, 30]),
             work: random.millis(&[300, 3000, 15_000]),
@@ -118,6 +121,16 @@ impl Plan {
             }
         }
         plan
+    }
+
+    pub fn add_shards(&mut self, random: &mut Random) {
+        let of = random.pick(&[1, 2, 5, 7, 12, 20]);
+        // An operator who deletes a membership can let two values in.
+        let has_two = random.chance(40) && !self.faults.contains(&Fault::DeleteClaim);
+        self.shards = Some([of, of + u16::from(has_two)]);
+        for machine in &mut self.machines {
+            (machine.clients, machine.is_command) = (1, false);
+        }
     }
 
     pub fn has_no_faults(&self) -> bool {

@@ -8,12 +8,13 @@ use bellwether_core::election::{Random, Term};
 use bellwether_core::locks::{SessionId, Slot, StoreKind, WatchReport};
 use bellwether_core::model::ClaimStore;
 
-use super::Tally;
 use super::clients::Client;
 use super::machines::Machine;
 use super::network::Sent;
 use super::phases::Phase;
 use super::plan::Plan;
+use super::workers::Workers;
+use super::{Run, Tally};
 use crate::rights::Rights;
 use crate::{Outcome, Promise, Verdict};
 
@@ -31,6 +32,8 @@ pub(super) enum Event {
     Starts(usize),
     /// The client acts, unless it has made another plan since the one with this number.
     Acts(usize, u64),
+    /// The same for a worker.
+    Works(usize, u64),
     Fault,
     /// etcd looks for leases that have ended.
     Expiry,
@@ -53,6 +56,7 @@ pub(super) struct World<'a> {
     pub held_back: Vec<Sent>,
     pub machines: Vec<Machine>,
     pub clients: Vec<Client>,
+    pub workers: Workers,
     pub rights: Rights,
     /// When an operator has deleted the record of a term.
     pub deleted: BTreeMap<(Slot, Term), Duration>,
@@ -65,13 +69,21 @@ pub(super) struct World<'a> {
 }
 
 impl<'a> World<'a> {
-    pub fn new(kind: StoreKind, seed: u64, tally: &'a mut Tally, lines: Option<&'a mut Vec<String>>) -> Self {
+    pub fn new(
+        Run { kind, has_shards, seed, .. }: Run,
+        tally: &'a mut Tally,
+        lines: Option<&'a mut Vec<String>>,
+    ) -> Self {
         let mut random = Random::from_seed(seed);
-        let plan = Plan::draw(kind, &mut random);
+        let mut plan = Plan::draw(kind, &mut random);
+        if has_shards {
+            plan.add_shards(&mut random);
+        }
         let of_machines = plan.machines.iter().enumerate();
         Self {
             machines: plan.machines.iter().map(|_| Machine::default()).collect(),
             clients: of_machines.flat_map(|(at, it)| (0..it.clients).map(move |_| Client::on(at))).collect(),
+            workers: Workers::draw(&plan, &mut random),
             plan,
             random,
             now: Duration::ZERO,
@@ -127,6 +139,7 @@ impl<'a> World<'a> {
             Event::Thaws(at) => self.thaw(at)?,
             Event::Starts(at) => self.start(at),
             Event::Acts(client, plan) => self.act(client, plan)?,
+            Event::Works(worker, plan) => self.work(worker, plan)?,
             Event::Fault => self.cause_fault()?,
             Event::Expiry => self.expire_leases(),
             Event::Review => self.review()?,

@@ -330,7 +330,7 @@ impl State {
                 LockEffect::Unwatch => (side.is_watching, watch_begins) = (false, false),
                 LockEffect::Tell(LockNotice::SessionLost(1)) => self.see(Sight::LostLock),
                 LockEffect::Tell(LockNotice::ClaimDeleted(_)) => self.see(Sight::DeletedClaim),
-                LockEffect::Tell(_) | LockEffect::Exit => {}
+                LockEffect::Tell(_) | LockEffect::Exit | LockEffect::ShardReply(..) => {}
             }
         }
         self.sides[at].edit().calls.sort_by_key(|open| (open.stage == Stage::Failed, open.call.subject.clone()));

@@ -29,7 +29,8 @@ const fn part_of(operation: &Operation) -> Part {
         | Operation::Rewrite(..)
         | Operation::Read { .. }
         | Operation::ListOwn(_)
-        | Operation::ListClaims(_) => Part::Claims,
+        | Operation::ListClaims(_)
+        | Operation::ListSpace(_) => Part::Claims,
         Operation::OpenSession(id, _)
         | Operation::RenewSession(id, ..)
         | Operation::EndSession(id, _)
@@ -46,6 +47,7 @@ pub(super) const fn only_reads(operation: &Operation) -> bool {
         Operation::Read { .. }
             | Operation::ListOwn(_)
             | Operation::ListClaims(_)
+            | Operation::ListSpace(_)
             | Operation::ReadSession(_)
             | Operation::ListSessions
             | Operation::Confirm(_)

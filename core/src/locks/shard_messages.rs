@@ -1,0 +1,117 @@
+//! The requests about shards, and their replies.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::ids::{GroupName, Owner};
+use super::messages::Doubt;
+use crate::election::{Epoch, Revision};
+
+/// How many groups one process may have members in. Each is a label of the metrics, and is read at each renewal.
+pub const GROUPS_MAX: usize = 32;
+/// How many members one process may have in one group. A machine has no more worker processes.
+pub const OWNERS_MAX: usize = 128;
+/// An owner asks twice in each `valid_for`, and each answer lists all its shards.
+pub const SHARDS_VALID_FOR_MIN: Duration = Duration::from_secs(1);
+
+/// A request of a client.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct ShardRequest {
+    /// The group.
+    pub group: GroupName,
+    /// Who asks.
+    pub owner: Owner,
+    /// What it wants.
+    pub wish: ShardWish,
+}
+
+/// What a client wants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum ShardWish {
+    /// To be a member, and to learn its shards.
+    List(ListWish),
+    /// To give up its membership, its shards and all its answers.
+    Leave,
+}
+
+/// The parameters of [`ShardWish::List`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct ListWish {
+    /// How many shards the group has: at least 1.
+    pub of: u16,
+    /// The owner stays a member for this long after the reply.
+    pub valid_for: Duration,
+    /// How long the reply may wait while the list is the one that the owner has `seen`.
+    pub wait: Duration,
+    /// The version of the owner's last answer.
+    pub seen: Option<ListVersion>,
+    /// The work has stopped for all terms that this version has left out.
+    pub stopped: Option<ListVersion>,
+}
+
+/// Names one list of one owner. Requests can arrive late and twice, also at the next process of a sidecar.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct ListVersion {
+    /// The random number of the process.
+    pub process: u64,
+    /// It grows with each list of that process.
+    pub number: u64,
+}
+
+impl ListVersion {
+    /// The version that [`Display`](fmt::Display) has written.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (process, number) = text.split_once('-')?;
+        Some(Self { process: u64::from_str_radix(process, 16).ok()?, number: number.parse().ok()? })
+    }
+}
+
+impl fmt::Display for ListVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:x}-{}", self.process, self.number)
+    }
+}
+
+/// The right to work on some shards. It ends `waited + valid_for` after the client sent its request.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct ShardList {
+    /// Each index with the token of its term, sorted by index.
+    pub shards: Vec<(u16, Revision)>,
+    /// The epoch of all terms.
+    pub epoch: Epoch,
+    /// From the arrival of the request to the reply.
+    pub waited: Duration,
+    /// At least a millisecond.
+    pub valid_for: Duration,
+    /// It changes when `shards` does.
+    pub version: ListVersion,
+}
+
+/// The reply to a request. Each request gets exactly one, unless it is cancelled.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum ShardReply {
+    /// The owner's shards. It must stop the work on all others.
+    Listed(ShardList),
+    /// A live member has this `of`.
+    OtherOf(u16),
+    /// The owner has left the group.
+    Left,
+    /// Earlier answers stay valid, and the client may ask again.
+    Unknown(Doubt),
+    /// It is useless to ask again until a person has acted. The text says why, and what to do.
+    Refused(Arc<str>),
+}
+
+/// One group, for the metrics.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupCounts {
+    /// The group.
+    pub group: GroupName,
+    /// How many shards it has.
+    pub of: u16,
+    /// The shards that owners have through this process.
+    pub held: usize,
+    /// The shards that no live member had at the last read. `None` if the store has not answered for a lease.
+    pub unowned: Option<usize>,
+}

@@ -1,0 +1,193 @@
+//! When a member's request is answered, and with what.
+
+use std::time::Duration;
+
+use super::admission::Admission;
+use super::member::Member;
+use super::reply;
+use crate::election::Instant;
+use crate::locks::ids::Ticket;
+use crate::locks::messages::{Doubt, REPLY_TIMEOUT};
+use crate::locks::names::Turn;
+use crate::locks::shard_messages::{ListVersion, ListWish, ShardList, ShardReply};
+use crate::protections::Protection;
+
+/// New shards arrive one by one, and each answer lists all. So an answer waits this long for the rest of them.
+const GATHER: Duration = Duration::from_millis(100);
+/// The first answer waits longer. It is all that a person sees who tries one request.
+const GATHER_FIRST: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Answers {
+    /// The number of the last answer's version.
+    version: Option<u64>,
+    pub(super) news: News,
+    waiting: Option<Waiting>,
+    /// When half of the last answer's validity has passed.
+    half_at: Instant,
+    /// When the last valid answer ends.
+    pub(super) promised_until: Instant,
+    /// When the member ends if its owner stays silent.
+    kept_until: Instant,
+    first_asked: Instant,
+    last_asked: Instant,
+}
+
+/// How the list differs from the last answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum News {
+    Nothing,
+    /// The owner must be told at this time, even if more shards follow.
+    Gain(Instant),
+    Loss,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Waiting {
+    ticket: Ticket,
+    valid_for: Duration,
+    arrived: Instant,
+    deadline: Instant,
+}
+
+impl Answers {
+    pub(super) const fn new(now: Instant) -> Self {
+        Self {
+            version: None,
+            news: News::Nothing,
+            waiting: None,
+            half_at: now,
+            promised_until: now,
+            kept_until: now,
+            first_asked: now,
+            last_asked: now,
+        }
+    }
+
+    pub(super) fn on_gain(&mut self, now: Instant) {
+        if self.news == News::Nothing {
+            self.news = News::Gain(now.after(GATHER));
+        }
+    }
+
+    pub(super) const fn on_admitted(&mut self, now: Instant) {
+        if self.version.is_none() {
+            self.news = News::Gain(now.after(GATHER_FIRST));
+        }
+    }
+
+    pub(super) fn on_cancel(&mut self, ticket: Ticket) {
+        self.waiting.take_if(|waiting| waiting.ticket == ticket);
+    }
+
+    /// Gives the request that waits, if there is one, a reply without a list.
+    pub(super) fn refuse(&mut self, turn: &mut Turn<'_>, refusal: ShardReply) {
+        if let Some(waiting) = self.waiting.take() {
+            self.kept_until = self.kept_until.max(turn.now.boot.after(waiting.valid_for));
+            reply(turn, waiting.ticket, refusal);
+        }
+    }
+
+    /// When the member ends. It does not while a request waits.
+    pub(super) fn silent_at(&self) -> Option<Instant> {
+        let promised_until = Some(self.promised_until).filter(|_| !Protection::NoAnswerWait.is_off());
+        self.waiting.is_none().then(|| promised_until.map_or(self.kept_until, |until| until.max(self.kept_until)))
+    }
+
+    /// For how long its owner has asked.
+    pub(super) const fn life(&self) -> Duration {
+        self.last_asked.since(self.first_asked)
+    }
+}
+
+impl Member {
+    pub(super) fn on_request(&mut self, turn: &mut Turn<'_>, versions: &mut u64, ticket: Ticket, wish: ListWish) {
+        let now = turn.now.boot;
+        let number = |version: ListVersion| (version.process == turn.cx.settings.seed).then_some(version.number);
+        let (seen, stopped) = (wish.seen.and_then(number), wish.stopped.and_then(number));
+        if let Some(stopped) = stopped.filter(|stopped| Some(*stopped) <= self.answers.version) {
+            self.on_stopped(now, stopped);
+        }
+        // One of the two requests is late, and its client drops the answer.
+        self.answer(turn, versions);
+        let answers = &mut self.answers;
+        let waits = seen.is_some() && seen == answers.version;
+        let deadline = if waits { now.after(wish.wait).min(answers.half_at).max(now) } else { now };
+        answers.waiting = Some(Waiting { ticket, valid_for: wish.valid_for, arrived: now, deadline });
+        (answers.kept_until, answers.last_asked) = (now.after(wish.valid_for), now);
+    }
+
+    /// When the request that waits is answered. `is_planned`: the member has started all claims that it can start.
+    pub(super) fn answer_at(&self, turn: &Turn<'_>, is_planned: bool) -> Option<Instant> {
+        let Answers { version, news, waiting, .. } = self.answers;
+        let Waiting { arrived, deadline, .. } = waiting?;
+        Some(match (news, self.admission) {
+            (News::Loss, _) => arrived,
+            _ if !turn.cx.is_running() && self.leaving.is_empty() => arrived,
+            (News::Gain(_), Admission::Admitted(_)) if self.shards.len() >= self.quota => arrived,
+            (News::Gain(at), Admission::Admitted(_)) => match version {
+                None if is_planned && self.claiming.is_empty() => arrived,
+                None => at.min(deadline.after(REPLY_TIMEOUT)),
+                Some(_) => at.min(deadline),
+            },
+            (_, Admission::Admitted(_) | Admission::Delayed(_)) => deadline,
+            (_, Admission::New | Admission::Claiming(_) | Admission::Written(_) | Admission::Checking(_)) => {
+                deadline.after(REPLY_TIMEOUT)
+            }
+        })
+    }
+
+    /// Answers the request that waits, if there is one.
+    pub(super) fn answer(&mut self, turn: &mut Turn<'_>, versions: &mut u64) {
+        let Some(Waiting { ticket, valid_for, arrived, .. }) = self.answers.waiting else { return };
+        let promised = match self.right(turn) {
+            Ok(right) => right.min(valid_for),
+            Err(doubt) => return self.answers.refuse(turn, ShardReply::Unknown(doubt)),
+        };
+        let (now, answers) = (turn.now.boot, &mut self.answers);
+        let number = answers.version.filter(|_| answers.news == News::Nothing).unwrap_or_else(|| {
+            *versions += 1;
+            *versions
+        });
+        (answers.version, answers.news, answers.waiting) = (Some(number), News::Nothing, None);
+        (answers.half_at, answers.kept_until) = (now.after(promised / 2), now.after(valid_for));
+        answers.promised_until = answers.promised_until.max(now.after(promised));
+        for leaving in &mut self.leaving {
+            leaving.left_out_in.get_or_insert(number);
+        }
+        for shard in self.shards.values_mut() {
+            shard.is_known = true;
+        }
+        let list = ShardList {
+            shards: self.shards.iter().map(|(index, shard)| (*index, shard.token)).collect(),
+            epoch: turn.cx.settings.epoch,
+            waited: now.since(arrived),
+            valid_for: promised,
+            version: ListVersion { process: turn.cx.settings.seed, number },
+        };
+        reply(turn, ticket, ShardReply::Listed(list));
+    }
+
+    /// For how long its list may be valid.
+    fn right(&self, turn: &Turn<'_>) -> Result<Duration, Doubt> {
+        let membership = match self.admission {
+            // An empty list promises nothing.
+            _ if self.shards.is_empty() && self.answers.news == News::Loss => return Ok(Duration::MAX),
+            Admission::Delayed(_) if turn.cx.is_running() => return Ok(Duration::MAX),
+            Admission::Admitted(membership) => membership,
+            _ if !turn.cx.is_running() => return Err(Doubt::Stopping),
+            Admission::Delayed(_)
+            | Admission::New
+            | Admission::Claiming(_)
+            | Admission::Written(_)
+            | Admission::Checking(_) => {
+                let wait = turn.cx.server_wait(turn.now).filter(|wait| !wait.is_zero());
+                return Err(wait.map_or_else(|| turn.cx.store_doubt(), Doubt::NewServer));
+            }
+        };
+        let shards = self.group.shards();
+        let of_shards = self.shards.iter().map(|(index, shard)| turn.right(&shards.slot(*index), shard.token));
+        let of_membership = turn.right(&self.group.members().slot(membership.index), membership.token);
+        Some(of_shards.fold(of_membership, Duration::min)).filter(|it| it.as_millis() > 0).ok_or(Doubt::Jeopardy)
+    }
+}

@@ -1,0 +1,188 @@
+//! One group in one process: passes each event to its members.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::admission::Admission;
+use super::member::Member;
+use super::plan::Live;
+use super::reads::Reads;
+use super::reply;
+use super::restarts::Restarts;
+use crate::election::Instant;
+use crate::locks::calls::Subject;
+use crate::locks::ids::{GroupName, Owner, Slot, Space, Ticket};
+use crate::locks::messages::{LockNotice, LockSettings};
+use crate::locks::names::Turn;
+use crate::locks::shard_messages::{GroupCounts, ListWish, OWNERS_MAX, ShardReply};
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Group {
+    pub(super) name: GroupName,
+    /// That of the members here, or else of the oldest member, or else the last one.
+    pub(super) of: u16,
+    /// The members in this process.
+    pub(super) members: BTreeMap<Owner, Member>,
+    /// The members in all processes, oldest first.
+    pub(super) live: Vec<Live>,
+    pub(super) reads: Reads,
+    /// By the last plan.
+    pub(super) unowned: Option<usize>,
+    restarts: Restarts,
+    /// Something has happened since it has [settled](Self::settle).
+    pub(super) is_due: bool,
+}
+
+impl Group {
+    pub(super) fn new(name: GroupName, of: u16) -> Self {
+        let (members, live, reads) = (BTreeMap::new(), Vec::new(), Reads::new());
+        Self { name, of, members, live, reads, unowned: None, restarts: Restarts::NONE, is_due: false }
+    }
+
+    pub(super) fn has_members(&self) -> bool {
+        !self.members.is_empty()
+    }
+
+    pub(super) fn has_member(&self, owner: &Owner) -> bool {
+        self.members.contains_key(owner)
+    }
+
+    pub(super) fn largest_of(&self) -> u16 {
+        self.members.values().map(|member| member.of).max().unwrap_or(0)
+    }
+
+    pub(super) fn can_be_forgotten(&self) -> bool {
+        self.members.is_empty() && !self.reads.is_open()
+    }
+
+    pub(super) fn counts(&self, now: Instant, settings: &LockSettings) -> GroupCounts {
+        let is_current = self.reads.heard.is_some_and(|at| now.since(at) < settings.timings.lease_ttl());
+        let held = self.members.values().map(|member| member.shards.len()).sum();
+        GroupCounts { group: self.name.clone(), of: self.of, held, unowned: self.unowned.filter(|_| is_current) }
+    }
+
+    pub(super) fn on_request(
+        &mut self,
+        turn: &mut Turn<'_>,
+        versions: &mut u64,
+        ticket: Ticket,
+        owner: Owner,
+        wish: ListWish,
+    ) {
+        let now = turn.now.boot;
+        if !self.has_member(&owner) && self.members.len() >= OWNERS_MAX {
+            let why = format!(
+                "this sidecar already has {OWNERS_MAX} owners in the group, the maximum; send the same owner with each request"
+            );
+            return reply(turn, ticket, ShardReply::Refused(why.into()));
+        }
+        let member = self.members.entry(owner).or_insert_with(|| {
+            let admission = self.restarts.delay(now).map_or(Admission::New, |delay| {
+                turn.cx.tell(LockNotice::MemberDelayed(self.name.clone(), delay));
+                Admission::Delayed(now.after(delay))
+            });
+            self.reads.members_by(now);
+            Member::new(self.name.clone(), wish.of, admission, now)
+        });
+        if member.of == wish.of {
+            member.on_request(turn, versions, ticket, wish);
+        } else {
+            reply(turn, ticket, ShardReply::OtherOf(member.of));
+        }
+    }
+
+    pub(super) fn on_leave(&mut self, turn: &mut Turn<'_>, owner: &Owner) {
+        if let Some(mut member) = self.members.remove(owner) {
+            member.answers.refuse(turn, ShardReply::Left);
+            self.end(turn, member);
+        }
+    }
+
+    pub(super) fn on_cancel(&mut self, ticket: Ticket) {
+        for member in self.members.values_mut() {
+            member.answers.on_cancel(ticket);
+        }
+    }
+
+    pub(super) fn on_stop(&mut self, turn: &mut Turn<'_>) {
+        for member in self.members.values_mut() {
+            member.set_quota(turn, 0);
+        }
+    }
+
+    /// The watch has reported that another session, or an unknown one, has released a slot.
+    pub(super) fn on_released(&mut self, turn: &mut Turn<'_>, slot: &Slot) {
+        if slot.name.space() == Space::Members {
+            return self.reads.members_by(turn.now.boot);
+        }
+        self.reads.on_shard_released(slot.index);
+        self.on_free(turn, slot.index);
+        self.reads.table_by(turn.now.boot.after(turn.cx.settings.timings.keepalive_interval()));
+    }
+
+    pub(super) fn on_free(&mut self, turn: &mut Turn<'_>, index: u16) {
+        for member in self.members.values_mut().filter(|member| member.awaited.contains(&index)) {
+            member.on_free(turn, index);
+        }
+    }
+
+    /// A claim has succeeded or failed, or a term has ended.
+    pub(super) fn on_news(&mut self, turn: &mut Turn<'_>, slot: &Slot, refusal: Option<Arc<str>>) {
+        // The same claim would be refused again, so that is left to the next regular read.
+        let pause = refusal.as_ref().map(|_| turn.cx.settings.timings.keepalive_interval());
+        let at = turn.now.boot.after(pause.unwrap_or_default());
+        for member in self.members.values_mut() {
+            if slot.name.space() == Space::Members {
+                if member.on_membership_news(turn, slot.index) {
+                    self.reads.members_by(at);
+                }
+            } else if member.on_shard_news(turn, slot.index) {
+                self.reads.table_by(at);
+            }
+        }
+        if let Some(why) = refusal {
+            self.on_refused(turn, &why);
+        }
+    }
+
+    /// Gives the replies that are due, releases what is due, and plans the next step.
+    pub(super) fn settle(&mut self, turn: &mut Turn<'_>, versions: &mut u64) {
+        let (now, is_running) = (turn.now.boot, turn.cx.is_running());
+        let is_planned = !self.reads.will_plan(now);
+        let is_over = |member: &Member| !is_running && member.has_stopped(now);
+        for member in self.members.values_mut() {
+            if is_over(member) || member.answer_at(turn, is_planned).is_some_and(|at| at <= now) {
+                member.answer(turn, versions);
+            }
+        }
+        let is_silent = |member: &Member| member.answers.silent_at().is_some_and(|at| at <= now);
+        for (_, member) in self.members.extract_if(.., |_, it| is_over(it) || is_silent(it)).collect::<Vec<_>>() {
+            if is_running {
+                turn.cx.tell(LockNotice::MemberSilent(self.name.clone(), member.shards.len()));
+            }
+            self.end(turn, member);
+        }
+        for index in self.members.values_mut().flat_map(|member| member.release_stopped(turn)).collect::<Vec<_>>() {
+            self.on_free(turn, index);
+        }
+        if is_running && self.has_members() && turn.cx.session.id().is_some() {
+            turn.cx.effects.extend(turn.cx.watch.need(now));
+        }
+        let read_at = self.read(turn);
+        let of_members = self.members.values().flat_map(|member| {
+            let leaving = member.leaving.iter().map(|leaving| leaving.until);
+            leaving.chain(member.answer_at(turn, is_planned)).chain(member.answers.silent_at())
+        });
+        let at = of_members.chain(read_at).min();
+        turn.cx.schedule.wake(Subject::Group(self.name.clone()), at);
+    }
+
+    fn end(&mut self, turn: &mut Turn<'_>, member: Member) {
+        self.restarts.on_ended(turn.now.boot, member.answers.life());
+        // The watch does not report the own releases.
+        self.reads.members_by(turn.now.boot);
+        for index in member.end(turn) {
+            self.on_free(turn, index);
+        }
+    }
+}

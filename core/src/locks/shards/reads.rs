@@ -1,0 +1,221 @@
+//! What a process reads about a group, and when. A round reads the members, then their sessions, and then, if that is due,
+//! the shards. At rest a round is two small reads, however many shards there are.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::group::Group;
+use crate::election::Instant;
+use crate::locks::calls::{Answer, Claim, Failure, LISTED_MAX, Operation, SessionRecord, Subject};
+use crate::locks::ids::{SLOTS_MAX, SessionId, Slot};
+use crate::locks::names::Turn;
+use crate::records::Stored;
+
+/// How often the shards of a balanced group are read. Only the metrics need that.
+const TABLE_INTERVAL: Duration = Duration::from_mins(1);
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Reads {
+    step: Step,
+    /// The session that sent the open call. The answer counts only while it does.
+    call: Option<SessionId>,
+    members_at: Instant,
+    table_at: Instant,
+    pause_until: Instant,
+    /// When the members were read last.
+    pub(super) heard: Option<Instant>,
+    /// What that read has shown.
+    pub(super) members: Vec<(Slot, Stored<Claim>)>,
+    /// The other sessions that have had a membership or a shard since the last plan, and whether each has ended.
+    pub(super) sessions: BTreeMap<SessionId, bool>,
+}
+
+/// The call that is open, or is next.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Step {
+    Members,
+    Sessions,
+    Table(Table),
+}
+
+/// The shards of a group, as far as they are read.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Table {
+    pub(super) of: u16,
+    /// The first shard that is not read yet.
+    next: u16,
+    pub(super) claims: BTreeMap<u16, Stored<Claim>>,
+    /// The watch has reported these meanwhile. A report can be newer than the read.
+    pub(super) released: BTreeSet<u16>,
+}
+
+impl Reads {
+    pub(super) const fn new() -> Self {
+        let at = Instant::from_nanos(0);
+        Self {
+            step: Step::Members,
+            call: None,
+            members_at: at,
+            table_at: at,
+            pause_until: at,
+            heard: None,
+            members: Vec::new(),
+            sessions: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn members_by(&mut self, at: Instant) {
+        self.members_at = self.members_at.min(at);
+    }
+
+    pub(super) fn table_by(&mut self, at: Instant) {
+        self.table_at = self.table_at.min(at);
+    }
+
+    /// Nothing that was read before counts.
+    pub(super) fn forget(&mut self, now: Instant) {
+        *self = Self { call: self.call, pause_until: now, ..Self::new() };
+    }
+
+    pub(super) const fn is_open(&self) -> bool {
+        self.call.is_some()
+    }
+
+    /// Whether a new plan follows soon.
+    pub(super) fn will_plan(&self, now: Instant) -> bool {
+        self.table_at <= now || matches!(self.step, Step::Table(_))
+    }
+
+    pub(super) fn on_shard_released(&mut self, index: u16) {
+        if let Step::Table(table) = &mut self.step {
+            table.released.insert(index);
+        }
+    }
+
+    /// Goes on to the shards if they are due, or ends the round.
+    fn after_sessions(&mut self, now: Instant, of: u16) {
+        self.step = Step::Members;
+        if self.table_at <= now {
+            self.table_at = now.after(TABLE_INTERVAL);
+            self.step = Step::Table(Table { of, next: 0, claims: BTreeMap::new(), released: BTreeSet::new() });
+        }
+    }
+}
+
+impl Group {
+    /// Sends the next read if it is due. Otherwise returns when it will be.
+    pub(super) fn read(&mut self, turn: &mut Turn<'_>) -> Option<Instant> {
+        let (now, cx, reads) = (turn.now.boot, &mut *turn.cx, &mut self.reads);
+        // Until a new server allows claims, members may still write their records again.
+        let may_read = reads.call.is_none() && cx.is_running() && cx.session.server.allows_claims();
+        let me = cx.session.valid(turn.now).filter(|_| may_read)?;
+        let operation = match &reads.step {
+            Step::Members => {
+                let at = reads.members_at.min(reads.table_at).max(reads.pause_until);
+                if now < at {
+                    return Some(at);
+                }
+                reads.members_at = now.after(cx.settings.timings.keepalive_interval());
+                self.on_members_read_sent();
+                Operation::Read { name: self.name.members(), slots: 0..SLOTS_MAX, waits: false }
+            }
+            Step::Sessions => Operation::ListSessions,
+            Step::Table(Table { of, next, .. }) => {
+                Operation::Read { name: self.name.shards(), slots: *next..(next + SLOTS_MAX).min(*of), waits: false }
+            }
+        };
+        self.reads.call = Some(me);
+        cx.send(Subject::Group(self.name.clone()), operation);
+        None
+    }
+
+    pub(super) fn on_result(&mut self, turn: &mut Turn<'_>, result: Result<Answer, Failure>) {
+        let now = turn.now.boot;
+        let Some(me) = self.reads.call.take().filter(|me| Some(*me) == turn.cx.session.id()) else { return };
+        match (std::mem::replace(&mut self.reads.step, Step::Members), result) {
+            _ if !turn.cx.is_running() => {}
+            (Step::Members, Ok(Answer::Claims(members))) => {
+                self.on_members(turn, me, members);
+                if self.reads.sessions.values().all(|has_ended| *has_ended) {
+                    self.reads.after_sessions(now, self.of);
+                } else {
+                    self.reads.step = Step::Sessions;
+                }
+            }
+            (Step::Sessions, Ok(Answer::Sessions(listed))) => {
+                self.on_sessions(turn, listed);
+                self.reads.after_sessions(now, self.of);
+            }
+            (Step::Table(mut table), Ok(Answer::Claims(claims))) => {
+                table.claims.extend(claims.into_iter().map(|(slot, claim)| (slot.index, claim)));
+                table.next += SLOTS_MAX;
+                if table.next < table.of {
+                    self.reads.step = Step::Table(table);
+                } else {
+                    self.plan(turn, me, table);
+                }
+            }
+            (step, Ok(answer)) => unreachable!("{answer:?} is no answer in {step:?}"),
+            (_, Err(failure)) => {
+                self.reads.pause_until = now.after(failure.pause());
+                self.reads.table_by(now);
+                if let Failure::Refused(why) = failure {
+                    self.on_refused(turn, &why);
+                }
+            }
+        }
+    }
+
+    fn on_members(&mut self, turn: &mut Turn<'_>, me: SessionId, mut members: Vec<(Slot, Stored<Claim>)>) {
+        let (now, reads) = (turn.now.boot, &mut self.reads);
+        // A store of files shows a claim a moment before its token, and that claim is the youngest.
+        members.sort_unstable_by_key(|(slot, claim)| (claim.content.token.0 == 0, claim.content.token, slot.index));
+        let of_others = |members: &[(Slot, Stored<Claim>)]| -> BTreeSet<_> {
+            let all = members.iter().map(|(slot, claim)| (claim.content.by.session, slot.index));
+            all.filter(|(session, _)| *session != me).collect()
+        };
+        let others = of_others(&members);
+        if reads.heard.is_some() && others != of_others(&reads.members) {
+            turn.cx.effects.extend(turn.cx.watch.on_missed_release(now));
+        }
+        self.follow(turn, others.into_iter().map(|(session, _)| session));
+        (self.reads.members, self.reads.heard) = (members, Some(now));
+        let has_changed = self.find_live(turn, me);
+        self.admit(turn, me);
+        self.set_quotas(turn, has_changed);
+    }
+
+    /// Returns whether one of these sessions is new. etcd deletes the claims of those that end, so there it does nothing.
+    pub(super) fn follow(&mut self, turn: &Turn<'_>, sessions: impl Iterator<Item = SessionId>) -> bool {
+        let known = self.reads.sessions.len();
+        for id in sessions.filter(|_| !turn.cx.settings.kind.ends_sessions()) {
+            self.reads.sessions.entry(id).or_default();
+        }
+        self.reads.sessions.len() > known
+    }
+
+    /// The list was sent after the claims of all followed sessions were seen. So one that it lacks has ended.
+    fn on_sessions(&mut self, turn: &mut Turn<'_>, listed: Vec<(SessionId, Stored<SessionRecord>)>) {
+        let is_whole = listed.len() < LISTED_MAX;
+        let mut listed: BTreeMap<_, _> = listed.into_iter().collect();
+        let mut ended = Vec::new();
+        for (&id, _) in self.reads.sessions.iter().filter(|(_, has_ended)| !**has_ended) {
+            match listed.remove(&id) {
+                Some(stored) => turn.cx.peers.on_listed(turn.now, id, stored),
+                None if is_whole => ended.push(id),
+                None => turn.cx.peers.follow(id, None),
+            }
+            turn.cx.settle_peer(turn.now.boot, id);
+        }
+        self.on_sessions_ended(turn, ended);
+    }
+
+    pub(super) fn on_sessions_ended(&mut self, turn: &mut Turn<'_>, ended: impl IntoIterator<Item = SessionId>) {
+        let mark = |id: &SessionId| self.reads.sessions.get_mut(id).is_some_and(|it| !std::mem::replace(it, true));
+        let is_news = ended.into_iter().filter(mark).count() > 0;
+        if let Some(me) = turn.cx.session.id().filter(|_| is_news && turn.cx.is_running()) {
+            self.find_live(turn, me);
+            self.set_quotas(turn, true);
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! `/shards`: the shards of an owner, and who has which.
+
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::body::Body;
+use axum::extract::{FromRequestParts, State};
+use axum::http::request::Parts;
+use axum::http::{Request, Response, StatusCode, Uri};
+use axum::response::IntoResponse as _;
+use serde_json::json;
+
+use super::parameters::{read_leave, read_list_wish, read_nothing};
+use super::{name_in_path, obstacle, unknown, unreadable};
+use crate::api::Shared;
+use crate::api::detached::{Detached, WaitingTake};
+use crate::api::local_api::AnswerExtension;
+use crate::api::query::{bad_request, truncated};
+use crate::api::refusal::{Refusal, json};
+use crate::api::sender::Allowed;
+use crate::locks::{GroupName, GroupsJson, ShardListJson, ShardReply, ShardRequest, ShardWish};
+use crate::telemetry::metrics::PushKind;
+
+/// The group in the path of a request.
+pub(in crate::api) struct Group(GroupName);
+
+impl<S: Send + Sync> FromRequestParts<S> for Group {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Refusal> {
+        let name = name_in_path(parts, state, "group").await?;
+        GroupName::parse(&name).map(Self).map_err(|why| bad_request(format!("{:?} {why}", truncated(&name))))
+    }
+}
+
+pub(in crate::api) async fn ask(
+    State(shared): State<Arc<Shared>>,
+    _allowed: Allowed,
+    Group(group): Group,
+    Extension(answer): AnswerExtension,
+    http: Request<Body>,
+) -> Result<Response<Body>, Refusal> {
+    let (owner, wish) = read_list_wish(http.uri())?;
+    // Without a place it waits as an ordinary request. That is short, and an answer at once would make the client spin.
+    let slot = (!wish.wait.is_zero()).then(|| shared.push_slots.take(PushKind::Locks)).flatten();
+    let response = list_shards(shared, ShardRequest { group, owner, wish: ShardWish::List(wish) });
+    let Some(slot) = slot else { return Ok(response.await) };
+    match answer.detach(Detached::WaitingTake(WaitingTake::new(&http, "/shards/", response), slot)).await {}
+}
+
+/// As with a lock, the obstacle may appear while the request waits.
+async fn list_shards(shared: Arc<Shared>, request: ShardRequest) -> Response<Body> {
+    if let Some(doubt) = obstacle(&shared) {
+        return unknown(&doubt);
+    }
+    let reply = shared.locks.ask_for_shards(request).await;
+    match obstacle(&shared).map_or(reply, ShardReply::Unknown) {
+        ShardReply::Listed(list) => json(StatusCode::OK, &ShardListJson::of(&list)),
+        ShardReply::OtherOf(of) => {
+            let error = format!("a member of this group has of={of}; use that value, or stop all members to change it");
+            json(StatusCode::CONFLICT, &json!({"error": error, "of": of}))
+        }
+        ShardReply::Left => {
+            let why = "this owner has left the group; to join again, use a new id";
+            Refusal::new(StatusCode::PRECONDITION_FAILED, why).into_response()
+        }
+        ShardReply::Unknown(doubt) => unknown(&doubt),
+        ShardReply::Refused(why) => Refusal::new(StatusCode::FORBIDDEN, &*why).into_response(),
+    }
+}
+
+pub(in crate::api) async fn leave(
+    State(shared): State<Arc<Shared>>,
+    _allowed: Allowed,
+    Group(group): Group,
+    uri: Uri,
+) -> Result<StatusCode, Refusal> {
+    shared.locks.ask_for_shards(ShardRequest { group, owner: read_leave(&uri)?, wish: ShardWish::Leave }).await;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub(in crate::api) async fn list(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<Response<Body>, Refusal> {
+    Ok(json(StatusCode::OK, &groups(&shared, None, &uri).await?))
+}
+
+pub(in crate::api) async fn show(
+    State(shared): State<Arc<Shared>>,
+    Group(group): Group,
+    uri: Uri,
+) -> Result<Response<Body>, Refusal> {
+    let found = groups(&shared, Some(&group), &uri).await?.groups.pop();
+    let why = "this group has no member, so no shard has an owner; GET /shards lists the groups";
+    Ok(json(StatusCode::OK, &found.ok_or_else(|| Refusal::new(StatusCode::NOT_FOUND, why))?))
+}
+
+async fn groups(shared: &Shared, group: Option<&GroupName>, uri: &Uri) -> Result<GroupsJson, Refusal> {
+    read_nothing(uri, "GET only shows who has the shards, and has no parameters; to get shards, use POST")?;
+    shared.locks.groups(group).await.map_err(|failure| unreadable("shards", &failure))
+}

@@ -1,0 +1,87 @@
+//! The groups of shards, by replica.
+
+use std::collections::BTreeMap;
+
+use super::report::{StatusReport, columns};
+use crate::locks::{GroupJson, GroupsJson};
+use crate::stores::input::printable;
+
+/// More would not fit on a line. The JSON has all.
+const RANGES_MAX: usize = 6;
+
+impl StatusReport {
+    /// Adds the groups, or the note that says why there is no list.
+    pub fn add_groups(&mut self, groups: Result<GroupsJson, String>) {
+        match groups {
+            Ok(GroupsJson { groups, is_cut }) => {
+                self.shards = groups;
+                self.notes
+                    .extend(is_cut.then(|| "the list of shards is cut; ask for one group at /shards/<group>".into()));
+            }
+            Err(note) => self.notes.push(note),
+        }
+    }
+}
+
+/// One row for each replica in each group, and one for the shards without an owner.
+pub fn table(groups: &[GroupJson]) -> String {
+    if groups.is_empty() {
+        return String::new();
+    }
+    columns(["GROUP", "REPLICA", "OWNERS", "SHARDS", "INDEXES"], groups.iter().flat_map(rows))
+}
+
+fn rows(group: &GroupJson) -> Vec<[String; 5]> {
+    let mut replicas = BTreeMap::<_, (usize, Vec<_>)>::new();
+    for member in &group.members {
+        let (owners, indexes) = replicas.entry(printable(&member.holder)).or_default();
+        *owners += 1;
+        indexes.extend(member.shards.iter().map(|shard| shard.index));
+    }
+    let unowned = (!group.unowned.is_empty()).then(|| ("(no owner)".to_owned(), (0, group.unowned.clone())));
+    let row = |(replica, (owners, mut indexes)): (String, (usize, Vec<u16>))| {
+        indexes.sort_unstable();
+        let share = format!("{} of {}", indexes.len(), group.of);
+        [printable(&group.group), replica, owners.to_string(), share, ranges(&indexes)]
+    };
+    replicas.into_iter().chain(unowned).map(row).collect()
+}
+
+/// `0-3, 7`
+fn ranges(sorted: &[u16]) -> String {
+    let range = |(at, run): (usize, &[u16])| match run {
+        _ if at == RANGES_MAX => "…".to_owned(),
+        [first, .., last] => format!("{first}-{last}"),
+        only => only[0].to_string(),
+    };
+    let runs = sorted.chunk_by(|one, next| one.checked_add(1) == Some(*next));
+    let text = runs.enumerate().take(RANGES_MAX + 1).map(range).collect::<Vec<_>>().join(", ");
+    if text.is_empty() { "-".to_owned() } else { text }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::locks::{MemberJson, ShardJson};
+
+    #[test]
+    fn the_table_has_each_replica_once_and_the_shards_without_an_owner() {
+        let member = |holder: &str, indexes: &[u16]| MemberJson {
+            holder: holder.into(),
+            epoch: 0,
+            since: String::new(),
+            shards: indexes.iter().map(|&index| ShardJson { index, term: 1 }).collect(),
+        };
+        let members = vec![member("web-1", &[]), member("web-0", &[2, 4]), member("web-0", &[0, 1])];
+        let unowned = (3..20).step_by(2).collect();
+        assert_eq!(
+            table(&[GroupJson { group: "a\u{1b}".into(), of: 20, members, unowned }]),
+            "\n\
+             GROUP    REPLICA     OWNERS  SHARDS   INDEXES\n\
+             a\\u{1b}  web-0       2       4 of 20  0-2, 4\n\
+             a\\u{1b}  web-1       1       0 of 20  -\n\
+             a\\u{1b}  (no owner)  0       9 of 20  3, 5, 7, 9, 11, 13, …\n"
+        );
+        assert_eq!(table(&[]), "");
+    }
+}

@@ -1,0 +1,101 @@
+//! The bodies of `/shards`, which the sidecar writes, and `bellwether status` reads.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Claim, GroupName, ShardList, Slot};
+use crate::stores::timestamps::{millis, seconds};
+
+/// 200: the owner's shards. Both times are rounded down.
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub struct ShardListJson {
+    /// Sorted by index.
+    pub shards: Vec<ShardJson>,
+    /// The epoch of all terms.
+    pub epoch: u64,
+    /// From the arrival of the request to the reply.
+    pub waited_ms: u64,
+    /// The right to act ends `waited_ms` and this long after the request was sent.
+    pub valid_for_ms: u64,
+    /// For `seen` and `stopped`.
+    pub version: String,
+}
+
+/// One shard that has an owner.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub struct ShardJson {
+    /// Below `of`.
+    pub index: u16,
+    /// The token of the term.
+    pub term: i64,
+}
+
+/// The body of `GET /shards`.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq, Serialize)]
+pub struct GroupsJson {
+    /// Sorted by name.
+    pub groups: Vec<GroupJson>,
+    /// There may be more groups or members than one answer lists.
+    pub is_cut: bool,
+}
+
+/// The body of `GET /shards/<group>`.
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub struct GroupJson {
+    /// Its name.
+    pub group: String,
+    /// How many shards it has.
+    pub of: u16,
+    /// Oldest first.
+    pub members: Vec<MemberJson>,
+    /// The shards that no member has.
+    pub unowned: Vec<u16>,
+}
+
+/// One owner in a group.
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub struct MemberJson {
+    /// Its replica.
+    pub holder: String,
+    /// The epoch of its terms.
+    pub epoch: u64,
+    /// When it joined, by its replica's clock.
+    pub since: String,
+    /// Sorted by index.
+    pub shards: Vec<ShardJson>,
+}
+
+impl ShardListJson {
+    /// Makes the body from the list.
+    pub fn of(list: &ShardList) -> Self {
+        Self {
+            shards: list.shards.iter().map(|&(index, token)| ShardJson { index, term: token.0 }).collect(),
+            epoch: list.epoch.0,
+            waited_ms: millis(list.waited),
+            valid_for_ms: millis(list.valid_for),
+            version: list.version.to_string(),
+        }
+    }
+}
+
+impl GroupJson {
+    /// `members` can also have those of other groups.
+    pub(super) fn of(group: &GroupName, of: u16, members: &[(Slot, Claim)], shards: &[(Slot, Claim)]) -> Self {
+        let mut by_member = BTreeMap::<_, Vec<_>>::new();
+        for (slot, Claim { by, token }) in shards {
+            let shard = ShardJson { index: slot.index, term: token.0 };
+            by_member.entry((by.session, by.purpose.member())).or_default().push(shard);
+        }
+        let name = group.members();
+        let member = |(slot, Claim { by, .. }): &(Slot, Claim)| MemberJson {
+            holder: by.identity.to_string(),
+            epoch: by.epoch.0,
+            since: seconds(by.since),
+            shards: by_member.remove(&(by.session, Some(slot.index))).unwrap_or_default(),
+        };
+        let members: Vec<_> = members.iter().filter(|(slot, _)| slot.name == name).map(member).collect();
+        let owned: BTreeSet<_> = members.iter().flat_map(|member| &member.shards).map(|shard| shard.index).collect();
+        Self { group: group.to_string(), of, members, unowned: (0..of).filter(|it| !owned.contains(it)).collect() }
+    }
+}

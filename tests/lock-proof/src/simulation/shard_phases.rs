@@ -1,0 +1,85 @@
+//! What a group must do after the faults.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bellwether_core::locks::{Call, Operation, Space};
+
+use super::phases::{FAULTS_LAST, Phase};
+use super::world::World;
+use crate::{Promise, Verdict, Violation};
+
+/// A new member can be delayed for 30 seconds, and the answers of others last for up to ten.
+const BALANCE_TIME: Duration = Duration::from_mins(1);
+/// The delay of a worker that restarts has begun by then, and the members that it has left behind have ended.
+const FLAPS_SETTLE: Duration = Duration::from_secs(25);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ShardPhase {
+    Heals,
+    Calm,
+    /// One worker leaves. The count of all moves may rise to this.
+    Leaves(usize),
+    /// It comes back.
+    Joins(usize),
+    /// It restarts every second. From a time on, the count of moves stays the same.
+    Flaps(Option<usize>),
+}
+
+impl World<'_> {
+    pub fn leaver(&self) -> usize {
+        self.plan.names.len() % self.workers.all.len()
+    }
+
+    pub fn flaps(&self, worker: usize) -> bool {
+        matches!(self.phase, Phase::Shards(ShardPhase::Flaps(_))) && worker == self.leaver()
+    }
+
+    /// How many valid shards each member has, if they are balanced.
+    fn balanced_counts(&self, of: usize) -> Option<Vec<usize>> {
+        let members = self.workers.all.iter().enumerate().filter(|(at, _)| self.is_wanted(*at));
+        let lives: Vec<_> = members.map(|(_, worker)| worker.life.as_ref()).collect::<Option<_>>()?;
+        let valid = lives.iter().filter(|life| self.now < life.until).flat_map(|life| &life.works);
+        let owned: BTreeSet<_> = valid.map(|(index, _)| index).collect();
+        let counts: Vec<_> = lives.iter().map(|life| life.works.len()).collect();
+        let stored = |space| self.store.claims().keys().filter(|slot| slot.name.space() == space).count();
+        let is_even = counts.iter().max()? - counts.iter().min()? <= 1 && counts.iter().sum::<usize>() == of;
+        let is_stored = stored(Space::Members) == lives.len() && stored(Space::Shards) == of;
+        (is_even && is_stored && owned.len() == of).then_some(counts)
+    }
+
+    pub fn review_shards(&mut self, phase: ShardPhase, lasted: Duration) -> Result<Option<Phase>, Violation> {
+        let (of, lease) = (usize::from(self.plan.shards.expect("the run has shards")[0]), self.plan.longest_lease);
+        let (counts, moves) = (self.balanced_counts(of), self.workers.moves);
+        let is_overdue = counts.is_none() && lasted > BALANCE_TIME + lease * 6;
+        Promise::Balance.unless(!is_overdue, || format!("in {phase:?}: {:?}", self.store.claims()))?;
+        if let ShardPhase::Leaves(most) | ShardPhase::Joins(most) | ShardPhase::Flaps(Some(most)) = phase {
+            Promise::FewMoves.unless(moves <= most, || format!("{moves} moves in {phase:?}"))?;
+        }
+        let next = match (phase, counts) {
+            // Until then a call from the time of the faults can land, and a repeated request can keep a member alive.
+            (ShardPhase::Heals, Some(_)) if self.now > FAULTS_LAST + lease * 6 + Duration::from_secs(30) => {
+                ShardPhase::Calm
+            }
+            (ShardPhase::Calm, counts) if lasted > lease => {
+                let processes = self.machines.iter().filter_map(|machine| machine.process.as_ref());
+                let groups: Vec<_> =
+                    processes.flat_map(|it| it.locks.group_counts(it.clock.read(self.now).boot)).collect();
+                let is_shown = groups.iter().all(|it| it.unowned == Some(0) && usize::from(it.of) == of);
+                Promise::Calm.unless(is_shown && counts.is_some(), || format!("{groups:?}, {counts:?}"))?;
+                ShardPhase::Leaves(moves + counts.unwrap_or_default()[self.leaver()])
+            }
+            (ShardPhase::Leaves(_), Some(counts)) => ShardPhase::Joins(moves + of / (counts.len() + 1)),
+            (ShardPhase::Joins(_), Some(_)) => ShardPhase::Flaps(None),
+            (ShardPhase::Flaps(None), _) if lasted > FLAPS_SETTLE => ShardPhase::Flaps(Some(moves)),
+            (ShardPhase::Flaps(Some(_)), _) if lasted > Duration::from_secs(10) => return Ok(Some(Phase::Rest)),
+            _ => return Ok(None),
+        };
+        Ok(Some(Phase::Shards(next)))
+    }
+
+    pub fn judge_calm(&self, call: &Call) -> Verdict {
+        let writes = matches!(call.operation, Operation::Claim(..) | Operation::Release(..) | Operation::Rewrite(..));
+        Promise::Calm.unless(!writes || self.phase != Phase::Shards(ShardPhase::Calm), || format!("{call:?}"))
+    }
+}
