@@ -20,7 +20,7 @@ POSTGRES ?= postgres
 LOCK ?=
 # More arguments for the tests: `make test ARGS='--lib election'`.
 ARGS ?=
-# The fault that the demo plays unattended: kill, pause, resign, term, etcd-restart. Empty: the demo takes key presses.
+# What the demo plays unattended: kill, pause, resign, term, etcd-restart, shards. Empty: the demo takes key presses.
 SCENARIO ?=
 # How long `make faults` starts new trials, and `make soak` new rounds: 90s, 10m, 1h. SEED is the seed that a run of `make faults`
 # printed: it repeats the order of that run.
@@ -68,7 +68,7 @@ lint test: export GOGC ?= 300
 help: ## Show this help
 	@printf 'Bellwether: leader election for the replicas of an application\n\nUsage: make TARGET [VARIABLE=VALUE…]\n\n'
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
-	@printf '\nVariables: SCENARIO=kill|pause|resign|term|etcd-restart (demo)  ETCD=etcd|etcd-3.6 (demo, test, faults)  KUBERNETES=kubernetes|kubernetes-newest (demo, test, faults)  DURATION=… SEED=… ONLY=… (faults, soak)\n'
+	@printf '\nVariables: SCENARIO=kill|pause|resign|term|etcd-restart|shards (demo)  ETCD=etcd|etcd-3.6 (demo, test, faults)  KUBERNETES=kubernetes|kubernetes-newest (demo, test, faults)  DURATION=… SEED=… ONLY=… (faults, soak)\n'
 	@printf '           LOCK=file|postgres|lease|etcd|queue (demo, simulate, faults)  POSTGRES=postgres|postgres-13…17 (demo, test, soak, faults)\n'
 	@printf '           SEEDS=… SEED=… FAULT_PROFILE=storm|operators|old-revokes|fading|handovers|restarts|copies|long-lines|updates|overload|failovers|successors LEAVE_OUT=… CONTROL=… (simulate)\n'
 	@printf '           ARGS=… (demo, check, test, bench, bench-locks, bench-push, bench-once, simulate, mutants)  SHARD=0/40 (mutants)  IMAGE=name:tag ARCH=amd64|arm64 (image, image-archive)\n'
@@ -78,7 +78,7 @@ help: ## Show this help
 DEMO_LOCK = $(if $(findstring etcd-restart,$(SCENARIO) $(ARGS))$(filter-out file,$(origin ETCD)),etcd,file)
 
 .PHONY: demo
-demo: ## Watch three replicas send invoices, one at a time, and crash the leader (LOCK=etcd: another lock; SCENARIO=kill: unattended)
+demo: ## Watch three replicas send invoices, one at a time, and crash the leader (LOCK=etcd: another lock; SCENARIO=kill or shards: unattended)
 	@ETCD='$(ETCD)' KUBERNETES='$(KUBERNETES)' POSTGRES='$(POSTGRES)' scripts/demo.sh '$(or $(LOCK),$(DEMO_LOCK))' \
 	  $(if $(SCENARIO),--scenario $(SCENARIO)) $(ARGS)
 
