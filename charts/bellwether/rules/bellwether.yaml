@@ -213,6 +213,27 @@ groups:
             $labels.election $labels.job_name | query }}{{ .Value | humanizeDuration }}{{ end }}.
           runbook_url: docs/runbooks/BellwetherJobLate.md
 
+      # A sidecar's count can be one renewal interval old, so the lowest counts. No sidecar has a count if the store does not answer, or if
+      # no application has asked since the sidecars started. Then no shard has an owner, and older samples say how many there are.
+      - alert: BellwetherShardsUnowned
+        expr: |
+          (
+            min by (namespace, election, group) (bellwether_shards_unowned{election!=""})
+            or
+            max by (namespace, election, group) (max_over_time(bellwether_shards{election!=""}[7d]))
+          ) > 0
+          and on (namespace, election)
+          bellwether_leading{election!=""}
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: The group {{ $labels.group }} of {{ $labels.namespace }}/{{ $labels.election }} has shards without an owner.
+          description: >-
+            For two minutes shards of {{ $labels.group }} have had no owner, now {{ $value }} of them. The application does not do
+            their work.
+          runbook_url: docs/runbooks/BellwetherShardsUnowned.md
+
       # Also fires for a sidecar that lost its registration and cannot register again, because its name is in use.
       - alert: BellwetherSidecarStarting
         expr: |
