@@ -189,9 +189,9 @@ spec:
     - expression: >-
         variables.isDeletion || variables.isClaimOrSession || variables.name == params.metadata.labels['bellwether.dev/lease']
         || variables.name.startsWith(params.metadata.labels['bellwether.dev/lease'] + '.once.')
-      message: no Lease may be written except the one that bellwether.dev/lease on the service account names, and those of its jobs and locks by name
+      message: no Lease may be written except the one that bellwether.dev/lease on the service account names, and those of its jobs, locks by name and shards
     - expression: "!variables.isDeletion || variables.isClaimOrSession"
-      message: no Lease may be deleted except those of the election's locks by name
+      message: no Lease may be deleted except those of the election's locks by name and shards
     # A finalizer could block the deletion of the namespace. With an owner that does not exist, Kubernetes would delete the lock.
     - expression: >-
         variables.isDeletion || (has(object.metadata.finalizers) ? object.metadata.finalizers : []) == variables.finalizersBefore

@@ -293,9 +293,9 @@ rbac:
   # These are get, list and update for every Lease in the namespace: docs/once.md#rights. The admission policy limits writes to the Leases
   # of this election. With other locks, jobs need no rights.
   jobs: false
-  # -- With a Lease: add the rights for locks by name
+  # -- With a Lease: add the rights for locks by name and shards
   # These are get, list, watch, update and delete for every Lease in the namespace: docs/kubernetes-rights.md#locks-by-name. The admission
-  # policy limits writes and deletions to the Leases of this election. With other locks, locks by name need no rights.
+  # policy limits writes and deletions to the Leases of this election. With other locks, neither needs rights.
   locks: false
   # -- More accounts of this namespace that get the rights. Not `default`
   # For workloads that this release does not create.
@@ -303,7 +303,7 @@ rbac:
 
 # A ValidatingAdmissionPolicy. With it the sidecar's token can patch only the sidecar's labels and annotations of this election's
 # pods, and can set the leader's value only on its own pod. Without it, the right to patch pods includes the image of any pod.
-# With `lock.kind: lease` a second policy limits writes to the Lease that is the lock and to those of its jobs and locks by name.
+# With `lock.kind: lease` a second policy limits writes to the Lease that is the lock and to those of its jobs, locks by name and shards.
 # The policies need Kubernetes 1.30 (omitted on older versions). They apply only to this namespace, but are cluster-scoped objects. If you
 # may not create those, set `enabled` to false, and ask a cluster administrator to create the policies:
 # docs/kubernetes-rights.md.

@@ -1,11 +1,12 @@
-//! The Leases of locks by name, with the rights and the policy of the chart, and next to other tools.
+//! The Leases of locks by name and of shards, with the rights and the policy of the chart, and next to other tools.
 
 use anyhow::{Result, anyhow, bail, ensure};
 use bellwether::election::{Epoch, Identity, Server, WallTime};
 use bellwether::stores::contract::ClaimsUser;
 use bellwether::stores::settings::parse_store;
 use bellwether_core::locks::{
-    Answer, Call, Claimant, Failure, LockName, Operation, Purpose, SessionId, SessionRecord, Slot, Subject,
+    Answer, Call, Claimant, Failure, LockName, Operation, Purpose, SessionId, SessionRecord, Slot, Space, StoreKind,
+    Subject,
 };
 use serde_json::{Value, json};
 use support::kubernetes::{ApiServer, Content, PodOptions};
@@ -58,6 +59,16 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
     wait_for_right("delete")?;
     let Answer::Written(first) = call(Operation::OpenSession(ID, session.clone()))? else { bail!("no session") };
     let by = Claimant { session: ID, identity, epoch: Epoch(0), since: NOW, purpose: Purpose::Lock };
+    let of = StoreKind::Lease.shards_max();
+    for (space, index, purpose) in
+        [(Space::Members, 0, Purpose::Member { of }), (Space::Shards, of - 1, Purpose::Shard { member: 0 })]
+    {
+        let slot = slot.name.clone().in_space(space).slot(index);
+        let claimed = call(Operation::Claim(slot.clone(), Claimant { purpose, ..by.clone() }))?;
+        let Answer::Claimed(claim, _) = claimed else { bail!("no claim in {space:?}") };
+        ensure!(matches!(call(Operation::ListSpace(space))?, Answer::Claims(listed) if listed.len() == 1));
+        ensure!(matches!(call(Operation::Release(slot, claim))?, Answer::Deleted { .. }));
+    }
     let Answer::Claimed(claim, _) = call(Operation::Claim(slot.clone(), by))? else { bail!("no claim") };
 
     change_all(json!({"labels": {"team": "shop"}, "finalizers": ["example.com/backup"]}))?;

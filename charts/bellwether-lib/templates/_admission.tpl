@@ -197,8 +197,8 @@ spec:
 
 {{/*
 RBAC can limit `update` to a Lease by its name, but not `create`. Without this policy a sidecar could create a Lease with the name
-of another election's lock, and that election would have no leader. And the rights for jobs and locks by name cover every Lease of the
-namespace. Takes a list of the arguments and the settings.
+of another election's lock, and that election would have no leader. And the rights for jobs, locks by name and shards cover every
+Lease of the namespace. Takes a list of the arguments and the settings.
 */}}
 {{- define "bellwether.leasePolicy" -}}
 {{- $settings := index . 1 -}}
@@ -250,9 +250,9 @@ spec:
     - expression: >-
         variables.isDeletion || variables.isClaimOrSession || variables.name == '{{ $settings.lease }}'
         || variables.name.startsWith('{{ $settings.lease }}' + '.once.')
-      message: no Lease may be written except {{ $settings.lease }} and those of its jobs and locks by name
+      message: no Lease may be written except {{ $settings.lease }} and those of its jobs, locks by name and shards
     - expression: "!variables.isDeletion || variables.isClaimOrSession"
-      message: no Lease may be deleted except those of the election's locks by name
+      message: no Lease may be deleted except those of the election's locks by name and shards
     # A finalizer could block the deletion of the namespace. With an owner that does not exist, Kubernetes would delete the lock.
     - expression: >-
         variables.isDeletion || (has(object.metadata.finalizers) ? object.metadata.finalizers : []) == variables.finalizersBefore

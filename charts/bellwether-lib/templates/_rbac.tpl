@@ -57,7 +57,7 @@ rules:
     verbs: [get, list, update]
   {{- end }}
   {{- if .config.rbac.locks }}
-  # Each held lock and each session has its own Lease. The admission policy limits the writes and the deletions to them.
+  # Each held lock, shard, member and session has its own Lease. The admission policy limits the writes and the deletions to them.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, list, watch, create, update, delete]
