@@ -26,9 +26,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// Longer than any freeze of the demo, so that the poller sees the answer after it, on the same connection.
 const POLL_TIMEOUT: Duration = Duration::from_mins(2);
 /// How often a wait checks whether it was interrupted.
-const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// How much a loaded machine may add to any wait of the demo.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long samples and invoices are kept while no scenario is played: longer than the timeline of the live view.
 const SAMPLES_KEPT: Duration = Duration::from_secs(10);
 
@@ -44,7 +44,7 @@ impl fmt::Display for Interrupted {
 
 impl std::error::Error for Interrupted {}
 
-/// The settings of a [`DemoCluster`].
+/// The settings of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct DemoOptions {
     pub(crate) binary: PathBuf,
@@ -53,6 +53,43 @@ pub(crate) struct DemoOptions {
     pub(crate) answer_validity: Duration,
     /// The caller sets it to end every wait.
     pub(crate) interrupted: Arc<AtomicBool>,
+}
+
+impl DemoOptions {
+    /// The store, and the runtime that its clients need.
+    pub(crate) fn start_store(&self, log: &EventLog) -> Result<(Runtime, LockStore)> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let store = runtime.block_on(LockStore::start(self.lock, EtcdOptions::default()));
+        let store = store.with_context(|| format!("cannot set up {}", self.lock.store()))?;
+        log.add(&format!("The sidecars' flags: --election demo {}", store.arguments().join(" ")));
+        Ok((runtime, store))
+    }
+
+    pub(crate) fn start_sidecar(&self, store: &LockStore, identity: &str) -> Result<Sidecar> {
+        let mut options = store.sidecar(&self.binary, identity).with(&[
+            "--lease-ttl",
+            &format!("{}ms", self.ttl.as_millis()),
+            "--answer-validity",
+            &format!("{}ms", self.answer_validity.as_millis()),
+        ]);
+        "demo".clone_into(&mut options.election);
+        Sidecar::start(&options)
+    }
+
+    /// Fails if the demo was interrupted, to end a wait.
+    fn check_interrupted(&self) -> Result<()> {
+        if self.interrupted.load(Ordering::Relaxed) { Err(Interrupted.into()) } else { Ok(()) }
+    }
+
+    /// Waits for this time.
+    pub(crate) fn pause(&self, time: Duration) -> Result<()> {
+        let end = Moment::now().after(time);
+        while !end.passed() {
+            self.check_interrupted()?;
+            thread::sleep(CHECK_INTERVAL.min(end.remaining()));
+        }
+        Ok(())
+    }
 }
 
 /// A sidecar as seen from outside.
@@ -113,10 +150,7 @@ pub(crate) struct DemoCluster {
 impl DemoCluster {
     /// Starts everything and waits for the first leader.
     pub(crate) fn start(options: DemoOptions, log: EventLog) -> Result<Self> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let store = runtime.block_on(LockStore::start(options.lock, EtcdOptions::default()));
-        let store = store.with_context(|| format!("cannot set up {}", options.lock.store()))?;
-        log.add(&format!("The sidecars' flags: --election demo {}", store.arguments().join(" ")));
+        let (runtime, store) = options.start_store(&log)?;
         if invoice_time(options.answer_validity).is_zero() {
             log.add("No work fits into so short an --answer-validity, so an invoice takes no time in this run.");
         }
@@ -166,14 +200,7 @@ impl DemoCluster {
     }
 
     fn add_sidecar(&mut self, identity: &str) -> Result<()> {
-        let mut options = self.store.sidecar(&self.options.binary, identity).with(&[
-            "--lease-ttl",
-            &format!("{}ms", self.options.ttl.as_millis()),
-            "--answer-validity",
-            &format!("{}ms", self.options.answer_validity.as_millis()),
-        ]);
-        "demo".clone_into(&mut options.election);
-        let sidecar = Sidecar::start(&options)?;
+        let sidecar = self.options.start_sidecar(&self.store, identity)?;
         let poller = sidecar.poll(PollerOptions {
             interval: POLL_INTERVAL,
             timeout: POLL_TIMEOUT,
@@ -206,19 +233,12 @@ impl DemoCluster {
         &mut self.sidecars[place]
     }
 
-    /// Fails if the demo was interrupted, to end a wait.
     pub(crate) fn check_interrupted(&self) -> Result<()> {
-        if self.options.interrupted.load(Ordering::Relaxed) { Err(Interrupted.into()) } else { Ok(()) }
+        self.options.check_interrupted()
     }
 
-    /// Waits for this time.
     pub(crate) fn pause(&self, time: Duration) -> Result<()> {
-        let end = Moment::now().after(time);
-        while !end.passed() {
-            self.check_interrupted()?;
-            thread::sleep(CHECK_INTERVAL.min(end.remaining()));
-        }
-        Ok(())
+        self.options.pause(time)
     }
 
     /// The sidecar, apart from `except`, whose 200 was the first to arrive at or after `since`.

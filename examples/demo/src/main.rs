@@ -10,6 +10,8 @@ mod keys;
 mod log;
 mod scenario;
 mod screen;
+mod shard_board;
+mod shards;
 mod statistics;
 mod table;
 mod terminal;
@@ -31,7 +33,8 @@ use crate::statistics::Statistics;
 use crate::text::{WIDTH, introduction, wrap};
 use anyhow::{Result, ensure};
 use bellwether::stores::input::parse_duration;
-use clap::{Parser, Subcommand};
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::{Parser, Subcommand, ValueEnum};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::flag;
 use support::sidecar::Lock;
@@ -52,10 +55,10 @@ struct Arguments {
     /// The sidecars' `--lock`: file, postgres, lease, etcd or queue. The demo starts the server that it needs.
     #[arg(long, value_name = "KIND", default_value = "file")]
     lock: Lock,
-    /// Break this, unattended, and fail if no replica takes over, or if two lead or work at once. Default without a
-    /// terminal: kill.
-    #[arg(long, value_enum, value_name = "NAME")]
-    scenario: Option<Scenario>,
+    /// Play this, unattended, and fail if no replica takes over, or if two lead or do the same work at once. Default
+    /// without a terminal: kill.
+    #[arg(long, value_name = "NAME", value_parser = Play::parser())]
+    scenario: Option<Play>,
     /// The sidecars' `--lease-ttl`: how long the lock stays if its holder does not renew it.
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = |text: &str| parse_duration(text))]
     ttl: Duration,
@@ -70,6 +73,22 @@ struct Arguments {
     binary: Option<PathBuf>,
     #[command(subcommand)]
     part: Option<Part>,
+}
+
+/// A value of `--scenario`.
+#[derive(Clone, Copy, Debug)]
+enum Play {
+    Fault(Scenario),
+    Shards,
+}
+
+impl Play {
+    fn parser() -> impl TypedValueParser<Value = Self> {
+        let faults = Scenario::value_variants().iter().filter_map(ValueEnum::to_possible_value);
+        let shards = PossibleValue::new("shards").help("All replicas work, and shards move as they come and go");
+        PossibleValuesParser::new(faults.chain([shards]))
+            .map(|name| Scenario::from_str(&name, false).map_or(Self::Shards, Self::Fault))
+    }
 }
 
 /// The demo starts its own program again for these.
@@ -110,7 +129,11 @@ fn run(arguments: &Arguments) -> Result<()> {
         interrupted: interrupted_by_signals()?,
     };
     match arguments.scenario {
-        Some(scenario) => unattended(options, scenario, arguments.trials),
+        Some(Play::Fault(scenario)) => unattended(options, scenario, arguments.trials),
+        Some(Play::Shards) => {
+            ensure!(arguments.trials == 1, "The scenario shards has no --trials. Try: make bench ARGS='--only shards'");
+            shards::play_and_check(&options)
+        }
         None if std::io::stdin().is_terminal() && std::io::stdout().is_terminal() => live(options),
         // There is nobody who could press a key.
         None => unattended(options, Scenario::Kill, arguments.trials),

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use support::sidecar::Lock;
 
+use crate::shard_board::{NOBODY, SHARDS};
+
 /// The columns of the smallest usual terminal.
 pub(crate) const WIDTH: usize = 80;
 
@@ -25,6 +27,17 @@ pub(crate) fn introduction(lock: Lock, ttl: Duration) -> Vec<String> {
         "The replicas a, b and c are copies of an application that sends invoices. Before each invoice it asks its \
          sidecar, a Bellwether process: \"Do I lead?\" Only the sidecar that holds the lock ({name}) says yes.\n\
          The leader holds it for {ttl} s at a time (the lease), and keeps renewing it."
+    );
+    wrap(&text, WIDTH)
+}
+
+pub(crate) fn introduction_to_shards(lock: Lock, ttl: Duration) -> Vec<String> {
+    let (place, ttl) = (if lock == Lock::File { "files" } else { lock.store() }, ttl.as_secs_f64());
+    let text = format!(
+        "The replicas a to d are copies of an application. Its customers are split into {SHARDS} parts, the shards. \
+         Each replica asks its sidecar, a Bellwether process: \"Which shards do I own?\" The sidecars keep the owners \
+         in {place}, for {ttl} s at a time (the lease), and keep renewing that.\n\
+         Each row of letters shows the owners of all shards. \"{NOBODY}\" means no owner."
     );
     wrap(&text, WIDTH)
 }

@@ -1,4 +1,4 @@
-//! The demo as `make demo SCENARIO=kill` and `make picture` run it.
+//! The demo as `make demo SCENARIO=…` and `make picture` run it.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -49,6 +49,14 @@ fn after_a_crash_in_the_demo_another_replica_continues_the_invoices_and_the_run_
 }
 
 #[test]
+fn the_shards_of_the_demo_move_and_none_has_two_owners() -> Result<()> {
+    let Some(sidecar) = sidecar() else { return support::skip(NOT_BUILT) };
+    let (code, text) = demo(&sidecar, &["--scenario", "shards", "--ttl", "2s"])?;
+    ensure!(code == Some(0) && text.contains("a has 12, d has 12") && text.contains("PASS shards: "), "{text}");
+    Ok(())
+}
+
+#[test]
 fn control_the_demo_fails_if_two_applications_work_at_once() -> Result<()> {
     let Some(sidecar) = sidecar() else { return support::skip(NOT_BUILT) };
     let folder = tempfile::tempdir()?;
@@ -58,6 +66,8 @@ fn control_the_demo_fails_if_two_applications_work_at_once() -> Result<()> {
     write_program(&alone, &format!("#!/bin/sh\n{rename}\nexec '{}' \"$@\"\n", sidecar.display()))?;
     let (code, text) = demo(&alone, &["--scenario", "kill"])?;
     ensure!(code == Some(1) && text.contains("two applications worked at once"), "{text}");
+    let (code, text) = demo(&alone, &["--scenario", "shards"])?;
+    ensure!(code == Some(1) && text.contains("had two owners at once"), "{text}");
     Ok(())
 }
 
