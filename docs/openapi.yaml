@@ -20,7 +20,7 @@ info:
     expired, and nobody leads in that time. `?valid_for=100ms` asks for a shorter answer.
 
     **Wait for changes.** `GET /leader?wait=30s&seen=<version>` answers when the state is no longer the one in `seen`. `GET /events`
-    is a stream of the changes. These and the requests that wait for a lock by name can have 1,024 open connections together, fewer if
+    is a stream of the changes. These and the requests that wait for a lock or shards can have 1,024 open connections together, fewer if
     the process may open fewer than 1,536 files. They never take the place of a client that polls, and no release of the lock waits for
     them. Send the request in a loop:
 
@@ -1154,6 +1154,235 @@ paths:
       parameters:
         - *lock_name
       responses: *holders_head
+  /shards:
+    get:
+      operationId: groups
+      summary: The groups of shards
+      description: |
+        The list is read from the store. It is for people, and never a permission to act. A group without members is listed only by the
+        sidecars that were asked about it.
+      responses:
+        '200':
+          description: Up to 32 groups, sorted by name.
+          headers: *plain_headers
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/ShardGroups'
+              examples:
+                none:
+                  value:
+                    groups: []
+                    is_cut: false
+        '400': &bad_group
+          description: The name or a parameter is missing, unknown, repeated or not valid.
+          headers: *plain_headers
+          content:
+            application/json:
+              schema: *error
+              examples:
+                method:
+                  value:
+                    error: GET only shows who has the shards, and has no parameters; to get shards, use POST
+        '503': &unreadable_group
+          description: The store does not answer, or refuses.
+          headers: *retry_headers
+          content:
+            application/json:
+              schema: *error
+              examples:
+                away:
+                  value:
+                    error: 'the shards cannot be read: etcd: connection refused'
+    head:
+      operationId: groupsHead
+      summary: As GET, without the body
+      responses: *holders_head
+  /shards/{group}:
+    post:
+      operationId: askForShards
+      summary: Be a member of a group, and learn your shards
+      description: |
+        **What a 200 promises.** No other owner gets a listed shard until `waited_ms` + `valid_for_ms` after you *sent* the request. Stop
+        the work on a term as soon as an answer leaves it out: it never returns. Have one request open, and drop answers to older ones.
+
+        The request of an owner that is not yet a member can take 3 s longer. The request must come from loopback or the unix socket, as
+        for `/resign`. A parameter that is unknown or repeated is refused.
+      parameters:
+        - &group_name
+          name: group
+          in: path
+          required: true
+          description: It has the form of a lock's name. A group and a lock with the same name have nothing in common.
+          schema:
+            type: string
+            minLength: 1
+            maxLength: 200
+        - &member
+          name: owner
+          in: query
+          required: true
+          description: A random id for one membership, such as a UUID. Send the same one with each request.
+          schema: *owner_id
+        - name: of
+          in: query
+          required: true
+          description: How many shards the group has. All members must send the same number.
+          schema:
+            type: integer
+            minimum: 1
+            maximum: 10240
+        - name: valid_for
+          in: query
+          description: >-
+            The owner stays a member for this long after the answer, `1s` to `1h`. The default is `5s`. The answer may promise less.
+          schema: *job_interval
+        - name: wait
+          in: query
+          description: >-
+            How long to wait while the list is the one in `seen`, `1h` at most. The answer comes at the latest when half of the last
+            answer's validity has passed.
+          schema: *job_interval
+        - name: seen
+          in: query
+          description: The `version` of your last answer.
+          schema:
+            type: string
+        - name: stopped
+          in: query
+          description: >-
+            The `version` of an answer. The work has stopped for all terms that earlier answers listed and that one left out, so they are
+            released at once. An unknown version releases nothing.
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The owner's shards. A sidecar that stops answers with an empty list.
+          headers: *plain_headers
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/ShardList'
+              examples:
+                one:
+                  value:
+                    shards: [{index: 3, term: 48213}]
+                    epoch: 0
+                    waited_ms: 2500
+                    valid_for_ms: 5000
+                    version: 5f1c0a9be2d47731-4
+        '400': *bad_group
+        '403':
+          description: It is useless to ask again at once. This sender may not do this, or the store refuses, or a limit is reached.
+          headers: *plain_headers
+          content: *foreign_host
+        '409':
+          description: A member has another `of`. Ask again after a pause, because that member may be about to stop.
+          headers: *plain_headers
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [error, of]
+                additionalProperties: false
+                properties:
+                  error:
+                    type: string
+                  of:
+                    type: integer
+              examples:
+                other:
+                  value:
+                    error: a member of this group has of=128; use that value, or stop all members to change it
+                    of: 128
+        '412':
+          description: This owner has left the group.
+          headers: *plain_headers
+          content:
+            application/json:
+              schema: *error
+              examples:
+                left:
+                  value:
+                    error: this owner has left the group; to join again, use a new id
+        '413':
+          $ref: '#/components/responses/BodyNotWanted'
+        '503':
+          description: Not known, as with a lock. Earlier answers stay valid for their time. Ask again.
+          headers: *retry_headers
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/LockDoubt'
+              examples:
+                jeopardy:
+                  value:
+                    error: the session of this process was not renewed in time
+    delete:
+      operationId: leaveGroup
+      summary: Leave a group
+      description: The owner gives up all its answers, and its shards are released at once. To repeat the request does no harm.
+      parameters:
+        - *group_name
+        - *member
+      responses:
+        '204':
+          description: The owner is no member any more, or never was.
+          headers: *plain_headers
+        '400': *bad_group
+        '403':
+          description: This sender may not do this.
+          headers: *plain_headers
+          content: *foreign_host
+        '413':
+          $ref: '#/components/responses/BodyNotWanted'
+    get:
+      operationId: group
+      summary: Who has which shard of this group
+      parameters:
+        - *group_name
+      responses:
+        '200':
+          description: One group of `GET /shards`.
+          headers: *plain_headers
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/ShardGroup'
+              examples:
+                moving:
+                  value:
+                    group: tenants
+                    of: 2
+                    members:
+                      - {holder: web-0, epoch: 0, since: '2026-12-20T02:00:00Z', shards: [{index: 0, term: 48213}]}
+                    unowned: [1]
+        '400': *bad_group
+        '404':
+          description: The group has no member, and this sidecar does not know its `of`.
+          headers: *plain_headers
+          content:
+            application/json:
+              schema: *error
+              examples:
+                unknown:
+                  value:
+                    error: this group has no member, so no shard has an owner; GET /shards lists the groups
+        '503': *unreadable_group
+    head:
+      operationId: groupHead
+      summary: As GET, without the body
+      parameters:
+        - *group_name
+      responses:
+        '200': &as_get
+          description: As GET.
+          headers: *plain_headers
+        '400': *as_get
+        '404': *as_get
+        '503':
+          description: As GET.
+          headers: *retry_headers
   /livez:
     servers: &telemetry
       - url: http://{pod}:4041
@@ -1472,7 +1701,7 @@ components:
           description: Where the record of such a lock is, for people. It is the path of the file, or the database without its password.
         uses_locks:
           const: true
-          description: It was asked to take, keep or release a lock by name since its start. Missing otherwise.
+          description: It was asked for a lock by name or for shards since its start. Missing otherwise.
         part:
           type: string
           enum: [candidate, observer]
@@ -1797,11 +2026,11 @@ components:
           type: integer
           minimum: 0
           description: The `--epoch` of the holder's sidecar.
-        waited_ms:
+        waited_ms: &waited_ms
           type: integer
           minimum: 0
           description: From the arrival of the request to the answer, rounded down.
-        valid_for_ms:
+        valid_for_ms: &grant_validity
           type: integer
           minimum: 1
           description: The right to act ends `waited_ms` and this long after the request was sent. It is rounded down.
@@ -1855,6 +2084,73 @@ components:
         is_cut:
           type: boolean
           description: Whether more locks may be held than this answer lists.
+    ShardList:
+      type: object
+      required: [shards, epoch, waited_ms, valid_for_ms, version]
+      additionalProperties: false
+      properties:
+        shards: &shards
+          type: array
+          description: Sorted by index.
+          items:
+            type: object
+            required: [index, term]
+            additionalProperties: false
+            properties:
+              index:
+                type: integer
+                minimum: 0
+              term: *lock_term
+        epoch: *lock_epoch
+        waited_ms: *waited_ms
+        valid_for_ms: *grant_validity
+        version:
+          type: string
+          description: For `seen` and `stopped`. It changes when the list does. Do not parse it.
+    ShardGroups:
+      type: object
+      required: [groups, is_cut]
+      additionalProperties: false
+      properties:
+        groups:
+          type: array
+          items:
+            $ref: '#/components/schemas/ShardGroup'
+        is_cut:
+          type: boolean
+          description: Whether there may be more groups or members than this answer lists.
+    ShardGroup:
+      type: object
+      required: [group, of, members, unowned]
+      additionalProperties: false
+      properties:
+        group:
+          type: string
+        of:
+          type: integer
+          minimum: 1
+        members:
+          type: array
+          description: Oldest first.
+          items:
+            type: object
+            required: [holder, epoch, since, shards]
+            additionalProperties: false
+            properties:
+              holder:
+                type: string
+                description: Its replica.
+              epoch: *lock_epoch
+              since:
+                type: string
+                pattern: *time
+                description: When it joined, by its replica's clock.
+              shards: *shards
+        unowned:
+          type: array
+          description: The shards that no member has.
+          items:
+            type: integer
     Probe:
       type: object
       required: [status]

@@ -112,10 +112,12 @@ impl Document {
 const JOB: &str = "nightly";
 /// The lock in these requests.
 const LOCK: &str = "import";
+const GROUP: &str = "tenants";
 
 /// The path of a request, as it is written in the document.
 fn described(target: &str) -> String {
-    target.split('?').next().expect("a split has a first part").replace(JOB, "{job}").replace(LOCK, "{name}")
+    let path = target.split('?').next().expect("a split has a first part");
+    path.replace(JOB, "{job}").replace(LOCK, "{name}").replace(GROUP, "{group}")
 }
 
 struct DocumentedAnswers {
@@ -254,10 +256,30 @@ impl DocumentedAnswers {
             self.ask_with(method, "/locks/import", &["Host: evil.example"], 403).await?;
             self.ask_with(method, "/locks/import", &["Host: localhost", "Content-Length: 1"], 413).await?;
         }
+        self.ask_about_shards().await?;
         self.sidecar.locks.stop();
         eventually("the locks have stopped", || self.sidecar.locks.counts().is_none()).await?;
         self.ask("POST", "/locks/import?owner=a", 503).await?;
+        self.ask("POST", "/shards/tenants?owner=c&of=2", 503).await?;
         self.ask("DELETE", "/locks/import?owner=a", 503).await
+    }
+
+    async fn ask_about_shards(&mut self) -> Result<()> {
+        self.ask_both("/shards/tenants", 404).await?;
+        self.ask("POST", "/shards/tenants?owner=a&of=2&valid_for=1h", 200).await?;
+        self.ask("POST", "/shards/tenants?owner=b&of=3", 409).await?;
+        for path in ["/shards", "/shards/tenants"] {
+            self.ask_both(path, 200).await?;
+            self.ask_both(&format!("{path}?owner=a"), 400).await?;
+        }
+        self.ask("DELETE", "/shards/tenants?owner=a", 204).await?;
+        self.ask("POST", "/shards/tenants?owner=a&of=2", 412).await?;
+        for method in ["POST", "DELETE"] {
+            self.ask(method, "/shards/tenants", 400).await?;
+            self.ask_with(method, "/shards/tenants", &["Host: evil.example"], 403).await?;
+            self.ask_with(method, "/shards/tenants", &["Host: localhost", "Content-Length: 1"], 413).await?;
+        }
+        Ok(())
     }
 
     async fn ask_for_telemetry(&mut self) -> Result<()> {
@@ -285,8 +307,9 @@ async fn the_servers_give_every_documented_answer_and_no_other() -> Result<()> {
     provoked.ask_about_locks().await?;
     drop(etcd);
     provoked.ask_about_jobs_in_vain().await?;
-    provoked.ask_both("/locks", 503).await?;
-    provoked.ask_both("/locks/import", 503).await?;
+    for path in ["/locks", "/locks/import", "/shards", "/shards/tenants"] {
+        provoked.ask_both(path, 503).await?;
+    }
     provoked.ask_for_telemetry().await?;
     assert_eq!(provoked.document.seen, provoked.document.documented());
     Ok(())

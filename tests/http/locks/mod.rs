@@ -1,6 +1,7 @@
 //! `/locks`, with a file as the store.
 
 mod program;
+mod shards;
 mod waiting;
 
 use anyhow::Result;

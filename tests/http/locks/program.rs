@@ -12,7 +12,7 @@ use crate::client::WAIT_TIMEOUT;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
 
-fn start(store: &LockStore, identity: &str, flags: &[&str]) -> Result<Sidecar> {
+pub(super) fn start(store: &LockStore, identity: &str, flags: &[&str]) -> Result<Sidecar> {
     Sidecar::start(&store.sidecar(PROGRAM, identity).with(flags))
 }
 
@@ -23,7 +23,7 @@ fn lock(sidecar: &Sidecar, method: &str, rest: &str, status: u16) -> Result<Valu
     Ok(if status == 204 { Value::Null } else { answer.json() })
 }
 
-fn status(flags: &[&str]) -> Result<String> {
+pub(super) fn status(flags: &[&str]) -> Result<String> {
     let output = Command::new(PROGRAM).env_clear().arg("status").args(flags).output()?;
     ensure!(output.status.success() && output.stderr.is_empty(), "{output:?}");
     Ok(String::from_utf8(output.stdout)?)

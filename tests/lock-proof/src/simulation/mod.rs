@@ -48,10 +48,10 @@ pub const CONTROLS: [(Protection, StoreKind, u64); 14] = [
 pub const SHARD_CONTROLS: [(Protection, StoreKind, u64); 6] = [
     (Protection::NoShardWait, StoreKind::Etcd, 0),
     (Protection::NoStoppedVersion, StoreKind::Etcd, 0),
-    (Protection::NoSecondMemberRead, StoreKind::Lease, 0),
+    (Protection::NoSecondMemberRead, StoreKind::Lease, 6),
     (Protection::NoRestartDelay, StoreKind::File, 0),
-    (Protection::NoAnswerWait, StoreKind::File, 0),
-    (Protection::NoRewrite, StoreKind::Postgres, 0),
+    (Protection::NoAnswerWait, StoreKind::File, 10),
+    (Protection::NoRewrite, StoreKind::Postgres, 17),
 ];
 
 /// How often each thing has happened. It shows that the runs reach what they are meant to test.

@@ -1,0 +1,168 @@
+//! `/shards` in the whole program, with a file as the store.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use anyhow::{Result, ensure};
+use bellwether::locks::{GroupJson, ShardListJson};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use serde_json::{Value, json};
+use support::sidecar::{LockStore, Sidecar};
+
+use super::program::{start, status};
+use crate::client::WAIT_TIMEOUT;
+
+/// No session and no answer ends during a test, so only `stopped` and `DELETE` can move a shard.
+const LONG: [&str; 4] = ["--lease-ttl", "5m", "--drain-timeout", "2m"];
+
+#[track_caller]
+fn ask(sidecar: &Sidecar, method: &str, rest: &str, status: u16) -> Result<Value> {
+    let answer = sidecar.request(method, &format!("/shards/{rest}"), &[])?;
+    assert_eq!(answer.status, status, "{method} {rest}: {}", answer.text());
+    Ok(if status == 204 { Value::Null } else { answer.json() })
+}
+
+struct Member<'a> {
+    sidecar: &'a Sidecar,
+    query: String,
+    version: String,
+    /// The term of each shard.
+    shards: BTreeMap<u16, i64>,
+}
+
+impl<'a> Member<'a> {
+    fn join(sidecar: &'a Sidecar, owner: &str, of: u16) -> Result<Self> {
+        let query = format!("g?owner={owner}&of={of}&valid_for=2m");
+        let mut member = Self { sidecar, query, version: String::new(), shards: BTreeMap::new() };
+        member.ask("")?;
+        Ok(member)
+    }
+
+    fn ask(&mut self, more: &str) -> Result<()> {
+        let list: ShardListJson =
+            serde_json::from_value(ask(self.sidecar, "POST", &format!("{}{more}", self.query), 200)?)?;
+        (self.version, self.shards) = (list.version, list.shards.iter().map(|it| (it.index, it.term)).collect());
+        Ok(())
+    }
+
+    fn wait_for(&mut self, count: usize) -> Result<()> {
+        let began = Instant::now();
+        while self.shards.len() != count {
+            ensure!(began.elapsed() < WAIT_TIMEOUT, "{} has {:?}", self.query, self.shards);
+            self.ask(&format!("&wait=1s&seen={}", self.version))?;
+        }
+        Ok(())
+    }
+
+    fn say_stopped(&mut self) -> Result<()> {
+        self.ask(&format!("&stopped={}", self.version))
+    }
+}
+
+#[test]
+fn shards_move_when_their_owner_has_stopped_and_not_before() -> Result<()> {
+    let store = LockStore::file()?;
+    let (mut first, second) = (start(&store, "first", &LONG)?, start(&store, "second", &LONG)?);
+    let mut a = Member::join(&first, "a", 5)?;
+    a.wait_for(5)?;
+    let (before, old_version) = (a.shards.clone(), a.version.clone());
+    let mut b = Member::join(&second, "b", 5)?;
+    a.wait_for(3)?;
+    ensure!(a.shards.iter().all(|(index, term)| before[index] == *term));
+    let (process, number) =
+        a.version.split_once('-').map(|(one, other)| (one.to_owned(), other.to_owned())).unwrap_or_default();
+    for version in [old_version, format!("1-{number}"), format!("{process}-999"), "nonsense".into()] {
+        a.ask(&format!("&stopped={version}"))?;
+    }
+    b.ask(&format!("&wait=300ms&seen={}", b.version))?;
+    assert!(b.shards.is_empty(), "{:?}", b.shards);
+    a.say_stopped()?;
+    b.wait_for(2)?;
+    ensure!(b.shards.iter().all(|(index, term)| before[index] < *term && !a.shards.contains_key(index)));
+
+    kill(Pid::from_raw(first.pid().cast_signed()), Signal::SIGTERM)?;
+    a.wait_for(0)?;
+    ask(&first, "POST", "g?owner=new&of=5", 503)?;
+    b.ask(&format!("&wait=300ms&seen={}", b.version))?;
+    assert_eq!(b.shards.len(), 2);
+    a.say_stopped()?;
+    b.wait_for(5)?;
+    assert!(first.wait_exit(WAIT_TIMEOUT)?.success());
+    Ok(())
+}
+
+#[test]
+fn one_shard_serves_many_members_and_another_of_waits_until_all_have_left() -> Result<()> {
+    let store = LockStore::file()?;
+    let (first, second) = (start(&store, "first", &LONG)?, start(&store, "second", &LONG)?);
+    let mut a = Member::join(&first, "a", 1)?;
+    a.wait_for(1)?;
+    let (mut b, c) = (Member::join(&second, "b", 1)?, Member::join(&first, "c", 1)?);
+    assert!(b.shards.is_empty() && c.shards.is_empty());
+    ask(&first, "DELETE", "g?owner=a", 204)?;
+    b.wait_for(1)?;
+    for (sidecar, owner) in [(&second, "b"), (&first, "c")] {
+        assert_eq!(ask(&second, "POST", "g?owner=new&of=2", 409)?["of"], 1);
+        ask(sidecar, "DELETE", &format!("g?owner={owner}"), 204)?;
+    }
+    let began = Instant::now();
+    while second.request("POST", "/shards/g?owner=new&of=2", &[])?.status != 200 {
+        ensure!(began.elapsed() < WAIT_TIMEOUT, "the old value stays");
+    }
+    Member::join(&second, "new", 2)?.wait_for(2)
+}
+
+#[test]
+fn status_metrics_and_log_show_a_group_whose_owners_have_gone() -> Result<()> {
+    let store = LockStore::file()?;
+    let sidecar = start(&store, "first", &["--keepalive-interval", "500ms"])?;
+    Member::join(&sidecar, "secret-owner", 4)?.wait_for(4)?;
+    let api = format!("http://{}", sidecar.http());
+    for source in [vec!["--api", &api], [&["--election", "test"], &store.arguments()[..]].concat()] {
+        let text = status(&[&source, &["--timeout", "1m"][..]].concat())?;
+        assert!(text.contains("\ng      first    1       4 of 4  0-3\n") && !text.contains("LOCK"), "{text}");
+    }
+    assert!(!ask(&sidecar, "GET", "g", 200)?.to_string().contains("secret"), "an owner's id can release its shards");
+    assert_eq!(sidecar.request("GET", "/locks", &[])?.json()["locks"], json!([]));
+    let gauge = |name: &str| sidecar.metric(&format!("bellwether_{name}{{group=\"g\"}}"));
+    assert_eq!((gauge("shards")?, gauge("shards_held")?), (Some(4.0), Some(4.0)));
+
+    ask(&sidecar, "DELETE", "g?owner=secret-owner", 204)?;
+    ask(&sidecar, "POST", "h?owner=a&of=3&valid_for=1s", 200)?;
+    sidecar.wait_for_log("neither asked nor left", WAIT_TIMEOUT)?;
+    let began = Instant::now();
+    while gauge("shards_unowned")? != Some(4.0) {
+        ensure!(began.elapsed() < WAIT_TIMEOUT, "{}", sidecar.metrics()?);
+        std::thread::sleep(std::time::Duration::from_millis(50));
+    }
+    let group: GroupJson = serde_json::from_value(ask(&sidecar, "GET", "g", 200)?)?;
+    assert_eq!((group.members.len(), group.unowned), (0, vec![0, 1, 2, 3]));
+    Ok(())
+}
+
+#[test]
+fn bad_input_and_limits_get_a_refusal_that_names_the_fault() -> Result<()> {
+    let store = LockStore::file()?;
+    let sidecar = start(&store, "first", &LONG)?;
+    for group in 0..32 {
+        ask(&sidecar, "POST", &format!("g{group}?owner=a&of=1&valid_for=2m"), 200)?;
+    }
+    for (rest, status, words) in [
+        ("?owner=a&of=1", 400, "not a group's name"),
+        ("a%FF?owner=a&of=1", 400, "not UTF-8"),
+        ("g?of=1", 400, "owner is missing"),
+        ("g?owner=a", 400, "of is missing"),
+        ("g?owner=a&of=0", 400, "from 1 to 10240"),
+        ("g?owner=a&of=10241", 400, "from 1 to 10240"),
+        ("g?owner=a&of=1&valid_for=999ms", 400, "from 1s to 1h"),
+        ("g?owner=a&of=1&term=7", 400, "the parameters are owner, of"),
+        ("g?owner=a&of=10240", 403, "would have 10272 shards"),
+        ("g?owner=a&of=1", 403, "32 groups"),
+        ("g0?owner=a&of=2", 409, "of=1"),
+    ] {
+        let error = ask(&sidecar, "POST", rest, status)?["error"].to_string();
+        assert!(error.contains(words), "{rest}: {error}");
+    }
+    Ok(())
+}
