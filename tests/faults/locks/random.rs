@@ -1,44 +1,25 @@
-//! Clients use 50 names while the rig breaks sidecars and their store: see `support::rig::locks`.
+//! Clients use 50 names while the rig breaks sidecars and their store: see `support::rig::Load`.
 //!
 //! `make faults-locks LOCK=postgres DURATION=10m` is the long run. It writes its report to `target/faults-locks`.
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use support::lab::inside;
-use support::rig::Plan;
-use support::rig::locks::TWO_HOLDERS;
+use anyhow::Result;
 use support::rig::stores::postgres::SHORT_TIMINGS;
-use support::rig::stores::run_on_its_store;
+use support::rig::{Load, Plan};
 use support::sidecar::Lock;
 
 use super::BINARY;
+use crate::load::{play, play_in};
 
 /// Longer than the short lease, so that a frozen sidecar can lose its locks.
 const SHORT_FAULT: Duration = Duration::from_millis(2500);
 /// How long each store runs in a round of `make soak`.
 const SOAK_TIME: Duration = Duration::from_secs(120);
 
-/// With a protection turned off, the run must find two holders.
-fn play(plan: &Plan) -> Result<()> {
-    let outcome = run_on_its_store(plan).map(drop);
-    let Some(protection) = plan.sabotage else { return outcome };
-    let found = outcome.err().map(|error| format!("{error:#}")).unwrap_or_default();
-    ensure!(found.contains(TWO_HOLDERS), "the control {protection} has not found {TWO_HOLDERS}. {found}");
-    Ok(())
-}
-
-/// The locks in etcd need a network of their own, and for that the name of the test.
-fn play_in(test: &str, plan: &Plan) -> Result<()> {
-    match plan.lock {
-        Lock::Etcd | Lock::Queue => inside(&format!("locks::random::{test}"), async || play(plan)),
-        Lock::Lease | Lock::Postgres | Lock::File => play(plan),
-    }
-}
-
 fn short_run() -> Result<Plan> {
     let only = ["sidecar killed", "sidecar stopped", "sidecar terminated"].map(str::to_owned).to_vec();
-    let plan = Plan::new(BINARY, Lock::File)?.with_named_locks();
+    let plan = Plan::new(BINARY, Lock::File)?.with_load(Load::NamedLocks);
     Ok(Plan { flags: SHORT_TIMINGS, trials: only.len(), only, repairs_within: SHORT_FAULT, ..plan })
 }
 
@@ -57,19 +38,22 @@ fn control_without_the_wait_for_a_session_a_name_has_two_holders() -> Result<()>
 #[test]
 #[ignore = "`make faults-locks` runs it"]
 fn as_make_says() -> Result<()> {
-    play_in("as_make_says", &Plan::of_make_faults(BINARY, env!("CARGO_MANIFEST_DIR"))?.with_named_locks())
+    play_in(
+        "locks::random::as_make_says",
+        &Plan::of_make_faults(BINARY, env!("CARGO_MANIFEST_DIR"))?.with_load(Load::NamedLocks),
+    )
 }
 
 mod soak {
-    use super::{BINARY, Lock, Plan, Result, SOAK_TIME, play, play_in};
+    use super::{BINARY, Load, Lock, Plan, Result, SOAK_TIME, play, play_in};
 
     fn long_run(lock: Lock) -> Result<Plan> {
-        Ok(Plan { duration: SOAK_TIME, mixes: true, ..Plan::new(BINARY, lock)?.with_named_locks() })
+        Ok(Plan { duration: SOAK_TIME, mixes: true, ..Plan::new(BINARY, lock)?.with_load(Load::NamedLocks) })
     }
 
     #[test]
     fn no_name_has_two_holders_in_etcd() -> Result<()> {
-        play_in("soak::no_name_has_two_holders_in_etcd", &long_run(Lock::Etcd)?)
+        play_in("locks::random::soak::no_name_has_two_holders_in_etcd", &long_run(Lock::Etcd)?)
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use std::{fs, thread};
+use std::{fs, mem, thread};
 
 use anyhow::{Result, anyhow, ensure};
 use tempfile::TempDir;
@@ -12,8 +12,10 @@ use tempfile::TempDir;
 use super::fault::{Needs, Strike};
 use super::judge::{Findings, Judge};
 use super::lane::{Lane, ObservedState, audit_of};
-use super::locks::{Clients, TWO_HOLDERS};
-use super::{Plan, Scenario};
+use super::ledger::{SharedLedger, TWO_HOLDERS};
+use super::locks::Clients;
+use super::shards::Members;
+use super::{Load, Plan, Scenario};
 use crate::{Audit, Moment, Poller, PollerOptions, Proxy, Random, Sidecar, SidecarOptions, WallClock};
 
 /// The time limit for conditions that must come true. It is above every bound, and a loaded machine needs far less.
@@ -69,6 +71,9 @@ pub struct Rig<S> {
     pub candidates: Vec<Candidate>,
     /// Dropped after the sidecars, so that no client waits for an answer.
     pub(super) locks: Option<Clients>,
+    /// Likewise. Empty unless the load is shards.
+    pub(super) members: Members,
+    pub(super) ledger: SharedLedger,
     pub scenario: S,
     pub plan: Plan,
     /// The number of this election among those of the run, from 0.
@@ -91,9 +96,12 @@ pub struct Rig<S> {
 impl<S: Scenario> Rig<S> {
     /// Starts the sidecars, and waits until everything works.
     pub fn start(plan: &Plan, number: usize, scenario: S) -> Result<Self> {
+        let ledger = SharedLedger::default();
         let mut rig = Self {
             candidates: Vec::new(),
-            locks: plan.has_named_locks.then(Clients::default),
+            locks: (plan.load == Some(Load::NamedLocks)).then(|| Clients::new(&ledger)),
+            members: Members::default(),
+            ledger,
             scenario,
             plan: plan.clone(),
             number,
@@ -288,7 +296,7 @@ impl<S: Scenario> Rig<S> {
         self.observe();
         let held_up = Duration::from_millis(self.held_up.swap(0, Ordering::Relaxed));
         let mut seen = self.judge.review(&self.lanes, faults, bound, held_up, |term| self.scenario.lock_end(term));
-        let (thefts, others): (Vec<_>, _) = (self.locks.iter().flat_map(Clients::take_violations))
+        let (thefts, others): (Vec<_>, _) = (mem::take(&mut self.ledger.lock().violations).into_iter())
             .partition(|it| it.starts_with(TWO_HOLDERS) && faults.iter().any(|strike| strike.revokes_late));
         if !thefts.is_empty() {
             self.count("locks: trials with two holders after an old etcd has woken up", 1_u8);

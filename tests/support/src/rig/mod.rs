@@ -5,7 +5,7 @@
 //! the time, and one judge checks their answers: never two leaders, no broken promise, and terms only grow.
 //!
 //! [`stores`] has a scenario for each lock: `make faults LOCK=…`. Other tests bring their own.
-//! [`locks`] adds clients of locks by name to any scenario: `make faults-locks LOCK=…`.
+//! A [`Load`] adds clients of locks by name, or owners of [`shards`], to any scenario: `make faults-locks`, `make faults-shards`.
 //!
 //! Every run prints its seed. `BELLWETHER_FAULTS_SEED=<n>` repeats its order of faults.
 
@@ -26,17 +26,20 @@ mod fault;
 mod group;
 mod judge;
 mod lane;
-pub mod locks;
+mod ledger;
+mod locks;
 mod plan;
 mod report;
 mod run;
+pub mod shards;
 pub mod stores;
 mod timeline;
 
 pub use fault::Fault;
 pub use group::{Candidate, PATIENCE, Rig};
 pub use judge::LockEnd;
-pub use plan::Plan;
+pub use ledger::TWO_HOLDERS;
+pub use plan::{Load, Plan};
 pub use run::{Results, run};
 
 /// What differs between the users of the rig.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
 
-use super::{Fault, Scenario, block_on};
+use super::{Fault, Scenario, block_on, shards};
 use crate::Random;
 use crate::amount::number;
 use crate::etcd::EtcdOptions;
@@ -16,10 +16,18 @@ use crate::sidecar::{Lock, LockStore};
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// With the delay of waking up, this stays below 4 ms.
 const FAST_POLL_INTERVAL: Duration = Duration::from_micros(3500);
-/// With locks by name, the election is not the subject, and the clients of the locks need the processor.
+/// With a load, the election is not the subject, and the applications need the processor.
 const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// For how long a round of `make soak` starts new trials with all faults of etcd.
 const SOAK_TIME: Duration = Duration::from_secs(600);
+
+/// What applications use all the time, next to the election.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Load {
+    NamedLocks,
+    /// Their owners have faults of their own.
+    Shards,
+}
 
 #[derive(Clone, Debug)]
 pub struct Plan {
@@ -46,8 +54,7 @@ pub struct Plan {
     /// Whether the time without a leader is compared with a bound. A busy machine misses it, so never in `make test`.
     pub has_bounds: bool,
     pub poll_interval: Duration,
-    /// Whether clients use locks by name all the time.
-    pub has_named_locks: bool,
+    pub load: Option<Load>,
     /// The folder for the report. Without one, the first violation ends the run.
     pub folder: Option<PathBuf>,
 }
@@ -70,7 +77,7 @@ impl Plan {
             repairs_within: Duration::MAX,
             has_bounds: false,
             poll_interval: POLL_INTERVAL,
-            has_named_locks: false,
+            load: None,
             folder: None,
         })
     }
@@ -81,10 +88,10 @@ impl Plan {
         Self { poll_interval: FAST_POLL_INTERVAL, ..self }
     }
 
-    /// Adds clients of locks by name. Then the time without a leader has no bound.
+    /// Adds these applications. Then the time without a leader has no bound.
     #[must_use]
-    pub fn with_named_locks(self) -> Self {
-        Self { has_named_locks: true, has_bounds: false, poll_interval: SLOW_POLL_INTERVAL, ..self }
+    pub fn with_load(self, load: Load) -> Self {
+        Self { load: Some(load), has_bounds: false, poll_interval: SLOW_POLL_INTERVAL, ..self }
     }
 
     /// The plan of `make faults`, from the variables that the Makefile sets. `root` is the folder of the repository.
@@ -95,6 +102,8 @@ impl Plan {
         let lock = lock.parse().map_err(|_unknown| anyhow!("LOCK={lock} is not a lock; the locks are: {locks}"))?;
         let only = variable("ONLY").map(|names| names.split(',').map(|name| name.trim().to_owned()).collect());
         Ok(Self {
+            // A build can replace the program during a long run. A copy is safe from that.
+            binary: env::var_os("BELLWETHER_BIN").map_or_else(|| binary.into(), PathBuf::from),
             duration: variable("DURATION").map_or(Ok(SOAK_TIME), |text| duration_of(&text))?,
             mixes: only.is_none(),
             only: only.unwrap_or_default(),
@@ -114,7 +123,11 @@ impl Plan {
     pub(super) fn command(&self) -> String {
         let only = if self.only.is_empty() { String::new() } else { format!(" ONLY='{}'", self.only.join(",")) };
         let control = self.sabotage.map(|name| format!(" CONTROL={name}")).unwrap_or_default();
-        let target = if self.has_named_locks { "faults-locks" } else { "faults" };
+        let target = match self.load {
+            None => "faults",
+            Some(Load::NamedLocks) => "faults-locks",
+            Some(Load::Shards) => "faults-shards",
+        };
         format!(
             "make {target} LOCK={} DURATION={}s SEED={}{only}{control}",
             self.lock,
@@ -126,6 +139,9 @@ impl Plan {
     /// The faults of this scenario that may strike.
     pub(super) fn faults<S: Scenario>(&self) -> Result<Vec<Fault<S>>> {
         let mut faults = S::faults();
+        if self.load == Some(Load::Shards) {
+            faults.extend(shards::faults());
+        }
         let names: Vec<_> = faults.iter().map(|fault| fault.name.as_str()).collect();
         if let Some(unknown) = self.only.iter().find(|name| !names.contains(&name.as_str())) {
             bail!("the lock {} has no fault {unknown:?}; its faults are: {}", self.lock, names.join(", "));

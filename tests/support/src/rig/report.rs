@@ -62,7 +62,9 @@ pub fn of(faults: &[Strike]) -> String {
 pub fn summary(trial: &Trial) -> String {
     let Findings { failovers, leaderless, .. } = trial.seen;
     let bound = trial.bound.map(|bound| format!(" (bound {bound:.1?})")).unwrap_or_default();
-    format!("{}; {failovers} failovers, {:.2} s without a leader{bound}", of(&trial.faults), leaderless.as_secs_f64())
+    let balance = trial.unbalanced.map(|it| format!("; balanced after {:.2} s", it.as_secs_f64())).unwrap_or_default();
+    let (faults, leaderless) = (of(&trial.faults), leaderless.as_secs_f64());
+    format!("{faults}; {failovers} failovers, {leaderless:.2} s without a leader{bound}{balance}")
 }
 
 fn totals(results: &Results) -> String {

@@ -29,6 +29,8 @@ pub(super) struct Trial {
     pub healed: Moment,
     /// How long the time without a leader may be, if the run has bounds.
     pub bound: Option<Duration>,
+    /// For how long after the last repair the shards were not balanced, if the run has shards.
+    pub unbalanced: Option<Duration>,
     pub seen: Findings,
 }
 
@@ -146,6 +148,7 @@ impl Run<'_> {
             let mut rig = Rig::start(self.plan, number, start(number)?)?;
             let ended = self.trials(&mut rig, &mut dealer).and_then(|()| S::finish(&mut rig));
             let ended = ended.and_then(|()| rig.finish_locks());
+            rig.finish_shards();
             if let Err(error) = &ended {
                 self.found(&format!("election {number} ended early: {error:#}"), &rig.logs());
             }
@@ -162,6 +165,7 @@ impl Run<'_> {
 
     fn trials<S: Scenario>(&self, rig: &mut Rig<S>, dealer: &mut Dealer<S>) -> Result<()> {
         rig.settle_locks()?;
+        rig.settle_shards()?;
         let over = Moment::now().after(self.plan.duration / self.plan.acts);
         let is_secured = rig.scenario.is_secured();
         // Only some acts can have these, so each of those begins with them.
@@ -192,17 +196,19 @@ impl Run<'_> {
         let begin = Moment::now();
         strike_and_repair(rig, faults)?;
         let healed = Moment::now();
+        let unbalanced = rig.wait_for_balance("the last repair")?;
         if rig.struck.iter().any(|strike| strike.revokes_late) {
             // The owners of locks by name keep their answers for up to a lease, and that belongs to this trial.
             thread::sleep(LEASE_TTL);
         }
         rig.settle()?;
         rig.settle_locks()?;
+        rig.settle_shards()?;
         S::check(rig)?;
         let leaderless: Vec<_> = faults.iter().map(|fault| fault.leaderless).collect();
         let bound = self.plan.has_bounds.then(|| bound(&leaderless, healed.since(begin)));
         let faults = mem::take(&mut rig.struck);
-        Ok(Trial { seen: rig.review(&faults, bound), faults, begin, healed, bound })
+        Ok(Trial { seen: rig.review(&faults, bound), faults, begin, healed, bound, unbalanced })
     }
 
     /// Judges the answers that no trial has judged.

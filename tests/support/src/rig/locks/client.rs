@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::Duration;
 
-use super::ledger::Hold;
 use super::{NAMES, Shared, name_and_slots};
+use crate::rig::ledger::Hold;
 use crate::{HttpClient, HttpResponse, Random, Sidecar};
 
 /// Longer than most freezes, so that clients also get answers that have expired on the way.
@@ -67,7 +67,7 @@ impl Client {
             return;
         };
         let Some(hold) = self.enter(&name, slots, owner, &taken) else { return };
-        self.shared.ledger().last_takes.insert(self.sidecar.clone(), taken.sent);
+        self.shared.ledger.lock().last_takes.insert(self.sidecar.clone(), taken.sent);
         for _ in 0..self.random.below(keeps_max + 1) {
             if self.shared.must_stop.load(Ordering::Relaxed) {
                 break;
@@ -82,25 +82,21 @@ impl Client {
             }
         }
         if self.random.below(SILENT_ONE_IN) == 0 {
-            return self.shared.ledger().count("owners that became silent".to_owned());
+            return self.shared.ledger.lock().count("owners that became silent".to_owned());
         }
-        self.shared.ledger().give_up(&hold);
+        self.shared.ledger.lock().give_up(&hold);
         self.ask("releases", "DELETE", &path, &[204]);
     }
 
     fn ask(&mut self, what: &str, method: &str, path: &str, expected: &[u16]) -> Option<HttpResponse> {
         let answer = self.http.request(method, path, &[]).ok();
-        let mut ledger = self.shared.ledger();
-        let status = answer.as_ref().map_or_else(|| "no answer".to_owned(), |it| it.status.to_string());
-        ledger.count(format!("{what} with {status}"));
-        if let Some(answer) = answer.as_ref().filter(|it| !expected.contains(&it.status)) {
-            ledger.violations.push(format!("{method} {path}: {status} {}", answer.text()));
-        }
+        self.shared.ledger.lock().record(what, &format!("{method} {path}"), answer.as_ref(), expected);
         answer
     }
 
     fn enter(&self, name: &str, slots: u64, owner: &str, answer: &HttpResponse) -> Option<Hold> {
-        let (hold, mut ledger) = (Hold::of(name, owner, answer).filter(|it| it.slot.1 < slots), self.shared.ledger());
+        let (hold, mut ledger) =
+            (Hold::of(name, owner, answer).filter(|it| it.slot.1 < slots), self.shared.ledger.lock());
         match &hold {
             Some(hold) => ledger.enter(hold.clone()),
             None => ledger.violations.push(format!("a wrong answer for {name} of {slots}: {}", answer.text())),

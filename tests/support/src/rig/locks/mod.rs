@@ -1,21 +1,19 @@
 //! Locks by name during the faults of a run: clients of each sidecar use the same names, and one ledger judges them.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
+use super::ledger::SharedLedger;
 use super::{PATIENCE, Rig, Scenario};
 use crate::{HttpClient, Moment, Random, Sidecar, SidecarOptions};
 
 mod client;
-mod ledger;
 
 use client::Client;
-use ledger::Ledger;
-pub use ledger::TWO_HOLDERS;
 
 const NAMES: usize = 50;
 /// With three sidecars, about a third of the names is held at any time. So many takes meet a holder.
@@ -28,26 +26,22 @@ fn name_and_slots(number: usize) -> (String, u64) {
     (format!("{}.{}", STEMS[number % STEMS.len()], number / STEMS.len()), if number.is_multiple_of(7) { 2 } else { 1 })
 }
 
-#[derive(Default)]
 struct Shared {
-    ledger: Mutex<Ledger>,
+    ledger: SharedLedger,
     must_stop: AtomicBool,
 }
 
-impl Shared {
-    fn ledger(&self) -> MutexGuard<'_, Ledger> {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// The clients of all sidecars. Dropping this ends them.
-#[derive(Default)]
 pub(super) struct Clients {
     shared: Arc<Shared>,
     threads: Vec<JoinHandle<()>>,
 }
 
 impl Clients {
+    pub fn new(ledger: &SharedLedger) -> Self {
+        Self { shared: Arc::new(Shared { ledger: ledger.clone(), must_stop: false.into() }), threads: Vec::new() }
+    }
+
     /// Starts the clients of this sidecar, on its host.
     pub fn add(&mut self, sidecar: &Sidecar, options: &SidecarOptions, random: &mut Random) -> Result<()> {
         for _ in 0..CLIENTS_PER_SIDECAR {
@@ -55,11 +49,6 @@ impl Clients {
             self.threads.push(options.within(|| thread::Builder::new().spawn(|| client.run()))??);
         }
         Ok(())
-    }
-
-    /// The violations since the last call.
-    pub fn take_violations(&self) -> Vec<String> {
-        std::mem::take(&mut self.shared.ledger().violations)
     }
 
     fn stop(&mut self) {
@@ -83,7 +72,7 @@ impl<S: Scenario> Rig<S> {
         let Some(shared) = self.locks.as_ref().map(|clients| Arc::clone(&clients.shared)) else { return Ok(()) };
         let since = Moment::now();
         self.wait_for("each sidecar gives a lock by name", |rig| {
-            let ledger = shared.ledger();
+            let ledger = shared.ledger.lock();
             let have_given = rig.sidecars().iter().all(|it| ledger.last_takes.get(it.identity()) > Some(&since));
             Ok((have_given || !ledger.violations.is_empty()).then_some(()))
         })?;
@@ -95,7 +84,7 @@ impl<S: Scenario> Rig<S> {
     pub(super) fn finish_locks(&mut self) -> Result<()> {
         let Some(clients) = &mut self.locks else { return Ok(()) };
         clients.stop();
-        let counts = std::mem::take(&mut clients.shared.ledger().counts);
+        let counts = std::mem::take(&mut clients.shared.ledger.lock().counts);
         for (what, count) in counts {
             self.count(&format!("locks: {what}"), count);
         }

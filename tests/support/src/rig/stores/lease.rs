@@ -14,7 +14,7 @@ pub const RULES: &str = "[{apiGroups: [coordination.k8s.io], resources: [leases]
       resourceNames: [test]},
     {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}]";
 
-/// The rights for locks by name. They include those above.
+/// The rights for locks by name and for shards. They include those above.
 const RULES_OF_LOCKS: &str =
     "[{apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, list, watch, create, update, delete]}]";
 
@@ -22,7 +22,7 @@ pub(super) struct Lease(Replicas);
 
 impl Lease {
     pub fn start(plan: &Plan) -> Result<Self> {
-        Replicas::alone(if plan.has_named_locks { RULES_OF_LOCKS } else { RULES }).map(Self)
+        Replicas::alone(if plan.load.is_some() { RULES_OF_LOCKS } else { RULES }).map(Self)
     }
 }
 

@@ -143,8 +143,8 @@ impl Scenario for Etcd {
             rig.join(options, proxies)?;
             let (sidecar, etcd) = (rig.sidecar(place).http(), &mut rig.scenario);
             etcd.watchers.push(KeyWatcher::start(&client)?);
-            // The clients of locks by name take the place of the counters. Both together overload a small machine.
-            for counter in [&etcd.guarded, &etcd.unguarded].into_iter().filter(|_| !rig.plan.has_named_locks) {
+            // A load takes the place of the counters. Both together overload a small machine.
+            for counter in [&etcd.guarded, &etcd.unguarded].into_iter().filter(|_| rig.plan.load.is_none()) {
                 etcd.applications.push(counter.start_application(&client, sidecar)?);
             }
         }

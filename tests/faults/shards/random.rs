@@ -1,0 +1,58 @@
+//! Owners share 120 shards while the rig breaks them, their sidecars and the store: see `support::rig::shards`.
+//!
+//! `make faults-shards LOCK=postgres DURATION=10m` is the long run. It writes its report to `target/faults-shards`.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use support::rig::stores::postgres::SHORT_TIMINGS;
+use support::rig::{Load, Plan};
+use support::sidecar::Lock;
+
+use super::BINARY;
+use crate::load::{play, play_in};
+
+/// How long each store runs in a round of `make soak`.
+const SOAK_TIME: Duration = Duration::from_secs(120);
+
+fn short_run() -> Result<Plan> {
+    let plan = Plan::new(BINARY, Lock::File)?.with_load(Load::Shards);
+    Ok(Plan { flags: SHORT_TIMINGS, only: vec!["owners never stop".to_owned()], ..plan })
+}
+
+#[test]
+fn owners_that_never_say_stopped_share_no_shard_with_a_new_one_and_balance_returns() -> Result<()> {
+    play(&short_run()?)
+}
+
+#[test]
+#[ignore = "`make faults-shards` runs it"]
+fn as_make_says() -> Result<()> {
+    let plan = Plan::of_make_faults(BINARY, env!("CARGO_MANIFEST_DIR"))?;
+    play_in("shards::random::as_make_says", &plan.with_load(Load::Shards))
+}
+
+mod soak {
+    use super::{BINARY, Load, Lock, Plan, Result, SOAK_TIME, play, play_in};
+
+    fn long_run(lock: Lock) -> Result<Plan> {
+        Ok(Plan { duration: SOAK_TIME, mixes: true, ..Plan::new(BINARY, lock)?.with_load(Load::Shards) })
+    }
+
+    #[test]
+    fn no_shard_has_two_owners_in_etcd() -> Result<()> {
+        play_in("shards::random::soak::no_shard_has_two_owners_in_etcd", &long_run(Lock::Etcd)?)
+    }
+
+    #[test]
+    fn no_shard_has_two_owners_in_the_other_stores() -> Result<()> {
+        [Lock::File, Lock::Postgres, Lock::Lease].into_iter().try_for_each(|lock| play(&long_run(lock)?))
+    }
+
+    #[cfg(feature = "sabotage")]
+    #[test]
+    fn control_without_the_wait_for_answers_a_shard_has_two_owners() -> Result<()> {
+        // The first violation ends a control, so it takes its whole time only if it fails.
+        play(&Plan { sabotage: Some("no-shard-wait"), duration: SOAK_TIME, ..super::short_run()? })
+    }
+}

@@ -1,0 +1,14 @@
+//! Owners of shards that ask over HTTP, and write into one ledger.
+//!
+//! [`Owner`] and [`SharedLedger`] need no rig. With [`Load::Shards`](super::Load::Shards) the rig starts owners on each
+//! sidecar, breaks them too, and waits for balance after each trial.
+
+mod faults;
+mod members;
+mod owner;
+
+pub(super) use faults::faults;
+pub(super) use members::Members;
+pub use owner::{Conduct, Group, Owner, counts_since};
+
+pub use super::ledger::{Ledger, SharedLedger};
