@@ -1,9 +1,9 @@
-"""Leadership, locks and scheduled jobs from a Bellwether sidecar."""
+"""Leadership, locks, scheduled jobs and shards from a Bellwether sidecar."""
 
 from ._blocks import current
 from ._errors import Busy, Error, Lost, SettingError, Unavailable
 from ._hold import Hold
-from ._sidecar import Sidecar
+from ._sidecar import Sidecar, shard_of
 
 __all__ = [
     "Busy",
@@ -17,9 +17,12 @@ __all__ = [
     "leadership",
     "lock",
     "once",
+    "shard_of",
+    "shards",
 ]
 
 _default = Sidecar()
 leadership = _default.leadership
 lock = _default.lock
 once = _default.once
+shards = _default.shards

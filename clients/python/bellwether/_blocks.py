@@ -22,8 +22,15 @@ def current() -> Hold:
     """The hold of the innermost decorated function or `with` block. Pass it on to threads that you start."""
     hold = _current.get()
     if hold is None:
-        raise SettingError("current(): there is no hold here; call it inside of leadership(), lock() or once()")
+        raise SettingError(
+            "current(): there is no hold here; call it inside of leadership(), lock(), once() or shards()"
+        )
     return hold
+
+
+def set_current(hold: Hold) -> None:
+    """For a thread or a task that ends with its hold."""
+    _current.set(hold)
 
 
 async def outlast(future: asyncio.Future[T], on_cancel: Callable[[], object]) -> T:

@@ -14,6 +14,7 @@ from ._blocks import Block, outlast
 from ._errors import SettingError, log
 from ._hold import Hold
 from ._rights import Right
+from ._settings import check_result, check_work
 
 if TYPE_CHECKING:
     from typing_extensions import ParamSpec
@@ -38,19 +39,14 @@ class Form:
         yield
 
     def _decorate(self, work: Callable[..., Any]) -> Callable[..., Any]:
-        # Below `contextmanager` there is a generator too.
-        inner = inspect.unwrap(work)
-        if not callable(work) or inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner):
-            raise SettingError(f"{work!r} does not do its work when it is called; use a with block inside of it")
+        check_work(work)
 
         def call(*args: Any, **kwargs: Any) -> Any:
             while True:
                 block = Block(self._new_right())
                 with block as hold, self._around_work(hold):
                     result = work(*args, **kwargs) if hold else None
-                    if inspect.iscoroutine(result):
-                        result.close()
-                        raise SettingError(f"{work!r} returns a coroutine, which would run too late; use async def")
+                    check_result(work, result)
                 if not self._starts_again(block):
                     return result
 

@@ -30,7 +30,10 @@ class Grant(NamedTuple):
     validity: float
 
     def is_fresh(self) -> bool:
-        return time.monotonic() < self.given + self.validity * (1 - MARGIN)
+        return time.monotonic() < self.ends()
+
+    def ends(self) -> float:
+        return self.given + self.validity * (1 - MARGIN)
 
 
 class Hold:
@@ -41,7 +44,7 @@ class Hold:
     epoch: int
     """Compare it before the term."""
     index: int
-    """Which of a lock's `of` places this is, from 0."""
+    """Which shard this is, or which of a lock's `of` places, from 0."""
 
     def __init__(self, grant: Grant) -> None:
         self.term, self.epoch, self.index = grant.term, grant.epoch, grant.slot
@@ -59,7 +62,7 @@ class Hold:
         if not self._why_ended:
             if os.getpid() != self._pid:
                 self._why_ended = FORKED
-            elif time.monotonic() >= self._deadline - self._margin:
+            elif time.monotonic() >= self._ends():
                 self._why_ended = EXPIRED
         return not self._why_ended
 
@@ -74,7 +77,7 @@ class Hold:
             now = time.monotonic()
             if now >= until:
                 return False
-            self._wake.wait(min(until, self._deadline - self._margin) - now)
+            self._wake.wait(min(until, self._ends()) - now)
         return True
 
     def on_lost(self, callback: Callable[[], object]) -> None:
@@ -89,6 +92,9 @@ class Hold:
                     return
         callback()
 
+    def _ends(self) -> float:
+        return self._deadline - self._margin
+
     def _extend(self, grant: Grant) -> None:
         if self.valid():
             self._deadline = max(self._deadline, grant.given + grant.validity)
@@ -99,11 +105,15 @@ class Hold:
             self._why_ended = why
         self._wake.set()
 
-    def _tell(self) -> None:
+    def _take_callbacks(self) -> list[Callable[[], object]]:
         with self._registering:
             callbacks, self._callbacks = self._callbacks or [], None
-        for callback in callbacks:
-            try:
-                callback()
-            except BaseException:
-                log.exception("a callback of on_lost has failed")
+        return callbacks
+
+
+def call_back(callbacks: list[Callable[[], object]]) -> None:
+    for callback in callbacks:
+        try:
+            callback()
+        except BaseException:
+            log.exception("a callback of on_lost has failed")

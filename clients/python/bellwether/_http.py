@@ -14,8 +14,8 @@ from contextlib import suppress
 
 from ._settings import Address
 
-# The sidecar's longest answer to this package has about 2 KiB.
-LONGEST_ANSWER = 64 * 1024
+# The sidecar's longest answer lists 10,240 shards, in about 450 kB.
+LONGEST_ANSWER = 1024 * 1024
 
 
 class Aborted(Exception):

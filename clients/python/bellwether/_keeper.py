@@ -11,9 +11,9 @@ import threading
 from concurrent.futures import Future
 from contextlib import closing, suppress
 
-from ._errors import Lost, SettingError, log
-from ._hold import EXPIRED, FORKED, RETURNED, Grant, Hold
-from ._http import Aborted, Foreign
+from ._errors import Lost, log
+from ._hold import EXPIRED, FORKED, RETURNED, Grant, Hold, call_back
+from ._http import Aborted
 from ._rights import Refused, Right
 
 
@@ -68,18 +68,12 @@ class Keeper:
     def _loss(self, why: str) -> Lost:
         return Lost(f"{self.right.label} ended before the work did: {why}")
 
-    def _explain(self, error: Exception) -> Exception:
-        if isinstance(error, Foreign):
-            address = self.right.contact.address.text
-            return SettingError(f"{self.right.label}: {address} is no sidecar; set BELLWETHER_API to its local API")
-        return error
-
     def _run(self) -> None:
         try:
             if self._take_and_keep() and not self.is_inherited():
                 self.right.give_back(self._exit_code)
         except Exception as error:
-            log.warning("giving back has failed: %s", self._explain(error))
+            log.warning("giving back has failed: %s", self.right.explain(error))
         finally:
             self.right.close()
             if not self.decided.done():
@@ -98,7 +92,7 @@ class Keeper:
                 self._error = self._loss(FORKED) if self.is_inherited() else None
                 return True
             except Exception as error:
-                self._error = self._explain(error)
+                self._error = self.right.explain(error)
         return grant is not None
 
     def _watch(self, grant: Grant) -> None:
@@ -114,7 +108,7 @@ class Keeper:
         if self.is_inherited():
             return
         if hold._why_ended != RETURNED:
-            hold._tell()
+            call_back(hold._take_callbacks())
         if hold._why_ended == EXPIRED:
             log.warning("%s has ended: %s", self.right.label, EXPIRED)
         # The renewals go on, so work that stops slowly still keeps others out.
@@ -133,5 +127,5 @@ class Keeper:
         except Refused as refusal:
             hold._end(str(refusal))
         except Exception as error:
-            log.warning("a renewal has failed: %s", self._explain(error))
-            hold._end(str(self._explain(error)))
+            log.warning("a renewal has failed: %s", self.right.explain(error))
+            hold._end(str(self.right.explain(error)))

@@ -21,6 +21,8 @@ from ._settings import milliseconds
 RENEW_AFTER = 1 / 4
 # Answers get very short near the end of a lease, and must not cause a busy loop.
 SHORTEST_PAUSE = 0.01
+# Shorter answers come near the end of a lease, when work would have to stop at once.
+SHORTEST_VALIDITY = 0.1
 # A sidecar that hangs is noticed after this time and the request's timeout.
 LONGEST_WAIT = 30
 # The right expires anyway, so giving it back is not worth a long delay.
@@ -31,7 +33,9 @@ class Refused(Exception):
     """The sidecar will never renew this hold again."""
 
 
-class Right(ABC):
+class Owner:
+    """One id under which this process asks the sidecar."""
+
     # Finds a restarted sidecar well within one answer's validity.
     RETRY = 0.1
 
@@ -41,6 +45,22 @@ class Right(ABC):
         self._id = str(uuid.uuid4())
         self._began = time.monotonic()
 
+    def give_back(self, exit_code: int | None) -> None:
+        self._try_twice("DELETE", self._path, {"owner": self._id})
+
+    def explain(self, error: Exception) -> Exception:
+        if isinstance(error, Foreign):
+            address = self.contact.address.text
+            return SettingError(f"{self.label}: {address} is no sidecar; set BELLWETHER_API to its local API")
+        return error
+
+    def _try_twice(self, method: str, path: str, query: dict[str, Any]) -> Answer:
+        with closing(Requests(self.contact, self.label)) as requests:
+            answer = requests.send(method, path, query, GIVE_BACK_TIMEOUT)
+            return requests.send(method, path, query, GIVE_BACK_TIMEOUT) if answer.status == NO_ANSWER else answer
+
+
+class Right(Owner, ABC):
     @abstractmethod
     def take(self) -> Grant | None:
         """Waits for a fresh grant. None means that the work is to be skipped."""
@@ -49,19 +69,11 @@ class Right(ABC):
     def renew(self, last: Grant) -> Grant:
         """Waits until a renewal is due, and tries until it has one. Raises Refused."""
 
-    def give_back(self, exit_code: int | None) -> None:
-        self._try_twice("DELETE", self._path, {"owner": self._id})
-
-    def hurry(self) -> None:  # noqa: B027
+    def hurry(self) -> None:
         """Tells `give_back`, from another thread, that the caller wants to stop."""
 
-    def close(self) -> None:  # noqa: B027
+    def close(self) -> None:
         """Comes last, after each `take`."""
-
-    def _try_twice(self, method: str, path: str, query: dict[str, Any]) -> Answer:
-        with closing(Requests(self.contact, self.label)) as requests:
-            answer = requests.send(method, path, query, GIVE_BACK_TIMEOUT)
-            return requests.send(method, path, query, GIVE_BACK_TIMEOUT) if answer.status == NO_ANSWER else answer
 
     def _keep(self, last: Grant, query: dict[str, Any]) -> Answer:
         self.requests.pause(max(last.given + last.validity * RENEW_AFTER - time.monotonic(), SHORTEST_PAUSE))
@@ -79,15 +91,16 @@ class Right(ABC):
         return self.requests.ask("POST", self._path, query)
 
 
+def in_path(name: str) -> str:
+    return quote(name, safe="").replace(".", "%2E")
+
+
 def _grant(answer: Answer, index: int = 0) -> Grant:
     given = answer.sent + answer.seconds("waited_ms")
     return Grant(answer.field("term", int), answer.field("epoch", int), index, given, answer.seconds("valid_for_ms"))
 
 
 class Leader(Right):
-    # Shorter answers come near the end of a lease, when work would have to stop at once.
-    SHORTEST_VALIDITY = 0.1
-
     def __init__(self, contact: Contact) -> None:
         super().__init__(contact, "leadership", "/leader")
         self._seen = ""
@@ -108,7 +121,7 @@ class Leader(Right):
             answer = self._poll(LONGEST_WAIT)
             if answer.status == 200:
                 grant = _grant(answer)
-                if grant.validity >= self.SHORTEST_VALIDITY and grant.is_fresh():
+                if grant.validity >= SHORTEST_VALIDITY and grant.is_fresh():
                     return grant
                 # A better answer can have the same version, so a long poll would not bring it.
                 self._seen, self._not_before = "", answer.sent + self.RETRY
@@ -145,7 +158,7 @@ class NamedLock(Right):
     AFTER_DOUBT = 1
 
     def __init__(self, contact: Contact, name: str, wait: float, of: int, valid_for: float) -> None:
-        super().__init__(contact, f"lock {name!r}", "/locks/" + quote(name, safe="").replace(".", "%2E"))
+        super().__init__(contact, f"lock {name!r}", "/locks/" + in_path(name))
         self._wait, self._of = wait, of
         self._query = {"owner": self._id, "valid_for": milliseconds(valid_for)}
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import inspect
 import math
 import re
 from datetime import timedelta
-from typing import NamedTuple, Union
+from typing import Any, NamedTuple, Union
 
 from ._errors import SettingError
 
@@ -41,7 +42,21 @@ def milliseconds(duration: float) -> str:
     return f"{round(duration * 1000)}ms"
 
 
-def lock_name(name: object) -> str:
+def check_work(work: Any) -> None:
+    # Below `contextmanager` there is a generator too.
+    inner = inspect.unwrap(work)
+    if not callable(work) or inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner):
+        raise SettingError(f"{work!r} does not do its work when it is called; use a with block inside of it")
+
+
+def check_result(work: object, result: object) -> None:
+    if inspect.iscoroutine(result):
+        result.close()
+        raise SettingError(f"{work!r} returns a coroutine, which would run too late; use async def")
+
+
+def free_name(setting: str, name: object) -> str:
+    """The name of a lock or of a group of shards."""
     # Lone surrogates have no UTF-8.
     if (
         isinstance(name, str)
@@ -49,13 +64,13 @@ def lock_name(name: object) -> str:
         and 0 < len(name.encode()) <= 200
     ):
         return name
-    raise SettingError(f"name: {name!r} cannot name a lock; use 1 to 200 bytes of text without control characters")
+    raise SettingError(f"{setting}: {name!r} is not allowed; use 1 to 200 bytes of text without control characters")
 
 
-def holders(of: object) -> int:
-    if isinstance(of, int) and not isinstance(of, bool) and 1 <= of <= 1024:
+def count(of: object, most: int) -> int:
+    if isinstance(of, int) and not isinstance(of, bool) and 1 <= of <= most:
         return of
-    raise SettingError(f"of: {of!r} is not allowed; give a whole number from 1 to 1024")
+    raise SettingError(f"of: {of!r} is not allowed; give a whole number from 1 to {most}")
 
 
 def job_name(name: object) -> str:

@@ -1,19 +1,35 @@
-"""The three calls of the package."""
+"""The calls of the package."""
 
 from __future__ import annotations
 
 import math
 import os
+import threading
+import zlib
 
 from . import _settings as check
+from ._errors import SettingError
 from ._forms import Job, Leadership, Lock
+from ._membership import Membership
 from ._requests import Contact
 from ._rights import Leader, NamedLock, Run
 from ._settings import Duration
+from ._shard_forms import Shards
 
 DEFAULT_API = "http://127.0.0.1:4040"
 # The sidecar's limit for `valid_for` and `ttl`.
 HOUR = 3600
+# The sidecar's limits for `of`.
+MOST_HOLDERS, MOST_SHARDS = 1024, 10_240
+
+
+def shard_of(key: str, of: int) -> int:
+    """The index of the shard that `key` belongs to. It is the same in each language."""
+    try:
+        data = str.encode(key)
+    except (TypeError, UnicodeError):
+        raise SettingError(f"key: {key!r} is not allowed; give text, such as str(number)") from None
+    return zlib.crc32(data) % check.count(of, MOST_SHARDS)
 
 
 class Sidecar:
@@ -43,7 +59,7 @@ class Sidecar:
         Raises Busy after `wait`, which has no limit by default, and Lost if the hold ends before the work does.
         If this process dies, the lock stays taken for `valid_for`.
         """
-        name, of = check.lock_name(name), check.holders(of)
+        name, of = check.free_name("name", name), check.count(of, MOST_HOLDERS)
         longest = math.inf if wait is None else check.seconds("wait", wait)
         validity = check.seconds("valid_for", valid_for, 0.01, HOUR)
         return Lock(lambda: NamedLock(self._contact(), name, longest, of, validity))
@@ -65,6 +81,18 @@ class Sidecar:
         name, times = check.job_name(name), check.job_times(schedule, timezone, every)
         validity = check.seconds("ttl", ttl, 2, HOUR)
         return Job(lambda: Run(self._contact(), name, times, validity))
+
+    def shards(self, group: str, of: int, valid_for: Duration = 5, *, stop: threading.Event | None = None) -> Shards:
+        """Decorates the work for one shard. A call runs it for each shard that this process owns, in a thread or task.
+
+        `current().index` is the shard. Work that returns or fails is called again after a pause. The call ends when
+        `stop` is set, or when it is interrupted or cancelled. It then ends all holds, and waits for the work.
+        """
+        group, of = check.free_name("group", group), check.count(of, MOST_SHARDS)
+        validity = check.seconds("valid_for", valid_for, 1, HOUR)
+        if stop is not None and not hasattr(stop, "is_set"):
+            raise SettingError(f"stop: {stop!r} is not allowed; give a threading.Event")
+        return Shards(lambda: Membership(self._contact(), group, of, validity), stop)
 
     def _contact(self) -> Contact:
         address = self._address or check.address("BELLWETHER_API", os.environ.get("BELLWETHER_API") or DEFAULT_API)

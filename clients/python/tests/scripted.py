@@ -68,7 +68,7 @@ class Case(unittest.TestCase):
         self.patch("bellwether._requests.TIMEOUT", 10 * LONG)
         self.patch("bellwether._rights.TIMEOUT", 10 * LONG)
         self.patch("bellwether._rights.GIVE_BACK_TIMEOUT", LONG)
-        self.patch("bellwether._rights.Right.RETRY", 0.001)
+        self.patch("bellwether._rights.Owner.RETRY", 0.001)
         self.patch("bellwether._rights.Run.RETRY", 0.001)
         handler = mock.Mock(level=0, handle=lambda record: self.warnings.append(record.getMessage()))
         patcher = mock.patch.object(logging.getLogger("bellwether"), "handlers", [handler])

@@ -52,6 +52,21 @@ class Processes(Case):
         self.assert_prints(process, "interrupted 1")
         self.assertEqual(len(self.given_back()), 1)
 
+    def test_an_exit_on_sigterm_stops_the_work_of_each_shard_and_leaves(self) -> None:
+        self.script = [yes(shards=[{"index": 0, "term": 10}])]
+        process = self.start("""
+            signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+
+            @bellwether.shards("a", of=1)
+            def work():
+                os.kill(os.getpid(), signal.SIGTERM)
+                print(bellwether.current().wait())
+
+            work()
+        """)
+        self.assert_prints(process, "True")
+        self.assertEqual(len(self.given_back()), 1)
+
     def test_a_forked_child_has_no_part_in_the_hold_and_can_take_its_own(self) -> None:
         self.script = [yes(), yes()]
         process = self.start("""

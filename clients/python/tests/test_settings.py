@@ -114,7 +114,7 @@ class Addresses(Case):
             ((503, {"hello": 1}), "no sidecar"),
             ((302, {}), "no sidecar"),
             (yes(term="7", slot="today"), "no sidecar"),
-            (yes(padding="x" * 200_000), "no sidecar"),
+            (yes(padding="x" * 2_000_000), "no sidecar"),
             (b"HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\n<html>", "no sidecar"),
             (b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n[]", "no sidecar"),
             (b"HTTP/1.0 200 OK\r\n\r\n<html>", "no sidecar"),

@@ -1,0 +1,242 @@
+"""Decides when the work of each shard starts and must stop.
+
+Two threads serve all shards. One only asks the sidecar, so that nothing delays a renewal. The other starts work and
+tells it of a loss.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+import threading
+import time
+from concurrent.futures import Future
+from contextlib import closing, suppress
+from dataclasses import dataclass
+from typing import Callable
+
+from ._errors import log
+from ._hold import EXPIRED, RETURNED, Hold, call_back
+from ._http import Aborted
+from ._membership import NO_SHARDS, Listing, Membership
+
+# Work that returns at once must not cause a busy loop.
+REST = 1
+# Work that keeps failing fills no log, and is soon tried again after a repair.
+LONGEST_REST = 30
+# A thread cannot wait for two events, so `stop` is read this often. Rests end on such a tick too, because each look at
+# the shards reads them all.
+TICK = 0.05
+
+LEFT_OUT = "the shard moves to another owner"
+LEAVING = "the call ends"
+
+
+@dataclass
+class Shard:
+    """One term of a shard, for as long as the answers list it."""
+
+    fence: tuple[int, int | None]
+    rests_until: float = 0
+    rest_after_failure: float = 0
+
+
+@dataclass(eq=False)
+class Turn:
+    """One call of the work. It is over when the work has returned, and so have the callbacks of `on_lost`."""
+
+    shard: Shard
+    hold: Hold
+    is_working: bool = True
+    is_told: bool = False
+    is_calling_back: bool = False
+
+
+class Crew:
+    """`dispatch` gets the turns to start and those that are lost. Each turn that starts must end with `returned`."""
+
+    def __init__(
+        self, membership: Membership, stop: threading.Event | None, dispatch: Callable[[list[Turn], list[Turn]], None]
+    ) -> None:
+        self._membership, self._stop, self._dispatch = membership, stop, dispatch
+        self.thread = threading.Thread(target=self._run, name=f"bellwether: {membership.label}", daemon=True)
+        self.finished: Future[None] = Future()
+        self.error: BaseException | None = None
+        self._pid = os.getpid()
+        # It guards all that follows.
+        self._changed = threading.Condition()
+        self._listing = NO_SHARDS
+        self._shards: dict[int, Shard] = {}
+        self._turns: dict[int, Turn] = {}
+        # The indexes of the turns whose term is left out.
+        self._stopping: set[int] = set()
+        self._is_leaving = False
+        self._has_warned = False
+        self._look_at = 0.0
+
+    def leave(self, error: BaseException | None = None) -> None:
+        """Ends all holds, and starts no more work. The first error stays."""
+        with self._changed:
+            self._is_leaving, self.error = True, self.error or error
+            for turn in self._turns.values():
+                turn.hold._end(LEAVING)
+            self._look(0)
+
+    def returned(self, turn: Turn, error: BaseException | None) -> None:
+        # In a forked child the lock may be taken for ever.
+        if self._is_inherited():
+            return
+        hold, shard = turn.hold, turn.shard
+        if error:
+            log.warning("%s: the work for shard %d has failed", self._membership.label, hold.index, exc_info=error)
+        with self._changed:
+            hold._end(RETURNED)
+            turn.is_working = False
+            if hold._why_ended == RETURNED:
+                turn.is_told = True
+                shard.rest_after_failure = min(max(2 * shard.rest_after_failure, REST), LONGEST_REST) if error else 0
+                shard.rests_until = math.ceil((time.monotonic() + (shard.rest_after_failure or REST)) / TICK) * TICK
+            self._settle(turn)
+
+    def _is_inherited(self) -> bool:
+        return os.getpid() != self._pid
+
+    def _must_leave(self) -> bool:
+        return not self._is_leaving and (self._is_inherited() or bool(self._stop and self._stop.is_set()))
+
+    def _look(self, at: float) -> None:
+        if at < self._look_at:
+            self._look_at = at
+            self._changed.notify_all()
+
+    def _settle(self, turn: Turn) -> None:
+        index = turn.hold.index
+        if not turn.is_told:
+            self._look(0)
+        elif not turn.is_working and not turn.is_calling_back:
+            del self._turns[index]
+            if self._stopping == {index}:
+                self._changed.notify_all()
+            self._stopping.discard(index)
+            if self._is_leaving and not self._turns:
+                self._look(0)
+            elif not self._is_leaving and index in self._shards:
+                self._look(self._shards[index].rests_until)
+
+    def _run(self) -> None:
+        membership = self._membership
+        renewer = threading.Thread(target=self._renew, name=self.thread.name, daemon=True)
+        try:
+            if self._must_leave():
+                return
+            renewer.start()
+            try:
+                while self._step():
+                    self._sleep()
+            finally:
+                membership.requests.abort()
+                renewer.join()
+            # A call that has failed before its first list is no member.
+            if (membership.version or not self.error) and not self._is_inherited():
+                try:
+                    membership.give_back(None)
+                except Exception as error:
+                    log.warning("giving back has failed: %s", membership.explain(error))
+        except Exception as error:
+            # Work may still run, so the shards are left to expire.
+            self.leave(error)
+        finally:
+            self.finished.set_result(None)
+
+    def _sleep(self) -> None:
+        with self._changed:
+            while (left := self._look_at - time.monotonic()) > 0 and not self._must_leave():
+                self._changed.wait(min(left, TICK if self._stop else threading.TIMEOUT_MAX))
+
+    def _step(self) -> bool:
+        """Returns whether the call goes on."""
+        with self._changed:
+            if self._must_leave():
+                self.leave()
+            if self._is_inherited() or (self._is_leaving and not self._turns):
+                return False
+            self._look_at = math.inf
+            lost, new = self._find_lost(), self._begin_turns()
+            is_news = not self._has_warned and any(turn.hold._why_ended == EXPIRED for turn in lost)
+            self._has_warned |= is_news
+        for turn in lost:
+            self._tell(turn)
+        if new or lost:
+            self._dispatch(new, lost)
+        if is_news:
+            log.warning("%s: a hold has ended: %s", self._membership.label, EXPIRED)
+        return True
+
+    def _find_lost(self) -> list[Turn]:
+        lost = []
+        for turn in self._turns.values():
+            if turn.hold.valid():
+                self._look_at = min(self._look_at, turn.hold._ends())
+            elif not turn.is_told:
+                turn.is_told = turn.is_calling_back = True
+                lost.append(turn)
+        return lost
+
+    def _begin_turns(self) -> list[Turn]:
+        if self._is_leaving or not self._listing.is_usable():
+            return []
+        new, now, (terms, grant) = [], time.monotonic(), self._listing
+        for index, shard in self._shards.items():
+            if index in self._turns:
+                continue
+            if now < shard.rests_until:
+                self._look_at = min(self._look_at, shard.rests_until)
+                continue
+            turn = self._turns[index] = Turn(shard, Hold(grant._replace(term=terms[index], slot=index)))
+            self._look_at = min(self._look_at, grant.ends())
+            new.append(turn)
+        return new
+
+    def _tell(self, turn: Turn) -> None:
+        def tell() -> None:
+            call_back(callbacks)
+            with self._changed:
+                turn.is_calling_back = False
+                self._settle(turn)
+
+        if callbacks := turn.hold._take_callbacks():
+            # A slow callback must not delay the other shards, unless the process has too many threads.
+            with suppress(RuntimeError):
+                threading.Thread(target=tell, name=self.thread.name, daemon=True).start()
+                return
+        tell()
+
+    def _renew(self) -> None:
+        """Goes on while the call ends, so that work which stops slowly still keeps others out."""
+        membership = self._membership
+        with suppress(Aborted), closing(membership.requests):
+            while True:
+                membership.pause()
+                with self._changed:
+                    has_stopped = self._changed.wait_for(lambda: not self._stopping, membership.patience())
+                try:
+                    if listing := membership.ask(has_stopped):
+                        self._accept(listing)
+                except Aborted:
+                    raise
+                except Exception as error:
+                    self.leave(membership.explain(error))
+
+    def _accept(self, listing: Listing) -> None:
+        with self._changed:
+            kept = {index: shard for index, shard in self._shards.items() if shard.fence == listing.fence(index)}
+            self._shards = {index: kept.get(index) or Shard(listing.fence(index)) for index in listing.terms}
+            self._listing = listing
+            for index, turn in self._turns.items():
+                if turn.shard is kept.get(index):
+                    turn.hold._extend(listing.grant)
+                else:
+                    turn.hold._end(LEFT_OUT)
+                    self._stopping.add(index)
+            self._has_warned &= not listing.is_usable()
+            self._look(0)

@@ -1,0 +1,133 @@
+"""The decorator for shards, which gives each call of the work a thread or an asyncio task."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import functools
+import inspect
+import threading
+from collections.abc import Coroutine
+from typing import TYPE_CHECKING, Any, Callable, overload
+
+from ._blocks import outlast, set_current
+from ._crew import Crew, Turn
+from ._membership import Membership
+from ._settings import check_result, check_work
+
+if TYPE_CHECKING:
+    from typing_extensions import ParamSpec
+
+    P = ParamSpec("P")
+
+
+class Shards:
+    """A decorator. Each call of the work gets the arguments of the decorated function's call."""
+
+    def __init__(self, new_membership: Callable[[], Membership], stop: threading.Event | None) -> None:
+        self._new_membership, self._stop = new_membership, stop
+
+    @overload
+    def __call__(self, work: Callable[P, Coroutine[Any, Any, object]]) -> Callable[P, Coroutine[Any, Any, None]]: ...  # type: ignore[overload-overlap]
+    @overload
+    def __call__(self, work: Callable[P, object]) -> Callable[P, None]: ...
+    def __call__(self, work: Callable[..., Any]) -> Callable[..., Any]:
+        check_work(work)
+
+        def call(*args: Any, **kwargs: Any) -> None:
+            Threads(self._new_membership(), self._stop, functools.partial(work, *args, **kwargs)).run()
+
+        async def call_async(*args: Any, **kwargs: Any) -> None:
+            await Tasks(self._new_membership(), self._stop, functools.partial(work, *args, **kwargs)).run()
+
+        return functools.wraps(work)(call_async if inspect.iscoroutinefunction(work) else call)
+
+
+class Threads:
+    def __init__(self, membership: Membership, stop: threading.Event | None, work: functools.partial[Any]) -> None:
+        self._crew, self._work = Crew(membership, stop, self._dispatch), work
+        self._context = contextvars.copy_context()
+
+    def run(self) -> None:
+        crew = self._crew
+        try:
+            crew.thread.start()
+            crew.finished.result()
+        finally:
+            crew.leave()
+            # A second Ctrl-C ends this wait too.
+            if crew.thread.is_alive():
+                crew.thread.join()
+        if crew.error:
+            raise crew.error
+
+    def _dispatch(self, new: list[Turn], lost: list[Turn]) -> None:
+        for turn in new:
+            name = f"shard {turn.hold.index}"
+            try:
+                threading.Thread(
+                    target=self._context.copy().run, args=(self._call, turn), name=name, daemon=True
+                ).start()
+            except RuntimeError as error:  # The process has too many threads.
+                self._crew.returned(turn, error)
+
+    def _call(self, turn: Turn) -> None:
+        set_current(turn.hold)
+        result = failure = None
+        try:
+            try:
+                result = self._work() if turn.hold.valid() else None
+            except Exception as error:
+                failure = error
+            check_result(self._work.func, result)
+        except BaseException as error:
+            # In a thread, `sys.exit` would end nothing else.
+            self._crew.leave(error)
+        self._crew.returned(turn, failure)
+
+
+class Tasks:
+    def __init__(self, membership: Membership, stop: threading.Event | None, work: Callable[[], Any]) -> None:
+        self._crew, self._work = Crew(membership, stop, self._dispatch), work
+        self._context = contextvars.copy_context()
+        self._loop = asyncio.get_running_loop()
+        self._tasks: dict[Turn, asyncio.Task[None]] = {}
+
+    async def run(self) -> None:
+        crew = self._crew
+        crew.thread.start()
+        await outlast(asyncio.wrap_future(crew.finished), crew.leave)
+        crew.thread.join()
+        if crew.error:
+            raise crew.error
+
+    def _dispatch(self, new: list[Turn], lost: list[Turn]) -> None:
+        # One call for all turns: thousands would fill the pipe through which the loop also gets its signals.
+        self._loop.call_soon_threadsafe(self._start_and_cancel, new, lost, context=self._context)
+
+    def _start_and_cancel(self, new: list[Turn], lost: list[Turn]) -> None:
+        for turn in lost:
+            if task := self._tasks.get(turn):
+                task.cancel()
+        for turn in new:
+            self._tasks[turn] = asyncio.create_task(self._call(turn), name=f"shard {turn.hold.index}")
+            # A task that is cancelled before its first step runs no `finally`.
+            self._tasks[turn].add_done_callback(functools.partial(self._done, turn))
+
+    async def _call(self, turn: Turn) -> None:
+        set_current(turn.hold)
+        if turn.hold.valid():
+            await self._work()
+
+    def _done(self, turn: Turn, task: asyncio.Task[None]) -> None:
+        del self._tasks[turn]
+        failure: BaseException | None = None
+        try:
+            task.result()
+        except asyncio.CancelledError as error:
+            failure = error if turn.hold.valid() else None
+        except Exception as error:
+            failure = error
+        except BaseException as error:
+            self._crew.leave(error)
+        self._crew.returned(turn, failure)

@@ -1,0 +1,328 @@
+"""When the work of a shard starts and stops, and what the sidecar is told."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import queue
+import sys
+import threading
+import time
+from concurrent.futures import Future
+from typing import Any, Callable
+from unittest import mock
+
+from scripted import AWAY, LONG, OVER, PATIENCE, Case, Reply, yes
+
+import bellwether
+from bellwether import Hold, SettingError
+
+CONFLICT: Reply = 409, {"error": "others use of=128", "of": 128}
+
+
+def listing(version: str, terms: dict[int, int], **fields: Any) -> Reply:
+    return yes(version=version, shards=[{"index": index, "term": term} for index, term in terms.items()], **fields)
+
+
+class Member(Case):
+    """The test answers each request. Work ignores the end of its hold, and returns when the test lets it."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.patch("bellwether._membership.LONGEST_PATIENCE", 0.001)
+        self.patch("bellwether._membership.CONFLICT_PAUSE", 0.001)
+        self.stop = threading.Event()
+        self.starts: queue.Queue[Hold] = queue.Queue()
+        self.may_return: dict[Hold, threading.Event] = {}
+        self.ended: Future[None] = Future()
+        self.open: Callable[[Reply], None] | None = None
+
+    def stubborn(self) -> None:
+        hold = bellwether.current()
+        self.may_return[hold] = threading.Event()
+        self.starts.put(hold)
+        self.may_return[hold].wait(PATIENCE)
+
+    def join(self, work: Callable[[], Any] | None = None, of: int = 8) -> None:
+        call: Any = self.sidecar.shards("a/b", of, stop=self.stop)(work or self.stubborn)
+
+        def run() -> None:
+            try:
+                self.ended.set_result(asyncio.run(call()) if asyncio.iscoroutinefunction(call) else call())
+            except BaseException as error:
+                self.ended.set_exception(error)
+
+        threading.Thread(target=run, daemon=True).start()
+
+    def tearDown(self) -> None:
+        self.stop.set()
+        for event in self.may_return.values():
+            event.set()
+        self.ended.exception(PATIENCE)
+        self.until(lambda: not any("bellwether" in thread.name for thread in threading.enumerate()))
+
+    def answer(self, reply: Reply) -> dict[str, str]:
+        """Returns the query of the next request. So the answer has taken effect."""
+        (self.open or self.silence())(reply)
+        self.open = self.silence()
+        return self.requests[-1].query
+
+    def started(self, count: int = 1) -> list[Hold]:
+        return sorted((self.starts.get(timeout=PATIENCE) for _ in range(count)), key=lambda hold: hold.index)
+
+    def until(self, is_true: Callable[[], object]) -> None:
+        give_up = time.perf_counter() + PATIENCE
+        while not is_true():
+            self.assertLess(time.perf_counter(), give_up)
+            time.sleep(0.001)
+
+    def assert_stays_stopping(self, reply: Reply) -> None:
+        for _ in range(5):
+            self.assertEqual(self.answer(reply).keys(), {"owner", "of", "valid_for"})
+
+
+class Threads(Member):
+    def test_stopped_is_sent_only_after_all_work_that_is_left_out_has_returned(self) -> None:
+        self.join()
+        query = self.answer(listing("v1", {0: 10, 1: 11, 2: 2**64 - 1}))
+        self.assertEqual(
+            [query[name] for name in ("of", "valid_for", "seen", "wait")], ["8", "5000ms", "v1", "30000ms"]
+        )
+        first, second, kept = self.started(3)
+        self.assertEqual((kept.index, kept.term, kept.epoch), (2, 2**64 - 1, 1))
+        self.assert_stays_stopping(listing("v2", {1: 11, 2: kept.term}))
+        self.assertEqual([first.valid(), second.valid()], [False, True])
+        self.answer(listing("v3", {2: kept.term}))
+        self.may_return[second].set()
+        for _ in range(2):
+            self.skipped += LONG / 2
+            self.assert_stays_stopping(listing("v3", {2: kept.term}))
+        self.assertTrue(kept.valid())
+        self.may_return[first].set()
+        self.until(lambda: self.answer(listing("v3", {2: kept.term})).get("stopped") == "v3")
+        self.assertEqual((self.requests[0].path, self.starts.qsize(), self.warnings), ("/shards/a%2Fb", 0, []))
+
+    def test_the_return_of_the_work_ends_the_wait_for_it(self) -> None:
+        def work() -> None:
+            self.starts.put(bellwether.current())
+            bellwether.current().wait()
+
+        self.patch("bellwether._membership.LONGEST_PATIENCE", LONG)
+        self.join(work)
+        self.answer(listing("v1", {0: 10}))
+        self.started()
+        self.assertEqual(self.answer(listing("v2", {}))["stopped"], "v2")
+
+    def test_a_new_term_or_epoch_starts_when_the_old_work_has_returned(self) -> None:
+        self.join()
+        self.answer(listing("v1", {0: 10}))
+        (hold,) = self.started()
+        for epoch in (1, 2):
+            self.assert_stays_stopping(listing("v2", {0: 11}, epoch=epoch))
+            self.assertEqual((hold.valid(), self.starts.qsize()), (False, 0))
+            self.may_return[hold].set()
+            (hold,) = self.started()
+            self.assertEqual((hold.term, hold.epoch, hold.valid()), (11, epoch, True))
+
+    def test_a_hold_expires_during_an_outage_and_its_term_can_come_back(self) -> None:
+        self.join()
+        self.answer(listing("v1", {0: 10, 1: 11}))
+        back, gone = self.started(2)
+        self.assertNotIn("wait", self.answer(AWAY))
+        self.assertTrue(back.valid())
+        self.skipped += LONG * 3 / 4
+        self.answer(AWAY)
+        self.assert_stays_stopping(listing("v2", {0: 10}))
+        self.assertEqual((back.valid(), gone.valid(), self.starts.qsize()), (False, False, 0))
+        self.may_return[back].set()
+        self.assertEqual([(hold.term, hold.valid()) for hold in self.started()], [(10, True)])
+        self.assertEqual(sum("not renewed in time" in warning for warning in self.warnings), 1)
+
+    def test_the_loss_is_signalled_while_a_request_hangs(self) -> None:
+        def work() -> None:
+            bellwether.current().on_lost(self.stop.set)
+            self.stubborn()
+
+        self.join(work)
+        # A stall can use up a short answer before the work starts.
+        self.until(lambda: self.answer(listing("v1", {0: 10}, valid_for_ms=200)) and self.may_return)
+        self.assertTrue(self.stop.wait(PATIENCE))
+
+    def test_a_slow_callback_delays_stopped_but_no_other_shard(self) -> None:
+        may_end = threading.Event()
+        self.addCleanup(may_end.set)
+        self.join()
+        self.answer(listing("v1", {0: 10}))
+        (hold,) = self.started()
+        hold.on_lost(lambda: may_end.wait(2 * PATIENCE))
+        self.answer(listing("v2", {}))
+        self.may_return[hold].set()
+        self.assert_stays_stopping(listing("v3", {1: 11}))
+        self.started()
+        may_end.set()
+        self.until(lambda: "stopped" in self.answer(listing("v3", {1: 11})))
+
+    def test_no_work_starts_on_a_late_or_short_answer(self) -> None:
+        self.join()
+        self.open = self.silence()
+        self.skipped += LONG
+        self.answer(listing("v1", {0: 10}))
+        for _ in range(5):
+            self.answer(listing("v2", {0: 11}, valid_for_ms=99))
+        self.answer(listing("v3", {0: 12}))
+        self.assertEqual(self.started()[0].term, 12)
+        self.assertEqual(["raise valid_for" in warning for warning in self.warnings], [True])
+
+    def test_a_conflict_is_reported_each_minute_and_outlasted(self) -> None:
+        self.script = [CONFLICT, CONFLICT, CONFLICT, self.after(60, CONFLICT), listing("v1", {0: 10})]
+        self.join()
+        self.started()
+        self.assertEqual(["others use of=128" in warning for warning in self.warnings], [True, True])
+
+    def test_an_id_that_has_left_loses_its_holds_and_is_replaced(self) -> None:
+        self.join()
+        owner = self.answer(listing("v1", {0: 10}))["owner"]
+        (hold,) = self.started()
+        self.assertNotEqual(self.answer(OVER)["owner"], owner)
+        self.assertFalse(hold.valid())
+
+    def test_work_rests_after_a_return_and_longer_after_each_failure(self) -> None:
+        self.patch("bellwether._crew.TICK", 0.001)
+        self.patch("time.monotonic", lambda: LONG + self.skipped)
+        fails = [True] * 7 + [False, True, False]
+        outcomes = iter(fails)
+
+        def work() -> None:
+            self.starts.put(bellwether.current())
+            if next(outcomes):
+                raise KeyError
+
+        self.join(work)
+        self.answer(listing("v1", {0: 10}))
+        for rest in (1, 2, 4, 8, 16, 30, 30, 1, 1):
+            self.assertTrue(self.started()[0].wait(PATIENCE))
+            self.answer(listing("v1", {0: 10}))
+            self.skipped += rest - 0.1
+            time.sleep(0.005)
+            self.assertEqual(self.starts.qsize(), 0)
+            self.skipped += 0.2
+            self.until(self.starts.qsize)
+        self.assertEqual(self.warnings, ["shards 'a/b': the work for shard 0 has failed"] * sum(fails))
+
+    def test_stop_ends_the_holds_and_leaves_only_after_the_work_has_returned(self) -> None:
+        self.join()
+        self.answer(listing("v1", {0: 10}))
+        (hold,) = self.started()
+        self.stop.set()
+        self.assertTrue(hold.wait(PATIENCE))
+        with mock.patch("bellwether._crew.Turn") as turn:
+            for _ in range(5):
+                self.answer(listing("v2", {0: 10, 1: 11}))
+        self.assertEqual((self.given_back(), turn.called), ([], False))
+        self.may_return[hold].set()
+        self.assertIsNone(self.ended.result(PATIENCE))
+        self.assertEqual([request.query for request in self.given_back()], [{"owner": self.requests[0].query["owner"]}])
+
+    def test_a_refusal_ends_the_call_after_the_work(self) -> None:
+        self.join()
+        self.answer(listing("v1", {0: 10}))
+        (hold,) = self.started()
+        self.answer((403, {"error": "no right"}))
+        self.assertEqual((hold.valid(), self.given_back(), self.ended.done()), (False, [], False))
+        self.may_return[hold].set()
+        self.assertRaisesRegex(SettingError, "no right", self.ended.result, PATIENCE)
+        self.assertEqual(len(self.given_back()), 1)
+
+    def test_an_exit_of_the_work_ends_the_call(self) -> None:
+        self.script = [listing("v1", {0: 10})]
+        self.join(sys.exit)
+        self.assertRaises(SystemExit, self.ended.result, PATIENCE)
+        self.assertEqual(len(self.given_back()), 1)
+
+
+class Tasks(Member):
+    def test_the_longest_list_starts_and_cancels_a_task_for_each_shard(self) -> None:
+        async def work() -> None:
+            self.starts.put(bellwether.current())
+            await asyncio.Event().wait()
+
+        self.join(work, of=10_240)
+        terms = {index: 2**64 - 1 - index for index in range(10_240)}
+        self.answer(listing("v1", terms))
+        self.assertEqual({hold.index: hold.term for hold in self.started(10_240)}, terms)
+        self.until(lambda: self.answer(listing("v2", {})).get("stopped"))
+        self.assertEqual(self.warnings, [])
+
+    def test_a_cancellation_leaves_only_after_the_work_has_returned(self) -> None:
+        async def work() -> None:
+            try:
+                self.starts.put(bellwether.current())
+                await asyncio.Event().wait()
+            finally:
+                await asyncio.to_thread(self.stubborn)
+
+        async def cancel_twice() -> None:
+            task = asyncio.create_task(self.sidecar.shards("a", 8)(work)())
+            await asyncio.to_thread(self.answer, listing("v1", {0: 10}))
+            for _ in range(2):
+                (hold,) = await asyncio.to_thread(self.started)
+                task.cancel()
+            await asyncio.to_thread(self.answer, listing("v1", {0: 10}))
+            self.assertEqual((self.given_back(), task.done()), ([], False))
+            self.may_return[hold].set()
+            await asyncio.wait([task], timeout=PATIENCE)
+            self.assertEqual((task.cancelled(), len(self.given_back()), self.warnings), (True, 1, []))
+
+        self.ended.set_result(None)
+        asyncio.run(cancel_twice())
+
+    def test_an_error_and_a_cancellation_of_its_own_are_failures(self) -> None:
+        self.patch("bellwether._crew.REST", 0.001)
+        errors = [KeyError(), asyncio.CancelledError()]
+
+        async def work() -> None:
+            if errors:
+                raise errors.pop()
+            self.stop.set()
+
+        self.script = [listing("v1", {0: 10})]
+        self.join(work)
+        self.ended.result(PATIENCE)
+        self.assertEqual(["has failed" in warning for warning in self.warnings], [True, True])
+
+
+class Settings(Case):
+    def test_a_key_has_the_same_shard_in_each_language(self) -> None:
+        known = {"": 0, "123456789": 2342, "tenant-7": 5322, "größe": 393, "租户": 4243, "🐑": 10174}
+        self.assertEqual({key: bellwether.shard_of(key, 10_240) for key in known}, known)
+
+    def test_wrong_arguments_are_named(self) -> None:
+        shards = functools.partial(bellwether.shards, group="a", of=8)
+        shard_of = functools.partial(bellwether.shard_of, key="a", of=8)
+        wrong: list[tuple[Any, str, list[Any]]] = [
+            (shards, "group", ["", "é" * 101, "a\n", print]),
+            (shards, "of", [0, 10_241, 1.5, True]),
+            (shards, "valid_for", [0.9, 5000]),
+            (shards, "stop", [True]),
+            (shard_of, "key", [7, b"a", "\ud800"]),
+            (shard_of, "of", [0, 10_241]),
+        ]
+        for call, setting, values in wrong:
+            for value in values:
+                with self.subTest(setting=setting, value=value), self.assertRaisesRegex(SettingError, f"^{setting}:"):
+                    call(**{setting: value})
+
+    def test_what_can_never_work_ends_the_call(self) -> None:
+        call: Any = self.sidecar.shards("a", 8)(self.fail)
+        for reply in (yes(), yes(shards=[1]), yes(shards=[{"index": 1}]), listing("v1", {8: 1}), (404, {})):
+            self.script = [reply, (400, {"error": "the reply was accepted"})]
+            self.assertRaisesRegex(SettingError, "no sidecar", call)
+        self.assertEqual(self.given_back(), [])
+        self.script = [listing("v1", {0: 10})]
+
+        def late() -> object:
+            return asyncio.sleep(0)
+
+        self.assertRaisesRegex(SettingError, "async def", self.sidecar.shards("a", 8)(late))
+        nowhere = bellwether.Sidecar(f"unix:{self.folder}/nothing", start_timeout=0)
+        self.assertRaises(bellwether.Unavailable, nowhere.shards("a", 8)(self.fail))
