@@ -61,16 +61,36 @@ export class Answer {
     return Math.min(value, HOUR);
   }
 
-  /** The term and the epoch. */
-  fence() {
-    const read = (/** @type {string} */ field) => {
-      if (!/^\d+$/.test(this.text(field))) throw this.wrong(field);
-      return BigInt(this.text(field));
-    };
-    return { term: read("term"), epoch: read("epoch") };
+  /** @param {string} field */
+  #bigint(field, object = this.body) {
+    const value = object[field];
+    if (typeof value !== "string" || !/^\d+$/.test(value)) throw this.wrong(field);
+    return BigInt(value);
   }
 
-  /** From when and for how long a 200 of /leader or /locks is valid. */
+  /** The term and the epoch. */
+  fence() {
+    return { term: this.#bigint("term"), epoch: this.#bigint("epoch") };
+  }
+
+  /**
+   * The term and the epoch of each listed shard, by its index.
+   * @param {number} of
+   */
+  shards(of) {
+    const { shards } = this.body;
+    if (!Array.isArray(shards)) throw this.wrong("shards");
+    const epoch = this.#bigint("epoch");
+    /** @type {Map<number, { term: bigint, epoch: bigint }>} */
+    const fences = new Map();
+    for (const shard of shards) {
+      if (!Number.isInteger(shard?.index) || shard.index < 0 || shard.index >= of) throw this.wrong("index");
+      fences.set(shard.index, { term: this.#bigint("term", shard), epoch });
+    }
+    return fences;
+  }
+
+  /** From when and for how long a 200 of /leader, /locks or /shards is valid. */
   validity() {
     // The sidecar's clock may run faster than this one.
     return { from: Math.min(this.sent + this.number("waited_ms"), now()), validFor: this.number("valid_for_ms") };

@@ -12,7 +12,7 @@ const GIVE_BACK_TIMEOUT = 1000;
 /** A shorter failure is normal when a sidecar restarts. */
 const WARN_AFTER = 1000;
 /** A long outage must not flood the log. */
-const WARN_EVERY = 60_000;
+export const WARN_EVERY = 60_000;
 /** The longest request to take. After it, a sidecar that hangs is noticed. */
 export const LONG_POLL = 30_000;
 /** Several retries fit into an answer of one second, and cost the sidecar nothing. */
@@ -28,7 +28,7 @@ export const RETRY = 100;
  * @property {string} [answered] The address that has answered last.
  */
 
-/** The requests for one hold, and what has gone wrong with them. */
+/** The requests for one hold or one member of a group, and what has gone wrong with them. */
 export class Call {
   /** The owner or the run. */
   id = randomUUID();

@@ -2,8 +2,8 @@ import { Agent, ClientRequest } from "node:http";
 import { Answer, noSidecar } from "./answer.js";
 import { now } from "./clock.js";
 
-/** The sidecar's answers have less than 2 KiB. */
-const BODY_BYTES = 65_536;
+/** The sidecar's longest answer lists 10,240 shards, in about 450 kB. */
+const BODY_BYTES = 1_048_576;
 
 /**
  * @typedef {object} Request

@@ -1,8 +1,10 @@
-import { now, sleepUntil } from "./clock.js";
+import { Alarm, now, sleepUntil } from "./clock.js";
 import { LostError } from "./errors.js";
 
 /** Limits the rate of renewals when the answers get short, near the end of a lease. */
 export const RENEW_MIN = 10;
+/** A shorter answer comes near the end of a lease. The work would have to stop at once. */
+const START_VALIDITY = 100;
 
 /**
  * The right to do the work. Once it has ended, it stays so.
@@ -10,7 +12,7 @@ export const RENEW_MIN = 10;
  * @property {bigint} term Send it with each write, so that the resource can refuse a lower one. For a run of `once`
  *   it is the scheduled time in Unix seconds.
  * @property {bigint} epoch Compare it before the term.
- * @property {number} index Which of the `of` places of a lock this is. Otherwise 0.
+ * @property {number} index Which shard this is, or which of the `of` places of a lock. Otherwise 0.
  * @property {() => boolean} valid Whether the right lasts. It reads the clock, so it is right also after a pause.
  * @property {() => number} remaining For how many milliseconds nobody else can get the right. 0 unless it is valid.
  * @property {AbortSignal} signal Aborts when the hold ends, or when the caller's signal aborts. Then stop the work.
@@ -53,15 +55,23 @@ export function grantOf({ from, validFor }) {
  * Whether work may start on it.
  * @param {Grant} grant
  */
-export const isFresh = ({ from, validFor }) => now() < from + validFor - quarter(validFor);
+export const isFresh = (grant) => freshFor(grant) > 0;
 
-/** When a hold ends. */
-class Lifetime {
+/** @param {Grant} grant */
+export const freshFor = ({ from, validFor }) => from + validFor - quarter(validFor) - now();
+
+/**
+ * For work that starts again by itself.
+ * @param {Grant} grant
+ */
+export const isWorthStarting = (grant) => grant.validFor >= START_VALIDITY && isFresh(grant);
+
+/** When a hold ends. It has no timer: an Alarm must call `endsIn`. */
+export class Lifetime {
   #call;
+  #warn;
   #deadline = 0;
   #margin = 0;
-  /** @type {NodeJS.Timeout | undefined} */
-  #timer;
   /** @type {LostError | undefined} */
   ended;
   told = new AbortController();
@@ -69,9 +79,11 @@ class Lifetime {
   /**
    * @param {import("./call.js").Call} call
    * @param {Grant} grant
+   * @param {(text: string) => void} warn
    */
-  constructor(call, grant) {
+  constructor(call, grant, warn) {
     this.#call = call;
+    this.#warn = warn;
     this.#add(grant);
   }
 
@@ -79,13 +91,11 @@ class Lifetime {
   #add({ from, validFor }) {
     this.#deadline = Math.max(this.#deadline, from + validFor);
     this.#margin = Math.max(this.#margin, quarter(validFor));
-    this.#watch();
   }
 
-  /** Checks the clock again when the timer fires, because that can be early. */
-  #watch() {
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.remaining() && this.#watch(), Math.max(1, this.#left(now())));
+  /** Infinity once it has ended. */
+  endsIn() {
+    return this.remaining() ? this.#left(now()) : Infinity;
   }
 
   /** @param {number} time */
@@ -103,16 +113,34 @@ class Lifetime {
     if (!this.ended && this.#left(time) <= 0) {
       const why = `it was not renewed in time; either this process was blocked, or ${this.#call.trouble}`;
       this.end(why);
-      this.#call.warn(`the hold has ended: ${why}`);
+      this.#warn(`the hold has ended: ${why}`);
     }
     return this.ended ? 0 : this.#deadline - time;
   }
 
   /** @param {string} why */
   end(why) {
-    clearTimeout(this.#timer);
     this.ended ??= new LostError(`${this.#call.subject}: the hold has ended: ${why}`);
     this.told.abort(this.ended);
+  }
+
+  /**
+   * @param {Right["numbers"]} numbers
+   * @returns {Hold}
+   */
+  hold(numbers) {
+    const { signal } = this.told;
+    const valid = () => this.remaining() > 0;
+    return Object.freeze({
+      ...numbers,
+      valid,
+      remaining: () => this.remaining(),
+      get signal() {
+        // After a blocked event loop, the timer has not fired yet.
+        valid();
+        return signal;
+      },
+    });
   }
 }
 
@@ -124,16 +152,22 @@ class Lifetime {
  * @param {AbortSignal} stop
  */
 async function keep(call, right, lifetime, stop) {
+  const alarm = new Alarm(() => lifetime.endsIn());
   let next = right.grant.renewAt;
   while (!stop.aborted) {
+    alarm.set();
     const result = await sleepUntil(next, stop)
       .then(() => right.renew(stop))
       // An answer that makes no sense takes nothing back from the earlier ones.
       .catch((error) => void (stop.aborted || call.failed(error.message)));
-    if (typeof result === "string") return lifetime.end(result);
+    if (typeof result === "string") {
+      lifetime.end(result);
+      break;
+    }
     if (result) lifetime.extend(result);
     next = result?.renewAt ?? now() + right.retry;
   }
+  alarm.clear();
 }
 
 /**
@@ -156,18 +190,8 @@ export function isCancellation(error, { aborted, reason }) {
  */
 export async function runWork(call, right, work) {
   const { signal } = call;
-  const lifetime = new Lifetime(call, right.grant);
-  const valid = () => lifetime.remaining() > 0;
-  const hold = Object.freeze({
-    ...right.numbers,
-    valid,
-    remaining: () => lifetime.remaining(),
-    get signal() {
-      // After a blocked event loop, the timer has not fired yet.
-      valid();
-      return lifetime.told.signal;
-    },
-  });
+  const lifetime = new Lifetime(call, right.grant, (text) => call.warn(text));
+  const hold = lifetime.hold(right.numbers);
   const cancel = () => lifetime.told.abort(signal?.reason);
   signal?.addEventListener("abort", cancel);
   const stop = new AbortController();
@@ -175,7 +199,7 @@ export async function runWork(call, right, work) {
   try {
     if (!signal?.aborted) {
       const value = await work(hold);
-      if (valid() && !signal?.aborted) return { end: "returned", value };
+      if (hold.valid() && !signal?.aborted) return { end: "returned", value };
     }
   } catch (error) {
     if (!isCancellation(error, hold.signal)) return { end: "failed", error };

@@ -2,8 +2,10 @@ import { lead } from "./leadership.js";
 import { withLock } from "./lock.js";
 import { defineJob } from "./once.js";
 import { check, checkDuration, checkOptions, readAddress } from "./settings.js";
+import { ownShards } from "./shards.js";
 
 export { BellwetherError, BusyError, LostError, SettingError, UnavailableError } from "./errors.js";
+export { shardOf } from "./shards.js";
 
 /** A sidecar that starts together with the application listens within this time. */
 const START_TIMEOUT = 10_000;
@@ -12,6 +14,7 @@ const START_TIMEOUT = 10_000;
 /** @typedef {import("./leadership.js").LeadershipOptions} LeadershipOptions */
 /** @typedef {import("./lock.js").LockOptions} LockOptions */
 /** @typedef {import("./once.js").OnceOptions} OnceOptions */
+/** @typedef {import("./shards.js").ShardsOptions} ShardsOptions */
 
 /**
  * @typedef {object} SidecarOptions
@@ -21,7 +24,7 @@ const START_TIMEOUT = 10_000;
  * @property {(message: string) => void} [onWarning] By default `console.warn`.
  */
 
-/** The three calls, with settings of your own. It keeps nothing open between calls. */
+/** The calls, with settings of your own. It keeps nothing open between calls. */
 export class Sidecar {
   /** @type {import("./call.js").Client} */
   #client;
@@ -67,6 +70,16 @@ export class Sidecar {
   once(name, options, work) {
     return defineJob(this.#client, name, options, work);
   }
+
+  /**
+   * See {@link shards}.
+   * @param {string} group
+   * @param {ShardsOptions} options
+   * @param {(hold: Hold) => unknown} work
+   */
+  shards(group, options, work) {
+    return ownShards(this.#client, group, options, work);
+  }
 }
 
 const shared = new Sidecar();
@@ -105,4 +118,16 @@ export function lock(name, work, options) {
  */
 export function once(name, options, work) {
   return shared.once(name, options, work);
+}
+
+/**
+ * Runs the work for each shard that this process owns, all at a time. `hold.index` is the shard. When `hold.signal`
+ * aborts, the work must stop. Work that returns or throws is called again after a pause. The call never resolves: it
+ * rejects when `options.signal` aborts or a setting is wrong, after all work has returned.
+ * @param {string} group
+ * @param {ShardsOptions} options
+ * @param {(hold: Hold) => unknown} work
+ */
+export function shards(group, options, work) {
+  return shared.shards(group, options, work);
 }

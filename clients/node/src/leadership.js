@@ -2,11 +2,9 @@ import { inspect } from "node:util";
 import { Call, LONG_POLL, RETRY } from "./call.js";
 import { now, sleepUntil } from "./clock.js";
 import { SettingError } from "./errors.js";
-import { isCancellation, isFresh, quarter, RENEW_MIN, resultOf, runWork } from "./hold.js";
+import { isCancellation, isWorthStarting, quarter, RENEW_MIN, resultOf, runWork } from "./hold.js";
 import { checkOptions, checkWork } from "./settings.js";
 
-/** A shorter answer comes near the end of a lease. The work would have to stop at once. */
-const START_VALIDITY = 100;
 /** After so many such answers in a row, neither the end of a lease nor one pause explains them. */
 const SHORT_ANSWERS = 5;
 const SECOND_CALL =
@@ -94,7 +92,7 @@ async function take(call) {
   let shortAnswers = 0;
   for (;;) {
     const state = await poll(call, seen, LONG_POLL, call.signal);
-    if (state?.grant && state.grant.validFor >= START_VALIDITY && isFresh(state.grant)) {
+    if (state?.grant && isWorthStarting(state.grant)) {
       return rightOf(call, state.grant, state.fence, state.version);
     }
     shortAnswers = state?.grant ? shortAnswers + 1 : 0;

@@ -3,10 +3,10 @@ import { HOUR, now, sleepUntil } from "./clock.js";
 import { duration } from "./connection.js";
 import { BusyError, SettingError } from "./errors.js";
 import { grantOf, isFresh, resultOf, runWork } from "./hold.js";
-import { check, checkDuration, checkOptions, checkWork } from "./settings.js";
+import { checkDuration, checkName, checkOf, checkOptions, checkWork, VALID_FOR } from "./settings.js";
 
-/** The sidecar's own limits and default. */
-const [NAME_BYTES, OF_MAX, VALID_FOR_MIN, VALID_FOR] = [200, 1024, 10, 5000];
+/** The sidecar's own limits. */
+const [OF_MAX, VALID_FOR_MIN] = [1024, 10];
 /** How often a doubt may prolong the wait. A dead holder and a failover of the store can follow each other. */
 const DOUBTS = 2;
 /** When a doubt ends, the sidecar still has to write to the store. */
@@ -30,14 +30,13 @@ const AFTER_DOUBT = 3000;
  * @returns {Promise<Awaited<T>>}
  */
 export async function withLock(client, name, work, options = {}) {
-  const isName = typeof name === "string" && /^[^\p{Cc}\p{Cs}]+$/u.test(name) && Buffer.byteLength(name) <= NAME_BYTES;
-  check(isName, "the lock's name", name, `1 to ${NAME_BYTES} bytes of text without control characters`);
+  checkName("the lock's name", name);
   checkOptions(options, ["wait", "of", "validFor", "signal"]);
   const { wait = Infinity, of = 1, validFor = VALID_FOR, signal } = options;
   checkWork(work, signal);
   checkDuration("wait", wait, 0, Infinity);
   checkDuration("validFor", validFor, VALID_FOR_MIN, HOUR);
-  check(Number.isInteger(of) && of >= 1 && of <= OF_MAX, "of", of, `a whole number from 1 to ${OF_MAX}`);
+  checkOf(of, OF_MAX);
 
   const call = new Call(client, `lock ${JSON.stringify(name)}`, signal);
   const path = `/locks/${encodeURIComponent(name)}`;

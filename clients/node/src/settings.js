@@ -5,6 +5,10 @@ import { SettingError } from "./errors.js";
 const DEFAULT_API = "http://127.0.0.1:4040";
 /** Linux's limit. Node 20 would cut a longer path, and connect to what is left. */
 const SOCKET_PATH_BYTES = 107;
+/** The sidecar's limit for the name of a lock or a group. */
+const NAME_BYTES = 200;
+/** The sidecar's default for `valid_for`. */
+export const VALID_FOR = 5000;
 
 /** @typedef {{ text: string, target: { host: string, port: number } | { socketPath: string } }} Address */
 
@@ -29,6 +33,23 @@ export function check(isRight, setting, value, wanted) {
 export function checkDuration(setting, value, min, max) {
   const range = max === Infinity ? `${min} or more` : `${min} to ${max}`;
   check(typeof value === "number" && value >= min && value <= max, setting, value, `milliseconds, ${range}`);
+}
+
+/**
+ * @param {string} setting
+ * @param {unknown} name
+ */
+export function checkName(setting, name) {
+  const isName = typeof name === "string" && /^[^\p{Cc}\p{Cs}]+$/u.test(name) && Buffer.byteLength(name) <= NAME_BYTES;
+  check(isName, setting, name, `1 to ${NAME_BYTES} bytes of text without control characters`);
+}
+
+/**
+ * @param {number} of
+ * @param {number} max
+ */
+export function checkOf(of, max) {
+  check(Number.isInteger(of) && of >= 1 && of <= max, "of", of, `a whole number from 1 to ${max}`);
 }
 
 /**

@@ -98,7 +98,7 @@ for (const [kind, call] of Object.entries(KINDS)) {
       [/no Bellwether sidecar/, [200, "null"]],
       [/no Bellwether sidecar/, [503, {}]],
       [/status 302/, [302, {}]],
-      [/more than/, [200, " ".repeat(100_000)]],
+      [/more than/, [200, " ".repeat(2_000_000)]],
     ]) {
       answer = next;
       await assert.rejects(call(sidecar, assert.fail), { name: "SettingError", message });
