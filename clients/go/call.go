@@ -28,7 +28,7 @@ const (
 	warnEvery = time.Minute
 )
 
-// call is one use of Lead, Lock or Once.
+// call is one use of Lead, Lock, Once or Shards.
 type call struct {
 	connection
 	sidecar      *Sidecar
@@ -54,6 +54,7 @@ type answer struct {
 	Slot       time.Time
 	Report     string
 	Warning    string
+	Shards     []listed
 	Waited     milliseconds  `json:"waited_ms"`
 	ValidFor   milliseconds  `json:"valid_for_ms"`
 	KnownIn    *milliseconds `json:"known_in_ms"`

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// The sidecar's answers have about 1 KiB.
-const longestAnswer = 64 << 10
+// The sidecar's longest answer lists 10,240 shards, in about 450 kB.
+const longestAnswer = 1 << 20
 
 var (
 	errNotHTTP = errors.New("it is not HTTP")

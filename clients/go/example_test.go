@@ -57,6 +57,22 @@ func ExampleOnce() {
 	}
 }
 
+func ExampleShards() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	err := bellwether.Shards(ctx, "tenants", 256, func(_ context.Context, hold *bellwether.Hold) error {
+		for _, tenant := range []string{"acme", "globex"} {
+			if bellwether.ShardOf(tenant, 256) == hold.Index && hold.Valid() {
+				fmt.Println("one piece of work for", tenant)
+			}
+		}
+		return nil // It is called again after 1 s.
+	})
+	if ctx.Err() == nil {
+		log.Print(err)
+	}
+}
+
 func ExampleJob_Validate() {
 	fmt.Println(bellwether.Job{Name: "cleanup", Every: time.Second}.Validate())
 	// Output: bellwether: the job "cleanup": Every: 1s is out of range; use 10 s to 366 days

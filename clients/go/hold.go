@@ -10,14 +10,14 @@ import (
 // error counts as a failure of the work.
 type Work = func(ctx context.Context, hold *Hold) error
 
-// Hold is a right that the work has: leadership, a lock, or a run of a job. Any goroutine may call its methods.
+// Hold is a right that the work has: leadership, a lock, a shard, or a run of a job. Any goroutine may call its methods.
 type Hold struct {
-	// Term grows from one leading replica or holder of a lock to the next. Processes of one replica that lead in turn
-	// can have the same term. For a job it is the scheduled time in Unix seconds.
+	// Term grows from one leading replica, or holder of a lock or a shard, to the next. Processes of one replica that
+	// lead in turn can have the same term. For a job it is the scheduled time in Unix seconds.
 	Term uint64
 	// Epoch is the sidecar's --epoch, and 0 for a job. Compare it before the term.
 	Epoch uint64
-	// Index says which place of a lock with [Of] this is, from 0.
+	// Index says which shard this is, or which place of a lock with [Of], from 0.
 	Index int
 
 	mutex    sync.Mutex
@@ -47,6 +47,20 @@ func (g grant) deadline() time.Time { return g.from.Add(g.validity) }
 func (g grant) margin() time.Duration { return g.validity / 4 }
 
 func (g grant) isUsable() bool { return time.Until(g.deadline()) > g.margin() }
+
+// A shorter answer comes just before a lease ends. Work that starts again by itself would have to stop at once.
+const shortestStart = 100 * time.Millisecond
+
+func (g grant) isWorthStarting() bool { return g.validity >= shortestStart && g.isUsable() }
+
+// newHold also returns the context for the work.
+func newHold(ctx context.Context, g grant, expired error) (context.Context, *Hold) {
+	ctx, signal := context.WithCancelCause(ctx)
+	return ctx, &Hold{
+		Term: g.term, Epoch: g.epoch, Index: g.index,
+		deadline: g.deadline(), margin: g.margin(), signal: signal, expired: expired,
+	}
+}
 
 // Valid says whether the work may go on. It reads the clock, so it is right even straight after a pause of the
 // process. Once it is false, it stays false.
@@ -98,12 +112,18 @@ func (h *Hold) extend(g grant) {
 	}
 }
 
+// endsIn returns the time until the hold ends, or why it has ended.
+func (h *Hold) endsIn() (time.Duration, error) {
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	left := h.remaining() - h.margin
+	return left, h.ended
+}
+
 // watch ends the hold on time, also while a request hangs. It returns whether the hold has expired.
 func (h *Hold) watch(ctx context.Context) bool {
 	for {
-		h.mutex.Lock()
-		left, ended := h.remaining()-h.margin, h.ended
-		h.mutex.Unlock()
+		left, ended := h.endsIn()
 		if ended != nil || ctx.Err() != nil {
 			return ended == h.expired
 		}

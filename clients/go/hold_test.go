@@ -14,9 +14,7 @@ func (h *Hold) pass(d time.Duration) {
 }
 
 func holdOfAnHour() (context.Context, *Hold) {
-	ctx, signal := context.WithCancelCause(background)
-	g := grant{from: time.Now(), validity: time.Hour}
-	return ctx, &Hold{deadline: g.deadline(), margin: g.margin(), signal: signal, expired: ErrLost}
+	return newHold(background, grant{from: time.Now(), validity: time.Hour}, ErrLost)
 }
 
 func TestAHoldEndsAQuarterBeforeItsDeadline(t *testing.T) {

@@ -2,15 +2,11 @@ package bellwether
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"time"
 )
-
-// A shorter answer comes just before a lease ends. Work that started then would have to stop at once.
-const shortestLeadership = 100 * time.Millisecond
 
 // Lead waits until this process leads, and runs work. Of all processes on the leading replica, one leads at a time.
 //
@@ -46,7 +42,7 @@ func (c *call) excuseLateErrors(work Work) Work {
 		if err == nil || hold.Valid() {
 			return err
 		}
-		if !errors.Is(err, ctx.Err()) && !errors.Is(err, context.Cause(ctx)) {
+		if !isCancellation(ctx, err) {
 			c.log.Warn("bellwether: the work has failed after its hold had ended", "error", err)
 		}
 		return nil
@@ -90,7 +86,7 @@ func (l *leadership) take(ctx context.Context) (grant, error) {
 		if err == nil && a.status == http.StatusOK {
 			l.noteAnswer()
 			g := a.grant()
-			if g.validity < shortestLeadership {
+			if g.validity < shortestStart {
 				err = fmt.Errorf("the answer is valid for only %v; the sidecar may not reach its store", g.validity)
 			} else if !g.isUsable() {
 				err = errTooLate

@@ -16,7 +16,7 @@ const (
 	defaultValidFor  = 5 * time.Second
 	shortestValidFor = 10 * time.Millisecond
 	longestValidFor  = time.Hour
-	longestLockName  = 200
+	longestName      = 200
 	mostHolders      = 1024
 )
 
@@ -24,19 +24,35 @@ const (
 const doubtSlack = time.Second
 
 // LockOption is a setting of [Lock].
-type LockOption func(*lock)
+type LockOption interface{ applyTo(*lock) }
+
+// Option is a setting of both [Lock] and [Shards].
+type Option interface {
+	LockOption
+	validity() time.Duration
+}
+
+type lockOption func(*lock)
+
+func (o lockOption) applyTo(l *lock) { o(l) }
+
+type validFor time.Duration
+
+func (v validFor) validity() time.Duration { return time.Duration(v) }
+
+func (v validFor) applyTo(l *lock) { l.validFor = v.validity() }
 
 // Wait limits how long [Lock] waits while others hold the lock. With 0 it does not wait. The default is no limit.
 // If a holder may have died, Lock waits until that is known, which can take one lease longer.
-func Wait(limit time.Duration) LockOption { return func(l *lock) { l.wait = &limit } }
+func Wait(limit time.Duration) LockOption { return lockOption(func(l *lock) { l.wait = &limit }) }
 
 // Of lets up to this many hold the lock at a time, each with its own index. Use the same number everywhere.
 // It is 1 to 1,024, by default 1.
-func Of(holders int) LockOption { return func(l *lock) { l.of = holders } }
+func Of(holders int) LockOption { return lockOption(func(l *lock) { l.of = holders }) }
 
-// ValidFor says how long the lock stays taken after this process has died. It is 10 ms to 1 h, by default 5 s.
-// The sidecar grants no more than its lease.
-func ValidFor(validity time.Duration) LockOption { return func(l *lock) { l.validFor = validity } }
+// ValidFor says how long a lock or a shard stays taken after this process has died. It is 10 ms to 1 h, for shards at
+// least 1 s, and by default 5 s. The sidecar grants no more than its lease.
+func ValidFor(validity time.Duration) Option { return validFor(validity) }
 
 // Lock waits for the lock with this name, runs work, and releases the lock. Any replica can take it, leader or not.
 // The name has 1 to 200 bytes. The lock is not re-entrant.
@@ -53,12 +69,10 @@ func (s *Sidecar) Lock(ctx context.Context, name string, work Work, options ...L
 	if err != nil {
 		return err
 	}
-	// In a path, "+" is no space.
-	escaped := strings.ReplaceAll(url.QueryEscape(name), "+", "%20")
-	l := &lock{call: c, target: "/locks/" + escaped + "?owner=" + newUUID(), of: 1, validFor: defaultValidFor}
+	l := &lock{call: c, target: "/locks/" + inPath(name) + "?owner=" + newUUID(), of: 1, validFor: defaultValidFor}
 	for _, option := range options {
 		if option != nil {
-			option(l)
+			option.applyTo(l)
 		}
 	}
 	if err := l.validate(name); err != nil {
@@ -76,12 +90,22 @@ type lock struct {
 	validFor time.Duration
 }
 
+const wrongName = "the name is not valid; use 1 to 200 bytes of UTF-8 without control characters"
+
+// isName says whether a lock or a group of shards can have this name.
+func isName(name string) bool {
+	return name != "" && len(name) <= longestName && utf8.ValidString(name) &&
+		!strings.ContainsFunc(name, unicode.IsControl)
+}
+
+// In a path, "+" is no space.
+func inPath(name string) string { return strings.ReplaceAll(url.QueryEscape(name), "+", "%20") }
+
 func (l *lock) validate(name string) error {
 	var why string
 	switch {
-	case name == "" || len(name) > longestLockName || !utf8.ValidString(name) ||
-		strings.ContainsFunc(name, unicode.IsControl):
-		why = "the name is not valid; use 1 to 200 bytes of UTF-8 without control characters"
+	case !isName(name):
+		why = wrongName
 	case l.wait != nil && *l.wait < 0:
 		why = fmt.Sprintf("Wait: %v is negative; use 0 for no wait, or leave it out for no limit", *l.wait)
 	case l.of < 1 || l.of > mostHolders:

@@ -48,13 +48,7 @@ func (c *call) run(ctx context.Context, r right, work Work) (how ending, err err
 		return notStarted, err
 	}
 
-	workCtx, signal := context.WithCancelCause(ctx)
-	hold := &Hold{
-		Term: first.term, Epoch: first.epoch, Index: first.index,
-		deadline: first.deadline(), margin: first.margin(), signal: signal,
-		expired: newError(ErrLost, "%s is lost: it was not renewed in time; the sidecar at %s or its store was away, "+
-			"or this process was paused", c.what, c.address.text),
-	}
+	workCtx, hold := newHold(ctx, first, c.expiry())
 	stopKeeping := c.keep(r, hold, first)
 	how = failed // This stays after a panic or runtime.Goexit.
 	defer func() {
@@ -71,12 +65,22 @@ func (c *call) run(ctx context.Context, r right, work Work) (how ending, err err
 		return lost, reason
 	case ctx.Err() != nil && err == nil:
 		return cancelled, ctx.Err() // The work may have stopped early, so this is no success.
-	case ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))):
+	case isCancellation(ctx, err):
 		return cancelled, err
 	case err != nil:
 		return failed, err
 	}
 	return completed, nil
+}
+
+func (c *call) expiry() error {
+	return newError(ErrLost, "%s is lost: it was not renewed in time; the sidecar at %s or its store was away, "+
+		"or this process was paused", c.what, c.address.text)
+}
+
+// isCancellation says whether the work has only obeyed ctx.
+func isCancellation(ctx context.Context, err error) bool {
+	return ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx)))
 }
 
 // keep renews the right until stop is called or a refusal is final. It goes on after the hold has expired or the
