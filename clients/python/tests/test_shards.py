@@ -138,15 +138,24 @@ class Threads(Member):
         self.assertEqual([(hold.term, hold.valid()) for hold in self.started()], [(10, True)])
         self.assertEqual(sum("not renewed in time" in warning for warning in self.warnings), 1)
 
-    def test_the_loss_is_signalled_while_a_request_hangs(self) -> None:
+    def lose_while_a_request_hangs(self, renewals: int) -> None:
         def work() -> None:
             bellwether.current().on_lost(self.stop.set)
             self.stubborn()
 
         self.join(work)
         # A stall can use up a short answer before the work starts.
-        self.until(lambda: self.answer(listing("v1", {0: 10}, valid_for_ms=200)) and self.may_return)
+        short = listing("v1", {0: 10}, valid_for_ms=200)
+        self.until(lambda: self.answer(short) and self.may_return)
+        for _ in range(renewals):
+            self.answer(short)
         self.assertTrue(self.stop.wait(PATIENCE))
+
+    def test_the_loss_is_signalled_while_the_first_renewal_hangs(self) -> None:
+        self.lose_while_a_request_hangs(0)
+
+    def test_the_loss_is_signalled_while_a_later_renewal_hangs(self) -> None:
+        self.lose_while_a_request_hangs(1)
 
     def test_a_slow_callback_delays_stopped_but_no_other_shard(self) -> None:
         may_end = threading.Event()
