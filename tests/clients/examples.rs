@@ -1,8 +1,10 @@
-//! The programs of `examples/leader` and `examples/once` that use a package.
+//! The programs of `examples/leader`, `examples/once` and `examples/shards` that use a package.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
+use nix::sys::signal::Signal;
 
 use crate::PATIENCE;
 use crate::application::Application;
@@ -53,5 +55,46 @@ fn the_once_examples_run_on_one_of_two_replicas() -> Result<()> {
         }
         ensure!(application.stdout.text() == "the report runs here\n", "not one report");
         Ok(())
+    })
+}
+
+/// The process that has served each tenant last. Fails if a term goes back, or if two processes have had one term.
+fn servers(application: &Application) -> Result<BTreeMap<String, u32>> {
+    let mut last = BTreeMap::new();
+    for line in application.stdout.text().lines() {
+        let [tenant, pid, term] = line.split(' ').collect::<Vec<_>>()[..] else { anyhow::bail!("{line:?}") };
+        let now: (u64, u32) = (term.parse()?, pid.parse()?);
+        let before = last.insert(tenant.to_owned(), now);
+        ensure!(before.is_none_or(|before| before == now || before.0 < now.0), "{line} follows {before:?}");
+    }
+    Ok(last.into_iter().map(|(tenant, (_, pid))| (tenant, pid)).collect())
+}
+
+#[test]
+fn the_shard_examples_of_all_languages_share_the_tenants_and_hand_them_over() -> Result<()> {
+    with_installed(&[Runner::Threads, Runner::Node, Runner::Go], |runners| {
+        Application::test("shards", Timing::Long, |application| {
+            let wait_for_all = |application: &Application, running: &BTreeSet<u32>| {
+                wait_for("all processes serve tenants, and each tenant is served", || {
+                    let servers = servers(application)?;
+                    Ok(servers.len() == 8 && servers.into_values().collect::<BTreeSet<_>>() == *running)
+                })
+            };
+            let mut running = BTreeSet::new();
+            for (runner, worker) in runners.iter().zip([A, B, A]) {
+                running.insert(application.start(worker, command(*runner, "shards")?)?.process.pid());
+                wait_for_all(application, &running)?;
+            }
+            for at in 0..runners.len() {
+                let program = &mut application.programs[at];
+                running.remove(&program.process.pid());
+                program.signal(Signal::SIGTERM)?;
+                ensure!(program.process.wait_exit(PATIENCE)?.success(), "{} has failed", runners[at]);
+                if !running.is_empty() {
+                    wait_for_all(application, &running)?;
+                }
+            }
+            Ok(())
+        })
     })
 }

@@ -1,4 +1,4 @@
-"""Work for each tenant, spread over all processes of all replicas: python app.py"""
+"""Work for each tenant, spread over all processes of all replicas."""
 
 import os
 import signal

@@ -1,0 +1,39 @@
+// Work for each tenant, spread over all processes of all replicas.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"syscall"
+
+	bellwether "bellwether.dev/clients/go"
+)
+
+// All processes must use the same number.
+const shards = 16
+
+// In place of your database.
+var tenants = []string{"acme", "globex", "hooli", "initech", "stark", "tyrell", "umbrella", "wonka"}
+
+// One round for one shard. The next one starts after a second.
+func serve(_ context.Context, hold *bellwether.Hold) error {
+	for _, tenant := range tenants {
+		if hold.Valid() && bellwether.ShardOf(tenant, shards) == hold.Index {
+			fmt.Println(tenant, os.Getpid(), hold.Term)
+		}
+	}
+	return nil
+}
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	err := bellwether.Shards(ctx, "tenants", shards, serve)
+	stop()
+	if !errors.Is(err, context.Canceled) {
+		log.Fatal(err)
+	}
+}

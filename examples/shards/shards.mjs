@@ -1,0 +1,19 @@
+// Work for each tenant, spread over all processes of all replicas.
+import { shardOf, shards } from "bellwether-client";
+
+// All processes must use the same number.
+const SHARDS = 16;
+// In place of your database.
+const tenants = ["acme", "globex", "hooli", "initech", "stark", "tyrell", "umbrella", "wonka"];
+
+const stopping = new AbortController();
+process.once("SIGTERM", () => stopping.abort());
+
+// One round for one shard. The next one starts after a second.
+await shards("tenants", { of: SHARDS, signal: stopping.signal }, (hold) => {
+  for (const tenant of tenants) {
+    if (hold.valid() && shardOf(tenant, SHARDS) === hold.index) console.log(`${tenant} ${process.pid} ${hold.term}`);
+  }
+}).catch((error) => {
+  if (error !== stopping.signal.reason) throw error;
+});
