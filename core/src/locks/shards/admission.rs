@@ -86,7 +86,10 @@ impl Group {
         for (owner, member) in &mut self.members {
             let other_of = self.live.iter().map(|live| live.of).find(|of| *of != member.of);
             let step = match member.admission {
-                Admission::Delayed(at) if turn.now.boot < at && !self.live.is_empty() => continue,
+                Admission::Delayed(at) if turn.now.boot < at && !self.live.is_empty() => {
+                    self.reads.members_by(at);
+                    continue;
+                }
                 Admission::Claiming(_) | Admission::Written(_) | Admission::Admitted(_) => continue,
                 Admission::Checking(membership) if other_of.is_none() || Protection::NoSecondMemberRead.is_off() => {
                     member.answers.on_admitted(turn.now.boot);
