@@ -13,7 +13,7 @@ use support::kubernetes::ApiClient;
 use support::{Audit, Moment, Poller, PollerOptions, Sample, audit};
 
 /// Where the chart's sidecar answers.
-const LEADER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 4040);
+pub const LEADER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 4040);
 /// A request whose answer is valid for no time, and so delays no release.
 pub const ONLY_LOOKS: &str = "/leader?valid_for=0s";
 /// The pause between two looks for new pods. A container takes longer to start.
