@@ -8,6 +8,7 @@ use crate::amounts::Amounts;
 use crate::failover;
 use crate::growth::{self, Size};
 use crate::load::Load;
+use crate::shards;
 
 /// With 50 trials, the second digit of a median is the same in every run.
 const TRIALS: Amounts<u16> = Amounts { whole: 50, quick: 2 };
@@ -40,6 +41,9 @@ pub struct Args {
     /// In the growth, measures only one election with this many candidates, may be repeated; leaves docs as they are
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(2..=3000))]
     pub candidates: Vec<u16>,
+    /// In the shards, measures only this store, may be repeated; leaves docs as they are
+    #[arg(long, value_enum, requires = "only")]
+    pub store: Vec<shards::Kind>,
     /// Measures nothing: writes the report and docs again from the results of a whole run, target/bench/results.json
     #[arg(long, value_name = "FILE", conflicts_with_all = ["only", "quick", "trials", "alone", "candidates"])]
     pub report_from: Option<PathBuf>,
@@ -71,6 +75,8 @@ pub enum Part {
     Port,
     /// Locks by name and their peers
     Names,
+    /// How fast shards move, and what they cost
+    Shards,
 }
 
 /// The commands that only this program itself uses.
@@ -89,6 +95,11 @@ impl Args {
             Some(again) => again == part,
             None => self.only.is_empty() || self.only.contains(&part),
         }
+    }
+
+    /// Shards have no peer, so that part also runs on a machine without them.
+    pub fn needs_peers(&self) -> bool {
+        Part::value_variants().iter().any(|part| *part != Part::Shards && self.includes(*part))
     }
 
     /// Whether the results belong in docs.
@@ -113,6 +124,10 @@ impl Args {
 
     pub fn failovers(&self) -> failover::Amount {
         failover::Amount { trials: self.trials.unwrap_or(self.choose(TRIALS)).into(), alone: self.alone }
+    }
+
+    pub fn stores(&self) -> &[shards::Kind] {
+        if self.store.is_empty() { shards::Kind::value_variants() } else { &self.store }
     }
 
     pub fn sizes(&self) -> Vec<Size> {

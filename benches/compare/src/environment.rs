@@ -25,17 +25,18 @@ pub struct Programs {
 }
 
 impl Programs {
-    /// Reads the paths from the environment.
+    /// Reads the paths from the environment. Without `with_peers`, those of the peers stay empty.
     ///
     /// # Errors
     /// When a program is missing. The error names its variable.
-    pub fn find() -> Result<Self> {
+    pub fn find(with_peers: bool) -> Result<Self> {
+        let peer = |variable| if with_peers { named(variable) } else { Ok(PathBuf::new()) };
         Ok(Self {
             bellwether: named("BELLWETHER_BIN")?,
-            go: named("BELLWETHER_ELECTORS_GO")?,
-            node: named("BELLWETHER_NODE")?,
-            javascript: named("BELLWETHER_ELECTORS_JAVASCRIPT")?,
-            shedlock: named("BELLWETHER_SHEDLOCK")?,
+            go: peer("BELLWETHER_ELECTORS_GO")?,
+            node: peer("BELLWETHER_NODE")?,
+            javascript: peer("BELLWETHER_ELECTORS_JAVASCRIPT")?,
+            shedlock: peer("BELLWETHER_SHEDLOCK")?,
             nais: std::env::var_os("BELLWETHER_ELECTOR").map(PathBuf::from),
         })
     }

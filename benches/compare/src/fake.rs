@@ -21,6 +21,7 @@ use crate::port::PortResult;
 use crate::postgres::DatabaseLoad;
 use crate::process_cost::HeldResources;
 use crate::results::Results;
+use crate::shards::{self, Moves, Rest, Shards};
 use crate::stats::Times;
 
 pub fn results() -> Results {
@@ -32,6 +33,7 @@ pub fn results() -> Results {
         dead_heir: vec![(Bellwether, times(600.0))],
         locks: Some(locks()),
         names: Some(names()),
+        shards: vec![shards()],
         polls: Some(polls()),
         costs: Some(costs()),
         growth: vec![growth(1, 3, 4.0), growth(1, 1000, 14.0), growth(1000, 3, 9.0)],
@@ -102,6 +104,20 @@ fn names() -> Names {
         one_name: [300.0, 400.0].map(rate),
         commands: [10.0, 20.0].map(times),
         held: [(1, 0, 0, 50.0), (1000, 1, 1250, 55.0), (10_000, 11, 10_000, 60.0)].map(held),
+    }
+}
+
+fn shards() -> Shards {
+    let moves = |median, moved| Moves { times: times(median), floor: times(10.0), moved, must: 128 };
+    let size = |(of, join, leave, bytes)| shards::Size { of, joins: times(join), leaves: times(leave), bytes };
+    Shards {
+        store: shards::Kind::Etcd,
+        of: 1024,
+        joins: moves(20.0, 128),
+        leaves: moves(25.0, 128),
+        kills: moves(30.0, 192),
+        rest: Rest { sessions: 8, others: 0 },
+        sizes: [(1024, 20.0, 10.0, 1 << 20), (10_240, 180.0, 110.0, 8 << 20)].map(size),
     }
 }
 

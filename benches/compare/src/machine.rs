@@ -100,7 +100,17 @@ fn append(folder: &Path) -> Result<Duration> {
 ///
 /// # Errors
 /// When a program does not report its version.
-pub fn versions(programs: &Programs) -> Result<Vec<(String, String)>> {
+pub fn versions(programs: &Programs, with_peers: bool) -> Result<Vec<(String, String)>> {
+    let own = [
+        ("Bellwether", our_version(programs)?),
+        ("etcd", version(&etcd_binary()?)?),
+        ("kube-apiserver", version(&kubernetes_binary("kube-apiserver")?)?),
+    ];
+    let of_peers = if with_peers { versions_of_peers(programs)? } else { Vec::new() };
+    Ok(own.into_iter().chain(of_peers).map(written).collect())
+}
+
+fn versions_of_peers(programs: &Programs) -> Result<Vec<(&'static str, String)>> {
     let of_client_go = build_info(&programs.go.join("client-go"))?;
     let of_etcd_client = build_info(&programs.go.join("etcd-election"))?;
     let etcd3 = fs::read_to_string(programs.javascript.join("node_modules/etcd3/package.json")).context("etcd3")?;
@@ -109,9 +119,6 @@ pub fn versions(programs: &Programs) -> Result<Vec<(String, String)>> {
     let wrk = String::from_utf8(Command::new("wrk").arg("-v").output().context("wrk")?.stdout)?;
     let nais = programs.nais.as_deref().map(build_info).transpose()?;
     let versions = [
-        ("Bellwether", our_version(programs)?),
-        ("etcd", version(&etcd_binary()?)?),
-        ("kube-apiserver", version(&kubernetes_binary("kube-apiserver")?)?),
         ("Go, of the electors in Go", word_after(&of_client_go, ": go")),
         ("go.etcd.io/etcd/client/v3", word_after(&of_etcd_client, "\tgo.etcd.io/etcd/client/v3\t")),
         ("k8s.io/client-go", word_after(&of_client_go, "\tk8s.io/client-go\t")),
@@ -126,7 +133,7 @@ pub fn versions(programs: &Programs) -> Result<Vec<(String, String)>> {
     ];
     let main_module = |info: &str| word_after(info, &format!("\tmod\t{}\t", word_after(info, "\tmod\t")));
     let nais = nais.map(|info| ("nais/elector", main_module(&info)));
-    Ok(versions.into_iter().chain(nais).map(written).collect())
+    Ok(versions.into_iter().chain(nais).collect())
 }
 
 fn shedlock_version(programs: &Programs) -> Result<String> {

@@ -34,6 +34,7 @@ mod process_cost;
 mod report;
 mod requirements;
 mod results;
+mod shards;
 mod stats;
 mod tables;
 mod watcher;
@@ -71,7 +72,7 @@ fn main() -> Result<()> {
 
 /// Saves the results after each part, because a run takes long.
 fn measure(args: &Args) -> Result<Results> {
-    let programs = Programs::find()?;
+    let programs = Programs::find(args.needs_peers())?;
     let (file, begun) = (args.results_file(), Moment::now());
     let mut results = earlier_or_empty_results(args, &programs)?;
     let amount = args.failovers();
@@ -91,6 +92,7 @@ fn measure(args: &Args) -> Result<Results> {
             Part::ApiServer => results.api_load = api_load::measure(&programs, args.choose(api_load::AMOUNTS))?,
             Part::Port => results.port = port::measure(&programs, args.choose(port::AMOUNTS))?,
             Part::Names => results.names = Some(names::measure(&programs, args.choose(names::AMOUNTS))?),
+            Part::Shards => results.shards = shards::measure(&programs, args.stores(), args.choose(shards::AMOUNTS))?,
             Part::Locks => results.locks = Some(locks::measure(&programs, args.choose(locks::AMOUNTS))?),
         }
         // A part that is measured again does not change how long the whole run took.
@@ -113,7 +115,8 @@ fn command() -> String {
 fn earlier_or_empty_results(args: &Args, programs: &Programs) -> Result<Results> {
     let date = machine::today();
     let Some(part) = args.again else {
-        let (command, machine, versions) = (command(), Machine::this()?, machine::versions(programs)?);
+        let (command, machine, versions) =
+            (command(), Machine::this()?, machine::versions(programs, args.needs_peers())?);
         return Ok(Results { date, command, quick: args.quick, machine, versions, ..Results::default() });
     };
     let mut results = Results::load(args.results_file())?;

@@ -8,6 +8,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 use support::Moment;
 use support::postgres::{Postgres, PostgresOptions, USER};
+use tokio_postgres::{Client, NoTls};
 
 use crate::elector::Elector;
 use crate::machine::{file_system, said};
@@ -54,6 +55,21 @@ impl Server {
 
     pub const fn address(&self) -> SocketAddr {
         self.0.address()
+    }
+
+    /// What a sidecar needs for the database `postgres`.
+    pub fn url(&self) -> String {
+        format!("postgres://{USER}@{}/postgres", self.address())
+    }
+
+    /// A connection to that database. It works while the current runtime runs.
+    pub async fn connect(&self) -> Result<Client> {
+        let socket = tokio::net::TcpStream::connect(self.address()).await?;
+        socket.set_nodelay(true)?;
+        let (client, io) =
+            tokio_postgres::Config::new().user(USER).dbname("postgres").connect_raw(socket, NoTls).await?;
+        tokio::spawn(io);
+        Ok(client)
     }
 
     /// Its version, and the file system of its data. That is a temporary folder, which may be in memory.

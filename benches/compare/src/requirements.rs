@@ -13,6 +13,8 @@ use crate::names::Names;
 use crate::names::tables::ratio;
 use crate::poll::{Polls, Server};
 use crate::results::Results;
+use crate::shards::Shards;
+use crate::shards::tables::Goal;
 use crate::stats::{mebibytes, three_digits};
 use Bound::{AtLeast, AtMost};
 
@@ -95,6 +97,9 @@ pub fn of(results: &Results) -> Vec<Requirement> {
     }
     if let Some(names) = &results.names {
         all.names(names);
+    }
+    for it in &results.shards {
+        all.shards(it);
     }
     all.0
 }
@@ -211,6 +216,21 @@ impl Requirements {
         self.add("time to take names: 10,000 ÷ 1,000", AtMost(12.0), Some(most.took.div_duration_f64(many.took)), " ×");
     }
 
+    fn shards(&mut self, it: &Shards) {
+        let on = format!("shards on {}", it.store.name());
+        let mut add =
+            |what: &str, goal: Goal| self.add(&format!("{on}, {what}"), AtMost(goal.most), Some(goal.ratio), " ×");
+        for (event, moves, goal) in it.events() {
+            add(&format!("a replica {event}: median ÷ floor"), goal);
+            add(&format!("a replica {event}: shards moved ÷ those that must"), moves.excess());
+        }
+        for (what, _, goal) in it.growth() {
+            add(&format!("{what}: with ten times the shards"), goal);
+        }
+        let what = format!("{on}, records written at rest, except sessions");
+        self.add(&what, AtMost(0.0), Some(it.rest.others.into()), "");
+    }
+
     fn growth(&mut self, results: &Results) {
         let on_etcd = |candidates| results.growth.iter().find(move |it| it.size == Size { elections: 1, candidates });
         let median = |candidates| Some(on_etcd(candidates)?.trials.times(Origin::Signal).median()?.as_secs_f64());
@@ -253,10 +273,12 @@ mod tests {
         assert_eq!(measured[19..23], ["3.50", "8.00", "5.00", "1.10"], "growth");
         assert_eq!(measured[23..24], ["2.00"], "leader port");
         assert_eq!(
-            measured[24..],
+            measured[24..33],
             ["1.20", "1.50", "0.750", "0.900", "0.500", "1.10", "1.00", "8.00", "11.0"],
             "names"
         );
+        assert_eq!(measured[33..39], ["2.00", "1.00", "2.50", "1.00", "3.00", "1.50"], "shards that move");
+        assert_eq!(measured[39..], ["9.00", "11.0", "8.00", "0.000"], "more shards, and shards at rest");
         assert!(of(&Results::default()).is_empty());
     }
 

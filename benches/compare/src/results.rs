@@ -17,6 +17,7 @@ use crate::machine::Machine;
 use crate::names::Names;
 use crate::poll::Polls;
 use crate::port::PortResult;
+use crate::shards::Shards;
 use crate::stats::Times;
 
 /// The results of one run. Parts that it left out are empty.
@@ -55,6 +56,9 @@ pub struct Results {
     /// Locks by name.
     #[serde(default)]
     pub names: Option<Names>,
+    /// Shards, by store.
+    #[serde(default)]
+    pub shards: Vec<Shards>,
     /// The sizes that the machine could not handle, and why.
     pub left_out: Vec<String>,
     /// The parts that were measured again later.

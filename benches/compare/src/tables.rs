@@ -13,7 +13,7 @@ use crate::poll::Polls;
 use crate::requirements::{self, Requirement};
 use crate::results::Results;
 use crate::stats::{Times, mebibytes, megabytes, three_digits, whole, written};
-use crate::{lock_tables, names, port};
+use crate::{lock_tables, names, port, shards};
 
 /// Each table that has figures, with the name of its marker in benches/compare/methods.md.
 pub fn all(results: &Results) -> Vec<(String, String)> {
@@ -54,7 +54,7 @@ pub fn all(results: &Results) -> Vec<(String, String)> {
     add("requests to the API server", api_load(results));
     add("leader port, rates", port::rates(&results.port));
     add("leader port, new connections", port::newcomers(&results.port));
-    for (name, text) in results.names.iter().flat_map(names::tables::all) {
+    for (name, text) in results.names.iter().flat_map(names::tables::all).chain(shards::tables::all(&results.shards)) {
         add(name, text);
     }
     add("requirements", verdict(&requirements::of(results)));
@@ -246,7 +246,7 @@ pub fn api_load(results: &Results) -> String {
 fn the_verdict_shows_a_requirement_that_is_missed() {
     let text = verdict(&requirements::of(&crate::fake::results())).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(
-        text.starts_with("32 of 33 requirements hold.") && text.contains("| ≤ 3.00 × | 3.50 × | **NO** |"),
+        text.starts_with("40 of 43 requirements hold.") && text.contains("| ≤ 3.00 × | 3.50 × | **NO** |"),
         "{text}"
     );
 }

@@ -8,9 +8,7 @@ use anyhow::{Result, ensure};
 use etcd_client::{Compare, CompareOp, PutOptions, Txn, TxnOp};
 use serde::{Deserialize, Serialize};
 use support::ports::free_loopback_address;
-use support::postgres::USER;
 use support::{Process, wait_for};
-use tokio_postgres::NoTls;
 
 use super::{Amount, Worker, new_etcd, sidecar_on, start_sidecar, timed};
 use crate::environment::{Programs, Storage, runtime};
@@ -49,10 +47,9 @@ pub struct FreeLock {
 pub(super) fn measure(programs: &Programs, amount: Amount) -> Result<Vec<FreeLock>> {
     let (etcd, postgres, folder) =
         (new_etcd()?, postgres::Server::start()?, tempfile::tempdir_in(Storage::Disk.folder()?)?);
-    let url = format!("postgres://{USER}@{}/postgres", postgres.address());
     let sidecars = [
         start_sidecar(programs, 0, ["--lock-dir", &folder.path().display().to_string()])?,
-        start_sidecar(programs, 0, ["--postgres-url", &url])?,
+        start_sidecar(programs, 0, ["--postgres-url", &postgres.url()])?,
         sidecar_on(&etcd, programs, 0)?,
     ];
     let [on_file, on_postgres, on_etcd] = sidecars.each_ref().map(|sidecar| -> Cycle {
@@ -102,11 +99,7 @@ fn two_transactions(endpoint: &str) -> Result<Cycle> {
 fn statements(server: &postgres::Server, [take, release]: [&str; 2]) -> Result<Cycle> {
     let runtime = runtime()?;
     let (client, take, release) = runtime.block_on(async {
-        let socket = tokio::net::TcpStream::connect(server.address()).await?;
-        socket.set_nodelay(true)?;
-        let (client, io) =
-            tokio_postgres::Config::new().user(USER).dbname("postgres").connect_raw(socket, NoTls).await?;
-        tokio::spawn(io);
+        let client = server.connect().await?;
         client.batch_execute("CREATE TABLE IF NOT EXISTS claims (name text PRIMARY KEY, owner text)").await?;
         let (take, release) = (client.prepare(take).await?, client.prepare(release).await?);
         anyhow::Ok((client, take, release))

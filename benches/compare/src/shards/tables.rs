@@ -1,0 +1,112 @@
+//! The goals of shards, and their tables. The report and docs/benchmarks.md have the same.
+
+use super::{Moves, Shards, Size};
+use crate::markdown::{Row, percentile, table};
+use crate::names::tables::ratio;
+use crate::stats::{mebibytes, three_digits, whole};
+
+/// A handover needs reads, a watch and two answers besides its writes.
+const ORDERLY_RATIO_MAX: f64 = 3.0;
+/// After a kill, nobody must be told to stop first.
+const KILL_RATIO_MAX: f64 = 2.0;
+/// For ten times the shards, with room for noise.
+const GROWTH_RATIO_MAX: f64 = 12.0;
+
+/// A ratio, and the most that it may be.
+#[derive(Clone, Copy, Debug)]
+pub struct Goal {
+    pub ratio: f64,
+    pub most: f64,
+}
+
+impl Goal {
+    fn of(ratio: Option<f64>, most: f64) -> Self {
+        Self { ratio: ratio.unwrap_or(f64::NAN), most }
+    }
+
+    fn cell(self) -> String {
+        format!("{}, {}", three_digits(self.ratio), verdict(self.ratio <= self.most))
+    }
+}
+
+const fn verdict(is_met: bool) -> &'static str {
+    if is_met { "met" } else { "**not met**" }
+}
+
+impl Shards {
+    /// Each event, its trials, and their median divided by that of the floor.
+    pub fn events(&self) -> [(&'static str, &Moves, Goal); 3] {
+        [
+            ("joins", &self.joins, ORDERLY_RATIO_MAX),
+            ("leaves", &self.leaves, ORDERLY_RATIO_MAX),
+            ("is killed", &self.kills, KILL_RATIO_MAX),
+        ]
+        .map(|(event, it, most)| (event, it, Goal::of(ratio(&it.times, &it.floor), most)))
+    }
+
+    /// Each figure at both sizes, and the second divided by the first.
+    pub fn growth(&self) -> [(&'static str, [String; 2], Goal); 3] {
+        let [few, many] = &self.sizes;
+        let both = |written: fn(&Size) -> String| self.sizes.each_ref().map(written);
+        let memory = mebibytes(many.bytes) / mebibytes(few.bytes);
+        [
+            ("time of a join", both(|it| percentile(&it.joins, 50.0)), ratio(&many.joins, &few.joins)),
+            ("time of a leave", both(|it| percentile(&it.leaves, 50.0)), ratio(&many.leaves, &few.leaves)),
+            ("memory", both(|it| format!("{} MiB", three_digits(mebibytes(it.bytes)))), Some(memory)),
+        ]
+        .map(|(what, figures, ratio)| (what, figures, Goal::of(ratio, GROWTH_RATIO_MAX)))
+    }
+}
+
+impl Moves {
+    /// The shards that have moved, divided by those that must.
+    #[expect(clippy::cast_precision_loss, reason = "far below 2^53")]
+    pub fn excess(&self) -> Goal {
+        Goal { ratio: self.moved as f64 / self.must as f64, most: 1.0 }
+    }
+}
+
+/// Each table with the name of its marker.
+pub fn all(stores: &[Shards]) -> [(&'static str, String); 3] {
+    [
+        ("shards that move", table(stores.iter().flat_map(moves), |row| row)),
+        ("shards at rest", table(stores, rest)),
+        ("ten times the shards", table(stores.iter().flat_map(growth), |row| row)),
+    ]
+}
+
+fn moves(it: &Shards) -> [Row; 3] {
+    it.events().map(|(event, moves, goal)| {
+        vec![
+            ("store", it.store.name().to_owned()),
+            ("a replica", event.to_owned()),
+            ("shards moved", format!("{} of {}", moves.moved, whole(it.of))),
+            ("÷ those that must", moves.excess().cell()),
+            ("median", percentile(&moves.times, 50.0)),
+            ("longest", percentile(&moves.times, 100.0)),
+            ("floor", percentile(&moves.floor, 50.0)),
+            ("median ÷ floor", goal.cell()),
+        ]
+    })
+}
+
+fn rest(it: &Shards) -> Row {
+    vec![
+        ("store", it.store.name().to_owned()),
+        ("sessions written", it.rest.sessions.to_string()),
+        ("other records written", format!("{}, {}", it.rest.others, verdict(it.rest.others == 0))),
+    ]
+}
+
+fn growth(it: &Shards) -> [Row; 3] {
+    it.growth().map(|(what, [few, many], goal)| {
+        vec![
+            ("store", it.store.name().to_owned()),
+            ("shards", it.sizes.each_ref().map(|size| whole(size.of)).join(" and ")),
+            ("figure", what.to_owned()),
+            ("with few", few),
+            ("with many", many),
+            ("ratio", goal.cell()),
+        ]
+    })
+}
