@@ -52,8 +52,9 @@ pub async fn list_groups(
     let mut listed = GroupsJson { groups: Vec::new(), is_cut: is_cut || groups.len() > GROUPS_MAX };
     for (group, of) in groups.into_iter().take(GROUPS_MAX) {
         let mut shards = Vec::new();
-        for first in (0..of).step_by(SLOTS_MAX.into()) {
-            let slots = first..(first + SLOTS_MAX).min(of);
+        let page = claims.kind().shards_per_read();
+        for first in (0..of).step_by(page.into()) {
+            let slots = first..(first + page).min(of);
             shards.extend(reader.claims(Operation::Read { name: group.shards(), slots, waits: false }).await?);
         }
         listed.groups.push(GroupJson::of(&group, of, &members, &shards));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::ids::SHARDS_MAX;
+use super::ids::{SHARDS_MAX, SLOTS_MAX};
 
 /// A new store chooses one of these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -42,6 +42,15 @@ impl StoreKind {
         match self {
             Self::Lease => 2_048,
             Self::Etcd | Self::File | Self::Postgres => SHARDS_MAX,
+        }
+    }
+
+    /// How many shards one call reads. It must end in time on a busy machine.
+    pub const fn shards_per_read(self) -> u16 {
+        match self {
+            // Each is a folder that must be opened and listed.
+            Self::File => 128,
+            Self::Etcd | Self::Lease | Self::Postgres => SLOTS_MAX,
         }
     }
 

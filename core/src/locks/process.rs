@@ -226,7 +226,7 @@ impl Locks {
                 }
             }
             (Some((Operation::ListOwn(_), _)), Err(failure)) => {
-                self.cx.upkeep.audit_by(now.boot.after(failure.pause()));
+                self.cx.upkeep.on_audit_failed(now.boot.after(failure.pause()));
             }
             _ => {}
         }
@@ -234,6 +234,7 @@ impl Locks {
 
     /// Reads each slot that is only in the list, or only held.
     fn audit(&mut self, now: ClockReading, mut listed: BTreeSet<Slot>) {
+        self.cx.upkeep.audit_has_failed = false;
         let held = self.names.values().flat_map(|name| name.held().map(|index| name.slot(index)));
         let missing: Vec<_> = held.filter(|slot| !listed.remove(slot)).collect();
         for (key, index) in missing.into_iter().chain(listed).map(locate) {

@@ -21,6 +21,8 @@ pub(super) struct Upkeep {
     /// The open call, and the session that sent it.
     pub(super) call: Option<(Operation, SessionId)>,
     audit_at: Instant,
+    /// The last audit has failed.
+    pub(super) audit_has_failed: bool,
     /// A claim of this session has had no answer, so the store may write it at any time.
     pub(super) expects_late_claim: bool,
     sweep_at: Instant,
@@ -31,7 +33,14 @@ pub(super) struct Upkeep {
 impl Upkeep {
     pub(super) const fn new() -> Self {
         let at = Instant::from_nanos(0);
-        Self { call: None, audit_at: at, expects_late_claim: false, sweep_at: at, listed: None }
+        Self {
+            call: None,
+            audit_at: at,
+            audit_has_failed: false,
+            expects_late_claim: false,
+            sweep_at: at,
+            listed: None,
+        }
     }
 
     pub(super) fn on_opened(&mut self, now: Instant, settings: &LockSettings) {
@@ -44,8 +53,11 @@ impl Upkeep {
         self.sweep_at = self.sweep_at.min(now.after(SWEEP_DELAY));
     }
 
-    pub(super) fn audit_by(&mut self, at: Instant) {
-        self.audit_at = self.audit_at.min(at);
+    /// Only the first failure is repeated early. A list that times out again and again would keep a slow store busy.
+    pub(super) fn on_audit_failed(&mut self, again_at: Instant) {
+        if !std::mem::replace(&mut self.audit_has_failed, true) {
+            self.audit_at = self.audit_at.min(again_at);
+        }
     }
 
     /// The next call, and when it is due.

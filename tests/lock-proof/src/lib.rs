@@ -7,6 +7,8 @@ mod process;
 mod rights;
 pub mod search;
 pub mod simulation;
+#[cfg(test)]
+mod slow_store;
 
 use std::fmt;
 

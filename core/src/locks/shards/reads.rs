@@ -21,7 +21,11 @@ pub(super) struct Reads {
     call: Option<SessionId>,
     members_at: Instant,
     table_at: Instant,
+    /// After a failure the next round goes on with it, so a slow store still makes progress.
+    table: Option<Table>,
     pause_until: Instant,
+    /// After the last failure. It doubles until a round succeeds, because reads that time out still load the store.
+    pause: Duration,
     /// When the members were read last.
     pub(super) heard: Option<Instant>,
     /// What that read has shown.
@@ -31,11 +35,11 @@ pub(super) struct Reads {
 }
 
 /// The call that is open, or is next.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Step {
     Members,
     Sessions,
-    Table(Table),
+    Table,
 }
 
 /// The shards of a group, as far as they are read.
@@ -57,7 +61,9 @@ impl Reads {
             call: None,
             members_at: at,
             table_at: at,
+            table: None,
             pause_until: at,
+            pause: Duration::ZERO,
             heard: None,
             members: Vec::new(),
             sessions: BTreeMap::new(),
@@ -83,22 +89,37 @@ impl Reads {
 
     /// Whether a new plan follows soon.
     pub(super) fn will_plan(&self, now: Instant) -> bool {
-        self.table_at <= now || matches!(self.step, Step::Table(_))
+        self.table_at <= now || self.table.is_some()
     }
 
     pub(super) fn on_shard_released(&mut self, index: u16) {
-        if let Step::Table(table) = &mut self.step {
+        if let Some(table) = &mut self.table {
             table.released.insert(index);
         }
     }
 
     /// Goes on to the shards if they are due, or ends the round.
     fn after_sessions(&mut self, now: Instant, of: u16) {
-        self.step = Step::Members;
-        if self.table_at <= now {
+        if self.table.is_none() && self.table_at <= now {
             self.table_at = now.after(TABLE_INTERVAL);
-            self.step = Step::Table(Table { of, next: 0, claims: BTreeMap::new(), released: BTreeSet::new() });
+            self.table = Some(Table { of, next: 0, claims: BTreeMap::new(), released: BTreeSet::new() });
         }
+        if self.table.is_some() {
+            self.step = Step::Table;
+        } else {
+            self.pause = Duration::ZERO;
+        }
+    }
+
+    /// Returns the table when it is complete.
+    fn on_page(&mut self, page: u16, claims: Vec<(Slot, Stored<Claim>)>) -> Option<Table> {
+        let table = self.table.as_mut()?;
+        table.claims.extend(claims.into_iter().map(|(slot, claim)| (slot.index, claim)));
+        (table.next, self.pause) = (table.next + page, Duration::ZERO);
+        if table.next < table.of {
+            self.step = Step::Table;
+        }
+        self.table.take_if(|table| table.next >= table.of)
     }
 }
 
@@ -109,8 +130,8 @@ impl Group {
         // Until a new server allows claims, members may still write their records again.
         let may_read = reads.call.is_none() && cx.is_running() && cx.session.server.allows_claims();
         let me = cx.session.valid(turn.now).filter(|_| may_read)?;
-        let operation = match &reads.step {
-            Step::Members => {
+        let operation = match (reads.step, &reads.table) {
+            (Step::Members, _) => {
                 let at = reads.members_at.min(reads.table_at).max(reads.pause_until);
                 if now < at {
                     return Some(at);
@@ -119,10 +140,12 @@ impl Group {
                 self.on_members_read_sent();
                 Operation::Read { name: self.name.members(), slots: 0..SLOTS_MAX, waits: false }
             }
-            Step::Sessions => Operation::ListSessions,
-            Step::Table(Table { of, next, .. }) => {
-                Operation::Read { name: self.name.shards(), slots: *next..(next + SLOTS_MAX).min(*of), waits: false }
+            (Step::Sessions, _) => Operation::ListSessions,
+            (Step::Table, Some(Table { of, next, .. })) => {
+                let slots = *next..(next + cx.settings.kind.shards_per_read()).min(*of);
+                Operation::Read { name: self.name.shards(), slots, waits: false }
             }
+            (Step::Table, None) => unreachable!("the step ends with its table"),
         };
         self.reads.call = Some(me);
         cx.send(Subject::Group(self.name.clone()), operation);
@@ -146,19 +169,17 @@ impl Group {
                 self.on_sessions(turn, listed);
                 self.reads.after_sessions(now, self.of);
             }
-            (Step::Table(mut table), Ok(Answer::Claims(claims))) => {
-                table.claims.extend(claims.into_iter().map(|(slot, claim)| (slot.index, claim)));
-                table.next += SLOTS_MAX;
-                if table.next < table.of {
-                    self.reads.step = Step::Table(table);
-                } else {
+            (Step::Table, Ok(Answer::Claims(claims))) => {
+                if let Some(table) = self.reads.on_page(turn.cx.settings.kind.shards_per_read(), claims) {
                     self.plan(turn, me, table);
                 }
             }
             (step, Ok(answer)) => unreachable!("{answer:?} is no answer in {step:?}"),
             (_, Err(failure)) => {
-                self.reads.pause_until = now.after(failure.pause());
-                self.reads.table_by(now);
+                let pause =
+                    (self.reads.pause * 2).min(turn.cx.settings.timings.keepalive_interval()).max(failure.pause());
+                (self.reads.pause, self.reads.pause_until) = (pause, now.after(pause));
+                self.reads.members_by(now);
                 if let Failure::Refused(why) = failure {
                     self.on_refused(turn, &why);
                 }
