@@ -70,8 +70,7 @@ settle() {
   # The flags are for one target, so that build scripts and macros, which run on this machine, are built as usual. The
   # caller's RUSTFLAGS are removed: cargo would use them instead of these flags, and the binary would not be static.
   unset RUSTFLAGS CARGO_ENCODED_RUSTFLAGS
-  # A panic aborts, and the binary has no symbols for a backtrace. So nothing needs the tables for unwinding.
-  local flags='-C target-feature=+crt-static -C force-unwind-tables=no'
+  local flags='-C target-feature=+crt-static'
   if can_pack_relocations "$arch"; then flags+=' -C link-arg=-Wl,-z,pack-relative-relocs'; fi
   export "CARGO_TARGET_${variable^^}_RUSTFLAGS=$flags"
   if [[ $arch != "$(own_architecture)" ]]; then
