@@ -86,11 +86,8 @@ fn the_alert_is_silent_in_a_rollout_and_fires_without_owners_also_after_a_restar
     let scrapes = release.scrapes();
     let query = |expression: &str, second| scrapes.query(&promtool, expression, second);
     let held = query(&format!("sum(count_over_time({ALERT}[1h]))"), rolled_out)?;
-    let until_gone = gone - rolled_out;
-    scenario.write_down(&format!(
-        "its condition held in {held} of {rolled_out} s of a rollout; all sidecars counted all shards {until_gone} s after the \
-         owners had left"
-    ))?;
+    scenario.write_down(&format!("its condition held in {held} of {rolled_out} s of a rollout"))?;
+    scenario.write_down(&format!("all sidecars saw within {} s that the owners had left", gone - rolled_out))?;
     ensure!(query(&format!("count_over_time({FIRING_ALERT}[1h])"), rolled_out)? == 0, "it fired in a rollout");
     ensure!(query(ALERT, rolled_out)? == 0, "its condition holds after a rollout");
     ensure!(query(ALERT, gone)? == 1, "its condition does not hold without owners");
