@@ -61,7 +61,9 @@ impl<S: Scenario> Rig<S> {
         }
         for place in 0..self.candidates.len() {
             let alive = self.members.alive(|it| it == place);
-            alive.iter().for_each(|number| self.members.restore(*number));
+            for number in &alive {
+                self.members.restore(*number);
+            }
             alive.iter().rev().skip(OWNERS_PER_SIDECAR).try_for_each(|number| self.remove_owner(*number))?;
             (alive.len()..OWNERS_PER_SIDECAR).try_for_each(|_| self.add_owner(place))?;
         }
