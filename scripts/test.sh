@@ -52,6 +52,7 @@ fi
 if runs faults "$@" || runs conformance "$@" || [[ " $* " == *" --lib "* ]]; then tools+=('faults?'); fi
 if [[ $profile != check ]] && runs faults "$@"; then tools+=("$kubernetes?" "$postgres"); fi
 if [[ $profile == soak ]] && runs faults "$@"; then tools+=('released?'); fi
+if [[ $profile == soak ]] && runs node "$@"; then tools+=('lint?'); fi
 if runs manifests "$@"; then tools+=('kubectl?'); fi
 if [[ $profile == release ]]; then tools+=('helm?' 'faults?' 'wheel?' 'npm?' 'crane?'); fi
 if runs peers "$@"; then tools+=('peers?' 'faults?'); fi

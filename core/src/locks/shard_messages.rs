@@ -112,6 +112,6 @@ pub struct GroupCounts {
     pub of: u16,
     /// The shards that owners have through this process.
     pub held: usize,
-    /// The shards that no live member had at the last read. `None` if the store has not answered for a lease.
+    /// The shards that no live member had at the last reads. `None` if the store has not answered for a lease.
     pub unowned: Option<usize>,
 }

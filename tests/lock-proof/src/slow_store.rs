@@ -35,6 +35,8 @@ fn play(mut fails: impl FnMut(&Operation) -> bool) -> (usize, usize) {
             };
             events.insert(0, LockEvent::Answered(call.subject, result));
         }
+        let unowned = process.locks.group_counts(Clock::TRUE.read(now).boot)[0].unowned;
+        assert!(failures > 0 || unowned.unwrap_or(0) == 0, "shards that are being claimed count as unowned");
     }
     (process.locks.group_counts(Clock::TRUE.read(MINUTE).boot)[0].held, failures)
 }
@@ -62,4 +64,9 @@ fn reads_that_always_fail_are_repeated_seldom() {
     let of_shards = play(|operation| shards_read_by(operation) > 0).1;
     let of_own_claims = play(|operation| matches!(operation, Operation::ListOwn(_))).1;
     assert!((1..=20).contains(&of_shards) && (1..=20).contains(&of_own_claims), "{of_shards}, {of_own_claims}");
+}
+
+#[test]
+fn shards_that_are_being_claimed_raise_no_alert() {
+    assert_eq!(play(|_| false), (usize::from(OF), 0));
 }

@@ -26,7 +26,9 @@ pub(super) struct Group {
     /// The members in all processes, oldest first.
     pub(super) live: Vec<Live>,
     pub(super) reads: Reads,
-    /// By the last plan.
+    /// The shards that had no owner at the last plan, and since when.
+    pub(super) free_since: BTreeMap<u16, Instant>,
+    /// How many of them had none half a renewal interval earlier. So shards that are only moving raise no alert.
     pub(super) unowned: Option<usize>,
     restarts: Restarts,
     /// Something has happened since it has [settled](Self::settle).
@@ -36,7 +38,17 @@ pub(super) struct Group {
 impl Group {
     pub(super) fn new(name: GroupName, of: u16) -> Self {
         let (members, live, reads) = (BTreeMap::new(), Vec::new(), Reads::new());
-        Self { name, of, members, live, reads, unowned: None, restarts: Restarts::NONE, is_due: false }
+        Self {
+            name,
+            of,
+            members,
+            live,
+            reads,
+            free_since: BTreeMap::new(),
+            unowned: None,
+            restarts: Restarts::NONE,
+            is_due: false,
+        }
     }
 
     pub(super) fn has_members(&self) -> bool {

@@ -94,7 +94,10 @@ impl Group {
                 due[*target].insert(index);
             }
         }
-        self.unowned = Some(owners.iter().filter(|owner| owner.is_none()).count());
+        let free = (0..).zip(&owners).filter(|(_, owner)| owner.is_none());
+        self.free_since = free.map(|(index, _)| (index, *self.free_since.get(&index).unwrap_or(&now))).collect();
+        let patience = turn.cx.settings.timings.keepalive_interval() / 2;
+        self.unowned = Some(self.free_since.values().filter(|since| now.since(**since) >= patience).count());
         let is_balanced = !targets.is_empty() && due.iter().all(BTreeSet::is_empty);
 
         // All claims end first, because a shard can pass from one member here to another.
