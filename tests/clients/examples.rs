@@ -85,11 +85,11 @@ fn the_shard_examples_of_all_languages_share_the_tenants_and_hand_them_over() ->
                 running.insert(application.start(worker, command(*runner, "shards")?)?.process.pid());
                 wait_for_all(application, &running)?;
             }
-            for at in 0..runners.len() {
+            for (at, runner) in runners.iter().enumerate() {
                 let program = &mut application.programs[at];
                 running.remove(&program.process.pid());
                 program.signal(Signal::SIGTERM)?;
-                ensure!(program.process.wait_exit(PATIENCE)?.success(), "{} has failed", runners[at]);
+                ensure!(program.process.wait_exit(PATIENCE)?.success(), "{runner} has failed");
                 if !running.is_empty() {
                     wait_for_all(application, &running)?;
                 }
