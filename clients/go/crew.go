@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 )
@@ -34,8 +35,8 @@ type crew struct {
 	grant  grant
 	shards map[int]*shard
 	turns  map[int]turn
-	// The indexes of the turns whose term is left out.
-	stopping map[int]bool
+	// The indexes of the turns whose term is left out, and when each must have returned. Zero once that is logged.
+	stopping map[int]time.Time
 	// One timer ends all holds on time, also while a request hangs.
 	alarm *time.Timer
 	// All holds expire together, and one warning says enough.
@@ -61,7 +62,7 @@ func newCrew(leaving context.Context, c *call, work Work) (context.Context, *cre
 	w := &crew{
 		leaving: leaving, work: work, log: c.log, finish: finish, stopped: make(chan struct{}, 1),
 		expired: c.expiry(), leftOut: newError(ErrLost, "a shard of %s moves to another owner", c.what),
-		shards: map[int]*shard{}, turns: map[int]turn{}, stopping: map[int]bool{},
+		shards: map[int]*shard{}, turns: map[int]turn{}, stopping: map[int]time.Time{},
 	}
 	context.AfterFunc(leaving, func() { w.locked(w.finishIfIdle) })
 	return working, w
@@ -93,6 +94,7 @@ func (w *crew) hasStopped(patience time.Duration) (isEmpty bool) {
 func (w *crew) accept(terms map[int]uint64, g grant) {
 	w.mutex.Lock()
 	defer w.mutex.Unlock()
+	deadline := w.grant.deadline()
 	w.grant = g
 	for index, s := range w.shards {
 		if term, isListed := terms[index]; !isListed || term != s.term || g.epoch != s.epoch {
@@ -103,9 +105,9 @@ func (w *crew) accept(terms map[int]uint64, g grant) {
 	for index, t := range w.turns {
 		if t.shard == w.shards[index] {
 			t.hold.extend(g)
-		} else {
+		} else if _, isKnown := w.stopping[index]; !isKnown {
 			t.hold.end(w.leftOut)
-			w.stopping[index] = true
+			w.stopping[index] = deadline
 		}
 	}
 	for index, term := range terms {
@@ -116,6 +118,21 @@ func (w *crew) accept(terms map[int]uint64, g grant) {
 	}
 	w.watch()
 	w.finishIfIdle()
+}
+
+func (w *crew) warnOfLateWork() {
+	var late []int
+	w.locked(func() {
+		for index, deadline := range w.stopping {
+			if !deadline.IsZero() && time.Now().After(deadline) {
+				late, w.stopping[index] = append(late, index), time.Time{}
+			}
+		}
+	})
+	if len(late) > 0 {
+		w.log.Warn("bellwether: the work for a shard has not returned in time, and another owner may have started; "+
+			"make it stop sooner, or raise ValidFor", "shard", slices.Min(late))
+	}
 }
 
 // watch ends the holds that are due, and sets the alarm for the next one. The caller has the mutex.
@@ -144,6 +161,7 @@ func (w *crew) start(index int) {
 	}
 	g.term, g.index = s.term, index
 	ctx, hold := newHold(w.leaving, g, w.expired)
+	hold.leaving = w.leaving
 	began := time.Now()
 	context.AfterFunc(ctx, func() {
 		if context.Cause(ctx) == w.expired {

@@ -28,6 +28,8 @@ type Hold struct {
 	ended   error
 	expired error
 	signal  context.CancelCauseFunc
+	// The hold of a shard also ends with this context. Other holds have none.
+	leaving context.Context
 }
 
 // grant is what one answer promises.
@@ -79,6 +81,9 @@ func (h *Hold) remaining() time.Duration {
 	if left <= h.margin {
 		h.endFor(h.expired)
 		return 0
+	}
+	if h.leaving != nil && h.leaving.Err() != nil {
+		h.endFor(context.Cause(h.leaving))
 	}
 	if h.ended != nil {
 		return 0

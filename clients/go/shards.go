@@ -149,7 +149,9 @@ func (m *member) poll(ctx context.Context, crew *crew) error {
 		g := grant{epoch: a.Epoch, from: a.sent.Add(a.Waited.duration()), validity: a.ValidFor.duration()}
 		m.version, m.renewAt = a.Version, time.Now().Add(g.untilRenewal())
 		crew.accept(terms, g)
-		if len(terms) > 0 && !g.isWorthStarting() {
+		crew.warnOfLateWork()
+		// A short answer comes just before a lease ends, and a higher ValidFor would not change it.
+		if len(terms) > 0 && g.validity >= shortestStart && !g.isUsable() {
 			m.warn("bellwether: an answer has ended before work could start on it; if this repeats, raise ValidFor")
 		}
 		// A sidecar with too many waiting requests answers at once, with the same version.

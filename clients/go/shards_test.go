@@ -154,6 +154,17 @@ func TestStoppedIsSentOnlyAfterAllWorkThatIsLeftOutHasReturned(t *testing.T) {
 	}
 }
 
+func TestWorkThatOutlivesItsShardIsReportedOnce(t *testing.T) {
+	g := join(t, listingFor(1000, 1, "v1", terms{7: 10}), nil)
+	g.started(1)
+	g.staysStopping(listing("v2", terms{}))
+	g.await("has not returned in time")
+	g.staysStopping(listing("v2", terms{}))
+	if warnings := g.seen("has not returned in time"); len(warnings) != 1 || !strings.Contains(warnings[0], "shard=7") {
+		t.Error(warnings)
+	}
+}
+
 func TestTheReturnOfTheWorkEndsTheWaitForIt(t *testing.T) {
 	c, _ := (&Sidecar{API: "unix:/unused"}).newCall("a", nothing)
 	ctx, cancel := context.WithCancel(background)
@@ -300,14 +311,13 @@ func TestTheRestGrowsWithEachFailure(t *testing.T) {
 	}
 }
 
-func TestACancelledCallRenewsUntilTheWorkHasReturnedAndThenLeaves(t *testing.T) {
+func TestACancelledCallEndsItsHoldsRenewsUntilTheWorkHasReturnedAndThenLeaves(t *testing.T) {
 	g := join(t, listing("v1", terms{0: 10}), nil)
 	s := g.started(1)[0]
 	g.cancel()
 	receive(t, s.ctx.Done())
-	s.pass(30 * time.Minute)
 	g.change("v2", terms{0: 10, 1: 11})
-	if s.Remaining() <= 30*time.Minute || len(g.seen("DELETE")) > 0 {
+	if s.Valid() || len(g.seen("DELETE")) > 0 {
 		t.Errorf("the hold remains for %v after %v", s.Remaining(), g.seen(""))
 	}
 	s.end <- nil

@@ -1,11 +1,12 @@
 import { inspect } from "node:util";
-import { Alarm } from "./clock.js";
+import { Alarm, now } from "./clock.js";
 import { freshFor, isCancellation, isWorthStarting, Lifetime } from "./hold.js";
 
 /** Work that returns at once must not cause a busy loop. */
 const REST = 1000;
 /** Work that keeps failing fills no log, and is soon tried again after a repair. */
 const REST_MAX = 30_000;
+const LATE = "has not returned in time, and another owner may have started; make it stop sooner, or raise validFor";
 
 /**
  * One term of a shard, for as long as the answers list it.
@@ -29,10 +30,10 @@ export class Crew {
    */
   #turns = new Map();
   /**
-   * The indexes of the turns whose term is left out.
-   * @type {Set<number>}
+   * The indexes of the turns whose term is left out, and when each must have returned. Infinity once that is reported.
+   * @type {Map<number, number>}
    */
-  #stopping = new Set();
+  #stopping = new Map();
   #onStopped = () => {};
   #alarm = new Alarm(() => this.#nextEnd());
   #hasWarned = false;
@@ -54,13 +55,16 @@ export class Crew {
   }
 
   /**
-   * Tells all work to stop, and starts no more. The first reason stays.
+   * Ends all holds, and starts no more work. The first reason stays.
    * @param {unknown} reason
    */
   leave(reason) {
     this.#leaving.abort(reason);
     for (const { rest } of this.#shards.values()) clearTimeout(rest);
-    for (const { lifetime } of this.#turns.values()) lifetime.told.abort(this.#leaving.signal.reason);
+    for (const { lifetime } of this.#turns.values()) {
+      lifetime.told.abort(this.#leaving.signal.reason);
+      lifetime.end("the call ends");
+    }
     this.#finishIfIdle();
   }
 
@@ -85,6 +89,7 @@ export class Crew {
    * @param {import("./hold.js").Grant} grant
    */
   accept(fences, grant) {
+    const deadline = this.#grant.from + this.#grant.validFor;
     this.#grant = grant;
     for (const [index, { numbers, rest }] of this.#shards) {
       const fence = fences.get(index);
@@ -95,17 +100,24 @@ export class Crew {
     for (const [index, { shard, lifetime }] of this.#turns) {
       if (shard === this.#shards.get(index)) {
         lifetime.extend(grant);
-      } else {
-        this.#stopping.add(index);
+      } else if (!this.#stopping.has(index)) {
+        this.#stopping.set(index, deadline);
         lifetime.end("the shard moves to another owner");
       }
     }
+    this.#warnOfLateWork();
     if (isWorthStarting(grant)) this.#hasWarned = false;
     for (const [index, fence] of fences) {
       if (!this.#shards.has(index)) this.#shards.set(index, { numbers: { ...fence, index }, restAfterFailure: 0 });
       this.#start(index);
     }
     this.#alarm.set();
+  }
+
+  #warnOfLateWork() {
+    const late = [...this.#stopping].filter(([, deadline]) => deadline <= now()).map(([index]) => index);
+    for (const index of late) this.#stopping.set(index, Infinity);
+    if (late.length > 0) this.#call.warn(`the work for shard ${late[0]} ${LATE}`);
   }
 
   /** Work that starts before the next answer ends with the last grant. */

@@ -66,6 +66,12 @@ export const freshFor = ({ from, validFor }) => from + validFor - quarter(validF
  */
 export const isWorthStarting = (grant) => grant.validFor >= START_VALIDITY && isFresh(grant);
 
+/**
+ * Whether a longer validity would have helped. It would not near the end of a lease.
+ * @param {Grant} grant
+ */
+export const isLate = (grant) => grant.validFor >= START_VALIDITY && !isFresh(grant);
+
 /** When a hold ends. It has no timer: an Alarm must call `endsIn`. */
 export class Lifetime {
   #call;

@@ -4,7 +4,7 @@ import { Call, LONG_POLL, RETRY, WARN_EVERY } from "./call.js";
 import { HOUR, now, sleepUntil } from "./clock.js";
 import { duration } from "./connection.js";
 import { Crew } from "./crew.js";
-import { grantOf, isWorthStarting, RENEW_MIN } from "./hold.js";
+import { grantOf, isLate, RENEW_MIN } from "./hold.js";
 import { check, checkDuration, checkName, checkOf, checkOptions, checkWork, VALID_FOR } from "./settings.js";
 
 /** The sidecar's own limits. */
@@ -19,7 +19,7 @@ const CONFLICT_PAUSE = 1000;
  * @property {number} of How many shards the group has. All members must give the same number.
  * @property {number} [validFor] For how many milliseconds the shards stay taken if this process dies. By default 5000.
  *   The holds end if the event loop is blocked for about half as long.
- * @property {AbortSignal} [signal] Tells all work to stop. The call rejects with its reason.
+ * @property {AbortSignal} [signal] Ends all holds. The call rejects with its reason.
  */
 
 /**
@@ -110,7 +110,7 @@ class Member {
       this.#renewAt = grant.renewAt;
       // A sidecar with too many waiting requests answers at once, with the same version.
       this.#notBefore = this.#version === stopped ? answer.sent + Math.min(Math.max(wait, RENEW_MIN), RETRY) : 0;
-      if (fences.size > 0 && !isWorthStarting(grant)) {
+      if (fences.size > 0 && isLate(grant)) {
         this.#warn("an answer has ended before work could start on it; if this repeats, raise validFor");
       }
       crew.accept(fences, grant);

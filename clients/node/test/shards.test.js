@@ -66,7 +66,8 @@ test("stopped is sent only after all work that is left out has returned", async 
   assert.equal(kept.hold.valid(), true);
   first.end();
   assert.equal((await answer(listing("v3", { 2: 12 }))).stopped, "v3");
-  assert.deepEqual([starts.length, warnings], [3, []]);
+  assert.deepEqual([starts.length, warnings.length], [3, 1]);
+  assert.match(warnings[0], /work for shard 0 has not returned in time/);
 });
 
 test("the return of the work ends the wait for it, also with the longest list", async (t) => {
@@ -118,9 +119,10 @@ test("a hold expires during an outage, and its term can come back", async (t) =>
 test("no work starts on a late or short answer", async (t) => {
   const { answer, starts, clock, asked, warnings } = await join(t);
   await asked(1);
+  await answer(listing("v1", { 0: 10 }, { validFor: 99 }));
+  assert.deepEqual(warnings, []);
   clock.now = VALID_FOR;
-  await answer(listing("v1", { 0: 10 }));
-  await answer(listing("v2", { 0: 10 }, { validFor: 99 }));
+  await answer(listing("v2", { 0: 10 }));
   assert.deepEqual([starts.length, warnings.length], [0, 1]);
   await answer(listing("v3", { 0: 10 }));
   assert.equal(starts.length, 1);
@@ -169,13 +171,13 @@ test("an answer does not end a rest", async (t) => {
   assert.deepEqual([starts.length, starts[1].hold.term], [2, 11n]);
 });
 
-test("an aborted call renews until the work has returned, starts no more, and then leaves", async (t) => {
+test("an aborted call ends its holds, renews until the work has returned, and then leaves", async (t) => {
   const { answer, starts, caller, ended, requests, clock } = await join(t);
   await answer(listing("v1", { 0: 10 }));
   caller.abort(REASON);
   for (clock.now of [25, 50, 75, 100]) await answer(listing(`v${clock.now}`, { 0: 10, 1: 11 }));
   const [{ hold, end }] = starts;
-  assert.deepEqual([hold.signal.reason, hold.valid(), requests.some(givesBack)], [REASON, true, false]);
+  assert.deepEqual([hold.signal.reason, hold.valid(), requests.some(givesBack)], [REASON, false, false]);
   end();
   assert.equal(await ended, REASON);
   const { method, query } = requests.at(-1);

@@ -30,6 +30,7 @@ TICK = 0.05
 
 LEFT_OUT = "the shard moves to another owner"
 LEAVING = "the call ends"
+LATE = "has not returned in time, and another owner may have started; make it stop sooner, or raise valid_for"
 
 
 @dataclass
@@ -68,8 +69,8 @@ class Crew:
         self._listing = NO_SHARDS
         self._shards: dict[int, Shard] = {}
         self._turns: dict[int, Turn] = {}
-        # The indexes of the turns whose term is left out.
-        self._stopping: set[int] = set()
+        # The indexes of the turns whose term is left out, and when each must have returned. Never, once that is logged.
+        self._stopping: dict[int, float] = {}
         self._is_leaving = False
         self._has_warned = False
         self._look_at = 0.0
@@ -115,9 +116,9 @@ class Crew:
             self._look(0)
         elif not turn.is_working and not turn.is_calling_back:
             del self._turns[index]
-            if self._stopping == {index}:
+            if self._stopping.keys() == {index}:
                 self._changed.notify_all()
-            self._stopping.discard(index)
+            self._stopping.pop(index, None)
             if self._is_leaving and not self._turns:
                 self._look(0)
             elif not self._is_leaving and index in self._shards:
@@ -231,12 +232,16 @@ class Crew:
         with self._changed:
             kept = {index: shard for index, shard in self._shards.items() if shard.fence == listing.fence(index)}
             self._shards = {index: kept.get(index) or Shard(listing.fence(index)) for index in listing.terms}
-            self._listing = listing
+            deadline, self._listing = self._listing.grant.given + self._listing.grant.validity, listing
             for index, turn in self._turns.items():
                 if turn.shard is kept.get(index):
                     turn.hold._extend(listing.grant)
                 else:
                     turn.hold._end(LEFT_OUT)
-                    self._stopping.add(index)
+                    self._stopping.setdefault(index, deadline)
             self._has_warned &= not listing.is_usable()
+            late = [index for index, at in self._stopping.items() if at <= time.monotonic()]
+            self._stopping.update(dict.fromkeys(late, math.inf))
             self._look(0)
+        if late:
+            log.warning("%s: the work for shard %d %s", self._membership.label, late[0], LATE)

@@ -81,7 +81,8 @@ class Membership(Owner):
         # A sidecar with too many waiting requests answers at once, with the same version.
         is_repeated = has_stopped and self.version == seen
         self._not_before = answer.sent + min(max(wait, SHORTEST_PAUSE), self.RETRY) if is_repeated else 0
-        if listing.terms and not listing.is_usable():
+        # A short answer comes near the end of a lease, and a higher valid_for would not change it.
+        if listing.terms and listing.grant.validity >= SHORTEST_VALIDITY and not listing.grant.is_fresh():
             self._warn("an answer has ended before work could start on it; if this repeats, raise valid_for")
         return listing
 

@@ -100,7 +100,8 @@ class Threads(Member):
         self.assertTrue(kept.valid())
         self.may_return[first].set()
         self.until(lambda: self.answer(listing("v3", {2: kept.term})).get("stopped") == "v3")
-        self.assertEqual((self.requests[0].path, self.starts.qsize(), self.warnings), ("/shards/a%2Fb", 0, []))
+        self.assertEqual((self.requests[0].path, self.starts.qsize()), ("/shards/a%2Fb", 0))
+        self.assertEqual(["work for shard 0 has not returned in time" in it for it in self.warnings], [True])
 
     def test_the_return_of_the_work_ends_the_wait_for_it(self) -> None:
         def work() -> None:
@@ -173,11 +174,11 @@ class Threads(Member):
 
     def test_no_work_starts_on_a_late_or_short_answer(self) -> None:
         self.join()
-        self.open = self.silence()
-        self.skipped += LONG
-        self.answer(listing("v1", {0: 10}))
         for _ in range(5):
-            self.answer(listing("v2", {0: 11}, valid_for_ms=99))
+            self.answer(listing("v1", {0: 10}, valid_for_ms=99))
+        self.assertEqual(self.warnings, [])
+        self.skipped += LONG
+        self.answer(listing("v2", {0: 11}))
         self.answer(listing("v3", {0: 12}))
         self.assertEqual(self.started()[0].term, 12)
         self.assertEqual(["raise valid_for" in warning for warning in self.warnings], [True])
