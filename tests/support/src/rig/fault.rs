@@ -152,7 +152,7 @@ pub struct Strike {
     pub ends_watches: bool,
     /// The terms whose lock it removed from the holder.
     pub locks: Vec<u64>,
-    /// Its repair wakes up a member of an old etcd, which may then revoke live leases.
+    /// Its repair wakes up a member of etcd that may then revoke live leases.
     pub revokes_late: bool,
     /// When its repair began.
     pub repaired: Option<Moment>,

@@ -299,7 +299,7 @@ impl<S: Scenario> Rig<S> {
         let (thefts, others): (Vec<_>, _) = (mem::take(&mut self.ledger.lock().violations).into_iter())
             .partition(|it| it.starts_with(TWO_HOLDERS) && faults.iter().any(|strike| strike.revokes_late));
         if !thefts.is_empty() {
-            self.count("locks: trials with two holders after an old etcd has woken up", 1_u8);
+            self.count("locks: trials with two holders after a member of etcd has woken up", 1_u8);
         }
         seen.violations.extend(others);
         seen

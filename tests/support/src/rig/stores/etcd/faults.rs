@@ -55,7 +55,7 @@ pub fn of_members() -> Vec<Fault<Etcd>> {
         Follower.fault("member cut off", OUTAGE, walled, cut_off),
         Any.fault("member unplugged", OUTAGE, "the link of its host is taken down", unplugged),
         Leader.fault("etcd leader killed", SHORT_OR_LONG, killed, kill),
-        Leader.fault("etcd leader stopped", OUTAGE, "SIGSTOP, SIGCONT", freeze),
+        Leader.fault("etcd leader stopped", OUTAGE, "SIGSTOP, SIGCONT", freeze_leader),
         Leader.fault("etcd leader cut off", OUTAGE, walled, cut_off),
         Leader.fault("etcd leader unheard", OUTAGE, "firewall drops what it sends to the members", one_way(&[Out])),
         Leader.fault("etcd leader deaf", OUTAGE, "firewall drops what the members send to it", one_way(&[In])),
@@ -176,6 +176,13 @@ fn freeze(rig: &mut Rig, member: usize) -> Result<()> {
     rig.scenario.cluster.freeze(member)?;
     rig.strike.revokes_late = rig.scenario.revokes_live_leases;
     rig.repair_by(move |rig| rig.scenario.cluster.thaw(member))
+}
+
+/// Before it revokes, a current etcd checks that it still leads. It skips that after a recent tick, and one can come first.
+fn freeze_leader(rig: &mut Rig, member: usize) -> Result<()> {
+    freeze(rig, member)?;
+    rig.strike.revokes_late = true;
+    Ok(())
 }
 
 fn cut_off(rig: &mut Rig, member: usize) -> Result<()> {
