@@ -1317,7 +1317,7 @@ paths:
               examples:
                 jeopardy:
                   value:
-                    error: the session of this process was not renewed in time
+                    error: the store has not renewed the session of Bellwether in time; check the store
     delete:
       operationId: leaveGroup
       summary: Leave a group

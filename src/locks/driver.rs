@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::future::OptionFuture;
-use futures_util::stream::FuturesUnordered;
+use futures_util::stream::{FuturesUnordered, ReadyChunks};
 use tokio::time::Sleep;
 
 use super::state::{Order, SharedLocks, State};
@@ -14,6 +14,9 @@ use super::{LockEvent, LockNotice, WatchReport};
 use crate::driver::TURN_INTERVAL_MAX;
 use crate::stores::clock;
 use crate::stores::contract::Releases;
+
+/// Reports that arrive together cause calls that can share a request. More would delay the election's turn.
+const REPORTS_TOGETHER_MAX: usize = 64;
 
 /// Does the IO of the locks. When it is dropped, all open and later requests are told that the process is stopping.
 #[derive(Debug)]
@@ -26,7 +29,7 @@ impl LockDriver {
     pub async fn run(self, mut on_notice: impl FnMut(LockNotice)) {
         let SharedLocks { claims, attempt_timeout, wake_driver, .. } = &*self.0;
         let mut calls = FuturesUnordered::new();
-        let mut watch: Option<Releases<'_>> = None;
+        let mut watch: Option<ReadyChunks<Releases<'_>>> = None;
         let mut timer = pin!(None::<Sleep>);
         loop {
             let orders = std::mem::take(&mut self.state().orders);
@@ -34,7 +37,7 @@ impl LockDriver {
             for order in orders {
                 match order {
                     Order::Call(call) => due.push(call),
-                    Order::Watch => watch = Some(claims.watch()),
+                    Order::Watch => watch = Some(claims.watch().ready_chunks(REPORTS_TOGETHER_MAX)),
                     Order::Unwatch => watch = None,
                     Order::Tell(notice) => on_notice(notice),
                     Order::Exit => return,
@@ -46,30 +49,31 @@ impl LockDriver {
             }
             // A flood of answers that are ready must not keep the election from its turn.
             tokio::task::coop::consume_budget().await;
-            let event = tokio::select! {
+            tokio::select! {
                 // The orders come first, so that a closed watch reports nothing more.
                 biased;
-                () = wake_driver.notified() => continue,
+                () = wake_driver.notified() => {}
                 Some(()) = OptionFuture::from(timer.as_mut().as_pin_mut()) => {
                     timer.set(None);
                     self.state().timer = None;
-                    None
+                    self.state().turn(None);
                 }
                 Some(answers) = calls.next() => {
                     for (subject, result) in answers {
                         self.state().turn(Some(LockEvent::Answered(subject, result)));
                     }
-                    continue;
                 }
                 Some(report) = OptionFuture::from(watch.as_mut().map(|reports| reports.next())) => {
-                    let report = report.unwrap_or(WatchReport::Ended);
-                    if report == WatchReport::Ended {
-                        watch = None;
+                    for report in report.unwrap_or_else(|| vec![WatchReport::Ended]) {
+                        let is_last = report == WatchReport::Ended;
+                        self.state().turn(Some(LockEvent::Watch(report)));
+                        if is_last || self.state().orders.iter().any(|order| matches!(order, Order::Unwatch)) {
+                            watch = None;
+                            break;
+                        }
                     }
-                    Some(LockEvent::Watch(report))
                 }
-            };
-            self.state().turn(event);
+            }
         }
     }
 

@@ -29,6 +29,15 @@ impl StoreKind {
         }
     }
 
+    /// How many claims or releases of shards count as one call, because the store sends them in one request.
+    pub const fn shards_per_write(self) -> usize {
+        match self {
+            // Each transaction that claims waits for the commit of the one before it.
+            Self::Postgres => 32,
+            Self::Etcd | Self::Lease | Self::File => 1,
+        }
+    }
+
     /// How many locks one process may hold or wait for. One call lists them all.
     pub const fn held_max(self) -> usize {
         match self {

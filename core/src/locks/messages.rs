@@ -106,7 +106,7 @@ pub enum Doubt {
     #[error("{0}")]
     Store(Arc<str>),
     /// The session was not renewed in time, but may still exist.
-    #[error("the session of this process was not renewed in time")]
+    #[error("the store has not renewed the session of Bellwether in time; check the store")]
     Jeopardy,
     /// The holder may have died. That is known after this time.
     #[error("its holder {0} may have died; that is known within {secs}s", secs = .1.as_secs() + 1)]
@@ -188,6 +188,8 @@ pub enum LockNotice {
     MemberSilent(GroupName, usize),
     /// Members of this group have ended soon after their start, so a new one gets no shards for this long.
     MemberDelayed(GroupName, Duration),
+    /// Requests of one member of this group keep arriving while another one waits.
+    OwnerShared(GroupName),
     /// A call has failed.
     Failed(Arc<str>),
 }

@@ -50,7 +50,7 @@ pub use messages::{
 };
 pub use process::Locks;
 pub use shard_messages::{
-    GROUPS_MAX, GroupCounts, ListVersion, ListWish, OWNERS_MAX, SHARDS_VALID_FOR_MIN, ShardList, ShardReply,
-    ShardRequest, ShardWish,
+    GROUPS_MAX, GroupCounts, ListVersion, ListWish, OWNERS_MAX, SHARDS_VALID_FOR_MIN, SHARED_OWNER, ShardList,
+    ShardReply, ShardRequest, ShardWish,
 };
 pub use shards::assign;

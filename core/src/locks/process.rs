@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::calls::{Answer, Failure, LISTED_MAX, Operation, Subject, WatchReport};
 use super::context::{Context, Phase};
-use super::ids::{SessionId, Slot, Ticket};
+use super::ids::{SessionId, Slot, Space, Ticket};
 use super::messages::{Counts, LockEffect, LockEvent, LockNotice, LockSettings, Reply, Request, Wish};
 use super::name::Name;
 use super::names::{Names, Turn, locate};
@@ -62,7 +62,7 @@ impl Locks {
         self.with_groups(now, Groups::settle);
         // The renewal goes first.
         self.advance_session(now);
-        while let Some(subject) = self.cx.schedule.dequeue(self.cx.settings.kind.calls_max()) {
+        while let Some(subject) = self.cx.schedule.dequeue(self.cx.settings.kind) {
             match subject {
                 Subject::Name(name) => self.update(now, &name, |name, cx| name.send(now, cx)),
                 Subject::Peer(id) => self.cx.send_for_peer(now.boot, id),
@@ -140,10 +140,7 @@ impl Locks {
             Subject::Upkeep => self.on_upkeep_result(now, result),
             Subject::Peer(id) => self.on_peer_result(now, id, result),
             Subject::Group(group) => self.with_groups(now, |groups, turn| groups.on_result(turn, &group, result)),
-            Subject::Name(name) => {
-                self.cx.schedule.open_calls -= 1;
-                self.update(now, &name, |name, cx| name.on_result(now, cx, result));
-            }
+            Subject::Name(name) => self.update(now, &name, |name, cx| name.on_result(now, cx, result)),
         }
     }
 
@@ -184,7 +181,7 @@ impl Locks {
     }
 
     fn on_peer_result(&mut self, now: ClockReading, id: SessionId, result: Result<Answer, Failure>) {
-        self.cx.schedule.open_calls -= 1;
+        self.cx.schedule.load -= self.cx.settings.kind.shards_per_write();
         let news = self.cx.peers.on_result(now, id, result);
         if let Some(identity) = news.ended_here {
             self.cx.upkeep.sweep_soon(now.boot);
@@ -253,7 +250,11 @@ impl Locks {
                 self.update_all(now, |name, _| name.on_watch_began());
                 self.groups.on_watch_began(now.boot);
             }
-            WatchReport::Released(_, by) if by.is_some() && by == self.cx.session.id() => {}
+            WatchReport::Released(slot, by) if by.is_some() && by == self.cx.session.id() => {
+                if slot.name.space() == Space::Shards {
+                    self.with_groups(now, |groups, turn| groups.on_released(turn, &slot));
+                }
+            }
             WatchReport::Released(slot, by) => {
                 let (key, index) = locate(slot);
                 self.update(now, &key, |name, cx| name.on_released(now, cx, index, by));

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::calls::Subject;
+use super::kind::StoreKind;
 use crate::election::Instant;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -12,8 +13,8 @@ pub(super) struct Schedule {
     /// The names and peers that have a call to send, oldest first.
     queue: VecDeque<Subject>,
     queued: BTreeSet<Subject>,
-    /// How many calls about names and peers are open.
-    pub(super) open_calls: usize,
+    /// The open calls about names and peers. A write of a shard counts 1, and any other call as much as a request full of them.
+    pub(super) load: usize,
 }
 
 impl Schedule {
@@ -48,9 +49,11 @@ impl Schedule {
         }
     }
 
-    /// The subject whose turn it is, if fewer than `calls_max` calls are open.
-    pub(super) fn dequeue(&mut self, calls_max: usize) -> Option<Subject> {
-        let subject = self.queue.pop_front_if(|_| self.open_calls < calls_max)?;
+    /// The subject whose turn it is, if the store can take another call.
+    pub(super) fn dequeue(&mut self, kind: StoreKind) -> Option<Subject> {
+        let subject = self
+            .queue
+            .pop_front_if(|_| self.load + kind.shards_per_write() <= kind.calls_max() * kind.shards_per_write())?;
         self.queued.remove(&subject);
         Some(subject)
     }

@@ -124,7 +124,8 @@ impl Session {
             Some(OpenSession { id, step: Step::Read, .. }) if !self.server.is_outdated() => {
                 (now.boot, Operation::ReadSession(*id))
             }
-            Some(open) if need == Need::End => {
+            // With an unknown version the delete would fail again and again.
+            Some(open) if need == Need::End && open.step != Step::Read => {
                 return Some((now.boot, Operation::EndSession(open.id, open.version.clone())));
             }
             Some(_) if self.server.is_outdated() => of_server?,

@@ -14,6 +14,9 @@ pub const GROUPS_MAX: usize = 32;
 pub const OWNERS_MAX: usize = 128;
 /// An owner asks twice in each `valid_for`, and each answer lists all its shards.
 pub const SHARDS_VALID_FOR_MIN: Duration = Duration::from_secs(1);
+/// For the client and for the log.
+pub const SHARED_OWNER: &str = "owner: several processes seem to use one id, so they all work on the same shards; make a \
+                                random id in each process, after any fork, and have one request open";
 
 /// A request of a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

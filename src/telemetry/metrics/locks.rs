@@ -109,7 +109,8 @@ impl Metrics {
             LockNotice::SessionOpened(_)
             | LockNotice::PeerEnded(_)
             | LockNotice::NewServer(_)
-            | LockNotice::MemberDelayed(..) => {}
+            | LockNotice::MemberDelayed(..)
+            | LockNotice::OwnerShared(_) => {}
         }
     }
 

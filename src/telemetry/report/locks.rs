@@ -7,7 +7,7 @@ use tracing::{debug, info, warn};
 
 use super::FAULT_LOG_INTERVAL;
 use crate::election::Instant;
-use crate::locks::{LockNotice, Slot, Space};
+use crate::locks::{LockNotice, SHARED_OWNER, Slot, Space};
 use crate::stores::input::{HumanDuration, printable};
 
 /// How many lines of one kind are written in a [`FAULT_LOG_INTERVAL`]. They show examples, and the metrics count all.
@@ -63,7 +63,7 @@ fn log(notice: &LockNotice, left_out: Option<u64>) {
         }
         LockNotice::PeerEnded(replica) => info!(
             replica = printable(replica.as_str()),
-            left_out, "ended a session that its replica no longer renews; its locks are free"
+            left_out, "ended a session that was no longer renewed; its replica has gone, or has a newer one"
         ),
         LockNotice::NewServer(wait) => warn!(
             left_out,
@@ -89,10 +89,11 @@ fn log(notice: &LockNotice, left_out: Option<u64>) {
         LockNotice::MemberDelayed(group, delay) => warn!(
             group = printable(group.as_str()),
             left_out,
-            "owners here end soon after their start, so a new one gets no shards for {}; check whether the application \
-             crashes, or sends a new owner with each request",
+            "owners here end soon after their start, so a new one gets no shards for {}; unless you have just reloaded \
+             the application, check whether it crashes, or sends a new owner with each request",
             HumanDuration(*delay)
         ),
+        LockNotice::OwnerShared(group) => warn!(group = printable(group.as_str()), left_out, "{SHARED_OWNER}"),
         LockNotice::Failed(error) => warn!(error = %printable(error), left_out, "a call for locks by name has failed"),
     }
 }

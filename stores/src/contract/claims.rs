@@ -17,7 +17,8 @@ pub trait Claims: Debug + Send + Sync {
     fn kind(&self) -> StoreKind;
 
     /// Sends one call once, and ends within `timeout`. Up to [`StoreKind::calls_max`] calls about names and peers run
-    /// at a time, and a few lists. None of them delays a call about [`Subject::Session`].
+    /// at a time, and a few lists. None of them delays a call about [`Subject::Session`]. Writes of shards count less:
+    /// see [`StoreKind::shards_per_write`].
     fn call(&self, call: Call, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>>;
 
     /// Sends calls that are due together, each as [`call`](Self::call) does. A store may put several into one request.

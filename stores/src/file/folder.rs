@@ -118,10 +118,12 @@ impl<'a> Folder<'a> {
             Err(Errno::ELOOP) => return Err(foreign("a symbolic link")),
             Err(errno) => return Err(failed(errno.into())),
         };
-        if !file.metadata().map_err(failed)?.is_file() {
+        let about = file.metadata().map_err(failed)?;
+        if !about.is_file() {
             return Err(foreign("not a regular file"));
         }
-        let mut content = Vec::new();
+        // Without room, a small file takes five reads.
+        let mut content = Vec::with_capacity(usize::try_from(about.len().min(FILE_BYTES_MAX) + 1).unwrap_or_default());
         (&file).take(FILE_BYTES_MAX + 1).read_to_end(&mut content).map_err(failed)?;
         if content.len() as u64 > FILE_BYTES_MAX {
             return Err(foreign("larger than 64 KiB"));

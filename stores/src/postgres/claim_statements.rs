@@ -5,11 +5,15 @@
 
 use std::ops::Range;
 
+use serde_json::json;
+
 use super::claim_rows::{LOCKS, SERVER_JOB, SESSIONS, job_prefix, server_json, session_job, slot_job};
 use super::failure::TABLE;
 use super::rows::{IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING};
 use crate::formats::claim::{claim_json, session_json};
-use crate::locks::{Claim, Claimant, LISTED_MAX, LockName, Operation, ServerRecord, SessionId, Slot, Space, StoreKind};
+use crate::locks::{
+    Call, Claim, Claimant, LISTED_MAX, LockName, Operation, SLOTS_MAX, ServerRecord, SessionId, Slot, Space, StoreKind,
+};
 use crate::records::Version;
 
 const IN_ELECTION: &str = "r.namespace = $1 AND r.election = $2";
@@ -54,6 +58,9 @@ impl Statement {
             Operation::Claim(slot, by) => claim(slot, by),
             Operation::Release(slot, version) => delete(LOCKS, slot_job(slot), version),
             Operation::Rewrite(slot, version, claim) => rewrite(slot, version.as_ref(), claim),
+            Operation::Read { name, slots, .. } if name.space() == Space::Members && *slots == (0..SLOTS_MAX) => {
+                read_members(name)
+            }
             Operation::Read { name, slots, waits } => read(name, slots, *waits),
             Operation::ListOwn(session) => list_own(*session),
             Operation::ListClaims(except) => {
@@ -86,24 +93,52 @@ impl Statement {
             Operation::KeepAlive(_) | Operation::Confirm(_) => return None,
         })
     }
+
+    /// For several claims by one session, or several releases, of the shards of one group. Its rows are those that it has
+    /// written or deleted.
+    pub(super) fn of_shards(calls: &[Call]) -> Self {
+        let item = |call: &Call| match &call.operation {
+            Operation::Claim(slot, by) => claim_json(slot, by),
+            Operation::Release(slot, version) => {
+                json!({"index": slot.index, "uid": &*version.uid.0, "version": version.number.0}).to_string()
+            }
+            other => unreachable!("{other:?} is no write of a shard"),
+        };
+        let items = format!("[{}]", calls.iter().map(item).collect::<Vec<_>>().join(","));
+        match &calls[0].operation {
+            Operation::Claim(slot, by) => claim_shards(&slot.name, by, items),
+            Operation::Release(slot, _) => delete_shards(&slot.name, items),
+            other => unreachable!("{other:?} is no write of a shard"),
+        }
+    }
+}
+
+fn claim(slot: &Slot, by: &Claimant) -> Statement {
+    let is_free = format!("NOT EXISTS (SELECT FROM {TABLE} r WHERE {IS_ROW})");
+    claim_rows(slot_job(slot), "VALUES ($3, $6::jsonb)", &is_free, claim_values(slot, by))
+}
+
+/// They all get the same token.
+fn claim_shards(name: &LockName, by: &Claimant, records: String) -> Statement {
+    let rows = "SELECT $3 || (record ->> 'index'), record FROM jsonb_array_elements($6::jsonb) record";
+    claim_rows(job_prefix(name), rows, "true", vec![records, by.session.to_string(), by.epoch.0.to_string()])
 }
 
 /// The token is the next version of the server row. That row stays locked until the commit, so claims have an order.
 /// No indexed column of it changes. The answer is `false` if there is no such row.
-fn claim(slot: &Slot, by: &Claimant) -> Statement {
+fn claim_rows(job: String, jobs_and_records: &str, condition: &str, values: Vec<String>) -> Statement {
     let is_counter = format!("{IN_ELECTION} AND r.job = '{SERVER_JOB}'");
     let queries = format!(
         "counter AS (UPDATE {TABLE} r SET version = {NEXT_VERSION}, {WRITTEN_HERE} FROM s
-           WHERE {is_counter} AND {IS_SERVER} AND NOT EXISTS (SELECT FROM {TABLE} r WHERE {IS_ROW})
-           RETURNING r.version, s.timeline, s.started),
+           WHERE {is_counter} AND {IS_SERVER} AND {condition} RETURNING r.version, s.timeline, s.started),
          claimed AS (INSERT INTO {TABLE} AS r ({COLUMNS})
-           SELECT {NEW_ROW}, s.version, $6::jsonb, $7, $8::bigint, s.version FROM counter s {IF_MISSING} {RETURNING})"
+           SELECT $1, $2, c.job, gen_random_uuid(), s.timeline, s.started, s.version, c.record, $7, $8::bigint, s.version
+           FROM counter s, ({jobs_and_records}) c (job, record) {IF_MISSING} {RETURNING})"
     );
     let found = format!(
-        "SELECT coalesce((SELECT row FROM claimed),
-           CASE WHEN NOT EXISTS (SELECT FROM {TABLE} r WHERE {is_counter}) THEN 'false'::json END) AS row"
+        "SELECT row FROM claimed UNION ALL SELECT 'false'::json WHERE NOT EXISTS (SELECT FROM {TABLE} r WHERE {is_counter})"
     );
-    Statement::new(LOCKS, slot_job(slot), &found, claim_values(slot, by)).after(&queries)
+    Statement::new(LOCKS, job, &found, values).after(&queries)
 }
 
 fn claim_values(slot: &Slot, by: &Claimant) -> Vec<String> {
@@ -151,19 +186,38 @@ fn delete(part: &'static str, job: String, version: &Version) -> Statement {
     Statement::new(part, job, &delete, vec![version.uid.0.to_string(), version.number.0.to_string()])
 }
 
+/// It finds each row by its key first. With a join, a table without statistics would be read whole.
+/// PostgreSQL does not check the `ctid` of a row that was rewritten meanwhile, so the uid is compared again.
+fn delete_shards(name: &LockName, versions: String) -> Statement {
+    let delete = format!(
+        "DELETE FROM ONLY {TABLE} r WHERE r.ctid = ANY (ARRAY(
+           SELECT own.ctid FROM s, jsonb_to_recordset($6::jsonb) v (index int, uid text, version bigint),
+             LATERAL (SELECT r.ctid FROM ONLY {TABLE} r WHERE {IN_ELECTION} AND r.job = $3 || v.index
+               AND r.uid::text = v.uid AND r.version = v.version LIMIT 1) own
+           WHERE {IS_SERVER} AND {WAITS_BRIEFLY} AND {COMMITS_AT_ONCE}))
+           AND strpos($6, r.uid::text) > 0
+         RETURNING json_build_object('job', r.job, 'holder', coalesce(r.holder, '')) AS row"
+    );
+    Statement::new(LOCKS, job_prefix(name), &delete, vec![versions])
+}
+
 /// A waiter gets only claims that have the mark. One that is released before it can be marked is left out, because no
 /// notification would follow. All waiters lock the rows in the same order.
 fn read(name: &LockName, slots: &Range<u16>, waits: bool) -> Statement {
-    let is_slot = format!("{IN_ELECTION} AND r.job = ANY (ARRAY(SELECT $3 || generate_series($6::int, $7::int - 1)))");
+    // One lookup for each slot. With `= ANY`, a table without statistics compares each of its rows with each slot.
+    let rows = format!(
+        "generate_series($6::int, $7::int - 1) slot,
+         LATERAL (SELECT * FROM {TABLE} r WHERE {IN_ELECTION} AND r.job = $3 || slot LIMIT 1) r"
+    );
     let with = |found: &str| {
         Statement::new(LOCKS, job_prefix(name), found, vec![slots.start.to_string(), slots.end.to_string()])
     };
     if !waits {
-        return with(&format!("SELECT to_json(r) AS row FROM {TABLE} r WHERE {is_slot}"));
+        return with(&format!("SELECT to_json(r) AS row FROM {rows}"));
     }
     with("SELECT to_json(seen) AS row FROM seen WHERE record ? 'wanted' UNION ALL SELECT row FROM marked").after(
         &format!(
-            "seen AS (SELECT * FROM {TABLE} r WHERE {is_slot}),
+            "seen AS (SELECT r.* FROM {rows}),
          marked AS (UPDATE {TABLE} r SET record = r.record || '{{\"wanted\": true}}' FROM s
            WHERE {IN_ELECTION} AND {IS_SERVER} AND {COMMITS_AT_ONCE} AND r.job = ANY (ARRAY(
              SELECT job FROM {TABLE} r
@@ -172,6 +226,16 @@ fn read(name: &LockName, slots: &Range<u16>, waits: bool) -> Statement {
            {RETURNING})"
         ),
     )
+}
+
+/// A group has few of its possible members, so one scan costs less than a lookup for each slot. The range has their rows in
+/// any collation, also in one that sorts numbers by value. It can have others too.
+fn read_members(name: &LockName) -> Statement {
+    let select = format!(
+        "SELECT to_json(r) AS row FROM {TABLE} r WHERE {IN_ELECTION} AND r.job BETWEEN $3 || '0' AND $3 || '9999'
+           AND starts_with(r.job, $3) AND substr(r.job, length($3) + 1) ~ '^[0-9]+$'"
+    );
+    Statement::new(LOCKS, job_prefix(name), &select, Vec::new())
 }
 
 /// Only the keys, because there can be many. Claims that the core has given up can come on top of those that it holds.

@@ -4,13 +4,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, select_all};
+use futures_util::future::{BoxFuture, join_all, select_all};
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use super::claim_rows::{LOCKS, answer, join_payload, read_payload, release_payload};
+use super::claim_rows::{LOCKS, answer, join_payload, read_payload, release_payload, slot_job};
 use super::claim_statements::Statement;
 use super::database::Database;
 use super::link::{IDLE_MAX, Link, Purpose};
@@ -18,10 +18,10 @@ use super::listener::{Listener, channel};
 use super::rows::{ANSWER, IS_DROPPED, SERVER, rest, texts};
 use super::session::{NOTIFICATIONS_MAX, Session};
 use crate::clock;
-use crate::contract::{Claims, ClaimsUser, Releases, StoreError};
+use crate::contract::{Answers, Claims, ClaimsUser, Releases, StoreError, alone};
 use crate::election::Server;
 use crate::input::HumanDuration;
-use crate::locks::{Answer, Call, Failure, Operation, StoreKind, Subject, WatchReport};
+use crate::locks::{Answer, Call, Failure, Operation, Slot, Space, StoreKind, Subject, WatchReport};
 use crate::random::random;
 
 /// How long the notification may delay the answer to a write. Waiters also read without one.
@@ -52,7 +52,8 @@ impl PostgresClaims {
         }
     }
 
-    async fn call_in_pool(&self, call: &Call, limit: Duration) -> Result<Answer, Failure> {
+    /// Returns one answer for each call. Only writes of shards can be several.
+    async fn call_in_pool(&self, calls: &[Call], limit: Duration) -> Result<Vec<Answer>, Failure> {
         let began = clock::now().boot;
         let free = select_all(self.pool.iter().map(|(turn, _)| turn.lock().boxed())).map(|(turn, at, _)| (turn, at));
         let (_turn, at) = timeout(limit, free).await.map_err(|_elapsed| {
@@ -61,7 +62,10 @@ impl PostgresClaims {
         // Calls that have hardly waited get equal limits, so the server need not be told a new one each time.
         let limit = rest(limit, began).min(limit * 19 / 20);
         let link = &self.pool[at].1;
-        let result = self.carry_out(link, call, limit).await;
+        let result = match calls {
+            [call] => self.carry_out(link, call, limit).await.map(|answer| vec![answer]),
+            several => self.write_shards(link, several, limit).await,
+        };
         match result {
             // Its address may lead to the session's server by now.
             Err(Failure::OtherServer) => link.disconnect().await,
@@ -69,6 +73,46 @@ impl PostgresClaims {
             Ok(_) => {}
         }
         result
+    }
+
+    async fn call_together(&self, calls: Vec<Call>, limit: Duration) -> Vec<(Subject, Result<Answer, Failure>)> {
+        let began = clock::now().boot;
+        let result = self.call_in_pool(&calls, limit).await;
+        // An application's transaction may have locked one of the rows. That must not keep the others from moving.
+        let is_early = rest(limit, began) > limit / 2;
+        if result.is_err() && is_early && matches!(calls[0].operation, Operation::Release(..)) {
+            return join_all(calls.into_iter().map(|call| alone(self, call, limit / 2))).await.concat();
+        }
+        let result = |at: usize| result.as_ref().map(|answers| answers[at].clone()).map_err(Failure::clone);
+        calls.into_iter().enumerate().map(|(at, call)| (call.subject, result(at))).collect()
+    }
+
+    async fn write_shards(&self, link: &Link, calls: &[Call], limit: Duration) -> Result<Vec<Answer>, Failure> {
+        let began = clock::now().boot;
+        let (server, found) = run(link, &Statement::of_shards(calls), calls[0].server, limit).await?;
+        if server != calls[0].server || found.first() == Some(&Value::Bool(false)) {
+            return Err(Failure::OtherServer);
+        }
+        let (mut answers, mut payloads) = (Vec::new(), Vec::new());
+        for Call { operation, .. } in calls {
+            let job = shard_of(operation).map(slot_job);
+            answers.push(match (operation, found.iter().find(|row| row["job"].as_str() == job.as_deref())) {
+                (_, None) => Answer::Conflict,
+                (Operation::Release(slot, _), Some(row)) => {
+                    payloads.push(release_payload(row["holder"].as_str().unwrap_or_default(), slot));
+                    Answer::Deleted { was_wanted: false }
+                }
+                (_claim, Some(row)) => answer(operation, server, std::slice::from_ref(row))?,
+            });
+        }
+        self.notify(link, &payloads, rest(limit, began)).await;
+        Ok(answers)
+    }
+
+    async fn notify(&self, link: &Link, payloads: &[String], limit: Duration) {
+        if !payloads.is_empty() {
+            link.notify(&self.channel, payloads, limit.min(NOTIFY_TIMEOUT)).await.ok();
+        }
     }
 
     async fn carry_out(&self, link: &Link, call: &Call, limit: Duration) -> Result<Answer, Failure> {
@@ -103,11 +147,24 @@ impl PostgresClaims {
             }
             _ => {}
         }
-        if let Some(payload) = payload {
-            link.notify(&self.channel, &payload, rest(limit, began).min(NOTIFY_TIMEOUT)).await.ok();
-        }
+        self.notify(link, payload.as_slice(), rest(limit, began)).await;
         answer(operation, server, &found)
     }
+}
+
+/// The shard that an operation claims or releases.
+fn shard_of(operation: &Operation) -> Option<&Slot> {
+    let (Operation::Claim(slot, _) | Operation::Release(slot, _)) = operation else { return None };
+    (slot.name.space() == Space::Shards).then_some(slot)
+}
+
+/// Whether two calls can share [a statement](Statement::of_shards).
+fn are_alike(one: &Call, other: &Call) -> bool {
+    let key = |call: &Call| {
+        let session = if let Operation::Claim(_, by) = &call.operation { Some(by.session) } else { None };
+        Some((shard_of(&call.operation)?.name.clone(), session, call.server))
+    };
+    key(one).is_some_and(|its| Some(its) == key(other))
 }
 
 /// Returns the server that has answered, and the rows. Only `server` carries out a write.
@@ -151,13 +208,29 @@ impl Claims for PostgresClaims {
     fn call(&self, call: Call, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
         Box::pin(async move {
             if self.uses_pool && call.subject != Subject::Session {
-                return self.call_in_pool(&call, timeout).await;
+                return Ok(self.call_in_pool(&[call], timeout).await?.swap_remove(0));
             }
             for (at, (_, link)) in self.pool.iter().enumerate() {
                 link.close_if_idle(if at == 0 { IDLE_MAX } else { EXTRA_IDLE_MAX });
             }
             self.carry_out(&self.session, &call, timeout).await
         })
+    }
+
+    fn call_all(&self, mut calls: Vec<Call>, timeout: Duration) -> Vec<Answers<'_>> {
+        let mut requests = Vec::new();
+        while !calls.is_empty() {
+            let first = calls.remove(0);
+            let others = calls.extract_if(.., |call| are_alike(&first, call));
+            let mut together: Vec<_> = others.take(StoreKind::Postgres.shards_per_write() - 1).collect();
+            requests.push(if together.is_empty() {
+                alone(self, first, timeout)
+            } else {
+                together.insert(0, first);
+                self.call_together(together, timeout).boxed()
+            });
+        }
+        requests
     }
 
     fn watch(&self) -> Releases<'_> {

@@ -67,7 +67,7 @@ impl Failure {
         };
         if fix.is_empty() && says("server_login_retry") {
             return Self::passing(format!(
-                "{text}; set PgBouncer's server_login_retry to 1, or it can outlast a lease"
+                "{text}; if this lasts, set PgBouncer's server_login_retry to 1, or it can outlast a lease"
             ));
         }
         // The classes of unsupported features, wrong data, constraints and wrong statements.

@@ -39,8 +39,8 @@ pub(super) enum Purpose {
 #[derive(Clone, Copy)]
 enum Request<'a> {
     Run(&'a str, Values<'a>),
-    /// A channel and a payload.
-    Notify(&'a str, &'a str),
+    /// A channel and payloads.
+    Notify(&'a str, &'a [String]),
 }
 
 pub(super) struct Link {
@@ -82,8 +82,8 @@ impl Link {
         self.call(Request::Run(sql, values), limit).await
     }
 
-    pub(super) async fn notify(&self, channel: &str, payload: &str, limit: Duration) -> Result<(), Failure> {
-        self.call::<Row>(Request::Notify(channel, payload), limit).await.map(drop)
+    pub(super) async fn notify(&self, channel: &str, payloads: &[String], limit: Duration) -> Result<(), Failure> {
+        self.call::<Row>(Request::Notify(channel, payloads), limit).await.map(drop)
     }
 
     /// Closes the connection if no call has used it for so long.
@@ -121,7 +121,9 @@ impl Link {
             let Connected { session, table } = &mut connected;
             let rows = match request {
                 Request::Run(sql, values) => session.run(&sql.replace(TABLE, table), values, limit).await,
-                Request::Notify(channel, payload) => session.notify(channel, payload, limit).await.map(|()| Vec::new()),
+                Request::Notify(channel, payloads) => {
+                    session.notify(channel, payloads, limit).await.map(|()| Vec::new())
+                }
             };
             let result = rows.and_then(|rows| {
                 rows.iter().map(|row| Answer::parse(row)?.ok_or_else(|| Failure::passing(NOT_PRIMARY))).collect()

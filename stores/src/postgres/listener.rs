@@ -50,7 +50,7 @@ impl Listener {
         let mut session = link.second_session().await?;
         let test = &self.test_channel;
         session.execute(&format!("LISTEN {test}")).await?;
-        link.notify(test, "", TEST_TIMEOUT).await?;
+        link.notify(test, &[String::new()], TEST_TIMEOUT).await?;
         // It is counted first, because the core may drop a silent watch during the wait.
         *self.failed_tests() = Some((failed.saturating_add(1), now));
         let result = timeout(TEST_TIMEOUT, session.notified()).await;

@@ -200,7 +200,7 @@ impl Rows {
             }
         } else if let Some(channel) = &self.channel {
             // The write has succeeded. Standbys read the row when a renewal is missing.
-            self.link.notify(channel, "", rest(limit, began)).await.ok();
+            self.link.notify(channel, &[String::new()], rest(limit, began)).await.ok();
         }
         Ok(written)
     }

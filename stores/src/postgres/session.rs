@@ -265,12 +265,11 @@ impl Session {
 
     /// A transaction that notifies holds a lock of the whole cluster until its commit is answered. So this one writes
     /// nothing, and waits for no replica server.
-    pub(super) async fn notify(&mut self, channel: &str, payload: &str, limit: Duration) -> Result<(), Failure> {
-        let (wait, payload) = (millis(limit) / 2, literal(&self.encoding.encode(payload)));
-        self.execute(&format!(
-            "SET LOCAL lock_timeout = {wait}; SET LOCAL synchronous_commit = off; NOTIFY {channel}, {payload}"
-        ))
-        .await
+    pub(super) async fn notify(&mut self, channel: &str, payloads: &[String], limit: Duration) -> Result<(), Failure> {
+        let settings = format!("SET LOCAL lock_timeout = {}; SET LOCAL synchronous_commit = off", millis(limit) / 2);
+        let notify = |payload: &String| format!("NOTIFY {channel}, {}", literal(&self.encoding.encode(payload)));
+        let statements: Vec<_> = std::iter::once(settings).chain(payloads.iter().map(notify)).collect();
+        self.execute(&statements.join("; ")).await
     }
 
     /// Runs statements without parameters. They are one transaction.

@@ -1,6 +1,8 @@
 //! `/shards` in the whole program, with a file as the store.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
@@ -111,6 +113,34 @@ fn one_shard_serves_many_members_and_another_of_waits_until_all_have_left() -> R
         ensure!(began.elapsed() < WAIT_TIMEOUT, "the old value stays");
     }
     Member::join(&second, "new", 2)?.wait_for(2)
+}
+
+#[test]
+fn two_processes_with_one_owner_id_are_told_so() -> Result<()> {
+    let store = LockStore::file()?;
+    let sidecar = start(&store, "first", &LONG)?;
+    let mut member = Member::join(&sidecar, "twin", 2)?;
+    member.wait_for(2)?;
+    let (path, began) = (format!("/shards/{}&wait=2s&seen={}", member.query, member.version), Instant::now());
+    let is_over = AtomicBool::new(false);
+    let process = || {
+        while !is_over.load(Relaxed) {
+            let answer = sidecar.request("POST", &path, &[])?;
+            ensure!(began.elapsed() < WAIT_TIMEOUT, "both go on with all shards");
+            if answer.status != 200 {
+                is_over.store(true, Relaxed);
+                ensure!(answer.status == 403 && answer.text().contains("several processes"), "{}", answer.text());
+            }
+        }
+        Ok(())
+    };
+    std::thread::scope(|scope| [scope.spawn(process), scope.spawn(process)].map(|it| it.join().expect("no panic")))
+        .into_iter()
+        .collect::<Result<()>>()?;
+    sidecar.wait_for_log("several processes", WAIT_TIMEOUT)?;
+    member.ask("")?;
+    assert_eq!(member.shards.len(), 2);
+    Ok(())
 }
 
 #[test]

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bellwether_core::election::{ClockReading, Instant, WallTime};
 use bellwether_core::locks::{
-    LockEffect, LockEvent, LockSettings, Locks, Operation, REPLY_TIMEOUT, Reply, ShardReply, ShardWish, StoreKind,
-    Subject, Ticket, Wish,
+    LockEffect, LockEvent, LockSettings, Locks, Operation, REPLY_TIMEOUT, Reply, ShardReply, ShardWish, Space,
+    StoreKind, Subject, Ticket, Wish,
 };
 
 use crate::{Promise, Verdict, Violation};
@@ -102,7 +102,9 @@ impl Process {
                 LockEffect::Watch | LockEffect::Unwatch | LockEffect::Tell(_) => {}
             }
         }
-        let about_names = self.calls.iter().filter(|subject| matches!(subject, Subject::Name(_))).count();
+        let names = self.calls.iter().filter_map(|it| if let Subject::Name(slot) = it { Some(slot) } else { None });
+        let (shards, others): (Vec<_>, Vec<_>) = names.partition(|slot| slot.name.space() == Space::Shards);
+        let about_names = others.len() + shards.len().div_ceil(self.kind.shards_per_write());
         Promise::FewCalls.unless(about_names <= self.kind.calls_max(), || format!("{:?}", self.calls))?;
         let wake = self.locks.poll_timeout();
         let missed = self.requests.iter().find(|(_, (_, due))| wake.is_none_or(|at| at > reading.boot.max(*due)));

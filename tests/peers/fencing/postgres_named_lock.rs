@@ -8,8 +8,10 @@ use bellwether::records::Version;
 use bellwether::stores::contract::{Claims, ClaimsUser};
 use bellwether::stores::settings::parse_store;
 use bellwether_core::locks::{
-    Answer, Call, Claim, Claimant, Failure, LockName, Operation, Purpose, ServerRecord, SessionId, Slot, Subject,
+    Answer, Call, Claim, Claimant, Failure, GroupName, LockName, Operation, Purpose, ServerRecord, SessionId, Slot,
+    Subject,
 };
+use futures_util::future::join_all;
 use support::postgres::{DATABASE, PASSWORD, Postgres};
 
 use super::fencing;
@@ -63,6 +65,34 @@ impl Locks {
             other => bail!("{name}: {other:?}"),
         }
     }
+}
+
+#[tokio::test]
+async fn an_open_write_delays_only_its_own_shard() -> Result<()> {
+    let (postgres, document) = (server()?, fencing()?);
+    let locks = Locks::open(&postgres).await?;
+    postgres.sql(&[document.example("pg-table")?, document.example("pg-lock-rights")?].concat())?;
+    let (shards, mut releases) = (GroupName::parse("g").expect("it is valid").shards(), Vec::new());
+    for slot in (0..3).map(|index| shards.slot(index)) {
+        let by = Claimant { purpose: Purpose::Shard { member: 0 }, ..claimant() };
+        let Ok(Answer::Claimed(version, _)) = locks.call(Operation::Claim(slot.clone(), by)).await else {
+            bail!("{slot:?} is taken")
+        };
+        let (subject, operation) = (Subject::Name(slot.clone()), Operation::Release(slot, version));
+        releases.push(Call { subject, server: locks.server, operation });
+    }
+    let term = postgres.sql("SELECT term FROM bellwether WHERE job = 'g/shard-1'")?;
+    let sql = paused_in_the_middle(document.example("pg-named-write")?).replace(":'name' || '/0'", "'g/shard-1'");
+    let psql = format!("exec psql -X -v ON_ERROR_STOP=1 -v epoch=0 -v term={term} -v total=1 -f sql");
+    let mut open =
+        Script::start(&psql, &[("sql", &format!("{NO_TIME_LIMIT}{sql}"))], &application(&postgres, DATABASE))?;
+    open.wait_until_paused()?;
+
+    let results = join_all(locks.claims.call_all(releases, WAIT_TIMEOUT)).await.concat();
+    assert!(results.iter().map(|(_, result)| result.is_ok()).eq([true, false, true]), "{results:?}");
+    assert_eq!(postgres.sql("SELECT job FROM bellwether WHERE job LIKE 'g/%'")?, "g/shard-1");
+    assert_eq!(open.resume()?.code, Some(0));
+    Ok(())
 }
 
 #[tokio::test]

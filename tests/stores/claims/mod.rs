@@ -93,13 +93,17 @@ impl Client {
         }
     }
 
-    async fn try_claim(&self, slot: &Slot) -> Result<Option<Stored<Claim>>> {
+    fn claimant(&self, slot: &Slot) -> Claimant {
         let purpose = match slot.name.space() {
             Space::Locks => Purpose::Lock,
             Space::Members => Purpose::Member { of: 256 },
             Space::Shards => Purpose::Shard { member: 5 },
         };
-        let by = Claimant { purpose, ..self.by.clone() };
+        Claimant { purpose, ..self.by.clone() }
+    }
+
+    async fn try_claim(&self, slot: &Slot) -> Result<Option<Stored<Claim>>> {
+        let by = self.claimant(slot);
         match self.call(Operation::Claim(slot.clone(), by.clone())).await? {
             Answer::Claimed(version, token) => Ok(Some(Stored { version, content: Claim { by, token } })),
             Answer::Conflict => Ok(None),
@@ -140,7 +144,12 @@ pub async fn check_model(store: Arc<dyn Claims>, of_other_election: Arc<dyn Clai
 async fn check_clients(a: Client, b: Client, of_other_election: Client) -> Result<()> {
     a_slot_has_one_claim_and_its_terms_grow(&a, &b).await?;
     one_of_many_claims_wins(&a, &b).await?;
-    calls_that_are_sent_together_have_their_own_answers(&a, &b).await?;
+    let (kind, group) = (a.claims.kind(), GroupName::parse("it's \\ é").expect("it is valid"));
+    let locks = (0..kind.calls_max()).map(|at| slot(&format!("together-{at:02}"), 0));
+    let shards = (0..).take(kind.calls_max() * kind.shards_per_write()).map(|index| group.shards().slot(index));
+    for slots in [locks.collect::<Vec<_>>(), shards.collect()] {
+        calls_that_are_sent_together_have_their_own_answers(&a, &b, &slots).await?;
+    }
     releases_are_reported(&a, &b).await?;
     names_stay_distinct(&a, &b, &of_other_election).await?;
     members_and_shards_are_no_locks_and_are_always_reported(&a, &b).await?;
@@ -172,8 +181,7 @@ async fn a_slot_has_one_claim_and_its_terms_grow(a: &Client, b: &Client) -> Resu
     Ok(())
 }
 
-async fn calls_that_are_sent_together_have_their_own_answers(a: &Client, b: &Client) -> Result<()> {
-    let slots: Vec<_> = (0..a.claims.kind().calls_max()).map(|at| slot(&format!("together-{at:02}"), 0)).collect();
+async fn calls_that_are_sent_together_have_their_own_answers(a: &Client, b: &Client, slots: &[Slot]) -> Result<()> {
     let together = async |operation: &dyn Fn(usize, Slot) -> Operation| {
         let call = |(at, slot): (_, &Slot)| Call {
             subject: Subject::Name(slot.clone()),
@@ -187,15 +195,19 @@ async fn calls_that_are_sent_together_have_their_own_answers(a: &Client, b: &Cli
     };
     let of_b = b.claim(&slots[1]).await?;
     let mut versions = Vec::new();
-    for (slot, answer) in slots.iter().zip(together(&|_, slot| Operation::Claim(slot, a.by.clone())).await?) {
-        let [(_, stored)] = &b.read(&slot.name, 1).await?[..] else { bail!("{slot:?} is free") };
+    let by = a.claimant(&slots[0]);
+    for (slot, answer) in slots.iter().zip(together(&|_, slot| Operation::Claim(slot, by.clone())).await?) {
+        let read = Operation::Read { name: slot.name.clone(), slots: slot.index..slot.index + 1, waits: false };
+        let [(_, stored)] = &b.claims(read).await?[..] else { bail!("{slot:?} is free") };
         let claimed = Answer::Claimed(stored.version.clone(), stored.content.token);
         ensure!(answer == if *stored == of_b { Answer::Conflict } else { claimed }, "{slot:?}: {answer:?}");
         versions.push(stored.version.clone());
     }
     ensure!(b.release(&slots[1], &of_b).await?);
+    let newer = b.claim(&slots[1]).await?;
     let released = together(&|at, slot| Operation::Release(slot, versions[at].clone())).await?;
     ensure!(released.iter().map(|it| *it == Answer::Conflict).eq((0..slots.len()).map(|at| at == 1)), "{released:?}");
+    ensure!(b.release(&slots[1], &newer).await?);
     ensure!(b.claims(Operation::ListClaims(Vec::new())).await?.is_empty());
     Ok(())
 }
@@ -280,7 +292,7 @@ async fn members_and_shards_are_no_locks_and_are_always_reported(a: &Client, b: 
     let read = async |name, slots| b.claims(Operation::Read { name, slots, waits: false }).await;
     ensure!(read(group.members(), 0..SLOTS_MAX).await?.is_empty() && read(group.shards(), 0..1).await?.is_empty());
     let last = a.claims.kind().shards_max() - 1;
-    let slots = [slot("g/é 1", 7), group.members().slot(7), group.shards().slot(7), group.shards().slot(last)];
+    let slots = [slot("g/é 1/member-1", 7), group.members().slot(7), group.shards().slot(7), group.shards().slot(last)];
     let mut claims = Vec::new();
     for slot in &slots {
         claims.push((slot.clone(), a.claim(slot).await?));

@@ -7,7 +7,7 @@ use super::{HeldRecord, Hold, Name, SlotState};
 use crate::election::{ClockReading, Instant, Revision};
 use crate::locks::calls::{Answer, Claim, Claimant, Failure, Operation, Purpose, Subject};
 use crate::locks::context::Context;
-use crate::locks::ids::{SessionId, Slot};
+use crate::locks::ids::{SessionId, Slot, Space};
 use crate::locks::messages::{LockNotice, Reply};
 use crate::records::Stored;
 
@@ -108,15 +108,21 @@ impl Name {
             },
         };
         self.call = Some(OpenCall { step, session });
-        cx.schedule.open_calls += 1;
+        cx.schedule.load += self.load(step, cx);
         cx.send(Subject::Name(self.key.clone()), operation);
     }
 
+    fn load(&self, step: Step, cx: &Context) -> usize {
+        let is_write = matches!(step, Step::Claim { .. } | Step::Release(_));
+        if is_write && self.key.name.space() == Space::Shards { 1 } else { cx.settings.kind.shards_per_write() }
+    }
+
     pub(in crate::locks) fn on_result(&mut self, now: ClockReading, cx: &mut Context, result: Result<Answer, Failure>) {
-        let Some(OpenCall { step, session }) = self.call.take().filter(|call| Some(call.session) == cx.session.id())
-        else {
+        let OpenCall { step, session } = self.call.take().expect("a name stays while its call is open");
+        cx.schedule.load -= self.load(step, cx);
+        if Some(session) != cx.session.id() {
             return;
-        };
+        }
         match (step, result) {
             (Step::Read { slots, sent }, Ok(Answer::Claims(found))) => {
                 self.last_read = Some(sent);

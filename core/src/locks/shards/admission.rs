@@ -35,6 +35,10 @@ pub(super) struct Membership {
 }
 
 impl Admission {
+    pub(super) const fn is_joining(self) -> bool {
+        !matches!(self, Self::Delayed(_) | Self::Admitted(_))
+    }
+
     /// The slot that it has or claims.
     pub(super) const fn index(self) -> Option<u16> {
         match self {
@@ -98,6 +102,7 @@ impl Group {
                 Admission::Delayed(_) | Admission::New | Admission::Checking(_) => match (other_of, free.next()) {
                     (Some(of), _) => Err(ShardReply::OtherOf(of)),
                     (None, Some(index)) => {
+                        member.freed.clear();
                         turn.claim(&self.name.members().slot(index), Purpose::Member { of: member.of });
                         Ok(Admission::Claiming(index))
                     }

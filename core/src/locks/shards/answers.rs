@@ -7,15 +7,17 @@ use super::member::Member;
 use super::reply;
 use crate::election::Instant;
 use crate::locks::ids::Ticket;
-use crate::locks::messages::{Doubt, REPLY_TIMEOUT};
+use crate::locks::messages::{Doubt, LockNotice, REPLY_TIMEOUT};
 use crate::locks::names::Turn;
-use crate::locks::shard_messages::{ListVersion, ListWish, ShardList, ShardReply};
+use crate::locks::shard_messages::{ListVersion, ListWish, SHARED_OWNER, ShardList, ShardReply};
 use crate::protections::Protection;
 
 /// New shards arrive one by one, and each answer lists all. So an answer waits this long for the rest of them.
 const GATHER: Duration = Duration::from_millis(100);
 /// The first answer waits longer. It is all that a person sees who tries one request.
 const GATHER_FIRST: Duration = Duration::from_secs(1);
+/// A late request can meet another one. So many in a row come from several processes, which wake each other without end.
+const OVERLAPS_MAX: u8 = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Answers {
@@ -23,6 +25,8 @@ pub(super) struct Answers {
     version: Option<u64>,
     pub(super) news: News,
     waiting: Option<Waiting>,
+    /// How many requests in a row have arrived while another one waited.
+    overlaps: u8,
     /// When half of the last answer's validity has passed.
     half_at: Instant,
     /// When the last valid answer ends.
@@ -56,6 +60,7 @@ impl Answers {
             version: None,
             news: News::Nothing,
             waiting: None,
+            overlaps: 0,
             half_at: now,
             promised_until: now,
             kept_until: now,
@@ -103,6 +108,11 @@ impl Answers {
 impl Member {
     pub(super) fn on_request(&mut self, turn: &mut Turn<'_>, versions: &mut u64, ticket: Ticket, wish: ListWish) {
         let now = turn.now.boot;
+        self.answers.overlaps = self.answers.waiting.map_or(0, |_| self.answers.overlaps.saturating_add(1));
+        if self.answers.overlaps >= OVERLAPS_MAX {
+            turn.cx.tell(LockNotice::OwnerShared(self.group.clone()));
+            return reply(turn, ticket, ShardReply::Refused(SHARED_OWNER.into()));
+        }
         let number = |version: ListVersion| (version.process == turn.cx.settings.seed).then_some(version.number);
         let (seen, stopped) = (wish.seen.and_then(number), wish.stopped.and_then(number));
         if let Some(stopped) = stopped.filter(|stopped| Some(*stopped) <= self.answers.version) {

@@ -122,12 +122,16 @@ impl Group {
         }
     }
 
-    /// The watch has reported that another session, or an unknown one, has released a slot.
+    /// The watch has reported the release of a shard, or of a membership that is not known to be of this session.
     pub(super) fn on_released(&mut self, turn: &mut Turn<'_>, slot: &Slot) {
         if slot.name.space() == Space::Members {
             return self.reads.members_by(turn.now.boot);
         }
         self.reads.on_shard_released(slot.index);
+        self.reads.on_progress(turn.now.boot);
+        for member in self.members.values_mut().filter(|member| member.admission.is_joining()) {
+            member.freed.insert(slot.index);
+        }
         self.on_free(turn, slot.index);
         self.reads.table_by(turn.now.boot.after(turn.cx.settings.timings.keepalive_interval()));
     }
@@ -143,6 +147,7 @@ impl Group {
         // The same claim would be refused again, so that is left to the next regular read.
         let pause = refusal.as_ref().map(|_| turn.cx.settings.timings.keepalive_interval());
         let at = turn.now.boot.after(pause.unwrap_or_default());
+        self.reads.on_progress(turn.now.boot);
         for member in self.members.values_mut() {
             if slot.name.space() == Space::Members {
                 if member.on_membership_news(turn, slot.index) {
@@ -180,7 +185,7 @@ impl Group {
         if is_running && self.has_members() && turn.cx.session.id().is_some() {
             turn.cx.effects.extend(turn.cx.watch.need(now));
         }
-        let read_at = self.read(turn);
+        let read_at = [self.check_progress(turn), self.read(turn)].into_iter().flatten();
         let of_members = self.members.values().flat_map(|member| {
             let leaving = member.leaving.iter().map(|leaving| leaving.until);
             leaving.chain(member.answer_at(turn, is_planned)).chain(member.answers.silent_at())
@@ -191,7 +196,7 @@ impl Group {
 
     fn end(&mut self, turn: &mut Turn<'_>, member: Member) {
         self.restarts.on_ended(turn.now.boot, member.answers.life());
-        // The watch does not report the own releases.
+        // The release of an own membership is not reported.
         self.reads.members_by(turn.now.boot);
         for index in member.end(turn) {
             self.on_free(turn, index);

@@ -23,6 +23,8 @@ pub(super) struct Member {
     pub(super) claiming: BTreeSet<u16>,
     /// It claims these when their owners have released them.
     pub(super) awaited: BTreeSet<u16>,
+    /// The shards that were released while it joined. Others can learn of it sooner than it is admitted.
+    pub(super) freed: BTreeSet<u16>,
     /// Oldest first.
     pub(super) leaving: Vec<Leaving>,
     pub(super) answers: Answers,
@@ -55,6 +57,7 @@ impl Member {
             shards: BTreeMap::new(),
             claiming: BTreeSet::new(),
             awaited: BTreeSet::new(),
+            freed: BTreeSet::new(),
             leaving: Vec::new(),
             answers: Answers::new(now),
         }
@@ -75,11 +78,20 @@ impl Member {
     pub(super) fn on_free(&mut self, turn: &mut Turn<'_>, index: u16) {
         let slot = self.group.shards().slot(index);
         if let Admission::Admitted(membership) = self.admission
+            && self.shards.len() + self.claiming.len() < self.quota
             && turn.progress(&slot) == Progress::Nothing
             && self.awaited.remove(&index)
         {
             self.claiming.insert(index);
             turn.claim(&slot, Purpose::Shard { member: membership.index });
+        }
+    }
+
+    /// Claims each shard that is released, until it has enough.
+    pub(super) fn await_any(&mut self, turn: &mut Turn<'_>) {
+        self.awaited = (0..self.of).collect();
+        for index in std::mem::take(&mut self.freed) {
+            self.on_free(turn, index);
         }
     }
 

@@ -11,6 +11,7 @@
 mod admission;
 mod answers;
 mod balance;
+mod forecast;
 mod group;
 mod member;
 mod plan;

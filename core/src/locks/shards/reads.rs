@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::forecast::Forecast;
 use super::group::Group;
 use crate::election::Instant;
 use crate::locks::calls::{Answer, Claim, Failure, LISTED_MAX, Operation, SessionRecord, Subject};
@@ -23,6 +24,9 @@ pub(super) struct Reads {
     table_at: Instant,
     /// After a failure the next round goes on with it, so a slow store still makes progress.
     table: Option<Table>,
+    pub(super) forecast: Option<Forecast>,
+    /// While members claim without a read of the shards: when a shard was last released or claimed.
+    pub(super) progress_at: Option<Instant>,
     pause_until: Instant,
     /// After the last failure. It doubles until a round succeeds, because reads that time out still load the store.
     pause: Duration,
@@ -62,6 +66,8 @@ impl Reads {
             members_at: at,
             table_at: at,
             table: None,
+            forecast: None,
+            progress_at: None,
             pause_until: at,
             pause: Duration::ZERO,
             heard: None,
@@ -92,15 +98,27 @@ impl Reads {
         self.table_at <= now || self.table.is_some()
     }
 
+    /// Puts off the read of the shards.
+    pub(super) fn wait_for_releases(&mut self, now: Instant, at_most: Duration) {
+        (self.table_at, self.progress_at) = (now.after(at_most), Some(now));
+    }
+
+    pub(super) fn on_progress(&mut self, now: Instant) {
+        self.progress_at = self.progress_at.and(Some(now));
+    }
+
     pub(super) fn on_shard_released(&mut self, index: u16) {
+        if let Some(forecast) = &mut self.forecast {
+            forecast.on_released(index);
+        }
         if let Some(table) = &mut self.table {
             table.released.insert(index);
         }
     }
 
     /// Goes on to the shards if they are due, or ends the round.
-    fn after_sessions(&mut self, now: Instant, of: u16) {
-        if self.table.is_none() && self.table_at <= now {
+    fn after_sessions(&mut self, now: Instant, of: u16, is_joining: bool) {
+        if self.table.is_none() && self.table_at <= now && !is_joining {
             self.table_at = now.after(TABLE_INTERVAL);
             self.table = Some(Table { of, next: 0, claims: BTreeMap::new(), released: BTreeSet::new() });
         }
@@ -124,15 +142,36 @@ impl Reads {
 }
 
 impl Group {
+    /// Until a member is admitted, a read of the shards would only delay it.
+    fn is_joining(&self) -> bool {
+        self.has_members() && self.members.values().all(|member| member.admission.is_joining())
+    }
+
+    /// Asks for a read if a member has waited in vain without one. Otherwise returns when it will.
+    pub(super) fn check_progress(&mut self, turn: &Turn<'_>) -> Option<Instant> {
+        let at = self.reads.progress_at?.after(turn.cx.settings.kind.poll_interval());
+        let lacks_shards = self.members.values().any(|member| member.shards.len() < member.quota);
+        if lacks_shards && turn.now.boot < at {
+            return Some(at);
+        }
+        if lacks_shards {
+            self.reads.table_by(at);
+        }
+        self.reads.progress_at = None;
+        None
+    }
+
     /// Sends the next read if it is due. Otherwise returns when it will be.
     pub(super) fn read(&mut self, turn: &mut Turn<'_>) -> Option<Instant> {
+        let is_joining = self.is_joining();
         let (now, cx, reads) = (turn.now.boot, &mut *turn.cx, &mut self.reads);
         // Until a new server allows claims, members may still write their records again.
         let may_read = reads.call.is_none() && cx.is_running() && cx.session.server.allows_claims();
         let me = cx.session.valid(turn.now).filter(|_| may_read)?;
         let operation = match (reads.step, &reads.table) {
             (Step::Members, _) => {
-                let at = reads.members_at.min(reads.table_at).max(reads.pause_until);
+                let due = if is_joining { reads.members_at } else { reads.members_at.min(reads.table_at) };
+                let at = due.max(reads.pause_until);
                 if now < at {
                     return Some(at);
                 }
@@ -160,14 +199,14 @@ impl Group {
             (Step::Members, Ok(Answer::Claims(members))) => {
                 self.on_members(turn, me, members);
                 if self.reads.sessions.values().all(|has_ended| *has_ended) {
-                    self.reads.after_sessions(now, self.of);
+                    self.reads.after_sessions(now, self.of, self.is_joining());
                 } else {
                     self.reads.step = Step::Sessions;
                 }
             }
             (Step::Sessions, Ok(Answer::Sessions(listed))) => {
                 self.on_sessions(turn, listed);
-                self.reads.after_sessions(now, self.of);
+                self.reads.after_sessions(now, self.of, self.is_joining());
             }
             (Step::Table, Ok(Answer::Claims(claims))) => {
                 if let Some(table) = self.reads.on_page(turn.cx.settings.kind.shards_per_read(), claims) {

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 
+use self::names::Claimed;
 use self::record_folders::{Fault, RecordFolders};
 use self::releases::Wanted;
 use super::folder::{Folder, FolderFault};
@@ -27,7 +28,7 @@ use super::watch::Watcher;
 use crate::contract::{Claims, ClaimsUser, Releases};
 use crate::formats::claim::Unreadable;
 use crate::input::HumanDuration;
-use crate::locks::{Answer, Call, Failure, LISTED_MAX, Operation, Space, StoreKind, Subject, WatchReport};
+use crate::locks::{Answer, Call, Failure, Operation, Space, StoreKind, Subject, WatchReport};
 use crate::random::random;
 
 pub(super) struct FileClaims {
@@ -48,8 +49,14 @@ impl std::fmt::Debug for FileClaims {
 impl FileClaims {
     pub(super) fn new(location: Arc<Location>, user: ClaimsUser) -> Self {
         let watcher = Watcher::of(Arc::clone(&location), watched_folder, releases::EVENTS);
-        let files =
-            ClaimFiles { location, user, process: random(), sign_of_life: OnceLock::new(), in_use: Mutex::default() };
+        let files = ClaimFiles {
+            location,
+            user,
+            process: random(),
+            sign_of_life: OnceLock::new(),
+            in_use: Mutex::default(),
+            claimed: Claimed::default(),
+        };
         Self {
             files: Arc::new(files),
             for_session: Threads::new(),
@@ -76,6 +83,10 @@ impl Claims for FileClaims {
             && (*waits || name.space() != Space::Locks)
         {
             self.wanted.add(name);
+            // A new member waits for shards before it has read them.
+            if let Some(group) = name.group() {
+                self.wanted.add(&group.shards());
+            }
         }
         let files = Arc::clone(&self.files);
         let unavailable = |why: &str| Failure::Unavailable(FolderFault::new(&self.files.location.path, why).0.into());
@@ -113,6 +124,7 @@ struct ClaimFiles {
     sign_of_life: OnceLock<File>,
     /// The lock folder of the last session. systemd-tmpfiles does not clean a folder on which a process holds a `flock`.
     in_use: Mutex<Option<File>>,
+    claimed: Claimed,
 }
 
 impl ClaimFiles {
@@ -132,19 +144,17 @@ impl ClaimFiles {
         let Some(records) = folder.map(RecordFolders) else { return Ok(without_folder(operation)) };
         let (reader, records) = (Reader { records: &records, tidies }, &records);
         match operation {
-            Operation::Claim(slot, by) => names::claim(records, slot, by),
+            Operation::Claim(slot, by) => {
+                let answer = names::claim(records, slot, by);
+                // Only now, or a list could forget the slot before its record exists.
+                self.claimed.extend([slot.clone()]);
+                answer
+            }
             Operation::Release(slot, version) => names::release(records, slot, version),
             Operation::Read { name, slots, .. } => reader.read(name, slots.clone()),
-            Operation::ListOwn(id) => {
-                let own = reader.list_claims(|by| by.session == *id, usize::MAX)?;
-                Ok(Answer::Slots(own.into_iter().map(|(slot, _)| slot).collect()))
-            }
-            Operation::ListClaims(except) => {
-                reader.list_claims(|by| !except.contains(&by.session), LISTED_MAX).map(Answer::Claims)
-            }
-            Operation::ListSpace(space) => {
-                reader.list_claims(|by| by.purpose.space() == *space, LISTED_MAX).map(Answer::Claims)
-            }
+            Operation::ListOwn(id) => reader.list_own(*id, &self.claimed),
+            Operation::ListClaims(except) => reader.list_claims(|by| !except.contains(&by.session)).map(Answer::Claims),
+            Operation::ListSpace(space) => reader.list_claims(|by| by.purpose.space() == *space).map(Answer::Claims),
             Operation::OpenSession(id, record) => {
                 self.show_use(parent.0, &records.0)?;
                 sessions::open(records, self.process, *id, record)

@@ -1,6 +1,8 @@
 //! The calls about claims.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::{Mutex, PoisonError};
 
 use super::entries::{self, COUNTER, version_in};
 use super::record_folders::{Fault, RecordFolders, TRIES_MAX};
@@ -9,7 +11,7 @@ use crate::clock;
 use crate::election::{Epoch, Identity, Revision, WallTime};
 use crate::file::record::is_blank;
 use crate::formats::claim::{Unreadable, claim_json, name_hash, read_claim};
-use crate::locks::{Answer, Claim, Claimant, LockName, Purpose, SessionId, Slot};
+use crate::locks::{Answer, Claim, Claimant, LISTED_MAX, LockName, Purpose, SessionId, Slot, Space};
 use crate::random::random;
 use crate::records::{Stored, Version};
 
@@ -20,6 +22,21 @@ const NO_SESSION: SessionId = SessionId(0);
 
 /// A blank file has no content.
 type ClaimFile = Stored<Option<(Slot, Claimant)>>;
+
+/// The slots that this process may have. Without them, each process would read the claims of all others again and again.
+/// A list of the own claims forgets those that it does not find.
+#[derive(Default)]
+pub(super) struct Claimed(Mutex<BTreeSet<Slot>>);
+
+impl Claimed {
+    pub(super) fn extend(&self, slots: impl IntoIterator<Item = Slot>) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).extend(slots);
+    }
+
+    fn take(&self) -> BTreeSet<Slot> {
+        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
 
 /// The token is drawn while the slot is taken. So it is above those of earlier claims, however long a step takes.
 pub(super) fn claim(records: &RecordFolders<'_>, slot: &Slot, by: &Claimant) -> Result<Answer, Fault> {
@@ -76,7 +93,16 @@ impl Reader<'_> {
     pub(super) fn read(&self, name: &LockName, slots: Range<u16>) -> Result<Answer, Fault> {
         let mut claims = Vec::new();
         let hash = name_hash(name);
-        for slot in slots.map(|index| name.slot(index)) {
+        let mut indexes: Vec<_> = slots.clone().collect();
+        // A group has few of its possible members, so one list costs less than a look at each slot.
+        if name.space() == Space::Members && slots.len() > 1 {
+            let index_in =
+                |entry: &str| entries::claim_in(entry).filter(|(its, _)| *its == hash).map(|(_, index)| index);
+            let listed = self.records.0.list(|entry| index_in(entry).is_some())?;
+            let listed: BTreeSet<_> = listed.iter().filter_map(|entry| index_in(entry)).collect();
+            indexes.retain(|index| listed.contains(index));
+        }
+        for slot in indexes.into_iter().map(|index| name.slot(index)) {
             if let Some(found) = self.read_claim(&entries::of_hash(&hash, slot.index))? {
                 let by = found.content.map_or_else(nobody, |(_, by)| by);
                 claims.push((slot, stored(found.version, by)));
@@ -85,11 +111,21 @@ impl Reader<'_> {
         Ok(Answer::Claims(claims))
     }
 
-    /// Up to `limit` claims that `is_wanted` accepts.
+    pub(super) fn list_own(&self, id: SessionId, claimed: &Claimed) -> Result<Answer, Fault> {
+        let (slots, mut own) = (claimed.take(), Vec::new());
+        for slot in &slots {
+            let found = unless_foreign(self.read_claim(&entries::claim(slot)));
+            let found = found.inspect_err(|_| claimed.extend(slots.iter().cloned()))?;
+            own.extend(found.and_then(|it| it.content).filter(|(_, by)| by.session == id).map(|(slot, _)| slot));
+        }
+        claimed.extend(own.iter().cloned());
+        Ok(Answer::Slots(own))
+    }
+
+    /// Up to [`LISTED_MAX`] claims that `is_wanted` accepts.
     pub(super) fn list_claims(
         &self,
         is_wanted: impl Fn(&Claimant) -> bool,
-        limit: usize,
     ) -> Result<Vec<(Slot, Stored<Claim>)>, Fault> {
         let mut claims = Vec::new();
         for entry in self.list(|entry| entries::claim_in(entry).is_some())? {
@@ -103,7 +139,7 @@ impl Reader<'_> {
                 }
                 Some(_) | None => {}
             }
-            if claims.len() == limit {
+            if claims.len() == LISTED_MAX {
                 break;
             }
         }

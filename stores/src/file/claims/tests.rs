@@ -179,7 +179,7 @@ fn blank_files_can_be_ended() {
     assert_eq!(claims.answer(&Operation::ReadSession(blank.content.by.session)), Answer::Sessions(Vec::new()));
     assert!(claims.release("a", &blank.version) && claims.sessions().len() == 1);
     assert_ne!(claims.answer(&Operation::EndSession(ID, session)), Answer::Conflict);
-    claims.answer(&Operation::ListOwn(ID));
+    claims.answer(&Operation::ListClaims(Vec::new()));
     assert_eq!(entries_of(records.0.path()), ["keep", "term"]);
 }
 

@@ -148,6 +148,7 @@ const fn name_of(notice: &LockNotice) -> &'static str {
         LockNotice::NotRewritten(_) => "claims not written again in time",
         LockNotice::MemberSilent(..) => "silent members ended",
         LockNotice::MemberDelayed(..) => "members delayed",
+        LockNotice::OwnerShared(_) => "overlapping requests refused",
         LockNotice::Failed(_) => "failed calls reported",
     }
 }
