@@ -13,8 +13,8 @@ use bellwether_core::model::ClaimStore;
 use crate::process::{Clock, Process};
 
 const OF: u16 = 60;
-/// Each process reads all shards once after a change. This is long enough for that.
-const REST: Duration = Duration::from_secs(6);
+/// Each process reads all shards once after a change. The end of a session that has left is a change too.
+const REST: Duration = Duration::from_secs(12);
 
 struct Replica {
     process: Process,

@@ -133,7 +133,7 @@ impl Group {
             member.freed.insert(slot.index);
         }
         self.on_free(turn, slot.index);
-        self.reads.table_by(turn.now.boot.after(turn.cx.settings.timings.keepalive_interval()));
+        self.reads.on_change(turn);
     }
 
     pub(super) fn on_free(&mut self, turn: &mut Turn<'_>, index: u16) {

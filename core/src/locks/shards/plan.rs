@@ -92,7 +92,7 @@ impl Group {
             member.set_quota(turn, quota);
             if is_short && is_newest && self.reads.forecast.is_none() && turn.cx.watch.has_begun() {
                 member.await_any(turn);
-                self.reads.wait_for_releases(now, turn.cx.settings.timings.keepalive_interval());
+                self.reads.wait_for_releases(turn);
             } else if is_short {
                 member.awaited.clear();
                 needs_plan = true;
@@ -101,7 +101,7 @@ impl Group {
         // The shards of a new member may have been released at any time.
         let mut can_foresee = live_has_changed && turn.cx.watch.has_begun() && !self.reads.will_plan(now);
         if live_has_changed {
-            self.reads.table_by(now.after(turn.cx.settings.timings.keepalive_interval()));
+            self.reads.on_change(turn);
             let forecast = self.reads.forecast.take().filter(|it| it.shards().count() == self.of.into());
             can_foresee &= forecast.as_ref().is_some_and(|forecast| forecast.knows_all(&places));
             self.reads.forecast = forecast.and_then(|forecast| forecast.for_members(&places));

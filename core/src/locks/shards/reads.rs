@@ -22,6 +22,8 @@ pub(super) struct Reads {
     call: Option<SessionId>,
     members_at: Instant,
     table_at: Instant,
+    /// When the shards are read after a change. Each further change puts it off, so the reads do not slow down a rollout.
+    review_at: Option<Instant>,
     /// After a failure the next round goes on with it, so a slow store still makes progress.
     table: Option<Table>,
     pub(super) forecast: Option<Forecast>,
@@ -65,6 +67,7 @@ impl Reads {
             call: None,
             members_at: at,
             table_at: at,
+            review_at: None,
             table: None,
             forecast: None,
             progress_at: None,
@@ -84,6 +87,14 @@ impl Reads {
         self.table_at = self.table_at.min(at);
     }
 
+    pub(super) fn on_change(&mut self, turn: &Turn<'_>) {
+        self.review_at = Some(turn.now.boot.after(turn.cx.settings.timings.keepalive_interval()));
+    }
+
+    fn table_due(&self) -> Instant {
+        self.review_at.map_or(self.table_at, |at| at.min(self.table_at))
+    }
+
     /// Nothing that was read before counts.
     pub(super) fn forget(&mut self, now: Instant) {
         *self = Self { call: self.call, pause_until: now, ..Self::new() };
@@ -95,12 +106,13 @@ impl Reads {
 
     /// Whether a new plan follows soon.
     pub(super) fn will_plan(&self, now: Instant) -> bool {
-        self.table_at <= now || self.table.is_some()
+        self.table_due() <= now || self.table.is_some()
     }
 
     /// Puts off the read of the shards.
-    pub(super) fn wait_for_releases(&mut self, now: Instant, at_most: Duration) {
-        (self.table_at, self.progress_at) = (now.after(at_most), Some(now));
+    pub(super) fn wait_for_releases(&mut self, turn: &Turn<'_>) {
+        (self.table_at, self.progress_at) = (turn.now.boot.after(TABLE_INTERVAL), Some(turn.now.boot));
+        self.on_change(turn);
     }
 
     pub(super) fn on_progress(&mut self, now: Instant) {
@@ -118,8 +130,8 @@ impl Reads {
 
     /// Goes on to the shards if they are due, or ends the round.
     fn after_sessions(&mut self, now: Instant, of: u16, is_joining: bool) {
-        if self.table.is_none() && self.table_at <= now && !is_joining {
-            self.table_at = now.after(TABLE_INTERVAL);
+        if self.table.is_none() && self.table_due() <= now && !is_joining {
+            (self.table_at, self.review_at) = (now.after(TABLE_INTERVAL), None);
             self.table = Some(Table { of, next: 0, claims: BTreeMap::new(), released: BTreeSet::new() });
         }
         if self.table.is_some() {
@@ -170,7 +182,7 @@ impl Group {
         let me = cx.session.valid(turn.now).filter(|_| may_read)?;
         let operation = match (reads.step, &reads.table) {
             (Step::Members, _) => {
-                let due = if is_joining { reads.members_at } else { reads.members_at.min(reads.table_at) };
+                let due = if is_joining { reads.members_at } else { reads.members_at.min(reads.table_due()) };
                 let at = due.max(reads.pause_until);
                 if now < at {
                     return Some(at);
