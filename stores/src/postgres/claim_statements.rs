@@ -97,19 +97,19 @@ impl Statement {
     /// For several claims by one session, or several releases, of the shards of one group. Its rows are those that it has
     /// written or deleted.
     pub(super) fn of_shards(calls: &[Call]) -> Self {
-        let item = |call: &Call| match &call.operation {
-            Operation::Claim(slot, by) => claim_json(slot, by),
-            Operation::Release(slot, version) => {
-                json!({"index": slot.index, "uid": &*version.uid.0, "version": version.number.0}).to_string()
+        let item = |Call { operation, .. }: &Call| {
+            if let Operation::Claim(slot, by) = operation {
+                return claim_json(slot, by);
             }
-            other => unreachable!("{other:?} is no write of a shard"),
+            let Operation::Release(slot, version) = operation else { unreachable!("{operation:?} is no write") };
+            json!({"index": slot.index, "uid": &*version.uid.0, "version": version.number.0}).to_string()
         };
         let items = format!("[{}]", calls.iter().map(item).collect::<Vec<_>>().join(","));
-        match &calls[0].operation {
-            Operation::Claim(slot, by) => claim_shards(&slot.name, by, items),
-            Operation::Release(slot, _) => delete_shards(&slot.name, items),
-            other => unreachable!("{other:?} is no write of a shard"),
+        if let Operation::Claim(slot, by) = &calls[0].operation {
+            return claim_shards(&slot.name, by, items);
         }
+        let Operation::Release(slot, _) = &calls[0].operation else { unreachable!("each item is a write") };
+        delete_shards(&slot.name, items)
     }
 }
 
