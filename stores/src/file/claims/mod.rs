@@ -146,8 +146,9 @@ impl ClaimFiles {
         match operation {
             Operation::Claim(slot, by) => {
                 let answer = names::claim(records, slot, by);
-                // Only now, or a list could forget the slot before its record exists.
-                self.claimed.extend([slot.clone()]);
+                // Only now, or a list could forget the slot before its record exists. A process that always loses sends
+                // no list, so it must not remember those slots.
+                self.claimed.extend((answer != Ok(Answer::Conflict)).then(|| slot.clone()));
                 answer
             }
             Operation::Release(slot, version) => names::release(records, slot, version),

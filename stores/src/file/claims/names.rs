@@ -33,7 +33,7 @@ impl Claimed {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).extend(slots);
     }
 
-    fn take(&self) -> BTreeSet<Slot> {
+    pub(super) fn take(&self) -> BTreeSet<Slot> {
         std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

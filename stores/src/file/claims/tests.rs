@@ -184,6 +184,14 @@ fn blank_files_can_be_ended() {
 }
 
 #[test]
+fn a_lost_claim_is_not_remembered() {
+    let (tmp, winner, _records) = start();
+    let loser = process(tmp.path(), ClaimsUser::Sidecar);
+    assert!(winner.claim("a").is_some() && loser.claim("a").is_none());
+    assert_eq!([winner, loser].map(|it| it.files.claimed.take().len()), [1, 0]);
+}
+
+#[test]
 fn folders_get_the_rights_of_their_parent_and_links_are_refused() {
     let tmp = tempfile::tempdir().unwrap();
     fs::set_permissions(tmp.path(), Permissions::from_mode(0o2770)).unwrap();
