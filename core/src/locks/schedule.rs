@@ -13,7 +13,7 @@ pub(super) struct Schedule {
     /// The names and peers that have a call to send, oldest first.
     queue: VecDeque<Subject>,
     queued: BTreeSet<Subject>,
-    /// The open calls about names and peers. A write of a shard counts 1, and any other call as much as a request full of them.
+    /// The open calls about names and peers. A write of a shard counts 1. Any other call counts [`StoreKind::shards_per_write`].
     pub(super) load: usize,
 }
 

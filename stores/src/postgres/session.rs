@@ -39,8 +39,7 @@ const AS_APPLICATION: &str = "CASE WHEN current_setting('synchronous_standby_nam
 const WAITING_COMMITS: &str = "SELECT '' FROM pg_stat_activity \
     WHERE wait_event = 'SyncRep' AND query_start < now() - interval '200 ms' LIMIT 1";
 
-/// How many notifications are kept until somebody asks. Each sidecar can release 128 shards at once. They take less than a
-/// megabyte.
+/// How many notifications are kept until somebody asks, in less than a megabyte. Each sidecar can release 128 shards at once.
 pub(super) const NOTIFICATIONS_MAX: usize = 2048;
 
 /// The parameters of a statement. All are text, and the statement converts them.

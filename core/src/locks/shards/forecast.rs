@@ -15,7 +15,7 @@ pub(super) struct Forecast {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Expected {
-    /// That of the member that should have it.
+    /// The place of the member that should have the shard.
     pub(super) place: usize,
     pub(super) stage: Stage,
     /// The record that the last read has shown, until it is released. Only its version can delete it.
