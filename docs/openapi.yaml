@@ -1273,7 +1273,7 @@ paths:
                     version: 5f1c0a9be2d47731-4
         '400': *bad_group
         '403':
-          description: It is useless to ask again at once. This sender may not do this, or the store refuses, or a limit is reached.
+          description: Do not ask again at once. The sender may not do this, the store refuses, a limit is reached, or the id is shared.
           headers: *plain_headers
           content: *foreign_host
         '409':
