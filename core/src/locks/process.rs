@@ -290,7 +290,9 @@ impl Locks {
     fn advance_upkeep(&mut self, now: ClockReading) {
         let cx = &mut self.cx;
         let me = cx.session.valid(now).filter(|_| cx.is_running());
-        let sweeps = !cx.settings.kind.ends_sessions() && cx.session.server.allows_claims();
+        // A sweep reads all shards, which would slow down those that move.
+        let has_time = cx.upkeep.listed.is_some() || !self.groups.have_changed();
+        let sweeps = has_time && !cx.settings.kind.ends_sessions() && cx.session.server.allows_claims();
         let holds = cx.counts.held > 0 || self.groups.has_members();
         let next = me.and_then(|me| cx.upkeep.next_call(now.boot, me, holds, sweeps));
         if let Some((operation, me)) = cx.send_if_due(now.boot, Subject::Upkeep, next).zip(me) {

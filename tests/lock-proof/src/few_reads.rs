@@ -29,6 +29,7 @@ struct World {
     now: Duration,
     replicas: Vec<Replica>,
     loses_releases: bool,
+    may_sweep: bool,
     /// Reads of shards, and writes of shards that failed.
     wasted_calls: usize,
 }
@@ -42,7 +43,7 @@ fn request(ticket: u64, seen: Option<ListVersion>) -> LockEvent {
 impl World {
     fn with_three_replicas(kind: StoreKind) -> Self {
         let (store, now, replicas) = (ClaimStore::new(kind), Duration::ZERO, Vec::new());
-        let mut world = Self { kind, store, now, replicas, loses_releases: false, wasted_calls: 0 };
+        let mut world = Self { kind, store, now, replicas, loses_releases: false, may_sweep: true, wasted_calls: 0 };
         for seed in 1..=3 {
             world.join(seed);
             world.balance();
@@ -74,6 +75,7 @@ impl World {
                             Operation::Claim(slot, _) => {
                                 slot.name.space() == Space::Shards && result == Ok(Answer::Conflict)
                             }
+                            Operation::ListClaims(_) => !self.may_sweep,
                             _ => false,
                         });
                         replica.inbox.push_back(LockEvent::Answered(call.subject, result));
@@ -148,5 +150,17 @@ fn a_member_that_hears_of_no_release_reads_before_the_next_renewal() {
         world.replicas[3].inbox.push_back(LockEvent::Stop);
         let leave = world.balance_of(3);
         assert!(join.max(leave) < Duration::from_secs(2), "{kind:?}: {join:?}, {leave:?}");
+    }
+}
+
+#[test]
+fn a_new_replica_does_not_list_all_claims_while_a_rollout_goes_on() {
+    for kind in KINDS {
+        let mut world = World::with_three_replicas(kind);
+        world.may_sweep = false;
+        world.join(4);
+        world.balance();
+        (0..2000).for_each(|_| world.step());
+        assert_eq!(world.wasted_calls, 0, "{kind:?}");
     }
 }

@@ -52,6 +52,11 @@ impl Groups {
         self.by_name.values().any(Group::has_members)
     }
 
+    /// Whether members or shards have changed a moment ago, so that more changes are likely.
+    pub(super) fn have_changed(&self) -> bool {
+        self.by_name.values().any(|group| group.reads.awaits_review())
+    }
+
     pub(super) fn counts(&self, now: Instant, settings: &LockSettings) -> Vec<GroupCounts> {
         self.by_name.values().map(|group| group.counts(now, settings)).collect()
     }

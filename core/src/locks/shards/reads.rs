@@ -91,6 +91,10 @@ impl Reads {
         self.review_at = Some(turn.now.boot.after(turn.cx.settings.timings.keepalive_interval()));
     }
 
+    pub(super) const fn awaits_review(&self) -> bool {
+        self.review_at.is_some()
+    }
+
     fn table_due(&self) -> Instant {
         self.review_at.map_or(self.table_at, |at| at.min(self.table_at))
     }
