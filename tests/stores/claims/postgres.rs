@@ -1,10 +1,10 @@
-//! What only PostgreSQL has: poolers, encodings, triggers and failovers.
+//! What only PostgreSQL has: poolers, encodings, collations, triggers and failovers.
 
 use std::process::Command;
 
 use anyhow::{Result, bail, ensure};
 use bellwether::election::Server;
-use bellwether_core::locks::{Answer, Claim, Failure, Operation, SessionId, WatchReport};
+use bellwether_core::locks::{Answer, Claim, Failure, GroupName, Operation, SLOTS_MAX, SessionId, WatchReport};
 use futures_util::StreamExt as _;
 use support::postgres::{PASSWORD, PgBouncer, PoolMode, Postgres, USER, url_of};
 use tokio::time::timeout;
@@ -26,6 +26,7 @@ async fn postgres_keeps_claims_with_unusual_settings() -> Result<()> {
     a_command_needs_one_connection(&server)?;
     a_pooler_carries_all_calls_but_no_watch(&server).await?;
     a_name_is_one_row_in_any_encoding(&server).await?;
+    members_are_found_in_any_collation(&server).await?;
     edits_of_the_table_are_noticed(&server).await
 }
 
@@ -45,6 +46,9 @@ async fn a_pooler_carries_all_calls_but_no_watch(server: &Postgres) -> Result<()
     let (a, b) = (client(server, &pooler.url(), 1).await?, client(server, &pooler.url(), 2).await?);
     super::a_slot_has_one_claim_and_its_terms_grow(&a, &b).await?;
     super::one_of_many_claims_wins(&a, &b).await?;
+    let group = GroupName::parse("it's \\ é").expect("it is valid");
+    let shards: Vec<_> = (0..128).map(|index| group.shards().slot(index)).collect();
+    super::calls_that_are_sent_together_have_their_own_answers(&a, &b, &shards).await?;
     super::claims_are_written_again_and_only_on_their_server(&a, &b).await?;
     super::sessions_have_versions(&a, &b).await?;
     ensure!(timeout(PATIENCE, a.claims.watch().next()).await?.is_none());
@@ -73,6 +77,28 @@ async fn a_name_is_one_row_in_any_encoding(server: &Postgres) -> Result<()> {
     }
     let release = Operation::Release(slot("é", 0), a.claim(&slot("é", 0)).await?.version);
     ensure!(a.call(release).await? == Answer::Deleted { was_wanted: false });
+    Ok(())
+}
+
+/// The members of a group are read as a range of rows. This collation ignores punctuation, and sorts numbers by value.
+async fn members_are_found_in_any_collation(server: &Postgres) -> Result<()> {
+    server.sql(&format!("CREATE DATABASE sorted OWNER {USER}"))?;
+    let a = client(server, &format!("{}?dbname=sorted", server.url()), 1).await?;
+    server.sql_in(
+        "sorted",
+        "CREATE COLLATION by_value (provider = icu, locale = 'en-u-ka-shifted-kn');
+         ALTER TABLE bellwether ALTER job TYPE text COLLATE by_value",
+    )?;
+    let groups = ["a", "A", "a-", "a1", "a/member-1"].map(|name| GroupName::parse(name).expect("it is valid"));
+    let indexes = [0, 9, 10, 999, SLOTS_MAX - 1];
+    for slot in groups.iter().flat_map(|group| indexes.map(|index| group.members().slot(index))) {
+        a.claim(&slot).await?;
+    }
+    for group in groups {
+        let read = a.claims(Operation::Read { name: group.members(), slots: 0..SLOTS_MAX, waits: false }).await?;
+        let expected = indexes.map(|index| group.members().slot(index));
+        ensure!(read.iter().map(|(slot, _)| slot).eq(&expected), "{group:?}: {read:?}");
+    }
     Ok(())
 }
 
