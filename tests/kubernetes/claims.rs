@@ -9,6 +9,7 @@ use bellwether_core::locks::{
     Subject,
 };
 use serde_json::{Value, json};
+use support::Proxy;
 use support::kubernetes::{ApiServer, Content, PodOptions};
 
 use crate::admission::{ACCOUNT_FILE, POLICY_FILE, ROLE_FILE, apply_templates};
@@ -29,7 +30,8 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
         |verb| wait_until(verb, || admin.may(namespace, NAME, verb, "coordination.k8s.io", "leases"), |may| *may);
     admin.create_pod(namespace, &PodOptions::new("web-0", NAME))?;
     let token = server.mount_token(namespace, "web-0")?;
-    let kubeconfig = token.kubeconfig(server.address())?.display().to_string();
+    let proxy = Proxy::start(server.address())?;
+    let kubeconfig = token.kubeconfig(proxy.address())?.display().to_string();
     let arguments = ["--lock=lease", "--election", NAME, "--kubeconfig", &kubeconfig, "--namespace", namespace];
     let claims = parse_store(&arguments).map_err(|faults| anyhow!("{faults:?}"))?.claims(ClaimsUser::Sidecar);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -51,8 +53,17 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
 
     // With the rights for jobs, a process could take locks and never release them.
     wait_for_right("list")?;
-    let refused = try_call(Operation::OpenSession(ID, session.clone()));
+    let open = || try_call(Operation::OpenSession(ID, session.clone()));
+    let refused = open();
     ensure!(matches!(&refused, Err(Failure::Refused(why)) if why.contains("rbac.locks")), "{refused:?}");
+
+    // An API server that starts refuses everybody for a moment.
+    proxy.cut_and_refuse();
+    ensure!(matches!(open(), Err(Failure::Unavailable(_))));
+    proxy.heal();
+    let doubted = open();
+    ensure!(matches!(doubted, Err(Failure::Unavailable(_))), "{doubted:?}");
+    wait_until("the refusal is final", || Ok(open()), |it| *it == refused)?;
     ensure!(leases()?.is_empty());
 
     apply_templates(server, namespace, &[ROLE_FILE], &["--set", "lock.kind=lease,rbac.locks=true"])?;

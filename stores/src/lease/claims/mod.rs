@@ -32,6 +32,8 @@ use crate::records::Version;
 
 /// The longest `Retry-After` that is obeyed. Releases wait too, and others wait for those locks.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
+/// An API server that starts answers 403 for a moment, until it has read the roles.
+const START_MAX: Duration = Duration::from_secs(5);
 /// A watch that the API server has not ended by then has lost its connection.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(WATCH_SECONDS as u64 + 10);
 
@@ -44,6 +46,8 @@ pub(super) struct ClaimLeases {
     other_clients: Mutex<ClientCache>,
     /// The API server wants no call before this instant, in nanoseconds. Only calls about names obey.
     throttled_until: AtomicU64,
+    /// Before this instant, in nanoseconds, a 403 is not final. An outage makes it infinite, and the next 403 sets it.
+    starting_until: AtomicU64,
 }
 
 impl std::fmt::Debug for ClaimLeases {
@@ -75,6 +79,10 @@ impl Claims for ClaimLeases {
                 }
             };
             self.note_fault(cache, &fault);
+            let is_starting = clock::now().boot.nanos() < self.starting_until.load(Ordering::Relaxed);
+            if fault.code == ApiCode::Forbidden && is_starting {
+                return Err(Failure::Unavailable(format!("the API server may be starting: {}", fault.message).into()));
+            }
             Err(failure(&fault, &self.config.election.namespace))
         })
     }
@@ -101,6 +109,7 @@ impl ClaimLeases {
             session_clients: clients(),
             other_clients: clients(),
             throttled_until: AtomicU64::new(0),
+            starting_until: AtomicU64::new(0),
         }
     }
 
@@ -224,6 +233,11 @@ impl ClaimLeases {
         if let Some(pause) = fault.retry_after.filter(|_| fault.code == ApiCode::Throttled) {
             let until = clock::now().boot.after(pause.min(RETRY_AFTER_MAX));
             self.throttled_until.fetch_max(until.nanos(), Ordering::Relaxed);
+        }
+        if fault.code.is_ambiguous() {
+            self.starting_until.store(u64::MAX, Ordering::Relaxed);
+        } else if fault.code == ApiCode::Forbidden {
+            self.starting_until.fetch_min(clock::now().boot.after(START_MAX).nanos(), Ordering::Relaxed);
         }
         // The call's time may be over, so it does not wait. A call that holds the lock is reading the clients' files.
         if let Ok(mut cache) = cache.try_lock() {
