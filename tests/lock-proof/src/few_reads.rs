@@ -23,12 +23,20 @@ struct Replica {
     shards: usize,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Watch {
+    Works,
+    LosesReleases,
+    /// As behind a pooler in transaction mode.
+    NeverBegins,
+}
+
 struct World {
     kind: StoreKind,
     store: ClaimStore,
     now: Duration,
     replicas: Vec<Replica>,
-    loses_releases: bool,
+    watch: Watch,
     may_sweep: bool,
     /// Reads of shards, and writes of shards that failed.
     wasted_calls: usize,
@@ -41,9 +49,9 @@ fn request(ticket: u64, seen: Option<ListVersion>) -> LockEvent {
 }
 
 impl World {
-    fn with_three_replicas(kind: StoreKind) -> Self {
+    fn with_three_replicas(kind: StoreKind, watch: Watch) -> Self {
         let (store, now, replicas) = (ClaimStore::new(kind), Duration::ZERO, Vec::new());
-        let mut world = Self { kind, store, now, replicas, loses_releases: false, may_sweep: true, wasted_calls: 0 };
+        let mut world = Self { kind, store, now, replicas, watch, may_sweep: true, wasted_calls: 0 };
         for seed in 1..=3 {
             world.join(seed);
             world.balance();
@@ -84,6 +92,9 @@ impl World {
                         replica.shards = list.shards.len();
                         replica.inbox.push_back(request(ticket + 1, Some(list.version)));
                     }
+                    LockEffect::Watch if self.watch == Watch::NeverBegins => {
+                        replica.inbox.push_back(LockEvent::Watch(WatchReport::Ended));
+                    }
                     LockEffect::Watch => {
                         replica.is_watching = true;
                         replica.inbox.push_back(LockEvent::Watch(WatchReport::Began));
@@ -94,7 +105,8 @@ impl World {
         }
         let is_release =
             |it: &WatchReport| matches!(it, WatchReport::Released(slot, _) if slot.name.space() == Space::Shards);
-        for report in self.store.take_reports().into_iter().filter(|it| !(self.loses_releases && is_release(it))) {
+        let loses_releases = self.watch == Watch::LosesReleases;
+        for report in self.store.take_reports().into_iter().filter(|it| !(loses_releases && is_release(it))) {
             for replica in self.replicas.iter_mut().filter(|replica| replica.is_watching) {
                 replica.inbox.push_back(LockEvent::Watch(report.clone()));
             }
@@ -126,7 +138,7 @@ const KINDS: [StoreKind; 4] = [StoreKind::Etcd, StoreKind::Lease, StoreKind::Fil
 #[test]
 fn a_join_a_leave_and_a_crash_cost_no_read_of_shards_and_no_failed_claim() {
     for kind in KINDS {
-        let mut world = World::with_three_replicas(kind);
+        let mut world = World::with_three_replicas(kind, Watch::Works);
         world.join(4);
         world.balance();
         world.replicas[3].inbox.push_back(LockEvent::Stop);
@@ -143,8 +155,8 @@ fn a_join_a_leave_and_a_crash_cost_no_read_of_shards_and_no_failed_claim() {
 #[test]
 fn a_member_that_hears_of_no_release_reads_before_the_next_renewal() {
     for kind in KINDS {
-        let mut world = World::with_three_replicas(kind);
-        world.loses_releases = true;
+        let mut world = World::with_three_replicas(kind, Watch::Works);
+        world.watch = Watch::LosesReleases;
         world.join(4);
         let join = world.balance();
         world.replicas[3].inbox.push_back(LockEvent::Stop);
@@ -156,11 +168,23 @@ fn a_member_that_hears_of_no_release_reads_before_the_next_renewal() {
 #[test]
 fn a_new_replica_does_not_list_all_claims_while_a_rollout_goes_on() {
     for kind in KINDS {
-        let mut world = World::with_three_replicas(kind);
+        let mut world = World::with_three_replicas(kind, Watch::Works);
         world.may_sweep = false;
         world.join(4);
         world.balance();
         (0..2000).for_each(|_| world.step());
         assert_eq!(world.wasted_calls, 0, "{kind:?}");
+    }
+}
+
+#[test]
+fn without_a_watch_a_member_that_comes_or_goes_is_noticed_within_a_second() {
+    for kind in [StoreKind::File, StoreKind::Postgres] {
+        let mut world = World::with_three_replicas(kind, Watch::NeverBegins);
+        world.join(4);
+        let join = world.balance();
+        world.replicas[3].inbox.push_back(LockEvent::Stop);
+        let leave = world.balance_of(3);
+        assert!(join.max(leave) < Duration::from_secs(2), "{kind:?}: {join:?}, {leave:?}");
     }
 }

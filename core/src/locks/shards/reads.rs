@@ -14,6 +14,8 @@ use crate::records::Stored;
 
 /// How often the shards of a balanced group are read. Only the metrics need that.
 const TABLE_INTERVAL: Duration = Duration::from_mins(1);
+/// How often the members are read without a watch, as behind a pooler. The shards of one that leaves have no owner that long.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Reads {
@@ -191,7 +193,8 @@ impl Group {
                 if now < at {
                     return Some(at);
                 }
-                reads.members_at = now.after(cx.settings.timings.keepalive_interval());
+                let interval = cx.settings.timings.keepalive_interval();
+                reads.members_at = now.after(if cx.watch.has_begun() { interval } else { interval.min(POLL_INTERVAL) });
                 self.on_members_read_sent();
                 Operation::Read { name: self.name.members(), slots: 0..SLOTS_MAX, waits: false }
             }
