@@ -7,12 +7,15 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Body, Bytes};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER};
 use hyper::{Request, Response, StatusCode};
-use kube::client::ClientBuilder;
+use hyper_timeout::TimeoutConnector;
+use hyper_util::client::legacy::{self, connect::HttpConnector};
+use hyper_util::rt::TokioExecutor;
+use kube::client::ConfigExt as _;
 use kube::config::InClusterError;
 use kube::{Client, Config};
 use serde_json::json;
-use tower::BoxError;
-use tower::util::{MapRequestLayer, MapResponseLayer};
+use tokio::sync::watch;
+use tower::{BoxError, ServiceBuilder};
 
 use super::ApiServerAccess;
 use super::token::Token;
@@ -45,21 +48,36 @@ pub fn make_clients(api_server: &ApiServerAccess) -> Result<(Clients, Token), Fi
         ApiServerAccess::Kubeconfig(file) => file.read()?,
     };
     let token = Token::take_from(&mut config.auth_info)?;
-    let header = token.header();
-    let authorize = MapRequestLayer::new(move |mut request: Request<kube::client::Body>| {
-        request.headers_mut().extend(header.borrow().clone().map(|value| (AUTHORIZATION, value)));
-        request
-    });
-    // The callers try again themselves, because they know what is still needed.
-    config.default_retry = false;
-    config.connect_timeout = Some(CONNECT_TIMEOUT);
     config.headers.push((HeaderName::from_static("user-agent"), HeaderValue::from_static(USER_AGENT)));
-    let namespace = config.default_namespace.clone();
-    let make = |config: Config| match ClientBuilder::try_from(config) {
-        Ok(builder) => Ok(builder.with_layer(&authorize).with_layer(&MapResponseLayer::new(delay_in_body)).build()),
-        Err(error) => Err(of_client(&error)),
+    let make = || make_client(&config, token.header()).map_err(|error| of_client(&error));
+    let (calls, watches) = (make()?, make()?);
+    Ok((Clients { calls, watches, namespace: config.default_namespace }, token))
+}
+
+/// The library's own client lacks `TCP_NODELAY`, so the first request of each connection would wait 40 ms for an
+/// acknowledgement. This one never tries again: the callers do, because they know what is still needed.
+fn make_client(config: &Config, token: watch::Receiver<Option<HeaderValue>>) -> kube::Result<Client> {
+    let mut tcp = HttpConnector::new();
+    tcp.enforce_http(false);
+    tcp.set_nodelay(true);
+    let mut connector = TimeoutConnector::new(config.rustls_https_connector_with_connector(tcp)?);
+    connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
+    connector.set_read_timeout(config.read_timeout);
+    connector.set_write_timeout(config.write_timeout);
+    connector.set_reset_reader_on_write(config.reset_reader_on_write);
+    let authorize = move |mut request: Request<kube::client::Body>| {
+        request.headers_mut().extend(token.borrow().clone().map(|value| (AUTHORIZATION, value)));
+        request
     };
-    Ok((Clients { calls: make(config.clone())?, watches: make(config)?, namespace }, token))
+    let service = ServiceBuilder::new()
+        .map_response(delay_in_body)
+        .map_request(authorize)
+        .layer(config.base_uri_layer())
+        .option_layer(config.auth_layer()?)
+        .layer(config.extra_headers_layer()?)
+        .map_err(BoxError::from)
+        .service(legacy::Client::builder(TokioExecutor::new()).build(connector));
+    Ok(Client::new(service, config.default_namespace.clone()))
 }
 
 /// Copies the delay of a 429 answer from the header `Retry-After` into the body. The API server's priority and fairness
