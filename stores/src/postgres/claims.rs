@@ -8,7 +8,7 @@ use futures_util::future::{BoxFuture, join_all, select_all};
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use serde_json::Value;
 use tokio::sync::Mutex;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::claim_rows::{LOCKS, answer, join_payload, read_payload, release_payload, slot_job};
 use super::claim_statements::Statement;
@@ -28,6 +28,8 @@ use crate::random::random;
 const NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 /// The connections that only overlapping calls need are closed after so long. The application may need their places.
 const EXTRA_IDLE_MAX: Duration = Duration::from_secs(5);
+/// A call waits this long for a busy connection before it opens another. A new one costs the server about as much time.
+const CONNECT_DELAY: Duration = Duration::from_millis(25);
 
 pub(super) struct PostgresClaims {
     session: Link,
@@ -55,7 +57,13 @@ impl PostgresClaims {
     /// Returns one answer for each call. Only writes of shards can be several.
     async fn call_in_pool(&self, calls: &[Call], limit: Duration) -> Result<Vec<Answer>, Failure> {
         let began = clock::now().boot;
-        let free = select_all(self.pool.iter().map(|(turn, _)| turn.lock().boxed())).map(|(turn, at, _)| (turn, at));
+        let turns = self.pool.iter().enumerate().map(|(at, (turn, link))| async move {
+            if at > 0 && !link.is_connected() {
+                sleep(CONNECT_DELAY).await;
+            }
+            turn.lock().await
+        });
+        let free = select_all(turns.map(Box::pin)).map(|(turn, at, _)| (turn, at));
         let (_turn, at) = timeout(limit, free).await.map_err(|_elapsed| {
             Failure::Unavailable(format!("all connections to PostgreSQL were busy for {}", HumanDuration(limit)).into())
         })?;

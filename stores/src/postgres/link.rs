@@ -93,6 +93,11 @@ impl Link {
         }
     }
 
+    /// Whether it has a connection, or a call is making one.
+    pub(super) fn is_connected(&self) -> bool {
+        self.state.try_lock().map_or(true, |state| state.idle.is_some())
+    }
+
     /// The next call searches for the primary again.
     pub(super) async fn disconnect(&self) {
         self.state.lock().await.idle = None;
@@ -160,8 +165,11 @@ impl Link {
 
     /// Another connection to the host that answered last.
     pub(super) async fn second_session(&self) -> Result<Session, Failure> {
-        let last = self.state.lock().await.host;
-        let host = self.only_host().unwrap_or(last);
+        // The lock would wait for the open call.
+        let host = match self.only_host() {
+            Some(host) => host,
+            None => self.state.lock().await.host,
+        };
         let connected = connect(Arc::clone(&self.database), host).await;
         connected.map(|primary| primary.session).map_err(|failure| self.summary(&[(host, failure)]))
     }
