@@ -48,7 +48,7 @@ pub struct Amount {
     kills: usize,
     /// How long nothing happens before an event, and after its last move.
     quiet: Duration,
-    /// How long the store is watched while nothing happens.
+    /// How long a group is left alone: to count its writes, and before the trials of the growth.
     rest: Duration,
     /// Joins and leaves at each size of the growth.
     growth_trials: usize,
@@ -136,6 +136,8 @@ fn size(kind: Kind, programs: &Programs, of: u16, amount: Amount) -> Result<Size
     replicas.join(1)?;
     let mut size = Size { of, joins: Times::default(), leaves: Times::default(), bytes: replicas.growth_of_first()? };
     replicas.join(REPLICAS - 2)?;
+    // Each sidecar reads all shards once after the start. That would slow down some of the trials, and decide their median.
+    sleep(amount.rest);
     for _ in 0..amount.growth_trials {
         size.joins.push(replicas.join(1)?.took);
         size.leaves.push(replicas.leave()?.took);
