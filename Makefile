@@ -54,6 +54,7 @@ REGISTRY ?=
 BUILT ?= target/dist/bellwether-$(VERSION)
 
 WITH := scripts/tools.sh with
+SERVERS = ETCD='$(ETCD)' KUBERNETES='$(KUBERNETES)' POSTGRES='$(POSTGRES)'
 VERSION = $(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
 RUST_VERSION = $(shell sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
 # The program that the image, the packages and the wheel contain.
@@ -62,7 +63,7 @@ IMAGE_ARGS = --tag '$(IMAGE)' --build-arg VERSION=$(VERSION) --build-arg REVISIO
   --build-arg CREATED=$$(git log -1 --format=%cI) --build-arg SOURCE='$(SOURCE)'
 
 # Helm, Kubernetes and Go's compiler then collect garbage less often, which leaves more processor time for the rest.
-lint test: export GOGC ?= 300
+lint test test-slow: export GOGC ?= 300
 
 .PHONY: help
 help: ## Show this help
@@ -79,7 +80,7 @@ DEMO_LOCK = $(if $(findstring etcd-restart,$(SCENARIO) $(ARGS))$(filter-out file
 
 .PHONY: demo
 demo: ## Watch three replicas send invoices, one at a time, and crash the leader (LOCK=etcd: another lock; SCENARIO=kill or shards: unattended)
-	@ETCD='$(ETCD)' KUBERNETES='$(KUBERNETES)' POSTGRES='$(POSTGRES)' scripts/demo.sh '$(or $(LOCK),$(DEMO_LOCK))' \
+	@$(SERVERS) scripts/demo.sh '$(or $(LOCK),$(DEMO_LOCK))' \
 	  $(if $(SCENARIO),--scenario $(SCENARIO)) $(ARGS)
 
 .PHONY: picture
@@ -95,12 +96,16 @@ check: ## Run the quick checks in five minutes: formatting, clippy, tests of the
 	@$(WITH) protoc -- scripts/check.sh $(ARGS)
 
 .PHONY: test
-test: ## Run the tests, against a real etcd and real Kubernetes nodes; the last line is the total
-	@ETCD='$(ETCD)' KUBERNETES='$(KUBERNETES)' POSTGRES='$(POSTGRES)' scripts/test.sh $(ARGS)
+test: ## Run the main tests, against a real etcd, PostgreSQL and API server; the last line is the total. ARGS also selects slow tests
+	@$(SERVERS) scripts/test.sh $(or $(ARGS),--part main)
+
+.PHONY: test-slow
+test-slow: ## Run the other tests: real Kubernetes nodes, chart upgrades, client packages, examples, failovers of the stores
+	@$(SERVERS) scripts/test.sh --part slow
 
 .PHONY: soak
 soak: ## Repeat the long tests with many trials and new seeds for DURATION (10m); ONLY=thaw: only some of them
-	@ETCD='$(ETCD)' KUBERNETES='$(KUBERNETES)' POSTGRES='$(POSTGRES)' scripts/soak.sh '$(DURATION)' $(ONLY)
+	@$(SERVERS) scripts/soak.sh '$(DURATION)' $(ONLY)
 
 .PHONY: simulate
 simulate: ## Simulate elections on all cores, for example SEEDS=10000 (SEED=17 FAULT_PROFILE=storm: one, with its events; ARGS=--help)

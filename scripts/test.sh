@@ -3,6 +3,7 @@
 # could not show its claim on this machine (tests/support/src/skip.rs).
 #
 #   scripts/test.sh [--profile NAME] ARGUMENT…      a profile of .config/nextest.toml; arguments for `cargo nextest run`
+#   scripts/test.sh --part main|slow                one of the two parts of the default profile
 #
 # Variables: ETCD=etcd-3.6, KUBERNETES=kubernetes-newest and POSTGRES=postgres-17 choose other tools of scripts/tools.sh.
 # The exit code is 0 only if there were tests and all passed.
@@ -16,6 +17,25 @@ profile=default
 if [[ ${1:-} == --profile ]]; then
   profile=$2
   shift 2
+fi
+
+# The main part must build and pass in 15 minutes on two cores with empty caches. It has these programs and the unit tests of the
+# libraries, without the tests that take the most processor time. The slow part is all the rest, so no test is in neither.
+readonly main_programs=(core seeds proof cli http file etcd lease postgres stores kubernetes faults leader_port once work)
+readonly slow_tests='binary(seeds) & test(/^controls::|^profiles::the_same_seed_/)
+  | binary(postgres) & test(/^failovers::/)
+  | binary(kubernetes) & test(/^charts::|^chart_rendering::|^policy::|^manifests::|^api_server_faults::/) - test(/^charts::helm_installs_/)
+  | binary(faults) & test(/^succession::|^stalled_disk::|^mixed::/)
+  | binary(leader_port) & test(/^released::|^clients::/)'
+part=
+if [[ ${1:-} == --part ]]; then
+  part=$2
+  main="(kind(lib)$(printf ' | binary(=%s)' "${main_programs[@]}")) - ($slow_tests)"
+  case $part in
+    main) set -- --lib "${main_programs[@]/#/--test=}" -E "$main" ;;
+    slow) set -- -E "not ($main)" ;;
+    *) echo "scripts/test.sh: --part is main or slow, not $part" >&2 && exit 2 ;;
+  esac
 fi
 
 # runs PROGRAM ARGUMENT…: whether these arguments run the tests in tests/PROGRAM…. They do, unless they select only
@@ -52,13 +72,14 @@ fi
 if runs faults "$@" || runs conformance "$@" || [[ " $* " == *" --lib "* ]]; then tools+=('faults?'); fi
 if [[ $profile != check ]] && runs faults "$@"; then tools+=("$kubernetes?" "$postgres"); fi
 if [[ $profile == soak ]] && runs faults "$@"; then tools+=('released?'); fi
+if [[ $part != main ]] && runs leader_port "$@"; then tools+=('released?'); fi
 if [[ $profile == soak ]] && runs node "$@"; then tools+=('lint?'); fi
 if runs manifests "$@"; then tools+=('kubectl?'); fi
 if [[ $profile == release ]]; then tools+=('helm?' 'faults?' 'wheel?' 'npm?' 'crane?'); fi
 if runs peers "$@"; then tools+=('peers?' 'faults?'); fi
 if runs postgres "$@" || runs peers "$@" || runs conformance "$@" || runs once "$@" || runs work "$@"; then tools+=("$postgres"); fi
 if runs stores "$@"; then tools+=("$kubernetes?" "$postgres"); fi
-if runs leader_port "$@"; then tools+=('released?' 'clients?' "$postgres"); fi
+if runs leader_port "$@"; then tools+=('clients?' "$postgres"); fi
 if runs clients "$@"; then tools+=('npm?' 'recipes?' 'released?' 'redis-server?'); fi
 if runs once "$@"; then tools+=("$kubernetes?"); fi
 if runs postgres "$@" || runs stores "$@"; then tools+=('pgbouncer?'); fi

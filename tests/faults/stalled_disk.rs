@@ -10,8 +10,8 @@
 //! them. A follower whose own disk stalls still forwards them to the old leader. So the confirming read is needed
 //! there, too.
 //!
-//! The tests run with one etcd, whose version decides what they expect. `make test ETCD=etcd-3.6` runs them with a current
-//! one.
+//! The tests run with one etcd, whose version decides what they expect. `make test-slow ETCD=etcd-3.6` runs them with a
+//! current one.
 
 use std::time::Duration;
 

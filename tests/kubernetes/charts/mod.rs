@@ -1,6 +1,6 @@
 //! The chart, installed by real Helm into a real API server that enforces the restricted standard.
 //!
-//! Helm 3 and Helm 4 render the same, which `make lint` checks. So most scenarios need only one of them in `make test`, and
+//! Helm 3 and Helm 4 render the same, which `make lint` checks. So most scenarios need only one of them, and
 //! both in `make soak`.
 //!
 //! There is no kubelet, so no container starts. The controllers create the pods, and the server admits them. The test
