@@ -63,7 +63,7 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
     proxy.heal();
     let doubted = open();
     ensure!(matches!(doubted, Err(Failure::Unavailable(_))), "{doubted:?}");
-    wait_until("the refusal is final", || Ok(open()), |it| *it == refused)?;
+    wait_until("the refusal is final", || Ok(open().err()), |it| it.as_ref() == refused.as_ref().err())?;
     ensure!(leases()?.is_empty());
 
     apply_templates(server, namespace, &[ROLE_FILE], &["--set", "lock.kind=lease,rbac.locks=true"])?;
