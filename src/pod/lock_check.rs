@@ -86,6 +86,8 @@ struct LockChecker {
     refused_pauses: Backoff,
     /// What the candidate was told last.
     result: LockCheck,
+    /// That of the first pod that was read. A later pod of the same name belongs to another process.
+    uid: Option<String>,
     /// The pod shows its lock, or must not show it.
     is_labelled: bool,
     /// The deadline of the pod's deletion has passed.
@@ -102,6 +104,7 @@ impl LockChecker {
             reports,
             refused_pauses: Backoff::new(LOOK_INTERVAL, REFUSED_PAUSE_MAX),
             result: LockCheck::Pending,
+            uid: None,
             is_labelled: false,
             is_overdue: false,
             highest_term: None,
@@ -153,12 +156,14 @@ impl LockChecker {
     async fn label_own_pod(&mut self) -> Result<Option<PodMetadata>, ApiFault> {
         let mut own = self.pods.own_for_lock_check().await?;
         for _ in 0..TRIES_MAX {
+            let is_replaced = *self.uid.get_or_insert_with(|| own.uid.clone()) != own.uid;
             let patched = match own.plan_for_lock(self.pods.labels()) {
                 LabelPlan::Foreign(_) => {
                     self.is_labelled = true;
                     return Ok(None);
                 }
                 LabelPlan::Leave | LabelPlan::Newer(_) => Ok(()),
+                LabelPlan::Patch(_) if is_replaced => Ok(()),
                 LabelPlan::Patch(patch) => self.pods.patch_own(ApiOperation::LockLabel, patch).await,
             };
             self.is_labelled = patched.is_ok();

@@ -124,6 +124,22 @@ async fn the_next_pod_of_the_same_name_is_not_changed_and_that_is_logged_once() 
 }
 
 #[tokio::test]
+async fn the_next_pod_of_the_same_name_does_not_get_the_label_of_the_lock() -> Result<()> {
+    const LOCK: &str = "bellwether.dev/lock";
+    let mut fixture = leader_that_outlives_its_pod().await?;
+    fixture.admin().create_pod(&fixture.namespace, &pod_options("older"))?;
+    fixture.admin().delete_pod(&fixture.namespace, "web-0")?;
+    fixture.admin().create_pod(&fixture.namespace, &pod_options("web-0"))?;
+    fixture.sidecar("web-0")?.wait_for_log(REPLACED, WAIT_TIMEOUT)?;
+    // A leader with another lock makes the sidecar check the locks again.
+    fixture.label("older", LOCK, Some("other"))?;
+    fixture.label("older", ROLE, Some("leader"))?;
+    fixture.sidecar("web-0")?.wait_for(WAIT_TIMEOUT, |status, _| status != 200)?;
+    ensure!(fixture.pod("web-0")?.label(LOCK).is_none());
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_missing_pod_is_logged_once_each_time_it_happens() -> Result<()> {
     let mut fixture = leader_that_outlives_its_pod().await?;
     for time in 1..=2 {
