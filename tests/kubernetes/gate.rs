@@ -272,6 +272,9 @@ async fn answer(shared: Arc<GateState>, request: Request<Incoming>) -> Result<An
         body: serde_json::from_slice(&body).unwrap_or_default(),
     };
     let verdict = lock(&shared.rule)(&asked);
+    if verdict == GateAction::Hold && asked.sets_the_label() && is_outdated(&shared, &asked).await {
+        return Ok(refusal(409));
+    }
     let number = {
         let mut all = lock(&shared.asked);
         all.push(asked);
@@ -301,6 +304,16 @@ async fn answer(shared: Arc<GateState>, request: Request<Incoming>) -> Result<An
         *answer.body_mut() = whole(format!("{error:#}"));
         answer
     }))
+}
+
+/// Whether the patch is for an earlier version of the pod. A sidecar that starts may send one, because it has just set
+/// the label of its lock. Such a patch can never be applied, so to hold it would test nothing.
+async fn is_outdated(shared: &GateState, patch: &GateRequest) -> bool {
+    let Some(version) = patch.body["metadata"]["resourceVersion"].as_str() else { return false };
+    let Ok(read) = Request::get(&patch.uri).header(AUTHORIZATION, &patch.authorization).body(Vec::new()) else {
+        return false;
+    };
+    shared.upstream.request::<Value>(read).await.is_ok_and(|pod| pod["metadata"]["resourceVersion"] != version)
 }
 
 async fn pass(shared: &Arc<GateState>, request: Request<Body>, number: usize) -> Result<Answer> {

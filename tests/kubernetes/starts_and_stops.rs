@@ -11,7 +11,7 @@ use support::judged::{Trial, until_judged};
 use support::{Direction, Flow, Moment};
 
 use crate::fixture::{
-    ACCOUNT, LONG_LEASE, NO_VALIDITY, OFTEN_RENEWED, PodFixture, RELEASE_WAITS, ROLE, SHORT_VALIDITY, STOPS, TERM,
+    ACCOUNT, LOCK, LONG_LEASE, NO_VALIDITY, OFTEN_RENEWED, PodFixture, RELEASE_WAITS, ROLE, SHORT_VALIDITY, STOPS, TERM,
     WAIT_TIMEOUT, figure, pod_options, wait_for,
 };
 use crate::gate::{Gate, GateAction, GateRequest, hold_the_label};
@@ -125,7 +125,6 @@ async fn the_next_pod_of_the_same_name_is_not_changed_and_that_is_logged_once() 
 
 #[tokio::test]
 async fn the_next_pod_of_the_same_name_does_not_get_the_label_of_the_lock() -> Result<()> {
-    const LOCK: &str = "bellwether.dev/lock";
     let mut fixture = leader_that_outlives_its_pod().await?;
     fixture.admin().create_pod(&fixture.namespace, &pod_options("older"))?;
     fixture.admin().delete_pod(&fixture.namespace, "web-0")?;
