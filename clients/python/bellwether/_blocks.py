@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import sys
+import threading
+from concurrent.futures import Future
 from contextlib import suppress
 from contextvars import ContextVar
 from typing import Callable, TypeVar
@@ -46,6 +48,15 @@ async def outlast(future: asyncio.Future[T], on_cancel: Callable[[], object]) ->
     if cancellation:
         raise cancellation
     return result
+
+
+async def join(thread: threading.Thread, finished: Future[None], on_cancel: Callable[[], object]) -> None:
+    """Waits for a thread whose last step sets `finished`. A cancellation is raised only then."""
+    try:
+        await outlast(asyncio.wrap_future(finished), on_cancel)
+    finally:
+        if finished.done():
+            thread.join()
 
 
 class Block:
@@ -106,8 +117,7 @@ class Block:
             is_ours = task.uncancel() <= self._earlier_cancellations
         is_ours = is_ours and isinstance(error, asyncio.CancelledError)
         if self._leave(None if is_ours else error):
-            await outlast(asyncio.wrap_future(self._keeper.finished), self._keeper.right.hurry)
-            self._keeper.thread.join()
+            await join(self._keeper.thread, self._keeper.finished, self._keeper.right.hurry)
         return is_ours
 
     def _begin(self) -> Hold | None:

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Any, Callable, overload
 
-from ._blocks import outlast, set_current
+from ._blocks import join, set_current
 from ._crew import Crew, Turn
 from ._membership import Membership
 from ._settings import check_result, check_work
@@ -96,8 +96,7 @@ class Tasks:
     async def run(self) -> None:
         crew = self._crew
         crew.thread.start()
-        await outlast(asyncio.wrap_future(crew.finished), crew.leave)
-        crew.thread.join()
+        await join(crew.thread, crew.finished, crew.leave)
         if crew.error:
             raise crew.error
 

@@ -83,6 +83,17 @@ class Case(unittest.TestCase):
     def tearDown(self) -> None:
         self.assertEqual([thread for thread in threading.enumerate() if "bellwether" in thread.name], [])
 
+    def delay_the_end_of_threads(self) -> None:
+        """A thread that nobody joins is then still there when the test ends."""
+        run = threading.Thread.run
+
+        def run_and_stay(thread: threading.Thread) -> None:
+            run(thread)
+            if "bellwether" in thread.name:
+                time.sleep(0.2)
+
+        self.patch("threading.Thread.run", run_and_stay)
+
     def patch(self, name: str, value: object) -> None:
         patcher = mock.patch(name, value)
         patcher.start()

@@ -101,6 +101,7 @@ class Tasks(Case):
 
     @in_loop
     async def test_a_cancellation_while_it_gives_back_is_raised_afterwards(self) -> None:
+        self.delay_the_end_of_threads()
         self.script, self.endings = [yes()], [None]
         task = asyncio.create_task(self.sidecar.once("a", every=60, ttl=LONG)(asyncio.sleep)(0))
         await asyncio.to_thread(self.silence)

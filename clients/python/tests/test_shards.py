@@ -283,6 +283,7 @@ class Tasks(Member):
             await asyncio.wait([task], timeout=PATIENCE)
             self.assertEqual((task.cancelled(), len(self.given_back()), self.warnings), (True, 1, []))
 
+        self.delay_the_end_of_threads()
         self.ended.set_result(None)
         asyncio.run(cancel_twice())
 
