@@ -70,11 +70,15 @@ impl Reader<'_> {
 
     /// It also removes the signs of life that no session needs.
     pub(super) fn list_sessions(&self) -> Result<Answer, Fault> {
-        // These come first: none of their processes can open a session any more.
-        let mut dead = self.records.0.list(entries::is_sign_of_life)?;
-        dead.retain(|sign| self.tidies && life::is_dead(&self.records.0, sign));
+        let list = || self.list(|entry| entries::is_sign_of_life(entry) || entries::session_in(entry).is_some());
+        let mut listed = list()?;
+        let is_dead = |entry: &&String| entries::is_sign_of_life(entry) && life::is_dead(&self.records.0, entry);
+        let dead: Vec<_> = listed.iter().filter(|entry| self.tidies && is_dead(entry)).cloned().collect();
+        // Their processes may have opened a session since that list. Now they cannot open one any more.
+        if !dead.is_empty() {
+            listed = list()?;
+        }
         let mut sessions = Vec::new();
-        let listed = self.list(|entry| entries::session_in(entry).is_some())?;
         for id in listed.iter().filter_map(|entry| entries::session_in(entry)).take(LISTED_MAX) {
             sessions.extend(unless_foreign(self.read_session(id))?);
         }
