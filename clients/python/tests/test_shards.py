@@ -286,6 +286,7 @@ class Tasks(Member):
         self.delay_the_end_of_threads()
         self.ended.set_result(None)
         asyncio.run(cancel_twice())
+        self.assertEqual([thread for thread in threading.enumerate() if "bellwether" in thread.name], [])
 
     def test_an_error_and_a_cancellation_of_its_own_are_failures(self) -> None:
         self.patch("bellwether._crew.REST", 0.001)
