@@ -11,8 +11,8 @@ use support::judged::{Trial, until_judged};
 use support::{Direction, Flow, Moment};
 
 use crate::fixture::{
-    ACCOUNT, LOCK, LONG_LEASE, NO_VALIDITY, OFTEN_RENEWED, PodFixture, RELEASE_WAITS, ROLE, SHORT_VALIDITY, STOPS, TERM,
-    WAIT_TIMEOUT, figure, pod_options, wait_for,
+    ACCOUNT, LOCK, LONG_LEASE, NO_VALIDITY, OFTEN_RENEWED, PodFixture, RELEASE_WAITS, ROLE, SHORT_VALIDITY, STOPS,
+    TERM, WAIT_TIMEOUT, figure, pod_options, wait_for,
 };
 use crate::gate::{Gate, GateAction, GateRequest, hold_the_label};
 
