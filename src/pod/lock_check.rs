@@ -86,7 +86,7 @@ struct LockChecker {
     refused_pauses: Backoff,
     /// What the candidate was told last.
     result: LockCheck,
-    /// That of the first pod that was read. A later pod of the same name belongs to another process.
+    /// Identifies the first pod that was read. A later pod of the same name belongs to another process.
     uid: Option<String>,
     /// The pod shows its lock, or must not show it.
     is_labelled: bool,

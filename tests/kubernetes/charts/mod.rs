@@ -1,7 +1,7 @@
 //! The chart, installed by real Helm into a real API server that enforces the restricted standard.
 //!
-//! Helm 3 and Helm 4 render the same, which `make lint` checks. So most scenarios need only one of them, and
-//! both in `make soak`.
+//! Helm 3 and Helm 4 render the same, which `make lint` checks. So most scenarios run with only one of them.
+//! `make soak` runs them with both.
 //!
 //! There is no kubelet, so no container starts. The controllers create the pods, and the server admits them. The test
 //! reports what a kubelet would report.
