@@ -101,7 +101,7 @@ test: ## Run the main tests, against a real etcd, PostgreSQL and API server; the
 
 .PHONY: test-slow
 test-slow: ## Run the other tests: real Kubernetes nodes, chart upgrades, client packages, examples, failovers of the stores
-	@$(SERVERS) scripts/test.sh --part slow
+	@$(SERVERS) scripts/test.sh $(or $(ARGS),--part slow)
 
 .PHONY: soak
 soak: ## Repeat the long tests with many trials and new seeds for DURATION (10m); ONLY=thaw: only some of them
