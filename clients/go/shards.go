@@ -111,6 +111,8 @@ func (m *member) run(ctx context.Context, work Work) (err error) {
 			if leaving.Err() == nil {
 				err = failure
 				leave(err)
+				// Another request could make this process a member after the call has failed.
+				crew.locked(crew.finishIfIdle)
 			}
 			sleep(working, retryPause)
 		}

@@ -102,6 +102,9 @@ class Crew:
     def _is_inherited(self) -> bool:
         return os.getpid() != self._pid
 
+    def _is_over(self) -> bool:
+        return self._is_leaving and not self._turns
+
     def _must_leave(self) -> bool:
         return not self._is_leaving and (self._is_inherited() or bool(self._stop and self._stop.is_set()))
 
@@ -119,7 +122,7 @@ class Crew:
             if self._stopping.keys() == {index}:
                 self._changed.notify_all()
             self._stopping.pop(index, None)
-            if self._is_leaving and not self._turns:
+            if self._is_over():
                 self._look(0)
             elif not self._is_leaving and index in self._shards:
                 self._look(self._shards[index].rests_until)
@@ -159,7 +162,7 @@ class Crew:
         with self._changed:
             if self._must_leave():
                 self.leave()
-            if self._is_inherited() or (self._is_leaving and not self._turns):
+            if self._is_inherited() or self._is_over():
                 return False
             self._look_at = math.inf
             lost, new = self._find_lost(), self._begin_turns()
@@ -220,6 +223,8 @@ class Crew:
                 membership.pause()
                 with self._changed:
                     has_stopped = self._changed.wait_for(lambda: not self._stopping, membership.patience())
+                    if self._is_over():
+                        return
                 try:
                     if listing := membership.ask(has_stopped):
                         self._accept(listing)

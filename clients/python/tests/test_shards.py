@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import inspect
 import queue
 import sys
 import threading
@@ -48,7 +49,7 @@ class Member(Case):
 
         def run() -> None:
             try:
-                self.ended.set_result(asyncio.run(call()) if asyncio.iscoroutinefunction(call) else call())
+                self.ended.set_result(asyncio.run(call()) if inspect.iscoroutinefunction(call) else call())
             except BaseException as error:
                 self.ended.set_exception(error)
 
@@ -323,6 +324,19 @@ class Settings(Case):
             for value in values:
                 with self.subTest(setting=setting, value=value), self.assertRaisesRegex(SettingError, f"^{setting}:"):
                     call(**{setting: value})
+
+    def test_no_request_follows_an_error_that_ends_the_call(self) -> None:
+        # The sidecar could grant it shards, and no DELETE would follow.
+        abort = bellwether._http.Connection.abort
+
+        def abort_late(connection: Any) -> None:
+            time.sleep(0.1)
+            abort(connection)
+
+        self.patch("bellwether._http.Connection.abort", abort_late)
+        self.script = [(403, {"error": "no right"})]
+        self.assertRaisesRegex(SettingError, "no right", self.sidecar.shards("a", 8)(self.fail))
+        self.assertEqual(len(self.requests), 1)
 
     def test_what_can_never_work_ends_the_call(self) -> None:
         call: Any = self.sidecar.shards("a", 8)(self.fail)
