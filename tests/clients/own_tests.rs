@@ -20,12 +20,12 @@ fn the_tests_of_the_python_package_pass() -> Result<()> {
 
 #[test]
 fn the_tests_of_the_node_package_pass() -> Result<()> {
-    pass(Runner::Node, "clients/node", &["--test", "--test-reporter=tap"], "# pass 0")
+    pass(Runner::Node, "clients/node", &["--test", "--test-reporter=tap", "--test-timeout=300000"], "# pass 0")
 }
 
 #[test]
 fn the_tests_of_the_go_package_pass() -> Result<()> {
-    // `make lint` runs vet.
-    let arguments = [&["test", "-count=1", "-vet=off"][..], &GO_FLAGS, &["./..."]].concat();
+    // `make lint` runs vet. The timeout comes before nextest's, so that a test that hangs is named.
+    let arguments = [&["test", "-count=1", "-vet=off", "-timeout=5m"][..], &GO_FLAGS, &["./..."]].concat();
     pass(Runner::Go, "clients/go", &arguments, "no test")
 }

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import faulthandler
 import json
 import logging
 import os
 import queue
+import select
 import socket
 import tempfile
 import threading
@@ -53,10 +55,19 @@ def is_giving_back(request: Request) -> bool:
     return request.method == "DELETE" or request.path.endswith("/end")
 
 
+def has_hung_up(connection: socket.socket) -> bool:
+    """A client sends nothing else while it waits for an answer."""
+    return bool(select.select([connection], [], [], 0)[0])
+
+
 class Case(unittest.TestCase):
     """Requests get the steps of `script` and `endings` in turn. After these, silence, and a yes to giving back."""
 
     def setUp(self) -> None:
+        # The package waits without a limit, so a test that hangs must end the run and show where.
+        faulthandler.dump_traceback_later(3 * PATIENCE, exit=True, file=2)
+        self.addCleanup(faulthandler.cancel_dump_traceback_later)
+        self._choosing = threading.Lock()
         self.script: list[Step] = []
         self.endings: list[Step] = []
         self.requests: list[Request] = []
@@ -150,10 +161,15 @@ class Case(unittest.TestCase):
                 method, target, _ = head.split(" ", 2)
                 path, _, query = target.partition("?")
                 request = Request(method, path, dict(parse_qsl(query)), head)
-                self.requests.append(request)
-                steps, last = (self.endings, yes()) if is_giving_back(request) else (self.script, None)
-                step = steps.pop(0) if steps else last
-                self._answer(connection, request, step() if callable(step) else step)
+                with self._choosing:
+                    steps, last = (self.endings, yes()) if is_giving_back(request) else (self.script, None)
+                    # An aborted request can be read late, and must not take a step of the next call.
+                    if has_hung_up(connection):
+                        return
+                    self.requests.append(request)
+                    step = steps.pop(0) if steps else last
+                    reply = step() if callable(step) else step
+                self._answer(connection, request, reply)
 
     def _answer(self, connection: socket.socket, request: Request, reply: Reply) -> None:
         if reply is None:
