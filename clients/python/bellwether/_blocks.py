@@ -14,6 +14,7 @@ from ._errors import Lost, SettingError
 from ._hold import Hold
 from ._keeper import Keeper
 from ._rights import Right
+from ._waits import wait_for
 
 T = TypeVar("T")
 
@@ -73,7 +74,7 @@ class Block:
     def __enter__(self) -> Hold | None:
         try:
             self._keeper.thread.start()
-            self._keeper.decided.result()
+            wait_for(self._keeper.decided)
             return self._begin()
         except BaseException as error:
             self.__exit__(None, error, None)
@@ -82,7 +83,7 @@ class Block:
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         if self._leave(error):
             try:
-                self._keeper.finished.result()
+                wait_for(self._keeper.finished)
             except BaseException:
                 self._keeper.right.hurry()
                 raise

@@ -10,6 +10,7 @@ from typing import Callable, NamedTuple
 
 from ._errors import log
 from ._settings import Duration, seconds
+from ._waits import longest_sleep
 
 # A hold ends this part of an answer's validity early, so that the work has time to stop.
 MARGIN = 1 / 4
@@ -77,7 +78,7 @@ class Hold:
             now = time.monotonic()
             if now >= until:
                 return False
-            self._wake.wait(min(until, self._ends()) - now)
+            self._wake.wait(min(until - now, self._ends() - now, longest_sleep()))
         return True
 
     def on_lost(self, callback: Callable[[], object]) -> None:

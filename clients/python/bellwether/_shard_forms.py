@@ -14,6 +14,7 @@ from ._blocks import join, set_current
 from ._crew import Crew, Turn
 from ._membership import Membership
 from ._settings import check_result, check_work
+from ._waits import wait_for
 
 if TYPE_CHECKING:
     from typing_extensions import ParamSpec
@@ -52,11 +53,12 @@ class Threads:
         crew = self._crew
         try:
             crew.thread.start()
-            crew.finished.result()
+            wait_for(crew.finished)
         finally:
             crew.leave()
             # A second Ctrl-C ends this wait too.
             if crew.thread.is_alive():
+                wait_for(crew.finished)
                 crew.thread.join()
         if crew.error:
             raise crew.error

@@ -6,21 +6,28 @@ import signal
 import subprocess
 import sys
 import textwrap
+import time
 from pathlib import Path
 
 from scripted import PATIENCE, Case, yes
 
 # The child's clock is real, and a stall must not make it send a request twice.
 PRELUDE = """
-import os, signal, sys, threading, bellwether
+import os, signal, sys, threading, time, bellwether
 bellwether._requests.TIMEOUT = bellwether._rights.GIVE_BACK_TIMEOUT = 1000
+"""
+# The kernel may give a signal to any thread, and that wakes no other one. Here it always does.
+SIGNALS_ELSEWHERE = """
+signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job inherits SIG_IGN.
+threading.Thread(target=threading.Event().wait, daemon=True).start()
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT, signal.SIGTERM])
 """
 
 
 class Processes(Case):
-    def start(self, program: str, api: str = "") -> subprocess.Popen[str]:
+    def start(self, program: str, api: str = "", setup: str = "") -> subprocess.Popen[str]:
         process = subprocess.Popen(
-            [sys.executable, "-B", "-Wignore::DeprecationWarning", "-c", PRELUDE + textwrap.dedent(program)],
+            [sys.executable, "-B", "-Wignore::DeprecationWarning", "-c", PRELUDE + setup + textwrap.dedent(program)],
             cwd=Path(__file__).parent.parent,
             env={"BELLWETHER_API": api or self.api},
             stdout=subprocess.PIPE,
@@ -39,32 +46,52 @@ class Processes(Case):
         """
         self.assert_prints(self.start(program, api="nonsense"), "1")
 
+    def interrupt(self, program: str) -> subprocess.Popen[str]:
+        """Sends SIGINT when a request has got no answer, and the program has had time to begin its wait."""
+        process = self.start(program, setup=SIGNALS_ELSEWHERE)
+        self.silence()
+        time.sleep(0.1)
+        process.send_signal(signal.SIGINT)
+        return process
+
     def test_ctrl_c_ends_a_wait_and_gives_back(self) -> None:
-        process = self.start("""
-            signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job inherits SIG_IGN.
+        program = """
             try:
                 bellwether.lock("a")(print)("started")
             except KeyboardInterrupt:
                 print("interrupted", threading.active_count())
-        """)
-        self.silence()
-        process.send_signal(signal.SIGINT)
-        self.assert_prints(process, "interrupted 1")
+        """
+        self.assert_prints(self.interrupt(program), "interrupted 2")
         self.assertEqual(len(self.given_back()), 1)
+
+    def test_ctrl_c_ends_a_wait_for_the_loss_and_gives_back(self) -> None:
+        self.script = [yes()]
+        program = """
+            with bellwether.lock("a") as hold:
+                try:
+                    # Its request tells the test that the work has begun.
+                    threading.Thread(target=bellwether.lock("b")(print), daemon=True).start()
+                    hold.wait()
+                except KeyboardInterrupt:
+                    print("interrupted")
+        """
+        self.assert_prints(self.interrupt(program), "interrupted")
+        self.assertEqual([request.path for request in self.given_back()], ["/locks/a"])
 
     def test_an_exit_on_sigterm_stops_the_work_of_each_shard_and_leaves(self) -> None:
         self.script = [yes(shards=[{"index": 0, "term": 10}])]
-        process = self.start("""
+        program = """
             signal.signal(signal.SIGTERM, lambda *_: sys.exit())
 
             @bellwether.shards("a", of=1)
             def work():
+                time.sleep(0.1)
                 os.kill(os.getpid(), signal.SIGTERM)
                 print(bellwether.current().wait())
 
             work()
-        """)
-        self.assert_prints(process, "True")
+        """
+        self.assert_prints(self.start(program, setup=SIGNALS_ELSEWHERE), "True")
         self.assertEqual(len(self.given_back()), 1)
 
     def test_a_forked_child_has_no_part_in_the_hold_and_can_take_its_own(self) -> None:

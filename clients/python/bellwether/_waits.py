@@ -1,0 +1,27 @@
+"""Waits that let signal handlers run.
+
+Python runs a handler only on the main thread. A signal does not wake that thread if another thread has received it, or
+if it came just before the wait.
+"""
+
+from __future__ import annotations
+
+import threading
+from concurrent.futures import Future
+
+# Ctrl-C still feels immediate, and a process that waits stays idle.
+SIGNAL_DELAY = 0.25
+
+
+def longest_sleep() -> float:
+    """Other threads sleep without a break, because there can be one for each of 10,240 shards."""
+    return SIGNAL_DELAY if threading.current_thread() is threading.main_thread() else threading.TIMEOUT_MAX
+
+
+def wait_for(future: Future[None]) -> None:
+    # A handler's exception could interrupt `futures.wait` while that holds the future's own lock.
+    done = threading.Lock()
+    done.acquire()
+    future.add_done_callback(lambda _: done.release())
+    while not done.acquire(timeout=longest_sleep()):
+        pass
