@@ -94,8 +94,9 @@ class Run {
   constructor(call, name, times, ttl) {
     this.call = call;
     this.#path = `/once/${name}`;
-    // Without `slot`, a retry could get the next scheduled time.
-    this.#query = { ...times, run: call.id, ttl: duration(ttl), slot: new Date().toISOString() };
+    // Without `slot`, a retry could get the next scheduled time. All packages give it in whole seconds.
+    const slot = new Date(Math.floor(Date.now() / 1000) * 1000).toISOString();
+    this.#query = { ...times, run: call.id, ttl: duration(ttl), slot };
     this.#ttl = ttl;
   }
 

@@ -171,6 +171,13 @@ test("a doubt about the holder prolongs the wait, but not for ever", async (t) =
   await assert.rejects(sidecar.lock("name", assert.fail, { wait: 0 }), UnavailableError);
 });
 
+test("once gives its time in whole seconds, as the other packages do", async (t) => {
+  t.mock.method(Date, "now", () => Date.parse("2026-12-20T02:00:00.900Z"));
+  const { sidecar, requests } = await stage(t);
+  await KINDS.once(sidecar, () => {});
+  assert.equal(requests[0].query.slot, "2026-12-20T02:00:00.000Z");
+});
+
 test("once repeats its run and slot, adds its own `by`, and gives each report once", async (t) => {
   const script = [[503, { error: "may still run", by: "b", report: "it was lost" }]];
   const fields = { report: "it was lost", warning: "another schedule" };
