@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
+use support::PollOutcome;
 use support::cluster::network_of;
 
 use crate::scenario::{POLL_INTERVAL, Scenario};
+use crate::watching::look_at;
 
 /// Long enough for several attempts at the lock.
 const OBSERVATION_TIME: Duration = Duration::from_secs(5);
@@ -42,8 +44,13 @@ fn leads_when_alone(title: &'static str, values: &[&str], changes: &[Change<'_>]
     // With this partition, the two other pods get the old template again after they are deleted.
     let strategy = "workload.strategy.rollingUpdate.partition=2";
     scenario.install(&[&["--set", "workload.kind=StatefulSet", "--set", strategy], values].concat())?;
+    scenario.wait_for_leader(|_| true)?;
     let watching = scenario.watch(POLL_INTERVAL)?;
     let broken = break_one_pod(&scenario)?;
+    // A pod that has not reached the store cannot lead, with or without the check.
+    scenario.wait_for("a term in the broken pod's answer", || {
+        Ok(look_at(&broken)?.filter(|it| matches!(it.outcome, PollOutcome::Answered(answer) if answer.term > 0)))
+    })?;
     for change in changes {
         change(&broken)?;
         let others = ["demo-bellwether-0", "demo-bellwether-1"];

@@ -114,14 +114,18 @@ pub fn pods_with_a_sidecar(client: &ApiClient, namespace: &str) -> Result<Vec<Va
 /// The pod whose sidecar answers 200 at this moment, if there is one.
 pub fn leader(client: &ApiClient, namespace: &str) -> Result<Option<Value>> {
     for pod in pods_with_a_sidecar(client, namespace)? {
-        let Some(network) = network_of(&pod)? else { continue };
-        let began = Moment::now();
-        let only_looks = PollerOptions { target: ONLY_LOOKS, ..PollerOptions::default() };
-        let poller = Poller::start_on(Some(network), LEADER, only_looks)?;
-        let answer = poller.wait_for(began, began.after(Duration::from_secs(2)), |_| true);
-        if answer.is_some_and(|sample| sample.leading().is_some()) {
+        if look_at(&pod)?.is_some_and(|sample| sample.leading().is_some()) {
             return Ok(Some(pod));
         }
     }
     Ok(None)
+}
+
+/// One request to the pod's sidecar, if that runs.
+pub fn look_at(pod: &Value) -> Result<Option<Sample>> {
+    let Some(network) = network_of(pod)? else { return Ok(None) };
+    let began = Moment::now();
+    let only_looks = PollerOptions { target: ONLY_LOOKS, ..PollerOptions::default() };
+    let poller = Poller::start_on(Some(network), LEADER, only_looks)?;
+    Ok(poller.wait_for(began, began.after(Duration::from_secs(2)), |_| true))
 }
