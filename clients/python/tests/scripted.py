@@ -164,6 +164,7 @@ class Case(unittest.TestCase):
                 with self._choosing:
                     steps, last = (self.endings, yes()) if is_giving_back(request) else (self.script, None)
                     # An aborted request can be read late, and must not take a step of the next call.
+                    # The list is chosen before this check, because the test may replace it at any time after an abort.
                     if has_hung_up(connection):
                         return
                     self.requests.append(request)

@@ -16,7 +16,7 @@ PRELUDE = """
 import os, signal, sys, threading, time, bellwether
 bellwether._requests.TIMEOUT = bellwether._rights.GIVE_BACK_TIMEOUT = 1000
 """
-# The kernel may give a signal to any thread, and that wakes no other one. Here it always does.
+# The kernel may give a signal to any thread. With this setup, the main thread never gets one.
 SIGNALS_ELSEWHERE = """
 signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job inherits SIG_IGN.
 threading.Thread(target=threading.Event().wait, daemon=True).start()
