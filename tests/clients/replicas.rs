@@ -1,7 +1,6 @@
 //! The sidecars of one trial, their store, and the ways to reach both.
 
 use std::collections::BTreeMap;
-use std::env;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use anyhow::{Context as _, Result, ensure};
 use support::ports::free_loopback_address;
 use support::sidecar::LockStore;
-use support::{Proxy, Sidecar, SidecarOptions};
+use support::{Proxy, Sidecar, SidecarOptions, released};
 use tempfile::TempDir;
 
 use crate::step::{Timing, Worker};
@@ -67,7 +66,7 @@ impl Replicas {
     }
 
     pub fn use_the_release(&mut self) -> Result<()> {
-        self.binary = PathBuf::from(env::var("BELLWETHER_RELEASED")?).join("bellwether");
+        self.binary = released::program().context(released::MISSING)?;
         Ok(())
     }
 

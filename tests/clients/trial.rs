@@ -1,7 +1,6 @@
 //! Plays the steps of a row with one runner and one kind.
 
 use std::collections::BTreeMap;
-use std::env;
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -11,7 +10,7 @@ use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use support::etcd::{EtcdOptions, EtcdServer};
 use support::judged;
-use support::{Moment, skip, wait_for};
+use support::{Moment, released, skip, wait_for};
 
 use crate::PATIENCE;
 use crate::actor::{Actor, Event, VALID, now};
@@ -34,8 +33,8 @@ pub struct Row {
 /// Plays all rows of a scenario with all runners, at once.
 pub fn play(scenario: &str, rows: &[Row]) -> Result<()> {
     let needs = |step| rows.iter().any(|row| row.steps.contains(&step));
-    if needs(Step::OldSidecar) && env::var_os("BELLWETHER_RELEASED").is_none() {
-        return skip("the latest release could not be built; a clone needs the whole history for that");
+    if needs(Step::OldSidecar) && released::program().is_none() {
+        return skip(released::MISSING);
     }
     let server = needs(Step::InEtcd).then(|| block_on(EtcdServer::start_with(EtcdOptions::fast()))).transpose()?;
     let etcd = server.as_ref().map(|server| server.client_address(0).parse()).transpose()?;

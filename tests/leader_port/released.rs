@@ -1,29 +1,27 @@
 //! A rolling update from the latest release, and back. Both versions share the lock, the records of jobs and the state
 //! folder.
 
-use std::env;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
 use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
 use support::state_dir::{backdate, state};
-use support::{Sidecar, SidecarOptions, skip, wait_for};
+use support::{Sidecar, SidecarOptions, released, skip, wait_for};
 use tempfile::TempDir;
 
 use crate::fixture::{BINARY, HTTP, PATIENCE, Replica, start_application};
 use crate::script::{Application, End, GET};
 
 async fn update(lock: Lock) -> Result<()> {
-    let Some(folder) = env::var_os("BELLWETHER_RELEASED") else {
-        return skip("the latest release could not be built; a clone needs the whole history for that");
-    };
-    let released = PathBuf::from(folder).join("bellwether");
+    let Some(released) = released::program() else { return skip(released::MISSING) };
     let store = LockStore::start(lock, EtcdOptions::fast()).await?;
     the_lead_and_the_connections_go_to_the_new_version_and_back(&store, &released)?;
     a_kept_connection_of_http_reaches_both_versions(&store, &released)?;
-    each_version_resumes_the_term_of_the_other(&store, &released)?;
+    // In etcd a resumed term moves to a new lease, and the release cannot resume it then. So each way has its own term.
+    the_second_version_resumes_the_term_of_the_first(&store, "forward", [&released, Path::new(BINARY)])?;
+    the_second_version_resumes_the_term_of_the_first(&store, "back", [Path::new(BINARY), &released])?;
     neither_version_repeats_a_run_of_the_other(&store, &released)
 }
 
@@ -77,13 +75,17 @@ fn a_kept_connection_of_http_reaches_both_versions(store: &LockStore, released: 
     Ok(())
 }
 
-fn each_version_resumes_the_term_of_the_other(store: &LockStore, released: &Path) -> Result<()> {
+fn the_second_version_resumes_the_term_of_the_first(
+    store: &LockStore,
+    election: &str,
+    programs: [&Path; 2],
+) -> Result<()> {
     let folder = TempDir::new()?;
     let flags = ["--lease-ttl", "60s", "--state-dir", &folder.path().display().to_string()];
     let mut terms = Vec::new();
-    for program in [released, Path::new(BINARY), released] {
+    for program in programs {
         let last = state(folder.path()).map(|state| state["sent_ns"].clone());
-        let options = SidecarOptions { election: "resumed".into(), ..store.sidecar(program, "one") };
+        let options = SidecarOptions { election: election.into(), ..store.sidecar(program, "one") };
         let mut sidecar = Sidecar::start(&options.with(&flags))?;
         terms.push(sidecar.wait_until_leading(PATIENCE)?);
         let is_new = |sent: &serde_json::Value| sent.is_u64() && Some(sent) != last.as_ref();
@@ -91,7 +93,7 @@ fn each_version_resumes_the_term_of_the_other(store: &LockStore, released: &Path
         sidecar.kill9()?;
         backdate(folder.path())?;
     }
-    ensure!(terms.iter().all(|term| *term == terms[0]), "{terms:?}");
+    ensure!(terms[0] == terms[1], "{terms:?}");
     Ok(())
 }
 

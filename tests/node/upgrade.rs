@@ -1,21 +1,16 @@
 //! An upgrade from the latest release to this one, as its users would do it.
 
-use std::env;
-use std::path::Path;
-
 use anyhow::{Context as _, Result, ensure};
-use support::skip;
+use support::{released, skip};
 
 use crate::rollouts::HANDOVERS_MAX;
 use crate::scenario::{POLL_INTERVAL, Scenario};
 
 #[test]
 fn an_upgrade_from_the_latest_release_never_has_two_leaders() -> Result<()> {
-    let Some(released) = env::var_os("BELLWETHER_RELEASED") else {
-        return skip("the latest release could not be built; a clone needs the whole history for that");
-    };
+    let Some(released) = released::folder() else { return skip(released::MISSING) };
     let scenario = Scenario::begin("upgrade from the latest release")?;
-    let chart = Path::new(&released).join("charts/bellwether");
+    let chart = released.join("charts/bellwether");
     scenario.install_chart(chart.to_str().context("the path is text")?, &["--set", "image.tag=released"])?;
     // All pods must be ready before the first is replaced.
     scenario.kubectl(&["rollout", "status", "deployment/demo-bellwether", "--timeout=120s"])?;

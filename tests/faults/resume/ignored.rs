@@ -5,7 +5,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
 use super::{StateFolder, leader_and_standby};
-use crate::group::SidecarGroup;
+use crate::group::{LOCK_KEY, SidecarGroup};
 
 /// The text that all these log lines contain.
 const LINE: &str = "the saved state of an earlier process is not used";
@@ -53,7 +53,7 @@ async fn each_unusable_state_is_reported_once_and_the_next_election_is_as_withou
         is_ignored(&mut group, &folder, unusable)?;
     }
     // An operator ends the lease, so that the test need not wait for it. Then the first sidecar to claim leads.
-    etcd.delete(crate::group::LOCK_KEY).await?;
+    etcd.revoke(etcd.get_kv(LOCK_KEY).await?.context("the lock is free")?.lease()).await?;
     group.wait_for_next_term(&before)?;
     group.end()?;
     Ok(())

@@ -29,6 +29,7 @@ pub mod postgres;
 pub mod process;
 pub mod proxy;
 pub mod random;
+pub mod released;
 #[cfg(feature = "kubernetes")]
 pub mod replicas;
 #[cfg(feature = "kubernetes")]

@@ -43,8 +43,8 @@ impl Image {
         let etcd = [(&*etcd_binary()?, "usr/local/bin/etcd")];
         let etcd = Self::of_programs(folder, ETCD_IMAGE, &etcd, "")?;
         let mut all = vec![sidecar, busybox, sandbox, etcd];
-        if let Some(released) = env::var_os("BELLWETHER_RELEASED") {
-            all.push(Self::of_sidecar(folder, "bellwether:released", &Path::new(&released).join("bellwether"))?);
+        if let Some(released) = crate::released::program() {
+            all.push(Self::of_sidecar(folder, "bellwether:released", &released)?);
         }
         Ok(all)
     }

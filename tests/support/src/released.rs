@@ -1,0 +1,18 @@
+//! The latest release, which `scripts/tools.sh released` builds.
+
+use std::env;
+use std::path::PathBuf;
+
+/// Why a test that needs the release is skipped.
+pub const MISSING: &str = "the latest release could not be built; a clone needs the whole history for that";
+
+/// The folder with its program and its charts.
+#[must_use]
+pub fn folder() -> Option<PathBuf> {
+    env::var_os("BELLWETHER_RELEASED").map(PathBuf::from)
+}
+
+#[must_use]
+pub fn program() -> Option<PathBuf> {
+    Some(folder()?.join("bellwether"))
+}
