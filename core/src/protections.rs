@@ -55,6 +55,14 @@ pub enum Protection {
     HoldByRenewTime,
     /// After a Lease was deleted, candidates do not wait until its holder's right has ended.
     NoWaitAfterDeletion,
+    /// A candidate that last saw the lock free does not wait after a deletion, although it may have missed a claim.
+    NoWaitForUnseenHolder,
+    /// A record whose holder was emptied counts as released.
+    EmptiedHolderIsFree,
+    /// A candidate holds the lock as soon as the record has its name, whoever wrote that.
+    OwnNameCounts,
+    /// A candidate that has lost its term releases the record at once, although its answers or its work may last.
+    ReleaseInUse,
     /// A read with a lower version than one known before it was sent does not count as a sign of a restored store.
     NoReadFloor,
     /// A read that shows an older Lease than one known before does not count as a sign of a restored store.

@@ -1,4 +1,4 @@
-//! One election together with a program that uses client-go's leader election: a kube-controller-manager.
+//! One election together with a program that uses client-go's leader election.
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
@@ -27,4 +27,29 @@ fn the_lock_changes_hands_with_a_go_program_in_both_directions() -> Result<()> {
     }
     go.wait_until_leading(WAIT_TIMEOUT)?;
     election.judge().map(drop)
+}
+
+/// An empty holder counts as held only while the Lease has the time of acquisition that the term has noted.
+#[test]
+fn a_release_by_a_go_program_rewrites_the_time_of_acquisition() -> Result<()> {
+    let mut election = Election::shared(&LONG)?;
+    election.join("web-0", &[])?;
+    election.next_leader(None)?;
+    let of_sidecar = election.object()?["spec"].take();
+    let Some(mut go) = Elector::start_releasing(election.server(), &election.namespace, LEASE)? else {
+        return support::skip("no kube-scheduler");
+    };
+    election.sidecar("web-0")?.signal(Signal::SIGTERM)?;
+    go.wait_until_leading(WAIT_TIMEOUT)?;
+    let of_go = election.object()?["spec"].take();
+    go.stop(WAIT_TIMEOUT)?;
+    let released = election.object()?["spec"].take();
+    let is_rewritten = [of_sidecar, of_go].iter().all(|held| held["acquireTime"] != released["acquireTime"]);
+    ensure!(released["holderIdentity"] == "" && is_rewritten, "{released}");
+    election.join("web-1", &[])?;
+    election.wait_for("web-1", |status, body| {
+        assert_ne!(body["name"], "web-0", "it waits for the term that the Lease still notes");
+        status == 200
+    })?;
+    Ok(())
 }

@@ -3,6 +3,7 @@
 //! A server takes seconds to start, so each store has one test that checks all claims.
 
 mod claims;
+mod emptied_holder;
 mod migration;
 mod model;
 mod records;
@@ -20,6 +21,9 @@ const PATIENCE: Duration = Duration::from_secs(90);
 async fn keeps_the_contract(lock: Lock) -> Result<()> {
     let store = LockStore::start(lock, EtcdOptions::fast()).await?;
     status::check(&store, lock)?;
+    if !matches!(lock, Lock::Etcd | Lock::Queue) {
+        emptied_holder::check(&store)?;
+    }
     records::check(&store).await?;
     claims::check(&store).await?;
     migration::check(&store)

@@ -68,8 +68,8 @@ pub enum NotLeading {
     Coordinated,
     /// The Lease was deleted while it had a holder, which may not know that yet.
     LeaseDeleted {
-        /// The candidate that may still lead.
-        holder: Identity,
+        /// The candidate that may still lead. `None`: the lock was free, but a claim may have been missed.
+        holder: Option<Identity>,
         /// How long this candidate waits, from when it learned of the deletion.
         wait: Duration,
     },
@@ -79,8 +79,8 @@ pub enum NotLeading {
     StoreRefuses(Arc<str>),
     /// The file or the row was deleted while it had a holder, which may not know that yet.
     RecordDeleted {
-        /// The candidate that may still lead.
-        holder: Identity,
+        /// The candidate that may still lead. `None`: the lock was free, but a claim may have been missed.
+        holder: Option<Identity>,
         /// How long this candidate waits, from when it learned of the deletion.
         wait: Duration,
     },
@@ -192,10 +192,10 @@ impl NotLeading {
                 "the Lease has a strategy, so the API server chooses its holder; stop all replicas and all other \
                  programs that use it, then give the replicas the same new --lease-name".into()
             }
-            Self::LeaseDeleted { holder, wait } => deleted("the Lease", holder, *wait),
+            Self::LeaseDeleted { holder, wait } => deleted("the Lease", holder.as_ref(), *wait),
             Self::StoreUnreachable(cause) => with_cause("the store of the lock does not answer", cause.as_deref()),
             Self::StoreRefuses(words) => format!("the store of the lock cannot be used: {words}"),
-            Self::RecordDeleted { holder, wait } => deleted("the record of the lock", holder, *wait),
+            Self::RecordDeleted { holder, wait } => deleted("the record of the lock", holder.as_ref(), *wait),
             Self::ServerChanged { wait } => format!(
                 "a failover, a restart or a restore may have lost the claim of a leader; it waits for {} s from when it noticed that",
                 wait.as_secs()
@@ -209,11 +209,13 @@ impl NotLeading {
     }
 }
 
-fn deleted(what: &str, holder: &Identity, wait: Duration) -> String {
+fn deleted(what: &str, holder: Option<&Identity>, wait: Duration) -> String {
     let seconds = wait.as_secs_f64().ceil();
-    format!(
-        "{what} was deleted while {holder} held it, and {holder} may still lead; it waits until {seconds:.0} s after the deletion"
-    )
+    let danger = holder.map_or_else(
+        || ", and another candidate may have claimed it just before".to_owned(),
+        |holder| format!(" while {holder} held it, and {holder} may still lead"),
+    );
+    format!("{what} was deleted{danger}; it waits until {seconds:.0} s after the deletion")
 }
 
 fn with_cause(sentence: &str, cause: Option<&str>) -> String {

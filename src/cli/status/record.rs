@@ -9,7 +9,7 @@ use crate::stores::timestamps::seconds;
 pub fn report(empty: StatusReport, record: &SharedRecord, holder_has_gone: bool, now: WallTime) -> StatusReport {
     let (spec, term) = (&record.spec, record.term());
     let ends = spec.renewed.zip(spec.duration).map(|(renewed, lease)| (renewed, lease.checked_sub(now.since(renewed))));
-    let why_not = match (&spec.holder, ends) {
+    let why_not = match (record.holder(), ends) {
         (Some(holder), _) if holder_has_gone => {
             Some(format!("{} holds the lock, but its process has ended", holder.identity()))
         }
@@ -20,7 +20,7 @@ pub fn report(empty: StatusReport, record: &SharedRecord, holder_has_gone: bool,
         )),
         (Some(_) | None, _) => None,
     };
-    let leader = spec.holder.as_ref().filter(|_| why_not.is_none()).map(|holder| ReportedLeader {
+    let leader = record.holder().filter(|_| why_not.is_none()).map(|holder| ReportedLeader {
         identity: holder.identity().to_string(),
         epoch: term.map(|term| term.epoch.0),
         term: term.map_or(0, |term| term.token.0),

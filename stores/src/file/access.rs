@@ -143,7 +143,7 @@ impl RecordFile {
     }
 
     fn answer_read(&self, folder: &Folder<'_>, record: Option<SharedRecord>) -> (RecordAnswer, Option<Holder>) {
-        let holder = record.as_ref().and_then(|record| record.spec.holder.clone());
+        let holder = record.as_ref().and_then(|record| record.holder().cloned());
         let gone = holder.filter(|holder| life::has_gone(folder, &self.location.names, holder));
         let at = record.as_ref().map_or(Revision(0), |record| record.version);
         (RecordAnswer::Read { record, at, server: Server::ONLY }, gone)

@@ -71,7 +71,7 @@ pub(super) fn remove_dead(folder: &Folder<'_>, names: &Names) -> Result<(), Fold
     let mut dead = folder.list(|name| names.is_sign_of_life(name))?;
     dead.retain(|name| is_dead(folder, name));
     // The record is read last: none of these processes can become its holder any more.
-    let holder = folder.read(&names.record())?.and_then(|content| record::parse(&content).ok()?.spec.holder);
+    let holder = folder.read(&names.record())?.and_then(|content| record::parse(&content).ok()?.holder().cloned());
     let needed = holder.and_then(|holder| names.sign_of_life(&holder));
     dead.iter().filter(|name| Some(*name) != needed.as_ref()).try_for_each(|name| folder.remove(name).map(drop))
 }

@@ -134,7 +134,7 @@ pub(super) fn parse(content: &[u8]) -> Result<SharedRecord, UnreadableRecord> {
         version: Revision(json.revision),
         written_on: Server::ONLY,
         spec: RecordSpec {
-            holder: json.holder.as_deref().map(Holder::new),
+            holder: json.holder.as_deref().filter(|holder| !holder.is_empty()).map(Holder::new),
             duration: json.lease_ttl_ns.map(Duration::from_nanos),
             acquired: json.acquired_at.and_then(wall_time),
             renewed: json.renewed_at.and_then(wall_time),
@@ -171,10 +171,15 @@ mod tests {
         assert_eq!(String::from_utf8_lossy(&to_bytes(&record)), HELD);
         assert_eq!(record.term().and_then(|term| term.answer_validity), Some(Duration::from_secs(1)));
         assert_eq!(parse(HELD.replace('{', r#"{"later":[1],"#).as_bytes()), Ok(record));
-        let handover = HELD.replace(r#"},"standbys""#, r#","priority":1,"address":"a:1"},"standbys""#).replace(
-            "}]}",
-            r#","priority":2,"nonce":"00000000000000cd"}],"successor":{"identity":"two","accepted":false}}"#,
-        );
+        let handover = HELD
+            .replace(
+                r#"},"standbys""#,
+                r#","since":"2027-01-15T08:00:00.000001Z","priority":1,"address":"a:1"},"standbys""#,
+            )
+            .replace(
+                "}]}",
+                r#","priority":2,"nonce":"00000000000000cd"}],"successor":{"identity":"two","accepted":false}}"#,
+            );
         assert_eq!(parse(handover.as_bytes()).map(|record| to_bytes(&record)), Ok(handover.into_bytes()));
     }
 

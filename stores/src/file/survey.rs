@@ -70,7 +70,7 @@ fn read_lock(folder: &Folder<'_>, names: &Names) -> Result<LockState, FolderFaul
         return Ok(LockState::Missing);
     };
     let record = record::parse(&content).map_err(|why| folder.fault(&file, &why.to_string()))?;
-    let holder_has_gone = record.spec.holder.as_ref().is_some_and(|holder| life::has_gone(folder, names, holder));
+    let holder_has_gone = record.holder().is_some_and(|holder| life::has_gone(folder, names, holder));
     Ok(LockState::Record { record: Box::new(record), holder_has_gone })
 }
 

@@ -1,17 +1,22 @@
 //! The parts of a record's note that all stores write alike as JSON. Every later version must be able to read them.
 //! Older versions ignore the fields that they do not know, and drop them when they write.
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::election::{
     Address, Identity, Nonce, NotedStandby, NotedSuccessor, NotedTerm, Priority, Protocol, Readiness,
 };
+use crate::timestamps::{timestamp, wall_time};
 
 const HTTP: &str = "http";
 
 /// The fields of a term that concern the other sidecars.
 #[derive(Default, Deserialize, Serialize)]
 pub struct LeaderJson {
+    /// Not `acquired_at`, because a row has these fields beside that of its spec.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    since: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     priority: Option<u16>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -47,12 +52,14 @@ impl LeaderJson {
     /// Takes the fields from a term.
     pub fn of(term: &NotedTerm) -> Self {
         let address = AddressJson::of(term.address.as_ref());
-        Self { priority: term.priority.map(|priority| priority.0), ready: term.readiness.field(), address }
+        let since = term.acquired.map(timestamp);
+        Self { since, priority: term.priority.map(|priority| priority.0), ready: term.readiness.field(), address }
     }
 
     /// Puts the fields into a term.
     pub fn add_to(&self, term: NotedTerm) -> NotedTerm {
         NotedTerm {
+            acquired: self.since.and_then(wall_time),
             priority: self.priority.map(Priority),
             readiness: Readiness::from_field(self.ready),
             address: self.address.read(),

@@ -31,9 +31,12 @@ impl RecordLock {
         }
         let (holder, line) = (self.observed.holder().cloned(), self.standbys().to_vec());
         let is_change = self.observed.record() != record.as_ref();
-        // An answer may skip changes. But no other candidate has claimed while this one had the right to lead.
-        let missed_no_claim = source == Source::Watch || self.right.is_some_and(|right| !right.end().passed(now));
-        if !self.observed.update(now, at, record, source, missed_no_claim.then_some(&self.me)) {
+        // An answer may skip changes. But no other candidate has claimed while this one had the right to lead, unless
+        // it has sent a release.
+        let has_right = self.right.is_some_and(|right| !right.end().passed(now));
+        let has_kept_lock = has_right && self.won.is_some_and(|won| won.released_on.is_none());
+        let was_last_holder = self.is_held() && (source == Source::Watch || has_kept_lock);
+        if !self.observed.update(now, at, record, source, was_last_holder) {
             return;
         }
         self.read_at = None;

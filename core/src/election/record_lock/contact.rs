@@ -76,7 +76,7 @@ impl RecordLock {
     /// The leader, if it is another candidate. An old record may name an earlier one.
     pub(in crate::election) fn other_leader(&self, now: ClockReading) -> Option<KnownLeader> {
         let record = self.observed.record().filter(|_| !self.observed.is_old())?;
-        let holder = record.spec.holder.as_ref().filter(|holder| **holder != self.me)?;
+        let holder = record.holder().filter(|holder| **holder != self.me)?;
         if now.boot >= self.observed.free_from()? {
             return None;
         }
@@ -137,6 +137,10 @@ impl RecordLock {
     fn why_waiting(&self, now: ClockReading) -> Option<NotLeading> {
         if self.observed.is_old() && now.boot < self.observed.free_from()? {
             return Some(NotLeading::ServerChanged { wait: self.observed.wait_for_old_record() });
+        }
+        if self.observed.holder() == Some(&self.me) && now.boot < self.observed.free_from()? {
+            // Somebody else has written the name of this process.
+            return Some(NotLeading::IdentityTaken);
         }
         let (holder, wait) = self.observed.wait_after_deletion(now.boot)?;
         Some(if self.kind.is_lease() {

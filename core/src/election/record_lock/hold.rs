@@ -19,16 +19,19 @@ impl RecordLock {
     pub(in crate::election) fn is_held(&self) -> bool {
         let names_me = self.observed.holder() == Some(&self.me);
         if self.observed.is_old() {
-            (self.has_term() && self.won.is_some()) || (names_me && Protection::OwnOldRecordCounts.is_off())
-        } else {
-            names_me
+            return (self.has_term() && self.won.is_some()) || (names_me && Protection::OwnOldRecordCounts.is_off());
         }
+        // The name alone is not enough: an operator may have written it over that of a leader.
+        let has_noted_term = self.observed.record().and_then(SharedRecord::term).is_some();
+        names_me && (has_noted_term || self.shows_own_claim() || Protection::OwnNameCounts.is_off())
     }
 
-    /// Whether this candidate holds the lock without leading, and clients or work may still depend on that.
+    /// Whether this candidate holds the lock without leading, and clients or work may still depend on that. A claim
+    /// that may still succeed counts too: after a deletion, its release would end the others' wait for the earlier term.
     pub(in crate::election) fn is_in_use(&self) -> bool {
         let directive = &self.link.directive;
-        self.is_held() && (directive.answers_are_valid || directive.work_is_running)
+        let may_hold = self.is_held() || self.is_claiming() || !self.unconfirmed.is_empty();
+        may_hold && (directive.answers_are_valid || directive.work_is_running) && !Protection::ReleaseInUse.is_off()
     }
 
     /// The time to put into a write. It is different in every write of this process.
@@ -55,12 +58,13 @@ impl RecordLock {
         write
     }
 
-    /// The term with this token, as the record notes it. Answers of an earlier process may be valid for longer than the
-    /// answers of this one.
-    pub(super) fn noted_term(&self, now: ClockReading, token: Revision) -> NotedTerm {
+    /// The term with this token, as a record with this spec notes it. Answers of an earlier process may be valid for
+    /// longer than the answers of this one.
+    pub(super) fn noted_term(&self, now: ClockReading, token: Revision, spec: &RecordSpec) -> NotedTerm {
         let validity = self.settings.timings.answer_validity().max(self.inherited_answers_until.since(now.boot));
         let answer_validity = (self.kind == RecordKind::Plain).then_some(validity);
         NotedTerm {
+            acquired: spec.acquired,
             answer_validity,
             priority: Some(self.settings.priority),
             readiness: self.link.directive.readiness,
@@ -74,7 +78,7 @@ impl RecordLock {
         write.spec.acquired = write.spec.renewed;
         write.spec.transitions = record.spec.transitions.saturating_add(1);
         write.spec.is_coordinated = false;
-        write.note.term = Some(self.noted_term(now, self.token_of_claim(record)));
+        write.note.term = Some(self.noted_term(now, self.token_of_claim(record), &write.spec));
         write.note.standbys = self.standbys_after_me();
         // If a claim is lost, the next one replaces the same version. Only an API server cannot write its own version.
         write.begins_term = !self.kind.is_lease() && !Protection::TermOfReplacedVersion.is_off();
@@ -86,12 +90,12 @@ impl RecordLock {
         if let Some(won) = self.won.filter(|_| self.observed.is_old()) {
             // The claim may have been lost.
             write.spec.acquired = won.acquired;
-            write.note.term = Some(self.noted_term(now, won.token));
+            write.note.term = Some(self.noted_term(now, won.token, &write.spec));
             write.note.standbys.retain(|standby| standby.identity != self.settings.identity);
         } else if let Some(term) = write.note.term.as_mut().filter(|term| term.holder == self.me) {
             // A standby of an older version drops these.
             (term.priority, term.address) = (Some(self.settings.priority), self.settings.address.clone());
-            term.readiness = self.link.directive.readiness;
+            (term.readiness, term.acquired) = (self.link.directive.readiness, write.spec.acquired);
         }
         self.write(now, Purpose::Renew, write);
     }
@@ -174,7 +178,7 @@ impl RecordLock {
         if !self.has_term() || self.observed.is_old() || self.shows_own_claim() || continues {
             return;
         }
-        let reason = match self.observed.holder() {
+        let reason = match self.observed.record().and_then(|record| record.spec.holder.as_ref()) {
             None => Reason::LockDeleted,
             // Its right to lead had ended, and another candidate has taken the lock since.
             Some(_) if self.link.is_in_jeopardy() => Reason::LeaseLost,
@@ -185,8 +189,8 @@ impl RecordLock {
 
     /// Whether the record shows the claim that gave this candidate the lock.
     pub(super) fn shows_own_claim(&self) -> bool {
-        let acquired = self.observed.record().and_then(|record| record.spec.acquired);
-        self.observed.holder() == Some(&self.me) && self.won.is_some_and(|won| won.acquired == acquired)
+        let Some((record, won)) = self.observed.record().zip(self.won) else { return false };
+        record.spec.holder.as_ref() == Some(&self.me) && record.spec.acquired == won.acquired
     }
 
     /// Starts to release the lock. If the process ends, it also leaves the list of standbys.

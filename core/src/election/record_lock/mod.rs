@@ -9,6 +9,9 @@
 //! A leader counts its time from before it sent a renewal, and subtracts the safety margin. So it has stopped before
 //! another candidate may take the lock, no matter which message was late. If a candidate reads from an outdated cache,
 //! its write fails.
+//!
+//! An operator who empties or replaces the holder ends the term, but frees nothing. The others wait for the duration as
+//! before, unless the leader of an emptied record releases it when its answers have expired and its work has ended.
 
 mod calls;
 mod claim;

@@ -33,10 +33,11 @@ pub(super) struct ObservedRecord {
     deleted_holds: Vec<DeletedHold>,
 }
 
-/// The record was deleted while it had this holder, which may lead until it learns that.
+/// The record was deleted while it may have had a holder, which may lead until it learns that.
 #[derive(Debug)]
 struct DeletedHold {
-    holder: Holder,
+    /// The last one that was seen. `None`: the lock was free then.
+    holder: Option<Holder>,
     /// No other holder can have come between this one and the deletion.
     is_certain: bool,
     noticed: Instant,
@@ -108,14 +109,14 @@ impl ObservedRecord {
     }
 
     /// Stores the state of the record at this version, unless a newer one is known. Returns whether it was stored.
-    /// `informed` is a holder that need not be waited for if its record was deleted: this process itself.
+    /// `was_last_holder`: if the record was deleted, this process held it then, so there is nobody to wait for.
     pub(super) fn update(
         &mut self,
         now: ClockReading,
         at: Revision,
         record: Option<SharedRecord>,
         source: Source,
-        informed: Option<&Holder>,
+        was_last_holder: bool,
     ) -> bool {
         if self.at.is_some_and(|known| at < known) {
             return false;
@@ -126,13 +127,13 @@ impl ObservedRecord {
             (None, None) => self.at.is_some(),
             (Some(_), None) | (None, Some(_)) => false,
         };
-        let is_replaced = before.map(|old| &old.uid) != record.as_ref().map(|new| &new.uid);
-        if is_replaced && self.holder() != informed && !Protection::NoWaitAfterDeletion.is_off() {
+        let is_deleted = before.is_some_and(|old| record.as_ref().is_none_or(|new| new.uid != old.uid));
+        if is_deleted && !was_last_holder && !Protection::NoWaitAfterDeletion.is_off() {
             self.note_deletion(now.boot, source);
         }
         // A holder that holds the new record knows of the deletion.
         let holder = record.as_ref().and_then(|record| record.spec.holder.as_ref());
-        self.deleted_holds.retain(|hold| !hold.is_certain || Some(&hold.holder) != holder);
+        self.deleted_holds.retain(|hold| !hold.is_certain || hold.holder.as_ref() != holder);
         if !is_same {
             self.since = held_since(now, record.as_ref());
         }
@@ -145,20 +146,22 @@ impl ObservedRecord {
     /// An operator may have deleted the record to end the long lease of a dead holder. So a lease that is longer than
     /// this candidate's own counts only until a live holder has noticed the deletion, even with a silent watch.
     fn note_deletion(&mut self, now: Instant, source: Source) {
-        let Some(holder) = self.holder().cloned() else { return };
-        let is_certain = source == Source::Watch;
-        // Otherwise the last renewal may have come just before the record was deleted.
-        let last_renewal = if is_certain { self.since } else { now };
-        let until = last_renewal.after(self.duration()).min(now.after(self.ttl.max(SILENCE_MAX)));
+        let (holder, is_certain) = (self.holder().cloned(), source == Source::Watch);
+        if holder.is_none() && (is_certain || Protection::NoWaitForUnseenHolder.is_off()) {
+            return;
+        }
+        // An answer may skip a renewal just before the deletion, or a claim. The lease of that claim is not known.
+        let end = if is_certain { self.since.after(self.duration()) } else { now.after(self.duration().max(self.ttl)) };
+        let until = end.min(now.after(self.ttl.max(SILENCE_MAX)));
         let place = self.deleted_holds.partition_point(|hold| hold.until > until);
         self.deleted_holds.insert(place, DeletedHold { holder, is_certain, noticed: now, until });
         self.deleted_holds.truncate(DELETED_HOLDS_MAX);
     }
 
     /// The holder of a deleted record for which this candidate waits, and how long that takes in all.
-    pub(super) fn wait_after_deletion(&self, now: Instant) -> Option<(Identity, Duration)> {
+    pub(super) fn wait_after_deletion(&self, now: Instant) -> Option<(Option<Identity>, Duration)> {
         let hold = self.deleted_holds.first().filter(|hold| now < hold.until)?;
-        Some((hold.holder.identity(), hold.until.since(hold.noticed)))
+        Some((hold.holder.as_ref().map(Holder::identity), hold.until.since(hold.noticed)))
     }
 
     /// How long an old record counts as held, from the first answer of its new server or from its restore.
@@ -176,7 +179,7 @@ impl ObservedRecord {
 
     /// How long the record is held after its last change. No sidecar asks for more than the limit.
     fn duration(&self) -> Duration {
-        let held = self.record.as_ref().filter(|record| record.spec.holder.is_some());
+        let held = self.record.as_ref().filter(|record| record.holder().is_some());
         held.map_or(Duration::ZERO, |record| record.spec.duration.unwrap_or(self.ttl).min(LEASE_TTL_MAX))
     }
 
@@ -202,7 +205,7 @@ impl ObservedRecord {
     }
 
     pub(super) fn holder(&self) -> Option<&Holder> {
-        self.record.as_ref().and_then(|record| record.spec.holder.as_ref())
+        self.record.as_ref().and_then(SharedRecord::holder)
     }
 
     /// When the lock is free, if the record does not change until then. `None` while nothing is known. The times in the

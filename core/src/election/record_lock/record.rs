@@ -150,6 +150,9 @@ pub struct LeaseChange {
 pub struct NotedTerm {
     /// Its leader. The term is over when the record has another holder.
     pub holder: Holder,
+    /// The time of acquisition that its claim wrote. Each release and each later claim writes another one into the spec.
+    /// `None` if an older version wrote the record last.
+    pub acquired: Option<WallTime>,
     /// `--epoch` of that sidecar.
     pub epoch: Epoch,
     /// The version that its claim wrote. In a Lease, the version that its claim replaced.
@@ -170,6 +173,7 @@ impl NotedTerm {
     pub const fn new(holder: Holder, epoch: Epoch, token: Revision) -> Self {
         Self {
             holder,
+            acquired: None,
             epoch,
             token,
             answer_validity: None,
@@ -217,10 +221,19 @@ impl NotedStandby {
 pub const STANDBYS_MAX: usize = 3;
 
 impl SharedRecord {
+    /// Who holds the lock. If somebody has only emptied the holder, that is still the leader of the term: it may not know
+    /// that yet, and its answers and its work may last.
+    #[must_use]
+    pub fn holder(&self) -> Option<&Holder> {
+        let is_unreleased = |term: &&NotedTerm| term.acquired.is_some() && term.acquired == self.spec.acquired;
+        let term = self.note.term.as_ref().filter(is_unreleased).filter(|_| !Protection::EmptiedHolderIsFree.is_off());
+        self.spec.holder.as_ref().or(term.map(|term| &term.holder))
+    }
+
     /// The term that its holder leads, if that is a Bellwether sidecar.
     #[must_use]
     pub fn term(&self) -> Option<&NotedTerm> {
-        self.note.term.as_ref().filter(|term| Some(&term.holder) == self.spec.holder.as_ref())
+        self.note.term.as_ref().filter(|term| Some(&term.holder) == self.holder())
     }
 }
 

@@ -83,7 +83,7 @@ impl RecordLock {
         self.out.report(Notice::Resuming { term });
         self.link.notify(LockUpdate::Resuming { validity });
         let mut write = self.write_as_holder(now, record);
-        write.note.term = Some(self.noted_term(now, term.token));
+        write.note.term = Some(self.noted_term(now, term.token, &write.spec));
         self.write(now, Purpose::Resume, write);
     }
 

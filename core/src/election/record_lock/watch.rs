@@ -187,7 +187,7 @@ impl RecordLock {
     /// listed standby does so when one renewal is missing. All others wait until the lock has expired, and need no read
     /// if they claim it.
     fn check_at(&self) -> Option<Instant> {
-        self.observed.holder().filter(|holder| **holder != self.me)?;
+        self.observed.holder().filter(|_| !self.is_held())?;
         let renewal = self.settings.timings.keepalive_interval() + self.attempt_timeout();
         let overdue = self.is_listed().then(|| self.observed.since().after(renewal));
         let expired = self.observed.free_from().filter(|_| !self.wants_to_claim());

@@ -54,7 +54,7 @@ fn a_change_that_is_reported_during_a_read_is_read_too() {
     stage.deliver_changes();
     let read = stage.take();
     let outdated = stage.carry_out(&read);
-    (record.version.0, record.spec.holder) = (record.version.0 + 1, None);
+    (record.version.0, record.spec.holder, record.spec.acquired) = (record.version.0 + 1, None, None);
     stage.api.put(Some(record));
     stage.deliver_changes();
     stage.event(outdated);

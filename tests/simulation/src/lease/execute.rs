@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, Holder, RecordError, RecordErrorKind, RecordEvent, RecordSpec, SharedRecord};
+use bellwether_core::election::{Event, RecordError, RecordErrorKind, RecordEvent, RecordSpec};
 
 use super::faults::LeaseFault;
 use super::{LeaseWorld, LeaseWorldEvent};
 use crate::clock::nanos;
-use crate::record::{Delay, MachineTarget};
+use crate::record::{Delay, HolderEdit, MachineTarget};
 use crate::world::WorldEvent;
 
 impl LeaseWorld {
@@ -35,9 +35,7 @@ impl LeaseWorld {
             LeaseFault::Refuses { lasts } => self.store.refuses_until = now + lasts,
             LeaseFault::ClientStops { client } => self.client_is_stopped(client),
             LeaseFault::Deletes { again } => self.operator_deletes(again),
-            LeaseFault::Clears => self.operator_edits(None),
-            // A holder never writes the same spec twice: a reader could not tell the two writes apart.
-            LeaseFault::Overwrites => self.operator_edits(Some(Holder::new(&format!("operator-{now}")))),
+            LeaseFault::Edits(edit) => self.operator_edits(edit),
             LeaseFault::Restores { age, bumps_revision, restart_after } => {
                 self.operator_restores(age, bumps_revision, restart_after);
             }
@@ -67,16 +65,12 @@ impl LeaseWorld {
 
     // ---- operators
 
-    fn takes_away(&mut self, from: &SharedRecord, deleted: bool) {
-        let version = self.store.data.version();
-        self.store.sidecars.judge.record_lock_loss(self.now, version, from, deleted, &self.nodes);
-        self.store.sidecars.judge.spec_changed(self.now, &self.nodes);
-    }
-
     fn operator_deletes(&mut self, again: bool) {
         let Some(object) = self.store.data.object().cloned() else { return };
         self.store.data.delete();
-        self.takes_away(&object, true);
+        let judge = &mut self.store.sidecars.judge;
+        judge.record_lock_loss(self.now, self.store.data.version(), &object, true, &self.nodes);
+        judge.spec_changed(self.now, &self.nodes);
         self.tell_of_change();
         if again {
             self.store.data.create(RecordSpec::default());
@@ -85,15 +79,12 @@ impl LeaseWorld {
         }
     }
 
-    fn operator_edits(&mut self, holder: Option<Holder>) {
-        let Some(object) = self.store.data.object().cloned() else { return };
-        let mut edited = object.clone();
-        edited.spec.holder = holder;
-        if edited == object {
-            return;
-        }
+    /// This excuses no sidecar. But client-go takes an empty holder for a release, and its own term has no note.
+    fn operator_edits(&mut self, edit: HolderEdit) {
+        let Some(edited) = self.edited_record(edit) else { return };
         self.store.data.put(edited);
-        self.takes_away(&object, false);
+        self.store.sidecars.judge.facts.taken_away_at = Some(self.now);
+        self.store.sidecars.judge.spec_changed(self.now, &self.nodes);
         self.tell_of_change();
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::random::SeededRandom;
-use crate::record::{CALM, FaultDraw, LAST, MachineTarget, SidecarFault, SidecarFaultKind};
+use crate::record::{CALM, FaultDraw, HolderEdit, LAST, MachineTarget, SidecarFault, SidecarFaultKind};
 use crate::world::{MachineFault, PlannedFault};
 use crate::{FaultProfile, Scenario};
 
@@ -38,8 +38,7 @@ pub(crate) enum LeaseFault {
     Refuses { lasts: u64 },
     ClientStops { client: usize },
     Deletes { again: bool },
-    Clears,
-    Overwrites,
+    Edits(HolderEdit),
     Restores { age: u64, bumps_revision: bool, restart_after: u64 },
     MovesToAnotherCluster { restart_after: u64 },
 }
@@ -58,8 +57,7 @@ impl LeaseFault {
             Self::Refuses { .. } => "API server refuses",
             Self::ClientStops { .. } => "client-go program stopped",
             Self::Deletes { .. } => "object deleted",
-            Self::Clears => "holder removed by an operator",
-            Self::Overwrites => "holder replaced by an operator",
+            Self::Edits(edit) => edit.kind(),
             Self::Restores { bumps_revision: false, .. } => "store restored",
             Self::Restores { bumps_revision: true, .. } => "store restored with a higher revision",
             Self::MovesToAnotherCluster { .. } => "object restored into another cluster",
@@ -92,7 +90,7 @@ pub(super) fn plan(
 /// The arms of [`draw`] that are drawn in a fault profile.
 const fn kinds_of(profile: FaultProfile) -> &'static [usize] {
     match profile {
-        FaultProfile::Operators => &[0, 1, 3, 4, 7, 8, 9, 10, 11, 17, 17, 18, 18, 19, 20, 21],
+        FaultProfile::Operators => &[0, 1, 3, 4, 7, 8, 9, 10, 11, 17, 17, 18, 18, 19, 19, 20, 20, 21],
         FaultProfile::Fading => &[7, 7, 8, 8, 8, 8, 9, 10, 11, 13, 0],
         FaultProfile::Handovers => &[3, 4, 4, 5, 5, 5, 6, 8, 8, 10, 0],
         FaultProfile::Restarts => &[0, 3, 4, 5, 8, 22, 23, 24, 25, 25, 25, 25],
@@ -126,8 +124,8 @@ fn draw(chance: &mut FaultDraw<'_>, profile: FaultProfile, servers: usize, clien
         )),
         17 => LeaseFault::Deletes { again: false },
         18 => LeaseFault::Deletes { again: chance.random.coin() },
-        19 => LeaseFault::Clears,
-        20 => LeaseFault::Overwrites,
+        19 => LeaseFault::Edits(HolderEdit::Nobody),
+        20 => LeaseFault::Edits(chance.one_of(&[HolderEdit::Stranger, HolderEdit::Standby])),
         kind @ (21 | 26) => LeaseFault::Restores {
             age: chance.seconds(0, 40),
             bumps_revision: kind == 26,

@@ -11,7 +11,7 @@ use bellwether_core::election::{
 use super::{LeaseWorld, LeaseWorldEvent};
 use crate::clock::nanos;
 use crate::random::SeededRandom;
-use crate::record::HEAL;
+use crate::record::{HEAL, open_term};
 
 const LEASE_DURATION: Duration = Duration::from_secs(15);
 const RENEW_DEADLINE: u64 = 10_000_000_000;
@@ -288,11 +288,14 @@ impl LeaseWorld {
 
     fn client_has_written(&mut self, place: usize, before: Option<SharedRecord>, after: &SharedRecord) {
         let me = &self.store.clients[place].me;
-        let foreign = before.filter(|before| before.spec.holder.is_some() && before.spec.holder.as_ref() != Some(me));
-        if let Some(before) = foreign
-            && after.spec.holder.is_none()
-        {
-            self.note(format!("client {place} releases a lock that it has lost"));
+        let takes_lock_early = |before: &SharedRecord| match &before.spec.holder {
+            // It releases a lock that it has lost.
+            Some(holder) => holder != me && after.spec.holder.is_none(),
+            // It does not know that only an operator has emptied the holder.
+            None => open_term(before).is_some(),
+        };
+        if let Some(before) = before.filter(takes_lock_early) {
+            self.note(format!("client {place} writes over a claim that has not expired"));
             self.store.sidecars.judge.record_lock_loss(self.now, after.version, &before, false, &self.nodes);
         }
         self.store.sidecars.judge.spec_changed(self.now, &self.nodes);

@@ -196,7 +196,7 @@ impl Store for Kubernetes {
     }
 
     fn view_is_published(world: &mut LeaseWorld, node: usize) {
-        world.store.sidecars.judge.published(node, &world.nodes[node]);
+        world.store.sidecars.judge.published(world.now, node, &world.nodes[node], world.store.data.object());
     }
 
     fn carry_out(world: &mut LeaseWorld, node: usize, effect: Effect) {

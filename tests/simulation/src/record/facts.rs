@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bellwether_core::election::{Holder, Instant, RecordCall, RecordKind, Revision, SharedRecord, Term, WallTime};
+use bellwether_core::election::{
+    Holder, Instant, NotedTerm, RecordCall, RecordKind, Revision, SharedRecord, Term, WallTime,
+};
 
 use super::rules::{
-    a_holder_is_replaced_after_its_time, nobody_leads_below_what_it_has_named, observers_write_nothing,
-    renewals_differ_by_a_second, work_runs_on_one_machine,
+    a_holder_is_replaced_after_its_time, answers_outlast_a_deletion, nobody_leads_below_what_it_has_named,
+    observers_write_nothing, renewals_differ_by_a_second, work_runs_on_one_machine,
 };
 use crate::clock::nanos;
 use crate::world::{Answering, InvariantResult, Judge, LockFacts, Node, Standing};
@@ -20,7 +22,24 @@ pub(crate) fn holder_of(machine: &Node) -> Holder {
     Holder::of(&machine.identity, machine.running().nonce)
 }
 
-/// Another writer has taken the lock from this process, and was allowed to. The process leads until it learns this.
+/// A process: its machine, and its life.
+type ProcessId = (usize, u64);
+
+/// The record with the holder that its last claim wrote, whatever an operator has made of that name.
+pub(crate) fn as_claimed(record: &SharedRecord) -> SharedRecord {
+    let mut claimed = record.clone();
+    if let Some(term) = open_term(record) {
+        claimed.spec.holder = Some(term.holder.clone());
+    }
+    claimed
+}
+
+/// The term of a sidecar that nobody has released or replaced.
+pub(crate) fn open_term(record: &SharedRecord) -> Option<&NotedTerm> {
+    record.note.term.as_ref().filter(|term| term.acquired.is_some() && term.acquired == record.spec.acquired)
+}
+
+/// The record does not show the claim of this process any more. The process leads until it learns this.
 #[derive(Clone, Debug)]
 struct Excuse {
     life: u64,
@@ -28,8 +47,17 @@ struct Excuse {
     version: Revision,
     /// The end of the lease that it had renewed before, in true time.
     until: u64,
-    /// Processes that knew the holder. They must wait for the end of its lease nevertheless.
-    must_wait: BTreeSet<(usize, u64)>,
+}
+
+/// The last time that the claim of a machine has vanished. Times are true times.
+#[derive(Clone, Debug)]
+struct Loss {
+    at: u64,
+    token: Option<Revision>,
+    /// Processes that knew the deleted record. They must wait for the holder, its answers and its work nevertheless.
+    must_wait: BTreeSet<ProcessId>,
+    /// When the last answer expires that the holder gave before it learned of the loss.
+    promised_until: u64,
 }
 
 pub(crate) type RecordJudge = Judge<RecordFacts>;
@@ -41,13 +69,15 @@ pub(crate) struct RecordFacts {
     /// Terms that an operator has put back. Their holders cannot know of later ones.
     revived: BTreeSet<Revision>,
     /// The highest term that each process has led or named.
-    named: BTreeMap<(usize, u64), Term>,
+    named: BTreeMap<ProcessId, Term>,
     /// The time of the last renewal that each process has written.
-    stamps: BTreeMap<(usize, u64), WallTime>,
+    stamps: BTreeMap<ProcessId, WallTime>,
     /// What each machine's clock showed when the record's current spec was written. Empty if that is not known.
     spec_written: Vec<Instant>,
-    /// When each sidecar last had its lock taken away.
-    lost_at: Vec<Option<u64>>,
+    /// That of each machine.
+    losses: Vec<Option<Loss>>,
+    /// The processes that have seen the record since it was created.
+    witnesses: BTreeSet<ProcessId>,
     /// When the store was last restored.
     restored_at: Option<u64>,
     /// When the lock was last taken away.
@@ -66,7 +96,7 @@ impl LockFacts for RecordFacts {
     }
 
     fn must_wait(&self, other: Answering, excused: Answering) -> bool {
-        self.excuses[excused.node].as_ref().is_some_and(|excuse| excuse.must_wait.contains(&(other.node, other.life)))
+        self.losses[excused.node].as_ref().is_some_and(|loss| loss.must_wait.contains(&(other.node, other.life)))
     }
 }
 
@@ -75,7 +105,7 @@ impl RecordJudge {
         Self::with(RecordFacts {
             has_client_go_habits: kind == RecordKind::Lease,
             excuses: vec![None; machines],
-            lost_at: vec![None; machines],
+            losses: vec![None; machines],
             ..RecordFacts::default()
         })
     }
@@ -85,9 +115,10 @@ impl RecordJudge {
         self.answering().iter().map(|one| one.node).collect()
     }
 
-    /// Whether the work on this machine may still exist because the lock was taken away.
-    fn was_excused(&self, node: usize, now: u64) -> bool {
-        self.facts.lost_at[node].is_some_and(|at| now - at < nanos(LOSER_STOP_TIME_MAX))
+    /// Whether the work on the machine `loser` may still exist while this other process leads.
+    fn may_overlap(&self, now: u64, loser: usize, other: ProcessId) -> bool {
+        let loss = self.facts.losses[loser].as_ref();
+        loss.is_some_and(|loss| now - loss.at < nanos(LOSER_STOP_TIME_MAX) && !loss.must_wait.contains(&other))
     }
 
     /// Checks all sidecars at one instant.
@@ -95,10 +126,14 @@ impl RecordJudge {
         for (node, machine) in machines.iter().enumerate() {
             let excuse = self.facts.excuses[node].as_ref();
             if excuse.is_some_and(|excuse| excuse.until <= now || excuse.life != machine.life) {
-                self.forgive(node);
+                self.forgive(now, node);
             }
         }
         self.check_answers(now, machines)?;
+        for loss in self.facts.losses.iter().flatten() {
+            let early = self.answering().iter().find(|one| loss.must_wait.contains(&(one.node, one.life)));
+            answers_outlast_a_deletion(early.copied(), Duration::from_nanos(loss.promised_until.saturating_sub(now)))?;
+        }
         for &one in self.answering().iter().filter(|one| self.facts.standing(**one) == Standing::Holder) {
             nobody_leads_below_what_it_has_named(one, self.facts.named.get(&(one.node, one.life)).copied())?;
         }
@@ -106,17 +141,18 @@ impl RecordJudge {
     }
 
     fn look_at_work(&self, now: u64, machines: &[Node]) -> InvariantResult {
-        let counts = |node: &usize| !self.was_excused(*node, now);
-        let mut working: Vec<usize> =
-            (0..machines.len()).filter(|node| machines[*node].has_live_work()).filter(counts).collect();
-        if let [worker] = working[..] {
-            working.extend(self.answering().iter().map(|one| one.node).filter(|node| *node != worker).filter(counts));
+        let works = |node: &usize| machines[*node].has_live_work();
+        let acts = |node: &usize| works(node) || self.answering().iter().any(|one| one.node == *node);
+        let gives_way = |one: usize, other: usize| self.may_overlap(now, one, (other, machines[other].life));
+        for worker in (0..machines.len()).filter(works) {
+            let is_rival = |other: &usize| *other != worker && !gives_way(worker, *other) && !gives_way(*other, worker);
+            work_runs_on_one_machine(worker, (0..machines.len()).filter(acts).find(is_rival))?;
         }
-        work_runs_on_one_machine(&working)
+        Ok(())
     }
 
-    /// An operator, or a program that breaks the rules, has taken the lock from its holder. If the record was deleted,
-    /// a process that knows the holder must wait.
+    /// The record `from` was deleted or restored, or a program with other rules has written over it. So nothing shows its
+    /// claim any more. After a deletion, a process that knew the record must wait all the same.
     pub(crate) fn record_lock_loss(
         &mut self,
         now: u64,
@@ -125,48 +161,49 @@ impl RecordJudge {
         deleted: bool,
         machines: &[Node],
     ) {
-        let is_first = self.facts.taken_away_at.is_none_or(|at| now - at > 60_000_000_000);
         self.facts.taken_away_at = Some(now);
-        if !is_first {
-            // After two such events within 60 s, the judge does not say who must wait.
-            self.facts.excuses.iter_mut().flatten().for_each(|excuse| excuse.must_wait.clear());
-        }
-        let Some(named) = from.spec.holder.as_ref().map(Holder::identity) else { return };
+        let witnesses = if deleted { std::mem::take(&mut self.facts.witnesses) } else { BTreeSet::new() };
+        let Some(named) = as_claimed(from).spec.holder.as_ref().map(Holder::identity) else { return };
         let Some(node) = machines.iter().position(|machine| machine.identity == named) else { return };
         // A restored store counts its versions again from an earlier one, so they do not show what a process knows.
         let counts = self.facts.restored_at.is_none_or(|at| now - at > 60_000_000_000);
         let version = if counts { version } else { Revision(i64::MAX) };
-        self.facts.lost_at[node] = Some(now);
-        let holder = &machines[node];
-        let knows = |machine: &Node| {
+        let (holder, token) = (&machines[node], from.note.term.as_ref().map(|term| term.token));
+        // A limit: a process that has missed the claim does not know its lease, and waits for its own.
+        let knows_lease = |machine: &Node| {
             let leader = machine.process.as_ref().and_then(|process| process.candidate.view().leader.as_ref());
-            leader.is_some_and(|leader| leader.identity == holder.identity)
+            leader.is_some_and(|leader| Some(leader.term.token) == token)
+                || Some(machine.timings.lease_ttl()) >= from.spec.duration
         };
-        let all = machines.iter().enumerate().filter(|(other, machine)| *other != node && knows(machine));
-        let must_wait = if deleted && is_first {
-            all.map(|(other, machine)| (other, machine.life)).collect()
-        } else {
-            BTreeSet::new()
-        };
+        let must_wait = witnesses.into_iter().filter(|(other, _)| *other != node && knows_lease(&machines[*other]));
+        self.facts.losses[node] = Some(Loss { at: now, token, must_wait: must_wait.collect(), promised_until: 0 });
         let until = now + holder.clock.true_span(holder.timings.lease_ttl());
-        self.facts.excuses[node] = Some(Excuse { life: holder.life, version, until, must_wait });
+        self.facts.excuses[node] = Some(Excuse { life: holder.life, version, until });
     }
 
     /// The candidate has published its view, after it has handled everything up to the version that it has heard.
-    pub(crate) fn published(&mut self, node: usize, machine: &Node) {
+    pub(crate) fn published(&mut self, now: u64, node: usize, machine: &Node, record: Option<&SharedRecord>) {
         let process = machine.running();
         if let Some(leader) = process.published.leader.as_ref().filter(|leader| leader.term.token.0 > 0) {
             let named = self.facts.named.entry((node, machine.life)).or_insert(leader.term);
             *named = leader.term.max(*named);
+            if record.and_then(open_term).is_some_and(|term| term.token == leader.term.token) {
+                self.facts.witnesses.insert((node, machine.life));
+            }
         }
         if self.facts.excuses[node].as_ref().is_some_and(|excuse| excuse.version <= process.heard) {
-            self.forgive(node);
+            self.forgive(now, node);
         }
     }
 
-    /// From now on it must not lead with the old lock.
-    fn forgive(&mut self, node: usize) {
+    /// From now on it must not lead with the old lock. Its answers bind only those who must wait.
+    fn forgive(&mut self, now: u64, node: usize) {
         self.facts.excuses[node] = None;
+        let token = self.facts.losses[node].as_ref().and_then(|loss| loss.token);
+        let promised = token.and_then(|token| self.promised(now, token));
+        if let (Some(loss), Some((_, left))) = (&mut self.facts.losses[node], promised) {
+            loss.promised_until = now + nanos(left);
+        }
         self.forget_promises(node);
     }
 
@@ -191,6 +228,8 @@ impl RecordJudge {
         if let RecordCall::Write(write) = call
             && self.facts.has_client_go_habits
             && write.spec.holder == Some(holder_of(machine))
+            // As a standby it copies the spec, into which an operator may have written its name.
+            && write.note.term.as_ref().is_some_and(|it| it.holder == holder_of(machine) && it.acquired == write.spec.acquired)
         {
             let stamp = write.spec.renewed.expect("a holder always writes its renewal time");
             renewals_differ_by_a_second(node, self.facts.stamps.insert((node, machine.life), stamp), stamp)?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Timings, TimingsRequest};
+use bellwether_core::election::{Holder, SharedRecord, Timings, TimingsRequest};
 
 use super::RecordStore;
 use super::facts::holder_of;
@@ -27,6 +27,26 @@ pub(crate) enum MachineTarget {
     Others,
     Machine(usize),
     Everybody,
+}
+
+/// What an operator writes as the holder, to move the leader.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum HolderEdit {
+    Nobody,
+    Stranger,
+    /// The very name that the process of another machine would write.
+    Standby,
+}
+
+impl HolderEdit {
+    /// Its name in the summary.
+    pub(crate) const fn kind(self) -> &'static str {
+        match self {
+            Self::Nobody => "holder removed by an operator",
+            Self::Stranger => "holder replaced by an operator",
+            Self::Standby => "holder replaced by a standby's name",
+        }
+    }
 }
 
 /// One fault. Times are nanoseconds.
@@ -172,6 +192,23 @@ impl<S: RecordStore> World<S> {
                 });
             }
         }
+    }
+
+    /// The record after this edit. `None` if that would change nothing.
+    pub(crate) fn edited_record(&mut self, edit: HolderEdit) -> Option<SharedRecord> {
+        let mut record = self.store.record()?.clone();
+        let holder = match edit {
+            HolderEdit::Nobody => None,
+            // A holder never writes the same spec twice: a reader could not tell the two writes apart.
+            HolderEdit::Stranger => Some(Holder::new(&format!("operator-{}", self.now))),
+            HolderEdit::Standby => {
+                let mut standbys = self.targets_of(MachineTarget::Others);
+                standbys.retain(|node| self.nodes[*node].process.is_some());
+                let chosen = standbys.get(self.random.below(standbys.len().max(1)))?;
+                Some(holder_of(&self.nodes[*chosen]))
+            }
+        };
+        (std::mem::replace(&mut record.spec.holder, holder) != record.spec.holder).then_some(record)
     }
 
     pub(crate) fn targets_of(&self, whom: MachineTarget) -> Vec<usize> {

@@ -13,7 +13,8 @@ use std::time::Duration;
 
 use bellwether_core::election::{RecordKind, SharedRecord};
 
-pub(crate) use faults::{CALM, FaultDraw, HEAL, LAST, MachineTarget, SidecarFault, SidecarFaultKind};
+pub(crate) use facts::{as_claimed, open_term};
+pub(crate) use faults::{CALM, FaultDraw, HEAL, HolderEdit, LAST, MachineTarget, SidecarFault, SidecarFaultKind};
 pub(crate) use setup::{draw_machines, timings_request};
 pub(crate) use wire::{Delay, RecordAdapter, SentRequest};
 

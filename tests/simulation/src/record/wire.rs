@@ -9,7 +9,7 @@ use bellwether_core::election::{
 };
 
 use super::RecordStore;
-use super::facts::holder_of;
+use super::facts::{as_claimed, holder_of};
 use super::rules::{requests_are_bounded, requests_are_paced};
 use crate::world::{World, WorldEvent};
 
@@ -166,7 +166,8 @@ impl<S: RecordStore> World<S> {
         after: &SharedRecord,
         lease_counts: bool,
     ) {
-        let Some(before) = before.filter(|before| before.spec != after.spec) else { return };
+        let after = &as_claimed(after);
+        let Some(before) = &before.map(as_claimed).filter(|before| before.spec != after.spec) else { return };
         let holder = |record: &SharedRecord| record.spec.holder.as_ref().map_or("nobody".into(), ToString::to_string);
         if before.spec.holder != after.spec.holder || before.written_on != after.written_on {
             self.note(format!("{} → {} at {} by {}", holder(before), holder(after), after.version, sent.node));

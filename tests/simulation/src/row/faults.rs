@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use bellwether_core::election::SharedRecord;
+
 use super::RowWorld;
 use super::failovers::Failover;
-use crate::record::{MachineTarget, SidecarFault};
+use crate::record::{HolderEdit, MachineTarget, SidecarFault};
 use crate::world::MachineFault;
 
 /// What happens to each watch.
@@ -59,6 +61,8 @@ pub(crate) enum RowFault {
     Deletes {
         restarts_others: bool,
     },
+    /// An `UPDATE` of the column, or an editor. The version stays, so a write that was decided before still succeeds.
+    Edits(HolderEdit),
     /// The row is lost, and the server's clock is behind by so much: a new cluster, with as many failovers.
     StartsAnew {
         behind: u64,
@@ -98,6 +102,7 @@ impl RowFault {
             Self::WatchesBreak { how: WatchFault::IsSilent, .. } => "watches silent",
             Self::WallJumps { .. } => "wall clock set",
             Self::Deletes { .. } => "record deleted",
+            Self::Edits(edit) => edit.kind(),
             Self::StartsAnew { .. } => "row lost, and clock behind",
             Self::Misleads { is_new_cluster: true, .. } => "new cluster answers",
             Self::Misleads { is_new_cluster: false, .. } => "former primary answers",
@@ -138,6 +143,10 @@ impl RowWorld {
                 }
                 return self.operator_replaces(None);
             }
+            RowFault::Edits(edit) => {
+                let Some(edited) = self.edited_record(edit) else { return false };
+                self.operator_puts(Some(edited));
+            }
             RowFault::StartsAnew { behind } => {
                 if !self.operator_replaces(None) {
                     return false;
@@ -168,11 +177,15 @@ impl RowWorld {
         if let Some(copy) = &copy {
             store.sidecars.judge.put_back(copy);
         }
-        store.data.put(copy);
+        self.operator_puts(copy);
+        true
+    }
+
+    fn operator_puts(&mut self, record: Option<SharedRecord>) {
+        self.store.data.put(record);
         // PostgreSQL reports only the writes of Bellwether.
-        if store.is_file() {
+        if self.store.is_file() {
             self.notify_listeners();
         }
-        true
     }
 }

@@ -199,7 +199,7 @@ impl Store for Rows {
     }
 
     fn view_is_published(world: &mut RowWorld, node: usize) {
-        world.store.sidecars.judge.published(node, &world.nodes[node]);
+        world.store.sidecars.judge.published(world.now, node, &world.nodes[node], world.store.data.record());
     }
 
     fn carry_out(world: &mut RowWorld, node: usize, effect: Effect) {

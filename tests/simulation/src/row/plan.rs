@@ -9,7 +9,7 @@ use super::faults::{RowFault, WatchFault};
 use crate::clock::nanos;
 use crate::random::SeededRandom;
 use crate::record::MachineTarget::{self, Holder, Others};
-use crate::record::{CALM, FaultDraw, LAST, SidecarFault, SidecarFaultKind};
+use crate::record::{CALM, FaultDraw, HolderEdit, LAST, SidecarFault, SidecarFaultKind};
 use crate::world::{MachineFault, PlannedFault, SHORTEST_LEASE};
 use crate::{FaultProfile, Lock, Scenario};
 
@@ -32,6 +32,7 @@ enum Single {
     WallJump,
     DeathAtRelease,
     OtherLease,
+    Edit,
     /// Other faults of the holder's process or its work.
     Process,
 }
@@ -96,7 +97,7 @@ impl Planner {
             AppIll, Cut, HearsLate, Kill, Pause, Resign, RestartsBriefly, Slow, StopGuest, Terminate, WallJump,
         };
         use Single::{
-            BlockedClaims, BrokenWatches, DeathAtRelease, Failover, FailoverAfterClaim, Freeze, FullDisk,
+            BlockedClaims, BrokenWatches, DeathAtRelease, Edit, Failover, FailoverAfterClaim, Freeze, FullDisk,
             ServerRestart, Upgrade,
         };
         let (of_sidecars, others, most): (&[SidecarFaultKind], &[Single], usize) = match (self.lock, self.profile) {
@@ -106,6 +107,11 @@ impl Planner {
             (Lock::File, FaultProfile::Handovers) => {
                 (&[Resign, Resign, Terminate, Kill, Slow, Slow, Pause], &[BrokenWatches, DeathAtRelease], 30)
             }
+            (Lock::File, FaultProfile::Operators) => (
+                &[Pause, Pause, Kill, Kill, Terminate, Resign, AppIll, Slow, RestartsBriefly],
+                &[Freeze, FullDisk, BrokenWatches, Single::WallJump, Single::Process, Edit, Edit, Edit],
+                24,
+            ),
             (Lock::File, _) => (
                 &[Pause, Pause, Kill, Kill, Terminate, Resign, AppIll, Slow, RestartsBriefly],
                 &[Freeze, FullDisk, BrokenWatches, Single::WallJump, Single::Process],
@@ -144,9 +150,11 @@ impl Planner {
                 ],
                 30,
             ),
-            (_, FaultProfile::Operators) => {
-                (&[Pause, Kill, Terminate, Resign, Cut, Slow], &[Failover, ServerRestart, Freeze, BrokenWatches], 12)
-            }
+            (_, FaultProfile::Operators) => (
+                &[Pause, Kill, Terminate, Resign, Cut, Slow],
+                &[Failover, ServerRestart, Freeze, BrokenWatches, Edit, Edit, Edit],
+                16,
+            ),
             (_, FaultProfile::Copies) => (&[Pause, Kill, Terminate, Resign, Cut, Slow], &[Freeze, BrokenWatches], 6),
             (_, FaultProfile::Restarts) => {
                 (&[Kill, Terminate, RestartsBriefly, AppIll, StopGuest], &[FailoverAfterClaim, DeathAtRelease], 5)
@@ -194,6 +202,10 @@ impl Planner {
             Single::OtherLease => {
                 let lease = Duration::from_secs(chance.one_of(&[3, 5, 15]));
                 RowFault::ChangesLease { whom: chance.whom, lease, rest: chance.seconds(0, 3) }
+            }
+            Single::Edit => {
+                use HolderEdit::{Nobody, Standby, Stranger};
+                RowFault::Edits(chance.one_of(&[Nobody, Nobody, Stranger, Standby]))
             }
             Single::Process => {
                 let (after, rest, lasts) = (chance.time(3), chance.time(10), chance.time(30));
@@ -385,7 +397,7 @@ impl Planner {
 
     fn operator(&self, chance: &mut FaultDraw<'_>) -> Vec<(u64, RowFault)> {
         let deletes = RowFault::Deletes { restarts_others: chance.random.coin() };
-        match (self.lock, chance.random.below(3)) {
+        match (self.lock, chance.random.below(5)) {
             (Lock::File, 0) => vec![(0, RowFault::PutsBack { age: 1 + chance.random.below(20) })],
             (Lock::Postgres, 0) => {
                 let failover = self.any_failover(chance);
@@ -394,6 +406,12 @@ impl Planner {
                     (0, deletes),
                     (milliseconds(chance, 0, 1_000), RowFault::FailsOver(failover)),
                 ]
+            }
+            // The next claim comes just before the deletion, so not every candidate has seen it.
+            (_, 1) => {
+                let deletes = RowFault::Deletes { restarts_others: false };
+                let slow = SidecarFault::IsSlow { whom: Others, most: Duration::from_secs(1), lasts: self.lease };
+                vec![(0, RowFault::Sidecar(slow)), (0, RESIGNS), (milliseconds(chance, 500, 3_000), deletes)]
             }
             _ => vec![(0, deletes)],
         }

@@ -40,7 +40,7 @@ impl SignsOfLife {
 
 impl RowWorld {
     fn is_gone(&self, holder: &Holder) -> bool {
-        let (node, life) = self.store.signs.processes[holder];
+        let Some(&(node, life)) = self.store.signs.processes.get(holder) else { return false };
         let machine = &self.nodes[node];
         let has_work = machine.guardians.iter().any(|guardian| guardian.life == life && guardian.is_alive());
         machine.life != life && (!has_work || self.control == Some(Control::GuardianHoldsNoSign))
@@ -48,12 +48,12 @@ impl RowWorld {
 
     /// Whether the other candidates can know that the holder of this record has ended.
     pub(super) fn holder_is_gone(&self, record: &SharedRecord) -> bool {
-        self.store.is_file() && record.spec.holder.as_ref().is_some_and(|holder| self.is_gone(holder))
+        self.store.is_file() && record.holder().is_some_and(|holder| self.is_gone(holder))
     }
 
     /// The holder of the record, if it has ended.
     fn gone_holder(&self) -> Option<&Holder> {
-        self.store.data.record().filter(|record| self.holder_is_gone(record))?.spec.holder.as_ref()
+        self.store.data.record().filter(|record| self.holder_is_gone(record))?.holder()
     }
 
     /// A process reads the record, and with it the holder's sign.

@@ -7,7 +7,7 @@ use bellwether_core::election::{
 use super::faults::WatchFault;
 use super::{Listener, RowWorld, RowWorldEvent};
 use crate::Control;
-use crate::record::SentRequest;
+use crate::record::{SentRequest, as_claimed};
 use crate::world::WorldEvent;
 
 impl RowWorld {
@@ -81,8 +81,9 @@ impl RowWorld {
         match &answer {
             RecordAnswer::Read { record, .. } => self.was_read(sent, record.as_ref()),
             RecordAnswer::Written(after) => {
-                let lease_counts =
-                    before.as_ref().is_some_and(|it| it.written_on == server && !self.holder_is_gone(it));
+                // Nobody relies on a name that an operator has written into a free record.
+                let claimed = before.as_ref().map(as_claimed).filter(|it| it.term().is_some());
+                let lease_counts = claimed.is_some_and(|it| it.written_on == server && !self.holder_is_gone(&it));
                 self.judge_write(sent, before.as_ref(), after, lease_counts);
                 self.notify_listeners();
                 if matches!(call, RecordCall::Write(write) if write.begins_term) {

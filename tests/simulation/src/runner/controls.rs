@@ -28,7 +28,7 @@ pub struct ControlTrial {
 }
 
 /// Every protection that an election depends on.
-pub const TRIALS: [ControlTrial; 76] = [
+pub const TRIALS: [ControlTrial; 87] = [
     trial(Etcd, Candidate(Protection::NoRequestCheck), Storm, 0..200),
     trial(Etcd, Candidate(Protection::NoMargin), Fading, 0..200),
     trial(Etcd, Candidate(Protection::NoConfirm), Storm, 0..200),
@@ -62,6 +62,9 @@ pub const TRIALS: [ControlTrial; 76] = [
     trial(Lease, Candidate(Protection::NoWorkWait), Handovers, 0..200),
     trial(Lease, Candidate(Protection::HoldByRenewTime), Storm, 0..200),
     trial(Lease, Candidate(Protection::NoWaitAfterDeletion), Operators, 0..400),
+    trial(Lease, Candidate(Protection::EmptiedHolderIsFree), Operators, 0..400),
+    trial(Lease, Candidate(Protection::OwnNameCounts), Operators, 0..400),
+    trial(Lease, Candidate(Protection::ReleaseInUse), Operators, 0..400),
     trial(Lease, Candidate(Protection::NoReadFloor), Operators, 0..400),
     trial(Lease, Candidate(Protection::NoObjectFloor), Copies, 0..200),
     trial(Lease, Candidate(Protection::NoNotedTermCheck), Copies, 0..200),
@@ -89,6 +92,10 @@ pub const TRIALS: [ControlTrial; 76] = [
     trial(Postgres, Candidate(Protection::NoStopWithoutClaim), Operators, 0..400),
     trial(Postgres, Candidate(Protection::RewriteOverLaterTerm), Operators, 0..400),
     trial(Postgres, Candidate(Protection::NoWaitAfterDeletion), Operators, 0..400),
+    trial(Postgres, Candidate(Protection::EmptiedHolderIsFree), Operators, 0..400),
+    trial(Postgres, Candidate(Protection::OwnNameCounts), Operators, 0..400),
+    trial(Postgres, Candidate(Protection::ReleaseInUse), Operators, 0..400),
+    trial(Postgres, Candidate(Protection::NoWaitForUnseenHolder), Operators, 0..1000),
     trial(Postgres, Candidate(Protection::NoFailoverFloor), Copies, 0..200),
     trial(Postgres, Candidate(Protection::NoTermFloor), Copies, 0..200),
     trial(Postgres, Candidate(Protection::TableBySearchPath), Copies, 0..200),
@@ -101,6 +108,10 @@ pub const TRIALS: [ControlTrial; 76] = [
     trial(Postgres, VersionWithout(VersionPart::Term), Failovers, 0..400),
     trial(File, Candidate(Protection::NoWaitAfterDeath), Restarts, 0..400),
     trial(File, Candidate(Protection::NoWaitAfterDeletion), Operators, 0..400),
+    trial(File, Candidate(Protection::EmptiedHolderIsFree), Operators, 0..400),
+    trial(File, Candidate(Protection::OwnNameCounts), Operators, 0..400),
+    trial(File, Candidate(Protection::ReleaseInUse), Operators, 0..400),
+    trial(File, Candidate(Protection::NoWaitForUnseenHolder), Operators, 0..1000),
     trial(File, Control::NoVersionGuard, Storm, 0..400),
     trial(File, VersionWithout(VersionPart::Clock), Operators, 0..400),
     trial(File, Control::GuardianHoldsNoSign, Restarts, 0..400),

@@ -81,8 +81,7 @@ const ELECTOR_TIMES: [&str; 3] =
 /// client-go logs this when it has won.
 const HAS_WON: &str = "Successfully acquired lease";
 
-/// A kube-controller-manager that takes part in an election, like every program that uses client-go. Dropping it kills
-/// it.
+/// A program of Kubernetes that takes part in an election, like every program that uses client-go. Dropping it kills it.
 pub struct Elector {
     process: Process,
     log_file: std::path::PathBuf,
@@ -94,13 +93,27 @@ impl Elector {
     /// # Errors
     /// When the program is missing, with what to do.
     pub fn start(server: &ApiServer, namespace: &str, lease: &str) -> Result<Self> {
+        let mut command = Command::new(kubernetes_binary("kube-controller-manager")?);
+        command.arg("--controllers=ttl-controller");
+        Self::spawn(command, server, namespace, lease)
+    }
+
+    /// The same with a kube-scheduler, which has `ReleaseOnCancel`. `None`: this machine has none.
+    ///
+    /// # Errors
+    /// When it cannot be started.
+    pub fn start_releasing(server: &ApiServer, namespace: &str, lease: &str) -> Result<Option<Self>> {
+        let Ok(program) = kubernetes_binary("kube-scheduler") else { return Ok(None) };
+        Self::spawn(Command::new(program), server, namespace, lease).map(Some)
+    }
+
+    fn spawn(mut command: Command, server: &ApiServer, namespace: &str, lease: &str) -> Result<Self> {
         static NUMBER: std::sync::atomic::AtomicU32 = std::sync::atomic::AtomicU32::new(0);
         let number = NUMBER.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         let log_file = std::env::temp_dir().join(format!("elector-{}-{number}.log", std::process::id()));
-        let mut command = Command::new(kubernetes_binary("kube-controller-manager")?);
         command
             .arg(format!("--kubeconfig={}", server.admin_kubeconfig().display()))
-            .args(["--controllers=ttl-controller", "--secure-port=0", "--profiling=false", "--leader-elect=true"])
+            .args(["--secure-port=0", "--profiling=false", "--leader-elect=true"])
             .arg(format!("--leader-elect-resource-name={lease}"))
             .arg(format!("--leader-elect-resource-namespace={namespace}"))
             .args(ELECTOR_TIMES);
@@ -139,6 +152,15 @@ impl Elector {
     /// When it has ended by itself.
     pub fn kill(&mut self) -> Result<()> {
         self.process.signal(nix::sys::signal::Signal::SIGKILL)
+    }
+
+    /// Tells it to stop, and waits for its end.
+    ///
+    /// # Errors
+    /// When it has ended by itself, or does not end in time.
+    pub fn stop(&mut self, within: Duration) -> Result<()> {
+        self.process.signal(nix::sys::signal::Signal::SIGTERM)?;
+        self.process.wait_exit(within).map(drop)
     }
 }
 

@@ -14,7 +14,7 @@ use super::SidecarOptions;
 use crate::etcd::security::LOCK_KEY;
 use crate::etcd::{EtcdOptions, EtcdServer};
 #[cfg(feature = "kubernetes")]
-use crate::kubernetes::{ApiServer, PodSecurity};
+use crate::kubernetes::{ApiServer, Content, PodSecurity};
 use crate::postgres::{self, Postgres};
 
 /// The record of the election `test` in the folder of a file lock.
@@ -154,6 +154,34 @@ impl LockStore {
     /// When there is no record.
     pub fn is_held(&self) -> Result<bool> {
         Ok(self.record()?.context("the lock has no file")?["holder"].is_string())
+    }
+
+    /// Empties the holder in the record of this election and changes nothing else, as an operator would.
+    ///
+    /// # Errors
+    /// When the lock is in etcd, or the store refuses.
+    pub fn empty_holder(&self, election: &str) -> Result<()> {
+        match &self.server {
+            Server::None => {
+                let (path, new) =
+                    (self.lock_dir().join(format!("default.{election}.json")), self.folder.path().join("new"));
+                let mut record: Value = serde_json::from_slice(&fs::read(&path)?)?;
+                record["holder"] = Value::Null;
+                fs::write(&new, record.to_string())?;
+                Ok(fs::rename(new, path)?)
+            }
+            Server::Postgres(server) => {
+                server.sql(&format!("UPDATE bellwether SET holder = NULL WHERE election = '{election}'")).map(drop)
+            }
+            Server::Etcd(_) => bail!("a lock in etcd has no record"),
+            #[cfg(feature = "kubernetes")]
+            Server::Kubernetes(server) => {
+                let namespace = self.arguments.last().context("the last argument is the namespace")?;
+                let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{election}");
+                let patch = serde_json::json!({"spec": {"holderIdentity": null}});
+                server.admin().patch(&path, Content::MergePatch, &patch)?.ok().map(drop)
+            }
+        }
     }
 
     /// The sorted names of all records of locks by name in the election `test`, without those that stay for ever.
