@@ -170,6 +170,12 @@ pub enum Protection {
     NoAnswerWait,
     /// A process does not compare its locks with the store, so it misses deleted records and late claims.
     NoAudit,
+    /// The keep-alives of a session count in any raft term, although a former leader of etcd can revoke its lease.
+    NoSessionMove,
+    /// A claim has the right of the new session before it has moved there.
+    RightBeforeMove,
+    /// The session of an earlier raft term is revoked before its claims have moved.
+    RevokeBeforeMove,
 
     /// A shard that must move is released at once, although answers that list it are valid.
     NoShardWait,

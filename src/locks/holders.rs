@@ -57,7 +57,7 @@ pub async fn list_groups(
             let slots = first..(first + page).min(of);
             shards.extend(reader.claims(Operation::Read { name: group.shards(), slots, waits: false }).await?);
         }
-        listed.groups.push(GroupJson::of(&group, of, &members, &shards));
+        listed.groups.push(GroupJson::of(&group, of, &members, &shards, claims.kind()));
     }
     Ok(listed)
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Claim, GroupName, ShardList, Slot};
+use super::{Claim, GroupName, ShardList, Slot, StoreKind};
 use crate::stores::timestamps::{millis, seconds};
 
 /// 200: the owner's shards. Both times are rounded down.
@@ -81,18 +81,27 @@ impl ShardListJson {
 
 impl GroupJson {
     /// `members` can also have those of other groups.
-    pub(super) fn of(group: &GroupName, of: u16, members: &[(Slot, Claim)], shards: &[(Slot, Claim)]) -> Self {
+    pub(super) fn of(
+        group: &GroupName,
+        of: u16,
+        members: &[(Slot, Claim)],
+        shards: &[(Slot, Claim)],
+        kind: StoreKind,
+    ) -> Self {
         let mut by_member = BTreeMap::<_, Vec<_>>::new();
-        for (slot, Claim { by, token }) in shards {
-            let shard = ShardJson { index: slot.index, term: token.0 };
-            by_member.entry((by.session, by.purpose.member())).or_default().push(shard);
+        for (slot, shard) in shards {
+            by_member.entry(shard.by.purpose.member()).or_default().push((slot.index, shard));
         }
         let name = group.members();
-        let member = |(slot, Claim { by, .. }): &(Slot, Claim)| MemberJson {
-            holder: by.identity.to_string(),
-            epoch: by.epoch.0,
-            since: seconds(by.since),
-            shards: by_member.remove(&(by.session, Some(slot.index))).unwrap_or_default(),
+        let member = |(slot, member): &(Slot, Claim)| {
+            let shards = by_member.remove(&Some(slot.index)).into_iter().flatten();
+            let own = shards.filter(|(_, shard)| member.is_of_process_of(shard, kind));
+            MemberJson {
+                holder: member.by.identity.to_string(),
+                epoch: member.by.epoch.0,
+                since: seconds(member.by.since),
+                shards: own.map(|(index, shard)| ShardJson { index, term: shard.token.0 }).collect(),
+            }
         };
         let members: Vec<_> = members.iter().filter(|(slot, _)| slot.name == name).map(member).collect();
         let owned: BTreeSet<_> = members.iter().flat_map(|member| &member.shards).map(|shard| shard.index).collect();

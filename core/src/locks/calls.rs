@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::ids::{GroupName, LockName, SessionId, Slot, Space};
+use super::kind::StoreKind;
 use crate::election::{Epoch, Identity, RaftTerm, Revision, Server, WallTime};
 use crate::records::{Lookup, Stored, Version};
 
@@ -76,6 +77,14 @@ pub struct Claim {
     pub token: Revision,
 }
 
+impl Claim {
+    /// Whether the process of this membership has claimed that shard. In etcd they name two sessions while they move.
+    pub fn is_of_process_of(&self, shard: &Self, kind: StoreKind) -> bool {
+        let may_move = kind.ends_sessions() && self.by.identity == shard.by.identity && self.token < shard.token;
+        self.by.session == shard.by.session || may_move
+    }
+}
+
 /// The record of a session. Only its process writes it. Others can only delete it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SessionRecord {
@@ -137,7 +146,7 @@ pub enum Operation {
     /// Creates the record of a slot if there is none: [`Answer::Claimed`]. Its token is above those of all claims of the
     /// election that were answered before this one was sent, and above all earlier ones of this slot.
     ///
-    /// In etcd it is attached to the session's lease, and is a conflict without that lease.
+    /// In etcd it is attached to the session's lease, and is a conflict without that lease or its key.
     Claim(Slot, Claimant),
     /// Deletes this version of a slot's record: [`Answer::Deleted`].
     Release(Slot, Version),
@@ -157,7 +166,7 @@ pub enum Operation {
     /// Lists up to [`LISTED_MAX`] claims in one space, for people: [`Answer::Claims`].
     ListSpace(Space),
 
-    /// Creates a session: [`Answer::Written`]. In etcd that is a lease, with one key attached to it.
+    /// Creates a session: [`Answer::Written`]. In etcd that is a lease with one key attached to it: [`Answer::Granted`].
     OpenSession(SessionId, SessionRecord),
     /// Deletes this version of a session: [`Answer::Deleted`]. In etcd it revokes the lease, whatever the version is.
     EndSession(SessionId, Version),
@@ -173,6 +182,18 @@ pub enum Operation {
     KeepAlive(SessionId),
     /// Only in etcd. Reads the key of the session: [`Answer::Alive`], or a conflict if there is no such key.
     Confirm(SessionId),
+    /// Only in etcd. Like `OpenSession`, for a process whose claims are on a session of an earlier raft term.
+    ReplaceSession {
+        /// The new session.
+        id: SessionId,
+        /// Its record.
+        record: SessionRecord,
+        /// It is not changed. While it exists, the store needs none of the checks that it has passed for this one.
+        former: SessionId,
+    },
+    /// Only in etcd. Attaches this version of a slot's record to the claimant's session: [`Answer::Written`]. It keeps its
+    /// token, and no watch reports a release. It is a conflict without the lease of that session.
+    Move(Slot, Version, Claimant),
 
     /// Only in PostgreSQL. Reads the server record: [`Answer::Server`].
     ReadServer,
@@ -192,6 +213,8 @@ pub enum Answer {
     Conflict,
     /// The new version. A read shows the same one until the next write of Bellwether.
     Written(Version),
+    /// The version of a new session, and the raft term of a linearizable read before its lease was granted.
+    Granted(Version, RaftTerm),
     /// The version of the new record, and the token of its term.
     Claimed(Version, Revision),
     /// The record is deleted.

@@ -24,6 +24,8 @@ pub(super) struct Context {
     pub(super) watch: Watch,
     pub(super) schedule: Schedule,
     pub(super) counts: Counts,
+    /// How many held claims are on sessions of earlier raft terms.
+    pub(super) moving: usize,
     /// The highest token that a claim of this process has got.
     pub(super) highest_token: Revision,
     /// The text of the last failure, until the session gets an answer.
@@ -50,6 +52,7 @@ impl Context {
             watch: Watch::UNUSED,
             schedule: Schedule::default(),
             counts: Counts::default(),
+            moving: 0,
             highest_token: Revision(0),
             failure: None,
             group_news: VecDeque::new(),
@@ -60,6 +63,10 @@ impl Context {
 
     pub(super) fn is_running(&self) -> bool {
         self.phase == Phase::Running
+    }
+
+    pub(super) fn is_own(&self, session: SessionId) -> bool {
+        self.session.is_own(&self.settings, session)
     }
 
     pub(super) fn send(&mut self, subject: Subject, operation: Operation) {

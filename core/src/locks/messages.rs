@@ -174,6 +174,8 @@ pub enum LockNotice {
     SessionOpened(SessionId),
     /// Its session has ended, and with it this many locks.
     SessionLost(usize),
+    /// etcd has a new leader. This long after the process learned of that, all its claims were on a new session.
+    SessionMoved(Duration),
     /// It has ended the session of this replica, which had not renewed it.
     PeerEnded(Identity),
     /// Another server answers, so claims must wait for this long.

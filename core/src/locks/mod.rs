@@ -4,7 +4,11 @@
 //! It is created when the lock is taken, and deleted when it is released. An answer needs a claim that this process saw
 //! succeed, and ends with the session's right at the latest.
 //!
-//! etcd deletes the claims of a session that has expired. In the other stores the processes follow these rules:
+//! etcd deletes the claims of a session that has expired. A former leader of etcd can do that by its own clock, so a session
+//! is renewed only in the raft term in which it began. In any other, the process opens a new one and *moves* each claim to it,
+//! with its term. A claim always has the right of the session that it is known to be on (`former.rs`).
+//!
+//! In the other stores the processes follow these rules:
 //!
 //! 1. To take a lock from another session, see that session unchanged for its lease, and then delete that version. Seeing
 //!    it expire is not enough, because a holder in jeopardy resumes (`peers.rs`).
@@ -20,6 +24,7 @@
 mod calls;
 mod command;
 mod context;
+mod former;
 mod ids;
 mod kind;
 mod messages;

@@ -34,10 +34,12 @@ impl Turn<'_> {
     pub(super) fn update(&mut self, key: &Slot, change: impl FnOnce(&mut Name, &mut Context)) {
         let (Some(name), now, cx) = (self.names.get_mut(key), self.now, &mut *self.cx) else { return };
         let (held, waiting, progress) = (name.held().count(), name.waiting(), name.progress());
+        let moving = name.moving();
         name.expire(now, cx);
         change(name, cx);
         name.expire(now, cx);
         let stays = name.settle(now, cx);
+        cx.moving = cx.moving + name.moving() - moving;
         if key.name.space() == Space::Locks {
             cx.counts.held = cx.counts.held + name.held().count() - held;
             cx.counts.waiting = cx.counts.waiting + name.waiting() - waiting;
@@ -52,6 +54,13 @@ impl Turn<'_> {
     pub(super) fn update_all(&mut self, mut change: impl FnMut(&mut Name, &mut Context)) {
         for key in self.names.keys().cloned().collect::<Vec<_>>() {
             self.update(&key, &mut change);
+        }
+    }
+
+    /// Lets the memberships take their turns at the store before all other names.
+    pub(super) fn wake_memberships(&mut self) {
+        for key in self.names.keys().filter(|key| key.name.space() == Space::Members).cloned().collect::<Vec<_>>() {
+            self.update(&key, |_, _| {});
         }
     }
 

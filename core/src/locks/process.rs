@@ -147,16 +147,24 @@ impl Locks {
     fn on_session_result(&mut self, now: ClockReading, result: Result<Answer, Failure>) {
         let state =
             |cx: &Context| (cx.session.valid(now), cx.session.server.allows_claims(), cx.server_wait(now).is_some());
-        let before = state(&self.cx);
+        let (before, moves_since) = (state(&self.cx), self.cx.session.moves_since());
         let change = self.cx.session.on_result(now, &self.cx.settings, result);
         let after = state(&self.cx);
-        if let Some(wait) = self.cx.server_wait(now).filter(|_| !before.2 || matches!(change, Some(Change::Moved(_)))) {
+        if let Some(wait) =
+            self.cx.server_wait(now).filter(|_| !before.2 || matches!(change, Some(Change::NewServer(_))))
+        {
             self.cx.tell(LockNotice::NewServer(wait));
         }
         match change {
             Some(Change::Opened(id)) => {
                 self.cx.upkeep.on_opened(now.boot, &self.cx.settings);
-                self.groups.on_session_opened(now.boot);
+                if moves_since.is_some() {
+                    self.groups.on_session_replaced(now.boot);
+                    // Each answer about shards needs the right of a membership.
+                    self.turn(now).wake_memberships();
+                } else {
+                    self.groups.on_session_opened(now.boot);
+                }
                 self.cx.tell(LockNotice::SessionOpened(id));
             }
             Some(Change::Lost) => {
@@ -164,7 +172,20 @@ impl Locks {
                 self.update_all(now, |name, _| lost += name.on_session_lost());
                 self.cx.tell(LockNotice::SessionLost(lost));
             }
-            Some(Change::Moved(until)) => {
+            Some(Change::NewRaftTerm(from)) => self.update_all(now, |name, _| name.on_new_raft_term(from)),
+            Some(Change::FormerEnded(id)) if self.cx.moving > 0 => {
+                let mut lost = 0;
+                self.update_all(now, |name, _| lost += name.on_former_ended(id));
+                if lost > 0 {
+                    self.cx.tell(LockNotice::SessionLost(lost));
+                }
+            }
+            Some(Change::FormerEnded(_)) => {
+                if let (Some(since), None, Some(_)) = (moves_since, self.cx.session.moves_since(), after.0) {
+                    self.cx.tell(LockNotice::SessionMoved(now.boot.since(since)));
+                }
+            }
+            Some(Change::NewServer(until)) => {
                 self.cx.peers.on_new_server();
                 self.update_all(now, |name, _| name.on_new_server(until));
             }
@@ -250,7 +271,7 @@ impl Locks {
                 self.update_all(now, |name, _| name.on_watch_began());
                 self.groups.on_watch_began(now.boot);
             }
-            WatchReport::Released(slot, by) if by.is_some() && by == self.cx.session.id() => {
+            WatchReport::Released(slot, Some(by)) if self.cx.is_own(by) => {
                 if slot.name.space() == Space::Shards {
                     self.with_groups(now, |groups, turn| groups.on_released(turn, &slot));
                 }
@@ -277,7 +298,7 @@ impl Locks {
             Phase::Stopping if !self.names.is_empty() || self.groups.has_members() => Need::Nothing,
             Phase::Stopping | Phase::Stopped => Need::End,
         };
-        let next = cx.session.next_call(now, &cx.settings, need);
+        let next = cx.session.next_call(now, &cx.settings, need, cx.moving > 0);
         if let Some(operation) = cx.send_if_due(now.boot, Subject::Session, next) {
             cx.session.on_sent(now, operation);
         }
@@ -289,7 +310,8 @@ impl Locks {
 
     fn advance_upkeep(&mut self, now: ClockReading) {
         let cx = &mut self.cx;
-        let me = cx.session.valid(now).filter(|_| cx.is_running());
+        // An audit would miss each claim that has not moved yet. The move itself finds those that were deleted.
+        let me = cx.session.valid(now).filter(|_| cx.is_running() && cx.moving == 0);
         // A sweep reads all shards, which would slow down those that move.
         let has_time = cx.upkeep.listed.is_some() || !self.groups.have_changed();
         let sweeps = has_time && !cx.settings.kind.ends_sessions() && cx.session.server.allows_claims();

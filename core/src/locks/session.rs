@@ -1,12 +1,14 @@
 //! The session of this process: opened by the first request, renewed, and ended when the process stops.
 //!
 //! A session is one id on one server. Its record is created once, and every renewal replaces a version of it. So a
-//! session that another process has deleted never returns.
+//! session that another process has deleted never returns. In etcd it is also one raft term.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::calls::{Answer, Failure, Operation, SessionRecord};
+use super::former::FormerSessions;
 use super::ids::SessionId;
 use super::messages::LockSettings;
 use super::server::KnownServer;
@@ -21,11 +23,12 @@ const EARLY_RENEWAL: Duration = Duration::from_millis(500);
 pub(super) struct Session {
     pub(super) server: KnownServer,
     open: Option<OpenSession>,
+    formers: FormerSessions,
     /// The open call, and when it was sent.
     call: Option<(Operation, ClockReading)>,
     pause_until: Instant,
-    /// The id for the next attempt to open a session.
-    next_id: SessionId,
+    /// The ids of all attempts to open a session. Its end is that of the next one.
+    ids: Range<SessionId>,
     /// A session has ended and may have left records, so the next one is opened although no request needs it.
     must_reopen: bool,
 }
@@ -34,6 +37,8 @@ pub(super) struct Session {
 struct OpenSession {
     id: SessionId,
     version: Version,
+    /// In etcd: no leader of an earlier raft term has a clock for its lease.
+    granted_in: Option<RaftTerm>,
     until: Until,
     /// When the renewal was sent that gave `until`.
     renewed: Instant,
@@ -53,6 +58,14 @@ enum Step {
     },
 }
 
+/// What an answer shows about the open session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fate {
+    MayExist,
+    Ended,
+    OtherRaftTerm,
+}
+
 /// What the process needs of its session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Need {
@@ -68,7 +81,11 @@ pub(super) enum Change {
     Opened(SessionId),
     Lost,
     /// Another server answers. The right from the old one ends then.
-    Moved(Option<Until>),
+    NewServer(Option<Until>),
+    /// etcd is in another raft term, so the claims must move away from this session.
+    NewRaftTerm(SessionId),
+    /// A session of an earlier raft term has ended.
+    FormerEnded(SessionId),
     /// No session can be opened, for this reason.
     Refused(Arc<str>),
 }
@@ -76,9 +93,10 @@ pub(super) enum Change {
 impl Session {
     pub(super) fn new(settings: &LockSettings) -> Self {
         // The ids stay positive however often they are raised.
-        let next_id = SessionId((settings.seed >> 2).cast_signed() + 1);
+        let first = SessionId((settings.seed >> 2).cast_signed() + 1);
         let (server, pause_until) = (KnownServer::new(settings), Instant::from_nanos(0));
-        Self { server, open: None, call: None, pause_until, next_id, must_reopen: false }
+        let formers = FormerSessions::default();
+        Self { server, open: None, formers, call: None, pause_until, ids: first..first, must_reopen: false }
     }
 
     pub(super) fn id(&self) -> Option<SessionId> {
@@ -90,14 +108,31 @@ impl Session {
         self.open.as_ref().map(|open| open.until)
     }
 
+    /// The same for a session of an earlier raft term, unless it has ended.
+    pub(super) fn until_of_former(&self, id: SessionId) -> Option<Until> {
+        self.formers.until(id)
+    }
+
+    /// When the process learned of a new raft term, while it has sessions of earlier ones.
+    pub(super) fn moves_since(&self) -> Option<Instant> {
+        self.formers.since()
+    }
+
+    /// Whether only this process cares for the claims of that session. In etcd an answer or a report can name one from
+    /// which they have moved long ago. Elsewhere an earlier session is ended like that of any other process.
+    pub(super) fn is_own(&self, settings: &LockSettings, id: SessionId) -> bool {
+        if settings.kind.ends_sessions() { self.ids.contains(&id) } else { self.id() == Some(id) }
+    }
+
     /// The session, unless it is in jeopardy.
     pub(super) fn valid(&self, now: ClockReading) -> Option<SessionId> {
         self.open.as_ref().filter(|open| !open.until.passed(now)).map(|open| open.id)
     }
 
     /// Whether the process has a session, or may get one from the open call.
-    pub(super) const fn exists(&self) -> bool {
-        self.open.is_some() || matches!(self.call, Some((Operation::OpenSession(..), _)))
+    pub(super) fn exists(&self) -> bool {
+        let is_opening = matches!(self.call, Some((Operation::OpenSession(..) | Operation::ReplaceSession { .. }, _)));
+        self.open.is_some() || self.formers.newest().is_some() || is_opening
     }
 
     pub(super) fn renew_early(&mut self) {
@@ -106,16 +141,24 @@ impl Session {
         }
     }
 
-    /// The next call, and when it is due.
+    /// The next call, and when it is due. `is_moving`: a held claim is on a session of an earlier raft term.
     pub(super) fn next_call(
         &self,
         now: ClockReading,
         settings: &LockSettings,
         need: Need,
+        is_moving: bool,
     ) -> Option<(Instant, Operation)> {
         if self.call.is_some() {
             return None;
         }
+        let have_claims = is_moving && !Protection::RevokeBeforeMove.is_off();
+        let for_formers = self.formers.next_call(settings.timings.keepalive_interval(), have_claims);
+        // If both are due, the call that can give a right goes first.
+        self.next_for_right(now, settings, need).into_iter().chain(for_formers).min_by_key(|(at, _)| now.boot.max(*at))
+    }
+
+    fn next_for_right(&self, now: ClockReading, settings: &LockSettings, need: Need) -> Option<(Instant, Operation)> {
         let lease = settings.timings.lease_ttl();
         let record =
             || SessionRecord { identity: settings.identity.clone(), lease, renewed: now.wall, has_gone: false };
@@ -135,14 +178,17 @@ impl Session {
             }
             None if need == Need::End || (need == Need::Nothing && !self.must_reopen) => return None,
             None if self.server.is_outdated() || !self.server.allows_session(lease) => of_server?,
-            None => (now.boot, Operation::OpenSession(self.next_id, record())),
+            None => match self.formers.newest() {
+                None => (now.boot, Operation::OpenSession(self.ids.end, record())),
+                Some(former) => (now.boot, Operation::ReplaceSession { id: self.ids.end, record: record(), former }),
+            },
         };
         Some((at.max(self.pause_until), operation))
     }
 
     pub(super) fn on_sent(&mut self, now: ClockReading, operation: Operation) {
-        if let Operation::OpenSession(..) = operation {
-            self.next_id.0 += 1;
+        if let Operation::OpenSession(..) | Operation::ReplaceSession { .. } = operation {
+            self.ids.end.0 += 1;
         }
         self.call = Some((operation, now));
     }
@@ -154,29 +200,48 @@ impl Session {
         result: Result<Answer, Failure>,
     ) -> Option<Change> {
         let (operation, sent) = self.call.take()?;
+        if let Operation::KeepAlive(id) | Operation::EndSession(id, _) = operation
+            && Some(id) != self.id()
+        {
+            let has_ended = self.formers.on_result(now.boot, id, (&operation, sent.boot), &result);
+            return has_ended.then_some(Change::FormerEnded(id));
+        }
         let answer = match result {
             Ok(answer) => answer,
             Err(failure) => return self.on_failure(now.boot, &operation, failure),
         };
         match (operation, answer) {
             (Operation::ReadServer, Answer::Server(found)) => {
-                return self.server.on_read(now.boot, found).then(|| Change::Moved(self.close()));
+                return self
+                    .server
+                    .on_read(now.boot, found)
+                    .then(|| Change::NewServer(self.close().map(|open| open.until)));
             }
             (Operation::WriteServer(_, record), Answer::Written(version)) => self.server.on_written(version, record),
             (Operation::WriteServer(..), _) => self.server.read_again(),
             (Operation::OpenSession(id, _), Answer::Written(version)) => {
-                (self.open, self.must_reopen) = (Some(OpenSession::renewed(id, version, sent, now, settings)), false);
-                return Some(Change::Opened(id));
+                return Some(self.on_opened(OpenSession::renewed(id, version, None, sent, now, settings)));
+            }
+            (Operation::OpenSession(id, _) | Operation::ReplaceSession { id, .. }, Answer::Granted(version, term)) => {
+                return Some(self.on_opened(OpenSession::renewed(id, version, Some(term), sent, now, settings)));
             }
             (Operation::EndSession(..), Answer::Deleted { .. }) => self.open = None,
-            (operation, answer) => {
-                if self.open.as_mut().is_some_and(|open| !open.on_answer(now, settings, (&operation, sent), answer)) {
-                    self.close();
-                    return Some(Change::Lost);
+            (operation, answer) => match self.open.as_mut()?.on_answer(now, settings, (&operation, sent), answer) {
+                Fate::MayExist => {}
+                Fate::Ended => return self.close().map(|_| Change::Lost),
+                Fate::OtherRaftTerm => {
+                    let OpenSession { id, version, until, .. } = self.close()?;
+                    self.formers.add(now.boot, id, version, until);
+                    return Some(Change::NewRaftTerm(id));
                 }
-            }
+            },
         }
         None
+    }
+
+    fn on_opened(&mut self, open: OpenSession) -> Change {
+        self.must_reopen = false;
+        Change::Opened(self.open.insert(open).id)
     }
 
     fn on_failure(&mut self, now: Instant, operation: &Operation, failure: Failure) -> Option<Change> {
@@ -200,11 +265,9 @@ impl Session {
         Some(Change::Refused(why))
     }
 
-    /// Returns the end of its right.
-    fn close(&mut self) -> Option<Until> {
-        let until = self.open.take()?.until;
-        self.must_reopen = true;
-        Some(until)
+    fn close(&mut self) -> Option<OpenSession> {
+        self.must_reopen |= self.open.is_some();
+        self.open.take()
     }
 }
 
@@ -213,6 +276,7 @@ impl OpenSession {
     fn renewed(
         id: SessionId,
         version: Version,
+        granted_in: Option<RaftTerm>,
         sent: ClockReading,
         now: ClockReading,
         settings: &LockSettings,
@@ -224,6 +288,7 @@ impl OpenSession {
         Self {
             id,
             version,
+            granted_in,
             until,
             renewed: sent.boot,
             step: Step::Renew(sent.boot.after(timings.keepalive_interval())),
@@ -245,34 +310,40 @@ impl OpenSession {
         }
     }
 
-    /// Returns whether the session may still exist.
     fn on_answer(
         &mut self,
         now: ClockReading,
         settings: &LockSettings,
         (operation, sent): (&Operation, ClockReading),
         answer: Answer,
-    ) -> bool {
-        let renewed = |version, sent| Self::renewed(self.id, version, sent, now, settings);
+    ) -> Fate {
+        let renewed = |version, sent| Self::renewed(self.id, version, self.granted_in, sent, now, settings);
+        let counts_in = |raft_term| self.granted_in == Some(raft_term) || Protection::NoSessionMove.is_off();
         match (answer, self.step) {
             (Answer::Written(version), _) => *self = renewed(version, sent),
             (Answer::Alive(confirmed), Step::Confirm { sent, raft_term }) => {
-                if confirmed == raft_term || Protection::NoRaftTermCheck.is_off() {
+                let confirmed = if Protection::NoRaftTermCheck.is_off() { raft_term } else { confirmed };
+                if !counts_in(confirmed) {
+                    return Fate::OtherRaftTerm;
+                }
+                if confirmed == raft_term {
                     *self = renewed(self.version.clone(), sent);
                 } else {
                     self.step = Step::Renew(now.boot);
                 }
             }
-            (Answer::Alive(_), _) if Protection::NoConfirm.is_off() => *self = renewed(self.version.clone(), sent),
+            (Answer::Alive(raft_term), _) if Protection::NoConfirm.is_off() && counts_in(raft_term) => {
+                *self = renewed(self.version.clone(), sent);
+            }
             (Answer::Alive(raft_term), _) => self.step = Step::Confirm { sent, raft_term },
             (Answer::Sessions(mut found), _) => {
-                let Some((_, stored)) = found.pop() else { return false };
+                let Some((_, stored)) = found.pop() else { return Fate::Ended };
                 (self.version, self.step) = (stored.version, Step::Renew(now.boot));
             }
-            (Answer::Conflict, _) if settings.kind.ends_sessions() => return false,
+            (Answer::Conflict, _) if settings.kind.ends_sessions() => return Fate::Ended,
             (Answer::Conflict, _) => self.step = Step::Read,
             (answer, _) => unreachable!("{answer:?} is no answer to {operation:?}"),
         }
-        true
+        Fate::MayExist
     }
 }

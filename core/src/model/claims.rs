@@ -30,6 +30,8 @@ pub struct ClaimStore {
     expiries: BTreeMap<SessionId, Instant>,
     /// The leases that etcd's previous leader knows.
     deposed: BTreeSet<SessionId>,
+    /// When a lease ends by the clock of a former leader. Keep-alives of later raft terms do not move that.
+    former_expiries: BTreeMap<SessionId, Instant>,
 }
 
 impl ClaimStore {
@@ -47,6 +49,7 @@ impl ClaimStore {
             raft_term: RaftTerm(1),
             expiries: BTreeMap::new(),
             deposed: BTreeSet::new(),
+            former_expiries: BTreeMap::new(),
         }
     }
 
@@ -58,6 +61,11 @@ impl ClaimStore {
     /// All sessions.
     pub const fn sessions(&self) -> &BTreeMap<SessionId, Stored<SessionRecord>> {
         &self.sessions
+    }
+
+    /// That of etcd's current leader.
+    pub const fn raft_term(&self) -> RaftTerm {
+        self.raft_term
     }
 
     /// What the server record says, or zero.
@@ -104,7 +112,10 @@ impl ClaimStore {
                 let listed = self.claims.iter().filter(|(slot, _)| slot.name.space() == *space);
                 Some(Answer::Claims(listed.take(LISTED_MAX).map(owned).collect()))
             }
-            Operation::OpenSession(id, record) => self.write_session(now, *id, None, record),
+            Operation::OpenSession(id, record) | Operation::ReplaceSession { id, record, .. } if is_etcd => {
+                self.write_session(now, *id, None, record).map(|version| Answer::Granted(version, self.raft_term))
+            }
+            Operation::OpenSession(id, record) => self.write_session(now, *id, None, record).map(Answer::Written),
             Operation::EndSession(id, version) => {
                 version_of(self.sessions.get(id)).is_some_and(|stored| is_etcd || stored == version).then(|| {
                     self.delete_session(*id);
@@ -112,7 +123,7 @@ impl ClaimStore {
                 })
             }
             Operation::RenewSession(id, version, record) if !is_etcd => {
-                self.write_session(now, *id, Some(version), record)
+                self.write_session(now, *id, Some(version), record).map(Answer::Written)
             }
             Operation::ReadSession(id) if !is_etcd => {
                 Some(Answer::Sessions(self.sessions.get_key_value(id).map(owned).into_iter().collect()))
@@ -125,6 +136,7 @@ impl ClaimStore {
                 Answer::Alive(self.raft_term)
             }),
             Operation::Confirm(id) if is_etcd => self.sessions.get(id).map(|_| Answer::Alive(self.raft_term)),
+            Operation::Move(slot, version, by) if is_etcd => self.move_claim(slot, version, by),
             Operation::ReadServer if is_postgres => {
                 Some(Answer::Server(Lookup { server: self.server, stored: self.server_record.clone() }))
             }
@@ -135,6 +147,8 @@ impl ClaimStore {
             | Operation::ListSessions
             | Operation::KeepAlive(_)
             | Operation::Confirm(_)
+            | Operation::ReplaceSession { .. }
+            | Operation::Move(..)
             | Operation::ReadServer
             | Operation::WriteServer(..)
             | Operation::Rewrite(..) => return Err(Failure::Refused("this store does not have the operation".into())),
@@ -163,6 +177,14 @@ impl ClaimStore {
         })
     }
 
+    fn move_claim(&mut self, slot: &Slot, replaced: &Version, by: &Claimant) -> Option<Answer> {
+        let token = self.claims.get(slot).filter(|claim| claim.version == *replaced)?.content.token;
+        self.sessions.contains_key(&by.session).then(|| {
+            self.reports.extend(WatchReport::of_claim(slot));
+            Answer::Written(self.write_claim(slot, Claim { by: by.clone(), token }))
+        })
+    }
+
     fn rewrite(&mut self, slot: &Slot, replaced: Option<&Version>, claim: &Claim) -> Option<Answer> {
         let is_in_time = self.server_record.as_ref()?.content.open_on != self.server;
         let may_write = is_in_time || Protection::RewriteOnOpenServer.is_off();
@@ -183,7 +205,7 @@ impl ClaimStore {
         id: SessionId,
         replaced: Option<&Version>,
         record: &SessionRecord,
-    ) -> Option<Answer> {
+    ) -> Option<Version> {
         let stored = self.sessions.get(&id);
         if version_of(stored) != replaced {
             return None;
@@ -194,7 +216,7 @@ impl ClaimStore {
         if self.kind == StoreKind::Etcd {
             self.expiries.insert(id, now.after(record.lease));
         }
-        Some(Answer::Written(version))
+        Some(version)
     }
 
     fn write_server(&mut self, replaced: Option<&Version>, content: ServerRecord) -> Option<Answer> {
@@ -221,6 +243,7 @@ impl ClaimStore {
     /// Deletes a session without a condition, as an operator can. In etcd its claims go with it.
     pub fn delete_session(&mut self, id: SessionId) {
         self.sessions.remove(&id);
+        self.former_expiries.remove(&id);
         if self.expiries.remove(&id).is_some() {
             for slot in self.slots_of(id) {
                 self.delete_claim(&slot);
@@ -252,8 +275,14 @@ impl ClaimStore {
         self.raft_term.0 += 1;
         self.deposed = self.expiries.keys().copied().collect();
         for (id, end) in &mut self.expiries {
+            self.former_expiries.entry(*id).or_insert(*end);
             *end = now.after(self.sessions[id].content.lease);
         }
+    }
+
+    /// The leases that a former leader of etcd revokes if it continues now, and takes itself for the leader.
+    pub fn expired_for_former_leaders(&self, now: Instant) -> Vec<SessionId> {
+        self.former_expiries.iter().filter(|(_, end)| **end <= now).map(|(id, _)| *id).collect()
     }
 
     /// What etcd's previous leader answers to a keep-alive, if it knows the lease. That renews nothing.

@@ -107,6 +107,7 @@ impl Metrics {
             LockNotice::NotRewritten(_) => not_rewritten.inc(),
             LockNotice::Failed(_) => failures.inc(),
             LockNotice::SessionOpened(_)
+            | LockNotice::SessionMoved(_)
             | LockNotice::PeerEnded(_)
             | LockNotice::NewServer(_)
             | LockNotice::MemberDelayed(..)

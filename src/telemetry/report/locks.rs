@@ -5,7 +5,7 @@ use std::mem::{Discriminant, discriminant};
 
 use tracing::{debug, info, warn};
 
-use super::FAULT_LOG_INTERVAL;
+use super::{FAULT_LOG_INTERVAL, millis};
 use crate::election::Instant;
 use crate::locks::{LockNotice, SHARED_OWNER, Slot, Space};
 use crate::stores::input::{HumanDuration, printable};
@@ -61,6 +61,10 @@ fn log(notice: &LockNotice, left_out: Option<u64>) {
         LockNotice::SessionLost(locks) => {
             warn!(locks, left_out, "the session for locks by name has ended, and its owners have lost their locks");
         }
+        LockNotice::SessionMoved(took) => info!(
+            took_ms = millis(*took),
+            left_out, "etcd has a new leader; moved the locks by name and shards to a new session"
+        ),
         LockNotice::PeerEnded(replica) => info!(
             replica = printable(replica.as_str()),
             left_out, "ended a session that was no longer renewed; its replica has gone, or has a newer one"

@@ -96,6 +96,11 @@ impl Pool {
         });
     }
 
+    /// Uses the endpoint that works for another pool.
+    pub(super) fn follow(&self, working: &Endpoints) {
+        self.in_use.send_if_modified(|in_use| std::mem::replace(in_use, working.in_use) != working.in_use);
+    }
+
     /// Waits until another endpoint is in use.
     pub(super) async fn has_left(&self, known: &Endpoints) {
         self.in_use.subscribe().wait_for(|in_use| *in_use != known.in_use).await.expect("the pool has the sender");

@@ -90,7 +90,10 @@ impl Statement {
             Operation::ListSessions => list(SESSIONS, "true", Vec::new()),
             Operation::ReadServer => Self::read_row(LOCKS, SERVER_JOB.to_owned()),
             Operation::WriteServer(version, record) => write_server(version.as_ref(), record),
-            Operation::KeepAlive(_) | Operation::Confirm(_) => return None,
+            Operation::KeepAlive(_)
+            | Operation::Confirm(_)
+            | Operation::ReplaceSession { .. }
+            | Operation::Move(..) => return None,
         })
     }
 

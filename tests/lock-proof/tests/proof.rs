@@ -26,8 +26,11 @@ fn no_simulated_run_breaks_a_promise() {
     for what in [
         "claims that landed late",
         "claims written again",
+        "claims moved",
         "deleted claims noticed",
+        "elections during a move",
         "keep-alives answered by a deposed leader",
+        "leases revoked by a former leader",
         "locks of silent owners released",
         "sessions ended by others",
     ] {

@@ -63,7 +63,10 @@ impl Client {
             client.open_on(found.server).await?;
         }
         client.session =
-            client.written(Operation::OpenSession(SessionId(id), session_record(&client.by.identity, 0))).await?;
+            match client.call(Operation::OpenSession(SessionId(id), session_record(&client.by.identity, 0))).await? {
+                Answer::Written(version) | Answer::Granted(version, _) => version,
+                other => bail!("{other:?}"),
+            };
         Ok(client)
     }
 
@@ -157,6 +160,7 @@ async fn check_clients(a: Client, b: Client, of_other_election: Client) -> Resul
         claims_are_written_again_and_only_on_their_server(&a, &b).await?;
     }
     if a.claims.kind() == StoreKind::Etcd {
+        claims_move_with_their_terms_and_only_if_unchanged(&a, &b).await?;
         a_session_ends_with_its_claims(&a, &b).await
     } else {
         sessions_have_versions(&a, &b).await
@@ -343,6 +347,47 @@ async fn claims_are_written_again_and_only_on_their_server(a: &Client, b: &Clien
     ensure!(!b.release(&slot, &second).await? && b.release(&slot, &third).await?);
     a.open_on(a.server).await?;
     ensure!(b.call(rewrite(None)).await? == Answer::Conflict, "a late write has brought back an old term");
+    Ok(())
+}
+
+async fn claims_move_with_their_terms_and_only_if_unchanged(a: &Client, b: &Client) -> Result<()> {
+    let (old, group) = (Client::of(a.claims.clone(), 11).await?, GroupName::parse("moving").expect("it is valid"));
+    let (id, former) = (SessionId(12), old.by.session);
+    let replace = Operation::ReplaceSession { id, record: session_record(&old.by.identity, 0), former };
+    let Answer::Granted(session, raft_term) = a.call(replace.clone()).await? else { bail!("no new session") };
+    ensure!(a.call(Operation::Confirm(id)).await? == Answer::Alive(raft_term));
+    ensure!(a.call(replace).await? == Answer::Conflict, "a lease was granted twice");
+    let slots: Vec<_> = (0..20).map(|index| group.shards().slot(index)).collect();
+    let claims = try_join_all(slots.iter().map(|slot| old.claim(slot))).await?;
+    let by = Claimant { session: id, ..old.claimant(&slots[0]) };
+    let move_of = |at: usize| Operation::Move(slots[at].clone(), claims[at].version.clone(), by.clone());
+    ensure!(old.release(&slots[0], &claims[0]).await? && old.release(&slots[1], &claims[1]).await?);
+    let of_b = b.claim(&slots[1]).await?;
+    let mut watch = b.claims.watch();
+    ensure!(timeout(PATIENCE, watch.next()).await? == Some(WatchReport::Began));
+
+    let call = |at: usize| Call { subject: Subject::Name(slots[at].clone()), server: a.server, operation: move_of(at) };
+    let mut answers = join_all(a.claims.call_all((0..slots.len()).map(call).collect(), PATIENCE)).await.concat();
+    answers.sort_by(|one, other| one.0.cmp(&other.0));
+    let mut expected = vec![(slots[1].clone(), of_b.clone())];
+    for (at, (_, answer)) in answers.into_iter().enumerate() {
+        let content = Claim { by: by.clone(), token: claims[at].content.token };
+        match answer {
+            Ok(Answer::Conflict) if at < 2 => {}
+            Ok(Answer::Written(version)) if at >= 2 => expected.push((slots[at].clone(), Stored { version, content })),
+            other => bail!("{at}: {other:?}"),
+        }
+    }
+    ensure!(a.call(move_of(2)).await? == Answer::Conflict && !a.release(&slots[2], &claims[2]).await?);
+    a.call(Operation::EndSession(former, old.session.clone())).await?;
+    let back = Operation::Move(slots[2].clone(), expected[1].1.version.clone(), old.claimant(&slots[2]));
+    ensure!(a.call(back).await? == Answer::Conflict, "a claim has moved to a session that has ended");
+    ensure!(b.read(&group.shards(), 20).await? == expected);
+    ensure!(b.release(&slots[1], &of_b).await?);
+    let report = timeout(PATIENCE, watch.next()).await?;
+    ensure!(report == Some(WatchReport::Released(slots[1].clone(), Some(b.by.session))), "{report:?}");
+    a.call(Operation::EndSession(id, session)).await?;
+    ensure!(b.read(&group.shards(), 20).await?.is_empty());
     Ok(())
 }
 

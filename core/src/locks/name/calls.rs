@@ -13,13 +13,14 @@ use crate::records::Stored;
 
 const TERMS_WENT_BACK: &str = "the store gives lower terms than before, so it was restored or is another one; check \
                                that, then raise --epoch on all replicas";
-/// A server that allows claims refuses each rewrite, and this process may learn of that only a second later.
+/// A server that allows claims refuses each rewrite, and etcd each move to a lease that has ended. This process may learn of
+/// that only a second later.
 const REWRITE_PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct OpenCall {
     step: Step,
-    /// The answer counts only while this session does.
+    /// The answer counts only while this session is [the process's own](Context::is_own).
     session: SessionId,
 }
 
@@ -37,6 +38,7 @@ pub(super) enum Step {
     },
     Release(u16),
     Rewrite(u16),
+    Move(u16),
 }
 
 impl OpenCall {
@@ -55,10 +57,11 @@ impl Name {
         let read = Step::Read { slots: self.width, sent: now.boot };
         let old = find(|it| matches!(it, SlotState::Held(Hold { record: HeldRecord::Old { .. }, .. })));
         let may_rewrite = cx.is_running() && !cx.session.server.allows_claims();
-        let (at, step) = match (find(SlotState::is_unused), old.filter(|_| may_rewrite)) {
+        let moving = find(|it| it.moves_from().is_some()).map(Step::Move);
+        let (at, step) = match (find(SlotState::is_unused), old.filter(|_| may_rewrite).map(Step::Rewrite).or(moving)) {
             (Some(index), _) => (now.boot, Step::Release(index)),
             (None, _) if self.must_read => (now.boot, read),
-            (None, Some(index)) => (now.boot, Step::Rewrite(index)),
+            (None, Some(step)) => (now.boot, step),
             (None, None) if !cx.session.server.allows_claims() => return None,
             (None, None) => match self.free_slot() {
                 Some(index) => {
@@ -98,11 +101,14 @@ impl Name {
                 Operation::Read { name: self.key.name.clone(), slots, waits: self.waits(now.boot) }
             }
             Step::Claim { index, purpose, .. } => Operation::Claim(self.slot(index), by(now.wall, purpose)),
-            Step::Release(index) | Step::Rewrite(index) => match self.get(index) {
+            Step::Release(index) | Step::Rewrite(index) | Step::Move(index) => match self.get(index) {
                 Some(SlotState::Unused { version, .. }) => Operation::Release(self.slot(index), version.clone()),
                 Some(SlotState::Held(hold @ Hold { record: HeldRecord::Old { found, .. }, .. })) => {
                     let claim = Claim { by: by(hold.since, hold.purpose()), token: hold.token };
                     Operation::Rewrite(self.slot(index), found.clone(), claim)
+                }
+                Some(SlotState::Held(hold @ Hold { record: HeldRecord::Moving { version, .. }, .. })) => {
+                    Operation::Move(self.slot(index), version.clone(), by(hold.since, hold.purpose()))
                 }
                 state => unreachable!("{step:?} is not for {state:?}"),
             },
@@ -120,7 +126,7 @@ impl Name {
     pub(in crate::locks) fn on_result(&mut self, now: ClockReading, cx: &mut Context, result: Result<Answer, Failure>) {
         let OpenCall { step, session } = self.call.take().expect("a name stays while its call is open");
         cx.schedule.load -= self.load(step, cx);
-        if Some(session) != cx.session.id() {
+        if !cx.is_own(session) {
             return;
         }
         match (step, result) {
@@ -134,32 +140,43 @@ impl Name {
                 }
                 cx.highest_token = cx.highest_token.max(token);
                 self.line.move_to_end(session);
-                if purpose == Purpose::Lock {
+                if Some(session) != cx.session.id() {
+                    // Its right could end at any moment, so the slot is claimed again on the new session.
+                    self.set(index, Some(SlotState::Unused { version, was_held: false }));
+                } else if purpose == Purpose::Lock {
                     self.grant(now, cx, index, version, token);
                 } else {
                     self.grant_to_group(now, cx, purpose, version, token);
                 }
             }
             // A lock whose old right has ended is gone by now: `expire` has run.
-            (Step::Rewrite(index), Ok(Answer::Written(version))) => match self.hold_mut(|its, _| its == index) {
-                Some((_, hold)) => hold.record = HeldRecord::Written(version),
-                None => self.set(index, Some(SlotState::Unused { version, was_held: false })),
-            },
+            (Step::Rewrite(index) | Step::Move(index), Ok(Answer::Written(version))) => {
+                match self.hold_mut(|its, _| its == index).zip(HeldRecord::on(cx, session, version.clone())) {
+                    Some(((_, hold), record)) => hold.record = record,
+                    None => self.set(index, Some(SlotState::Unused { version, was_held: false })),
+                }
+            }
             (Step::Release(index), Ok(answer)) => {
                 if let Some(SlotState::Unused { was_held: true, .. }) = self.get(index) {
                     let was_wanted = answer == Answer::Deleted { was_wanted: true };
                     self.line.on_own_release(now.boot, cx.settings.kind, session, was_wanted);
+                    // A move without an answer may have given it another version.
+                    self.must_read |= answer == Answer::Conflict && cx.settings.kind.ends_sessions();
                 }
                 self.set(index, None);
             }
             (Step::Rewrite(_), Ok(_conflict)) => {
                 (self.must_read, self.pause_until) = (true, now.boot.after(REWRITE_PAUSE));
             }
+            (Step::Move(_), Ok(_conflict)) => {
+                cx.session.renew_early();
+                (self.must_read, self.pause_until) = (true, now.boot.after(REWRITE_PAUSE));
+            }
             (_, Ok(_conflict)) => self.must_read = true,
             (_, Err(failure)) => {
                 self.pause_until = now.boot.after(failure.pause());
-                self.must_read |= !matches!(step, Step::Release(_));
-                cx.upkeep.expects_late_claim |= matches!(step, Step::Claim { .. } | Step::Rewrite(_));
+                self.must_read |= !matches!(step, Step::Release(_) | Step::Move(_));
+                cx.upkeep.expects_late_claim |= matches!(step, Step::Claim { .. } | Step::Rewrite(_) | Step::Move(_));
                 if let Failure::Refused(why) = failure {
                     self.reply_to_all(cx, &Reply::Refused(why));
                     // A read that is refused for good must not keep the name in memory. The audit asks again.
@@ -187,6 +204,15 @@ impl Name {
                 SlotState::Held(Hold { record: HeldRecord::Written(own), .. }) if version != Some(own) => {
                     cx.tell(LockNotice::ClaimDeleted(name.slot(first + *index)));
                     false
+                }
+                SlotState::Held(Hold { record: record @ HeldRecord::Moving { .. }, token, .. }) => {
+                    // A move without an answer may have succeeded. A claim that still has its token was never deleted.
+                    let same = found.get(index).filter(|claim| claim.content.token == *token);
+                    let moved = same.and_then(|it| HeldRecord::on(cx, it.content.by.session, it.version.clone()));
+                    if moved.is_none() {
+                        cx.tell(LockNotice::ClaimDeleted(name.slot(first + *index)));
+                    }
+                    moved.map(|moved| *record = moved).is_some()
                 }
                 SlotState::Held(_) => true,
                 SlotState::Foreign { version: known, .. } if version != Some(known) => {

@@ -95,6 +95,8 @@ enum HeldRecord {
     Written(Version),
     /// It was written on an earlier server, whose right ends at `until`. This server has the record `found`.
     Old { until: Until, found: Option<Version> },
+    /// It names a session of an earlier raft term, whose right applies. The hold outlasts that right, as in jeopardy.
+    Moving { from: SessionId, version: Version },
 }
 
 /// A request to take the lock.
@@ -128,6 +130,11 @@ impl Name {
 
     pub(super) fn held(&self) -> impl Iterator<Item = u16> {
         self.slots.iter().filter(|(_, state)| matches!(state, SlotState::Held(_))).map(|(index, _)| *index)
+    }
+
+    /// How many held claims must move.
+    pub(super) fn moving(&self) -> usize {
+        self.slots.iter().filter(|(_, state)| state.moves_from().is_some()).count()
     }
 
     pub(super) fn waiting(&self) -> usize {
@@ -213,8 +220,27 @@ impl Name {
     /// The session has ended. Returns how many locks have ended with it.
     pub(super) fn on_session_lost(&mut self) -> usize {
         let held = self.held().count();
-        self.slots.retain(|(_, state)| matches!(state, SlotState::Held(_)) && Protection::LocksOutliveSession.is_off());
-        held
+        self.slots.retain(|(_, state)| {
+            state.moves_from().is_some()
+                || (matches!(state, SlotState::Held(_)) && Protection::LocksOutliveSession.is_off())
+        });
+        held - self.held().count()
+    }
+
+    /// etcd is in another raft term than this session, which was the current one.
+    pub(super) fn on_new_raft_term(&mut self, from: SessionId) {
+        for (_, state) in &mut self.slots {
+            if let SlotState::Held(Hold { record, .. }) = state
+                && let HeldRecord::Written(version) = record
+            {
+                *record = HeldRecord::Moving { from, version: version.clone() };
+            }
+        }
+    }
+
+    /// A session of an earlier raft term has ended. Returns how many locks have ended with it.
+    pub(super) fn on_former_ended(&mut self, id: SessionId) -> usize {
+        self.slots.extract_if(.., |(_, state)| state.moves_from() == Some(id)).count()
     }
 
     /// Another server answers. The right from the old one ends at `until`.
@@ -241,7 +267,6 @@ impl Name {
 
     /// The watch has reported that another session, or an unknown one, has released a slot.
     pub(super) fn on_released(&mut self, now: ClockReading, cx: &mut Context, index: u16, by: Option<SessionId>) {
-        let Some(me) = cx.session.id() else { return };
         let known = match self.get(index) {
             Some(SlotState::Foreign { session, .. }) => Some(*session),
             // The report is late, or is about the own release.
@@ -251,7 +276,9 @@ impl Name {
         self.set(index, None);
         // The answer of an open read can be older than this report.
         self.must_read |= self.call.as_ref().is_some_and(OpenCall::is_read);
-        self.line.on_other_release(now.boot, cx.settings.kind, me, by.or(known));
+        if let Some(me) = cx.session.id() {
+            self.line.on_other_release(now.boot, cx.settings.kind, me, by.or(known));
+        }
         if self.waits(now.boot) {
             cx.effects.extend(cx.watch.need(now.boot));
         }
@@ -271,7 +298,7 @@ impl Name {
     /// A sweep has found this claim, but not its session. The session may have begun in between, so it is read again.
     pub(super) fn on_swept(&mut self, cx: &Context, index: u16, claim: Stored<Claim>) {
         let session = claim.content.by.session;
-        if self.call.is_none() && self.get(index).is_none() && Some(session) != cx.session.id() {
+        if self.call.is_none() && self.get(index).is_none() && !cx.is_own(session) {
             self.width = self.width.max(index + 1);
             self.set(index, Some(SlotState::of_record(cx, claim)));
             if Protection::SessionReadFirst.is_off() {
@@ -282,9 +309,10 @@ impl Name {
 
     fn end_hold(&mut self, index: u16) {
         let unused = match self.get(index) {
-            Some(SlotState::Held(Hold { record: HeldRecord::Written(version), .. })) => {
-                Some(SlotState::Unused { version: version.clone(), was_held: true })
-            }
+            Some(SlotState::Held(Hold {
+                record: HeldRecord::Written(version) | HeldRecord::Moving { version, .. },
+                ..
+            })) => Some(SlotState::Unused { version: version.clone(), was_held: true }),
             Some(_) | None => None,
         };
         self.set(index, unused);
@@ -350,6 +378,8 @@ impl Hold {
         let until = match self.record {
             HeldRecord::Written(_) => cx.session.until(),
             HeldRecord::Old { until, .. } => Some(until),
+            HeldRecord::Moving { .. } if Protection::RightBeforeMove.is_off() => cx.session.until(),
+            HeldRecord::Moving { from, .. } => cx.session.until_of_former(from),
         };
         until.map_or(Duration::ZERO, |until| until.remaining(now))
     }
@@ -359,15 +389,29 @@ impl Hold {
     }
 }
 
+impl HeldRecord {
+    /// The record of a held claim that is known to be on this session. `None`: that session has ended.
+    fn on(cx: &Context, session: SessionId, version: Version) -> Option<Self> {
+        if cx.session.id() == Some(session) {
+            return Some(Self::Written(version));
+        }
+        cx.session.until_of_former(session).map(|_| Self::Moving { from: session, version })
+    }
+}
+
 impl SlotState {
     /// What a record means that no owner of this process holds. One from an earlier server counts no more, because such
     /// records are only looked at when the wait for the new server is over.
     fn of_record(cx: &Context, Stored { version, content: Claim { by, .. } }: Stored<Claim>) -> Self {
-        if Some(by.session) == cx.session.id() || version.written_on != cx.session.server.server() {
+        if cx.is_own(by.session) || version.written_on != cx.session.server.server() {
             Self::Unused { version, was_held: false }
         } else {
             Self::Foreign { version, session: by.session, identity: by.identity }
         }
+    }
+
+    const fn moves_from(&self) -> Option<SessionId> {
+        if let Self::Held(Hold { record: HeldRecord::Moving { from, .. }, .. }) = self { Some(*from) } else { None }
     }
 
     const fn is_unused(&self) -> bool {

@@ -138,6 +138,11 @@ impl Groups {
         self.change_all(|group| group.reads.forget(now));
     }
 
+    /// The claims of this process move to a new session.
+    pub(super) fn on_session_replaced(&mut self, now: Instant) {
+        self.change_all(|group| group.reads.begin_again(now));
+    }
+
     pub(super) fn on_peer_ended(&mut self, turn: &mut Turn<'_>, id: SessionId) {
         self.change_all(|group| group.on_sessions_ended(turn, [id]));
     }

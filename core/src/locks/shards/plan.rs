@@ -138,13 +138,15 @@ impl Group {
     }
 
     /// All shards were read.
-    pub(super) fn plan(&mut self, turn: &mut Turn<'_>, me: SessionId, mut table: Table) {
+    pub(super) fn plan(&mut self, turn: &mut Turn<'_>, mut table: Table) {
         let now = turn.now.boot;
         if table.of != self.of {
             return self.reads.table_by(now);
         }
         // This process knows better than the read what it has.
-        table.claims.retain(|index, claim| claim.content.by.session != me && !table.released.contains(index));
+        table
+            .claims
+            .retain(|index, claim| !turn.cx.is_own(claim.content.by.session) && !table.released.contains(index));
         let places = self.places();
         let owners = self.owners(turn, &places, &table);
         let targets = assign(places.len(), &owners);
@@ -174,9 +176,11 @@ impl Group {
     /// The place of each shard's owner.
     fn owners(&self, turn: &Turn<'_>, places: &Places, table: &Table) -> Vec<Option<usize>> {
         let mut owners = vec![None; table.of.into()];
-        for (index, claim) in table.claims.iter().filter(|(_, claim)| !self.is_dead(turn, claim)) {
-            let by = &claim.content.by;
-            owners[usize::from(*index)] = by.purpose.member().and_then(|it| places.get((by.session, it)));
+        let members: BTreeMap<_, _> = self.reads.members.iter().map(|(slot, it)| (slot.index, &it.content)).collect();
+        for (index, shard) in table.claims.iter().filter(|(_, claim)| !self.is_dead(turn, claim)) {
+            let member = shard.content.by.purpose.member().and_then(|at| members.get_key_value(&at));
+            let owner = member.filter(|(_, member)| member.is_of_process_of(&shard.content, turn.cx.settings.kind));
+            owners[usize::from(*index)] = owner.and_then(|(at, member)| places.get((member.by.session, *at)));
         }
         for member in self.members.values() {
             let place = places.of(turn.cx.session.id(), member);

@@ -106,6 +106,12 @@ impl Reads {
         *self = Self { call: self.call, pause_until: now, ..Self::new() };
     }
 
+    /// The members that were read name an earlier session of this process. The shards need not be read again.
+    pub(super) fn begin_again(&mut self, now: Instant) {
+        self.step = Step::Members;
+        self.members_by(now);
+    }
+
     pub(super) const fn is_open(&self) -> bool {
         self.call.is_some()
     }
@@ -229,7 +235,7 @@ impl Group {
             }
             (Step::Table, Ok(Answer::Claims(claims))) => {
                 if let Some(table) = self.reads.on_page(turn.cx.settings.kind.shards_per_read(), claims) {
-                    self.plan(turn, me, table);
+                    self.plan(turn, table);
                 }
             }
             (step, Ok(answer)) => unreachable!("{answer:?} is no answer in {step:?}"),
@@ -247,11 +253,15 @@ impl Group {
 
     fn on_members(&mut self, turn: &mut Turn<'_>, me: SessionId, mut members: Vec<(Slot, Stored<Claim>)>) {
         let (now, reads) = (turn.now.boot, &mut self.reads);
+        // A membership that has not moved yet keeps its place.
+        for (_, claim) in members.iter_mut().filter(|(_, claim)| turn.cx.is_own(claim.content.by.session)) {
+            claim.content.by.session = me;
+        }
         // A store of files shows a claim a moment before its token, and that claim is the youngest.
         members.sort_unstable_by_key(|(slot, claim)| (claim.content.token.0 == 0, claim.content.token, slot.index));
         let of_others = |members: &[(Slot, Stored<Claim>)]| -> BTreeSet<_> {
             let all = members.iter().map(|(slot, claim)| (claim.content.by.session, slot.index));
-            all.filter(|(session, _)| *session != me).collect()
+            all.filter(|(session, _)| !turn.cx.is_own(*session)).collect()
         };
         let others = of_others(&members);
         if reads.heard.is_some() && others != of_others(&reads.members) {

@@ -5,8 +5,7 @@ mod names;
 mod releases;
 mod sessions;
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -20,7 +19,7 @@ use super::error::store_error;
 use super::pool::{Endpoints, Pool};
 use crate::clock;
 use crate::contract::{Answers, Claims, ClaimsUser, Releases, alone};
-use crate::election::{CallError, CallErrorKind, Unsupported};
+use crate::election::{CallError, CallErrorKind, RaftTerm, Unsupported};
 use crate::input::HumanDuration;
 use crate::lock_key::LockKeyName;
 use crate::locks::{Answer, Call, Failure, Operation, StoreKind, Subject};
@@ -58,11 +57,15 @@ impl Claims for EtcdClaims {
         })
     }
 
-    /// Claims and releases are not mixed, because a full etcd refuses only claims.
+    /// Kinds are not mixed. A full etcd still takes releases, and a lease that has ended fails a whole transaction.
     fn call_all(&self, mut calls: Vec<Call>, timeout: Duration) -> Vec<Answers<'_>> {
-        let is_claim: fn(&mut Call) -> bool = |call| matches!(call.operation, Operation::Claim(..));
+        let kinds: [fn(&mut Call) -> bool; 3] = [
+            |call| matches!(call.operation, Operation::Move(..)),
+            |call| matches!(call.operation, Operation::Claim(..)),
+            |call| matches!(call.operation, Operation::Release(..)),
+        ];
         let mut requests = Vec::new();
-        for is_alike in [is_claim, |call| matches!(call.operation, Operation::Release(..))] {
+        for is_alike in kinds {
             loop {
                 let together: Vec<_> = calls.extract_if(.., is_alike).take(WRITES_TOGETHER_MAX).collect();
                 if together.is_empty() {
@@ -99,7 +102,7 @@ impl EtcdClaims {
         subjects.into_iter().enumerate().map(|(at, subject)| (subject, result(at))).collect()
     }
 
-    /// Returns one answer for each operation. Only claims or releases can be several.
+    /// Returns one answer for each operation. Only claims, moves or releases can be several.
     async fn request(&self, pool: &Pool, operations: &[Operation], timeout: Duration) -> Result<Vec<Answer>, Failure> {
         let began = clock::now().boot;
         let known = tokio::time::timeout(timeout, pool.endpoints()).await.map_err(|_elapsed| {
@@ -109,8 +112,8 @@ impl EtcdClaims {
         })??;
         // Whole milliseconds, so that a message usually shows the whole limit.
         let timeout = timeout.saturating_sub(Duration::from_millis(millis(clock::now().boot.since(began))));
-        let is_granted = AtomicBool::new(false);
-        let send = |link| self.send(link, &known, operations, &is_granted);
+        let granted_in = OnceLock::new();
+        let send = |link| self.send(link, &known, operations, &granted_in);
         match known.in_use().call(timeout, send).await {
             Ok(outcome) => outcome.map_err(|why| Failure::Refused(why.into())),
             Err(error) if error.kind == CallErrorKind::LeaseNotFound => Ok(vec![Answer::Conflict; operations.len()]),
@@ -128,19 +131,29 @@ impl EtcdClaims {
         link: Session,
         known: &Endpoints,
         operations: &[Operation],
-        is_granted: &AtomicBool,
+        granted_in: &OnceLock<RaftTerm>,
     ) -> Result<Result<Vec<Answer>, String>, CallError> {
         let (link, keys) = (&link, &self.keys);
         let outcome: Result<Outcome, CallError> = match &operations[0] {
-            Operation::Claim(..) | Operation::Release(..) => return names::write(link, keys, operations).await.map(Ok),
+            Operation::Claim(..) | Operation::Move(..) | Operation::Release(..) => {
+                return names::write(link, keys, operations).await.map(Ok);
+            }
             Operation::Read { name, slots, .. } => names::read(link, keys, name, slots).await,
             Operation::ListOwn(id) => names::list_own(link, keys, *id).await.map(Ok),
             Operation::ListClaims(except) => names::list(link, keys, &keys.prefix, except).await.map(Ok),
             Operation::ListSpace(space) => names::list(link, keys, &keys.space(*space), &[]).await.map(Ok),
-            Operation::OpenSession(id, record) => {
+            operation @ (Operation::OpenSession(id, record) | Operation::ReplaceSession { id, record, .. }) => {
+                let former =
+                    if let Operation::ReplaceSession { former, .. } = operation { Some(*former) } else { None };
                 let unchecked = (self.user == ClaimsUser::Command).then_some(&self.lock);
+                let opening = Opening { keys, id: *id, record, former, unchecked, granted_in };
                 // Boxed, because it would make the future of every call several times larger.
-                Box::pin(Opening { keys, id: *id, record, unchecked, is_granted }.run(link, known)).await
+                let outcome = Box::pin(opening.run(link, known)).await;
+                // The endpoint for names may be the former leader, and the moves have no time to find that out.
+                if former.is_some() && outcome.is_ok() {
+                    self.for_names.follow(known);
+                }
+                outcome
             }
             Operation::EndSession(id, _) => sessions::end(link, *id).await.map(Ok),
             Operation::KeepAlive(id) => sessions::keep_alive(link, *id).await.map(Ok),
@@ -161,8 +174,9 @@ fn failure(error: &CallError, prefix: &str) -> Failure {
     match error.kind {
         CallErrorKind::NoSpace => Failure::Refused(
             format!(
-                "etcd is full and takes no new locks: {message}; compact and defragment it, then run etcdctl alarm \
-                 disarm. Each use of a lock adds two revisions, so set etcd's --auto-compaction-retention"
+                "etcd is full, so it takes no new locks, and keeps none when its leader changes: {message}; compact and \
+                 defragment it, then run etcdctl alarm disarm. Each use of a lock adds two revisions, so \
+                 set etcd's --auto-compaction-retention"
             )
             .into(),
         ),

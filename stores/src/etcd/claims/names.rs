@@ -16,7 +16,8 @@ use crate::etcd::error::{from_client_error, from_status, from_transport_error, m
 use crate::etcd::keys::header;
 use crate::formats::claim::claim_json;
 use crate::input::shell_word;
-use crate::locks::{Answer, LISTED_MAX, LockName, Operation, SessionId};
+use crate::locks::{Answer, Claimant, LISTED_MAX, LockName, Operation, SessionId, Slot};
+use crate::records::Version;
 
 /// This many of the largest claims are far below the 4 MiB that one answer may have.
 const PAGE_KEYS_MAX: i64 = 500;
@@ -40,7 +41,7 @@ struct TimeToLiveResponse {
     keys: Vec<Vec<u8>>,
 }
 
-/// Sends claims or releases of different slots as one transaction. Each has its own condition and its own answer.
+/// Sends claims, moves or releases of different slots as one transaction. Each has its own condition and its own answer.
 pub(super) async fn write(
     link: &Session,
     keys: &ClaimKeys,
@@ -62,6 +63,7 @@ pub(super) async fn write(
         Ok(match (has_succeeded, operation) {
             (false, _) => Answer::Conflict,
             (true, Operation::Claim(_, by)) => Answer::Claimed(version(by.session, at), at),
+            (true, Operation::Move(_, _, by)) => Answer::Written(version(by.session, at)),
             (true, _release) => Answer::Deleted { was_wanted: false },
         })
     };
@@ -69,20 +71,28 @@ pub(super) async fn write(
 }
 
 fn transaction(keys: &ClaimKeys, operation: &Operation) -> Txn {
+    let key = |slot: &Slot| keys.slot(&slot.name, slot.index);
+    let put = |slot, by: &Claimant| {
+        TxnOp::put(key(slot), claim_json(slot, by), Some(PutOptions::new().with_lease(by.session.0)))
+    };
+    let if_unchanged = |slot, version: &Version| {
+        Txn::new().when([
+            Compare::mod_revision(key(slot), CompareOp::Equal, version.number.0),
+            // No session has a negative id.
+            Compare::lease(key(slot), CompareOp::Equal, session_in(version).map_or(-1, |id| id.0)),
+        ])
+    };
     if let Operation::Claim(slot, by) = operation {
-        let key = keys.slot(&slot.name, slot.index);
-        let is_free = Compare::create_revision(key.as_str(), CompareOp::Equal, 0);
-        let put = TxnOp::put(key, claim_json(slot, by), Some(PutOptions::new().with_lease(by.session.0)));
-        return Txn::new().when([is_free]).and_then([put]);
+        let is_free = Compare::create_revision(key(slot), CompareOp::Equal, 0);
+        // The lease outlasts a deletion of all keys, and then the slot only looks free.
+        let has_session = Compare::lease(keys.session(by.session), CompareOp::Equal, by.session.0);
+        return Txn::new().when([is_free, has_session]).and_then([put(slot, by)]);
+    }
+    if let Operation::Move(slot, version, by) = operation {
+        return if_unchanged(slot, version).and_then([put(slot, by)]);
     }
     let Operation::Release(slot, version) = operation else { unreachable!("{operation:?} is no write of a claim") };
-    let key = keys.slot(&slot.name, slot.index);
-    let is_unchanged = [
-        Compare::mod_revision(key.as_str(), CompareOp::Equal, version.number.0),
-        // No session has a negative id.
-        Compare::lease(key.as_str(), CompareOp::Equal, session_in(version).map_or(-1, |id| id.0)),
-    ];
-    Txn::new().when(is_unchanged).and_then([TxnOp::delete(key, None)])
+    if_unchanged(slot, version).and_then([TxnOp::delete(key(slot), None)])
 }
 
 pub(super) async fn read(

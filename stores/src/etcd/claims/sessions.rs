@@ -1,12 +1,12 @@
 //! The calls about a session: a lease, and one key that is attached to it.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::OnceLock;
 
 use etcd_client::{GetOptions, LeaseGrantOptions, PutOptions};
 
 use super::Outcome;
 use super::keys::{ClaimKeys, version};
-use crate::election::{CallError, CallErrorKind, LeaseId, Unsupported};
+use crate::election::{CallError, CallErrorKind, LeaseId, RaftTerm, Unsupported};
 use crate::etcd::endpoint::Session;
 use crate::etcd::error::{from_client_error, is_lease_exists};
 use crate::etcd::keep_alive::renew_once;
@@ -25,48 +25,65 @@ pub(super) struct Opening<'a> {
     pub(super) keys: &'a ClaimKeys,
     pub(super) id: SessionId,
     pub(super) record: &'a SessionRecord,
+    /// The session of an earlier raft term that it replaces.
+    pub(super) former: Option<SessionId>,
     /// The lock key, if no election checks its layout.
     pub(super) unchecked: Option<&'a LockKeyName>,
-    /// The steps run again if etcd refuses a token between them.
-    pub(super) is_granted: &'a AtomicBool,
+    /// It is set by the grant. The steps run again if etcd refuses a token between them.
+    pub(super) granted_in: &'a OnceLock<RaftTerm>,
 }
 
 impl Opening<'_> {
+    pub(super) async fn run(&self, link: &Session, known: &Endpoints) -> Result<Outcome, CallError> {
+        let Some(former) = self.former else { return self.open_checked(link, known).await };
+        // The checks are for a process that holds nothing. They must not cost a holder its locks, nor delay their move.
+        let Answer::Alive(raft_term) = confirm(link, self.keys, former).await? else {
+            return self.open_checked(link, known).await;
+        };
+        let granted_in = self.grant(link, raft_term).await?;
+        self.write_key(link, granted_in).await.map(Ok)
+    }
+
     /// The checks run beside the grant, so they cost no round trip. They come before the key, because a queue would take
     /// a key of the other layout for a candidate.
-    pub(super) async fn run(&self, link: &Session, known: &Endpoints) -> Result<Outcome, CallError> {
-        let (server, layout, is_new) = tokio::join!(check_server(link), self.wrong_layout(link), self.grant(link));
+    async fn open_checked(&self, link: &Session, known: &Endpoints) -> Result<Outcome, CallError> {
+        let grant = async { self.grant(link, read_key(link, self.keys, self.id).await?.0).await };
+        let (server, layout, granted_in) = tokio::join!(check_server(link), self.wrong_layout(link), grant);
         server?;
         if let Some(why) = layout? {
             return Ok(Err(why));
         }
-        if !is_new? {
-            return Ok(Ok(Answer::Conflict));
-        }
-        let (key, attached) = (self.keys.session(self.id), PutOptions::new().with_lease(self.id.0));
-        let put = link.client().await?.put(key.as_str(), session_json(self.record), Some(attached)).await;
-        let at = header(put.map_err(|error| from_client_error(&error))?.header())?.revision;
+        let answer = self.write_key(link, granted_in?).await?;
         // The id is random, so the new key serves as the mark.
-        if !Protection::NoStoreCheck.is_off()
-            && let Some(foreign) = foreign_endpoint(known, &key).await?
+        if answer != Answer::Conflict
+            && !Protection::NoStoreCheck.is_off()
+            && let Some(foreign) = foreign_endpoint(known, &self.keys.session(self.id)).await?
         {
             return Ok(Err(two_stores(known, foreign, "a lock could have a holder in each")));
         }
-        Ok(Ok(Answer::Written(version(self.id, at))))
+        Ok(Ok(answer))
     }
 
-    /// `false`: an earlier call has granted this lease.
-    async fn grant(&self, link: &Session) -> Result<bool, CallError> {
-        if self.is_granted.load(Ordering::Relaxed) {
-            return Ok(true);
+    /// `raft_term` is that of a read before it. The grant's own header can name a later one than that in which a leader
+    /// has started the lease's clock. `None`: an earlier call has granted this lease.
+    async fn grant(&self, link: &Session, raft_term: RaftTerm) -> Result<Option<RaftTerm>, CallError> {
+        if let Some(granted_in) = self.granted_in.get() {
+            return Ok(Some(*granted_in));
         }
         let seconds = i64::try_from(self.record.lease.as_nanos().div_ceil(1_000_000_000)).unwrap_or(i64::MAX);
         match link.client().await?.lease_grant(seconds, Some(LeaseGrantOptions::new().with_id(self.id.0))).await {
-            Ok(_) => self.is_granted.store(true, Ordering::Relaxed),
-            Err(error) if is_lease_exists(&error) => return Ok(false),
-            Err(error) => return Err(from_client_error(&error)),
+            Ok(_) => Ok(Some(*self.granted_in.get_or_init(|| raft_term))),
+            Err(error) if is_lease_exists(&error) => Ok(None),
+            Err(error) => Err(from_client_error(&error)),
         }
-        Ok(true)
+    }
+
+    async fn write_key(&self, link: &Session, granted_in: Option<RaftTerm>) -> Result<Answer, CallError> {
+        let Some(raft_term) = granted_in else { return Ok(Answer::Conflict) };
+        let attached = PutOptions::new().with_lease(self.id.0);
+        let put = link.client().await?.put(self.keys.session(self.id), session_json(self.record), Some(attached)).await;
+        let at = header(put.map_err(|error| from_client_error(&error))?.header())?.revision;
+        Ok(Answer::Granted(version(self.id, at), raft_term))
     }
 
     /// The candidates decide which layout is right. Without any, the sessions that exist do.
@@ -117,9 +134,14 @@ pub(super) async fn keep_alive(link: &Session, id: SessionId) -> Result<Answer, 
 }
 
 pub(super) async fn confirm(link: &Session, keys: &ClaimKeys, id: SessionId) -> Result<Answer, CallError> {
+    let (raft_term, exists) = read_key(link, keys, id).await?;
+    Ok(if exists { Answer::Alive(raft_term) } else { Answer::Conflict })
+}
+
+/// Returns the raft term of a linearizable read, and whether the session exists.
+async fn read_key(link: &Session, keys: &ClaimKeys, id: SessionId) -> Result<(RaftTerm, bool), CallError> {
     let found = link.client().await?.get(keys.session(id), None).await.map_err(|error| from_client_error(&error))?;
-    let raft_term = header(found.header())?.raft_term;
-    Ok(if found.kvs().iter().any(|kv| kv.lease() == id.0) { Answer::Alive(raft_term) } else { Answer::Conflict })
+    Ok((header(found.header())?.raft_term, found.kvs().iter().any(|kv| kv.lease() == id.0)))
 }
 
 pub(super) async fn end(link: &Session, id: SessionId) -> Result<Answer, CallError> {

@@ -166,6 +166,8 @@ impl ClaimFiles {
             Operation::ListSessions => reader.list_sessions(),
             Operation::KeepAlive(_)
             | Operation::Confirm(_)
+            | Operation::ReplaceSession { .. }
+            | Operation::Move(..)
             | Operation::ReadServer
             | Operation::WriteServer(..)
             | Operation::Rewrite(..) => {

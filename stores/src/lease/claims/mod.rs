@@ -154,6 +154,8 @@ impl ClaimLeases {
             }
             Operation::KeepAlive(_)
             | Operation::Confirm(_)
+            | Operation::ReplaceSession { .. }
+            | Operation::Move(..)
             | Operation::ReadServer
             | Operation::WriteServer(..)
             | Operation::Rewrite(..) => {

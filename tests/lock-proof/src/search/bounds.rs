@@ -63,7 +63,7 @@ pub(super) enum Sight {
     Takeover,
     /// A holder learns that its session has ended.
     LostLock,
-    /// A claim is written again on a new server.
+    /// A claim is written again on a new server, or moved to a new session.
     Rewrite,
     /// A claim is written after its call has failed.
     LateClaim,
@@ -94,8 +94,11 @@ const RECORDS: Bound = Bound {
 };
 const POSTGRES: Bound =
     Bound { kind: StoreKind::Postgres, reaches: &[Sight::Handover, Sight::Takeover, Sight::Rewrite], ..RECORDS };
-const ETCD: Bound =
-    Bound { kind: StoreKind::Etcd, reaches: &[Sight::Handover, Sight::Takeover, Sight::LostLock], ..RECORDS };
+const ETCD: Bound = Bound {
+    kind: StoreKind::Etcd,
+    reaches: &[Sight::Handover, Sight::Takeover, Sight::LostLock, Sight::Rewrite],
+    ..RECORDS
+};
 
 /// The searches of `make test`.
 pub const SMALL: &[Bound] = &[
@@ -147,7 +150,13 @@ pub const SMALL: &[Bound] = &[
     },
     Bound {
         name: "etcd",
-        controls: &[Protection::NoRaftTermCheck, Protection::NoConfirm],
+        controls: &[
+            Protection::NoRaftTermCheck,
+            Protection::NoConfirm,
+            Protection::NoSessionMove,
+            Protection::RightBeforeMove,
+            Protection::RevokeBeforeMove,
+        ],
         start: A_HOLDS,
         left: left(3, [0, 1], 1, 0, 1),
         ..ETCD

@@ -20,7 +20,7 @@ pub(super) enum Fault {
     WatchEnds,
     WatchFallsSilent,
     Outage,
-    /// etcd has a new leader, and one process still reaches the old one.
+    /// etcd has a new leader, and one process still reaches the old one. That one later revokes leases by its own clock.
     Election,
     Restart,
     Failover,
@@ -64,8 +64,7 @@ impl World<'_> {
             Fault::WatchFallsSilent => self.machines[at].watch.iter_mut().for_each(|watch| watch.is_silent = true),
             Fault::Outage => self.store_down_until = until,
             Fault::Election => {
-                self.interrupt_store();
-                self.store.elect(Clock::TRUE.read(self.store_down_until).boot);
+                self.elect();
                 self.machines[at].misled_until = until;
             }
             Fault::Restart => {
@@ -76,6 +75,32 @@ impl World<'_> {
             Fault::DeleteClaim | Fault::DeleteSession => self.delete(fault == Fault::DeleteSession),
         }
         Ok(())
+    }
+
+    pub fn elect(&mut self) {
+        self.interrupt_store();
+        self.store.elect(Clock::TRUE.read(self.store_down_until).boot);
+        for _ in 0..self.random.below(4) {
+            let time = self.now + self.random.up_to(self.plan.longest_lease * 3);
+            self.schedule(time, Event::FormerLeaderRevokes);
+        }
+    }
+
+    /// A process begins to move its claims. Random times would hardly ever put a second election there.
+    pub fn disturb_move(&mut self) {
+        if self.phase == Phase::Faults && self.random.chance(15) {
+            let time = self.now + self.random.up_to(self.plan.latency * 4);
+            self.schedule(time, Event::Elects);
+        }
+    }
+
+    pub fn revoke_as_former_leader(&mut self) {
+        for id in self.store.expired_for_former_leaders(Clock::TRUE.read(self.now).boot) {
+            self.count("leases revoked by a former leader");
+            self.log(format_args!("store: a former leader revokes {id}"));
+            self.store.delete_session(id);
+        }
+        self.publish();
     }
 
     fn interrupt_store(&mut self) {

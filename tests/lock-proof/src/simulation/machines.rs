@@ -141,6 +141,7 @@ const fn name_of(notice: &LockNotice) -> &'static str {
     match notice {
         LockNotice::SessionOpened(_) => "sessions opened",
         LockNotice::SessionLost(_) => "sessions lost",
+        LockNotice::SessionMoved(_) => "sessions moved",
         LockNotice::PeerEnded(_) => "sessions ended by others",
         LockNotice::NewServer(_) => "waits on a new server",
         LockNotice::OwnerSilent(_) => "locks of silent owners released",

@@ -27,7 +27,7 @@ pub const STORES: [(&str, StoreKind); 4] = [
 ];
 
 /// Each protection, and the store and the seed of a run that breaks a promise without it.
-pub const CONTROLS: [(Protection, StoreKind, u64); 14] = [
+pub const CONTROLS: [(Protection, StoreKind, u64); 17] = [
     (Protection::NoSessionEnd, StoreKind::Lease, 33),
     (Protection::NoSessionWait, StoreKind::File, 0),
     (Protection::SessionReadFirst, StoreKind::Lease, 117),
@@ -38,20 +38,26 @@ pub const CONTROLS: [(Protection, StoreKind, u64); 14] = [
     (Protection::LocksOutliveSession, StoreKind::Etcd, 33),
     (Protection::NoAnswerWait, StoreKind::File, 0),
     (Protection::NoAudit, StoreKind::Etcd, 44),
-    (Protection::NoMargin, StoreKind::Etcd, 60),
+    (Protection::NoMargin, StoreKind::Etcd, 80),
     (Protection::LatestSend, StoreKind::Etcd, 33),
-    (Protection::NoRaftTermCheck, StoreKind::Etcd, 24),
-    (Protection::NoConfirm, StoreKind::Etcd, 24),
+    (Protection::NoRaftTermCheck, StoreKind::Etcd, 4),
+    (Protection::NoConfirm, StoreKind::Etcd, 23),
+    (Protection::NoSessionMove, StoreKind::Etcd, 17),
+    (Protection::RightBeforeMove, StoreKind::Etcd, 127),
+    (Protection::RevokeBeforeMove, StoreKind::Etcd, 6),
 ];
 
 /// The same for runs with shards.
-pub const SHARD_CONTROLS: [(Protection, StoreKind, u64); 6] = [
+pub const SHARD_CONTROLS: [(Protection, StoreKind, u64); 9] = [
     (Protection::NoShardWait, StoreKind::Etcd, 0),
     (Protection::NoStoppedVersion, StoreKind::Etcd, 0),
     (Protection::NoSecondMemberRead, StoreKind::Lease, 6),
     (Protection::NoRestartDelay, StoreKind::File, 0),
     (Protection::NoAnswerWait, StoreKind::File, 10),
     (Protection::NoRewrite, StoreKind::Postgres, 17),
+    (Protection::NoSessionMove, StoreKind::Etcd, 6),
+    (Protection::RightBeforeMove, StoreKind::Etcd, 380),
+    (Protection::RevokeBeforeMove, StoreKind::Etcd, 9),
 ];
 
 /// How often each thing has happened. It shows that the runs reach what they are meant to test.

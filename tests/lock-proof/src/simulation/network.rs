@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use bellwether_core::election::Term;
+use bellwether_core::election::{RaftTerm, Term};
 use bellwether_core::locks::{Answer, Call, Failure, LockEvent, Operation, Slot, StoreKind, WatchReport};
 
 use super::phases::Phase;
@@ -23,6 +23,8 @@ pub(super) struct Sent {
     life: u64,
     number: u64,
     call: Rc<Call>,
+    /// etcd's when it was sent. The read before a grant can be that old.
+    raft_term: RaftTerm,
     /// `None`: the answer is lost.
     way_back: Option<Duration>,
 }
@@ -49,13 +51,17 @@ impl World<'_> {
 
     pub fn send(&mut self, at: usize, call: Call) {
         self.count("calls");
-        if let Operation::OpenSession(id, _) = call.operation {
+        if let Operation::OpenSession(id, _) | Operation::ReplaceSession { id, .. } = call.operation {
             self.machines[at].sessions.push(id);
+        }
+        if let Operation::ReplaceSession { .. } = call.operation {
+            self.disturb_move();
         }
         let plan = self.plan.machines[at];
         let loss = if self.plan.unlucky == Some(kind_of(&call.operation)) { 40 } else { self.plan.loss };
         let (number, life, way_back) = (self.number(), self.machines[at].life, Some(self.latency()));
-        let mut sent = Sent { machine: at, life, number, call: Rc::new(call), way_back };
+        let mut sent =
+            Sent { machine: at, life, number, call: Rc::new(call), raft_term: self.store.raft_term(), way_back };
         let mut arrival = Some(self.now + self.latency());
         let mut timeout = plan.clock.after(self.now, plan.timings.attempt_timeout());
         if matches!(sent.call.operation, Operation::Rewrite(..)) && self.goes_wrong(loss) {
@@ -93,7 +99,7 @@ impl World<'_> {
             return Ok(());
         }
         let (is_late, now) = (!machine.calls.contains(&sent.number), Clock::TRUE.read(self.now).boot);
-        let outcome =
+        let mut outcome =
             if let Some(answer) = self.store.answer_of_deposed(call).filter(|_| self.now < machine.misled_until) {
                 self.count("keep-alives answered by a deposed leader");
                 Ok(answer)
@@ -102,6 +108,9 @@ impl World<'_> {
             } else {
                 self.apply(call)
             };
+        if let Ok(Answer::Granted(_, raft_term)) = &mut outcome {
+            *raft_term = sent.raft_term;
+        }
         Promise::FewCalls.unless(!matches!(outcome, Err(Failure::Refused(_))), || format!("{call:?} is refused"))?;
         self.rights.judge_write(&call.operation, &outcome)?;
         self.judge_calm(call)?;
@@ -114,6 +123,8 @@ impl World<'_> {
             }
             (Operation::Claim(..), Ok(Answer::Claimed(..))) if is_late => self.count("claims that landed late"),
             (Operation::Rewrite(..), Ok(Answer::Written(_))) => self.count("claims written again"),
+            (Operation::Move(..), Ok(Answer::Written(_))) if is_late => self.count("moves that landed late"),
+            (Operation::Move(..), Ok(Answer::Written(_))) => self.count("claims moved"),
             (Operation::Release(slot, _), Ok(Answer::Deleted { .. })) => self.deliver_held_back(slot),
             _ => {}
         }

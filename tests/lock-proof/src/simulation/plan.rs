@@ -71,8 +71,11 @@ pub(super) const fn kind_of(operation: &Operation) -> usize {
         Operation::Release(..) | Operation::EndSession(..) => 1,
         Operation::Read { .. } | Operation::ReadSession(_) | Operation::Confirm(_) => 2,
         Operation::ListOwn(_) | Operation::ListClaims(_) | Operation::ListSpace(_) | Operation::ListSessions => 3,
-        Operation::OpenSession(..) | Operation::RenewSession(..) | Operation::KeepAlive(_) => 4,
-        Operation::ReadServer | Operation::WriteServer(..) => 5,
+        Operation::OpenSession(..)
+        | Operation::ReplaceSession { .. }
+        | Operation::RenewSession(..)
+        | Operation::KeepAlive(_) => 4,
+        Operation::ReadServer | Operation::WriteServer(..) | Operation::Move(..) => 5,
         Operation::Rewrite(..) => 6,
     }
 }

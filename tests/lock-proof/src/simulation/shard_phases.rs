@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bellwether_core::locks::{Call, Operation, Space};
+use bellwether_core::locks::{Call, Operation, Space, StoreKind};
 
 use super::phases::{FAULTS_LAST, Phase};
 use super::world::World;
+use crate::process::Clock;
 use crate::{Promise, Verdict, Violation};
 
 /// A new member can be delayed for 30 seconds, and the answers of others last for up to ten.
@@ -18,6 +19,8 @@ const FLAPS_SETTLE: Duration = Duration::from_secs(25);
 pub(super) enum ShardPhase {
     Heals,
     Calm,
+    /// etcd has a new leader. The count of all moves between members stays this.
+    Elects(usize),
     /// One worker leaves. The count of all moves may rise to this.
     Leaves(usize),
     /// It comes back.
@@ -53,7 +56,11 @@ impl World<'_> {
         let (counts, moves) = (self.balanced_counts(of), self.workers.moves);
         let is_overdue = counts.is_none() && lasted > BALANCE_TIME + lease * 6;
         Promise::Balance.unless(!is_overdue, || format!("in {phase:?}: {:?}", self.store.claims()))?;
-        if let ShardPhase::Leaves(most) | ShardPhase::Joins(most) | ShardPhase::Flaps(Some(most)) = phase {
+        if let ShardPhase::Elects(most)
+        | ShardPhase::Leaves(most)
+        | ShardPhase::Joins(most)
+        | ShardPhase::Flaps(Some(most)) = phase
+        {
             Promise::FewMoves.unless(moves <= most, || format!("{moves} moves in {phase:?}"))?;
         }
         let next = match (phase, counts) {
@@ -61,13 +68,18 @@ impl World<'_> {
             (ShardPhase::Heals, Some(_)) if self.now > FAULTS_LAST + lease * 6 + Duration::from_secs(30) => {
                 ShardPhase::Calm
             }
-            (ShardPhase::Calm, counts) if lasted > lease => {
+            (ShardPhase::Calm | ShardPhase::Elects(_), counts) if lasted > lease => {
                 let processes = self.machines.iter().filter_map(|machine| machine.process.as_ref());
                 let groups: Vec<_> =
                     processes.flat_map(|it| it.locks.group_counts(it.clock.read(self.now).boot)).collect();
                 let is_shown = groups.iter().all(|it| it.unowned == Some(0) && usize::from(it.of) == of);
                 Promise::Calm.unless(is_shown && counts.is_some(), || format!("{groups:?}, {counts:?}"))?;
-                ShardPhase::Leaves(moves + counts.unwrap_or_default()[self.leaver()])
+                if phase == ShardPhase::Calm && self.plan.kind == StoreKind::Etcd {
+                    self.store.elect(Clock::TRUE.read(self.now).boot);
+                    ShardPhase::Elects(moves)
+                } else {
+                    ShardPhase::Leaves(moves + counts.unwrap_or_default()[self.leaver()])
+                }
             }
             (ShardPhase::Leaves(_), Some(counts)) => ShardPhase::Joins(moves + of / (counts.len() + 1)),
             (ShardPhase::Joins(_), Some(_)) => ShardPhase::Flaps(None),
@@ -80,6 +92,11 @@ impl World<'_> {
 
     pub fn judge_calm(&self, call: &Call) -> Verdict {
         let writes = matches!(call.operation, Operation::Claim(..) | Operation::Release(..) | Operation::Rewrite(..));
-        Promise::Calm.unless(!writes || self.phase != Phase::Shards(ShardPhase::Calm), || format!("{call:?}"))
+        let is_allowed = match self.phase {
+            Phase::Shards(ShardPhase::Calm) => !writes && !matches!(call.operation, Operation::Move(..)),
+            Phase::Shards(ShardPhase::Elects(_)) => !writes,
+            Phase::Faults | Phase::Turns(_) | Phase::Shards(_) | Phase::Rest | Phase::Stops | Phase::Over => true,
+        };
+        Promise::Calm.unless(is_allowed, || format!("{call:?}"))
     }
 }

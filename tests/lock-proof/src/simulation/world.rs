@@ -37,6 +37,10 @@ pub(super) enum Event {
     Fault,
     /// etcd looks for leases that have ended.
     Expiry,
+    /// A former leader of etcd does so.
+    FormerLeaderRevokes,
+    /// etcd gets another leader while claims move.
+    Elects,
     /// The run looks whether its phase is over.
     Review,
 }
@@ -142,6 +146,11 @@ impl<'a> World<'a> {
             Event::Works(worker, plan) => self.work(worker, plan)?,
             Event::Fault => self.cause_fault()?,
             Event::Expiry => self.expire_leases(),
+            Event::FormerLeaderRevokes => self.revoke_as_former_leader(),
+            Event::Elects => {
+                self.count("elections during a move");
+                self.elect();
+            }
             Event::Review => self.review()?,
         }
         Ok(())

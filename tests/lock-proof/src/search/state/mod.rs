@@ -183,6 +183,11 @@ impl State {
             }
             Step::Lag => self.replica = Some(self.store.clone()),
             Step::ChangeServer => self.change_server(kind),
+            Step::Revoke => {
+                for id in self.store.expired_for_former_leaders(self.store_time()) {
+                    self.store.edit().delete_session(id);
+                }
+            }
             Step::DeleteClaim => self.delete_claim(),
         }
         self.publish()
@@ -232,7 +237,8 @@ impl State {
     fn apply(&mut self, call: &Call) -> Result<Outcome, Violation> {
         let now = self.store_time();
         let outcome = self.store.edit().apply(now, call);
-        if matches!((&call.operation, &outcome), (Operation::Rewrite(..), Ok(Answer::Written(_)))) {
+        if matches!((&call.operation, &outcome), (Operation::Rewrite(..) | Operation::Move(..), Ok(Answer::Written(_))))
+        {
             self.see(Sight::Rewrite);
         }
         self.rights.judge_write(&call.operation, &outcome)?;

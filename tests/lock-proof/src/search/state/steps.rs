@@ -38,6 +38,8 @@ pub(in crate::search) enum Step {
     ChangeServer,
     /// A fault. etcd's previous leader answers a keep-alive.
     Mislead(usize, usize),
+    /// A former leader of etcd revokes the leases that have ended by its own clock.
+    Revoke,
     /// An operator deletes the claim.
     DeleteClaim,
 }
@@ -109,6 +111,7 @@ impl State {
         offer(can_tick(None), Step::Tick);
         offer(server_changes > 0 && kind == StoreKind::Postgres && self.replica.is_none(), Step::Lag);
         offer(server_changes > 0, Step::ChangeServer);
+        offer(!self.store.expired_for_former_leaders(self.store_time()).is_empty(), Step::Revoke);
         offer(may_delete && !self.store.claims().is_empty(), Step::DeleteClaim);
     }
 
