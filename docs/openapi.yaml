@@ -1721,6 +1721,7 @@ components:
             - lock_held
             - lock_without_lease
             - lock_free
+            - key_deleted
             - unconfirmed
             - cooling_down
             - jeopardy
@@ -1857,9 +1858,9 @@ components:
         failed_operation:
           description: The operation that failed last, if its health is `failing`.
           enum:
-            [null, probe, grant, observe, register, amend, invite, unregister, claim, resume, announce, name_successor,
+            [null, probe, grant, observe, register, amend, invite, unregister, claim, move, resume, announce, name_successor,
              read_successor, find,
-             mark_reset, confirm, delete_lock, revoke, keepalive, watch]
+             mark_reset, confirm, delete_lock, delete_held, revoke, keepalive, watch]
         failure:
           description: How it failed, or what kind of server it is.
           enum:

@@ -22,8 +22,18 @@ pub enum Protection {
     NoConfirm,
     /// `until` counts from the arrival of the answer instead of from the sending of its request.
     LatestSend,
-    /// A confirm counts although its raft term is not that of its keep-alive.
+    /// A keep-alive counts whatever its raft term, that of its confirm and that of its lease.
     NoRaftTermCheck,
+    /// A candidate keeps a lease of an earlier raft term, and its keep-alives count.
+    NoLeaseMove,
+    /// A claim in etcd requires and creates only the lock key.
+    NoHeldKey,
+    /// A leader that has lost the lock key deletes the key `held` although its answers are valid.
+    HeldDeletedAtOnce,
+    /// A candidate that finds only the key `held` deletes it at once.
+    NoHeldWait,
+    /// A standby whose own key was deleted claims as soon as it has registered again.
+    NoOwnKeyWait,
     /// A process that resumes a term answers an owner at once, although another one may have a valid answer.
     NoInheritedOwner,
 

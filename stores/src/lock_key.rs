@@ -91,6 +91,12 @@ impl LockKeyName {
         format!("{}/announced", self.key)
     }
 
+    /// The key that a claim creates with the lock key, and that stays if somebody deletes that: `<lock key>/held`.
+    #[must_use]
+    pub fn held(&self) -> String {
+        format!("{}/held", self.key)
+    }
+
     /// The key that marks a store as wiped or restored. It is the key of the announcement, which the user of an election
     /// may write, and in which sidecars ignore values that they do not know. In a queue, every key below the lock key is
     /// a candidate, so it is `<lock key>:reset`.
@@ -137,6 +143,7 @@ impl LockKeyName {
     pub fn of(&self, key: &WatchTarget) -> String {
         match key {
             WatchTarget::Lock => self.as_str().to_owned(),
+            WatchTarget::Held => self.held(),
             WatchTarget::Announcement => self.announcement(),
             WatchTarget::Candidate(identity) => self.candidate(identity),
             WatchTarget::Line => self.candidates_prefix(),

@@ -67,6 +67,9 @@ scenarios! {
         announcements::only_the_holder_of_the_lock_can_announce,
         announcements::a_successor_is_announced_once_and_the_lock_key_shows_it,
         announcements::the_end_of_an_announcement_is_not_reported,
+        held::a_guarded_claim_needs_its_own_key_and_no_held_key,
+        held::only_its_own_term_and_lease_delete_the_held_key,
+        moves::a_move_takes_all_keys_or_none_and_creates_none,
         leases::a_repeated_grant_returns_the_first_ttl,
         leases::a_keep_alive_of_a_missing_lease_answers_zero,
         leases::a_lease_lasts_its_lifetime_and_half_a_second_at_most,
@@ -79,6 +82,7 @@ scenarios! {
         outages::a_claim_whose_member_was_stopped_is_settled_by_repeating_it,
         outages::a_wiped_store_starts_empty_and_keeps_its_ids;
     ClusterShape::QUEUE =>
+        moves::in_a_queue_a_move_keeps_the_place_and_adds_one_second_key,
         queue::the_oldest_key_of_a_queue_is_the_lock_until_it_is_released,
         queue::a_candidate_that_queues_again_is_last_and_a_late_unregister_changes_nothing;
     ClusterShape::SMALL =>

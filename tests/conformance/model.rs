@@ -147,7 +147,7 @@ impl ModelEtcd {
             }
             (Some(ModelDefect::AnybodyAnnounces), Call::Announce { .. }) => {
                 let lock = self.cluster.lock()?;
-                Some(Call::Announce { lease: lock.lease?, token: lock.create_revision })
+                Some(Call::Announce { lease: lock.lease?, token: lock.create_revision, version: lock.create_revision })
             }
             _ => None,
         }

@@ -246,6 +246,9 @@ impl TestedEtcd for RealEtcd {
             OperatorAction::DeleteLock => {
                 client.delete(LOCK, None).await?;
             }
+            OperatorAction::DeletePrefix => {
+                client.delete(LOCK, Some(etcd_client::DeleteOptions::new().with_prefix())).await?;
+            }
             OperatorAction::PutLock { holder, lease } => {
                 let lease = lease.map_or(0, |lease| lease.0);
                 self.cluster.put(LOCK, holder.as_str(), lease).await?;

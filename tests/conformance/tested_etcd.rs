@@ -38,7 +38,7 @@ pub struct SentCall {
     pub id: u64,
 }
 
-/// The last lease that each candidate was granted. In a queue, the candidate's key is named after it.
+/// The first lease that each candidate was granted. In a queue, the candidate's key is named after it.
 #[derive(Debug)]
 pub struct GrantedLeases {
     layout: Layout,
@@ -53,7 +53,7 @@ impl GrantedLeases {
     /// What the request of this call says about that lease.
     pub fn queued(&mut self, who: &'static str, call: &Call) -> Option<LeaseId> {
         if let Call::Grant { lease, .. } = call {
-            self.of.insert(who, *lease);
+            self.of.entry(who).or_insert(*lease);
         }
         self.of.get(who).copied().filter(|_| self.layout == Layout::Queue)
     }

@@ -8,7 +8,8 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, ensure};
 use bellwether::election::{
     Address, Answer, Body, Call, CallError, CallErrorKind, CandidateKey, CandidateRecord, Epoch, Header, Identity,
-    LeaseId, LockKey, Named as _, Nonce, Priority, Protocol, Readiness, Revision, WallTime, WatchTarget, WatchedChange,
+    LeaseId, LockKey, Named as _, Nonce, Priority, Protocol, Readiness, Revision, Vetoes, WallTime, WatchTarget,
+    WatchedChange,
 };
 
 use crate::tested_etcd::{SentCall, TestedEtcd, WatchReport};
@@ -166,21 +167,27 @@ impl Trace {
                 let list = |keys: &[CandidateKey]| keys.iter().map(|key| self.candidate(key)).collect::<Vec<_>>();
                 let lock = lock.as_ref().map(|lock| self.lock(lock));
                 let (candidates, around) = (list(candidates), list(around));
-                format!("{lock:?}, {candidates_total}: {candidates:?}, around {around:?}, {vetoes:?}")
+                format!("{lock:?}, {candidates_total}: {candidates:?}, around {around:?}, {}", self.vetoes(*vetoes))
             }
             Body::PlaceKept { lock, vetoes } => {
-                format!("kept: {:?}, {vetoes:?}", lock.as_ref().map(|lock| self.lock(lock)))
+                format!("kept: {:?}, {}", lock.as_ref().map(|lock| self.lock(lock)), self.vetoes(*vetoes))
             }
             Body::Registered(key) => format!("registered {}", self.candidate(key)),
             Body::Amended(key) => format!("amended {:?}", key.as_ref().map(|key| self.candidate(key))),
-            Body::Claimed { won, lock, vetoes } => format!("won {won}: {}, {vetoes:?}", self.lock(lock)),
+            Body::Claimed { won, lock, vetoes } => {
+                format!("won {won}: {:?}, {}", lock.as_ref().map(|lock| self.lock(lock)), self.vetoes(*vetoes))
+            }
+            Body::Moved { lock, candidate } => {
+                let candidate = candidate.as_ref().map(|key| self.candidate(key));
+                format!("{:?}, {candidate:?}", lock.as_ref().map(|lock| self.lock(lock)))
+            }
             Body::Resumed { candidate, lock } => {
                 let candidate = candidate.as_ref().map(|key| self.candidate(key));
                 format!("resumed {candidate:?}: {:?}", lock.as_ref().map(|lock| self.lock(lock)))
             }
             Body::Confirmed { lock, candidate, vetoes } => {
                 let lock = lock.as_ref().map_or_else(|| "free".to_owned(), |lock| self.lock(lock));
-                format!("{lock}, {:?}, {vetoes:?}", candidate.as_ref().map(|key| self.candidate(key)))
+                format!("{lock}, {:?}, {}", candidate.as_ref().map(|key| self.candidate(key)), self.vetoes(*vetoes))
             }
             Body::Announced => "announced".to_owned(),
             Body::Successor(successor) => format!("successor {successor:?}"),
@@ -188,6 +195,11 @@ impl Trace {
             Body::Marked => "marked".to_owned(),
             Body::Gone => "gone".to_owned(),
         }
+    }
+
+    fn vetoes(&self, vetoes: Vetoes) -> String {
+        let held = vetoes.held.map(|held| (self.revision(held.create_revision), held.lease, held.ttl));
+        format!("{:?}, held {held:?}", Vetoes { held: None, ..vetoes })
     }
 
     fn lock(&self, lock: &LockKey) -> String {
@@ -234,7 +246,7 @@ pub fn grant(lease: LeaseId, seconds: u64) -> Call {
 }
 
 pub fn claim(lease: LeaseId) -> Call {
-    Call::Claim { lease, record: record(true) }
+    Call::Claim { lease, record: record(true), guard: None }
 }
 
 /// A resume by another process of the candidate.

@@ -123,7 +123,7 @@ async fn a_full_store_is_a_distinct_error_and_shown_by_a_probe() -> Result<()> {
     adapter.grant(LEASE, TTL).await?;
     let filler = "x".repeat(100_000);
     while server.put("/filler", &filler, 0).await.is_ok() {}
-    let refused = adapter.refusal(Call::Claim { lease: LEASE, record: record() }).await?;
+    let refused = adapter.refusal(Call::Claim { lease: LEASE, record: record(), guard: None }).await?;
     assert_eq!(refused.kind, CallErrorKind::NoSpace, "{}", refused.message);
     let answer = adapter.call(Call::Probe).await?;
     ensure!(matches!(answer.body, Body::Probed { alarms: Alarms { no_space: true, .. }, .. }), "{answer:?}");

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bellwether::election::{
-    Answer, Body, Call, CallError, CandidateRecord, EndpointId, Epoch, EtcdEvent, Header, Identity, LeaseId, LockKey,
-    Named as _, OpId, PodRevision, Request, Revision, StreamId, Timings, TimingsRequest, WallTime, WatchId,
-    WatchTarget,
+    Answer, Body, Call, CallError, CandidateRecord, ClaimGuard, EndpointId, Epoch, EtcdEvent, Header, HeldKey,
+    Identity, LeaseId, LockKey, Named as _, OpId, PodRevision, Request, Revision, StreamId, Timings, TimingsRequest,
+    WallTime, WatchId, WatchTarget,
 };
 use bellwether::stores::contract::{ElectionName, ElectionSnapshot, LockState, Store as _, SurveyScope};
 use bellwether::stores::etcd::{Etcd, EtcdConfig, EtcdStore};
@@ -149,12 +149,26 @@ impl Adapter {
         self.call(Call::Grant { lease, ttl }).await
     }
 
+    /// Registers with a new lease, and claims the lock with the key `held`. Returns whether it has won, and that key.
+    pub async fn guarded_claim(&mut self, lease: LeaseId) -> Result<(bool, Option<HeldKey>)> {
+        self.grant(lease, TTL).await?;
+        let place = self.call(Call::Register { lease, record: record() }).await?.header.revision;
+        match self
+            .call(Call::Claim { lease, record: record(), guard: Some(ClaimGuard { place, ttl: TTL }) })
+            .await?
+            .body
+        {
+            Body::Claimed { won, vetoes, .. } => Ok((won, vetoes.held)),
+            other => bail!("expected a claim, got {other:?}"),
+        }
+    }
+
     /// Grants the lease and claims the lock with it.
     pub async fn claim(&mut self, lease: LeaseId) -> Result<(bool, LockKey, Header)> {
         self.grant(lease, TTL).await?;
-        let answer = self.call(Call::Claim { lease, record: record() }).await?;
+        let answer = self.call(Call::Claim { lease, record: record(), guard: None }).await?;
         match answer.body {
-            Body::Claimed { won, lock, .. } => Ok((won, lock, answer.header)),
+            Body::Claimed { won, lock: Some(lock), .. } => Ok((won, lock, answer.header)),
             other => bail!("expected a claim, got {other:?}"),
         }
     }

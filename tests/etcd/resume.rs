@@ -18,8 +18,8 @@ fn candidate_key() -> String {
 async fn claimed(server: &EtcdServer) -> Result<(Adapter, LockKey)> {
     let mut adapter = Adapter::of(server)?;
     adapter.grant(LEASE, TTL).await?;
-    let answer = adapter.call(Call::Claim { lease: LEASE, record: record_of_process(1) }).await?;
-    let Body::Claimed { won: true, lock, .. } = answer.body else { bail!("{answer:?}") };
+    let answer = adapter.call(Call::Claim { lease: LEASE, record: record_of_process(1), guard: None }).await?;
+    let Body::Claimed { won: true, lock: Some(lock), .. } = answer.body else { bail!("{answer:?}") };
     Ok((adapter, lock))
 }
 

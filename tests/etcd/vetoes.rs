@@ -1,11 +1,11 @@
 //! Which keys count as those of the other layout, and what a user with few permissions sees.
 
 use anyhow::{Result, bail};
-use bellwether::election::{Body, Call, Epoch, Layout, Vetoes};
+use bellwether::election::{Body, Call, Epoch, Layout, LeaseId, MovedKeys, Vetoes};
 use bellwether::stores::etcd::{AuthConfig, EtcdConfig, PasswordSource};
 use etcd_client::{LeaseGrantOptions, Permission};
 
-use crate::harness::{Adapter, CALL_TIMEOUT, LEASE, LOCK, ME, lock_key, plain, read_election, server};
+use crate::harness::{Adapter, CALL_TIMEOUT, LEASE, LOCK, ME, TTL, lock_key, plain, read_election, server};
 
 async fn vetoes(adapter: &mut Adapter) -> Result<Vetoes> {
     match adapter.call(Call::Confirm).await?.body {
@@ -48,9 +48,44 @@ async fn permissions_for_the_keys_of_the_election_are_enough() -> Result<()> {
     };
     let mut adapter = Adapter::new(&config("key"), ME)?;
     read_election(&config("queue"), &lock_key().with(Layout::Queue), CALL_TIMEOUT).await?;
-    let (won, ..) = adapter.claim(LEASE).await?;
-    assert!(won);
+    assert_eq!(adapter.guarded_claim(LEASE).await?, (true, None));
     adapter.call(Call::MarkReset { epoch: Epoch(3) }).await?;
     assert_eq!(vetoes(&mut adapter).await?.reset_in, Some(Epoch(3)));
+    Ok(())
+}
+
+/// Claims, moves and releases the lock, although the key `held` cannot be written.
+async fn leads_without_held(adapter: &mut Adapter) -> Result<()> {
+    assert_eq!(adapter.guarded_claim(LEASE).await?, (true, None));
+    let Body::Confirmed { lock: Some(lock), .. } = adapter.call(Call::Confirm).await?.body else { bail!("no lock") };
+    let (token, to) = (lock.create_revision, LeaseId(4712));
+    adapter.grant(to, TTL).await?;
+    let keys = MovedKeys { lock: Some((token, token)), candidate: Some(token) };
+    adapter.call(Call::Move { from: LEASE, to, ttl: TTL, keys }).await?;
+    adapter.call(Call::DeleteLock { create_revision: token, lease: to }).await?;
+    let after = adapter.call(Call::Confirm).await?.body;
+    assert!(matches!(after, Body::Confirmed { lock: None, .. }), "{after:?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_user_who_may_only_read_the_held_key_leads_without_it() -> Result<()> {
+    const PASSWORD: &str = "correct horse";
+    let mut server = server().await?;
+    server.add_user("key", PASSWORD, &format!("{LOCK}/candidates/")).await?;
+    for permission in [Permission::read_write(LOCK), Permission::read(format!("{LOCK}/")).with_prefix()] {
+        server.any_client().await?.role_grant_permission("key", permission).await?;
+    }
+    server.enable_auth().await?;
+    let auth = AuthConfig { user: "key".to_owned(), password: PasswordSource::Given(PASSWORD.to_owned()) };
+    leads_without_held(&mut Adapter::new(&EtcdConfig { auth: Some(auth), ..plain(server.endpoints()) }, ME)?).await
+}
+
+#[tokio::test]
+async fn another_programs_key_named_held_blocks_nothing_and_stays() -> Result<()> {
+    let (server, key) = (server().await?, format!("{LOCK}/held"));
+    server.put(&key, "web-7", 0).await?;
+    leads_without_held(&mut Adapter::of(&server)?).await?;
+    assert_eq!(server.any_client().await?.get(key, None).await?.kvs()[0].value(), b"web-7");
     Ok(())
 }

@@ -115,13 +115,13 @@ async fn an_announcement_is_only_reported_with_the_lock_key() -> Result<()> {
     adapter.watch_created(1).await?;
     let announcement = format!("{LOCK}/announced");
     for garbage in
-        ["", "web-0", r#"{"version":2,"identity":"web-9","token":7}"#, r#"{"version":1,"identity":"web-9","token":0}"#]
+        ["", "web-0", r#"{"version":3,"identity":"web-9","token":7}"#, r#"{"version":1,"identity":"web-9","token":0}"#]
     {
         server.put(&announcement, garbage, 0).await?;
     }
     server.delete(&announcement).await?;
     let token = lock.create_revision;
-    let answer = adapter.call(Call::Announce { lease: LEASE, token }).await?;
+    let answer = adapter.call(Call::Announce { lease: LEASE, token, version: token }).await?;
     assert_eq!(answer.body, Body::Announced);
     assert_eq!(change(&mut adapter, 1).await?, WatchedChange::Announced(answer.header.revision, lock, None));
     server.revoke(LEASE.0).await?;

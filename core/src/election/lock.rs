@@ -93,7 +93,10 @@ impl Lock {
 
     /// Whether this candidate holds the lock, as far as it knows. It can hold the lock without being the leader.
     pub(super) fn is_held(&self) -> bool {
-        dispatch!(self, lock => lock.is_held())
+        match self {
+            Self::Etcd(lock) => lock.has_keys_of_a_term(),
+            Self::Record(lock) => lock.is_held(),
+        }
     }
 
     /// Whether this candidate holds the lock without leading, and clients or work may still depend on that.

@@ -27,10 +27,10 @@ pub use candidate::Candidate;
 pub use effect::{Effect, Publication, Role};
 pub use etcd_lock::{
     Alarms, Answer, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, CallError, CallErrorKind, CandidateKey,
-    CandidateRecord, EtcdEffect, EtcdEvent, EtcdKeys, FRONT_SIZE, Header, Layout, LockKey, Operation, Place, Request,
-    Unsupported, Vetoes, WatchTarget, WatchedChange,
+    CandidateRecord, ClaimGuard, EtcdEffect, EtcdEvent, EtcdKeys, FRONT_SIZE, Header, HeldKey, Layout, LockKey,
+    MovedKeys, Operation, Place, Request, Unsupported, Vetoes, WatchTarget, WatchedChange,
 };
-pub use etcd_lock::{Rank, order_of_claims};
+pub use etcd_lock::{Rank, drop_second_keys, order_of_claims};
 pub use event::{AppHealth, Event, LockCheck, PodCondition};
 pub use ids::{
     Address, ClusterId, EndpointId, Epoch, Identity, LeaseId, MemberId, Nonce, OpId, PodRevision, Priority, Protocol,

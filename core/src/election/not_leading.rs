@@ -28,6 +28,11 @@ pub enum NotLeading {
     LockWithoutLease(Identity),
     /// The lock is free. This candidate is about to claim it, or lets the heir claim first.
     LockFree,
+    /// Somebody has deleted the lock key in etcd, and its leader may not know that yet.
+    KeyDeleted {
+        /// How long this candidate waits at most, from when it learned of the deletion.
+        wait: Duration,
+    },
     /// This candidate holds the lock, but no renewal is confirmed yet.
     Unconfirmed,
     /// It resigned, or its lock was removed, for this reason. It lets other candidates claim first for a while.
@@ -116,6 +121,7 @@ impl NotLeading {
             | Self::LockHeld(_)
             | Self::LockWithoutLease(_)
             | Self::LockFree
+            | Self::KeyDeleted { .. }
             | Self::Unconfirmed
             | Self::CoolingDown(_)
             | Self::Jeopardy
@@ -156,6 +162,10 @@ impl NotLeading {
             Self::LockFree => {
                 "the lock is free; it claims the lock now, or after the candidate that has waited longest".into()
             }
+            Self::KeyDeleted { wait } => format!(
+                "keys of the election were deleted in etcd, and the last leader may still lead; it waits for {} s at most from when it noticed that",
+                wait.as_secs()
+            ),
             Self::Unconfirmed => "it holds the lock, but no renewal has been confirmed yet".into(),
             Self::CoolingDown(reason) => {
                 format!("{}; for a while it claims the lock only if no other candidate does", cool_down_cause(*reason))

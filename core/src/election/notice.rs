@@ -157,6 +157,21 @@ pub enum Notice {
         /// The reconnect window, or the time left until `until` if that is shorter.
         window: Duration,
     },
+    /// etcd has a new leader, so this candidate has moved its keys to a new lease.
+    LeaseMoved {
+        /// Whether the lock key is among them.
+        has_lock: bool,
+    },
+    /// Somebody has deleted the lock key, and its leader has not released the key `held` yet.
+    LockKeyDeleted {
+        /// For how long this candidate waits at most.
+        wait: Duration,
+    },
+    /// Somebody has deleted this candidate's key, and maybe all keys of the election.
+    OwnKeyDeleted {
+        /// For how long this candidate does not claim.
+        wait: Duration,
+    },
     /// This process tries to resume the term of an earlier process.
     Resuming {
         /// The term in the saved state.
@@ -242,7 +257,7 @@ pub enum RenewalFailure {
     Timeout,
     /// The stream or the confirm failed.
     Error,
-    /// The keep-alive was answered under one raft term and confirmed under another.
+    /// The keep-alive was confirmed under another raft term than its own, or than that in which its lease was granted.
     RaftTermChanged,
     /// etcd says the lease is gone.
     LeaseGone,
@@ -258,6 +273,6 @@ pub enum ClaimResult {
     HeldAlready,
     /// Another candidate holds it.
     Lost,
-    /// The lease of this candidate did not exist any more.
+    /// The lease of this candidate did not exist any more, or its key.
     LeaseGone,
 }

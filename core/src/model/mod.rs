@@ -6,6 +6,7 @@
 
 mod claims;
 mod lease;
+mod moves;
 mod queue;
 mod row;
 mod store;
@@ -23,7 +24,7 @@ pub enum Behaviour {
     /// Versions before 3.4.31 and 3.5.13: a leader that was replaced still renews and revokes leases.
     WithStaleLeases,
     /// Newer versions: a leader checks with the majority before it acknowledges a keep-alive or revokes a lease that
-    /// has expired by its clock.
+    /// has expired by its clock. After a pause it can skip that check.
     Current,
 }
 
@@ -47,6 +48,7 @@ impl CandidateCall {
             | Call::Amend { .. }
             | Call::Invite { .. }
             | Call::Claim { .. }
+            | Call::Move { .. }
             | Call::Resume { .. }
             | Call::Announce { .. }
             | Call::NameSuccessor { .. }
@@ -58,6 +60,7 @@ impl CandidateCall {
             | Call::Confirm
             | Call::Revoke { .. }
             | Call::Unregister { .. }
+            | Call::DeleteHeld(_)
             | Call::DeleteLock { .. } => false,
         }
     }
@@ -68,6 +71,8 @@ impl CandidateCall {
 pub enum OperatorAction {
     /// Deletes the lock key.
     DeleteLock,
+    /// Deletes the lock key and all keys below it.
+    DeletePrefix,
     /// Puts the lock key. An existing key keeps its create revision, and is detached from its lease.
     PutLock {
         /// The candidate that the key names.

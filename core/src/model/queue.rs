@@ -1,7 +1,7 @@
 //! The layout of `--lock queue`: the oldest candidate key is the lock.
 
 use super::EtcdStore;
-use crate::election::{CandidateKey, Identity, LeaseId, LockKey, WatchTarget, WatchedChange};
+use crate::election::{CandidateKey, Identity, LeaseId, LockKey};
 
 impl EtcdStore {
     pub(super) fn follow_the_queue(&mut self) {
@@ -10,15 +10,13 @@ impl EtcdStore {
         }
     }
 
-    /// The oldest key is the lock. Its `mod_revision` shows whether the key was put again while it was in front.
     fn front_of_the_queue(&self) -> Option<LockKey> {
         let first = self.candidates.values().min_by_key(|key| key.create_revision)?;
-        let lock = self.lock.as_ref().filter(|lock| lock.create_revision == first.create_revision);
         Some(LockKey {
-            holder: first.name.clone().unwrap_or_else(|| first.identity.clone()),
+            holder: first.owner().clone(),
             lease: first.lease,
             create_revision: first.create_revision,
-            mod_revision: lock.map_or(first.create_revision, |lock| lock.mod_revision),
+            mod_revision: first.mod_revision,
         })
     }
 
@@ -28,16 +26,14 @@ impl EtcdStore {
         let identity = front.as_ref().map_or_else(|| holder.clone(), |front| front.identity.clone());
         let create_revision = front.map_or(self.revision, |front| front.create_revision);
         let key = CandidateKey {
-            identity: identity.clone(),
+            identity,
             name: Some(holder.clone()),
             lease,
             create_revision,
             mod_revision: self.revision,
             record: None,
         };
-        self.candidates.insert(identity.clone(), key.clone());
-        self.record(WatchTarget::Candidate(identity), WatchedChange::CandidatePut(key));
-        self.lock = self.front_of_the_queue().map(|lock| LockKey { mod_revision: self.revision, ..lock });
+        self.put_key(key);
     }
 }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::queue::queue_key;
 use super::{Behaviour, CandidateCall, OperatorAction, StoreRefusal};
 use crate::election::{
-    Alarms, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, CandidateKey, CandidateRecord, FRONT_SIZE,
-    Identity, Layout, LeaseId, LockKey, Place, Revision, Vetoes, WatchTarget, WatchedChange,
+    Alarms, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, CandidateKey, CandidateRecord, ClaimGuard,
+    FRONT_SIZE, HeldKey, Identity, Layout, LeaseId, LockKey, Place, Revision, Vetoes, WatchTarget, WatchedChange,
 };
 
 /// A change with its revision, because a [`WatchedChange`] of a candidate key does not carry one.
@@ -81,17 +81,26 @@ impl EtcdStore {
             Call::Register { lease, record } => self.register(me, queued.map(|_| identity), *lease, record)?,
             Call::Amend { lease, replaces, record } => self.amend(me, *lease, *replaces, record)?,
             Call::Invite { to, lease, replaces, record } => self.amend(to, *lease, *replaces, record)?,
-            Call::Claim { lease, record } => self.claim(me, *lease, record)?,
+            Call::Claim { lease, record, guard } => self.claim(me, *lease, record, *guard)?,
+            Call::Move { from, to, ttl, keys } => self.move_keys(me, [*from, *to], *ttl, *keys)?,
             Call::Resume { lease, token, record } => self.resume(me, *lease, *token, record)?,
-            Call::Announce { lease, token } => self.announce(me, *lease, *token, None)?,
-            Call::NameSuccessor { lease, token, successor } => self.announce(me, *lease, *token, Some(successor))?,
+            Call::Announce { lease, token, version } => self.announce(me, *lease, [*token, *version], None)?,
+            Call::NameSuccessor { lease, token, version, successor } => {
+                self.announce(me, *lease, [*token, *version], Some(successor))?
+            }
             Call::ReadSuccessor { token } => {
                 let of_term = self.announcement.as_ref().filter(|(lock, _)| lock.create_revision == *token);
                 Body::Successor(of_term.and_then(|(_, successor)| successor.clone()))
             }
             Call::Find { only } => self.find(only.as_ref()),
             Call::Unregister { create_revision } => self.unregister(me, *create_revision),
-            Call::DeleteLock { create_revision, lease } => self.release(*create_revision, *lease),
+            Call::DeleteLock { create_revision, lease } => {
+                self.release(&queued.map_or_else(|| queue_key(*lease), queue_key), *create_revision, *lease)
+            }
+            Call::DeleteHeld(held) => {
+                self.in_one_revision(|store| store.remove_held(held.create_revision, held.lease));
+                Body::Gone
+            }
             Call::Revoke { lease } => self.revoke(*lease).map(|()| Body::Gone)?,
             Call::MarkReset { epoch } => {
                 self.increment_revision();
@@ -114,6 +123,7 @@ impl EtcdStore {
         }
         match action {
             OperatorAction::DeleteLock => self.drop_lock(),
+            OperatorAction::DeletePrefix => self.in_one_revision(Self::remove_all),
             OperatorAction::PutLock { holder, lease } => self.operator_puts_lock(holder, *lease)?,
             OperatorAction::DeleteCandidate(identity) => self.drop_candidate(identity),
             OperatorAction::Revoke(lease) => self.revoke(*lease)?,
@@ -181,8 +191,16 @@ impl EtcdStore {
         Body::Found(keys)
     }
 
-    fn increment_revision(&mut self) {
+    pub(super) fn increment_revision(&mut self) {
         self.revision.0 += 1;
+    }
+
+    /// Runs a transaction that deletes keys. It takes a revision only if it says that it has found one.
+    fn in_one_revision(&mut self, delete: impl FnOnce(&mut Self) -> bool) {
+        self.increment_revision();
+        if !delete(self) {
+            self.revision.0 -= 1;
+        }
     }
 
     fn grant(&mut self, lease: LeaseId, ttl: Duration) -> Result<Body, StoreRefusal> {
@@ -201,20 +219,22 @@ impl EtcdStore {
         let attached = self.candidates.values().filter(|key| key.lease == Some(lease));
         let candidates: Vec<Identity> = attached.map(|key| key.identity.clone()).collect();
         let announces = self.announcement.as_ref().is_some_and(|(lock, _)| lock.lease == Some(lease));
-        if holds_lock || announces || !candidates.is_empty() {
+        let held = self.vetoes.held.filter(|held| held.lease == Some(lease));
+        if holds_lock || announces || held.is_some() || !candidates.is_empty() {
             self.increment_revision();
+        }
+        if let Some(held) = held {
+            self.remove_held(held.create_revision, held.lease);
         }
         if announces {
             // No watch reports this: the watch of the announcement filters deletions out.
             self.announcement = None;
         }
         if holds_lock {
-            self.lock = None;
-            self.record(WatchTarget::Lock, WatchedChange::Deleted(self.revision));
+            self.remove_lock();
         }
         for identity in candidates {
-            self.candidates.remove(&identity);
-            self.record(WatchTarget::Candidate(identity), WatchedChange::Deleted(self.revision));
+            self.remove_candidate(&identity);
         }
         Ok(())
     }
@@ -254,12 +274,23 @@ impl EtcdStore {
         Ok(Body::Amended(self.candidates.get(me).cloned()))
     }
 
-    fn claim(&mut self, me: &Identity, lease: LeaseId, record: &CandidateRecord) -> Result<Body, StoreRefusal> {
-        if let Some(lock) = &self.lock {
-            return Ok(Body::Claimed { won: false, lock: lock.clone(), vetoes: self.vetoes });
+    fn claim(
+        &mut self,
+        me: &Identity,
+        lease: LeaseId,
+        record: &CandidateRecord,
+        guard: Option<ClaimGuard>,
+    ) -> Result<Body, StoreRefusal> {
+        let own = self.candidates.get(me).map(|key| (key.create_revision, key.lease));
+        let is_refused = |guard: ClaimGuard| self.vetoes.held.is_some() || own != Some((guard.place, Some(lease)));
+        if self.lock.is_some() || guard.is_some_and(is_refused) {
+            return Ok(Body::Claimed { won: false, lock: self.lock.clone(), vetoes: self.vetoes });
         }
         self.require(lease)?;
         self.increment_revision();
+        if let Some(ClaimGuard { ttl, .. }) = guard {
+            self.vetoes.held = Some(HeldKey { lease: Some(lease), create_revision: self.revision, ttl });
+        }
         let lock = LockKey {
             holder: me.clone(),
             lease: Some(lease),
@@ -268,7 +299,7 @@ impl EtcdStore {
         };
         self.put_lock(lock.clone());
         self.put_candidate(me, lease, record);
-        Ok(Body::Claimed { won: true, lock, vetoes: self.vetoes })
+        Ok(Body::Claimed { won: true, lock: Some(lock), vetoes: self.vetoes })
     }
 
     fn resume(
@@ -294,16 +325,17 @@ impl EtcdStore {
         &mut self,
         me: &Identity,
         lease: LeaseId,
-        token: Revision,
+        [token, version]: [Revision; 2],
         successor: Option<&Identity>,
     ) -> Result<Body, StoreRefusal> {
         let guarded =
-            |lock: &LockKey| [lock.create_revision, lock.mod_revision] == [token; 2] && lock.lease == Some(lease);
+            |lock: &LockKey| [lock.create_revision, lock.mod_revision] == [token, version] && lock.lease == Some(lease);
         if self.lock.as_ref().is_some_and(guarded) {
             self.require(lease)?;
             self.increment_revision();
             self.vetoes.reset_in = None;
-            let lock = LockKey { holder: me.clone(), lease: Some(lease), create_revision: token, mod_revision: token };
+            let lock =
+                LockKey { holder: me.clone(), lease: Some(lease), create_revision: token, mod_revision: version };
             self.announcement = Some((lock.clone(), successor.cloned()));
             let change = WatchedChange::Announced(self.revision, lock.clone(), successor.cloned());
             self.record(WatchTarget::Announcement, change);
@@ -325,18 +357,26 @@ impl EtcdStore {
         Body::Gone
     }
 
-    fn release(&mut self, create_revision: Revision, lease: LeaseId) -> Body {
-        if self.is_queue {
-            return self.unregister(&queue_key(lease), create_revision);
-        }
-        if self.lock.as_ref().is_some_and(|lock| lock.create_revision == create_revision && lock.lease == Some(lease)) {
-            self.drop_lock();
-        }
+    /// `queued` is the name of the key in a queue.
+    fn release(&mut self, queued: &Identity, create_revision: Revision, lease: LeaseId) -> Body {
+        let expected = Some((create_revision, Some(lease)));
+        self.in_one_revision(|store| {
+            if !store.is_queue {
+                let holds = store.lock.as_ref().map(|lock| (lock.create_revision, lock.lease)) == expected;
+                return (holds && store.remove_lock()) | store.remove_held(create_revision, Some(lease));
+            }
+            let holds = store.candidates.get(queued).map(|key| (key.create_revision, key.lease)) == expected;
+            if holds {
+                store.remove_candidate(queued);
+                store.remove_second_key(queued, lease);
+            }
+            holds
+        });
         Body::Gone
     }
 
     /// etcd checks the lease only in the branch of a transaction that it carries out.
-    fn require(&self, lease: LeaseId) -> Result<(), StoreRefusal> {
+    pub(super) fn require(&self, lease: LeaseId) -> Result<(), StoreRefusal> {
         if self.leases.contains_key(&lease) { Ok(()) } else { Err(StoreRefusal::LeaseNotFound) }
     }
 
@@ -355,7 +395,7 @@ impl EtcdStore {
         Ok(())
     }
 
-    fn put_lock(&mut self, lock: LockKey) {
+    pub(super) fn put_lock(&mut self, lock: LockKey) {
         self.lock = Some(lock.clone());
         self.record(WatchTarget::Lock, WatchedChange::LockPut(lock));
     }
@@ -370,9 +410,13 @@ impl EtcdStore {
             mod_revision: self.revision,
             record: Some(record.clone()),
         };
-        self.candidates.insert(me.clone(), key.clone());
-        self.record(WatchTarget::Candidate(me.clone()), WatchedChange::CandidatePut(key.clone()));
+        self.put_key(key.clone());
         key
+    }
+
+    pub(super) fn put_key(&mut self, key: CandidateKey) {
+        self.candidates.insert(key.identity.clone(), key.clone());
+        self.record(WatchTarget::Candidate(key.identity.clone()), WatchedChange::CandidatePut(key));
     }
 
     fn drop_lock(&mut self) {
@@ -383,20 +427,43 @@ impl EtcdStore {
             }
             return;
         }
-        if self.lock.take().is_some() {
-            self.increment_revision();
-            self.record(WatchTarget::Lock, WatchedChange::Deleted(self.revision));
-        }
+        self.in_one_revision(Self::remove_lock);
     }
 
     fn drop_candidate(&mut self, identity: &Identity) {
-        if self.candidates.remove(identity).is_some() {
-            self.increment_revision();
-            self.record(WatchTarget::Candidate(identity.clone()), WatchedChange::Deleted(self.revision));
-        }
+        self.in_one_revision(|store| store.remove_candidate(identity));
     }
 
-    pub(super) fn record(&mut self, target: WatchTarget, change: WatchedChange) {
+    /// Each of these removes keys at the current revision, and returns whether there was one.
+    fn remove_lock(&mut self) -> bool {
+        self.lock.take().map(|_| self.record_deletion(WatchTarget::Lock)).is_some()
+    }
+
+    fn remove_held(&mut self, create_revision: Revision, lease: Option<LeaseId>) -> bool {
+        let held = self.vetoes.held.take_if(|held| (held.create_revision, held.lease) == (create_revision, lease));
+        held.map(|_| self.record_deletion(WatchTarget::Held)).is_some()
+    }
+
+    pub(super) fn remove_candidate(&mut self, identity: &Identity) -> bool {
+        self.candidates.remove(identity).map(|key| self.record_deletion(WatchTarget::Candidate(key.identity))).is_some()
+    }
+
+    /// The marks that forbid leading stay.
+    fn remove_all(&mut self) -> bool {
+        let mut found = !self.is_queue && self.remove_lock();
+        found |= self.vetoes.held.is_some_and(|held| self.remove_held(held.create_revision, held.lease));
+        found |= self.announcement.take().is_some();
+        for identity in self.candidates.keys().cloned().collect::<Vec<_>>() {
+            found |= self.remove_candidate(&identity);
+        }
+        found
+    }
+
+    fn record_deletion(&mut self, target: WatchTarget) {
+        self.record(target, WatchedChange::Deleted(self.revision));
+    }
+
+    fn record(&mut self, target: WatchTarget, change: WatchedChange) {
         self.history.push_back(RecordedChange { revision: self.revision, target, change });
     }
 

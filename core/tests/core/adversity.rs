@@ -10,7 +10,7 @@ use crate::scene::{CandidateTest, MILLI, NANO, R, T, V};
 
 #[test]
 fn a_lease_that_expires_while_it_is_granted_again_is_granted_once_more() {
-    let mut scene = CandidateTest::new().after_probes();
+    let mut scene = CandidateTest::new().after_first_read();
     // The answer to the first grant was lost. The second grant found that the lease exists, and then the lease expired.
     scene.fail(Operation::Grant, CallErrorKind::LeaseNotFound);
     scene.live(Duration::from_secs(1));

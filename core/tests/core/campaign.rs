@@ -147,7 +147,7 @@ fn a_claim_under_another_raft_term_than_the_keep_alive_waits_for_a_confirmed_ren
     scene.answer(Operation::Claim);
     assert_eq!(claimed(&scene, ClaimResult::Won), 1);
     assert!(!scene.leads());
-    scene.answer(Operation::KeepAlive);
+    scene.answer_move();
     assert!(!scene.leads());
     scene.answer(Operation::Confirm);
     assert!(scene.leads());
@@ -380,12 +380,13 @@ fn a_candidate_that_lost_its_registration_registers_again() {
 
 #[test]
 fn a_registration_that_an_older_look_does_not_list_is_kept() {
-    let mut scene = CandidateTest::new().after_probes();
+    let mut scene = CandidateTest::new().after_first_read();
+    scene.answer(Operation::Grant);
+    scene.end_watch(&WatchTarget::Lock, CallErrorKind::Unavailable);
+    scene.pass(Duration::from_millis(50));
     let early = scene.take(Operation::Observe);
     let stale = scene.apply(&early);
-    for operation in [Operation::Grant, Operation::Register] {
-        scene.answer(operation);
-    }
+    scene.answer(Operation::Register);
     let place = scene.etcd.candidate(&Identity::new(ME)).expect("registered").create_revision;
     scene.event(stale);
     assert!(!scene.is_pending(Operation::Register));

@@ -301,7 +301,7 @@ fn a_candidate_that_has_registered_in_the_smaller_store_starts_over_in_the_large
 fn a_key_that_was_hedged_into_both_stores_does_not_make_them_one() {
     let mut scene = CandidateTest::with_endpoints(2);
     scene.other_cluster = Some((EndpointId(1), same_id()));
-    let mut scene = scene.after_probes();
+    let mut scene = scene.after_first_read();
     for operation in [Operation::Grant, Operation::Register] {
         scene.pass(HEDGE);
         let (first, hedge) = (scene.take(operation), scene.take(operation));

@@ -37,7 +37,8 @@ fn releasing() -> CandidateTest {
 /// The rival releases the lock to this candidate, as a sidecar does.
 fn rival_releases_to(scene: &mut CandidateTest, successor: &str) {
     let (lease, token) = (RIVAL_LEASE, scene.etcd.lock().expect("the rival leads").create_revision);
-    scene.rival_calls(RIVAL, &Call::NameSuccessor { lease, token, successor: Identity::new(successor) });
+    scene
+        .rival_calls(RIVAL, &Call::NameSuccessor { lease, token, version: token, successor: Identity::new(successor) });
     scene.rival_calls(RIVAL, &Call::DeleteLock { create_revision: token, lease });
     scene.answer_all();
 }
@@ -158,7 +159,7 @@ fn rival_claims_with_address(scene: &mut CandidateTest, lease: LeaseId) {
         address: Some(Address::new("rival:1", Protocol::Http)),
         ..CandidateRecord::new(Epoch(0), scene.now().wall)
     };
-    scene.rival_calls(RIVAL, &Call::Claim { lease, record });
+    scene.rival_calls(RIVAL, &Call::Claim { lease, record, guard: None });
 }
 
 #[test]
@@ -201,7 +202,7 @@ fn a_candidate_with_a_leader_port_learns_the_address_of_each_leader() {
         address: Some(Address::new("next:1", Protocol::Http)),
         ..CandidateRecord::new(Epoch(0), scene.now().wall)
     };
-    scene.rival_calls(&candidate_name(1), &Call::Claim { lease: candidate_lease(1), record });
+    scene.rival_calls(&candidate_name(1), &Call::Claim { lease: candidate_lease(1), record, guard: None });
     scene.catch_up();
     scene.answer(Operation::Find);
     assert_eq!(scene.view().leader_address, Some(Address::new("next:1", Protocol::Http)));

@@ -6,7 +6,7 @@ use bellwether_core::election::{
     EtcdEvent, Event, Identity, NotLeading, Notice, Operation, PublicState, Reason, TimingsRequest,
 };
 
-use crate::scene::{CandidateTest, K, M, ME, MILLI, NANO, Pending, R, RIVAL, RIVAL_LEASE, T};
+use crate::scene::{CandidateTest, K, M, ME, MILLI, NANO, Pending, R, RIVAL, RIVAL_LEASE, T, V};
 
 const WINDOW: Duration = Duration::from_secs(5);
 
@@ -164,6 +164,9 @@ fn a_confirmed_renewal_in_jeopardy_resumes_the_same_term() {
     scene.answer(Operation::KeepAlive);
     assert!(!scene.leads());
     scene.answer(Operation::Confirm);
+    scene.answer_move();
+    assert!(!scene.leads());
+    scene.answer(Operation::Confirm);
     assert!(scene.leads());
     assert_eq!(scene.lead().term, term);
     assert_eq!(scene.transitions().last(), Some(&(PublicState::Leading, Reason::Resumed)));
@@ -272,7 +275,7 @@ fn a_leader_whose_key_is_deleted_stands_down_at_once_and_lets_others_go_first() 
     assert!(!scene.leads());
     assert_eq!(scene.transitions(), [(PublicState::Standby, Reason::LockDeleted)]);
     assert_eq!(scene.view().not_leading, Some(NotLeading::CoolingDown(Reason::LockDeleted)));
-    scene.live(Duration::from_secs(1) - MILLI);
+    scene.live(V + Duration::from_secs(1) - MILLI);
     assert!(scene.etcd.lock().is_none());
     scene.live(MILLI * 2);
     assert!(scene.leads(), "no other candidate claims the lock");
@@ -301,9 +304,14 @@ fn a_leader_whose_key_is_overwritten_stands_down_at_once() {
         scene.etcd.overwrite_lock("operator", lease);
         scene.catch_up();
         assert_eq!(scene.transitions(), [(PublicState::Standby, Reason::LockOverwritten)]);
-        scene.pass(Duration::from_secs(1));
-        let deletes = scene.is_pending(Operation::DeleteLock);
-        assert_eq!(deletes, keeps_the_lease, "a key that its own lease keeps alive would block all others");
+        scene.pass(V);
+        scene.answer(Operation::DeleteLock);
+        assert_eq!(scene.etcd.vetoes.held, None);
+        assert_eq!(
+            scene.etcd.lock().is_none(),
+            keeps_the_lease,
+            "a key that its own lease keeps alive would block all others"
+        );
     }
 }
 

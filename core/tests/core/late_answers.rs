@@ -70,7 +70,7 @@ fn a_standby_that_cannot_confirm_a_lock_of_its_own_gives_it_up_within_a_lease() 
 }
 
 #[test]
-fn the_resume_of_a_life_that_is_over_costs_the_one_after_it_a_failover_and_makes_no_second_leader() {
+fn the_late_resume_of_a_life_that_is_over_changes_nothing_after_the_next_one_has_moved() {
     let (scene, memory) = leader();
     let mut second = scene.restarted(SOON, next_life(2, memory.clone()));
     second.answer(Operation::Probe);
@@ -81,10 +81,8 @@ fn the_resume_of_a_life_that_is_over_costs_the_one_after_it_a_failover_and_makes
     assert!(third.leads());
     third.apply(&late);
     third.live(K);
-    assert_eq!(third.transitions().last(), Some(&(PublicState::Standby, Reason::Superseded)));
-    assert!(third.my_lock().is_some(), "it cannot know that no process leads with this lock");
-    third.live(T + K);
-    assert!(third.leads() && third.lead().term > memory.term);
+    assert_eq!(third.transitions(), [(PublicState::Leading, Reason::Inherited)]);
+    assert_eq!(third.lead().term, memory.term);
 }
 
 #[test]
@@ -97,7 +95,14 @@ fn what_is_lost_at_the_instant_it_is_first_led_is_not_remembered() {
     scene.deliver(&first);
     for _ in 0..20 {
         scene.catch_up();
-        for operation in [Operation::Resume, Operation::KeepAlive, Operation::Confirm, Operation::Observe] {
+        for operation in [
+            Operation::Resume,
+            Operation::KeepAlive,
+            Operation::Confirm,
+            Operation::Observe,
+            Operation::Grant,
+            Operation::Move,
+        ] {
             if scene.is_pending(operation) {
                 scene.answer(operation);
             }

@@ -189,7 +189,7 @@ fn a_candidate_never_names_itself_unless_it_leads() {
     scene.answer(Operation::Claim);
     assert!(scene.my_lock().is_some() && !scene.leads());
     assert_eq!(scene.named_leader(), None, "the key names it, but no renewal is confirmed");
-    scene.answer(Operation::KeepAlive);
+    scene.answer_move();
     scene.answer(Operation::Confirm);
     assert_eq!(scene.named_leader(), Some(ME));
 }

@@ -55,13 +55,15 @@ fn a_term_is_forgotten_when_it_is_released_and_not_when_it_stands_down() {
 }
 
 #[test]
-fn a_process_that_restarts_in_time_resumes_the_same_lease_and_term() {
+fn a_process_that_restarts_in_time_resumes_the_same_term_with_a_new_lease() {
     let (scene, memory) = leader();
     let mut scene = scene.restarted(SOON, second_life(memory.clone()));
     assert_eq!(scene.state(), PublicState::Starting);
     scene.answer_all();
     assert!(scene.leads(), "{:?}", scene.view());
-    assert_eq!((scene.my_lease(), scene.lead().term), (lease_of(&memory), memory.term));
+    assert_eq!(scene.lead().term, memory.term);
+    assert!(!scene.etcd.has_lease(lease_of(&memory)), "it cannot know in which raft term that lease was granted");
+    assert_eq!(scene.memory.as_ref().map(lease_of), Some(scene.my_lease()));
     assert_eq!(scene.transitions(), [(PublicState::Leading, Reason::Inherited)]);
     assert_eq!(scene.remaining(), T - M);
     scene.live(T * 2);
@@ -80,7 +82,7 @@ fn it_leads_only_by_a_renewal_that_was_confirmed_after_its_own_nonce_was_in_plac
     scene.catch_up();
     assert!(!scene.is_pending(Operation::Confirm) && !scene.leads());
     scene.deliver(&resume);
-    scene.answer(Operation::KeepAlive);
+    scene.answer_move();
     assert!(!scene.leads());
     scene.answer(Operation::Confirm);
     assert!(scene.leads());
@@ -105,7 +107,10 @@ fn a_restarted_process_does_not_take_the_lock_from_a_new_holder() {
     scene.answer_all();
     assert!(!scene.leads());
     assert_eq!(scene.told(|notice| matches!(notice, Notice::NotResumed { .. })), 1);
-    assert!(!scene.etcd.has_lease(lease_of(&memory)), "no key is attached to the lease, so it is revoked");
+    scene.live(V - NANO);
+    assert!(scene.etcd.vetoes.held.is_some(), "it protects the answers of the earlier process");
+    scene.live(NANO);
+    assert!(!scene.etcd.has_lease(lease_of(&memory)));
     assert_eq!(scene.state(), PublicState::Standby);
     scene.rival_dies();
     scene.live(K);
@@ -184,7 +189,7 @@ fn a_standby_leaves_a_shared_lease_and_its_keys_to_the_other_process() {
         assert_eq!(scene.told(|notice| matches!(notice, Notice::Superseded)), 1, "with watches: {has_watches}");
         assert_eq!(scene.my_lease(), lease, "the other process is still in line");
         scene.etcd.revoke(RIVAL_LEASE);
-        scene.rival_calls(ME, &Call::Claim { lease, record });
+        scene.rival_calls(ME, &Call::Claim { lease, record, guard: None });
         scene.live(K);
         assert!(scene.my_lock().is_some(), "the other process still holds the lock");
     }
@@ -214,7 +219,7 @@ fn a_claim_that_finds_the_key_of_another_process_with_the_same_lease_makes_no_le
         nonce: Some(Nonce(2)),
         ..CandidateRecord::new(Epoch(0), scene.now().wall)
     };
-    let others = Call::Claim { lease: scene.my_lease(), record };
+    let others = Call::Claim { lease: scene.my_lease(), record, guard: None };
     let (boot, me) = (scene.now().boot.nanos(), Identity::new(ME));
     scene.etcd.call(boot, &me, bellwether_core::election::EndpointId(0), &others).expect("the lease exists");
     scene.deliver(&claim);
@@ -247,7 +252,7 @@ fn without_the_nonce_two_processes_would_lead_by_one_lease() {
 }
 
 #[test]
-fn a_delete_of_the_dead_process_that_arrives_late_ends_the_term_it_was_meant_for() {
+fn a_delete_of_the_dead_process_that_arrives_late_misses_the_moved_lock() {
     let (mut scene, memory) = leader();
     scene.event(Event::Resign { cooldown: K });
     scene.settle_answers();
@@ -257,7 +262,7 @@ fn a_delete_of_the_dead_process_that_arrives_late_ends_the_term_it_was_meant_for
     assert!(scene.leads());
     scene.apply(&late);
     scene.catch_up();
-    assert!(!scene.leads(), "the watch reports the deletion, as if an operator had deleted the key");
+    assert!(scene.leads() && scene.my_lock().is_some());
 }
 
 #[test]

@@ -67,7 +67,8 @@ fn a_confirm_under_another_raft_term_moves_nothing_and_is_tried_again_soon() {
     assert_eq!(scene.lead().until, before);
     assert_eq!(failed(&scene, RenewalFailure::RaftTermChanged), 1);
     scene.pass(Duration::from_millis(50));
-    scene.answer(Operation::KeepAlive);
+    assert!(scene.is_pending(Operation::KeepAlive));
+    scene.answer_move();
     scene.answer(Operation::Confirm);
     assert!(scene.lead().until.boot() > before.boot());
 }
@@ -158,7 +159,7 @@ fn an_answer_without_a_lifetime_stands_the_leader_down_at_once() {
 /// at once.
 #[test]
 fn a_server_that_does_not_know_a_new_lease_is_left_and_its_stream_closed() {
-    let mut scene = CandidateTest::with_endpoints(2).after_probes();
+    let mut scene = CandidateTest::with_endpoints(2).after_first_read();
     scene.answer(Operation::Grant);
     let Pending::KeepAlive { stream, endpoint, lease } = scene.take(Operation::KeepAlive) else {
         unreachable!("a keep-alive")
@@ -372,10 +373,10 @@ fn a_leader_without_etcd_runs_out_without_a_hot_loop_however_long_its_lease() {
 
 #[test]
 fn a_grant_is_repeated_with_the_same_lease_until_it_is_definite() {
-    let mut scene = CandidateTest::new().after_probes();
+    let mut scene = CandidateTest::new().after_first_read();
     let (Pending::Call(first), ..) = (scene.take(Operation::Grant), ()) else { unreachable!("a call") };
     scene.deliver(&Pending::Call(first.clone()));
-    let mut scene = CandidateTest::new().after_probes();
+    let mut scene = CandidateTest::new().after_first_read();
     scene.apply_and_fail(Operation::Grant, CallErrorKind::Unavailable);
     scene.pass(Duration::from_millis(50));
     let Pending::Call(second) = scene.take(Operation::Grant) else { unreachable!("a call") };
@@ -387,7 +388,7 @@ fn a_grant_is_repeated_with_the_same_lease_until_it_is_definite() {
 
 #[test]
 fn a_registration_whose_lease_is_gone_starts_over() {
-    let mut scene = CandidateTest::new().after_probes();
+    let mut scene = CandidateTest::new().after_first_read();
     scene.answer(Operation::Grant);
     let Pending::KeepAlive { lease, .. } = scene.take(Operation::KeepAlive) else { unreachable!("a keep-alive") };
     scene.etcd.revoke(lease);

@@ -10,8 +10,8 @@ use crate::queue::queued;
 use crate::scene::{CandidateTest, HEDGE, K, NANO, RIVAL, RIVAL_LEASE, T, bare};
 
 const VETOES: [(Vetoes, Reason, NotLeading); 2] = [
-    (Vetoes { other_layout: true, reset_in: None }, Reason::OtherLayout, NotLeading::OtherLayout),
-    (Vetoes { other_layout: false, reset_in: Some(Epoch(0)) }, Reason::StoreReset, NotLeading::StoreReset),
+    (Vetoes { other_layout: true, reset_in: None, held: None }, Reason::OtherLayout, NotLeading::OtherLayout),
+    (Vetoes { other_layout: false, reset_in: Some(Epoch(0)), held: None }, Reason::StoreReset, NotLeading::StoreReset),
 ];
 
 fn with_epoch(epoch: u64) -> Settings {

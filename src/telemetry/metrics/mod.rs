@@ -209,6 +209,9 @@ impl Metrics {
             | Notice::StreamEnded { .. }
             | Notice::Resuming { .. }
             | Notice::NotResumed { .. }
+            | Notice::LeaseMoved { .. }
+            | Notice::LockKeyDeleted { .. }
+            | Notice::OwnKeyDeleted { .. }
             | Notice::Superseded
             | Notice::Released { .. } => {}
         }

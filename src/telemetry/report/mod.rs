@@ -195,6 +195,9 @@ impl Reporter {
                 epoch = term.epoch.0,
                 "the term that an earlier process led has ended, or its lock is in another store; not resuming it"
             ),
+            Notice::LeaseMoved { has_lock } => lease_moved(*has_lock),
+            Notice::LockKeyDeleted { wait } => lock_key_deleted(*wait),
+            Notice::OwnKeyDeleted { wait } => own_key_deleted(*wait),
             Notice::Superseded => superseded(),
             Notice::Released { confirmed: true } => info!("released the lock; another candidate can claim it now"),
             Notice::Released { confirmed: false } => {
@@ -320,6 +323,28 @@ const fn needs_operator(kind: CallErrorKind) -> bool {
         | CallErrorKind::Compacted
         | CallErrorKind::Other => false,
     }
+}
+
+fn lease_moved(has_lock: bool) {
+    if has_lock {
+        info!("moved the lock to a new lease, which no former leader of etcd can revoke; the term stays");
+    } else {
+        debug!("moved its place in the line to a new lease, which no former leader of etcd can revoke");
+    }
+}
+
+fn lock_key_deleted(wait: Duration) {
+    warn!(
+        "somebody has deleted the lock key, and its leader may still act; waiting until it has stopped, for {wait:?} at \
+         most. To move the leader, use bellwether resign"
+    );
+}
+
+fn own_key_deleted(wait: Duration) {
+    warn!(
+        "somebody has deleted this candidate's key in etcd, and maybe the lock key of a leader that still acts; not \
+         claiming the lock for {wait:?}"
+    );
 }
 
 fn superseded() {

@@ -194,6 +194,6 @@ fn a_version_is_warned_about_once() {
     let notice = |version: &str| Notice::ServerVersion { endpoint: EndpointId(0), version: version.into() };
     let (log, _) = reported(&["3.4.23", "3.4.23", "3.5.32", "3.4.45"].map(notice));
     assert_eq!(log.len(), 2, "{log:?}");
-    assert!(log[0].contains("WARN") && log[0].contains("15247") && log[0].contains("3.4.23"));
+    assert!(log[0].contains("WARN") && log[0].contains("20418") && log[0].contains("3.4.23"));
     assert!(log[1].contains("INFO") && log[1].contains("end of life"));
 }

@@ -21,12 +21,6 @@ pub(super) fn advise(endpoint: &str, version: &str) {
             "this etcd can answer a read with old data while its members elect a leader (etcd issue 20418), and a \
              sidecar can then believe that it still holds a lock that it has lost; upgrade to {RECOMMENDED}"
         ),
-        Advice::RevokesLiveLeases => warn!(
-            endpoint,
-            version,
-            "this etcd can revoke a lease that is alive (etcd issue 15247), and two sidecars can then lead for the \
-             delay of one watch event, or hold a lock by name for a lease; upgrade to {RECOMMENDED}"
-        ),
         Advice::Unknown => info!(endpoint, version, "etcd's version is not known to this program"),
     }
 }
@@ -38,7 +32,6 @@ enum Advice {
     StatusNeedsRoot,
     EndOfLife,
     StaleReads,
-    RevokesLiveLeases,
     Unknown,
 }
 
@@ -46,8 +39,7 @@ impl Advice {
     fn on(version: &str) -> Self {
         let Some(version) = numbers(version) else { return Self::Unknown };
         match version {
-            (0..=2, ..) | (3, 0..=3, _) | (3, 4, 0..=30) | (3, 5, 0..=12) => Self::RevokesLiveLeases,
-            (3, 4, 31..=41) | (3, 5, 13..=27) | (3, 6, 0..=8) => Self::StaleReads,
+            (0..=2, ..) | (3, 0..=3, _) | (3, 4, 0..=41) | (3, 5, 0..=27) | (3, 6, 0..=8) => Self::StaleReads,
             (3, 4, _) => Self::EndOfLife,
             (3, 5, 28..=31) | (3, 6, 9..=11) => Self::StatusNeedsRoot,
             _ => Self::Fine,
@@ -70,14 +62,10 @@ mod tests {
     #[test]
     fn the_worst_known_problem_of_a_version_is_reported() {
         for (version, advice) in [
-            ("3.3.27", Advice::RevokesLiveLeases),
-            ("3.4.30", Advice::RevokesLiveLeases),
-            ("3.4.31", Advice::StaleReads),
+            ("3.3.27", Advice::StaleReads),
             ("3.4.41", Advice::StaleReads),
             ("3.4.42", Advice::EndOfLife),
-            ("3.5.0", Advice::RevokesLiveLeases),
-            ("3.5.12", Advice::RevokesLiveLeases),
-            ("3.5.13", Advice::StaleReads),
+            ("3.5.0", Advice::StaleReads),
             ("3.5.27", Advice::StaleReads),
             ("3.5.28", Advice::StatusNeedsRoot),
             ("3.5.31", Advice::StatusNeedsRoot),
@@ -87,7 +75,7 @@ mod tests {
             ("3.6.9", Advice::StatusNeedsRoot),
             ("3.6.12+custom", Advice::Fine),
             ("3.7.0", Advice::Fine),
-            ("2.3.8", Advice::RevokesLiveLeases),
+            ("2.3.8", Advice::StaleReads),
             ("4.0.0", Advice::Fine),
             ("3.6", Advice::Unknown),
             ("", Advice::Unknown),

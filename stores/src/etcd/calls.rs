@@ -9,11 +9,13 @@ use etcd_client::{
 
 use super::endpoint::{Endpoint, Session};
 use super::error::{call_error, from_client_error, is_lease_exists, missing_in_answer};
+use super::held::HeldOps;
 use super::keys::{ElectionKeys, announcement_json, candidate_record_json, header, parse_announcement};
 use super::probe::probe;
 use crate::election::{
-    Answer, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, CallError, CallErrorKind, CandidateRecord, Epoch,
-    FRONT_SIZE, Header, Identity, LeaseId, LockKey, Place, Request, Revision, WatchTarget,
+    Answer, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, CallError, CallErrorKind, CandidateRecord,
+    ClaimGuard, Epoch, FRONT_SIZE, Header, Identity, LeaseId, LockKey, MovedKeys, Place, Request, Revision,
+    WatchTarget,
 };
 
 pub(super) async fn execute(endpoint: &Endpoint, keys: &ElectionKeys, request: &Request) -> Result<Answer, CallError> {
@@ -30,12 +32,12 @@ async fn dispatch(
     if request.call == Call::Probe {
         return probe(endpoint, &session).await;
     }
-    let client = session.client().await?;
+    let mut client = session.client().await?;
     match &request.call {
         Call::Probe => unreachable!("a probe takes more than a client"),
         Call::Grant { lease, ttl } => grant(client, keys, *lease, *ttl).await,
         Call::Observe { place } => observe(client, keys, place.as_ref()).await,
-        Call::Register { lease, record } => register(client, keys, *lease, record).await,
+        Call::Register { lease, record } => register(client, keys, request.queued, *lease, record).await,
         Call::Amend { lease, replaces, record } => {
             amend(client, keys, &keys.my_candidate(Some(*lease)), *lease, *replaces, record).await
         }
@@ -44,24 +46,28 @@ async fn dispatch(
         }
         Call::Unregister { create_revision } => {
             let key = keys.my_candidate(request.queued);
-            let guards = vec![created_at(&key, *create_revision)];
-            delete(client, key, guards).await
+            let txn = Txn::new().when([created_at(&key, *create_revision)]).and_then([TxnOp::delete(key, None)]);
+            gone(&client.txn(txn).await.map_err(|error| from_client_error(&error))?)
         }
-        Call::Claim { lease, record } => claim(client, keys, *lease, record).await,
+        Call::Claim { lease, record, guard } => claim(client, keys, *lease, record, *guard).await,
+        Call::Move { from, to, ttl, keys: moved } => {
+            move_keys(client, keys, request.queued, [*from, *to], *ttl, *moved).await
+        }
         Call::Resume { lease, token, record } => resume(client, keys, *lease, *token, record).await,
-        Call::Announce { lease, token } => announce(client, keys, *lease, *token, None).await,
-        Call::NameSuccessor { lease, token, successor } => {
-            announce(client, keys, *lease, *token, Some(successor)).await
+        Call::Announce { lease, token, version } => announce(client, keys, *lease, [*token, *version], None).await,
+        Call::NameSuccessor { lease, token, version, successor } => {
+            announce(client, keys, *lease, [*token, *version], Some(successor)).await
         }
         Call::ReadSuccessor { token } => read_successor(client, keys, *token).await,
         Call::Find { only } => find(client, keys, only.clone()).await,
         Call::MarkReset { epoch } => mark_reset(client, keys, *epoch).await,
         Call::Confirm => confirm(client, keys, request.queued).await,
         Call::DeleteLock { create_revision, lease } => {
-            let key = keys.lock_held_by(*lease);
-            let guards =
-                vec![created_at(&key, *create_revision), Compare::lease(key.as_str(), CompareOp::Equal, lease.0)];
-            delete(client, key, guards).await
+            delete_lock(client, keys, request.queued, *create_revision, *lease).await
+        }
+        Call::DeleteHeld(key) => {
+            let delete = |held: HeldOps<'_>| held.if_of(key.create_revision, key.lease, held.delete());
+            gone(&keys.held.write(&mut client, |held| Txn::new().and_then(Vec::from_iter(held.map(delete)))).await?)
         }
         Call::Revoke { lease } => revoke(client, keys, *lease).await,
     }
@@ -125,14 +131,14 @@ pub(super) async fn observe(
     let unless = place.iter().flat_map(|place| &place.unless);
     let unless: Vec<Compare> =
         unless.map(|(name, at)| created_at(&keys.watch_key(&WatchTarget::Candidate(name.clone())), *at)).collect();
-    let txn = |vetoes: Vec<TxnOp>| {
+    let txn = |vetoes: Vec<TxnOp>, _: Option<HeldOps<'_>>| {
         let all = [asked.clone(), vetoes.clone()].concat();
         if unless.is_empty() {
             return Txn::new().and_then(all);
         }
         Txn::new().when(unless.clone()).and_then([vec![keys.read_lock()], vetoes].concat()).or_else(all)
     };
-    let (response, vetoes) = keys.vetoes.read_with(&mut client, txn).await?;
+    let (response, vetoes) = keys.held.read_with(&mut client, &keys.vetoes, txn).await?;
     let header = header(response.header())?;
     let mut reads = response.op_responses().into_iter().take(asked.len()).map(|read| match read {
         TxnOpResponse::Get(read) => Ok(read),
@@ -161,10 +167,11 @@ pub(super) async fn observe(
 async fn register(
     client: Client,
     keys: &ElectionKeys,
+    queued: Option<LeaseId>,
     lease: LeaseId,
     record: &CandidateRecord,
 ) -> Result<Answer, CallError> {
-    let key = keys.my_candidate(Some(lease));
+    let key = keys.my_candidate(queued.or(Some(lease)));
     let is_absent = vec![Compare::create_revision(key.as_str(), CompareOp::Equal, 0)];
     let response = put_candidate(client, keys, &key, lease, record, is_absent).await?;
     let candidate = keys.candidate_key(&existing(&response)?);
@@ -179,8 +186,7 @@ async fn amend(
     replaces: Revision,
     record: &CandidateRecord,
 ) -> Result<Answer, CallError> {
-    let is_unchanged =
-        vec![Compare::mod_revision(key, CompareOp::Equal, replaces.0), Compare::lease(key, CompareOp::Equal, lease.0)];
+    let is_unchanged = vec![Compare::mod_revision(key, CompareOp::Equal, replaces.0), has_lease(key, lease)];
     let response = put_candidate(client, keys, key, lease, record, is_unchanged).await?;
     let candidate = existing(&response).ok().map(|kv| keys.candidate_key(&kv));
     Ok(Answer { header: header(response.header())?, body: Body::Amended(candidate) })
@@ -206,41 +212,78 @@ async fn claim(
     keys: &ElectionKeys,
     lease: LeaseId,
     record: &CandidateRecord,
+    guard: Option<ClaimGuard>,
 ) -> Result<Answer, CallError> {
     let attached = || Some(PutOptions::new().with_lease(lease.0));
-    let txn = |vetoes: Vec<TxnOp>| {
-        let puts = vec![
+    let candidate = keys.my_candidate(None);
+    let txn = |vetoes: Vec<TxnOp>, held: Option<HeldOps<'_>>| {
+        let mut conditions = vec![created_at(keys.lock(), Revision(0))];
+        let mut puts = vec![
             TxnOp::put(keys.lock(), keys.identity.as_str(), attached()),
-            TxnOp::put(keys.my_candidate(None), candidate_record_json(record), attached()),
+            TxnOp::put(candidate.as_str(), candidate_record_json(record), attached()),
         ];
+        if let Some(ClaimGuard { place, ttl }) = guard {
+            conditions.extend([created_at(&candidate, place), has_lease(&candidate, lease)]);
+            conditions.extend(held.map(HeldOps::is_missing));
+            puts.extend(held.map(|held| held.put(lease, ttl)));
+        }
         Txn::new()
-            .when([Compare::create_revision(keys.lock(), CompareOp::Equal, 0)])
+            .when(conditions)
             .and_then([puts, vetoes.clone()].concat())
             .or_else([vec![TxnOp::get(keys.lock(), None)], vetoes].concat())
     };
-    let (response, vetoes) = keys.vetoes.read_with(&mut client, txn).await?;
+    let (response, vetoes) = keys.held.read_with(&mut client, &keys.vetoes, txn).await?;
     let header = header(response.header())?;
     let won = response.succeeded();
     let lock = if won {
-        LockKey {
-            holder: keys.identity.clone(),
-            lease: Some(lease),
-            create_revision: header.revision,
-            mod_revision: header.revision,
-        }
+        let (holder, lease, at) = (keys.identity.clone(), Some(lease), header.revision);
+        Some(LockKey { holder, lease, create_revision: at, mod_revision: at })
     } else {
-        keys.lock_key(&existing(&response)?)
+        reads(&response).next().ok_or_else(|| missing_in_answer("the lock key"))?.map(|kv| keys.lock_key(&kv))
     };
     Ok(Answer { header, body: Body::Claimed { won, lock, vetoes } })
 }
 
+async fn move_keys(
+    mut client: Client,
+    keys: &ElectionKeys,
+    queued: Option<LeaseId>,
+    [from, to]: [LeaseId; 2],
+    ttl: Duration,
+    moved: MovedKeys,
+) -> Result<Answer, CallError> {
+    let attached = || PutOptions::new().with_lease(to.0);
+    let candidate = keys.my_candidate(queued);
+    let versions = [(keys.lock(), moved.lock.map(|(_, version)| version)), (candidate.as_str(), moved.candidate)];
+    let txn = |held: Option<HeldOps<'_>>| {
+        let (mut conditions, mut writes) = (Vec::new(), Vec::new());
+        for (key, version) in versions.into_iter().filter_map(|(key, version)| Some((key, version?))) {
+            conditions.extend([Compare::mod_revision(key, CompareOp::Equal, version.0), has_lease(key, from)]);
+            writes.push(TxnOp::put(key, "", Some(attached().with_ignore_value())));
+        }
+        writes.extend(held.zip(moved.lock).map(|(held, (token, _))| held.if_of(token, Some(from), held.put(to, ttl))));
+        writes.extend(keys.second_key(queued, from).map(|key| TxnOp::delete(key, None)));
+        writes.extend(keys.second_key(queued, to).map(|key| TxnOp::put(key, keys.identity.as_str(), Some(attached()))));
+        let reads = vec![keys.read_lock(), TxnOp::get(candidate.as_str(), None)];
+        Txn::new().when(conditions).and_then([writes, reads.clone()].concat()).or_else(reads)
+    };
+    let response = keys.held.write(&mut client, txn).await?;
+    let [lock, candidate] = lock_and_candidate(&response)?;
+    let (lock, candidate) = (lock.map(|kv| keys.lock_key(&kv)), candidate.map(|kv| keys.candidate_key(&kv)));
+    Ok(Answer { header: header(response.header())?, body: Body::Moved { lock, candidate } })
+}
+
+/// The first key of each read in a transaction, whatever it wrote.
+fn reads(response: &TxnResponse) -> impl Iterator<Item = Option<etcd_client::KeyValue>> {
+    response.op_responses().into_iter().filter_map(|read| match read {
+        TxnOpResponse::Get(mut read) => Some(read.take_kvs().into_iter().next()),
+        TxnOpResponse::Put(_) | TxnOpResponse::Delete(_) | TxnOpResponse::Txn(_) => None,
+    })
+}
+
 /// The key that a transaction has read, after it has written or found it.
 fn existing(response: &TxnResponse) -> Result<etcd_client::KeyValue, CallError> {
-    let mut reads = response.op_responses().into_iter().filter_map(|read| match read {
-        TxnOpResponse::Get(mut read) => read.take_kvs().into_iter().next(),
-        TxnOpResponse::Put(_) | TxnOpResponse::Delete(_) | TxnOpResponse::Txn(_) => None,
-    });
-    reads.next().ok_or_else(|| missing_in_answer("the existing key"))
+    reads(response).flatten().next().ok_or_else(|| missing_in_answer("the existing key"))
 }
 
 async fn resume(
@@ -254,11 +297,7 @@ async fn resume(
     let attached = Some(PutOptions::new().with_lease(lease.0));
     let reads = [TxnOp::get(keys.lock(), None), TxnOp::get(candidate.as_str(), None)];
     let txn = Txn::new()
-        .when([
-            created_at(keys.lock(), token),
-            Compare::lease(keys.lock(), CompareOp::Equal, lease.0),
-            Compare::lease(candidate.as_str(), CompareOp::Equal, lease.0),
-        ])
+        .when([created_at(keys.lock(), token), has_lease(keys.lock(), lease), has_lease(&candidate, lease)])
         .and_then([
             TxnOp::put(candidate.as_str(), candidate_record_json(record), attached),
             reads[0].clone(),
@@ -278,18 +317,21 @@ async fn announce(
     mut client: Client,
     keys: &ElectionKeys,
     lease: LeaseId,
-    token: Revision,
+    [token, version]: [Revision; 2],
     successor: Option<&Identity>,
 ) -> Result<Answer, CallError> {
     let attached = || Some(PutOptions::new().with_lease(lease.0));
-    let mut puts =
-        vec![TxnOp::put(keys.announcement(), announcement_json(&keys.identity, token, successor), attached())];
+    let mut puts = vec![TxnOp::put(
+        keys.announcement(),
+        announcement_json(&keys.identity, [token, version], successor),
+        attached(),
+    )];
     puts.extend(successor.map(|_| TxnOp::put(keys.lock(), keys.identity.as_str(), attached())));
     let txn = Txn::new()
         .when([
             created_at(keys.lock(), token),
-            Compare::mod_revision(keys.lock(), CompareOp::Equal, token.0),
-            Compare::lease(keys.lock(), CompareOp::Equal, lease.0),
+            Compare::mod_revision(keys.lock(), CompareOp::Equal, version.0),
+            has_lease(keys.lock(), lease),
         ])
         .and_then(puts);
     let response = client.txn(txn).await.map_err(|error| from_client_error(&error))?;
@@ -322,9 +364,10 @@ async fn mark_reset(mut client: Client, keys: &ElectionKeys, epoch: Epoch) -> Re
 /// linearizable.
 async fn confirm(mut client: Client, keys: &ElectionKeys, queued: Option<LeaseId>) -> Result<Answer, CallError> {
     let reads = vec![keys.read_lock(), TxnOp::get(keys.my_candidate(queued), None)];
-    let txn = |vetoes| Txn::new().and_then([reads.clone(), vetoes].concat());
-    let (response, vetoes) = keys.vetoes.read_with(&mut client, txn).await?;
+    let txn = |vetoes, _: Option<HeldOps<'_>>| Txn::new().and_then([reads.clone(), vetoes].concat());
+    let (response, vetoes) = keys.held.read_with(&mut client, &keys.vetoes, txn).await?;
     keys.vetoes.warn_of_restriction();
+    keys.held.warn_if_unusable();
     let [lock, candidate] = lock_and_candidate(&response)?;
     let candidate = candidate.map(|kv| keys.candidate_key(&kv));
     Ok(Answer {
@@ -335,10 +378,7 @@ async fn confirm(mut client: Client, keys: &ElectionKeys, queued: Option<LeaseId
 
 /// The results of the first two reads in a transaction, whatever it wrote.
 fn lock_and_candidate(response: &TxnResponse) -> Result<[Option<etcd_client::KeyValue>; 2], CallError> {
-    let mut reads = response.op_responses().into_iter().filter_map(|read| match read {
-        TxnOpResponse::Get(mut read) => Some(read.take_kvs().into_iter().next()),
-        TxnOpResponse::Put(_) | TxnOpResponse::Delete(_) | TxnOpResponse::Txn(_) => None,
-    });
+    let mut reads = reads(response);
     let lock = reads.next().ok_or_else(|| missing_in_answer("the lock key"))?;
     let candidate = reads.next().ok_or_else(|| missing_in_answer("the candidate key"))?;
     Ok([lock, candidate])
@@ -348,11 +388,33 @@ fn created_at(key: &str, create_revision: Revision) -> Compare {
     Compare::create_revision(key, CompareOp::Equal, create_revision.0)
 }
 
-/// Deletes a key under conditions. If one does not hold, the key in question does not exist any more, which is a
-/// success too.
-async fn delete(mut client: Client, key: String, guards: Vec<Compare>) -> Result<Answer, CallError> {
-    let txn = Txn::new().when(guards).and_then([TxnOp::delete(key, None)]);
-    let response = client.txn(txn).await.map_err(|error| from_client_error(&error))?;
+fn has_lease(key: &str, lease: LeaseId) -> Compare {
+    Compare::lease(key, CompareOp::Equal, lease.0)
+}
+
+async fn delete_lock(
+    mut client: Client,
+    keys: &ElectionKeys,
+    queued: Option<LeaseId>,
+    token: Revision,
+    lease: LeaseId,
+) -> Result<Answer, CallError> {
+    let key = keys.lock_held_by(queued.unwrap_or(lease));
+    let txn = |held: Option<HeldOps<'_>>| {
+        let own_held = Vec::from_iter(held.map(|held| held.if_of(token, Some(lease), held.delete())));
+        let deletes =
+            [key.clone()].into_iter().chain(keys.second_key(queued, lease)).map(|key| TxnOp::delete(key, None));
+        Txn::new()
+            .when([created_at(&key, token), has_lease(&key, lease)])
+            .and_then(deletes.chain(own_held.clone()).collect::<Vec<_>>())
+            .or_else(own_held)
+    };
+    gone(&keys.held.write(&mut client, txn).await?)
+}
+
+/// The answer to a delete under conditions. If one does not hold, the key in question does not exist any more, which is
+/// a success too.
+fn gone(response: &TxnResponse) -> Result<Answer, CallError> {
     Ok(Answer { header: header(response.header())?, body: Body::Gone })
 }
 

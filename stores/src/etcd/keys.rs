@@ -5,6 +5,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::error::missing_in_answer;
+use super::held::HeldAccess;
 use super::probe::unsupported;
 use super::vetoes::VetoKeys;
 use crate::election::{
@@ -15,8 +16,11 @@ use crate::formats::note::AddressJson;
 use crate::lock_key::LockKeyName;
 use crate::timestamps::{timestamp, wall_time};
 
-/// The version of the record, the announcement and the reset mark. There is only this one.
+/// The version of the record, the announcement and the reset mark.
 pub(super) const RECORD_VERSION: u32 = 1;
+/// The version of the announcement of a lock key that was moved to another lease. Bellwether 0.3 ignores it. It would
+/// take one of version 1 for the sign of a restored store.
+const MOVED_ANNOUNCEMENT_VERSION: u32 = 2;
 
 /// The keys of one election, as seen by one candidate.
 #[derive(Debug)]
@@ -25,11 +29,12 @@ pub(super) struct ElectionKeys {
     /// This candidate's identity.
     pub(super) identity: Identity,
     pub(super) vetoes: VetoKeys,
+    pub(super) held: HeldAccess,
 }
 
 impl ElectionKeys {
     pub(super) fn new(lock: &LockKeyName, me: &Identity) -> Self {
-        Self { lock: lock.clone(), identity: me.clone(), vetoes: VetoKeys::new(lock) }
+        Self { lock: lock.clone(), identity: me.clone(), vetoes: VetoKeys::new(lock), held: HeldAccess::new(lock) }
     }
 
     /// The lock key. In a queue, no key has this name: see [`Self::read_lock`].
@@ -52,7 +57,7 @@ impl ElectionKeys {
         }
     }
 
-    /// The name of the lock key if a candidate with this lease holds it.
+    /// The name of the lock key if this candidate holds it. In a queue, the key is named after `lease`.
     pub(super) fn lock_held_by(&self, lease: LeaseId) -> String {
         match self.lock.layout() {
             Layout::Key => self.lock().to_owned(),
@@ -76,6 +81,11 @@ impl ElectionKeys {
             Layout::Key => self.lock.candidate(&self.identity),
             Layout::Queue => format!("{}{:x}", self.candidates_prefix(), lease.map_or(0, |lease| lease.0)),
         }
+    }
+
+    /// In a queue: the key that a move to `lease` has created, if the first one is named after another lease.
+    pub(super) fn second_key(&self, queued: Option<LeaseId>, lease: LeaseId) -> Option<String> {
+        queued.filter(|queued| *queued != lease).map(|_| self.my_candidate(Some(lease)))
     }
 
     /// The value of this candidate's key.
@@ -148,13 +158,22 @@ struct AnnouncementJson {
     token: i64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     successor: Option<String>,
+    /// The `mod_revision` of the lock key, after a move.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    moved_at: Option<i64>,
 }
 
-/// The value of the announcement. It needs no more than this, because its transaction is conditional: the lock key is
-/// unchanged since it was created, and has the same lease.
-pub(super) fn announcement_json(holder: &Identity, token: Revision, successor: Option<&Identity>) -> Vec<u8> {
+/// The value of the announcement. It needs no more than this, because its transaction is conditional: the lock key has
+/// this version and the same lease.
+pub(super) fn announcement_json(
+    holder: &Identity,
+    [token, version]: [Revision; 2],
+    successor: Option<&Identity>,
+) -> Vec<u8> {
+    let moved_at = (version != token).then_some(version.0);
     let json = AnnouncementJson {
-        version: RECORD_VERSION,
+        version: if moved_at.is_some() { MOVED_ANNOUNCEMENT_VERSION } else { RECORD_VERSION },
+        moved_at,
         identity: holder.to_string(),
         token: token.0,
         successor: successor.map(Identity::to_string),
@@ -165,13 +184,13 @@ pub(super) fn announcement_json(holder: &Identity, token: Revision, successor: O
 /// The lock key that an announcement describes, and the successor that it names. `None` for another version and for invalid values.
 pub(super) fn parse_announcement(kv: &KeyValue) -> Option<(LockKey, Option<Identity>)> {
     let json: AnnouncementJson = serde_json::from_slice(kv.value()).ok()?;
-    (json.version == RECORD_VERSION && json.token > 0).then_some(())?;
+    ([RECORD_VERSION, MOVED_ANNOUNCEMENT_VERSION].contains(&json.version) && json.token > 0).then_some(())?;
     let token = Revision(json.token);
     let lock = LockKey {
         holder: Identity::new(&json.identity),
         lease: lease_of(kv),
         create_revision: token,
-        mod_revision: token,
+        mod_revision: json.moved_at.map_or(token, Revision),
     };
     Some((lock, json.successor.as_deref().map(Identity::new)))
 }

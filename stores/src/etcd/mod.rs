@@ -8,6 +8,7 @@ mod connect;
 mod credentials;
 mod endpoint;
 mod error;
+mod held;
 mod keep_alive;
 mod keys;
 mod lock;

@@ -16,7 +16,7 @@ use super::records::list;
 use crate::contract::{
     ELECTIONS_LISTED_MAX, ElectionName, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope,
 };
-use crate::election::{Body, CallError, CallErrorKind, CandidateKey, Identity, Layout, LeaseId};
+use crate::election::{Body, CallError, CallErrorKind, CandidateKey, Identity, Layout, LeaseId, drop_second_keys};
 use crate::input::{HumanDuration, check_election, check_namespace};
 use crate::lock_key::{DEFAULT_PREFIX, LockKeyName};
 
@@ -141,7 +141,7 @@ fn election_of(key: &str) -> Option<(ElectionName, bool)> {
     let (namespace, rest) = key.strip_prefix(DEFAULT_PREFIX)?.split_once('/')?;
     let (name, rest) = rest.split_at(rest.find(['/', ':']).unwrap_or(rest.len()));
     check_namespace(namespace).and(check_election(name)).ok()?;
-    let is_of_one_key = ["", "/announced"].contains(&rest)
+    let is_of_one_key = ["", "/announced", "/held"].contains(&rest)
         || ["/candidates/", "/locks/", "/once/"].iter().any(|it| rest.starts_with(it));
     Some((ElectionName { namespace: namespace.into(), name: name.into() }, !is_of_one_key))
 }
@@ -149,7 +149,7 @@ fn election_of(key: &str) -> Option<(ElectionName, bool)> {
 async fn read_over(session: &Session, name: &LockKeyName, keys: &ElectionKeys) -> Result<ElectionSnapshot, CallError> {
     let mut client = session.client().await?;
     let answer = Box::pin(observe(client.clone(), keys, None)).await?;
-    let Body::Observed { lock, candidates, candidates_total, vetoes, .. } = answer.body else {
+    let Body::Observed { lock, mut candidates, candidates_total, vetoes, .. } = answer.body else {
         return Err(call_error(CallErrorKind::Other, "the answer is not an observation"));
     };
     if vetoes.other_layout && keys.layout() == Layout::Queue {
@@ -160,6 +160,7 @@ async fn read_over(session: &Session, name: &LockKeyName, keys: &ElectionKeys) -
         );
         return Err(call_error(CallErrorKind::Other, message));
     }
+    let candidates_total = candidates_total.saturating_sub(drop_second_keys(&mut candidates));
     let lock_lease_remaining = match lock.as_ref().and_then(|lock| lock.lease) {
         Some(lease) => remaining_ttl(&mut client, lease).await?,
         None => None,
@@ -170,6 +171,12 @@ async fn read_over(session: &Session, name: &LockKeyName, keys: &ElectionKeys) -
     let mut warnings: Vec<_> = candidates.iter().filter_map(as_job).collect();
     let lock = lock.filter(|_| candidates.first().and_then(as_job).is_none());
     let candidates_total = candidates_total.saturating_sub(warnings.len() as u64);
+    if let Some(held) = vetoes.held.filter(|_| lock.is_none()) {
+        let wait = HumanDuration(held.ttl);
+        warnings.push(format!(
+            "the lock key was deleted; the standbys wait until its leader has stopped, for {wait} at most"
+        ));
+    }
     if vetoes.other_layout {
         warnings.push("the lock key has the candidates of a queue; to see them, set --lock queue".into());
     }

@@ -80,7 +80,7 @@ impl VetoKeys {
             Layout::Key => self.has_queue_key(client, &others).await?,
             Layout::Queue => !others.is_empty(),
         };
-        Ok((response, Vetoes { other_layout, reset_in }))
+        Ok((response, Vetoes { other_layout, reset_in, held: None }))
     }
 
     fn other_layout_reads(&self) -> Vec<TxnOp> {

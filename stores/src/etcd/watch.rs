@@ -52,6 +52,7 @@ impl WatchTask {
         let mut options = WatchOptions::new().with_start_revision(self.from.0).with_progress_notify();
         match self.target {
             WatchTarget::Lock | WatchTarget::Candidate(_) => {}
+            WatchTarget::Held => options = options.with_filters([WatchFilterType::NoPut]),
             // The announcement is deleted with the lease. Without this filter, etcd would notify all candidates behind
             // the front of that.
             WatchTarget::Announcement => options = options.with_filters([WatchFilterType::NoDelete]),
@@ -81,6 +82,7 @@ impl WatchTask {
             let kv = event.kv().ok_or_else(|| missing_in_answer("the key that changed"))?;
             let change = match (event.event_type(), &self.target) {
                 (EventType::Delete, _) => WatchedChange::Deleted(Revision(kv.mod_revision())),
+                (EventType::Put, WatchTarget::Held) => continue,
                 (EventType::Put, WatchTarget::Lock) => WatchedChange::LockPut(keys.lock_key(kv)),
                 (EventType::Put, WatchTarget::Announcement) => match parse_announcement(kv) {
                     Some((lock, successor)) => WatchedChange::Announced(Revision(kv.mod_revision()), lock, successor),

@@ -17,7 +17,7 @@ async fn led(etcd: &mut impl TestedEtcd, trace: &mut Trace) -> Result<(Revision,
         expect_answer(etcd, who, 0, register(lease)).await?;
     }
     let won = expect_answer(etcd, "web-0", 0, claim(LEASE)).await?;
-    let Body::Claimed { won: true, lock, .. } = won.body else { bail!("{won:?}") };
+    let Body::Claimed { won: true, lock: Some(lock), .. } = won.body else { bail!("{won:?}") };
     let watch = trace.open_watch(etcd, "web-1", 0, WatchTarget::Announcement, base).await?;
     Ok((lock.create_revision, watch))
 }
@@ -26,7 +26,7 @@ async fn led(etcd: &mut impl TestedEtcd, trace: &mut Trace) -> Result<(Revision,
 pub async fn only_the_holder_of_the_lock_can_announce(etcd: &mut impl TestedEtcd, trace: &mut Trace) -> Result<()> {
     let (token, watch) = led(etcd, trace).await?;
     for (lease, token) in [(OTHER, token), (LEASE, Revision(token.0 - 1)), (LEASE, token), (LEASE, token)] {
-        trace.call(etcd, "web-0", 0, Call::Announce { lease, token }).await?.ok();
+        trace.call(etcd, "web-0", 0, Call::Announce { lease, token, version: token }).await?.ok();
         trace.log_watch(etcd, watch, QUIET).await?;
     }
     // First the lock is put again, so it differs from what the claim has written. Then it is deleted.
@@ -34,7 +34,7 @@ pub async fn only_the_holder_of_the_lock_can_announce(etcd: &mut impl TestedEtcd
         [OperatorAction::PutLock { holder: Identity::new("by-hand"), lease: Some(LEASE) }, OperatorAction::DeleteLock]
     {
         etcd.operate(operation).await?;
-        trace.call(etcd, "web-0", 0, Call::Announce { lease: LEASE, token }).await?.ok();
+        trace.call(etcd, "web-0", 0, Call::Announce { lease: LEASE, token, version: token }).await?.ok();
         trace.log_watch(etcd, watch, QUIET).await?;
     }
     Ok(())
@@ -47,7 +47,8 @@ pub async fn a_successor_is_announced_once_and_the_lock_key_shows_it(
 ) -> Result<()> {
     let (token, watch) = led(etcd, trace).await?;
     let lock_watch = trace.open_watch(etcd, "web-1", 0, WatchTarget::Lock, token).await?;
-    let name = |successor| Call::NameSuccessor { lease: LEASE, token, successor: Identity::new(successor) };
+    let name =
+        |successor| Call::NameSuccessor { lease: LEASE, token, version: token, successor: Identity::new(successor) };
     let find = |only: Option<&str>| Call::Find { only: only.map(Identity::new) };
     let read = |token| Call::ReadSuccessor { token };
     for call in [find(None), find(Some("web-1")), find(Some("web")), read(token), name("web-1"), name("web-2")] {
@@ -64,7 +65,7 @@ pub async fn a_successor_is_announced_once_and_the_lock_key_shows_it(
 /// The end of an announcement takes a revision of its own if nothing else is attached to the lease.
 pub async fn the_end_of_an_announcement_is_not_reported(etcd: &mut impl TestedEtcd, trace: &mut Trace) -> Result<()> {
     let (token, watch) = led(etcd, trace).await?;
-    expect_answer(etcd, "web-0", 0, Call::Announce { lease: LEASE, token }).await?;
+    expect_answer(etcd, "web-0", 0, Call::Announce { lease: LEASE, token, version: token }).await?;
     trace.log_watch(etcd, watch, QUIET).await?;
     etcd.operate(OperatorAction::DeleteLock).await?;
     etcd.operate(OperatorAction::DeleteCandidate(Identity::new("web-0"))).await?;
@@ -86,7 +87,7 @@ pub async fn reads_and_claims_show_vetoes_and_an_announcement_replaces_the_reset
         trace.call(etcd, "web-0", 0, call).await?.ok();
     }
     etcd.operate(OperatorAction::OtherLayout { is_there: false }).await?;
-    let announce = Call::Announce { lease: LEASE, token: Revision(base.0 + 3) };
+    let announce = Call::Announce { lease: LEASE, token: Revision(base.0 + 3), version: Revision(base.0 + 3) };
     for call in [announce, Call::Confirm, mark, Call::Revoke { lease: LEASE }, Call::Confirm] {
         trace.call(etcd, "web-0", 0, call).await?.ok();
     }

@@ -140,7 +140,7 @@ pub async fn a_claim_through_a_follower_survives_the_kill_of_the_leader(
     let mut locks = Vec::new();
     for _ in 0..2 {
         if let Ok(answer) = ask(etcd, "web-0", follower, claim(LEASE)).await?
-            && let Body::Claimed { lock, .. } = answer.body
+            && let Body::Claimed { lock: Some(lock), .. } = answer.body
         {
             locks.push(lock);
         }

@@ -90,7 +90,7 @@ pub async fn a_guarded_delete_keeps_a_key_of_another_revision(
     trace.set_base(etcd, 0).await?;
     expect_answer(etcd, "web-0", 0, grant(LEASE, LONG)).await?;
     let won = expect_answer(etcd, "web-0", 0, claim(LEASE)).await?;
-    let Body::Claimed { won: true, lock, .. } = won.body else { anyhow::bail!("{won:?}") };
+    let Body::Claimed { won: true, lock: Some(lock), .. } = won.body else { anyhow::bail!("{won:?}") };
     let (before, made) = (Revision(lock.create_revision.0 - 1), lock.create_revision);
     for (create_revision, lease) in [(before, LEASE), (made, OTHER), (made, LEASE), (made, LEASE)] {
         trace.call(etcd, "web-0", 0, Call::DeleteLock { create_revision, lease }).await?.ok();

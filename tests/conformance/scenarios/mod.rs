@@ -2,8 +2,10 @@
 
 pub mod announcements;
 pub mod cluster;
+pub mod held;
 pub mod keys;
 pub mod leases;
+pub mod moves;
 pub mod outages;
 pub mod queue;
 pub mod resumes;

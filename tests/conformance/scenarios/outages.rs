@@ -12,10 +12,10 @@ use crate::trace::{ANSWER_TIMEOUT, Trace, ask, claim, expect_answer, grant};
 /// Either the answer was lost, or the request. A repeated claim settles this, and there is only one claim in both
 /// cases.
 async fn settles(etcd: &mut impl TestedEtcd, trace: &mut Trace) -> Result<()> {
-    let Body::Claimed { lock, .. } = expect_answer(etcd, "web-0", 0, claim(LEASE)).await?.body else {
+    let Body::Claimed { lock: Some(lock), .. } = expect_answer(etcd, "web-0", 0, claim(LEASE)).await?.body else {
         anyhow::bail!("the answer is not for a claim");
     };
-    let Body::Claimed { won, lock: again, .. } = expect_answer(etcd, "web-0", 0, claim(LEASE)).await?.body else {
+    let Body::Claimed { won, lock: Some(again), .. } = expect_answer(etcd, "web-0", 0, claim(LEASE)).await?.body else {
         anyhow::bail!("the answer is not for a claim");
     };
     let mine = lock.lease == Some(LEASE) && lock.create_revision == lock.mod_revision;

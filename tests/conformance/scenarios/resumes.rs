@@ -16,7 +16,7 @@ async fn led(etcd: &mut impl TestedEtcd, trace: &mut Trace) -> Result<Revision> 
         expect_answer(etcd, who, 0, register(lease)).await?;
     }
     let won = expect_answer(etcd, "web-0", 0, claim(LEASE)).await?;
-    let Body::Claimed { won: true, lock, .. } = won.body else { bail!("{won:?}") };
+    let Body::Claimed { won: true, lock: Some(lock), .. } = won.body else { bail!("{won:?}") };
     Ok(lock.create_revision)
 }
 

@@ -13,6 +13,8 @@ impl EtcdLock {
         match self.amendment() {
             // One that is given up may still be applied, and then the key would differ from what is known of it.
             _ if self.pending.is_pending(Operation::Amend) && self.place().is_some() => {}
+            // The move compares the key.
+            Some(_) if self.is_moving() => {}
             Some(call) => self.request(now, call),
             None => self.pending.give_up(Operation::Amend),
         }
@@ -32,13 +34,10 @@ impl EtcdLock {
     }
 
     pub(super) fn on_amended(&mut self, lease: LeaseId, key: Option<CandidateKey>) {
-        let is_of_this_lease = self.held_lease().is_some_and(|held| held.id == lease);
-        let Some(place) = self.place().filter(|_| is_of_this_lease) else { return };
-        match key.filter(|key| key.create_revision == place && key.lease == Some(lease)) {
-            Some(key) => self.own_key.on_read(&key),
-            // Another writer has deleted or replaced the key.
-            None => self.own_key.forget(),
+        if self.held_lease().is_none_or(|held| held.id != lease) || self.place().is_none() {
+            return;
         }
+        self.on_own_key_returned(key);
         self.forget_ahead();
     }
 }

@@ -65,8 +65,8 @@ impl EtcdLock {
                 }
             }
             AnnouncementState::Writing { .. } => {
-                if let Some(lease) = self.held_lease().map(|lease| lease.id) {
-                    self.request(now, Call::Announce { lease, token });
+                if let Some((lease, version)) = self.held_lease().map(|lease| (lease.id, lease.version_of(token))) {
+                    self.request(now, Call::Announce { lease, token, version });
                 }
             }
             AnnouncementState::None

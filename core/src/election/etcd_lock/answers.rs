@@ -47,17 +47,21 @@ impl EtcdLock {
 
     fn on_request_answered(&mut self, now: ClockReading, id: OpId, answer: Answer) {
         let Some((call, sent)) = self.pending.finish(id) else { return };
-        if !self.accept_header(now, sent.endpoint, answer.header, linearizable_floor(&call, &sent)) {
+        let floor = linearizable_floor(&call, &sent);
+        if !self.accept_header(now, sent.endpoint, answer.header, floor) {
             if !self.is_barred() {
                 self.request(now, call);
             }
             return;
         }
         let header = answer.header;
+        if floor.is_some() {
+            self.note_raft_term(now, sent.at.boot, header.raft_term);
+        }
         match (call, answer.body) {
-            (Call::Grant { lease, .. }, Body::Granted { .. }) => self.on_granted(now, lease),
+            (Call::Grant { lease, .. }, Body::Granted { ttl }) => self.on_granted(now, lease, ttl),
             (Call::Observe { place }, Body::Observed { lock, candidates, candidates_total, around, vetoes }) => {
-                self.on_vetoes_read(header.revision, vetoes);
+                self.on_vetoes_read(now, header.revision, vetoes);
                 let asked = place.filter(|place| Some(place.at) == self.place());
                 let around = asked.map(|_| around);
                 self.on_observed(now, header, lock, around, &candidates, candidates_total);
@@ -65,7 +69,7 @@ impl EtcdLock {
                 self.lead_if_in_front(now, &sent, header);
             }
             (Call::Observe { .. }, Body::PlaceKept { lock, vetoes }) => {
-                self.on_vetoes_read(header.revision, vetoes);
+                self.on_vetoes_read(now, header.revision, vetoes);
                 self.on_place_kept(now, header, lock);
             }
             (Call::Register { lease, .. }, Body::Registered(key)) => {
@@ -77,16 +81,22 @@ impl EtcdLock {
             (Call::Resume { lease, .. }, Body::Resumed { candidate, lock }) => {
                 self.on_resumed(now, &sent, header, lease, candidate, lock);
             }
-            (Call::Claim { lease, .. }, Body::Claimed { won, lock, vetoes }) => {
-                self.on_vetoes_read(header.revision, vetoes);
-                self.on_claimed(now, lease, &sent, header, won, lock);
+            (Call::Claim { lease, guard, .. }, Body::Claimed { won, lock, vetoes }) => {
+                self.on_vetoes_read(now, header.revision, vetoes);
+                if let Some(lock) = lock {
+                    self.on_claimed(now, lease, &sent, header, won, lock);
+                } else {
+                    self.on_claim_refused(now, guard, vetoes.held);
+                }
             }
+            (Call::Move { .. }, Body::Moved { lock, candidate }) => self.on_move_answered(now, header, lock, candidate),
             (Call::Announce { token, .. }, Body::Announced) => self.on_announced(token),
             (Call::NameSuccessor { .. }, Body::Announced) => self.on_successor_written(now),
             (Call::ReadSuccessor { token }, Body::Successor(successor)) => self.on_successor_read(token, successor),
             (Call::Find { only: None }, Body::Found(keys)) => self.on_standbys_found(now, &keys),
-            (Call::Find { only: Some(_) }, Body::Found(keys)) => self.on_leader_found(&keys),
+            (Call::Find { only: Some(_) }, Body::Found(keys)) => self.on_leader_found(now, &keys),
             (Call::DeleteLock { create_revision, .. }, Body::Gone) => self.on_lock_deleted_by_me(now, create_revision),
+            (Call::DeleteHeld(_), Body::Gone) => self.on_held_key_gone(now),
             (Call::Revoke { lease }, Body::Gone) => self.on_revoked(lease),
             (call, body) => unreachable!("{:?} answered with {body:?}", call.operation()),
         }
@@ -215,6 +225,7 @@ impl EtcdLock {
     pub(super) fn bar(&mut self, now: ClockReading) {
         self.history.lose(&self.endpoints);
         self.veto.lift();
+        self.deleted.forget_store();
         let must_keep_lock = self.link.is_follower() && (self.must_keep_lock() || self.is_resuming());
         let answers_are_valid =
             self.link.term().is_some() || self.link.directive.task == LockTask::Keep || must_keep_lock;
@@ -245,6 +256,7 @@ fn linearizable_floor(call: &Call, sent: &SentRequest) -> Option<Revision> {
         | Call::Invite { .. }
         | Call::Unregister { .. }
         | Call::Claim { .. }
+        | Call::Move { .. }
         | Call::Resume { .. }
         | Call::Announce { .. }
         | Call::NameSuccessor { .. }
@@ -252,6 +264,7 @@ fn linearizable_floor(call: &Call, sent: &SentRequest) -> Option<Revision> {
         | Call::Find { .. }
         | Call::MarkReset { .. }
         | Call::Confirm
+        | Call::DeleteHeld(_)
         | Call::DeleteLock { .. } => Some(sent.floor),
         Call::Probe | Call::Grant { .. } | Call::Revoke { .. } => None,
     }

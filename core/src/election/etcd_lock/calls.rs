@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use strum::{IntoStaticStr, VariantArray};
 
-use super::keys::CandidateRecord;
+use super::keys::{CandidateRecord, HeldKey};
 use crate::election::ids::{EndpointId, Epoch, Identity, LeaseId, OpId, Revision, StreamId, WatchId};
 
 /// One thing that the adapter must do with etcd.
@@ -52,7 +52,7 @@ pub struct Request {
     pub endpoint: EndpointId,
     /// After this time the adapter gives up and reports a timeout. The core may stop waiting earlier.
     pub timeout: Duration,
-    /// In a queue: the lease after which my key is named.
+    /// In a queue: the lease after which my key is named. The key keeps its name in a move.
     pub queued: Option<LeaseId>,
     /// What etcd is asked to do.
     pub call: Call,
@@ -115,10 +115,28 @@ pub enum Call {
     /// `TXN IF create_revision(lock)==0 THEN put(lock, identity, lease), put(my candidate key, record, lease) ELSE
     /// get(lock)`. The record contains the start of this term, for `bellwether status`.
     Claim {
-        /// The lease to attach both keys to.
+        /// The lease to attach the keys to.
         lease: LeaseId,
         /// The candidate key's new value.
         record: CandidateRecord,
+        /// More conditions, and the key `held`. `None` is the claim of Bellwether 0.3, for tests and controls.
+        guard: Option<ClaimGuard>,
+    },
+    /// `TXN IF` each of these keys has that version and the lease `from`, `THEN` attach them to `to`, with their values.
+    /// With the lock key goes the key `held` of its term, if it exists. Both branches return the lock key and my
+    /// candidate key.
+    ///
+    /// In a queue the transaction also creates a second key, named after `to`, and deletes that of an earlier move.
+    /// Candidates of the other layout know a queue by such a key.
+    Move {
+        /// The lease that the keys have.
+        from: LeaseId,
+        /// The new lease.
+        to: LeaseId,
+        /// Its TTL, for the key `held`.
+        ttl: Duration,
+        /// The keys to move.
+        keys: MovedKeys,
     },
     /// `TXN IF create_revision(lock)==token AND lease(lock)==lease AND lease(my candidate key)==lease THEN put(my
     /// candidate key, record, lease)`. Both branches return the current lock key. If another process still holds this
@@ -131,14 +149,16 @@ pub enum Call {
         /// The candidate key's new value.
         record: CandidateRecord,
     },
-    /// `TXN IF create_revision(lock)==token AND mod_revision(lock)==token AND lease(lock)==lease THEN put(announcement,
-    /// identity and token, lease)`. If a condition does not hold, the call still succeeds: there is nothing to
-    /// announce.
+    /// `TXN IF create_revision(lock)==token AND mod_revision(lock)==version AND lease(lock)==lease THEN
+    /// put(announcement, identity and token, lease)`. If a condition does not hold, the call still succeeds: there is
+    /// nothing to announce.
     Announce {
         /// The lease of the lock key.
         lease: LeaseId,
         /// The token of the term.
         token: Revision,
+        /// The `mod_revision` of the lock key: the token, unless the key was moved.
+        version: Revision,
     },
     /// The same condition, `THEN put(announcement, identity, token and successor, lease), put(lock, identity, lease)`.
     /// The second put changes only the revision of the lock key.
@@ -147,6 +167,8 @@ pub enum Call {
         lease: LeaseId,
         /// The token of the term.
         token: Revision,
+        /// The `mod_revision` of the lock key.
+        version: Revision,
         /// The candidate that is to claim first.
         successor: Identity,
     },
@@ -168,13 +190,16 @@ pub enum Call {
     /// Read the lock key and my candidate key in one transaction: the second half of a confirmed renewal.
     Confirm,
     /// Delete the lock key if it has this `create_revision` and this lease. The revision alone is not enough: after a
-    /// wipe, the store can give the same revision to the key of another candidate.
+    /// wipe, the store can give the same revision to the key of another candidate. The key `held` is deleted under the
+    /// same conditions, also without the lock key. In a queue, the second key of a move is deleted with the first.
     DeleteLock {
         /// The expected `create_revision`.
         create_revision: Revision,
         /// The expected lease: my own.
         lease: LeaseId,
     },
+    /// Delete the key `held` of another candidate, if it still has this `create_revision` and this lease.
+    DeleteHeld(HeldKey),
     /// Revoke the lease, which deletes every key attached to it. This also succeeds if the lease does not exist.
     Revoke {
         /// A lease of this process, or of an earlier one of this candidate.
@@ -195,6 +220,7 @@ impl Call {
             Self::Invite { .. } => Operation::Invite,
             Self::Unregister { .. } => Operation::Unregister,
             Self::Claim { .. } => Operation::Claim,
+            Self::Move { .. } => Operation::Move,
             Self::Resume { .. } => Operation::Resume,
             Self::Announce { .. } => Operation::Announce,
             Self::NameSuccessor { .. } => Operation::NameSuccessor,
@@ -203,6 +229,7 @@ impl Call {
             Self::MarkReset { .. } => Operation::MarkReset,
             Self::Confirm => Operation::Confirm,
             Self::DeleteLock { .. } => Operation::DeleteLock,
+            Self::DeleteHeld(_) => Operation::DeleteHeld,
             Self::Revoke { .. } => Operation::Revoke,
         }
     }
@@ -215,6 +242,7 @@ impl Call {
             Self::Register { lease, .. }
             | Self::Amend { lease, .. }
             | Self::Claim { lease, .. }
+            | Self::Move { to: lease, .. }
             | Self::Resume { lease, .. }
             | Self::Announce { lease, .. }
             | Self::NameSuccessor { lease, .. } => Some(*lease),
@@ -228,6 +256,7 @@ impl Call {
             | Self::MarkReset { .. }
             | Self::Confirm
             | Self::DeleteLock { .. }
+            | Self::DeleteHeld(_)
             | Self::Revoke { .. } => None,
         }
     }
@@ -253,6 +282,8 @@ pub enum Operation {
     Unregister,
     /// [`Call::Claim`]
     Claim,
+    /// [`Call::Move`]
+    Move,
     /// [`Call::Resume`]
     Resume,
     /// [`Call::Announce`]
@@ -269,6 +300,8 @@ pub enum Operation {
     Confirm,
     /// [`Call::DeleteLock`]
     DeleteLock,
+    /// [`Call::DeleteHeld`]
+    DeleteHeld,
     /// [`Call::Revoke`]
     Revoke,
     /// [`EtcdEffect::KeepAlive`]
@@ -276,6 +309,25 @@ pub enum Operation {
     KeepAlive,
     /// [`EtcdEffect::Watch`]
     Watch,
+}
+
+/// What protects a leader whose lock key somebody deletes. The claim also requires that the key `held` is missing, and
+/// that my candidate key exists with its lease. It creates `held` with that lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClaimGuard {
+    /// The `create_revision` of my candidate key.
+    pub place: Revision,
+    /// The TTL of the lease, for the key `held`.
+    pub ttl: Duration,
+}
+
+/// The keys that a move attaches to a new lease. There is at least one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MovedKeys {
+    /// The `create_revision` and the `mod_revision` of the lock key. `None` for a standby, and in a queue.
+    pub lock: Option<(Revision, Revision)>,
+    /// The `mod_revision` of my candidate key.
+    pub candidate: Option<Revision>,
 }
 
 /// A place in the line, and which other candidates to read to find out who claims directly before it.
@@ -302,6 +354,8 @@ pub const CANDIDATES_FOUND_MAX: usize = 4000;
 pub enum WatchTarget {
     /// The lock key.
     Lock,
+    /// The key `held`. Only its deletion is reported.
+    Held,
     /// The announcement. Only writes are reported. Its deletion shows nothing that the lock key does not show.
     Announcement,
     /// The key of the candidate with this identity.

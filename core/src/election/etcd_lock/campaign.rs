@@ -15,6 +15,7 @@ use crate::election::ids::{LeaseId, Term};
 use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::{ClaimResult, Notice, Reason};
 use crate::election::succession::successor_timeout;
+use crate::protections::Protection;
 
 /// A candidate that is not the heir lets the heir go first for a random time between these two. This is longer than a
 /// claim takes on a loaded etcd (p99 12 ms on three members). It is random so that the other candidates do not all
@@ -60,7 +61,8 @@ impl EtcdLock {
         self.resolve_idle_lock(now);
         if self.claim_at().is_some_and(|at| now.boot >= at) && !self.pending.is_pending(Operation::Claim) {
             let lease = self.held_lease().expect("only a holder of a lease may claim").id;
-            self.request(now, Call::Claim { lease, record: self.record(now, Some(now.wall)) });
+            let (record, guard) = (self.record(now, Some(now.wall)), self.claim_guard());
+            self.request(now, Call::Claim { lease, record, guard });
         } else if self.observed_lock.free_since().is_some() && self.campaign.claim_delay.is_none() {
             self.campaign.claim_delay = Some(self.out.random.between(CLAIM_DELAY_MIN, CLAIM_DELAY_MAX));
         }
@@ -76,8 +78,9 @@ impl EtcdLock {
             && self.may_lead()
             && !self.link.directive.work_is_running
             && self.place().is_some()
+            && self.lease_in_doubt().is_none()
             && self.held_lease().is_some_and(|lease| lease.last_keep_alive.is_some());
-        let free_since = self.observed_lock.free_since().filter(|_| may)?;
+        let free_since = self.claimable_since().filter(|_| may)?;
         let me = &self.settings.identity;
         if self.successor.is(me) {
             return Some(free_since);
@@ -139,7 +142,7 @@ impl EtcdLock {
     /// etcd leader was elected in between.
     pub(super) fn confirm_by_claim(&mut self, claim: &SentRequest, header: Header) {
         let keep_alive = self.held_lease().and_then(|lease| lease.keep_alive_answered_by(claim.at.boot));
-        if let Some(keep_alive) = keep_alive.filter(|keep_alive| keep_alive.has_raft_term(header.raft_term)) {
+        if let Some(keep_alive) = keep_alive.filter(|it| it.has_raft_term(header.raft_term) && self.counts(*it)) {
             self.extend_until(keep_alive);
         }
     }
@@ -170,14 +173,17 @@ impl EtcdLock {
         if self.pending.is_pending(Operation::DeleteLock) || !self.is_own_place(lock) || self.is_kept_out() {
             return None;
         }
+        if self.follows_a_deleted_lock(lock) {
+            return None;
+        }
         let staying_away = self.link.not_before().is_some() && !self.pending.is_pending(Operation::Claim);
         (!self.is_barred() && self.may_lead() && !staying_away && self.is_as_claimed(lock)).then_some(lock)
     }
 
-    /// Whether a lock key with this candidate's lease is as a claim writes it. An operator can put the key with that
-    /// lease. If it was deleted just before, only the name shows this.
+    /// Whether the lock key is as this process has written it. An operator can put the key with this candidate's
+    /// lease. If it was deleted just before, its revisions do not show this.
     pub(super) fn is_as_claimed(&self, lock: &LockKey) -> bool {
-        lock.is_unmodified() && lock.holder == self.settings.identity
+        self.held_lease().is_some_and(|lease| lease.has_unchanged(lock)) && lock.holder == self.settings.identity
     }
 
     /// Notes since when the lock is held without leading. Runs at every `advance`, because if etcd answers nothing but
@@ -232,9 +238,10 @@ impl EtcdLock {
     }
 
     /// Whether this candidate must keep a lock with which it does not lead any more: clients may still rely on its
-    /// answers, or its work is still running.
+    /// answers, or its work is still running. If it has lost the lock key, it must keep the key `held`.
     pub(super) fn must_keep_lock(&self) -> bool {
-        self.is_held() && (self.link.directive.answers_are_valid || self.link.directive.work_is_running)
+        let has_keys = if Protection::HeldDeletedAtOnce.is_off() { self.is_held() } else { self.has_keys_of_a_term() };
+        has_keys && (self.link.directive.answers_are_valid || self.link.directive.work_is_running)
     }
 
     pub(super) fn campaign_deadline(&self) -> Option<Instant> {

@@ -1,5 +1,7 @@
 //! The keys of an election, as etcd shows them.
 
+use std::time::Duration;
+
 use crate::election::ids::{Address, Epoch, Identity, LeaseId, Nonce, PodRevision, Priority, Revision};
 use crate::election::instant::WallTime;
 use crate::election::readiness::Readiness;
@@ -15,6 +17,17 @@ pub struct LockKey {
     pub create_revision: Revision,
     /// Equal to `create_revision`, unless the key was written again.
     pub mod_revision: Revision,
+}
+
+/// The key `<lock key>/held` as etcd shows it. It stays when somebody deletes the lock key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HeldKey {
+    /// The lease it is attached to.
+    pub lease: Option<LeaseId>,
+    /// The token of the term.
+    pub create_revision: Revision,
+    /// The value: for how long after a renewal the leader of that term may act.
+    pub ttl: Duration,
 }
 
 /// A candidate key as etcd shows it.
@@ -126,11 +139,13 @@ impl CandidateRecord {
     }
 }
 
-/// The keys that can forbid a candidate to lead, whoever holds the lock.
+/// The keys that can forbid a candidate to lead, besides the lock key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Vetoes {
     /// Whether the lock key also has candidates of the other [`Layout`](super::Layout), which elect their own leader.
     pub other_layout: bool,
     /// The epoch in the reset mark: a candidate of this epoch has found that the store was wiped or restored.
     pub reset_in: Option<Epoch>,
+    /// The key `held`, which forbids a claim.
+    pub held: Option<HeldKey>,
 }

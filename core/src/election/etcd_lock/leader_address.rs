@@ -14,9 +14,12 @@ pub(super) enum LeaderAddress {
     Read(LockKey, Option<Address>),
 }
 
-/// The token is not enough: another writer can overwrite the key, and a restored store gives out tokens again.
-fn has_same_holder(one: &LockKey, other: &LockKey) -> bool {
-    (one.create_revision, &one.holder, one.lease) == (other.create_revision, &other.holder, other.lease)
+/// The token is not enough: another writer can overwrite the key, and a restored store gives out tokens again. The
+/// lease changes in a move, and the leader port must go on meanwhile.
+fn has_same_holder(earlier: &LockKey, later: &LockKey) -> bool {
+    let is_moved = later.lease.is_some() && later.mod_revision > earlier.mod_revision;
+    (earlier.create_revision, &earlier.holder) == (later.create_revision, &later.holder)
+        && (earlier.lease == later.lease || is_moved)
 }
 
 impl EtcdLock {
@@ -59,8 +62,14 @@ impl EtcdLock {
     }
 
     /// A leader without a candidate key is another program, and has no address.
-    pub(super) fn on_leader_found(&mut self, keys: &[CandidateKey]) {
+    pub(super) fn on_leader_found(&mut self, now: ClockReading, keys: &[CandidateKey]) {
         self.leader_address = self.observed_lock.lock().map(|lock| LeaderAddress::Read(lock.clone(), None));
         self.note_leader_address(keys);
+        let is_of_later_lease =
+            |key: &CandidateKey, lock: &LockKey| key.lease != lock.lease && key.mod_revision > lock.mod_revision;
+        if keys.first().zip(self.observed_lock.lock()).is_some_and(|(key, lock)| is_of_later_lease(key, lock)) {
+            // The leader may have moved its keys since the lock key was read.
+            self.reads.read_by(now.boot);
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::keys::LockKey;
 use crate::election::backoff::Backoff;
 use crate::election::contract::RightToLead;
 use crate::election::ids::{EndpointId, LeaseId, OpId, RaftTerm, Revision, StreamId};
@@ -14,8 +15,9 @@ use crate::protections::Protection;
 pub(super) enum LeaseState {
     /// There is none. The next `advance` requests one, if it is needed.
     None,
-    /// Requested, first with this id. The request that is answered first decides which id it has.
-    Granting(LeaseId),
+    /// Requested, first with this id, when this raft term was known. The request that is answered first decides which id
+    /// it has.
+    Granting(LeaseId, RaftTerm),
     /// Granted, and valid as far as is known.
     Held(Lease),
     /// Being revoked. No keep-alive renews it any more.
@@ -26,6 +28,18 @@ pub(super) enum LeaseState {
 #[derive(Clone, Debug)]
 pub(super) struct Lease {
     pub(super) id: LeaseId,
+    /// The raft term that was known before the grant. A process that has inherited the lease does not know it.
+    pub(super) granted_in: Option<RaftTerm>,
+    /// The lease to which the keys are being moved.
+    pub(super) next: Option<NextLease>,
+    /// The lease from which the keys were moved, until it is revoked.
+    pub(super) replaced: Option<LeaseId>,
+    /// The lease before the first move. In a queue, the key is named after it.
+    pub(super) first: LeaseId,
+    /// The `mod_revision` that a move has given to the lock key.
+    pub(super) moved_at: Option<Revision>,
+    /// The token of a claim with this lease, until this candidate has deleted its key `held`.
+    pub(super) claimed: Option<Revision>,
     /// The last keep-alive that was answered with TTL > 0, confirmed or not.
     pub(super) last_keep_alive: Option<AnsweredKeepAlive>,
     /// The answered keep-alive before `last_keep_alive`.
@@ -48,6 +62,17 @@ pub(super) struct Lease {
     /// when the renewal on the new one has succeeded.
     pub(super) oldest_stream: StreamId,
     pub(super) backoff: Backoff,
+}
+
+/// The steps of a move, in this order. `granted_in` is as in [`Lease`].
+#[derive(Clone, Copy, Debug)]
+pub(super) enum NextLease {
+    /// The lease is requested.
+    Granting { granted_in: RaftTerm },
+    /// It exists, and has no keys.
+    Granted { id: LeaseId, ttl: Duration, granted_in: RaftTerm },
+    /// The transaction was sent, so either lease may have the keys.
+    Attaching { id: LeaseId, ttl: Duration, granted_in: RaftTerm },
 }
 
 /// A keep-alive stream. It has at most one keep-alive in flight, and is closed if that one times out. So each answer
@@ -102,9 +127,15 @@ pub(super) enum AttemptStage {
 }
 
 impl Lease {
-    pub(super) fn granted(id: LeaseId, now: Instant) -> Self {
+    pub(super) fn granted(id: LeaseId, granted_in: Option<RaftTerm>, now: Instant) -> Self {
         Self {
             id,
+            granted_in,
+            next: None,
+            replaced: None,
+            first: id,
+            moved_at: None,
+            claimed: None,
             last_keep_alive: None,
             previous_keep_alive: None,
             last_confirmed: None,
@@ -117,6 +148,36 @@ impl Lease {
             oldest_stream: StreamId(0),
             backoff: Backoff::STORE,
         }
+    }
+
+    /// The keys have moved to the lease `id`. The right to lead stays, but no keep-alive of the old lease counts for the
+    /// new one. The caller closes the streams.
+    pub(super) fn continue_as(&mut self, id: LeaseId, granted_in: RaftTerm, moved_at: Option<Revision>, now: Instant) {
+        *self = Self {
+            replaced: Some(self.id),
+            first: self.first,
+            moved_at,
+            claimed: self.claimed,
+            last_confirmed: self.last_confirmed,
+            until: self.until,
+            reconnect_by: self.reconnect_by,
+            ..Self::granted(id, Some(granted_in), now)
+        };
+    }
+
+    /// Whether the key `held` may be attached to this lease.
+    pub(super) const fn has_held_key(&self) -> bool {
+        self.claimed.is_some()
+    }
+
+    /// Whether this lock key has the lease, and is as this process has last written it.
+    pub(super) fn has_unchanged(&self, lock: &LockKey) -> bool {
+        lock.lease == Some(self.id) && (lock.is_unmodified() || self.moved_at == Some(lock.mod_revision))
+    }
+
+    /// The `mod_revision` with which this process has last written the lock key of this term.
+    pub(super) fn version_of(&self, token: Revision) -> Revision {
+        self.moved_at.map_or(token, |moved_at| moved_at.max(token))
     }
 
     /// Moves `until` forward to that of a confirmed renewal. It never moves back, whatever the order of the answers. Of
@@ -210,7 +271,7 @@ mod tests {
     }
 
     fn lease() -> Lease {
-        Lease::granted(LeaseId(1), reading(100).boot)
+        Lease::granted(LeaseId(1), None, reading(100).boot)
     }
 
     fn attempt(stream: u64, sent: u64, stage: AttemptStage) -> RenewalAttempt {

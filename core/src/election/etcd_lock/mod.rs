@@ -10,6 +10,7 @@ mod answers;
 mod calls;
 mod campaign;
 mod contact;
+mod deleted_lock;
 mod direct_requests;
 mod endpoints;
 mod errors;
@@ -18,6 +19,7 @@ mod invitation;
 mod keys;
 mod leader_address;
 mod lease;
+mod lease_move;
 mod line;
 mod line_check;
 mod memory;
@@ -45,7 +47,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::contract::{Directive, LeadershipLink, LockTask, LockUpdate};
-use super::ids::EndpointId;
+use super::ids::{EndpointId, Revision};
 use super::instant::{ClockReading, Instant};
 use super::notice::Notice;
 use super::outbox::Outbox;
@@ -53,23 +55,27 @@ use super::settings::{LockKind, Settings};
 use super::view::{CandidateView, EndpointView};
 use announcement::AnnouncementState;
 pub use calls::{
-    CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, EtcdEffect, Operation, Place, Request, WatchTarget,
+    CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, ClaimGuard, EtcdEffect, MovedKeys, Operation, Place, Request,
+    WatchTarget,
 };
 use campaign::Campaign;
 use contact::Contact;
+use deleted_lock::DeletedLock;
 use direct_requests::DirectRequests;
 use endpoints::EndpointPool;
 pub use errors::{CallError, CallErrorKind, Unsupported};
 use history::History;
 use invitation::Invitation;
-pub use keys::{CandidateKey, CandidateRecord, LockKey, Vetoes};
+pub use keys::{CandidateKey, CandidateRecord, HeldKey, LockKey, Vetoes};
 use leader_address::LeaderAddress;
 use lease::{Lease, LeaseState};
+use lease_move::KnownRaftTerm;
 pub use line::{Rank, order_of_claims};
 use line_check::LineCheck;
 use observed_state::{ObservedLine, ObservedLock};
 use own_key::OwnKey;
 use pending_requests::{PendingRequests, RequestSender};
+pub use queue::drop_second_keys;
 use read_schedule::ReadSchedule;
 use release::ReleaseState;
 pub use replies::{Alarms, Answer, Body, EtcdEvent, Header, WatchedChange};
@@ -102,13 +108,17 @@ pub(super) struct EtcdLock {
 
     // What it knows of the store.
     observed_lock: ObservedLock,
+    deleted: DeletedLock,
     line: ObservedLine,
     successor: KnownSuccessor,
+    /// The last version of a lock key after which the announcement was read.
+    rewritten_at: Option<Revision>,
     leader_address: Option<LeaderAddress>,
     veto: KnownVeto,
     line_check: LineCheck,
     alarms: Alarms,
     history: History,
+    raft_term: Option<KnownRaftTerm>,
 
     // How it asks the store.
     endpoints: EndpointPool,
@@ -139,13 +149,16 @@ impl EtcdLock {
             survey_at: now.boot,
             invitation: None,
             observed_lock: ObservedLock::unknown(),
+            deleted: DeletedLock::default(),
             line: ObservedLine::UNKNOWN,
             successor: KnownSuccessor::None,
+            rewritten_at: None,
             leader_address: None,
             veto: KnownVeto::default(),
             line_check: LineCheck::default(),
             alarms: Alarms::default(),
             history: History::EMPTY,
+            raft_term: None,
             endpoints,
             comparison: StoreComparison::new(now.boot),
             contact: Contact::default(),
@@ -212,6 +225,8 @@ impl EtcdLock {
         self.note_idle_lock(now);
         self.advance_lease(now);
         self.advance_registration(now);
+        self.advance_deleted_lock(now);
+        self.advance_move(now);
         self.advance_amendment(now);
         self.advance_announcement(now);
         self.advance_observation(now);
@@ -233,6 +248,7 @@ impl EtcdLock {
             self.comparison.absent_until(),
             self.observation_deadline(),
             self.campaign_deadline(),
+            self.deleted_lock_deadline(),
             self.announcement_deadline(),
             self.survey_deadline(),
             self.invitation_deadline(),

@@ -7,6 +7,7 @@ use super::keys::{CandidateKey, LockKey};
 use super::line::{self, Rank};
 use super::line_check::LineCheck;
 use super::observed_state::Ahead;
+use super::queue::drop_second_keys;
 use super::replies::{Header, WatchedChange};
 use super::watches::Watched;
 use super::{EtcdLock, failure, timeout_error};
@@ -58,10 +59,14 @@ impl EtcdLock {
     ) {
         self.plan_next_read(now, lock.as_ref());
         self.check_registration(header.revision, candidates, total);
+        let mut candidates = candidates.to_vec();
+        let total = total.saturating_sub(drop_second_keys(&mut candidates));
+        let candidates = &candidates[..];
         self.line_check = around.as_ref().zip(self.place()).map_or_else(LineCheck::default, |(around, place)| {
             LineCheck::after_read(around, place, self.keys.front, total)
         });
-        let known = around.map(|around| [candidates, &around].concat());
+        let mut known = around.map(|around| [candidates, &around].concat());
+        known.as_mut().map(drop_second_keys);
         self.line.on_read(candidates, total);
         self.on_candidates_counted();
         self.on_lock_read(now, header, lock);
@@ -109,9 +114,11 @@ impl EtcdLock {
 
     /// Stores the state of the lock key at a revision, and reacts to it if this candidate holds the lock.
     pub(super) fn on_lock_observed(&mut self, now: ClockReading, at: Revision, lock: Option<LockKey>) {
+        self.note_moved_lock(now, lock.as_ref());
         if !self.observed_lock.update(now.boot, at, lock) || self.detect_store_restore(now, at) {
             return;
         }
+        self.note_own_claim();
         if let Some(holder) =
             self.observed_lock.lock().filter(|lock| lock.lease.is_none()).map(|lock| lock.holder.clone())
         {
@@ -148,11 +155,10 @@ impl EtcdLock {
     /// A leader stops leading at once if its key was deleted or overwritten.
     fn react_as_holder(&mut self) {
         let Some(term) = self.link.term() else { return };
-        let lease = self.held_lease().map(|lease| lease.id);
         let reason = match self.observed_lock.lock() {
             None => Reason::LockDeleted,
             Some(lock) if lock.create_revision != term.token => Reason::LockDeleted,
-            Some(lock) if lock.lease == lease && lock.is_unmodified() => return,
+            Some(lock) if self.is_as_claimed(lock) => return,
             Some(_) => Reason::LockOverwritten,
         };
         // A user or program that removes a leader's key wants another leader. So this candidate leaves the line,
@@ -176,6 +182,7 @@ impl EtcdLock {
                 self.watches.open(Watched::OwnKey, endpoint, own, at, acknowledge_by, &mut self.out);
             }
         }
+        self.watch_held_key(endpoint, acknowledge_by);
         if !self.link.is_follower() {
             self.watches.close(Watched::Ahead, &mut self.out);
         } else if let Some(target) = self.ahead_watch_target() {
@@ -253,6 +260,10 @@ impl EtcdLock {
             self.on_ahead_changed(&change);
         } else if let WatchedChange::CandidatePut(key) = change {
             self.on_own_key_seen(&key);
+        } else if purpose == Watched::Held {
+            self.on_held_key_read(now, change.revision(), None);
+        } else {
+            self.on_own_key_gone(change.revision());
         }
     }
 

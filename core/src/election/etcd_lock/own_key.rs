@@ -29,6 +29,8 @@ pub(super) struct OwnKey {
     stored: Option<CandidateKey>,
     /// The lease of another process that has registered this identity, and when this candidate first noticed it.
     taken_by: Option<(Option<LeaseId>, Instant)>,
+    /// The place that the key has lost although this candidate did not leave, until it registers again.
+    lost_place: Option<Revision>,
 }
 
 impl OwnKey {
@@ -73,9 +75,13 @@ impl OwnKey {
         }
     }
 
-    pub(super) fn on_registered(&mut self, key: &CandidateKey) {
+    /// Returns whether somebody had deleted the key: its lease has lived on, but it has lost its place.
+    pub(super) fn on_registered(&mut self, key: &CandidateKey) -> bool {
+        let was_deleted = self.lost_place.is_some_and(|place| place != key.create_revision);
         let state = Registration::Registered { create_revision: key.create_revision };
-        *self = Self { state, was_in_line: true, priority: key.priority(), stored: Some(key.clone()), taken_by: None };
+        *self =
+            Self { state, was_in_line: true, priority: key.priority(), stored: Some(key.clone()), ..Self::default() };
+        was_deleted
     }
 
     /// This process has taken over the key of an earlier one.
@@ -98,8 +104,14 @@ impl OwnKey {
     }
 
     /// The candidate has no key any more.
-    pub(super) const fn forget(&mut self) {
+    pub(super) fn forget(&mut self) {
+        self.lost_place = self.lost_place.or(self.place());
         self.state = Registration::None;
+    }
+
+    /// The key has ended with its lease, or will.
+    pub(super) const fn forget_lease(&mut self) {
+        (self.state, self.lost_place) = (Registration::None, None);
     }
 
     pub(super) const fn forget_store(&mut self) {

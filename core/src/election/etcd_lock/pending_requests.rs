@@ -72,6 +72,7 @@ impl RequestSender<'_> {
             // A handover waits for these calls.
             Operation::Claim
             | Operation::DeleteLock
+            | Operation::DeleteHeld
             | Operation::Revoke
             | Operation::Resume
             | Operation::NameSuccessor
@@ -81,6 +82,7 @@ impl RequestSender<'_> {
             | Operation::Observe
             | Operation::Register
             | Operation::Amend
+            | Operation::Move
             | Operation::Invite
             | Operation::Unregister
             | Operation::Announce

@@ -5,13 +5,14 @@
 //! leads when a linearizable read shows its key in front, under a lease that was renewed just before. A candidate that
 //! may not lead must have no key, because no candidate behind that key could lead.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::EtcdLock;
 use super::calls::{Operation, WatchTarget};
 use super::campaign::UNCLAIMED_TIMEOUT;
 use super::endpoints::Agreement;
-use super::keys::LockKey;
+use super::keys::{CandidateKey, LockKey};
 use super::lease::Lease;
 use super::observed_state::Ahead;
 use super::pending_requests::SentRequest;
@@ -39,7 +40,14 @@ impl EtcdLock {
 
     /// In a queue: the lease after which this candidate's key is named.
     pub(super) fn queue_lease(&self) -> Option<LeaseId> {
-        self.held_lease().map(|lease| lease.id).filter(|_| self.is_queue())
+        self.held_lease().map(|lease| lease.first).filter(|_| self.is_queue())
+    }
+
+    /// Whether this candidate's key is gone after a move. Its lease must go too, with the second key if that is left:
+    /// a new key needs the name of its own lease.
+    pub(super) fn has_only_second_key(&self) -> bool {
+        let was_moved = self.is_queue() && self.held_lease().is_some_and(|lease| lease.first != lease.id);
+        was_moved && self.link.is_follower() && !self.must_keep_lock()
     }
 
     /// The last part of this candidate's key.
@@ -142,4 +150,17 @@ impl EtcdLock {
             self.win(now, Term { epoch: self.settings.epoch, token }, Reason::Claimed);
         }
     }
+}
+
+/// Removes the second key of each candidate in a queue that has moved to another lease. Returns how many there were.
+pub fn drop_second_keys(keys: &mut Vec<CandidateKey>) -> u64 {
+    let mut first_places = BTreeMap::new();
+    for (lease, key) in keys.iter().filter(|key| key.name.is_some()).filter_map(|key| key.lease.zip(Some(key))) {
+        let place = first_places.entry(lease).or_insert(key.create_revision);
+        *place = key.create_revision.min(*place);
+    }
+    let is_second = |key: &mut CandidateKey| {
+        key.lease.and_then(|lease| first_places.get(&lease)).is_some_and(|first| *first < key.create_revision)
+    };
+    keys.extract_if(.., is_second).count() as u64
 }

@@ -41,6 +41,8 @@ impl EtcdLock {
 
     fn update_registration(&mut self, now: ClockReading, lease: LeaseId) {
         match self.own_key.state() {
+            Registration::None if self.lease_in_doubt().is_some() => {}
+            Registration::None if self.has_only_second_key() => self.revoke_lease(now),
             Registration::None if self.is_resuming() => {
                 if let Some(call) = self.resume_call(now, lease).filter(|_| !self.pending.is_pending(Operation::Resume))
                 {
@@ -113,12 +115,32 @@ impl EtcdLock {
 
     /// Handles a version of the key with this candidate's name, whoever has written it.
     pub(super) fn on_own_key_seen(&mut self, key: &CandidateKey) {
-        let has_own_lease = self.held_lease().is_some_and(|lease| key.lease == Some(lease.id));
         // Up to this process's own first write, the key has the nonce of the process whose term it resumes.
-        if has_own_lease && self.own_key.is_current(key) && self.is_superseded(key.writer()) {
+        if self.has_own_lease(key) && self.own_key.is_current(key) && self.is_superseded(key.writer()) {
             self.on_superseded();
         } else if self.place() == Some(key.create_revision) {
             self.own_key.on_read(key);
+        }
+    }
+
+    pub(super) fn has_own_lease(&self, key: &CandidateKey) -> bool {
+        key.lease.is_some() && [self.held_lease().map(|lease| lease.id), self.lease_in_doubt()].contains(&key.lease)
+    }
+
+    /// A write has returned the key with this candidate's name, as it is now.
+    pub(super) fn on_own_key_returned(&mut self, key: Option<CandidateKey>) {
+        let Some(place) = self.place() else { return };
+        match key.filter(|key| key.create_revision == place && self.has_own_lease(key)) {
+            Some(key) => self.own_key.on_read(&key),
+            // Another writer has deleted or replaced the key.
+            None => self.own_key.forget(),
+        }
+    }
+
+    /// The watch has shown that the key with this candidate's name was deleted at this revision.
+    pub(super) fn on_own_key_gone(&mut self, at: Revision) {
+        if self.link.is_standing_by() && self.place().is_some_and(|place| place < at) {
+            self.own_key.forget();
         }
     }
 
@@ -208,7 +230,9 @@ impl EtcdLock {
                 self.pending.give_up(Operation::Observe);
                 self.history.note_revision(header.revision);
             }
-            self.own_key.on_registered(key);
+            if self.own_key.on_registered(key) {
+                self.on_own_key_deleted(now);
+            }
             self.on_new_place(sent.endpoint);
             self.check_refused_endpoints(now);
             self.forget_ahead();

@@ -23,6 +23,8 @@ const REVOKE_DELAY: Duration = Duration::from_millis(20);
 pub(super) enum ReleaseState {
     /// No release is in progress.
     None,
+    /// A move is not answered, so it is not known which lease has the lock. At the deadline both are released.
+    Moving { deadline: Instant },
     /// The successor is being written. At the deadline the lock is released without one.
     Naming { deadline: Instant },
     /// The lock is being released. At each deadline the next method follows: delete the key, revoke the lease, let it
@@ -37,7 +39,10 @@ impl ReleaseState {
     pub(super) const fn deadline(self) -> Option<Instant> {
         match self {
             Self::None => None,
-            Self::Naming { deadline: at } | Self::Lock { deadline: at } | Self::Lease { at } => Some(at),
+            Self::Moving { deadline: at }
+            | Self::Naming { deadline: at }
+            | Self::Lock { deadline: at }
+            | Self::Lease { at } => Some(at),
         }
     }
 }
@@ -45,13 +50,17 @@ impl ReleaseState {
 impl EtcdLock {
     pub(super) fn release(&mut self, now: ClockReading, leave: bool) {
         let successor = self.link.named_successor().filter(|_| !self.is_queue()).cloned();
-        match (self.release_state, self.link.status, self.held_lease().map(|lease| lease.id), successor) {
+        match (self.release_state, self.link.status, self.held_lease(), successor) {
             // The process was told to stop meanwhile. The next step takes that into account.
-            (ReleaseState::Naming { .. }, ..) => {}
-            (ReleaseState::None, LockStatus::Holding(Term { token, .. }), Some(id), Some(successor)) => {
+            (ReleaseState::Moving { .. } | ReleaseState::Naming { .. }, ..) => {}
+            (ReleaseState::None, ..) if self.lease_in_doubt().is_some() => {
+                self.release_state = ReleaseState::Moving { deadline: now.boot.after(self.attempt_timeout()) };
+            }
+            (ReleaseState::None, LockStatus::Holding(Term { token, .. }), Some(lease), Some(successor)) => {
+                let (lease, version) = (lease.id, lease.version_of(token));
                 self.release_state = ReleaseState::Naming { deadline: now.boot.after(self.attempt_timeout()) };
                 self.on_successor_read(token, Some(successor.clone()));
-                self.request(now, Call::NameSuccessor { lease: id, token, successor });
+                self.request(now, Call::NameSuccessor { lease, token, version, successor });
             }
             _ => self.free_lock(now, leave),
         }
@@ -85,7 +94,7 @@ impl EtcdLock {
     /// Revokes the lease, which releases everything attached to it.
     fn release_with_lease(&mut self, now: ClockReading) {
         self.release_state = ReleaseState::Lock { deadline: now.boot.after(self.attempt_timeout()) };
-        if let LeaseState::Granting(_) = self.lease {
+        if let LeaseState::Granting(..) = self.lease {
             // No key is attached to it yet. If etcd still grants the lease, it expires by itself.
             self.drop_lease();
         }
@@ -98,6 +107,11 @@ impl EtcdLock {
     /// Continues a release when its deadline has passed.
     pub(in crate::election) fn advance_release(&mut self, now: ClockReading) {
         match (self.release_state, &self.lease) {
+            (ReleaseState::Moving { deadline }, _) if now.boot >= deadline || self.lease_in_doubt().is_none() => {
+                self.revoke_lease_in_doubt(now);
+                self.release_state = ReleaseState::None;
+                self.release(now, self.link.is_leaving());
+            }
             (ReleaseState::Naming { deadline }, _) if now.boot >= deadline => self.on_successor_written(now),
             (ReleaseState::Lock { deadline }, lease) if now.boot >= deadline => match lease {
                 // The result of the delete is not known. Revoke the lease instead: that cannot be ambiguous.
@@ -107,7 +121,7 @@ impl EtcdLock {
                     self.revoke_lease(now);
                 }
                 // No keep-alive renews the lease any more: it does not exist, or it will expire soon.
-                LeaseState::None | LeaseState::Granting(_) | LeaseState::Revoking(_) => self.finish_release(false),
+                LeaseState::None | LeaseState::Granting(..) | LeaseState::Revoking(_) => self.finish_release(false),
             },
             (ReleaseState::Lease { at }, lease) if now.boot >= at => match lease {
                 LeaseState::Held(_) => {
@@ -115,10 +129,11 @@ impl EtcdLock {
                     self.revoke_lease(now);
                 }
                 // No candidate waits for anything that is attached to the lease: it expires by itself.
-                LeaseState::None | LeaseState::Granting(_) | LeaseState::Revoking(_) => self.leave(),
+                LeaseState::None | LeaseState::Granting(..) | LeaseState::Revoking(_) => self.leave(),
             },
             (
                 ReleaseState::None
+                | ReleaseState::Moving { .. }
                 | ReleaseState::Naming { .. }
                 | ReleaseState::Lock { .. }
                 | ReleaseState::Lease { .. },
@@ -129,6 +144,7 @@ impl EtcdLock {
 
     /// The conditional delete has a definite answer: the key of that claim does not exist any more.
     pub(super) fn on_lock_deleted_by_me(&mut self, now: ClockReading, deleted: Revision) {
+        self.on_own_held_key_deleted(now, deleted);
         if self.link.is_leaving() && matches!(self.release_state, ReleaseState::Lock { .. }) {
             self.report(Notice::Released { confirmed: true });
             self.release_state = ReleaseState::Lease { at: now.boot.after(REVOKE_DELAY) };
@@ -159,7 +175,9 @@ impl EtcdLock {
     pub(super) fn on_nothing_held(&mut self) {
         match self.release_state {
             ReleaseState::None => {}
-            ReleaseState::Naming { .. } | ReleaseState::Lock { .. } => self.finish_release(true),
+            ReleaseState::Moving { .. } | ReleaseState::Naming { .. } | ReleaseState::Lock { .. } => {
+                self.finish_release(true)
+            }
             ReleaseState::Lease { .. } => self.leave(),
         }
     }

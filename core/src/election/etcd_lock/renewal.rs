@@ -3,7 +3,7 @@
 //! A renewal is a keep-alive that etcd answers with TTL > 0. For a leader, it must also be *confirmed*: after the
 //! answer has arrived, a linearizable read of the lock key must show this lease and this term, under the raft term of
 //! the keep-alive. Without the confirm, an etcd leader with a stalled disk that has already been replaced could extend
-//! `until` alone.
+//! `until` alone. That raft term must also be the one in which the lease was granted (`lease_move.rs`).
 
 use std::time::Duration;
 
@@ -26,14 +26,14 @@ impl EtcdLock {
     pub(super) const fn held_lease(&self) -> Option<&Lease> {
         match &self.lease {
             LeaseState::Held(lease) => Some(lease),
-            LeaseState::None | LeaseState::Granting(_) | LeaseState::Revoking(_) => None,
+            LeaseState::None | LeaseState::Granting(..) | LeaseState::Revoking(_) => None,
         }
     }
 
     pub(super) const fn held_lease_mut(&mut self) -> Option<&mut Lease> {
         match &mut self.lease {
             LeaseState::Held(lease) => Some(lease),
-            LeaseState::None | LeaseState::Granting(_) | LeaseState::Revoking(_) => None,
+            LeaseState::None | LeaseState::Granting(..) | LeaseState::Revoking(_) => None,
         }
     }
 
@@ -48,13 +48,13 @@ impl EtcdLock {
     pub(super) fn advance_lease(&mut self, now: ClockReading) {
         match &self.lease {
             LeaseState::None => {
-                if self.wants_lease() {
+                if let Some(raft_term) = self.raft_term().filter(|_| self.wants_lease()) {
                     let lease = self.out.random.lease_id();
-                    self.lease = LeaseState::Granting(lease);
+                    self.lease = LeaseState::Granting(lease, raft_term);
                     self.request(now, Call::Grant { lease, ttl: self.lease_ttl() });
                 }
             }
-            LeaseState::Granting(_) | LeaseState::Revoking(_) => {}
+            LeaseState::Granting(..) | LeaseState::Revoking(_) => {}
             LeaseState::Held(lease) => match lease.attempts.as_slice() {
                 [] if now.boot >= lease.renew_at => self.renew(now),
                 [first] if lease.hedge_at.is_some_and(|at| now.boot >= at) => {
@@ -100,9 +100,11 @@ impl EtcdLock {
         candidate && !self.link.directive.task.is_standing_down() && !self.is_barred() && !self.is_recovering()
     }
 
-    pub(super) fn on_granted(&mut self, now: ClockReading, granted: LeaseId) {
-        if matches!(self.lease, LeaseState::Granting(_)) {
-            self.lease = LeaseState::Held(Lease::granted(granted, now.boot));
+    pub(super) fn on_granted(&mut self, now: ClockReading, granted: LeaseId, ttl: Duration) {
+        if let LeaseState::Granting(_, raft_term) = self.lease {
+            self.lease = LeaseState::Held(Lease::granted(granted, Some(raft_term), now.boot));
+        } else {
+            self.on_next_lease_granted(granted, ttl);
         }
     }
 
@@ -134,8 +136,7 @@ impl EtcdLock {
             return;
         }
         let Some(ttl) = u64::try_from(ttl_seconds).ok().filter(|seconds| *seconds > 0).map(Duration::from_secs) else {
-            self.report(Notice::RenewalFailed(RenewalFailure::LeaseGone));
-            self.on_lease_gone(&attempt);
+            self.on_lease_gone(now, &attempt, header);
             return;
         };
         let sent = if Protection::LatestSend.is_off() { now } else { attempt.sent };
@@ -144,6 +145,7 @@ impl EtcdLock {
             lease.record_keep_alive(keep_alive);
         }
         if !self.must_confirm() {
+            self.read_raft_term_if_next(now, header.raft_term);
             self.finish_attempt(now, &attempt);
         } else if Protection::NoConfirm.is_off() {
             self.on_renewal_confirmed(now, &attempt, keep_alive);
@@ -153,7 +155,17 @@ impl EtcdLock {
     }
 
     /// Handles a keep-alive's answer that the lease does not exist.
-    fn on_lease_gone(&mut self, attempt: &RenewalAttempt) {
+    fn on_lease_gone(&mut self, now: ClockReading, attempt: &RenewalAttempt, header: Header) {
+        // A former etcd leader does not know a lease of a later raft term. And an unanswered move may have saved the keys.
+        let is_behind = Some(header.raft_term) < self.raft_term();
+        if is_behind || self.lease_in_doubt().is_some() {
+            if is_behind {
+                self.endpoints.avoid(attempt.stream.endpoint);
+                self.observe_soon(now);
+            }
+            return self.fail_attempt(now, attempt, RenewalFailure::LeaseGone);
+        }
+        self.report(Notice::RenewalFailed(RenewalFailure::LeaseGone));
         let Some((keep_alive, in_use)) = self.held_lease().map(|lease| (lease.last_keep_alive, lease.stream)) else {
             return;
         };
@@ -169,7 +181,7 @@ impl EtcdLock {
     }
 
     /// Whether a renewal must be confirmed, by a read that shows that the lock key still belongs to this candidate.
-    fn must_confirm(&self) -> bool {
+    pub(super) fn must_confirm(&self) -> bool {
         // When resuming, not before this process has written its nonce. Only then do the earlier process's confirms
         // show that it was replaced.
         let resumes = || self.link.is_starting() && self.is_resuming() && self.place().is_some();
@@ -226,7 +238,8 @@ impl EtcdLock {
                 let Body::Confirmed { lock, candidate, vetoes } = answer.body else {
                     unreachable!("a confirm answered with {:?}", answer.body)
                 };
-                self.on_vetoes_read(answer.header.revision, vetoes);
+                self.note_raft_term(now, keep_alive.arrived, answer.header.raft_term);
+                self.on_vetoes_read(now, answer.header.revision, vetoes);
                 if self.is_superseded(candidate.as_ref().and_then(CandidateKey::writer)) {
                     self.on_superseded();
                 } else {
@@ -245,8 +258,12 @@ impl EtcdLock {
         lock: Option<LockKey>,
     ) {
         let mine = self.is_own_unmodified_lock(lock.as_ref());
+        let renewed = self.held_lease().map(|lease| lease.id);
         self.on_lock_observed(now, header.revision, lock);
-        if !mine {
+        if self.held_lease().is_some_and(|lease| Some(lease.id) != renewed) {
+            // The read has shown that the keys were moved, so the stream serves the wrong lease.
+            self.close_streams(vec![attempt.stream]);
+        } else if !mine {
             self.finish_attempt(now, attempt);
         } else if keep_alive.has_raft_term(header.raft_term) {
             self.on_renewal_confirmed(now, attempt, keep_alive);
@@ -255,18 +272,22 @@ impl EtcdLock {
         }
     }
 
-    /// Whether this is the lock key as this candidate's own claim created it.
+    /// Whether this is the lock key as this process has last written it.
     fn is_own_unmodified_lock(&self, lock: Option<&LockKey>) -> bool {
-        let (Some(lease), Some(lock)) = (self.held_lease(), lock) else { return false };
+        let Some(lock) = lock else { return false };
         let same_term = match self.link.status {
             LockStatus::Holding(term) => term.token == lock.create_revision,
             LockStatus::Unknown | LockStatus::NoTerm => true,
         };
-        lock.lease == Some(lease.id) && self.is_as_claimed(lock) && same_term
+        self.is_as_claimed(lock) && same_term
     }
 
     /// Handles a confirmed renewal: extends `until`, and makes this candidate the leader if it holds the lock.
     fn on_renewal_confirmed(&mut self, now: ClockReading, attempt: &RenewalAttempt, keep_alive: AnsweredKeepAlive) {
+        if !self.counts(keep_alive) {
+            self.keep_stream(now, attempt);
+            return self.report(Notice::RenewalFailed(RenewalFailure::RaftTermChanged));
+        }
         self.extend_until(keep_alive);
         self.finish_attempt(now, attempt);
         let usable = self.held_lease().and_then(Lease::right).is_some_and(|right| !right.end().passed(now));
@@ -298,8 +319,15 @@ impl EtcdLock {
         }
     }
 
-    /// Handles a successful attempt. From now on, renewals use its stream.
+    /// Handles a successful attempt.
     fn finish_attempt(&mut self, now: ClockReading, attempt: &RenewalAttempt) {
+        self.keep_stream(now, attempt);
+        self.report(Notice::Renewed(now.boot.since(attempt.sent.boot)));
+        self.revoke_replaced_lease(now, attempt.stream.endpoint);
+    }
+
+    /// The stream of this attempt works. The next renewal uses it, after the usual interval.
+    fn keep_stream(&mut self, now: ClockReading, attempt: &RenewalAttempt) {
         let next = attempt.sent.boot.after(self.settings.timings.keepalive_interval());
         let Some(lease) = self.held_lease_mut() else { return };
         let superfluous: Vec<KeepAliveStream> =
@@ -312,7 +340,6 @@ impl EtcdLock {
         lease.backoff.reset();
         self.close_streams(superfluous);
         self.endpoints.prefer(attempt.stream.endpoint);
-        self.report(Notice::Renewed(now.boot.since(attempt.sent.boot)));
     }
 
     /// Handles a failed attempt that was already removed from `attempts`. The next one starts after a short backoff, on
@@ -387,6 +414,7 @@ impl EtcdLock {
 
     /// A request has failed because this lease does not exist.
     pub(super) fn on_lease_missing(&mut self, missing: LeaseId) {
+        self.on_next_lease_missing(missing);
         if self.held_lease().is_some_and(|lease| lease.id == missing) {
             self.lose_lease();
         }
@@ -412,7 +440,7 @@ impl EtcdLock {
     fn forget_lease(&mut self) -> Vec<KeepAliveStream> {
         let streams = self.held_lease().map(Lease::streams).unwrap_or_default();
         self.lease = LeaseState::None;
-        self.own_key.forget();
+        self.own_key.forget_lease();
         self.campaign.end_idle_time();
         if self.is_resuming() {
             self.recovering = Recovering::Nothing;
@@ -423,6 +451,7 @@ impl EtcdLock {
             Operation::Amend,
             Operation::Unregister,
             Operation::Claim,
+            Operation::Move,
             Operation::Resume,
         ];
         for operation in attaching {
@@ -435,9 +464,10 @@ impl EtcdLock {
     pub(super) fn revoke_lease(&mut self, now: ClockReading) {
         let id = match &self.lease {
             LeaseState::None => return,
-            LeaseState::Granting(id) | LeaseState::Revoking(id) => *id,
+            LeaseState::Granting(id, _) | LeaseState::Revoking(id) => *id,
             LeaseState::Held(lease) => lease.id,
         };
+        self.revoke_lease_in_doubt(now);
         let streams = self.forget_lease();
         self.pending.give_up(Operation::DeleteLock);
         self.lease = LeaseState::Revoking(id);
@@ -465,7 +495,7 @@ impl EtcdLock {
         self.watches.close_all(&mut self.out);
     }
 
-    fn close_streams(&mut self, streams: Vec<KeepAliveStream>) {
+    pub(super) fn close_streams(&mut self, streams: Vec<KeepAliveStream>) {
         for stream in streams {
             self.out.push(Effect::Etcd(EtcdEffect::CloseStream(stream.id)));
         }

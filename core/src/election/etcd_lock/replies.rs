@@ -152,14 +152,21 @@ pub enum Body {
     /// To `Amend` and `Invite`: the candidate key as it is now, if it exists.
     Amended(Option<CandidateKey>),
     /// To `Claim`: the lock key as it is now, of any holder. `won` is false if the transaction took its ELSE branch,
-    /// also if the key has my own lease.
+    /// also if the key has my own lease. Without the lock key and `held`, the reason is my candidate key.
     Claimed {
         /// Whether this transaction created the key.
         won: bool,
         /// The lock key after the transaction.
-        lock: LockKey,
+        lock: Option<LockKey>,
         /// What forbids leading.
         vetoes: Vetoes,
+    },
+    /// To `Move`: the keys as they are now. Their leases show whether they were moved.
+    Moved {
+        /// The lock key, if it exists.
+        lock: Option<LockKey>,
+        /// My candidate key, if it exists.
+        candidate: Option<CandidateKey>,
     },
     /// To `Resume`.
     Resumed {
@@ -185,7 +192,7 @@ pub enum Body {
         /// What forbids leading.
         vetoes: Vetoes,
     },
-    /// To `DeleteLock`, `Unregister` and `Revoke`: the key or the lease does not exist any more.
+    /// To `DeleteLock`, `DeleteHeld`, `Unregister` and `Revoke`: the key or the lease does not exist any more.
     Gone,
 }
 

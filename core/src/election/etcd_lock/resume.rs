@@ -39,6 +39,13 @@ impl Recovering {
         }
     }
 
+    /// The keys of the inherited term have moved to this lease.
+    pub(super) const fn on_moved(&mut self, to: LeaseId) {
+        if let Self::Resuming { memory: Memory { held: Held::EtcdLease { lease, .. }, .. }, .. } = self {
+            *lease = to;
+        }
+    }
+
     /// The saved state of the earlier process, while it is still of use.
     pub(super) const fn memory(&self) -> Option<&Memory> {
         match self {
@@ -82,7 +89,7 @@ impl EtcdLock {
         } else {
             let term = memory.term;
             self.link.notify(LockUpdate::Resuming { validity: memory.validity });
-            self.lease = LeaseState::Held(Lease::granted(lease, now.boot));
+            self.lease = LeaseState::Held(Lease::granted(lease, None, now.boot));
             self.recovering = Recovering::Resuming { memory, lead_by: None };
             self.report(Notice::Resuming { term });
         }
@@ -140,23 +147,30 @@ impl EtcdLock {
         candidate: Option<CandidateKey>,
         lock: Option<LockKey>,
     ) {
-        let Recovering::Resuming { memory: Memory { term, .. }, .. } = self.recovering else { return };
+        let Recovering::Resuming { memory, .. } = self.recovering.clone() else { return };
         if self.held_lease().is_none_or(|held| held.id != lease) {
             return;
         }
         if let Some(key) = candidate {
             self.own_key.on_resumed(key);
             self.on_new_place(sent.endpoint);
-            self.on_lock_observed(now, header.revision, lock);
             if let Some(lease) = self.held_lease_mut() {
+                // The earlier process may have moved the key. If another writer has put it, the name shows that.
+                lease.moved_at = lock.as_ref().map(|lock| lock.mod_revision);
                 lease.renew_by(now.boot);
             }
+            self.on_lock_observed(now, header.revision, lock);
             return;
         }
-        self.report(Notice::NotResumed { term });
+        self.report(Notice::NotResumed { term: memory.term });
         if lock.as_ref().is_some_and(|lock| lock.lease == Some(lease)) {
             // Clients may still rely on the earlier process's answers, so the lease is left to expire.
             self.drop_lease();
+        } else if self.link.directive.answers_are_valid && !Protection::HeldDeletedAtOnce.is_off() {
+            // Somebody may have deleted the lock key. Then the key `held` protects these answers.
+            self.drop_lease();
+            self.recovering =
+                Recovering::Waiting(Recovery::Release { not_before: now.boot.after(memory.validity), memory });
         } else {
             self.revoke_lease(now);
         }

@@ -71,7 +71,7 @@ impl EtcdLock {
             }
             Some(lock) => NotLeading::LockHeld(lock.holder.clone()),
             None if self.alarms.no_space => NotLeading::EtcdNoSpace,
-            None => NotLeading::LockFree,
+            None => self.wait_after_deletion().unwrap_or(NotLeading::LockFree),
         }
     }
 }

@@ -155,7 +155,7 @@ impl EtcdLock {
     /// Whether this is the key that this candidate has registered. If the key was deleted and created again, it does
     /// not prove to which store the endpoint belonged before. No other store has a key with this lease.
     fn is_own_key(&self, key: &CandidateKey) -> bool {
-        Some(key.create_revision) == self.place() && key.lease == self.held_lease().map(|lease| lease.id)
+        Some(key.create_revision) == self.place() && self.has_own_lease(key)
     }
 
     /// Handles an endpoint that belongs to another store and that `EndpointPool` has already refused.
@@ -229,6 +229,7 @@ impl EtcdLock {
         self.observed_lock.forget(Revision(0));
         self.history.forget_store();
         self.veto = KnownVeto::default();
+        self.deleted.forget_store();
     }
 
     /// Whether data from this endpoint belongs to the store in which this candidate is registered. With several

@@ -12,6 +12,7 @@ use super::EtcdLock;
 use super::calls::{Call, Operation};
 use super::invitation::Invitation;
 use super::keys::CandidateKey;
+use super::queue::drop_second_keys;
 use crate::election::contract::LockUpdate;
 use crate::election::ids::{Identity, Revision};
 use crate::election::instant::{ClockReading, Instant};
@@ -47,6 +48,10 @@ impl KnownSuccessor {
         matches!(self, Self::Read { successor: Some(successor), .. } if successor == me)
     }
 
+    const fn is_named(&self) -> bool {
+        matches!(self, Self::Read { successor: Some(_), .. })
+    }
+
     const fn token(&self) -> Option<Revision> {
         match self {
             Self::None => None,
@@ -61,9 +66,14 @@ impl EtcdLock {
         let Some(lock) = self.observed_lock.lock() else { return };
         let token = lock.create_revision;
         if self.successor.token() != Some(token) {
-            // A leader that names a successor keeps the key attached to its lease.
-            let is_signal = !lock.is_unmodified() && lock.lease.is_some() && !self.is_held() && !self.is_queue();
-            self.successor = if is_signal { KnownSuccessor::Unread { token } } else { KnownSuccessor::None };
+            self.successor = KnownSuccessor::None;
+        }
+        // A leader that names a successor keeps the key attached to its lease. A move looks the same.
+        let is_signal = !lock.is_unmodified() && lock.lease.is_some() && !self.is_held() && !self.is_queue();
+        let version = Some(lock.mod_revision);
+        if is_signal && std::mem::replace(&mut self.rewritten_at, version) != version && !self.successor.is_named() {
+            self.pending.give_up(Operation::ReadSuccessor);
+            self.successor = KnownSuccessor::Unread { token };
         }
     }
 
@@ -72,7 +82,8 @@ impl EtcdLock {
     pub(super) fn note_free_lock_for_successor(&mut self, at: Revision) {
         let is_new = self.observed_lock.at() < Some(at) && !self.is_held() && !self.is_queue();
         let Some(lock) = self.observed_lock.lock().filter(|lock| is_new && lock.lease.is_some()) else { return };
-        if self.successor == KnownSuccessor::None {
+        if !self.successor.is_named() {
+            self.pending.give_up(Operation::ReadSuccessor);
             self.successor = KnownSuccessor::Unread { token: lock.create_revision };
         }
     }
@@ -116,6 +127,8 @@ impl EtcdLock {
             readiness: key.readiness(),
             registration: key.create_revision.0.cast_unsigned(),
         };
+        let mut keys = keys.to_vec();
+        drop_second_keys(&mut keys);
         let others: Vec<&CandidateKey> = keys.iter().filter(|key| key.identity != own).collect();
         self.link.notify(LockUpdate::Standbys(others.iter().copied().map(standby).collect()));
         let Some(to) = self.link.proposed_successor().filter(|_| self.invitation.is_none()) else { return };

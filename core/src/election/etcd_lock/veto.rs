@@ -56,10 +56,11 @@ impl KnownVeto {
 }
 
 impl EtcdLock {
-    pub(super) fn on_vetoes_read(&mut self, at: Revision, vetoes: Vetoes) {
+    pub(super) fn on_vetoes_read(&mut self, now: ClockReading, at: Revision, vetoes: Vetoes) {
         if self.is_barred() || !self.veto.update(at, vetoes, self.settings.epoch) {
             return;
         }
+        self.on_held_key_read(now, at, vetoes.held);
         match self.veto.get() {
             Some(Veto::OtherLayout) => self.report(Notice::OtherLayout),
             Some(Veto::Reset(epoch)) => self.report(Notice::ResetMarkFound { epoch }),

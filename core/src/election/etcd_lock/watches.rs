@@ -1,4 +1,4 @@
-//! The open watches: at most one for the lock, one for the candidate ahead, and one for the own key.
+//! The open watches: at most one for each purpose.
 
 use super::calls::{EtcdEffect, WatchTarget};
 use crate::election::effect::Effect;
@@ -15,6 +15,8 @@ pub(super) enum Watched {
     Ahead,
     /// What others write into this candidate's key: a leader that invites it, or a process that replaces this one.
     OwnKey,
+    /// The end of a term whose lock key was deleted.
+    Held,
 }
 
 #[derive(Clone, Debug)]

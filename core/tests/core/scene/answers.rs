@@ -115,6 +115,16 @@ impl CandidateTest {
         self.deliver(&pending);
     }
 
+    /// etcd answers the steps of a move, and the keep-alive of the new lease. The confirm is left to the test.
+    pub fn answer_move(&mut self) {
+        self.catch_up();
+        self.answer(Operation::Grant);
+        self.answer(Operation::Move);
+        let last = self.pending.iter().rposition(|pending| pending.operation() == Operation::KeepAlive);
+        let keep_alive = self.pending.remove(last.expect("the new lease is renewed at once"));
+        self.deliver(&keep_alive);
+    }
+
     /// The oldest request of this operation fails, and etcd never received it.
     pub fn fail(&mut self, operation: Operation, kind: CallErrorKind) {
         let event = failed(&self.take(operation), kind);

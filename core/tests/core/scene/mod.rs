@@ -163,6 +163,13 @@ impl CandidateTest {
         self
     }
 
+    /// The first read is answered too. It shows the raft term, so a lease is requested.
+    pub fn after_first_read(self) -> Self {
+        let mut scene = self.after_probes();
+        scene.answer(Operation::Observe);
+        scene
+    }
+
     /// A leader that is the only candidate.
     pub fn leader(mut self) -> Self {
         self.answer_all();
@@ -307,9 +314,9 @@ impl CandidateTest {
             turn.push(effect.clone());
             match effect {
                 Effect::Etcd(EtcdEffect::Request(request)) => {
-                    let is_releasing = matches!(request.call, Call::DeleteLock { .. } | Call::Revoke { .. });
+                    let remembered = self.memory.as_ref().map(lease_of);
                     assert!(
-                        !is_releasing || self.memory.is_none(),
+                        !matches!(request.call, Call::DeleteLock { lease, .. } | Call::Revoke { lease } if Some(lease) == remembered),
                         "{:?} although the term is still remembered",
                         request.call
                     );

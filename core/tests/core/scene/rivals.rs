@@ -26,13 +26,13 @@ impl CandidateTest {
 
     pub fn rival_announces(&mut self, name: &str, lease: LeaseId) {
         let token = self.etcd.lock().expect("the rival leads").create_revision;
-        self.rival_calls(name, &Call::Announce { lease, token });
+        self.rival_calls(name, &Call::Announce { lease, token, version: token });
     }
 
     pub fn rival_claims(&mut self, name: &str, lease: LeaseId) {
         self.etcd.grant(self.boot, lease, Duration::from_hours(10_000));
         let record = CandidateRecord::new(Epoch(0), self.now().wall);
-        self.rival_calls(name, &Call::Claim { lease, record });
+        self.rival_calls(name, &Call::Claim { lease, record, guard: None });
     }
 
     pub fn rival_calls(&mut self, name: &str, call: &Call) {

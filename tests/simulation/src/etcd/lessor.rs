@@ -141,7 +141,7 @@ impl ModelledCluster {
         self.propose(member, Proposal { command, origin: None, over_quota: false });
     }
 
-    /// Sends the revokes that an old server has queued to the current leader.
+    /// Sends the revokes that a server has queued to the current leader.
     pub(super) fn send_queued_revokes(&mut self, member: usize) {
         let stale = self.members[member].role == RaftRole::Follower;
         for lease in std::mem::take(&mut self.members[member].queued_revokes) {
@@ -149,11 +149,11 @@ impl ModelledCluster {
         }
     }
 
-    /// An old server that led is no longer stopped. It may send revokes for leases that have expired by its clock
-    /// before it learns that another member leads.
+    /// A server that led is no longer stopped. It may send revokes for leases that have expired by its clock before it
+    /// learns that another member leads. A current server does so too: it skips its check after a recent tick.
     pub(super) fn queue_stale_revokes(&mut self, member: usize) {
         let replaced = self.members[member].term < self.term;
-        if replaced && self.options.behaviour == Behaviour::WithStaleLeases && self.random.once_in(2) {
+        if replaced && self.random.once_in(2) {
             let expired = self.members[member].lessor.expired(self.now);
             self.members[member].queued_revokes.extend(expired);
         }

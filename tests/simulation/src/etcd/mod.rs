@@ -62,6 +62,10 @@ pub struct LockChange {
     pub lock: Option<LockKey>,
     /// The entry was an operator's command.
     pub is_by_operator: bool,
+    /// The terms that it has left without the key `held`, because it was a revoke or deleted the prefix.
+    pub exposed: Vec<Revision>,
+    /// It deleted the prefix.
+    pub is_of_prefix: bool,
 }
 
 /// The content of a backup.

@@ -84,7 +84,7 @@ impl TestCluster {
 
     fn claim_lock(&mut self) {
         self.call(0, Call::Grant { lease: LEASE, ttl: TTL }).expect("the grant succeeds");
-        let claim = Call::Claim { lease: LEASE, record: record() };
+        let claim = Call::Claim { lease: LEASE, record: record(), guard: None };
         let answer = self.call(1, claim).expect("the claim succeeds");
         assert!(matches!(answer.body, Body::Claimed { won: true, .. }));
     }

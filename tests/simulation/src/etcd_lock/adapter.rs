@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use bellwether_core::election::{EtcdEffect, EtcdEvent, Event, OpId, PublicState, Revision, StreamId, WatchId};
+use bellwether_core::election::{
+    Answer, Body, EtcdEffect, EtcdEvent, Event, OpId, PublicState, Revision, StreamId, WatchId,
+};
 
 use super::EtcdWorld;
 use super::invariants::{queues_are_bounded, the_report_stops_the_work};
@@ -79,6 +81,9 @@ impl EtcdWorld {
             && !it.is_due(self.now)
         {
             self.store.judge.record_lock_report(node, it.running().published.lead.map(|lead| lead.term), change);
+        }
+        if let Some(EtcdEvent::Answered { result: Ok(Answer { body: Body::Registered(key), .. }), .. }) = event {
+            self.store.judge.record_registration(node, key.lease);
         }
         let process = it.running_mut();
         // Before a candidate with several endpoints has registered, it does not know from which store an answer comes.

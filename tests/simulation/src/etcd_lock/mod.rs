@@ -128,7 +128,7 @@ impl Store for Etcd {
             adapters: vec![EtcdAdapter::default(); setup.candidates],
             requests: vec![0; setup.candidates],
             labels: LabellerModel::new(scenario.seed, setup.candidates),
-            judge: EtcdJudge::new(setup.candidates, scenario.profile, setup.twin),
+            judge: EtcdJudge::new(setup.candidates, setup.cluster.layout, setup.twin),
             store_is_away: false,
             members_struck_until: 0,
             last_renewal: None,

@@ -254,10 +254,15 @@ impl EtcdWorld {
             }
         }
         while let Some(change) = self.store.cluster.poll_lock_change() {
-            if change.is_by_operator {
-                self.store.judge.record_operator_action();
+            for token in change.exposed {
+                self.store.judge.record_exposure(token, change.is_of_prefix);
             }
-            self.note_lock(change.lock);
+            if change.lock != self.store.known_lock {
+                if change.is_by_operator {
+                    self.store.judge.record_operator_action();
+                }
+                self.note_lock(change.lock);
+            }
         }
         // A restore changes the key without an entry in the log.
         if self.store.cluster.lock() != self.store.known_lock.as_ref() {
@@ -266,7 +271,7 @@ impl EtcdWorld {
     }
 
     fn note_lock(&mut self, lock: Option<LockKey>) {
-        let verdict = self.store.judge.check_lock_change(self.now, lock.as_ref(), self.store.cluster.stale_revokes());
+        let verdict = self.store.judge.check_lock_change(self.now, lock.as_ref());
         let told = match &lock {
             Some(lock) => {
                 let lease = lock.lease.map_or("no lease".to_owned(), |lease| format!("lease {:x}", lease.0));

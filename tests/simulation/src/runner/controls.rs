@@ -28,12 +28,18 @@ pub struct ControlTrial {
 }
 
 /// Every protection that an election depends on.
-pub const TRIALS: [ControlTrial; 87] = [
+pub const TRIALS: [ControlTrial; 93] = [
     trial(Etcd, Candidate(Protection::NoRequestCheck), Storm, 0..200),
     trial(Etcd, Candidate(Protection::NoMargin), Fading, 0..200),
     trial(Etcd, Candidate(Protection::NoConfirm), Storm, 0..200),
     trial(Etcd, Candidate(Protection::LatestSend), Fading, 0..200),
     trial(Etcd, Candidate(Protection::NoRaftTermCheck), OldRevokes, 0..200),
+    trial(Etcd, Candidate(Protection::NoLeaseMove), OldRevokes, 0..200),
+    trial(Queue, Candidate(Protection::NoLeaseMove), OldRevokes, 0..200),
+    trial(Etcd, Candidate(Protection::NoHeldKey), Operators, 0..200),
+    trial(Etcd, Candidate(Protection::HeldDeletedAtOnce), Operators, 0..200),
+    trial(Etcd, Candidate(Protection::NoHeldWait), Operators, 0..200),
+    trial(Etcd, Candidate(Protection::NoOwnKeyWait), Operators, 0..200),
     trial(Etcd, Candidate(Protection::NoReleaseFloor), Handovers, 0..200),
     trial(Etcd, Control::ViewAfterEffects, Storm, 0..200),
     trial(Etcd, Control::ConfirmBeside, Fading, 0..200),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{MemberFault, MemberTarget, RestoreSource};
 use crate::clock::nanos;
-use crate::etcd::{Behaviour, OperatorAction};
+use crate::etcd::OperatorAction;
 use crate::etcd_lock::{EtcdWorld, EtcdWorldEvent};
 use crate::scenario::FaultProfile;
 
@@ -13,8 +13,6 @@ use crate::scenario::FaultProfile;
 const ELECTED_WITHIN: Duration = Duration::from_millis(2300);
 /// How long after the end of a fault all members have caught up.
 const WELL_WITHIN: Duration = Duration::from_secs(3);
-/// How long a process takes to start.
-const STARTS_WITHIN: Duration = Duration::from_millis(300);
 
 /// How a fault of etcd ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +39,7 @@ pub(crate) enum MemberTurn {
     },
     LockIsCleared,
     OtherLayoutGoes,
+    OperatorCleansUp,
 }
 
 impl EtcdWorld {
@@ -152,6 +151,7 @@ impl EtcdWorld {
         match turn {
             MemberTurn::LockIsCleared => self.clears_lock_without_lease(),
             MemberTurn::OtherLayoutGoes => self.stops_other_layout(),
+            MemberTurn::OperatorCleansUp => self.cleans_up_for_ever(),
             MemberTurn::SpaceIsBack => {
                 if !self.store.cluster.make_room(self.now) {
                     self.turns_later(Duration::from_millis(100), turn);
@@ -185,18 +185,10 @@ impl EtcdWorld {
         }
     }
 
-    /// A stalled or stopped server continues. An old one then revokes leases that have expired by its clock. If the run
-    /// is not about this, the server is killed and started again instead.
+    /// A stalled or stopped server continues. It may then revoke leases that have expired by its clock.
     fn ends_standstill(&mut self, member: usize) {
-        let old = self.store.setup.cluster.behaviour == Behaviour::WithStaleLeases;
-        if old && self.store.profile != FaultProfile::OldRevokes {
-            self.kills_member(member);
-            self.store.cluster.end_stall(self.now, member);
-            self.turns_later(STARTS_WITHIN, MemberTurn::Starts(member));
-        } else {
-            self.store.cluster.end_stall(self.now, member);
-            self.store.cluster.continue_process(self.now, member);
-        }
+        self.store.cluster.end_stall(self.now, member);
+        self.store.cluster.continue_process(self.now, member);
     }
 
     /// Repairs everything in etcd.
@@ -205,19 +197,15 @@ impl EtcdWorld {
             self.store.cluster.add(self.now, member);
             self.isolates(member, false);
             self.store.cluster.lag(self.now, member, 0);
-            let old = self.store.setup.cluster.behaviour == Behaviour::WithStaleLeases;
-            if old && self.store.profile != FaultProfile::OldRevokes {
-                self.kills_member(member);
-            }
-            self.store.cluster.end_stall(self.now, member);
-            self.store.cluster.continue_process(self.now, member);
+            self.ends_standstill(member);
             self.store.cluster.restart(self.now, member);
         }
         self.store.last_renewal = None;
         self.store.resign_at_confirm = None;
         self.member_turns(MemberTurn::SpaceIsBack);
-        self.member_turns(MemberTurn::LockIsCleared);
-        self.member_turns(MemberTurn::OtherLayoutGoes);
+        if self.store.profile == FaultProfile::Operators {
+            self.member_turns(MemberTurn::OperatorCleansUp);
+        }
         for node in 0..self.nodes.len() {
             let epoch = self.store.epoch;
             self.after(0, EtcdWorldEvent::RestartsWithEpoch { node, epoch });

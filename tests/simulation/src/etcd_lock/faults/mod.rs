@@ -202,6 +202,7 @@ pub(crate) enum RestoreSource {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OperatorFault {
     DeleteLock,
+    DeletePrefix,
     /// Overwrites the lock key, with the same lease or with another one that expires soon.
     PutOverLock {
         keep_lease: bool,
@@ -286,6 +287,7 @@ impl OperatorFault {
     const fn kind(self) -> &'static str {
         match self {
             Self::DeleteLock => "operator deletes the lock",
+            Self::DeletePrefix => "operator deletes the prefix",
             Self::PutOverLock { .. } => "operator puts over the lock",
             Self::PutWithoutLease { .. } => "operator puts a lock without a lease",
             Self::OtherLayout { .. } => "operator starts the other layout",

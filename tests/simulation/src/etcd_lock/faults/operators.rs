@@ -24,6 +24,7 @@ impl EtcdWorld {
         let holder = Identity::new("operator");
         match (fault, lock) {
             (OperatorFault::DeleteLock, Some(_)) => self.operates(OperatorAction::DeleteLock),
+            (OperatorFault::DeletePrefix, _) => self.operates(OperatorAction::DeletePrefix),
             (OperatorFault::RevokeLease, Some(lock)) => {
                 lock.lease.is_some_and(|lease| self.operates(OperatorAction::Revoke(lease)))
             }
@@ -59,6 +60,13 @@ impl EtcdWorld {
 
     fn operates(&mut self, operation: OperatorAction) -> bool {
         self.store.cluster.operate(self.now, operation)
+    }
+
+    /// etcd can apply an operator's put seconds after the repair, so one look for such keys is not enough.
+    pub(super) fn cleans_up_for_ever(&mut self) {
+        self.clears_lock_without_lease();
+        self.stops_other_layout();
+        self.after(nanos(Duration::from_secs(1)), EtcdWorldEvent::MemberTurns(MemberTurn::OperatorCleansUp));
     }
 
     /// The operator repeats this until the key is gone.

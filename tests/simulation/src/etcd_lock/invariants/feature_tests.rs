@@ -24,7 +24,7 @@ fn running(term: Term) -> Guardian {
 
 /// The first sidecar leads term 10, and its command runs.
 fn working() -> JudgeFixture {
-    let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Operators);
+    let mut fixture = JudgeFixture::with_a_leader();
     fixture.nodes[0].guardians.push(running(term(0, 10)));
     fixture.nodes[0].features.works = true;
     look(&fixture, NOW).expect("the command runs within its term");
@@ -78,7 +78,7 @@ fn a_command_in_a_stopped_guest_is_excused_until_shortly_after_the_stop() {
 #[test]
 fn after_the_loss_of_the_lock_a_command_runs_no_longer_than_the_confirmed_lease() {
     let taken = NOW + 1;
-    let mut fixture = JudgeFixture::with_lock_taken_away(FaultProfile::Operators, taken);
+    let mut fixture = JudgeFixture::with_lock_taken_away(taken);
     fixture.nodes[0].guardians.push(running(term(0, 10)));
     // The TTL, less three quarters of the margin.
     let most = nanos_of(12_750);
@@ -126,7 +126,7 @@ fn only_a_healthy_or_resuming_candidate_may_answer_200() {
         (None, true, true),
         (None, false, false),
     ] {
-        let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+        let mut fixture = JudgeFixture::with_a_leader();
         fixture.nodes[0].features.application = AppHealthCheck::Checked;
         let process = fixture.process(0);
         (process.shown, process.resumes) = (shown, resumes);
@@ -141,7 +141,7 @@ fn the_lock_is_released_after_the_application_ends_or_the_drain_timeout() {
     let release = Call::Revoke { lease: lease(0) };
     // The default drain is 10 s.
     for (gone, after, holds) in [(false, 10 * SECOND, true), (false, 10 * SECOND - 1, false), (true, 0, true)] {
-        let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+        let mut fixture = JudgeFixture::with_a_leader();
         fixture.nodes[0].features.application = AppHealthCheck::Checked;
         let told = fixture.nodes[0].clock.reading(NOW).boot;
         let process = fixture.process(0);
@@ -154,7 +154,7 @@ fn the_lock_is_released_after_the_application_ends_or_the_drain_timeout() {
 
 #[test]
 fn an_observer_reads_and_does_nothing_else() {
-    let mut fixture = JudgeFixture::without_leader(FaultProfile::Storm);
+    let mut fixture = JudgeFixture::without_leader();
     fixture.nodes[2].features.observes = true;
     let judge = |call: &Call| fixture.judge.check_call(&fixture.nodes, 2, call, NOW);
     judge(&Call::Observe { place: None }).unwrap();
@@ -192,7 +192,7 @@ fn at_rest_a_leader_works_and_observers_name_it() {
 
 /// The second process of the first candidate is node 2. Both lead term 10 with the same lease.
 fn superseded(at: u64) -> JudgeFixture {
-    let mut fixture = JudgeFixture::without_leader(FaultProfile::Copies);
+    let mut fixture = JudgeFixture::without_leader();
     fixture.judge.facts.twin = Some(2);
     fixture.nodes[2].identity = fixture.nodes[0].identity.clone();
     fixture.lock_becomes(0, Some(key(0, 10))).expect("the lock was free");
@@ -220,7 +220,7 @@ fn only_one_leader_may_answer_besides_a_superseded_process() {
 
 #[test]
 fn the_time_of_a_stop_is_recorded_only_for_a_leader() {
-    let mut fixture = JudgeFixture::without_leader(FaultProfile::Storm);
+    let mut fixture = JudgeFixture::without_leader();
     assert_ne!(fixture.process(0).candidate.view().state, PublicState::Leading);
     fixture.nodes[0].handle(NOW, Some(Event::Stop));
     assert_eq!(fixture.process(0).stop_told, None);

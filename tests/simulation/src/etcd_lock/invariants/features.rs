@@ -36,6 +36,9 @@ impl EtcdJudge {
             let until = self.facts.superseded[one.node].or_else(|| self.facts.taken_away.get(&one.term.token).copied());
             if let Some(taken) = until {
                 work_ends_with_the_report_and_the_stop_time(now, one, taken, &nodes[one.node])?;
+                if now > nodes[one.node].guest_excused_until {
+                    self.nobody_leads_beside_a_protected_command(one)?;
+                }
             } else if now > nodes[one.node].guest_excused_until {
                 rightful.push(one);
             }
@@ -64,6 +67,15 @@ impl EtcdJudge {
         Ok(())
     }
 
+    /// The same for a command whose lock key somebody has removed, as far as the other candidates can know that.
+    fn nobody_leads_beside_a_protected_command(&self, one: Alive) -> InvariantResult {
+        let of = Answering { node: one.node, life: one.life, term: one.term };
+        match self.answering().iter().find(|other| other.term != one.term && self.facts.must_wait(**other, of)) {
+            Some(later) => broken(CHILD_INVARIANT, format!("{one:?} beside {later:?}")),
+            None => Ok(()),
+        }
+    }
+
     /// A candidate's call leaves.
     pub(crate) fn check_call(&self, nodes: &[Node], node: usize, call: &Call, now: u64) -> InvariantResult {
         let it = &nodes[node];
@@ -88,6 +100,8 @@ impl EtcdJudge {
             | Call::ReadSuccessor { .. }
             | Call::Find { .. }
             | Call::MarkReset { .. }
+            | Call::Move { .. }
+            | Call::DeleteHeld(_)
             | Call::Confirm => None,
         };
         let Some(token) = token.filter(|token| lock.is_some_and(|lock| lock.create_revision == *token)) else {
@@ -180,6 +194,8 @@ fn observers_only_read(node: usize, call: &Call) -> InvariantResult {
         | Call::NameSuccessor { .. }
         | Call::MarkReset { .. }
         | Call::Confirm
+        | Call::Move { .. }
+        | Call::DeleteHeld(_)
         | Call::DeleteLock { .. }
         | Call::Revoke { .. } => broken("observers_only_read", format!("{node} sends {call:?}")),
     }

@@ -5,12 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bellwether_core::election::{Call, LeaseId, LockKey, Revision, Term, WatchedChange};
+use bellwether_core::election::{Call, Layout, LeaseId, LockKey, Revision, Term, WatchedChange};
 
-use crate::FaultProfile;
-use crate::etcd::StaleRevoke;
 use crate::world::{Answering, InvariantResult, Judge, LockFacts, Node, Standing, broken};
 
+mod deletions;
 #[cfg(test)]
 mod feature_tests;
 mod features;
@@ -31,7 +30,7 @@ pub(crate) type EtcdJudge = Judge<EtcdFacts>;
 /// What the judge records about a run with etcd.
 #[derive(Debug)]
 pub(crate) struct EtcdFacts {
-    profile: FaultProfile,
+    layout: Layout,
     /// The place of the second process of the first candidate, if there is one.
     twin: Option<usize>,
     /// Since when another process of the same candidate has used this one's lease.
@@ -41,14 +40,14 @@ pub(crate) struct EtcdFacts {
     revision: Revision,
     /// Which candidate chose which lease id.
     leases: BTreeMap<LeaseId, usize>,
-    /// Lock keys whose own leader has requested their removal.
-    released: BTreeSet<Revision>,
     /// Lock keys that an operator has removed or overwritten, or that one of two processes with one lease deletes.
     excused_tokens: BTreeSet<Revision>,
     /// Leases that one of two such processes revokes.
     excused_leases: BTreeSet<LeaseId>,
     /// When each lock key was removed that neither its leader nor the end of its lease has removed.
     taken_away: BTreeMap<Revision, u64>,
+    /// The terms among these beside which another candidate may lead.
+    exposed: deletions::ExposedTerms,
     /// For each candidate, the token whose end its watch has reported.
     reported_end: Vec<Option<Revision>>,
     /// When the store was wiped last.
@@ -69,6 +68,10 @@ impl LockFacts for EtcdFacts {
         }
     }
 
+    fn must_wait(&self, other: Answering, excused: Answering) -> bool {
+        self.superseded[excused.node].is_none() && self.exposed.must_wait(other.node, excused.term.token)
+    }
+
     /// After a wipe, only a candidate that knows a later revision than the store has can know about it.
     fn may_repeat_terms(&self, node: &Node) -> bool {
         self.wiped_at.is_some() && node.running().heard <= self.revision
@@ -76,18 +79,18 @@ impl LockFacts for EtcdFacts {
 }
 
 impl EtcdJudge {
-    pub(crate) fn new(candidates: usize, profile: FaultProfile, twin: Option<usize>) -> Self {
+    pub(crate) fn new(candidates: usize, layout: Layout, twin: Option<usize>) -> Self {
         Self::with(EtcdFacts {
-            profile,
+            layout,
             twin,
             superseded: vec![None; candidates],
             lock: None,
             revision: Revision(0),
             leases: BTreeMap::new(),
-            released: BTreeSet::new(),
             excused_tokens: BTreeSet::new(),
             excused_leases: BTreeSet::new(),
             taken_away: BTreeMap::new(),
+            exposed: deletions::ExposedTerms::new(candidates),
             reported_end: vec![None; candidates],
             wiped_at: None,
             vetoes: None,
@@ -133,9 +136,8 @@ impl EtcdJudge {
         }
     }
 
-    /// If another writer has removed the lock, the leader does not know it before its watch reports it. For that time
-    /// two candidates may answer 200. If the report never comes, the old leader answers no longer than the lease that
-    /// it had confirmed before, less the margin.
+    /// If another writer has removed the lock, the leader does not know it before its watch reports it. If the report
+    /// never comes, it answers no longer than the lease that it had confirmed before, less the margin.
     fn overlap_ends_with_the_report_and_by_until(
         &self,
         now: u64,
@@ -167,7 +169,7 @@ impl EtcdJudge {
         let Some(token) = leads.map(|term| term.token) else { return };
         let gone = match change {
             WatchedChange::Deleted(revision) => *revision > token,
-            WatchedChange::LockPut(lock) => lock.mod_revision > token,
+            WatchedChange::LockPut(lock) => lock.mod_revision > token && !self.is_moved_by(node, token, lock),
             WatchedChange::CandidatePut(_) | WatchedChange::Announced(..) => false,
         };
         if gone {
@@ -175,14 +177,27 @@ impl EtcdJudge {
         }
     }
 
+    /// Whether this version of the lock key can be the result of this candidate's move.
+    fn is_moved_by(&self, node: usize, token: Revision, lock: &LockKey) -> bool {
+        let is_own = lock.lease.and_then(|lease| self.facts.leases.get(&lease)) == Some(&self.sidecar(node));
+        is_own && lock.create_revision == token && lock.holder.as_str().starts_with("web-")
+    }
+
+    /// A registration is answered with a key that has this lease.
+    pub(crate) fn record_registration(&mut self, node: usize, lease: Option<LeaseId>) {
+        self.facts.exposed.record_registration(node, lease);
+    }
+
     /// A new process of a candidate starts. Nothing has been reported to it yet.
     pub(crate) fn record_process_start(&mut self, node: usize) {
         self.facts.reported_end[node] = None;
         self.facts.superseded[node] = None;
+        self.facts.exposed.end_stay(node);
     }
 
     /// A candidate's call leaves.
     pub(crate) fn record_call(&mut self, node: usize, call: &Call) -> InvariantResult {
+        self.facts.exposed.record_call(node, call);
         let node = self.sidecar(node);
         match call {
             Call::Grant { lease, .. } => {
@@ -190,13 +205,18 @@ impl EtcdJudge {
             }
             Call::DeleteLock { create_revision, lease } => {
                 resign_deletes_only_own_key(node, self.facts.leases.get(lease).copied(), call)?;
-                self.facts.released.insert(*create_revision);
-                self.facts.excused_tokens.extend(self.has_twin(node).then_some(*create_revision));
+                if self.has_twin(node) {
+                    self.facts.excused_tokens.insert(*create_revision);
+                    self.facts.exposed.expose(*create_revision);
+                }
+            }
+            Call::Move { from, to, .. } => {
+                for lease in [from, to] {
+                    resign_deletes_only_own_key(node, self.facts.leases.get(lease).copied(), call)?;
+                }
             }
             Call::Revoke { lease } => {
                 resign_deletes_only_own_key(node, self.facts.leases.get(lease).copied(), call)?;
-                let lock = self.facts.lock.as_ref().filter(|lock| lock.lease == Some(*lease));
-                self.facts.released.extend(lock.map(|lock| lock.create_revision));
                 self.facts.excused_leases.extend(self.has_twin(node).then_some(*lease));
             }
             Call::Probe
@@ -212,6 +232,7 @@ impl EtcdJudge {
             | Call::ReadSuccessor { .. }
             | Call::Find { .. }
             | Call::MarkReset { .. }
+            | Call::DeleteHeld(_)
             | Call::Confirm => {}
         }
         Ok(())
@@ -222,33 +243,36 @@ impl EtcdJudge {
         self.facts.excused_tokens.extend(self.facts.lock.as_ref().map(|lock| lock.create_revision));
     }
 
+    /// An operator has revoked the lease of this term, or has deleted the prefix.
+    pub(crate) fn record_exposure(&mut self, token: Revision, is_of_prefix: bool) {
+        if is_of_prefix {
+            self.facts.exposed.expose_to_newcomers(token);
+        } else {
+            self.facts.exposed.expose(token);
+        }
+    }
+
     /// The store begins a new history, without the keys of the old one.
     pub(crate) fn record_store_wipe(&mut self, now: u64) {
         self.facts.wiped_at = Some(now);
         self.facts.vetoes = None;
         self.history_begins();
-        self.facts.released.clear();
+        self.facts.exposed.forget_terms();
         self.facts.excused_tokens.clear();
         self.facts.taken_away.clear();
         self.facts.reported_end.fill(None);
     }
 
     /// The lock key was replaced, deleted, or put again.
-    pub(crate) fn check_lock_change(
-        &mut self,
-        now: u64,
-        lock: Option<&LockKey>,
-        old_revokes: &[StaleRevoke],
-    ) -> InvariantResult {
+    pub(crate) fn check_lock_change(&mut self, now: u64, lock: Option<&LockKey>) -> InvariantResult {
         let old = std::mem::replace(&mut self.facts.lock, lock.cloned());
         let Some(old) = old.filter(|_| self.facts.wiped_at != Some(now)) else { return Ok(()) };
         let token = old.create_revision;
-        // An old server is an excuse only for a lease that it has revoked, not for one that has expired.
-        let revoked = || old_revokes.iter().any(|revoke| old.lease == Some(revoke.lease));
-        let by_old_server =
-            self.facts.profile == FaultProfile::OldRevokes && !self.facts.released.contains(&token) && revoked();
         let by_twin = old.lease.is_some_and(|lease| self.facts.excused_leases.contains(&lease));
-        if self.facts.excused_tokens.contains(&token) || by_twin || by_old_server {
+        if self.facts.excused_tokens.contains(&token) || by_twin {
+            if by_twin || self.facts.layout == Layout::Queue {
+                self.facts.exposed.expose(token);
+            }
             self.facts.taken_away.entry(token).or_insert(now);
             return Ok(());
         }

@@ -1,6 +1,8 @@
 //! Tests of the judge: for each invariant a history that must pass, and the nearest one that must not.
 
-use bellwether_core::election::{Epoch, Identity, Lead, LockKind, Settings, Timings, TimingsRequest, Until};
+use bellwether_core::election::{
+    CandidateRecord, Epoch, Identity, Lead, LockKind, Settings, Timings, TimingsRequest, Until, WallTime,
+};
 
 use super::*;
 use crate::clock::{MachineClock, nanos};
@@ -18,8 +20,6 @@ pub(super) struct JudgeFixture {
     pub(super) nodes: Vec<Node>,
     pub(super) lock: Option<LockKey>,
     leases: BTreeSet<LeaseId>,
-    /// The leases that old servers revoke on their own, sooner or later.
-    old_revokes: Vec<StaleRevoke>,
     revision: Revision,
 }
 
@@ -43,7 +43,7 @@ pub(super) fn violated_invariant(verdict: &InvariantResult) -> &'static str {
 
 impl JudgeFixture {
     /// Three sidecars with existing leases.
-    pub(super) fn without_leader(profile: FaultProfile) -> Self {
+    pub(super) fn without_leader() -> Self {
         let timings = Timings::new(TimingsRequest::default()).expect("the default timings are valid");
         let start = |place| {
             let mut node = Node::new(&format!("web-{place}"), timings, CandidateFeatures::NONE, MachineClock::new(0));
@@ -51,24 +51,20 @@ impl JudgeFixture {
             node
         };
         let nodes: Vec<Node> = (0..3).map(start).collect();
-        let mut judge = EtcdJudge::new(nodes.len(), profile, None);
+        let mut judge = EtcdJudge::new(nodes.len(), Layout::Key, None);
         for node in 0..nodes.len() {
             judge
                 .record_call(node, &Call::Grant { lease: lease(node), ttl: timings.lease_ttl() })
                 .expect("each node grants its own lease");
         }
         let leases = (0..nodes.len()).map(lease).collect();
-        let old_revokes = match profile {
-            FaultProfile::OldRevokes => vec![StaleRevoke { at: 0, lease: lease(0) }],
-            _ => Vec::new(),
-        };
-        Self { judge, nodes, lock: None, leases, old_revokes, revision: Revision(1000) }
+        Self { judge, nodes, lock: None, leases, revision: Revision(1000) }
     }
 
     /// The first sidecar leads term 10 with the lock and its lease. The judge sees it at 5 s, so its answer is valid
     /// until 6 s.
-    pub(super) fn with_a_leader(profile: FaultProfile) -> Self {
-        let mut fixture = Self::without_leader(profile);
+    pub(super) fn with_a_leader() -> Self {
+        let mut fixture = Self::without_leader();
         fixture.lock_becomes(0, Some(key(0, 10))).expect("the lock was free");
         fixture.leads(0, term(0, 10), LEAD_TIME);
         fixture.look(5 * SECOND).expect("there is one leader, with the lock and its lease");
@@ -100,7 +96,7 @@ impl JudgeFixture {
 
     pub(super) fn lock_becomes(&mut self, now: u64, lock: Option<LockKey>) -> InvariantResult {
         self.lock = lock;
-        self.judge.check_lock_change(now, self.lock.as_ref(), &self.old_revokes)
+        self.judge.check_lock_change(now, self.lock.as_ref())
     }
 
     pub(super) fn look(&mut self, now: u64) -> InvariantResult {
@@ -109,13 +105,18 @@ impl JudgeFixture {
         self.judge.look(now, &mut self.nodes, self.lock.as_ref(), has_lease, self.revision)
     }
 
-    /// An operator, or an old server, removes the lock of the leader of term 10, and another sidecar claims it. The
+    /// An operator revokes the lease of the leader of term 10, and another sidecar claims it. The
     /// first one has not been notified.
-    pub(super) fn with_lock_taken_away(profile: FaultProfile, now: u64) -> Self {
-        let mut fixture = Self::with_a_leader(profile);
-        if profile == FaultProfile::Operators {
-            fixture.judge.record_operator_action();
-        }
+    pub(super) fn with_lock_taken_away(now: u64) -> Self {
+        let mut fixture = Self::with_lock_deleted(now);
+        fixture.judge.record_exposure(Revision(10), false);
+        fixture
+    }
+
+    /// The same, but the operator deletes only the lock key.
+    fn with_lock_deleted(now: u64) -> Self {
+        let mut fixture = Self::with_a_leader();
+        fixture.judge.record_operator_action();
         fixture.lock_becomes(now, None).expect("the lock may be lost here");
         fixture.lock_becomes(now, Some(key(1, 20))).expect("the lock was free");
         // Only the limit of the invariant ends these two terms.
@@ -129,7 +130,7 @@ impl JudgeFixture {
 
 #[test]
 fn one_leader_after_the_other_may_answer() {
-    let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+    let mut fixture = JudgeFixture::with_a_leader();
     fixture.change_leader(6 * SECOND, 1, term(0, 20)).unwrap();
     fixture.change_leader(8 * SECOND, 0, term(0, 30)).unwrap();
     assert_eq!(fixture.judge.terms(), 3);
@@ -139,7 +140,7 @@ fn one_leader_after_the_other_may_answer() {
 #[test]
 fn two_leaders_that_answer_at_once_are_a_violation() {
     for other in [term(0, 10), term(0, 20), term(1, 20)] {
-        let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+        let mut fixture = JudgeFixture::with_a_leader();
         fixture.leads(1, other, LEAD_TIME);
         assert_eq!(violated_invariant(&fixture.look(5 * SECOND)), "at_most_one_leader_answers", "{other}");
     }
@@ -147,7 +148,7 @@ fn two_leaders_that_answer_at_once_are_a_violation() {
 
 #[test]
 fn a_leader_answers_only_before_until_and_while_it_runs() {
-    let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+    let mut fixture = JudgeFixture::with_a_leader();
     fixture.leads(1, term(0, 20), 5 * SECOND);
     fixture.look(5 * SECOND).unwrap();
     fixture.leads(1, term(0, 20), 5 * SECOND + 1);
@@ -163,7 +164,7 @@ fn a_leader_answers_only_before_until_and_while_it_runs() {
 fn the_lock_may_be_removed_only_after_the_last_answer_expires() {
     for (at, holds) in [(5 * SECOND + VALIDITY, true), (5 * SECOND + VALIDITY - 1, false), (5 * SECOND, false)] {
         for next in [None, Some(key(1, 20))] {
-            let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+            let mut fixture = JudgeFixture::with_a_leader();
             fixture.stop_leading(0);
             let verdict = fixture.lock_becomes(at, next);
             assert_eq!(verdict.is_ok(), holds, "{at}");
@@ -175,7 +176,7 @@ fn the_lock_may_be_removed_only_after_the_last_answer_expires() {
 #[test]
 fn another_leader_may_answer_only_after_the_last_answer_expires() {
     for (at, holds) in [(5 * SECOND + VALIDITY, true), (5 * SECOND + VALIDITY - 1, false)] {
-        let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+        let mut fixture = JudgeFixture::with_a_leader();
         fixture.stop_leading(0);
         // The judge is not notified of the change, so it has to find it by itself.
         fixture.lock = Some(key(1, 20));
@@ -188,7 +189,7 @@ fn another_leader_may_answer_only_after_the_last_answer_expires() {
 
 #[test]
 fn a_later_answer_does_not_shorten_an_earlier_one() {
-    let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+    let mut fixture = JudgeFixture::with_a_leader();
     fixture.leads(0, term(0, 10), 5 * SECOND + 300 * MILLISECOND);
     fixture.look(5 * SECOND + 100 * MILLISECOND).unwrap();
     fixture.stop_leading(0);
@@ -198,7 +199,7 @@ fn a_later_answer_does_not_shorten_an_earlier_one() {
 
 #[test]
 fn an_answer_in_a_later_term_does_not_shorten_one_of_an_earlier_term() {
-    let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+    let mut fixture = JudgeFixture::with_a_leader();
     for (node, token, at, holds) in [(0, 20, 100 * MILLISECOND, true), (1, 30, 500 * MILLISECOND, false)] {
         fixture.lock = Some(key(node, token));
         fixture.leads(node, term(0, token), 5 * SECOND + at + MILLISECOND);
@@ -210,7 +211,7 @@ fn an_answer_in_a_later_term_does_not_shorten_one_of_an_earlier_term() {
 
 #[test]
 fn an_answer_right_before_until_expires_at_until() {
-    let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+    let mut fixture = JudgeFixture::with_a_leader();
     fixture.look(LEAD_TIME - 100 * MILLISECOND).unwrap();
     fixture.stop_leading(0);
     fixture.lock_becomes(LEAD_TIME, None).unwrap();
@@ -219,7 +220,7 @@ fn an_answer_right_before_until_expires_at_until() {
 #[test]
 fn a_wipe_excuses_only_a_lock_that_is_removed_with_it() {
     for (at, holds) in [(5 * SECOND + 1, true), (5 * SECOND + 2, false)] {
-        let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+        let mut fixture = JudgeFixture::with_a_leader();
         fixture.judge.record_store_wipe(5 * SECOND + 1);
         let verdict = fixture.lock_becomes(at, None);
         assert_eq!(verdict.is_ok(), holds, "{at}");
@@ -229,7 +230,7 @@ fn a_wipe_excuses_only_a_lock_that_is_removed_with_it() {
 
 #[test]
 fn a_lock_that_is_put_again_is_not_gone() {
-    let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+    let mut fixture = JudgeFixture::with_a_leader();
     fixture.lock_becomes(5 * SECOND + 1, Some(LockKey { mod_revision: Revision(11), ..key(0, 10) })).unwrap();
 }
 
@@ -238,18 +239,18 @@ fn a_lock_that_is_put_again_is_not_gone() {
 #[test]
 fn a_higher_term_or_the_same_term_of_the_same_leader_is_allowed() {
     for next in [term(0, 11), term(1, 11)] {
-        JudgeFixture::with_a_leader(FaultProfile::Storm).change_leader(7 * SECOND, 1, next).unwrap();
+        JudgeFixture::with_a_leader().change_leader(7 * SECOND, 1, next).unwrap();
     }
-    JudgeFixture::with_a_leader(FaultProfile::Storm).change_leader(7 * SECOND, 0, term(0, 10)).unwrap();
+    JudgeFixture::with_a_leader().change_leader(7 * SECOND, 0, term(0, 10)).unwrap();
 }
 
 #[test]
 fn a_lower_term_or_one_term_of_two_sidecars_is_a_violation() {
     for next in [term(0, 9), term(0, 10)] {
-        let verdict = JudgeFixture::with_a_leader(FaultProfile::Storm).change_leader(7 * SECOND, 1, next);
+        let verdict = JudgeFixture::with_a_leader().change_leader(7 * SECOND, 1, next);
         assert_eq!(violated_invariant(&verdict), "terms_only_grow", "{next}");
     }
-    let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+    let mut fixture = JudgeFixture::with_a_leader();
     fixture.change_leader(7 * SECOND, 1, term(1, 20)).unwrap();
     assert_eq!(violated_invariant(&fixture.change_leader(9 * SECOND, 0, term(0, 99))), "terms_only_grow");
 }
@@ -257,7 +258,7 @@ fn a_lower_term_or_one_term_of_two_sidecars_is_a_violation() {
 #[test]
 fn after_a_wipe_only_a_candidate_that_knows_no_later_revision_may_lead_a_lower_term() {
     for (heard, epoch, holds) in [(1000, 0, true), (1001, 0, false), (1001, 1, true)] {
-        let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+        let mut fixture = JudgeFixture::with_a_leader();
         fixture.judge.record_store_wipe(6 * SECOND);
         fixture.process(1).heard = Revision(heard);
         let verdict = fixture.change_leader(7 * SECOND, 1, term(epoch, 3));
@@ -269,7 +270,7 @@ fn after_a_wipe_only_a_candidate_that_knows_no_later_revision_may_lead_a_lower_t
 #[test]
 fn after_a_wipe_tokens_only_grow() {
     for (next, holds) in [(term(0, 4), true), (term(0, 3), false), (term(0, 2), false), (term(1, 2), false)] {
-        let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+        let mut fixture = JudgeFixture::with_a_leader();
         fixture.judge.record_store_wipe(6 * SECOND);
         fixture.change_leader(7 * SECOND, 1, term(0, 3)).unwrap();
         let verdict = fixture.change_leader(9 * SECOND, 2, next);
@@ -290,12 +291,12 @@ fn a_leader_without_its_key_or_lease_is_a_violation() {
         Some(LockKey { lease: Some(LeaseId(7)), ..key(0, 10) }),
     ];
     for lock in keys {
-        let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+        let mut fixture = JudgeFixture::with_a_leader();
         fixture.lock = lock;
         let verdict = fixture.look(5 * SECOND + 1);
         assert_eq!(violated_invariant(&verdict), "no_leader_without_lease_and_key", "{:?}", fixture.lock);
     }
-    let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+    let mut fixture = JudgeFixture::with_a_leader();
     fixture.leases.remove(&lease(0));
     assert_eq!(violated_invariant(&fixture.look(5 * SECOND + 1)), "no_leader_without_lease_and_key");
 }
@@ -309,7 +310,7 @@ fn both_ways(lease: LeaseId) -> [Call; 2] {
 
 #[test]
 fn a_candidate_may_release_only_its_own_key_and_lease() {
-    let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+    let mut fixture = JudgeFixture::with_a_leader();
     fixture.judge.record_store_wipe(6 * SECOND);
     for call in both_ways(lease(0)) {
         fixture.judge.record_call(0, &call).unwrap();
@@ -331,24 +332,22 @@ const OVERLAP_INVARIANT: &str = "overlap_ends_with_the_report_and_by_until";
 #[test]
 fn a_leader_that_lost_the_lock_answers_only_until_its_watch_reports_it() {
     let put = |mod_revision| WatchedChange::LockPut(LockKey { mod_revision: Revision(mod_revision), ..key(1, 20) });
-    for profile in [FaultProfile::Operators, FaultProfile::OldRevokes] {
-        for (report, old_report) in
-            [(WatchedChange::Deleted(Revision(11)), WatchedChange::Deleted(Revision(9))), (put(20), put(10))]
-        {
-            let mut fixture = JudgeFixture::with_lock_taken_away(profile, 5 * SECOND + 1);
-            fixture.look(5 * SECOND + 2).unwrap();
-            fixture.judge.record_lock_report(0, Some(term(0, 10)), &old_report);
-            fixture.judge.record_lock_report(0, None, &report);
-            fixture.judge.record_lock_report(1, Some(term(0, 10)), &report);
-            fixture.look(5 * SECOND + 3).unwrap();
-            fixture.judge.record_lock_report(0, Some(term(0, 10)), &report);
-            assert_eq!(violated_invariant(&fixture.look(5 * SECOND + 4)), OVERLAP_INVARIANT, "{profile:?}, {report:?}");
-            fixture.judge.record_process_start(0);
-            fixture.look(5 * SECOND + 5).unwrap();
-            fixture.stop_leading(0);
-            fixture.look(6 * SECOND).unwrap();
-            assert_eq!(fixture.judge.facts.longest_overlap, Duration::from_nanos(SECOND - 2));
-        }
+    for (report, old_report) in
+        [(WatchedChange::Deleted(Revision(11)), WatchedChange::Deleted(Revision(9))), (put(20), put(10))]
+    {
+        let mut fixture = JudgeFixture::with_lock_taken_away(5 * SECOND + 1);
+        fixture.look(5 * SECOND + 2).unwrap();
+        fixture.judge.record_lock_report(0, Some(term(0, 10)), &old_report);
+        fixture.judge.record_lock_report(0, None, &report);
+        fixture.judge.record_lock_report(1, Some(term(0, 10)), &report);
+        fixture.look(5 * SECOND + 3).unwrap();
+        fixture.judge.record_lock_report(0, Some(term(0, 10)), &report);
+        assert_eq!(violated_invariant(&fixture.look(5 * SECOND + 4)), OVERLAP_INVARIANT, "{report:?}");
+        fixture.judge.record_process_start(0);
+        fixture.look(5 * SECOND + 5).unwrap();
+        fixture.stop_leading(0);
+        fixture.look(6 * SECOND).unwrap();
+        assert_eq!(fixture.judge.facts.longest_overlap, Duration::from_nanos(SECOND - 2));
     }
 }
 
@@ -358,7 +357,7 @@ fn without_a_report_a_leader_that_lost_the_lock_answers_only_for_its_confirmed_l
     // The TTL, less three quarters of the margin.
     let most = nanos(Duration::from_millis(12_750));
     for (at, holds) in [(taken + most, true), (taken + most + 1, false)] {
-        let verdict = JudgeFixture::with_lock_taken_away(FaultProfile::Operators, taken).look(at);
+        let verdict = JudgeFixture::with_lock_taken_away(taken).look(at);
         assert_eq!(verdict.is_ok(), holds, "{at}");
         assert!(holds || violated_invariant(&verdict) == OVERLAP_INVARIANT);
     }
@@ -366,7 +365,7 @@ fn without_a_report_a_leader_that_lost_the_lock_answers_only_for_its_confirmed_l
 
 #[test]
 fn only_one_leader_with_lease_and_key_may_answer_besides_one_that_lost_the_lock() {
-    let mut fixture = JudgeFixture::with_lock_taken_away(FaultProfile::Operators, 5 * SECOND + 1);
+    let mut fixture = JudgeFixture::with_lock_taken_away(5 * SECOND + 1);
     fixture.leads(2, term(0, 30), LEAD_TIME);
     assert_eq!(violated_invariant(&fixture.look(5 * SECOND + 2)), "at_most_one_leader_answers");
     fixture.stop_leading(2);
@@ -381,36 +380,33 @@ fn remove_lock(fixture: &mut JudgeFixture, at: u64) -> InvariantResult {
 }
 
 #[test]
-fn an_old_server_excuses_only_the_loss_of_a_lease_that_it_revoked() {
-    for revoked in [lease(0), lease(1)] {
-        let mut fixture = JudgeFixture::with_a_leader(FaultProfile::OldRevokes);
-        fixture.old_revokes = vec![StaleRevoke { at: 5 * SECOND, lease: revoked }];
-        let verdict = remove_lock(&mut fixture, 5 * SECOND + 1);
-        assert_eq!(verdict.is_ok(), revoked == lease(0));
-        assert!(verdict.is_ok() || violated_invariant(&verdict) == "answers_hold_for_their_validity");
-    }
+fn a_deleted_lock_key_excuses_no_second_leader() {
+    let mut fixture = JudgeFixture::with_lock_deleted(5 * SECOND + 1);
+    assert_eq!(violated_invariant(&fixture.look(5 * SECOND + 2)), "at_most_one_leader_answers");
+    fixture.stop_leading(0);
+    assert_eq!(violated_invariant(&fixture.look(5 * SECOND + 2)), "answers_hold_for_their_validity");
+    fixture.look(6 * SECOND).unwrap();
 }
 
 #[test]
-fn an_old_server_does_not_excuse_a_release_by_the_leader() {
-    for own in both_ways(lease(0)) {
-        let mut fixture = JudgeFixture::with_a_leader(FaultProfile::OldRevokes);
-        fixture.judge.record_call(0, &own).unwrap();
-        assert_eq!(
-            violated_invariant(&remove_lock(&mut fixture, 5 * SECOND + 1)),
-            "answers_hold_for_their_validity",
-            "{own:?}"
-        );
-    }
+fn a_deleted_prefix_excuses_only_a_candidate_that_enters_the_line_afterwards() {
+    let mut fixture = JudgeFixture::with_lock_deleted(5 * SECOND + 1);
+    let record = CandidateRecord::new(Epoch(0), WallTime::from_unix_nanos(0));
+    fixture.judge.record_call(1, &Call::Register { lease: lease(1), record }).unwrap();
+    fixture.judge.record_registration(1, Some(lease(1)));
+    fixture.judge.record_exposure(Revision(10), true);
+    assert_eq!(violated_invariant(&fixture.look(5 * SECOND + 2)), "at_most_one_leader_answers");
+    fixture.judge.record_process_start(1);
+    fixture.look(5 * SECOND + 2).unwrap();
 }
 
 #[test]
 fn an_operator_excuses_the_loss_of_the_lock_that_the_command_hits_and_of_no_other() {
-    let mut hit = JudgeFixture::with_a_leader(FaultProfile::Operators);
+    let mut hit = JudgeFixture::with_a_leader();
     hit.judge.record_operator_action();
     remove_lock(&mut hit, 5 * SECOND + 1).unwrap();
 
-    let mut next = JudgeFixture::without_leader(FaultProfile::Operators);
+    let mut next = JudgeFixture::without_leader();
     next.lock_becomes(0, Some(key(1, 5))).unwrap();
     next.judge.record_operator_action();
     next.lock_becomes(5 * SECOND, None).unwrap();
@@ -422,26 +418,20 @@ fn an_operator_excuses_the_loss_of_the_lock_that_the_command_hits_and_of_no_othe
 fn a_wipe_clears_what_the_judge_knows_about_keys() {
     let wiped_at = 5 * SECOND + 2;
     // The judge forgets that the lock was taken away: two sidecars that answer are two leaders again.
-    let mut fixture = JudgeFixture::with_lock_taken_away(FaultProfile::Operators, 5 * SECOND + 1);
+    let mut fixture = JudgeFixture::with_lock_taken_away(5 * SECOND + 1);
     fixture.judge.record_store_wipe(wiped_at);
     assert_eq!(violated_invariant(&fixture.look(wiped_at)), "at_most_one_leader_answers");
     // It forgets that the leader was notified: the leader has to be notified again.
-    let mut fixture = JudgeFixture::with_lock_taken_away(FaultProfile::Operators, 5 * SECOND + 1);
+    let mut fixture = JudgeFixture::with_lock_taken_away(5 * SECOND + 1);
     fixture.judge.record_lock_report(0, Some(term(0, 10)), &WatchedChange::Deleted(Revision(11)));
     fixture.judge.record_store_wipe(wiped_at);
     fixture.lock_becomes(wiped_at, Some(key(0, 10))).unwrap();
     fixture.judge.record_operator_action();
+    fixture.judge.record_exposure(Revision(10), false);
     fixture.lock_becomes(wiped_at + 1, Some(key(1, 20))).unwrap();
     fixture.look(wiped_at + 1).unwrap();
-    // It forgets that the leader released its lock: an old server can have revoked this one.
-    let mut fixture = JudgeFixture::with_a_leader(FaultProfile::OldRevokes);
-    for own in both_ways(lease(0)) {
-        fixture.judge.record_call(0, &own).unwrap();
-    }
-    fixture.judge.record_store_wipe(wiped_at);
-    remove_lock(&mut fixture, wiped_at + 1).unwrap();
     // It forgets which lock the operator meant: there is no excuse for another one with the same revision.
-    let mut fixture = JudgeFixture::with_a_leader(FaultProfile::Operators);
+    let mut fixture = JudgeFixture::with_a_leader();
     fixture.judge.record_operator_action();
     fixture.judge.record_store_wipe(wiped_at);
     let verdict = remove_lock(&mut fixture, wiped_at + 1);
@@ -460,7 +450,7 @@ fn the_label_is_on_the_leader_alone() {
 
 #[test]
 fn no_leader_after_the_repair_is_a_violation() {
-    let mut fixture = JudgeFixture::without_leader(FaultProfile::Storm);
+    let mut fixture = JudgeFixture::without_leader();
     fixture.nodes[2].end();
     someone_leads_after_heal(true, &fixture.nodes, None).unwrap();
     let verdict = someone_leads_after_heal(false, &fixture.nodes, Some(&key(2, 10)));
@@ -471,7 +461,7 @@ fn no_leader_after_the_repair_is_a_violation() {
 
 #[test]
 fn a_transition_at_rest_is_a_violation() {
-    let fixture = JudgeFixture::with_a_leader(FaultProfile::Storm);
+    let fixture = JudgeFixture::with_a_leader();
     nothing_changes_at_rest(17, 17, &fixture.nodes).unwrap();
     assert_eq!(violated_invariant(&nothing_changes_at_rest(17, 18, &fixture.nodes)), "nothing_changes_at_rest");
 }

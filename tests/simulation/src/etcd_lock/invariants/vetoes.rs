@@ -23,6 +23,7 @@ impl EtcdJudge {
         vetoes: Vetoes,
         revision: Revision,
     ) -> InvariantResult {
+        let vetoes = Vetoes { held: None, ..vetoes };
         self.facts.vetoes.take_if(|standing| standing.vetoes != vetoes);
         let standing = *self.facts.vetoes.get_or_insert(StandingVetoes { vetoes, since: now, revision });
         for one in self.answering() {

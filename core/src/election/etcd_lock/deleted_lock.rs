@@ -1,0 +1,179 @@
+//! Keeps a second leader out after somebody has deleted or overwritten the lock key. Its leader may not know that yet.
+//!
+//! A claim also creates the key `held`, and requires that both keys are missing. A release and an expiry remove both,
+//! so they cost no wait. A leader that has lost only the lock key removes `held` when its answers have expired and its
+//! work has ended. If it does not, the others wait for its lease: no renewal counts without the lock key.
+//!
+//! If the whole prefix was deleted, `held` is gone too, and so are the keys of the standbys. A claim requires the own
+//! key, and a standby that has lost it waits for a lease. A queue has none of this.
+
+use std::time::Duration;
+
+use super::EtcdLock;
+use super::calls::{Call, ClaimGuard, Operation, WatchTarget};
+use super::keys::{HeldKey, LockKey};
+use super::lease::Lease;
+use super::watches::Watched;
+use crate::election::ids::{EndpointId, Revision};
+use crate::election::instant::{ClockReading, Instant};
+use crate::election::not_leading::NotLeading;
+use crate::election::notice::{ClaimResult, Notice};
+use crate::protections::Protection;
+
+/// What this candidate knows about leaders that may act without the lock key.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct DeletedLock {
+    /// The key `held` as the newest read has shown it, and the revision of that read.
+    read: Option<(Option<HeldKey>, Revision)>,
+    /// The lease of the last leader whose key `held` was read.
+    last_ttl: Duration,
+    /// The key that has refused a claim, and when this candidate may delete it.
+    awaited: Option<(HeldKey, Instant)>,
+    /// The lock counts as free from this instant at the earliest. So the candidates claim in their usual order.
+    free_from: Option<Instant>,
+    /// The duration of the wait that ends then, if this candidate's own key was deleted.
+    own_key_wait: Option<Duration>,
+}
+
+impl DeletedLock {
+    fn free_from(&mut self, at: Instant) {
+        self.free_from = self.free_from.max(Some(at));
+    }
+
+    /// The revisions of another store say nothing.
+    pub(super) const fn forget_store(&mut self) {
+        (self.read, self.awaited) = (None, None);
+    }
+}
+
+impl EtcdLock {
+    /// What a claim of this candidate requires and writes besides the lock key.
+    pub(super) fn claim_guard(&self) -> Option<ClaimGuard> {
+        let ttl = self.held_lease()?.last_keep_alive?.ttl;
+        Some(ClaimGuard { place: self.place()?, ttl }).filter(|_| !Protection::NoHeldKey.is_off())
+    }
+
+    /// Since when the lock is free for claims. `None` while it is held, or while a key `held` is in the way.
+    pub(super) fn claimable_since(&self) -> Option<Instant> {
+        let is_in_the_way = self.deleted.awaited.is_some() || self.held_lease().is_some_and(Lease::has_held_key);
+        let free_since = self.observed_lock.free_since().filter(|_| !is_in_the_way)?;
+        Some(self.deleted.free_from.map_or(free_since, |from| from.max(free_since)))
+    }
+
+    /// Whether the lock key or the key `held` is attached to this candidate's lease, as far as is known.
+    pub(in crate::election) fn has_keys_of_a_term(&self) -> bool {
+        self.is_held() || self.held_lease().is_some_and(Lease::has_held_key)
+    }
+
+    /// Whether the key `held` shows that another term came before this lock key, and has not ended in order. Then no
+    /// claim has written the lock key.
+    pub(super) fn follows_a_deleted_lock(&self, lock: &LockKey) -> bool {
+        let Some((Some(held), at)) = self.deleted.read else { return false };
+        held.create_revision < lock.create_revision && lock.create_revision <= at
+    }
+
+    pub(super) fn on_held_key_read(&mut self, now: ClockReading, at: Revision, held: Option<HeldKey>) {
+        if self.deleted.read.is_some_and(|(_, known)| at < known) {
+            return;
+        }
+        self.deleted.read = Some((held, at));
+        self.deleted.last_ttl = held.map_or(self.deleted.last_ttl, |held| held.ttl);
+        if self.deleted.awaited.is_some_and(|(awaited, _)| Some(awaited) != held) {
+            self.on_held_key_gone(now);
+        }
+    }
+
+    /// A lock key with this candidate's lease came with a key `held`, which only this candidate removes at once.
+    pub(super) fn note_own_claim(&mut self) {
+        let Some(lease) = self.held_lease().filter(|_| !self.is_queue()) else { return };
+        let own = self.observed_lock.attached_to(lease.id).filter(|lock| !self.follows_a_deleted_lock(lock));
+        if let Some((token, lease)) = own.map(|lock| lock.create_revision).zip(self.held_lease_mut()) {
+            lease.claimed.get_or_insert(token);
+        }
+    }
+
+    /// etcd has refused a claim although the lock key is missing. `held` is what the same transaction has read.
+    pub(super) fn on_claim_refused(&mut self, now: ClockReading, guard: Option<ClaimGuard>, held: Option<HeldKey>) {
+        self.report(Notice::ClaimAnswered(if held.is_some() { ClaimResult::Lost } else { ClaimResult::LeaseGone }));
+        let Some(held) = held else {
+            if guard.map(|guard| guard.place) == self.place() {
+                self.own_key.forget();
+            }
+            return;
+        };
+        if let Some(lease) = self.held_lease_mut().filter(|lease| held.lease == Some(lease.id)) {
+            // The answer to an earlier claim was lost.
+            lease.claimed = Some(held.create_revision);
+        } else if self.deleted.read.is_some_and(|(newest, _)| newest == Some(held)) && self.deleted.awaited.is_none() {
+            let wait = if Protection::NoHeldWait.is_off() { Duration::ZERO } else { held.ttl };
+            self.deleted.awaited = Some((held, now.boot.after(wait)));
+            self.report(Notice::LockKeyDeleted { wait });
+        }
+    }
+
+    /// This candidate has registered again with the same lease, because somebody had deleted its key.
+    pub(super) fn on_own_key_deleted(&mut self, now: ClockReading) {
+        if self.is_queue() || Protection::NoOwnKeyWait.is_off() {
+            return;
+        }
+        let granted = self.held_lease().and_then(|lease| lease.last_keep_alive).map(|keep_alive| keep_alive.ttl);
+        let wait = self.lease_ttl().max(self.deleted.last_ttl).max(granted.unwrap_or_default());
+        self.deleted.free_from(now.boot.after(wait));
+        self.deleted.own_key_wait = Some(wait);
+        self.report(Notice::OwnKeyDeleted { wait });
+    }
+
+    /// The awaited key `held` does not exist any more.
+    pub(super) fn on_held_key_gone(&mut self, now: ClockReading) {
+        if self.deleted.awaited.take().is_some() {
+            self.deleted.free_from(now.boot);
+        }
+    }
+
+    /// This candidate has deleted the keys of its term with this token.
+    pub(super) fn on_own_held_key_deleted(&mut self, now: ClockReading, token: Revision) {
+        if self.held_lease_mut().and_then(|lease| lease.claimed.take_if(|claimed| *claimed == token)).is_some() {
+            self.deleted.free_from(now.boot);
+        }
+    }
+
+    pub(super) fn advance_deleted_lock(&mut self, now: ClockReading) {
+        if self.deleted.free_from.is_none_or(|from| now.boot >= from) {
+            self.deleted.own_key_wait = None;
+        }
+        self.deleted.awaited = self.deleted.awaited.filter(|_| self.link.is_standing_by());
+        match self.deleted.awaited {
+            Some((held, until)) if now.boot >= until => self.request(now, Call::DeleteHeld(held)),
+            Some(_) | None => self.pending.give_up(Operation::DeleteHeld),
+        }
+        let is_left_behind = self.link.is_standing_by() && !self.must_keep_lock() && self.lease_in_doubt().is_none();
+        if let Some(lease) = self.held_lease().filter(|_| is_left_behind)
+            && let Some(create_revision) = lease.claimed
+            && self.observed_lock.attached_to(lease.id).is_none()
+            && self.observed_lock.is_known()
+        {
+            self.request(now, Call::DeleteLock { create_revision, lease: lease.id });
+        }
+    }
+
+    /// Watches the key `held` while this candidate waits for it.
+    pub(super) fn watch_held_key(&mut self, endpoint: EndpointId, acknowledge_by: Instant) {
+        match self.deleted.awaited.and(self.deleted.read) {
+            Some((_, at)) => {
+                self.watches.open(Watched::Held, endpoint, WatchTarget::Held, at, acknowledge_by, &mut self.out);
+            }
+            None => self.watches.close(Watched::Held, &mut self.out),
+        }
+    }
+
+    pub(super) fn deleted_lock_deadline(&self) -> Option<Instant> {
+        let awaited = self.deleted.awaited.filter(|_| !self.pending.is_pending(Operation::DeleteHeld));
+        awaited.map(|(_, until)| until).into_iter().chain(self.deleted.own_key_wait.and(self.deleted.free_from)).min()
+    }
+
+    /// Why this candidate does not claim although the lock key is missing.
+    pub(super) fn wait_after_deletion(&self) -> Option<NotLeading> {
+        let wait = self.deleted.awaited.map(|(held, _)| held.ttl).or(self.deleted.own_key_wait)?;
+        Some(NotLeading::KeyDeleted { wait })
+    }
+}

@@ -1,0 +1,236 @@
+//! Moves this candidate's keys to a new lease when etcd has a new leader.
+//!
+//! A former leader of etcd keeps its clocks for the leases. When it continues after a pause, it can revoke a lease that
+//! the new leader has renewed all the time. But it has no clock for a lease that was granted after its time. So a
+//! keep-alive counts only in the raft term in which its lease was granted. In any other raft term, the candidate gets a
+//! new lease and attaches its keys to it in one transaction. They keep their `create_revision`, and so the term stays.
+//!
+//! The new lease is granted after the last keep-alive that counted, and is no shorter than the old one. So it lasts
+//! beyond `until`.
+
+use std::time::Duration;
+
+use super::EtcdLock;
+use super::announcement::AnnouncementState;
+use super::calls::{Call, MovedKeys, Operation};
+use super::keys::{CandidateKey, LockKey};
+use super::lease::{AnsweredKeepAlive, Lease, NextLease};
+use super::observed_state::Ahead;
+use super::replies::Header;
+use crate::election::ids::{EndpointId, LeaseId, RaftTerm, Revision};
+use crate::election::instant::{ClockReading, Instant};
+use crate::election::notice::Notice;
+use crate::protections::Protection;
+
+/// The calls that change a key which a move compares.
+const WRITES_OF_OWN_KEYS: [Operation; 6] = [
+    Operation::Register,
+    Operation::Amend,
+    Operation::Unregister,
+    Operation::Claim,
+    Operation::Resume,
+    Operation::DeleteLock,
+];
+
+/// The raft term of a linearizable answer. A grant that is sent later is applied in this raft term or in a later one.
+/// The grant's own answer does not say in which: a new etcd leader can commit it for the one before.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct KnownRaftTerm {
+    term: RaftTerm,
+    arrived: Instant,
+}
+
+impl EtcdLock {
+    pub(super) fn raft_term(&self) -> Option<RaftTerm> {
+        self.raft_term.map(|known| known.term)
+    }
+
+    /// Notes the raft term of a linearizable answer. A lower one is a late answer, unless its request was sent after
+    /// the higher one was known. Then the store was restored.
+    pub(super) fn note_raft_term(&mut self, now: ClockReading, sent: Instant, term: RaftTerm) {
+        if self.raft_term.is_none_or(|known| term > known.term || sent >= known.arrived) {
+            self.raft_term = Some(KnownRaftTerm { term, arrived: now.boot });
+        }
+    }
+
+    /// Whether this keep-alive may extend `until`, once it is confirmed.
+    pub(super) fn counts(&self, keep_alive: AnsweredKeepAlive) -> bool {
+        let is_of_its_time = |lease: &Lease| lease.granted_in == Some(keep_alive.raft_term) && lease.next.is_none();
+        self.held_lease().is_some_and(is_of_its_time) || ignores_raft_terms()
+    }
+
+    /// A standby sends no confirm, so only its keep-alive shows that etcd has a new leader.
+    pub(super) fn read_raft_term_if_next(&mut self, now: ClockReading, answered_in: RaftTerm) {
+        if self.is_next_to_lead() && self.raft_term() < Some(answered_in) {
+            self.reads.read_by(now.boot);
+        }
+    }
+
+    /// Whether a new lease is on its way, or has not got the keys yet.
+    pub(super) fn is_moving(&self) -> bool {
+        self.held_lease().is_some_and(|lease| lease.next.is_some())
+    }
+
+    /// The lease to which a transaction with an unknown result may have moved the keys.
+    pub(super) fn lease_in_doubt(&self) -> Option<LeaseId> {
+        match self.held_lease()?.next? {
+            NextLease::Attaching { id, .. } => Some(id),
+            NextLease::Granting { .. } | NextLease::Granted { .. } => None,
+        }
+    }
+
+    pub(super) fn advance_move(&mut self, now: ClockReading) {
+        let Some(lease) = self.held_lease() else { return };
+        let (from, next, last_keep_alive) = (lease.id, lease.next, lease.last_keep_alive);
+        let is_outdated = lease.granted_in != self.raft_term() && !ignores_raft_terms();
+        let wanted_in = self.raft_term().filter(|_| is_outdated && (self.leads_with_lock() || self.is_next_to_lead()));
+        match (next, wanted_in) {
+            (None, None) | (Some(NextLease::Attaching { .. }), _) => {}
+            (None, Some(granted_in)) => {
+                // An inherited lease can be longer than this process would make it.
+                let Some(ttl) = last_keep_alive.map(|keep_alive| keep_alive.ttl.max(self.lease_ttl())) else { return };
+                self.set_next_lease(Some(NextLease::Granting { granted_in }));
+                let lease = self.out.random.lease_id();
+                self.request(now, Call::Grant { lease, ttl });
+            }
+            (Some(NextLease::Granting { granted_in } | NextLease::Granted { granted_in, .. }), wanted_in)
+                if wanted_in != Some(granted_in) =>
+            {
+                // No key is attached to that lease, and it expires by itself.
+                self.pending.give_up(Operation::Grant);
+                self.set_next_lease(None);
+                self.advance_move(now);
+            }
+            (Some(NextLease::Granting { .. }), _) => {}
+            (Some(NextLease::Granted { id, ttl, granted_in }), _) => {
+                if let Some(keys) = self.keys_to_move() {
+                    self.set_next_lease(Some(NextLease::Attaching { id, ttl, granted_in }));
+                    self.request(now, Call::Move { from, to: id, ttl, keys });
+                }
+            }
+        }
+    }
+
+    /// Whether this candidate leads, or would lead after a renewal that counts. One that stands down needs no more
+    /// than the right that it has.
+    fn leads_with_lock(&self) -> bool {
+        self.must_confirm() && self.is_held()
+    }
+
+    /// Whether this standby will probably claim next. It moves ahead of time, so that the handover takes no longer. The
+    /// others do not, because a thousand moves would delay that of the leader.
+    fn is_next_to_lead(&self) -> bool {
+        let is_next =
+            *self.line.ahead() == Ahead::Nobody || self.own_key.stored().is_some_and(CandidateKey::is_invited);
+        let is_led = self.observed_lock.lock().is_some() && !self.has_keys_of_a_term();
+        is_next && is_led && self.link.is_standing_by() && self.place().is_some()
+    }
+
+    /// The versions that a move compares. `None` while they may be about to change.
+    fn keys_to_move(&self) -> Option<MovedKeys> {
+        let lease = self.held_lease()?.id;
+        let own = self.own_key.stored().filter(|key| key.lease == Some(lease));
+        let is_changing = WRITES_OF_OWN_KEYS.into_iter().any(|operation| self.pending.is_pending(operation));
+        if is_changing || self.is_superseded(own.and_then(CandidateKey::writer)) {
+            return None;
+        }
+        let lock = self.observed_lock.attached_to(lease).filter(|_| !self.is_queue());
+        let keys = MovedKeys {
+            lock: lock.map(|lock| (lock.create_revision, lock.mod_revision)),
+            candidate: own.map(|key| key.mod_revision),
+        };
+        (keys.lock.is_some() || keys.candidate.is_some()).then_some(keys)
+    }
+
+    fn set_next_lease(&mut self, next: Option<NextLease>) {
+        if let Some(lease) = self.held_lease_mut() {
+            lease.next = next;
+        }
+    }
+
+    pub(super) fn on_next_lease_granted(&mut self, id: LeaseId, ttl: Duration) {
+        if let Some(NextLease::Granting { granted_in }) = self.held_lease().and_then(|lease| lease.next) {
+            self.set_next_lease(Some(NextLease::Granted { id, ttl, granted_in }));
+        }
+    }
+
+    /// The new lease has expired before it got the keys. The next `advance` requests another one.
+    pub(super) fn on_next_lease_missing(&mut self, missing: LeaseId) {
+        if self.lease_in_doubt() == Some(missing) {
+            self.set_next_lease(None);
+        }
+    }
+
+    /// The keys are as they were after the transaction, or after a later copy of it.
+    pub(super) fn on_move_answered(
+        &mut self,
+        now: ClockReading,
+        header: Header,
+        lock: Option<LockKey>,
+        candidate: Option<CandidateKey>,
+    ) {
+        let Some(NextLease::Attaching { id, ttl, granted_in }) = self.held_lease().and_then(|lease| lease.next) else {
+            return;
+        };
+        self.note_moved_lock(now, lock.as_ref());
+        if let Some(key) = candidate.as_ref().filter(|key| key.lease == Some(id)) {
+            self.finish_move(now, self.is_queue().then_some(key.mod_revision), false);
+        }
+        if self.lease_in_doubt().is_some() {
+            // A key has changed, so no copy of this call can succeed any more.
+            self.set_next_lease(Some(NextLease::Granted { id, ttl, granted_in }));
+        }
+        if self.is_superseded(candidate.as_ref().filter(|key| self.has_own_lease(key)).and_then(CandidateKey::writer)) {
+            self.on_superseded();
+        } else {
+            self.on_own_key_returned(candidate);
+        }
+        self.on_lock_observed(now, header.revision, lock);
+    }
+
+    /// Any read and the watch can show the result of a move before its answer does.
+    pub(super) fn note_moved_lock(&mut self, now: ClockReading, lock: Option<&LockKey>) {
+        if let Some(lock) = lock.filter(|lock| lock.lease.is_some() && lock.lease == self.lease_in_doubt()) {
+            self.finish_move(now, Some(lock.mod_revision), true);
+        }
+    }
+
+    /// Continues with the new lease. `lock_version` is the `mod_revision` of the key that is or can become the lock.
+    fn finish_move(&mut self, now: ClockReading, lock_version: Option<Revision>, has_lock: bool) {
+        let Some(lease) = self.held_lease_mut() else { return };
+        let Some(NextLease::Attaching { id, granted_in, .. }) = lease.next else { return };
+        let streams = lease.streams();
+        lease.continue_as(id, granted_in, lock_version, now.boot);
+        self.close_streams(streams);
+        self.pending.give_up(Operation::Move);
+        // Their answers may show the key with the old lease, which would count as a key of another store.
+        self.direct.give_up_checks();
+        self.recovering.on_moved(id);
+        // The announcement ends with the old lease.
+        self.announcement = AnnouncementState::None;
+        self.pending.give_up(Operation::Announce);
+        self.report(Notice::LeaseMoved { has_lock });
+    }
+
+    /// Revokes the lease that the keys have left. That costs etcd a write to disk, so it comes after the first renewal
+    /// of the new one. By then the saved state names the new one, too. If the request fails, the lease expires.
+    pub(super) fn revoke_replaced_lease(&mut self, now: ClockReading, endpoint: EndpointId) {
+        if let Some(lease) = self.held_lease_mut().and_then(|lease| lease.replaced.take()) {
+            self.send_once(now, endpoint, Call::Revoke { lease });
+        }
+    }
+
+    /// Releases whatever an unanswered move has attached to the new lease. If the request fails, the lease expires.
+    pub(super) fn revoke_lease_in_doubt(&mut self, now: ClockReading) {
+        let Some(lease) = self.lease_in_doubt() else { return };
+        self.pending.give_up(Operation::Move);
+        self.set_next_lease(None);
+        if let Some(endpoint) = self.endpoints.preferred() {
+            self.send_once(now, endpoint, Call::Revoke { lease });
+        }
+    }
+}
+
+fn ignores_raft_terms() -> bool {
+    Protection::NoLeaseMove.is_off() || Protection::NoRaftTermCheck.is_off()
+}

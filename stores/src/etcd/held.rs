@@ -1,0 +1,155 @@
+//! The key `<lock key>/held`, as a part of other transactions. An election also works without it: the user may lack
+//! the permission, or another program may use that name.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use etcd_client::{Client, Compare, CompareOp, KeyValue, PutOptions, Txn, TxnOp, TxnOpResponse, TxnResponse};
+use serde::{Deserialize, Serialize};
+
+use super::error::from_client_error;
+use super::vetoes::VetoKeys;
+use crate::election::{CallError, CallErrorKind, HeldKey, Layout, LeaseId, Revision, Vetoes};
+use crate::input::shell_word;
+use crate::lock_key::LockKeyName;
+use crate::timestamps::millis;
+
+/// A later version must keep `lease_ms`, so the number is not checked.
+const HELD_VERSION: u32 = 1;
+
+#[derive(Deserialize, Serialize)]
+struct HeldJson {
+    version: u32,
+    lease_ms: u64,
+}
+
+/// The operations on the key.
+#[derive(Clone, Copy)]
+pub(super) struct HeldOps<'a>(&'a str);
+
+impl HeldOps<'_> {
+    pub(super) fn is_missing(self) -> Compare {
+        Compare::create_revision(self.0, CompareOp::Equal, 0)
+    }
+
+    pub(super) fn put(self, lease: LeaseId, ttl: Duration) -> TxnOp {
+        let json = serde_json::to_vec(&HeldJson { version: HELD_VERSION, lease_ms: millis(ttl) });
+        TxnOp::put(self.0, json.expect("numbers always serialize"), Some(PutOptions::new().with_lease(lease.0)))
+    }
+
+    pub(super) fn delete(self) -> TxnOp {
+        TxnOp::delete(self.0, None)
+    }
+
+    /// Does this only if the key is that of this term and lease. The transaction around it goes on in both cases.
+    pub(super) fn if_of(self, token: Revision, lease: Option<LeaseId>, then: TxnOp) -> TxnOp {
+        let is_of_term = [
+            Compare::create_revision(self.0, CompareOp::Equal, token.0),
+            Compare::lease(self.0, CompareOp::Equal, lease.map_or(0, |lease| lease.0)),
+        ];
+        TxnOp::txn(Txn::new().when(is_of_term).and_then([then]))
+    }
+}
+
+/// Whether this process can use the key.
+#[derive(Debug)]
+pub(super) struct HeldAccess {
+    /// `None` in a queue.
+    name: Option<String>,
+    is_denied: AtomicBool,
+    /// The last read has shown a value that no sidecar has written.
+    is_foreign: AtomicBool,
+    has_warned: AtomicBool,
+}
+
+impl HeldAccess {
+    pub(super) fn new(lock: &LockKeyName) -> Self {
+        let name = (lock.layout() == Layout::Key).then(|| lock.held());
+        Self { name, is_denied: false.into(), is_foreign: false.into(), has_warned: false.into() }
+    }
+
+    fn permitted(&self) -> Option<HeldOps<'_>> {
+        self.name.as_deref().filter(|_| !self.is_denied.load(Ordering::Relaxed)).map(HeldOps)
+    }
+
+    /// etcd refuses a whole transaction for one key without a permission. If it accepts the same one without this key,
+    /// the key is left out from now on.
+    fn note_success(&self, held: Option<HeldOps<'_>>) {
+        self.is_denied.fetch_or(held.is_none(), Ordering::Relaxed);
+    }
+
+    /// Runs the transaction of `build`.
+    pub(super) async fn write(
+        &self,
+        client: &mut Client,
+        build: impl Fn(Option<HeldOps<'_>>) -> Txn,
+    ) -> Result<TxnResponse, CallError> {
+        let mut held = self.permitted();
+        loop {
+            match client.txn(build(held)).await.map_err(|error| from_client_error(&error)) {
+                Err(error) if error.kind == CallErrorKind::PermissionDenied && held.is_some() => held = None,
+                result => return result.inspect(|_| self.note_success(held)),
+            }
+        }
+    }
+
+    /// The same, but `build` must end each of its branches with the given reads: those of this key and of the vetoes.
+    pub(super) async fn read_with(
+        &self,
+        client: &mut Client,
+        vetoes: &VetoKeys,
+        build: impl Fn(Vec<TxnOp>, Option<HeldOps<'_>>) -> Txn,
+    ) -> Result<(TxnResponse, Vetoes), CallError> {
+        let (mut held, mut is_foreign) = (self.permitted(), self.is_foreign.load(Ordering::Relaxed));
+        loop {
+            let read: Vec<TxnOp> = held.iter().map(|held| TxnOp::get(held.0, None)).collect();
+            let txn = |others| build([read.clone(), others].concat(), held.filter(|_| !is_foreign));
+            let (response, vetoes) = match vetoes.read_with(client, txn).await {
+                Err(error) if error.kind == CallErrorKind::PermissionDenied && held.take().is_some() => continue,
+                result => result?,
+            };
+            self.note_success(held);
+            let found = held.and_then(|held| found_key(&response, held.0)).map(|kv| parse(&kv));
+            self.is_foreign.store(found == Some(None), Ordering::Relaxed);
+            // The other program's key may be the only reason why the conditions did not hold.
+            if found != Some(None) || response.succeeded() || std::mem::replace(&mut is_foreign, true) {
+                return Ok((response, Vetoes { held: found.flatten(), ..vetoes }));
+            }
+        }
+    }
+
+    /// Warns once if the key cannot be used. That matters only to a sidecar that leads.
+    pub(super) fn warn_if_unusable(&self) {
+        let Some(name) = &self.name else { return };
+        let (cause, fix) = if self.is_denied.load(Ordering::Relaxed) {
+            ("etcd's permissions forbid", "grant its user read and write on that key, then restart it".to_owned())
+        } else if self.is_foreign.load(Ordering::Relaxed) {
+            let fix = format!("if no other program needs that key, remove it: etcdctl del {}", shell_word(name));
+            ("another program's value is in", fix)
+        } else {
+            return;
+        };
+        if !self.has_warned.swap(true, Ordering::Relaxed) {
+            tracing::warn!(
+                "the election works, but {cause} the key {name}, so two replicas can lead if somebody deletes the lock \
+                 key; {fix}"
+            );
+        }
+    }
+}
+
+fn found_key(response: &TxnResponse, name: &str) -> Option<KeyValue> {
+    response.op_responses().into_iter().find_map(|read| match read {
+        TxnOpResponse::Get(mut read) => read.take_kvs().pop().filter(|kv| kv.key() == name.as_bytes()),
+        TxnOpResponse::Put(_) | TxnOpResponse::Delete(_) | TxnOpResponse::Txn(_) => None,
+    })
+}
+
+fn parse(kv: &KeyValue) -> Option<HeldKey> {
+    let json: HeldJson = serde_json::from_slice(kv.value()).ok()?;
+    Some(HeldKey {
+        lease: (kv.lease() != 0).then(|| LeaseId(kv.lease())),
+        create_revision: Revision(kv.create_revision()),
+        ttl: Duration::from_millis(json.lease_ms),
+    })
+}

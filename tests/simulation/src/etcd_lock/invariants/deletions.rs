@@ -1,0 +1,71 @@
+//! A lock key that somebody has removed: which candidates must wait for its leader all the same.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bellwether_core::election::{Call, LeaseId, Revision};
+
+/// One stay of a process in the line. It ends when the process ends, leaves the line or registers with a new lease.
+#[derive(Clone, Debug, Default)]
+struct Stay {
+    number: u64,
+    /// The lease with which it has registered, and those to which it has moved.
+    leases: BTreeSet<LeaseId>,
+    /// Whether it knows that it has a key.
+    is_registered: bool,
+}
+
+/// The key `held` protects every term that is not in here.
+#[derive(Debug)]
+pub(super) struct ExposedTerms {
+    stays: Vec<Stay>,
+    /// For each such term, the machines that must wait for as long as this stay of theirs lasts.
+    terms: BTreeMap<Revision, BTreeMap<usize, u64>>,
+}
+
+impl ExposedTerms {
+    pub(super) fn new(candidates: usize) -> Self {
+        Self { stays: vec![Stay::default(); candidates], terms: BTreeMap::new() }
+    }
+
+    pub(super) fn must_wait(&self, node: usize, token: Revision) -> bool {
+        self.terms.get(&token).is_none_or(|waiting| waiting.get(&node) == Some(&self.stays[node].number))
+    }
+
+    /// No candidate can know that this term may go on.
+    pub(super) fn expose(&mut self, token: Revision) {
+        self.terms.insert(token, BTreeMap::new());
+    }
+
+    /// The prefix was deleted. The candidates in line can know that.
+    pub(super) fn expose_to_newcomers(&mut self, token: Revision) {
+        let in_line = self.stays.iter().enumerate().filter(|(_, stay)| stay.is_registered);
+        self.terms.entry(token).or_insert_with(|| in_line.map(|(node, stay)| (node, stay.number)).collect());
+    }
+
+    pub(super) fn forget_terms(&mut self) {
+        self.terms.clear();
+    }
+
+    pub(super) fn end_stay(&mut self, node: usize) {
+        self.stays[node] = Stay { number: self.stays[node].number + 1, ..Stay::default() };
+    }
+
+    pub(super) fn record_registration(&mut self, node: usize, lease: Option<LeaseId>) {
+        let stay = &mut self.stays[node];
+        stay.is_registered |= lease.is_some_and(|lease| stay.leases.contains(&lease));
+    }
+
+    pub(super) fn record_call(&mut self, node: usize, call: &Call) {
+        match call {
+            Call::Unregister { .. } => self.end_stay(node),
+            Call::Register { lease, .. } if !self.stays[node].leases.contains(lease) => {
+                self.end_stay(node);
+                self.stays[node].leases.insert(*lease);
+            }
+            Call::Move { to, .. } => {
+                self.stays[node].leases.insert(*to);
+            }
+            _ => {}
+        }
+    }
+}
