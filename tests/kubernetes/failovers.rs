@@ -164,7 +164,7 @@ fn steal(rig: &mut Rig, theft: Theft) -> Result<()> {
         Theft::Lease => block_on(rig.scenario.fixture.etcd.revoke(held.lease()))?,
     }
     let term = held.create_revision().try_into()?;
-    rig.strike.locks.push(term);
+    rig.strike.locks.extend(matches!(theft, Theft::Lease).then_some(term));
     rig.scenario.stolen.insert(term, Moment::now());
     Ok(())
 }
