@@ -358,14 +358,6 @@ impl SidecarGroup {
         Ok(audit)
     }
 
-    /// As [`end`](Self::end), for a test in which an operator or an old etcd removes the lock from the leader. Then
-    /// only the terms are judged: they must still grow.
-    pub fn end_with_removed_lock(self) -> Result<Audit> {
-        let audit = self.end_without_judgement();
-        ensure!(audit.terms_not_growing.is_empty(), "{audit}");
-        Ok(audit)
-    }
-
     /// Ends the polling without a judgement.
     pub fn end_without_judgement(self) -> Audit {
         let mut samples = self.more;

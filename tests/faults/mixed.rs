@@ -58,12 +58,14 @@ mod control {
     /// keep-alives. That is a milder fault. So all writes end before the disk stalls, and this pause is several times as
     /// long as the last flush needs.
     const STORE_FLUSHED: Duration = Duration::from_millis(500);
+    /// The leader moves to a new lease at its first renewal after an election in etcd. This is the time of two.
+    const LEASE_MOVED: Duration = Duration::from_millis(3400);
 
     /// One sidecar leads through the etcd leader, and its heirs use the other members. Then the disk of the etcd leader
     /// stalls.
     fn stall_below_the_leader() -> Result<()> {
         let etcd = Etcd::start(&Hosts::new()?, Security::Open)?;
-        if !etcd.revokes_live_leases {
+        if !block_on(etcd.cluster.trusts_a_stalled_leader())? {
             return skip("this etcd renews no lease on a stalled leader: ETCD=etcd is Debian's, which may");
         }
         // No bound is judged here. With bounds, the rig waits until the cluster is calm.
@@ -80,6 +82,7 @@ mod control {
         rig.settle()?;
         rig.elect_leader_with_proxies()?;
         block_on(rig.scenario.cluster.move_leader(STALLED))?;
+        thread::sleep(LEASE_MOVED);
         rig.settle()?;
         let cluster = &rig.scenario.cluster;
         ensure!(block_on(cluster.wait_for_leader())? == STALLED, "another member has been elected meanwhile");

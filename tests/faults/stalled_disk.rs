@@ -3,8 +3,7 @@
 //! The other members elect another leader. The stalled leader does not learn of this: its raft waits for the disk, and
 //! everything else in it works. An old etcd then does two things wrong. First, it acknowledges keep-alives of leases
 //! that the new leader has expired. The confirming read protects against this. Second, it revokes leases that were
-//! renewed with the new leader, as soon as its disk is back. No client can prevent that, and two sidecars may then both
-//! lead for the delay of one watch event.
+//! renewed with the new leader, as soon as its disk is back. The move to a new lease protects against this.
 //!
 //! A current etcd does neither, with one exception: it acknowledges keep-alives without a check if a follower forwards
 //! them. A follower whose own disk stalls still forwards them to the old leader. So the confirming read is needed
@@ -16,20 +15,14 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use support::amount::soak_round;
-use support::etcd::{EtcdCluster, EtcdOptions, KeyTimeline};
+use support::etcd::{EtcdCluster, EtcdOptions};
 use support::{DiskStall, Lab, Moment, Sample, lab, skip};
 use tokio::time::timeout;
 
-use crate::group::{
-    LOCK_KEY, LeadingAnswer, PATIENCE, SidecarGroup, VALID_UNTIL_LEASE_END, figure, wait_for, wait_until,
-};
+use crate::group::{PATIENCE, SidecarGroup, VALID_UNTIL_LEASE_END, figure, wait_for, wait_until};
 
 /// Longer than an election of these members takes.
-const TTL: Duration = Duration::from_secs(6);
 const TTL_FLAG: [&str; 2] = ["--lease-ttl", "6s"];
-/// TTL − margin: no renewal lets a leader lead for longer.
-const LEADS_ON: Duration = Duration::from_millis(6000 - 1200);
 /// How long each flush of a stalled disk takes: longer than any of these tests.
 const STALL: Duration = Duration::from_secs(3600);
 /// For how long the disk stays stalled after another sidecar has begun to lead, if nothing is expected to happen in the
@@ -43,6 +36,8 @@ const EPISODES: usize = 3;
 /// Each election runs with every protection, and also without the confirming read if this build allows that.
 const PROTECTIONS_TAKEN: &[Option<&str>] =
     if cfg!(feature = "sabotage") { &[None, Some("no-confirm")] } else { &[None] };
+/// The same for the move to a new lease.
+const MOVES_TAKEN: &[Option<&str>] = if cfg!(feature = "sabotage") { &[None, Some("no-lease-move")] } else { &[None] };
 
 /// There are eight sidecars, and the test measures nothing to the millisecond.
 const POLLED_EVERY: Duration = Duration::from_millis(20);
@@ -178,107 +173,56 @@ fn keep_alives_that_stalled_members_acknowledge_make_two_leaders_only_without_th
     })
 }
 
-/// A leader and its heir on members whose disks work, while the disk of the etcd leader stalls and comes back.
-struct Revoke {
-    etcd: EtcdCluster,
-    group: SidecarGroup,
-    /// Independent watches of the lock key, one on the member of each sidecar.
-    watches: [KeyTimeline; 2],
-    /// Right before the disk works again.
-    back: Moment,
-    old: LeadingAnswer,
-}
-
-async fn leases_renewed_elsewhere_while_the_etcd_leader_stalls() -> Result<Revoke> {
+/// Leaders and their heirs use members whose disks work, while the disk of the etcd leader stalls and comes back. Returns
+/// whether an election without the move has had two leaders, if this etcd and this build can show that.
+async fn leases_are_renewed_elsewhere_while_the_etcd_leader_stalls() -> Result<Option<bool>> {
     let mut etcd = members(3).await?;
-    let leader = etcd.wait_for_leader().await?;
+    let (leader, revokes) = (etcd.wait_for_leader().await?, etcd.trusts_a_stalled_leader().await?);
     let followers: Vec<usize> = (0..3).filter(|member| *member != leader).collect();
-    let mut group =
-        SidecarGroup::new(Vec::new(), &[&TTL_FLAG, &VALID_UNTIL_LEASE_END]).polled_every(Duration::from_millis(1));
-    group.join_through("old", &[etcd.endpoint(followers[0])])?;
-    let watch = |member: usize| KeyTimeline::start(etcd.endpoint(member), LOCK_KEY.to_owned());
-    let watches = [watch(followers[0])?, watch(followers[1])?];
-    group.wait_for_lead_of("old", Moment::now())?;
+    let mut groups = Vec::new();
+    for taken in MOVES_TAKEN.iter().filter(|taken| revokes || taken.is_none()) {
+        let group = SidecarGroup::new(Vec::new(), &[&TTL_FLAG, &VALID_UNTIL_LEASE_END]).polled_every(POLLED_EVERY);
+        let mut group = group.in_election(taken.unwrap_or("protected")).without(*taken);
+        group.join_through("old", &[etcd.endpoint(followers[0])])?;
+        group.wait_for_lead_of("old", Moment::now())?;
+        groups.push(group);
+    }
     let stalls = stall(&etcd, &[leader], followers[0]).await?;
-    // The new etcd leader extends the lease. From now on the lease is renewed only with this leader.
-    group.wait_for_renewals("old", 1)?;
-    // The stalled leader does not know the heir's lease. So it does not revoke that lease, and the heir claims as soon
-    // as the lock is free.
-    group.join_through("heir", &[etcd.endpoint(followers[1])])?;
+    for group in &mut groups {
+        // The new etcd leader extends the lease. From now on the lease is renewed only with this leader.
+        group.wait_for_renewals("old", 1)?;
+        // The stalled leader does not know the heir's lease. So it does not revoke that lease, and the heir claims as
+        // soon as the lock is free.
+        group.join_through("heir", &[etcd.endpoint(followers[1])])?;
+    }
     wait_until(Moment::now().after(TAKEN_FOR_EXPIRED));
-    let old = group.wait_for_lead_since(Moment::now())?;
-    let back = Moment::now();
     stalls.into_iter().try_for_each(DiskStall::end)?;
+    // By then all queued requests have been processed: the member whose disk was stalled answers again.
     etcd.wait_until_ready().await?;
-    Ok(Revoke { etcd, group, watches, back, old })
+    for group in &mut groups {
+        group.wait_for_renewals("heir", 2)?;
+        group.wait_for_lead_since(Moment::now())?;
+    }
+    let control = groups.split_off(1).pop().map(SidecarGroup::end_without_judgement);
+    for group in groups {
+        figure("the disk of the etcd leader is back, every protection", group.end()?);
+    }
+    Ok(control.map(|audit| {
+        figure("the disk of the etcd leader is back, no-lease-move", &audit);
+        !audit.broken_promises.is_empty()
+    }))
 }
 
 #[test]
-fn a_stalled_etcd_leader_revokes_no_live_lease_or_makes_two_leaders_for_one_watch_event_at_most() -> Result<()> {
-    const TEST: &str =
-        "stalled_disk::a_stalled_etcd_leader_revokes_no_live_lease_or_makes_two_leaders_for_one_watch_event_at_most";
-    lab::inside(TEST, async || {
+fn a_stalled_etcd_leader_revokes_a_lease_that_counts_only_without_the_move() -> Result<()> {
+    lab::inside("stalled_disk::a_stalled_etcd_leader_revokes_a_lease_that_counts_only_without_the_move", async || {
         let _loopback = Lab::new()?;
         for _ in 0..EPISODES {
-            let revoke = leases_renewed_elsewhere_while_the_etcd_leader_stalls().await?;
-            if !revoke.etcd.trusts_a_stalled_leader().await? {
-                return check_nothing_revoked(revoke);
-            }
-            if judge_revoke(revoke)? {
+            if leases_are_renewed_elsewhere_while_the_etcd_leader_stalls().await? != Some(false) {
                 return Ok(());
             }
         }
         // This is no fault of the sidecars: the machine is busy.
         skip(&format!("no live lease was revoked in {EPISODES} stalls"))
     })
-}
-
-/// Whether the lease was revoked. If so, checks that two sidecars led at once for no longer than the bound.
-fn judge_revoke(revoke: Revoke) -> Result<bool> {
-    let Revoke { etcd: _etcd, group, watches, back, old } = revoke;
-    let mut seen = Vec::new();
-    for watch in &watches {
-        match watch.wait_for(TTL, |change| change.value.is_none() && change.seen >= back) {
-            Ok(change) => seen.push(change.seen.since(back)),
-            Err(_nothing_revoked) => return Ok(false),
-        }
-    }
-    let slowest = seen.iter().max().copied().unwrap_or(Duration::ZERO);
-    let new = group.wait_for_next_term(&old)?;
-    let no = group.wait_for_not_leading(&old.name, back)?;
-    let until = back.after(slowest).after(LEADS_ON);
-    let audit = group.end_with_removed_lock()?;
-    let term_of = |lead: &LeadingAnswer| audit.terms.iter().find(|seen| seen.term == lead.term);
-    let first = term_of(&old).context("the audit has no term of this leader")?;
-    let second = term_of(&new).context("the audit has no term of this leader")?;
-    let overlap = first.end_latest.since(second.begin_earliest);
-    figure(
-        "live lease revoked by a stalled etcd leader: from its disk's return to",
-        format_args!(
-            "the DELETE at two independent watches {seen:?}, the old leader's 503 {:?}, the 200 of {} {:?}",
-            no.received.since(back),
-            if new.name == old.name { "itself again" } else { "the other" },
-            new.sample.received.since(back),
-        ),
-    );
-    figure("live lease revoked by a stalled etcd leader: two leaders for at most", format_args!("{overlap:?}"));
-    // Between the event and the answers, each process may wait for a processor. `until` holds all the same.
-    let is_in_time = soak_round()?.is_none() || overlap <= slowest;
-    ensure!(is_in_time, "two leaders for longer than the watch event took, {slowest:?}: {audit}");
-    ensure!(first.end_earliest < until, "{first} led after `until`");
-    Ok(true)
-}
-
-/// Checks that the leader and its term have outlived the return of the disk.
-fn check_nothing_revoked(revoke: Revoke) -> Result<()> {
-    let Revoke { etcd: _etcd, mut group, watches, back, old } = revoke;
-    // By then all queued requests have been processed: the member whose disk was stalled answers again.
-    for name in ["old", "heir"] {
-        group.wait_for_renewals(name, 3)?;
-    }
-    let changed: Vec<_> = watches.iter().flat_map(KeyTimeline::changes).filter(|change| change.seen >= back).collect();
-    ensure!(changed.is_empty(), "the lock key changed: {changed:?}");
-    group.has_led_since(&old)?;
-    group.end()?;
-    Ok(())
 }

@@ -17,10 +17,6 @@ const LEADS_ON: Duration = Duration::from_secs(15 - 3);
 /// For this long there is no majority: four leases.
 const OUTAGE: Duration = Duration::from_secs(60);
 
-/// How long one event of a watch takes on a busy machine. Old versions of etcd revoke live leases when they thaw, so
-/// two sidecars may both lead for this long.
-const WATCH_EVENT: Duration = Duration::from_millis(100);
-
 /// One way to lose a majority and get it back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outage {
@@ -60,12 +56,7 @@ async fn a_minute_without_a_majority(way: Outage) -> Result<()> {
     etcd.wait_until_ready().await?;
     let renewals = group.renewals()?;
     group.wait_until_all_renew(&renewals)?;
-    let may_overlap = way == Outage::Frozen && etcd.trusts_a_stalled_leader().await?;
-    let audit = if may_overlap { group.end_with_removed_lock()? } else { group.end()? };
-    for (first, second) in &audit.overlaps {
-        let both = first.end_latest.since(second.begin_earliest);
-        ensure!(both <= WATCH_EVENT, "both led for {both:?}: {first} and {second}");
-    }
+    group.end()?;
     figures.judge()
 }
 

@@ -101,7 +101,7 @@ pub struct Audit {
     /// Pairs of terms that can have been one after the other, but whose samples are too coarse to prove it.
     pub undecided: usize,
     /// Pairs in which the second sidecar answered 200 while a 200 of the first was still valid, proven. This is
-    /// expected only if the holder did not release the lock, for example because an operator deleted the key.
+    /// expected only if the holder did not release the lock, for example because an operator revoked its lease.
     pub broken_promises: Vec<(ObservedTerm, ObservedTerm)>,
     /// A term followed by one whose number is not higher.
     pub terms_not_growing: Vec<(ObservedTerm, ObservedTerm)>,

@@ -189,6 +189,25 @@ impl EtcdCluster {
         Ok(())
     }
 
+    /// Transfers the leadership to the next member, which begins a new raft term.
+    ///
+    /// # Errors
+    /// As [`move_leader`](Self::move_leader).
+    pub async fn move_leader_on(&self) -> Result<()> {
+        self.move_leader((self.wait_for_leader().await? + 1) % self.members.len()).await
+    }
+
+    /// Restarts the leader, so that a new raft term begins also in a cluster of one member.
+    ///
+    /// # Errors
+    /// When it does not come back.
+    pub async fn hold_election(&mut self) -> Result<()> {
+        let leader = self.wait_for_leader().await?;
+        self.kill(leader);
+        self.restart(leader)?;
+        self.wait_until_ready().await
+    }
+
     /// Makes a member rewrite its store without the space that compaction has freed. It answers no requests meanwhile.
     ///
     /// # Errors

@@ -58,13 +58,19 @@ impl EtcdCluster {
         }
     }
 
+    /// # Errors
+    /// When no member says it.
+    pub async fn version(&self) -> Result<String> {
+        self.ask(async |mut client| Ok(client.status().await?.version().to_owned())).await
+    }
+
     /// Whether, in this etcd, a leader that was replaced while its disk stalled renews and revokes leases as if
     /// it still led. Fixed in 3.4.31 and 3.5.13.
     ///
     /// # Errors
     /// When no member says its version.
     pub async fn trusts_a_stalled_leader(&self) -> Result<bool> {
-        let version = self.ask(async |mut client| Ok(client.status().await?.version().to_owned())).await?;
+        let version = self.version().await?;
         let mut numbers = version.split('.').skip(1).map(str::parse::<u32>);
         let (Some(Ok(minor)), Some(Ok(patch))) = (numbers.next(), numbers.next()) else {
             bail!("not a version: {version}")
@@ -134,6 +140,32 @@ impl EtcdCluster {
     /// The error from etcd.
     pub async fn get_kv(&self, key: &str) -> Result<Option<etcd_client::KeyValue>> {
         Ok(self.any_client().await?.get(key, None).await?.take_kvs().into_iter().next())
+    }
+
+    /// The keys that begin with this text.
+    ///
+    /// # Errors
+    /// The error from etcd.
+    pub async fn keys_below(&self, prefix: &str) -> Result<Vec<etcd_client::KeyValue>> {
+        let options = etcd_client::GetOptions::new().with_prefix();
+        self.ask(async |mut client| Ok(client.get(prefix, Some(options.clone())).await?.take_kvs())).await
+    }
+
+    /// Waits until this key has another lease.
+    ///
+    /// # Errors
+    /// When it keeps its lease, or is deleted.
+    pub async fn wait_for_move(&self, key: &etcd_client::KeyValue) -> Result<()> {
+        let (name, deadline) = (key.key_str()?, Instant::now() + START_DEADLINE);
+        loop {
+            let now = self.ask(async |mut client| Ok(client.get(name, None).await?.take_kvs().pop())).await?;
+            let same = now.filter(|now| now.create_revision() == key.create_revision());
+            if same.with_context(|| format!("{name} was deleted"))?.lease() != key.lease() {
+                return Ok(());
+            }
+            ensure!(Instant::now() < deadline, "{name} keeps its lease");
+            sleep(Duration::from_millis(20)).await;
+        }
     }
 
     /// Deletes a key. Returns the store's revision.

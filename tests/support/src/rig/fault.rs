@@ -5,11 +5,10 @@ use std::time::Duration;
 use anyhow::Result;
 
 use super::Rig;
-use crate::Moment;
 
 /// The lease of runs with bounds. It is renewed every 1.67 s, with attempts of 0.83 s and a margin of 1 s. That leaves
 /// enough time for the delays of a busy machine, and ten minutes have room for about fifty takeovers.
-pub(super) const LEASE_TTL: Duration = Duration::from_secs(5);
+const LEASE_TTL: Duration = Duration::from_secs(5);
 /// The lease, and how long a takeover after `kill -9` may take in addition.
 const EXPIRY: Duration = LEASE_TTL.saturating_add(Duration::from_secs(2));
 /// Six election timeouts of etcd: votes can be split, and one more attempt follows.
@@ -150,10 +149,6 @@ pub struct Strike {
     pub sidecars: Vec<String>,
     /// All sidecars start their watches again, as after the rotation of a certificate or a token.
     pub ends_watches: bool,
-    /// The terms whose lock it removed from the holder.
+    /// The terms whose lock it removed in a way that the guarantee excludes. Only these may overlap with the next term.
     pub locks: Vec<u64>,
-    /// Its repair wakes up a member of etcd that may then revoke live leases.
-    pub revokes_late: bool,
-    /// When its repair began.
-    pub repaired: Option<Moment>,
 }

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use super::fault::{Needs, Strike};
 use super::judge::{Findings, Judge};
 use super::lane::{Lane, ObservedState, audit_of};
-use super::ledger::{SharedLedger, TWO_HOLDERS};
+use super::ledger::SharedLedger;
 use super::locks::Clients;
 use super::shards::Members;
 use super::{Load, Plan, Scenario};
@@ -71,7 +71,7 @@ pub struct Rig<S> {
     pub candidates: Vec<Candidate>,
     /// Dropped after the sidecars, so that no client waits for an answer.
     pub(super) locks: Option<Clients>,
-    /// Likewise. Empty unless the load is shards.
+    /// Likewise. Empty unless the load has shards.
     pub(super) members: Members,
     pub(super) ledger: SharedLedger,
     pub scenario: S,
@@ -99,7 +99,7 @@ impl<S: Scenario> Rig<S> {
         let ledger = SharedLedger::default();
         let mut rig = Self {
             candidates: Vec::new(),
-            locks: (plan.load == Some(Load::NamedLocks)).then(|| Clients::new(&ledger)),
+            locks: (plan.amounts().names > 0).then(|| Clients::new(&ledger, plan.amounts())),
             members: Members::default(),
             ledger,
             scenario,
@@ -296,13 +296,26 @@ impl<S: Scenario> Rig<S> {
         self.observe();
         let held_up = Duration::from_millis(self.held_up.swap(0, Ordering::Relaxed));
         let mut seen = self.judge.review(&self.lanes, faults, bound, held_up, |term| self.scenario.lock_end(term));
-        let (thefts, others): (Vec<_>, _) = (mem::take(&mut self.ledger.lock().violations).into_iter())
-            .partition(|it| it.starts_with(TWO_HOLDERS) && faults.iter().any(|strike| strike.revokes_late));
-        if !thefts.is_empty() {
-            self.count("locks: trials with two holders after a member of etcd has woken up", 1_u8);
-        }
-        seen.violations.extend(others);
+        seen.violations.append(&mut self.ledger.lock().violations);
         seen
+    }
+
+    /// Moves the ledger's figures to the report.
+    pub(super) fn count_ledger(&mut self) {
+        let shared = self.ledger.clone();
+        let mut ledger = shared.lock();
+        for (what, count) in mem::take(&mut ledger.counts) {
+            self.count(&what, count);
+        }
+        if self.plan.load.is_some() {
+            for (what, count) in [("terms", ledger.terms), ("moves", ledger.moves), ("overlaps", ledger.overlaps)] {
+                self.count(&format!("owners: {what}"), count);
+            }
+        }
+        // A name is often free because nobody wants it.
+        if self.plan.load == Some(Load::Shards) {
+            self.measure("shards: without an owner, also during a fault", ledger.longest_gap);
+        }
     }
 
     /// The last log lines of every sidecar.

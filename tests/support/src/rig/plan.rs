@@ -27,6 +27,29 @@ pub enum Load {
     NamedLocks,
     /// Their owners have faults of their own.
     Shards,
+    /// A little of both, so that several elections can run in parallel.
+    LocksAndShards,
+}
+
+/// How much a load has of each.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Amounts {
+    pub names: usize,
+    pub clients_per_sidecar: usize,
+    pub shards: usize,
+    pub owners_per_sidecar: usize,
+}
+
+impl Load {
+    fn amounts(self) -> Amounts {
+        match self {
+            // With three sidecars, about a third of the names is held at any time. So many takes meet a holder.
+            Self::NamedLocks => Amounts { names: 50, clients_per_sidecar: 8, ..Amounts::default() },
+            // With three sidecars and with five, a new member takes shards from every other. They also move within a sidecar.
+            Self::Shards => Amounts { shards: 120, owners_per_sidecar: 2, ..Amounts::default() },
+            Self::LocksAndShards => Amounts { names: 4, clients_per_sidecar: 2, shards: 12, owners_per_sidecar: 1 },
+        }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -94,6 +117,11 @@ impl Plan {
         Self { load: Some(load), has_bounds: false, poll_interval: SLOW_POLL_INTERVAL, ..self }
     }
 
+    /// All are 0 without a load.
+    pub(super) fn amounts(&self) -> Amounts {
+        self.load.map(Load::amounts).unwrap_or_default()
+    }
+
     /// The plan of `make faults`, from the variables that the Makefile sets. `root` is the folder of the repository.
     pub fn of_make_faults(binary: &str, root: &str) -> Result<Self> {
         let variable = |name| env::var(format!("BELLWETHER_FAULTS_{name}")).ok().filter(|text| !text.is_empty());
@@ -126,7 +154,7 @@ impl Plan {
         let target = match self.load {
             None => "faults",
             Some(Load::NamedLocks) => "faults-locks",
-            Some(Load::Shards) => "faults-shards",
+            Some(Load::Shards | Load::LocksAndShards) => "faults-shards",
         };
         format!(
             "make {target} LOCK={} DURATION={}s SEED={}{only}{control}",
@@ -139,7 +167,7 @@ impl Plan {
     /// The faults of this scenario that may strike.
     pub(super) fn faults<S: Scenario>(&self) -> Result<Vec<Fault<S>>> {
         let mut faults = S::faults();
-        if self.load == Some(Load::Shards) {
+        if self.amounts().shards > 0 {
             faults.extend(shards::faults());
         }
         let names: Vec<_> = faults.iter().map(|fault| fault.name.as_str()).collect();

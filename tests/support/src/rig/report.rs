@@ -13,9 +13,9 @@ use super::{Fault, Plan, Results, timeline};
 use crate::{Moment, figure};
 
 const WORDS: &str = "*Certain* overlap: two sidecars led at the same time, no matter when between request and answer each \
-    of them decided. *Possible* overlap: the answers do not rule it out. *Theft*: an operator, or an old etcd, deletes \
-    the lock of a leader that has not released it. Two leaders may then overlap until the watch event arrives, but not \
-    after `until`.";
+    of them decided. *Possible* overlap: the answers do not rule it out. *Theft*: the lock of a leader goes although it has \
+    not released it. Two leaders may overlap only if an operator revokes its lease, or changes its key in a queue: until \
+    the watch event arrives, but not after `until`.";
 const TABLE_HEAD: &str = "| fault | what is done | trials | failovers | thefts | overlap: certain / possible | longest \
     without a leader / its bound |\n|---|---|---:|---:|---:|---:|---:|";
 

@@ -7,7 +7,7 @@ use std::{fs, mem, thread};
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::fault::{Area, LEASE_TTL, Needs, Strike, bound};
+use super::fault::{Area, Needs, Strike, bound};
 use super::judge::{Findings, OverlapTime};
 use super::lane::Lane;
 use super::{Fault, Plan, Rig, Scenario, report};
@@ -148,7 +148,7 @@ impl Run<'_> {
             let mut rig = Rig::start(self.plan, number, start(number)?)?;
             let ended = self.trials(&mut rig, &mut dealer).and_then(|()| S::finish(&mut rig));
             let ended = ended.and_then(|()| rig.finish_locks());
-            rig.finish_shards();
+            rig.count_ledger();
             if let Err(error) = &ended {
                 self.found(&format!("election {number} ended early: {error:#}"), &rig.logs());
             }
@@ -197,10 +197,6 @@ impl Run<'_> {
         strike_and_repair(rig, faults)?;
         let healed = Moment::now();
         let unbalanced = rig.wait_for_balance("the last repair")?;
-        if rig.struck.iter().any(|strike| strike.revokes_late) {
-            // The owners of locks by name keep their answers for up to a lease, and that belongs to this trial.
-            thread::sleep(LEASE_TTL);
-        }
         rig.settle()?;
         rig.settle_locks()?;
         rig.settle_shards()?;
@@ -269,7 +265,6 @@ fn strike_and_repair<S: Scenario>(rig: &mut Rig<S>, faults: &[&Fault<S>]) -> Res
     due.sort_by_key(|(end, ..)| *end);
     for (end, place, repairs) in due {
         wait_until(end);
-        rig.struck[place].repaired = Some(Moment::now());
         for step in repairs {
             step(rig).with_context(|| format!("cannot repair: {}", faults[place].name))?;
         }

@@ -66,9 +66,9 @@ impl fmt::Display for OverlapTime {
 pub struct Findings {
     /// The number of terms that began.
     pub failovers: usize,
-    /// How long two sidecars led at once although no fault had removed the lock of the first.
+    /// How long two sidecars led at once although no fault excuses that.
     pub together: OverlapTime,
-    /// How long two sidecars led at once after a fault had removed the lock of the first.
+    /// How long two sidecars led at once after a fault that the guarantee excludes.
     pub stolen: OverlapTime,
     /// How many locks were removed from leaders that had not released them.
     pub thefts: usize,
@@ -188,7 +188,7 @@ impl Judge {
             // The time for which a leader without its lock leads on has its own bound. A term must grow in any case.
             let older = if pair.first.term <= pair.second.term { pair.first } else { pair.second };
             let last_answer = (older.term, older.end_latest);
-            let is_excused = lock_end(older).is_some_and(|end| is_stolen(older, end, faults))
+            let is_excused = (lock_end(older).is_some() && faults.iter().any(|it| it.locks.contains(&older.term.1)))
                 || (pair.kind == ConflictKind::BrokenPromise && self.stolen.contains(&last_answer));
             if pair.kind != ConflictKind::FallenTerm && is_excused {
                 self.stolen.insert(last_answer);
@@ -216,13 +216,6 @@ impl Judge {
         }
         Findings { leaderless: longest, ..seen }
     }
-}
-
-/// Whether one of these faults removed the lock of this term from a leader that had not released it.
-fn is_stolen(term: &ObservedTerm, end: LockEnd, faults: &[Strike]) -> bool {
-    let had_not_released = term.promised_until.max(term.end_latest.after(HELD)) >= end.gone;
-    let woke_up_before = |it: &Strike| it.revokes_late && it.repaired.is_some_and(|woken| woken < end.gone);
-    faults.iter().any(|strike| strike.locks.contains(&term.term.1) || (woke_up_before(strike) && had_not_released))
 }
 
 /// A leader whose lock was deleted must stop as soon as it can know of it, and never later than `until`.

@@ -53,11 +53,6 @@ fn theft() -> Strike {
     Strike { locks: vec![5], ..Strike::default() }
 }
 
-/// A member of an old etcd wakes up.
-fn waking(moment: u64) -> Strike {
-    Strike { revokes_late: true, repaired: Some(at(moment)), ..Strike::default() }
-}
-
 /// Asserts that there are exactly these violations.
 #[track_caller]
 fn has(seen: &Findings, violations: &[&str]) {
@@ -145,7 +140,8 @@ fn a_leader_that_does_not_learn_of_the_deletion_leads_until_its_lease_ends_at_mo
 #[test]
 fn a_former_leader_that_answers_in_a_later_trial_is_found_even_if_its_theft_was_excused() {
     let (a, b) = ([led(5, 1000, 3051, 1000), led(5, 30_000, 30_100, 0)].concat(), led(7, 3000, 39_000, 1000));
-    let [first, second] = reviews(&[&a, &b], &[(2995, Some(5))], [(20_000, &[theft()]), (40_000, &[waking(30_000)])]);
+    let [first, second] =
+        reviews(&[&a, &b], &[(2995, Some(5))], [(20_000, &[theft()]), (40_000, &[Strike::default()])]);
     has(&first, &[]);
     assert!(!first.stolen.certain.is_zero(), "{first:?}");
     has(&second, &[TWO_LEADERS, BROKEN, LED_ON]);
@@ -184,13 +180,10 @@ fn a_lock_removal_excuses_only_the_conflicts_of_that_leader() {
 }
 
 #[test]
-fn a_member_removes_no_lock_before_it_wakes_up() {
-    let of = |gone: u64| {
-        let (a, b) = (led(5, 1000, gone + 30, 1000), led(7, gone + 10, gone + 9000, 1000));
-        review(&[&a, &b], &[(gone, Some(5))], &[waking(90_000)])
-    };
-    has(&of(90_100), &[]);
-    has(&of(50_000), &[BROKEN]);
+fn a_lock_that_vanishes_in_another_way_excuses_nothing() {
+    let (a, b) = (led(5, 1000, 3030, 1000), led(7, 3010, 9000, 1000));
+    has(&review(&[&a, &b], &[(3000, Some(5))], &[theft()]), &[]);
+    has(&review(&[&a, &b], &[(3000, Some(5))], &[Strike::default()]), &[BROKEN]);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::Duration;
 
-use super::{NAMES, Shared, name_and_slots};
+use super::{Shared, name_and_slots};
 use crate::rig::ledger::Hold;
 use crate::{HttpClient, HttpResponse, Random, Sidecar};
 
@@ -54,7 +54,7 @@ impl Client {
     }
 
     fn use_a_lock(&mut self, owner: &str) {
-        let (name, slots) = name_and_slots(self.random.below(NAMES));
+        let (name, slots) = name_and_slots(self.random.below(self.shared.amounts.names));
         let path = format!("/locks/{name}?owner={owner}");
         let is_long = self.random.below(LONG_ONE_IN) == 0;
         // The shortest validity can end within a pause.
@@ -82,7 +82,7 @@ impl Client {
             }
         }
         if self.random.below(SILENT_ONE_IN) == 0 {
-            return self.shared.ledger.lock().count("owners that became silent".to_owned());
+            return self.shared.ledger.lock().count("locks: owners that became silent".to_owned());
         }
         self.shared.ledger.lock().give_up(&hold);
         self.ask("releases", "DELETE", &path, &[204]);
@@ -90,7 +90,12 @@ impl Client {
 
     fn ask(&mut self, what: &str, method: &str, path: &str, expected: &[u16]) -> Option<HttpResponse> {
         let answer = self.http.request(method, path, &[]).ok();
-        self.shared.ledger.lock().record(what, &format!("{method} {path}"), answer.as_ref(), expected);
+        self.shared.ledger.lock().record(
+            &format!("locks: {what}"),
+            &format!("{method} {path}"),
+            answer.as_ref(),
+            expected,
+        );
         answer
     }
 

@@ -8,16 +8,13 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 
 use super::ledger::SharedLedger;
+use super::plan::Amounts;
 use super::{PATIENCE, Rig, Scenario};
 use crate::{HttpClient, Moment, Random, Sidecar, SidecarOptions};
 
 mod client;
 
 use client::Client;
-
-const NAMES: usize = 50;
-/// With three sidecars, about a third of the names is held at any time. So many takes meet a holder.
-const CLIENTS_PER_SIDECAR: usize = 8;
 
 /// A name as a part of a path, and how many owners may hold it at once.
 fn name_and_slots(number: usize) -> (String, u64) {
@@ -28,6 +25,7 @@ fn name_and_slots(number: usize) -> (String, u64) {
 
 struct Shared {
     ledger: SharedLedger,
+    amounts: Amounts,
     must_stop: AtomicBool,
 }
 
@@ -38,13 +36,16 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    pub fn new(ledger: &SharedLedger) -> Self {
-        Self { shared: Arc::new(Shared { ledger: ledger.clone(), must_stop: false.into() }), threads: Vec::new() }
+    pub fn new(ledger: &SharedLedger, amounts: Amounts) -> Self {
+        Self {
+            shared: Arc::new(Shared { ledger: ledger.clone(), amounts, must_stop: false.into() }),
+            threads: Vec::new(),
+        }
     }
 
     /// Starts the clients of this sidecar, on its host.
     pub fn add(&mut self, sidecar: &Sidecar, options: &SidecarOptions, random: &mut Random) -> Result<()> {
-        for _ in 0..CLIENTS_PER_SIDECAR {
+        for _ in 0..self.shared.amounts.clients_per_sidecar {
             let client = Client::new(sidecar, self.threads.len(), random.number_below(u64::MAX), &self.shared);
             self.threads.push(options.within(|| thread::Builder::new().spawn(|| client.run()))??);
         }
@@ -84,12 +85,8 @@ impl<S: Scenario> Rig<S> {
     pub(super) fn finish_locks(&mut self) -> Result<()> {
         let Some(clients) = &mut self.locks else { return Ok(()) };
         clients.stop();
-        let counts = std::mem::take(&mut clients.shared.ledger.lock().counts);
-        for (what, count) in counts {
-            self.count(&format!("locks: {what}"), count);
-        }
         let begin = Moment::now();
-        for (number, (name, slots)) in (0..NAMES).map(name_and_slots).enumerate() {
+        for (number, (name, slots)) in (0..self.plan.amounts().names).map(name_and_slots).enumerate() {
             let candidate = &self.candidates[number % self.candidates.len()];
             let mut http = HttpClient::new(candidate.sidecar.http(), PATIENCE + Duration::from_secs(10));
             for slot in 0..slots {

@@ -1,25 +1,13 @@
 //! The owners of a run: who they are between two trials, and the wait for their balance.
 
-use std::mem;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 
 use super::{Conduct, Group, Owner, counts_since};
 use crate::Moment;
-use crate::rig::{Load, Rig, Scenario};
+use crate::rig::{Rig, Scenario};
 
-const GROUP: Group = Group {
-    name: "tenants",
-    // With three sidecars and with five, a new member takes shards from every other.
-    of: 120,
-    // So an earlier answer often ends after a later one.
-    validities: &["5s", "2s"],
-    // The time until balance can be too long by this much, because it counts only new lists.
-    wait: Duration::from_millis(500),
-};
-/// So shards also move within a sidecar.
-const OWNERS_PER_SIDECAR: usize = 2;
 /// One owner in so many never says `stopped`, so that the faults of sidecars and stores also meet such owners.
 const STUBBORN_ONE_IN: usize = 4;
 
@@ -40,11 +28,23 @@ impl Members {
 }
 
 impl<S: Scenario> Rig<S> {
+    fn group(&self) -> Group {
+        Group {
+            name: "tenants",
+            of: self.plan.amounts().shards,
+            // So an earlier answer often ends after a later one.
+            validities: &["5s", "2s"],
+            // The time until balance can be too long by this much, because it counts only new lists.
+            wait: Duration::from_millis(500),
+        }
+    }
+
     /// Starts an owner on the host of this sidecar.
     pub(super) fn add_owner(&mut self, place: usize) -> Result<()> {
         let (candidate, number, ledger) = (&self.candidates[place], self.members.0.len(), &self.ledger);
+        let group = self.group();
         let (http, id) = (candidate.sidecar.http(), format!("{}-{number}", candidate.options.identity));
-        self.members.0.push((place, candidate.options.within(|| Owner::start(http, &id, GROUP, ledger))??));
+        self.members.0.push((place, candidate.options.within(|| Owner::start(http, &id, group, ledger))??));
         self.members.restore(number);
         Ok(())
     }
@@ -56,23 +56,21 @@ impl<S: Scenario> Rig<S> {
 
     /// Gives each sidecar its usual owners, and waits for balance. The oldest leave, because short lives delay new owners.
     pub(in crate::rig) fn settle_shards(&mut self) -> Result<()> {
-        if self.plan.load != Some(Load::Shards) {
-            return Ok(());
-        }
+        let usual = self.plan.amounts().owners_per_sidecar;
         for place in 0..self.candidates.len() {
             let alive = self.members.alive(|it| it == place);
             for number in &alive {
                 self.members.restore(*number);
             }
-            alive.iter().rev().skip(OWNERS_PER_SIDECAR).try_for_each(|number| self.remove_owner(*number))?;
-            (alive.len()..OWNERS_PER_SIDECAR).try_for_each(|_| self.add_owner(place))?;
+            alive.iter().rev().skip(usual).try_for_each(|number| self.remove_owner(*number))?;
+            (alive.len()..usual).try_for_each(|_| self.add_owner(place))?;
         }
         self.wait_for_balance("a calm election").map(drop)
     }
 
     /// Waits until the new lists of all living owners are balanced. Returns how long that took, if the run has owners.
     pub(in crate::rig) fn wait_for_balance(&mut self, from: &str) -> Result<Option<Duration>> {
-        let (since, alive) = (Moment::now(), self.members.alive(|_| true));
+        let (since, alive, group) = (Moment::now(), self.members.alive(|_| true), self.group());
         if alive.is_empty() {
             return Ok(None);
         }
@@ -80,28 +78,13 @@ impl<S: Scenario> Rig<S> {
         let waited = self.wait_for("the shards are balanced", |rig| {
             counts = counts_since(alive.iter().map(|number| &rig.members.0[*number].1), since);
             let took = Moment::now().since(since);
-            until_owned = until_owned.or((counts.iter().sum::<usize>() == GROUP.of).then_some(took));
-            Ok(GROUP.is_balanced(&counts).then_some(took))
+            until_owned = until_owned.or((counts.iter().sum::<usize>() == group.of).then_some(took));
+            Ok(group.is_balanced(&counts).then_some(took))
         });
         let ids = alive.iter().map(|number| self.members.0[*number].1.id());
         let took = waited.with_context(|| format!("the owners have {:?}", ids.zip(counts).collect::<Vec<_>>()))?;
         self.measure(&format!("shards: from {from} until each has an owner"), until_owned.unwrap_or(took));
         self.measure(&format!("shards: from {from} until balance"), took);
         Ok(Some(took))
-    }
-
-    /// Moves the ledger's figures to the report.
-    pub(in crate::rig) fn finish_shards(&mut self) {
-        if self.members.0.is_empty() {
-            return;
-        }
-        let shared = self.ledger.clone();
-        let mut ledger = shared.lock();
-        let totals = [("terms", ledger.terms), ("moves", ledger.moves), ("overlaps", ledger.overlaps)];
-        let totals = totals.map(|(what, count)| (what.to_owned(), count));
-        for (what, count) in mem::take(&mut ledger.counts).into_iter().chain(totals) {
-            self.count(&format!("shards: {what}"), count);
-        }
-        self.measure("shards: without an owner, also during a fault", ledger.longest_gap);
     }
 }

@@ -124,7 +124,7 @@ impl Owner {
         drop(state);
         let path = self.shared.path();
         let answer = HttpClient::new(*sidecar, REQUEST_TIMEOUT).request("DELETE", &path, &[]).ok();
-        ledger.lock().record("leaves", &path, answer.as_ref(), &[204]);
+        ledger.lock().record("shards: leaves", &path, answer.as_ref(), &[204]);
     }
 }
 
@@ -199,7 +199,7 @@ impl Shared {
         }
         let mut ledger = self.ledger.lock();
         // An etcd that is full refuses with 403.
-        ledger.record("requests", path, answer, &[200, 403, 503]);
+        ledger.record("shards: requests", path, answer, &[200, 403, 503]);
         let Some(answer) = answer.filter(|it| it.status == 200) else { return false };
         let Some((version, listed)) = self.read(answer) else {
             ledger.violations.push(format!("a wrong answer to {path}: {}", answer.text()));

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use etcd_client::DeleteOptions;
+use etcd_client::{Compare, CompareOp, DeleteOptions, KeyValue, Txn, TxnOp};
 use nix::sys::signal::Signal;
 
 use super::{Etcd, MEMBERS, QUOTA_BYTES, SIDECARS, line, lock_key};
@@ -17,6 +17,7 @@ use crate::rig::fault::{
     Area, BEYOND_THE_LEASE, Lasts, MET_BY_ALL, Needs, OUTAGE, OVER, RENEWALS, SHORT_OR_LONG, UNANSWERED,
 };
 use crate::rig::{Fault, PATIENCE, block_on};
+use crate::sidecar::Lock;
 use crate::{Direction, DiskStall, Flow, Host, Moment};
 
 type Rig = crate::rig::Rig<Etcd>;
@@ -55,7 +56,8 @@ pub fn of_members() -> Vec<Fault<Etcd>> {
         Follower.fault("member cut off", OUTAGE, walled, cut_off),
         Any.fault("member unplugged", OUTAGE, "the link of its host is taken down", unplugged),
         Leader.fault("etcd leader killed", SHORT_OR_LONG, killed, kill),
-        Leader.fault("etcd leader stopped", OUTAGE, "SIGSTOP, SIGCONT", freeze_leader),
+        Leader.fault("etcd leader stopped", OUTAGE, "SIGSTOP, SIGCONT", freeze),
+        Leader.fault("etcd leader paused", BEYOND_THE_LEASE, "the same, for longer than a lease", freeze),
         Leader.fault("etcd leader cut off", OUTAGE, walled, cut_off),
         Leader.fault("etcd leader unheard", OUTAGE, "firewall drops what it sends to the members", one_way(&[Out])),
         Leader.fault("etcd leader deaf", OUTAGE, "firewall drops what the members send to it", one_way(&[In])),
@@ -68,6 +70,7 @@ pub fn of_members() -> Vec<Fault<Etcd>> {
 pub fn of_operators() -> Vec<Fault<Etcd>> {
     let [brief, quiet] = [Interruption, Unnoticed].map(|leaderless| (Area::Store, OVER, leaderless));
     let [long, long_quiet] = [Interruption, Unnoticed].map(|leaderless| (Area::Store, MET_BY_ALL, leaderless));
+    let blocking = (Area::Store, OVER, WhileItLasts);
     let of_clients = (Area::Sidecar, OVER, Unnoticed);
     let secured = [
         Fault::new("client certificate rotated", of_clients, "a new one, SIGHUP to every sidecar", rotate_clients),
@@ -80,6 +83,12 @@ pub fn of_operators() -> Vec<Fault<Etcd>> {
         Fault::new("compacted", quiet, "compaction to the newest revision, defragmentation of each member", compact),
         Fault::new("no space", long_quiet, "the quota is filled up; room is made and the alarm disarmed", fill_up),
         Fault::new("key deleted", brief, "an operator deletes the lock key", delete_key),
+        Fault::new(
+            "key overwritten",
+            blocking,
+            "an operator writes the lock key without a lease; deleted",
+            overwrite_key,
+        ),
         Fault::new("lease revoked", brief, "an operator revokes the leader's lease", revoke_lease),
     ];
     open.into_iter().chain(secured.map(|fault| fault.needing(Needs::Authentication))).collect()
@@ -148,7 +157,7 @@ fn silence_watch(rig: &mut Rig) -> Result<()> {
     // Without a quorum, etcd cannot answer who is in line.
     let line = rig.scenario.ask(async |client| line(&mut client.kv_client(), rig.plan.lock).await).unwrap_or_default();
     // A key is named after its candidate. In a queue the name is the value.
-    let is_of = |key: &etcd_client::KeyValue, name: &str| {
+    let is_of = |key: &KeyValue, name: &str| {
         key.value() == name.as_bytes() || key.key().ends_with(format!("/candidates/{name}").as_bytes())
     };
     let mut places = line.iter().filter_map(|key| SIDECARS.iter().position(|name| is_of(key, name)));
@@ -174,15 +183,7 @@ fn kill(rig: &mut Rig, member: usize) -> Result<()> {
 
 fn freeze(rig: &mut Rig, member: usize) -> Result<()> {
     rig.scenario.cluster.freeze(member)?;
-    rig.strike.revokes_late = rig.scenario.revokes_live_leases;
     rig.repair_by(move |rig| rig.scenario.cluster.thaw(member))
-}
-
-/// Before it revokes, a current etcd checks that it still leads. It skips that after a recent tick, and one can come first.
-fn freeze_leader(rig: &mut Rig, member: usize) -> Result<()> {
-    freeze(rig, member)?;
-    rig.strike.revokes_late = true;
-    Ok(())
 }
 
 fn cut_off(rig: &mut Rig, member: usize) -> Result<()> {
@@ -194,7 +195,6 @@ fn cut_off(rig: &mut Rig, member: usize) -> Result<()> {
 
 fn stall(rig: &mut Rig, member: usize) -> Result<()> {
     let stall = DiskStall::begin(rig.scenario.cluster.pid(member).context("the member is not running")?, STALLED_FOR)?;
-    rig.strike.revokes_late = rig.scenario.revokes_live_leases;
     rig.repair_by(|_| stall.end())
 }
 
@@ -253,31 +253,47 @@ fn compact(rig: &mut Rig) -> Result<()> {
     (0..MEMBERS).try_for_each(|member| block_on(rig.scenario.cluster.defragment(member)))
 }
 
-fn held_lock(rig: &Rig) -> Result<Option<etcd_client::KeyValue>> {
+fn held_lock(rig: &Rig) -> Result<Option<KeyValue>> {
     rig.scenario.ask(async |client| lock_key(&mut client.kv_client(), rig.plan.lock).await)
 }
 
-fn record_theft(rig: &mut Rig, lock: Option<&etcd_client::KeyValue>) -> Result<()> {
+/// `is_excused`: whether the guarantee excludes what the operator has done.
+fn record_theft(rig: &mut Rig, lock: Option<&KeyValue>, is_excused: bool) -> Result<()> {
     let Some(lock) = lock else { return rig.miss("the lock is free") };
     rig.note(format_args!("of {}", lock.value_str()?));
-    rig.strike.locks.push(lock.create_revision().try_into()?);
+    if is_excused {
+        rig.strike.locks.push(lock.create_revision().try_into()?);
+    }
     Ok(())
 }
 
 fn delete_key(rig: &mut Rig) -> Result<()> {
-    let Some(lock) = held_lock(rig)? else { return record_theft(rig, None) };
+    let Some(lock) = held_lock(rig)? else { return rig.miss("the lock is free") };
     // Another candidate may have claimed the key in between.
     let options = Some(DeleteOptions::new().with_prev_key());
     let deleted = rig.scenario.ask(async |mut client| Ok(client.delete(lock.key(), options.clone()).await?))?;
-    record_theft(rig, deleted.prev_kvs().first())
+    record_theft(rig, deleted.prev_kvs().first(), rig.plan.lock == Lock::Queue)
+}
+
+fn overwrite_key(rig: &mut Rig) -> Result<()> {
+    let Some(lock) = held_lock(rig)? else { return rig.miss("the lock is free") };
+    let is_same = Compare::create_revision(lock.key(), CompareOp::Equal, lock.create_revision());
+    let [put, delete] = [TxnOp::put(lock.key(), "operator", None), TxnOp::delete(lock.key(), None)]
+        .map(|change| Txn::new().when([is_same.clone()]).and_then([change]));
+    let send = |rig: &Rig, change: &Txn| rig.scenario.ask(async |mut client| Ok(client.txn(change.clone()).await?));
+    let is_written = send(rig, &put)?.succeeded();
+    record_theft(rig, is_written.then_some(&lock), rig.plan.lock == Lock::Queue)?;
+    rig.repair_by(move |rig| send(rig, &delete).map(drop))
 }
 
 fn revoke_lease(rig: &mut Rig) -> Result<()> {
-    let lock = held_lock(rig)?;
-    if let Some(lock) = &lock {
-        rig.scenario.ask(async |mut client| Ok(client.lease_revoke(lock.lease()).await?))?;
-    }
-    record_theft(rig, lock.as_ref())
+    let Some(lock) = held_lock(rig)? else { return rig.miss("the lock is free") };
+    // The leader may have moved in between, or a repeated request finds the lease revoked.
+    rig.scenario.ask(async |mut client| match client.lease_revoke(lock.lease()).await {
+        Err(error) if !error.to_string().contains("lease not found") => Err(error.into()),
+        Ok(_) | Err(_) => Ok(()),
+    })?;
+    record_theft(rig, Some(&lock), true)
 }
 
 /// Sidecars that a fault has hit get no SIGHUP: they may not be running.

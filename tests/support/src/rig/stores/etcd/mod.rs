@@ -75,8 +75,6 @@ pub struct Etcd {
     pub cluster: EtcdCluster,
     hosts: Hosts,
     security: Security,
-    /// This etcd revokes live leases when its leader wakes up.
-    pub revokes_live_leases: bool,
     guarded: Counter,
     unguarded: Counter,
     /// The members that the faults of this trial have hit.
@@ -103,7 +101,6 @@ impl Etcd {
         Ok(Self {
             applications: Vec::new(),
             watchers: Vec::new(),
-            revokes_live_leases: block_on(cluster.trusts_a_stalled_leader())?,
             cluster,
             hosts: hosts.clone(),
             security,
@@ -148,7 +145,7 @@ impl Scenario for Etcd {
                 etcd.applications.push(counter.start_application(&client, sidecar)?);
             }
         }
-        let version = rig.scenario.ask(async |mut client| Ok(client.status().await?.version().to_owned()))?;
+        let version = block_on(rig.scenario.cluster.version())?;
         rig.count(&format!("acts on etcd {version}, {:?}", rig.scenario.security), 1_u8);
         Ok(())
     }
