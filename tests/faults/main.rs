@@ -12,6 +12,7 @@ mod load;
 mod locks;
 mod members;
 mod mixed;
+mod moves;
 mod network;
 mod not_etcd;
 mod operator;

@@ -16,6 +16,8 @@ use crate::group::{LeadingAnswer, SidecarGroup, VALID_UNTIL_LEASE_END, figure, w
 const LEADS_ON: Duration = Duration::from_secs(15 - 3);
 /// The keep-alive interval of the default timings.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(5);
+/// The metric of Jeopardy shows a shorter gap too.
+const POLLED_EVERY: Duration = Duration::from_millis(50);
 
 /// Five sidecars with the default timings. The leader reaches each member through a proxy.
 struct ProxiedElection {
@@ -30,6 +32,9 @@ impl ProxiedElection {
         let etcd = EtcdCluster::start(three_members()).await?;
         let (proxies, through_proxies) = proxies(&etcd)?;
         let (group, lead) = five_with_the_leader_behind(&through_proxies, etcd.endpoints(), arguments)?;
+        for name in group.names() {
+            group.poller(&name)?.set_interval(POLLED_EVERY);
+        }
         Ok(Self { etcd, proxies, group, lead })
     }
 

@@ -12,6 +12,7 @@ mod etcd_leader;
 mod handover;
 mod partition;
 mod quorum;
+mod released;
 mod resignation;
 
 /// The number of trials for each fault in one round of `make soak`.

@@ -5,6 +5,7 @@
 mod disk;
 mod ignored;
 mod kills;
+mod moved;
 mod second;
 #[cfg(feature = "sabotage")]
 mod unlocked;

@@ -5,9 +5,10 @@ mod candidate;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use bellwether_core::election::FRONT_SIZE;
 use nix::sys::signal::Signal;
 use support::amount::trials;
-use support::etcd::EtcdServer;
+use support::etcd::{EtcdCluster, EtcdOptions};
 use support::{Moment, Poller, PollerOptions, Proxy, Sample, Sidecar, SidecarOptions, audit, figure, wait_for};
 
 use crate::script::WAIT_TIMEOUT;
@@ -29,38 +30,74 @@ struct ForeignLead {
 }
 
 struct Queue {
-    etcd: EtcdServer,
+    etcd: EtcdCluster,
     sidecars: Vec<(Sidecar, Poller)>,
     others: Vec<Candidate>,
     /// When programs other than sidecars led.
     foreign_leads: Vec<ForeignLead>,
 }
 
-fn options(identity: &str, etcd: &EtcdServer) -> SidecarOptions {
-    let options = SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), identity, &[etcd.endpoint()]);
+fn options(identity: &str, etcd: &EtcdCluster) -> SidecarOptions {
+    let options = SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), identity, &etcd.endpoints());
     options.with(&["--lock", "queue", "--lock-key", PREFIX, "--lease-ttl", "5s", "--answer-validity", "0s"])
 }
 
 impl Queue {
     async fn start(sidecars: &[&str]) -> Result<Self> {
-        Self::start_in(EtcdServer::start().await?, sidecars)
+        Self::start_in(EtcdCluster::start(EtcdOptions::default()).await?, sidecars)
     }
 
-    fn start_in(etcd: EtcdServer, sidecars: &[&str]) -> Result<Self> {
+    fn start_in(etcd: EtcdCluster, sidecars: &[&str]) -> Result<Self> {
         let mut queue = Self { etcd, sidecars: Vec::new(), others: Vec::new(), foreign_leads: Vec::new() };
-        for identity in sidecars {
-            let sidecar = Sidecar::start(&options(identity, &queue.etcd))?;
-            let poller = sidecar.poll(PollerOptions::default())?;
-            sidecar.wait_for(WAIT_TIMEOUT, |_, body| body["state"] != "starting")?;
-            queue.sidecars.push((sidecar, poller));
-        }
+        sidecars.iter().try_for_each(|identity| queue.add_sidecar(identity))?;
         Ok(queue)
+    }
+
+    fn add_sidecar(&mut self, identity: &str) -> Result<()> {
+        let sidecar = Sidecar::start(&options(identity, &self.etcd))?;
+        let poller = sidecar.poll(PollerOptions::default())?;
+        sidecar.wait_for(WAIT_TIMEOUT, |_, body| body["state"] != "starting")?;
+        self.sidecars.push((sidecar, poller));
+        Ok(())
     }
 
     /// Another program joins, at the end of the queue.
     fn join(&mut self, kind: CandidateKind) -> Result<()> {
-        let candidate = Candidate::start(kind, &self.etcd.endpoint(), PREFIX)?;
+        let candidate = Candidate::start(kind, &self.etcd.endpoint(0), PREFIX)?;
         self.others.push(candidate);
+        Ok(())
+    }
+
+    /// Waits until each program has its place in the queue.
+    async fn wait_for_programs(&self) -> Result<()> {
+        let deadline = Moment::now().after(WAIT_TIMEOUT);
+        for other in &self.others {
+            let value = if other.kind().writes_its_name() { other.name() } else { "" };
+            while !self.etcd.keys_below(PREFIX).await?.iter().any(|key| key.value() == value.as_bytes()) {
+                ensure!(!deadline.passed(), "{} has no key", other.name());
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// As [`join`](Self::join), and waits for its place. Returns its name.
+    async fn join_and_wait(&mut self, kind: CandidateKind) -> Result<String> {
+        self.join(kind)?;
+        self.wait_for_programs().await?;
+        Ok(kind.name().to_owned())
+    }
+
+    /// Causes an election in etcd. If a sidecar leads, this waits for its move, and checks that no program has begun to lead.
+    async fn move_etcd_leader(&mut self, leader: &str) -> Result<()> {
+        // A program gives up if etcd drops the write with which it joins.
+        self.wait_for_programs().await?;
+        let keys = self.etcd.keys_below(PREFIX).await?;
+        self.etcd.move_leader_on().await?;
+        if leader.starts_with("web-") {
+            self.etcd.wait_for_move(keys.iter().min_by_key(|key| key.create_revision()).context("no key")?).await?;
+            ensure!(!self.others.iter_mut().any(Candidate::leads), "a program leads beside {leader}");
+        }
         Ok(())
     }
 
@@ -180,11 +217,43 @@ async fn three_sidecars_and_two_programs_hand_over_repeatedly() -> Result<()> {
     queue.judge()
 }
 
+/// Each leader sees an election in etcd, after which a sidecar moves its key to a new lease. One program waits directly
+/// behind that key, and one joins behind all sidecars, after the first move. No move lets them in, or changes the order.
+async fn the_queue_keeps_its_order_during_moves(sidecars: usize) -> Result<()> {
+    let members = EtcdOptions { members: 3, arguments: EtcdOptions::fast().arguments, ..EtcdOptions::default() };
+    let mut queue = Queue::start_in(EtcdCluster::start(members).await?, &SIDECARS[..1])?;
+    let mut leader = queue.next_leader(Moment::now())?;
+    let mut order = vec![queue.join_and_wait(CandidateKind::EtcdctlElect).await?];
+    for name in (1..sidecars).map(|number| format!("web-{number}")) {
+        queue.add_sidecar(&name)?;
+        order.push(name);
+    }
+    queue.move_etcd_leader(&leader).await?;
+    order.push(queue.join_and_wait(CandidateKind::EtcdctlLock).await?);
+    order.push(leader.clone());
+    for expected in order {
+        leader = queue.hand_over(&leader)?;
+        ensure!(leader == expected, "{leader} leads instead of {expected}: {}", queue.describe());
+        queue.move_etcd_leader(&leader).await?;
+    }
+    queue.judge()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_move_to_a_new_lease_lets_a_go_program_in() -> Result<()> {
+    the_queue_keeps_its_order_during_moves(2).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_go_program_behind_the_front_gets_its_turn_during_moves() -> Result<()> {
+    the_queue_keeps_its_order_during_moves(FRONT_SIZE + 1).await
+}
+
 /// The lease of the Go program has expired and a sidecar leads, but the Go program does not know it yet. This lasts no
 /// longer than `docs/etcd.md` says.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_go_program_that_is_cut_off_continues_for_a_second_at_most() -> Result<()> {
-    let etcd = EtcdServer::start().await?;
+    let etcd = EtcdCluster::start(EtcdOptions::default()).await?;
     let proxy = Proxy::start(etcd.client_address(0).parse()?)?;
     let mut program = Candidate::start(CandidateKind::EtcdctlLock, &format!("http://{}", proxy.address()), PREFIX)?;
     wait_for("the Go program leads", WAIT_TIMEOUT, || Ok(program.leads()))?;
