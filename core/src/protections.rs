@@ -49,6 +49,8 @@ pub enum Protection {
     NoDeletionCheck,
     /// A candidate leads although an older pod of its election uses another lock.
     NoLockCheck,
+    /// Runs, locks by name and shards are refused for a second lock only if that is the reason why the sidecar does not lead.
+    HiddenSecondLock,
 
     /// A candidate leads although its endpoints belong to different stores.
     NoStoreCheck,

@@ -13,7 +13,7 @@ use super::promises::{Promises, ReleaseHold};
 use super::version::{AnswerVersion, ProcessNonce};
 use super::{Clock, Compat, HttpConfig};
 use crate::driver::ElectionConfig;
-use crate::election::{ClockReading, Event, Identity, Instant, Participation, Timings, View};
+use crate::election::{ClockReading, Event, Identity, Instant, NotLeading, Participation, Timings, View};
 use crate::jobs::Jobs;
 use crate::locks::{LockClient, Owner};
 use crate::telemetry::metrics::Metrics;
@@ -155,6 +155,12 @@ impl Shared {
     /// The view that is published now. A request must take its guard before it calls this.
     pub(super) fn view(&self) -> Arc<View> {
         Arc::clone(&self.view.borrow())
+    }
+
+    /// Why nothing may begin here now, in one sentence: a second lock, or a reason not to lead that `forbids` it.
+    pub(super) fn obstacle(&self, forbids: fn(&NotLeading) -> bool) -> Option<String> {
+        let view = self.view();
+        Some(view.second_lock.as_ref().or(view.not_leading.as_ref().filter(|why| forbids(why)))?.sentence())
     }
 
     /// Receives the views that are published from now on.

@@ -119,6 +119,21 @@ fn a_job_without_its_lock_dir_is_refused_if_only_jobs_use_the_folder_of_the_serv
     Ok(())
 }
 
+#[test]
+fn a_lock_without_its_lock_dir_is_refused_if_only_locks_use_the_folder_of_the_service() -> Result<()> {
+    let election = Election::new()?;
+    let shell = program(&election, "shell", "tmp", "")?;
+    let lock = |name, flags: &[&str]| {
+        let lock = ["lock", "migrate", "--lock", "file", "--namespace", "default", "--election", name];
+        run(&shell, &[&lock, flags, &["--", "/bin/true"]].concat())
+    };
+    assert_eq!(lock("test", &["--lock-dir", "/var/lib/bellwether"])?, (Some(0), String::new()));
+    let (code, said) = lock("test", &[])?;
+    assert!(code == Some(64) && said.contains("set --lock-dir /var/lib/bellwether"), "{said}");
+    assert_eq!(lock("other", &[])?, (Some(0), String::new()));
+    Ok(())
+}
+
 /// Writes a script that runs the program with a root folder of its own, and with a volume at `/volume`.
 fn container(election: &Election) -> Result<String> {
     let (script, root) = (election.path("container"), election.path("root"));

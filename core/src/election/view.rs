@@ -35,6 +35,8 @@ pub struct View {
     pub contact: StoreContact,
     /// Why this candidate does not lead; `None` while it does.
     pub not_leading: Option<NotLeading>,
+    /// Why other replicas may be using another store or lock. In `not_leading`, the state or the application can hide it.
+    pub second_lock: Option<NotLeading>,
     /// The oldest candidates, as of the last observation. With a Lease: the leader and the listed standbys.
     pub candidates: Vec<CandidateView>,
     /// The number of all candidates at the last observation. `None` with a Lease, which does not list them all.
@@ -78,6 +80,7 @@ impl View {
             since,
             contact: StoreContact::Connecting,
             not_leading: Some(NotLeading::Starting),
+            second_lock: None,
             candidates: Vec::new(),
             candidates_total: None,
             recent_terms: Vec::new(),
@@ -110,6 +113,7 @@ impl View {
             version: _,
             answer_version: _,
             leader_address: _,
+            second_lock: _,
             candidates: _,
             candidates_total: _,
             recent_terms: _,

@@ -196,3 +196,28 @@ fn a_candidate_joins_after_its_check_and_leads_only_while_it_knows_of_no_other_l
     scene.live(T);
     assert!(scene.leads());
 }
+
+/// What the view says about a second lock before the check of the pods, after it, and while its result ends a term.
+fn second_locks() -> [Option<NotLeading>; 3] {
+    let mut scene = CandidateTest::of(Settings { lock_check: LockCheck::Pending, ..bare() });
+    let unchecked = scene.view().second_lock.clone();
+    scene.event(Event::LockChecked(LockCheck::Passed));
+    let mut scene = scene.leader();
+    let passed = scene.view().second_lock.clone();
+    scene.event(Event::LockChecked(LockCheck::Failed(RIVAL.into())));
+    assert_eq!(scene.view().not_leading, Some(NotLeading::StandingDown));
+    [unchecked, passed, scene.view().second_lock.clone()]
+}
+
+#[test]
+fn the_view_shows_a_second_lock_before_the_check_and_while_the_leader_stands_down() {
+    assert_eq!(second_locks(), [Some(NotLeading::Starting), None, Some(NotLeading::OtherLock(RIVAL.into()))]);
+}
+
+#[cfg(feature = "sabotage")]
+#[test]
+fn control_without_that_the_state_hides_a_second_lock() {
+    use bellwether_core::protections::Protection;
+    Protection::turn_off(Some(Protection::HiddenSecondLock));
+    assert_eq!(second_locks(), [None, None, None]);
+}

@@ -123,12 +123,11 @@ async fn take(shared: &Shared, request: Request) -> Reply {
 /// Nothing is taken while this sidecar may be using another store or lock than the other replicas. The state of the
 /// application is no obstacle: a migration runs before it starts, and it may need a lock while it ends.
 fn obstacle(shared: &Shared) -> Option<Doubt> {
-    let view = shared.view();
-    let why = view.not_leading.as_ref().filter(|why| {
+    let why = shared.obstacle(|why| {
         why.forbids_jobs()
             && !matches!(why, NotLeading::StandingDown | NotLeading::AppStarting(_) | NotLeading::AppUnhealthy(_))
     })?;
-    let why = format!("this sidecar takes no locks now: {}", why.sentence());
+    let why = format!("this sidecar takes no locks now: {why}");
     Some(Doubt::Store(why.into()))
 }
 

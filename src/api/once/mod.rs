@@ -17,7 +17,7 @@ use super::query::{bad_request, truncated};
 use super::refusal::{Refusal, json, whole_seconds};
 use super::sender::Allowed;
 use super::{HttpError, Shared};
-use crate::election::Participation;
+use crate::election::{NotLeading, Participation};
 use crate::jobs::{ASK_AGAIN, AnswerJson, JobError, RunJson};
 use crate::once::{JobName, StartDecision};
 
@@ -59,7 +59,7 @@ pub(super) async fn ask(State(shared): State<Arc<Shared>>, Job(job): Job, uri: U
             "this sidecar was started with --never-lead, and takes no runs",
         ));
     }
-    let job_answer = shared.jobs.ask(&job, &ask, obstacle(&shared).as_deref()).await;
+    let job_answer = shared.jobs.ask(&job, &ask, shared.obstacle(NotLeading::forbids_jobs).as_deref()).await;
     let job_answer = job_answer.map_err(|error| {
         if error.is_final() { Refusal::new(StatusCode::FORBIDDEN, error.to_string()) } else { not_known(&job, &error) }
     })?;
@@ -114,12 +114,6 @@ pub(super) async fn forget(State(shared): State<Arc<Shared>>, Job(job): Job) -> 
     shared.metrics.forget_job(&job);
     let status = if forgotten { StatusCode::OK } else { StatusCode::NOT_FOUND };
     Ok(json(status, &ForgottenBody { forgotten, job: job.as_str() }))
-}
-
-/// Why no run may start here now, if there is a reason.
-fn obstacle(shared: &Shared) -> Option<String> {
-    let view = shared.view();
-    Some(shared.snapshot(&view).not_leading().filter(|why| why.forbids_jobs())?.sentence())
 }
 
 fn not_known(job: &JobName, fault: &impl Display) -> Refusal {

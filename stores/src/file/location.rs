@@ -125,7 +125,7 @@ impl Location {
         }
         if let Some(file) = self.file_of_service() {
             return Err(self.refuse_default(&format!(
-                "would have a second leader and second runs of jobs, because this election also has the record {}; set \
+                "would have a second leader, second runs of jobs and second holders of locks, because this election also has the record {}; set \
                  --lock-dir {SERVICE_FOLDER}, or remove the election's files there if nothing uses them",
                 file.display()
             )));
@@ -133,11 +133,11 @@ impl Location {
         Ok(())
     }
 
-    /// The record of this election, or of one of its jobs, in the folder of the packaged service.
+    /// The record of this election, of its locks by name or of one of its jobs, in the folder of the packaged service.
     fn file_of_service(&self) -> Option<PathBuf> {
         // This needs no right to list the folder.
-        let record = Path::new(SERVICE_FOLDER).join(self.names.record());
-        if record.exists() {
+        let records = [self.names.record(), self.names.locks()].map(|name| Path::new(SERVICE_FOLDER).join(name));
+        if let Some(record) = records.into_iter().find(|record| record.exists()) {
             return Some(record);
         }
         let is_job = |file: &DirEntry| file.file_name().to_str().is_some_and(|name| self.names.job_in(name).is_some());

@@ -172,6 +172,18 @@ async fn web_pages_and_proxies_can_neither_take_nor_release() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_second_lock_forbids_a_take_also_while_the_sidecar_has_another_reason_not_to_lead() -> Result<()> {
+    let store = LockStore::file()?;
+    let sidecar = start(&store).await?;
+    let second = NotLeading::OtherLock("web-2".into());
+    for why in [NotLeading::StandingDown, NotLeading::AppStarting(None)] {
+        sidecar.publish(View { not_leading: Some(why), second_lock: Some(second.clone()), ..standby() });
+        assert!(sidecar.lock("POST", "free?owner=a", 503).await?.body.contains(&second.sentence()));
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn only_a_doubt_about_the_store_forbids_a_take_and_nothing_forbids_a_keep_or_a_release() -> Result<()> {
     let store = LockStore::file()?;
     let sidecar = start(&store).await?;

@@ -8,6 +8,7 @@ use crate::election::not_leading::NotLeading;
 use crate::election::notice::Notice;
 use crate::election::settings::Settings;
 use crate::election::view::{KnownLeader, PublicState, RECENT_TERMS_MAX, RecentTerm, View};
+use crate::protections::Protection;
 
 /// The view before anything is known.
 pub(super) fn initial_view(settings: &Settings, lock: &Lock, now: ClockReading) -> View {
@@ -44,6 +45,7 @@ impl Candidate {
             since,
             contact: self.lock.contact(),
             not_leading: self.not_leading(now),
+            second_lock: self.second_lock().filter(|_| !Protection::HiddenSecondLock.is_off()),
             candidates: self.lock.candidates(),
             candidates_total: self.lock.candidates_total(),
             recent_terms,
@@ -68,6 +70,13 @@ impl Candidate {
 
     fn leader_address(&self) -> Option<&Address> {
         if self.leadership.lead().is_some() { self.settings.address.as_ref() } else { self.lock.leader_address() }
+    }
+
+    fn second_lock(&self) -> Option<NotLeading> {
+        let of_store = self.lock.obstacle().filter(NotLeading::forbids_jobs);
+        let of_pods = self.leadership.why_ineligible().filter(|why| matches!(why, NotLeading::OtherLock(_)));
+        let is_unchecked = self.leadership.directive().is_lock_check_pending;
+        of_store.or(of_pods).or(is_unchecked.then_some(NotLeading::Starting))
     }
 
     fn not_leading(&self, now: ClockReading) -> Option<NotLeading> {
