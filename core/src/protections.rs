@@ -182,6 +182,10 @@ pub enum Protection {
     NoAnswerWait,
     /// A process does not compare its locks with the store, so it misses deleted records and late claims.
     NoAudit,
+    /// Locks by name and shards have the epoch of their process, whatever epoch the election has had.
+    NoEpochCheck,
+    /// In etcd, a lock by name or a shard is claimed although the same lock key has claims of the other layout.
+    NoClaimLayoutCheck,
     /// The keep-alives of a session count in any raft term, although a former leader of etcd can revoke its lease.
     NoSessionMove,
     /// A claim has the right of the new session before it has moved there.

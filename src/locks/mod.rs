@@ -6,6 +6,7 @@
 
 mod client;
 mod driver;
+mod epochs;
 mod holders;
 mod json;
 mod shards_json;
@@ -17,6 +18,7 @@ pub use bellwether_core::locks::*;
 
 pub use self::client::LockClient;
 pub use self::driver::LockDriver;
+pub use self::epochs::{EpochGuard, IfBehind};
 pub use self::holders::{list_groups, list_holders};
 pub use self::json::{DoubtJson, GrantJson, HeldJson, HolderJson, HoldersJson};
 pub use self::shards_json::{GroupJson, GroupsJson, MemberJson, ShardJson, ShardListJson};

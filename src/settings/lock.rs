@@ -44,7 +44,7 @@ flags! {
         api: ApiFlags,
         /// Without a sidecar: how long the lock stays taken after the last renewal: whole seconds, 2s to 1h [default: 15s]
         lease_ttl: Flag<Duration> = Takes::duration(),
-        /// Without a sidecar: the epoch of the election's sidecars [default: 0]
+        /// Without a sidecar: the epoch of the election's sidecars [default: the highest that the store knows]
         epoch: Flag<Epoch> = takes_epoch(),
         /// The name of this machine, which others see as the holder [default: the host name]
         identity: Flag<Identity> = takes_identity(),
@@ -67,8 +67,8 @@ pub struct LockConfig {
     pub conflict_exit_code: Option<u8>,
     /// For a session of its own.
     pub timings: Timings,
-    /// For a session of its own.
-    pub epoch: Epoch,
+    /// For a session of its own. `None`: the highest that the store knows.
+    pub epoch: Option<Epoch>,
     /// Whether it runs in a pod, whose log should say why nothing happens.
     pub is_in_pod: bool,
     /// The command, with its arguments.
@@ -111,7 +111,7 @@ impl LockConfig {
         }
         let timings = TimingFlags { lease_ttl: flags.lease_ttl.clone(), ..TimingFlags::default() };
         let timings = parse_timings(&timings, StopTime::NoWork, None, &mut faults);
-        let epoch = faults.read_or(&flags.epoch, Epoch(0));
+        let epoch = faults.read(&flags.epoch);
         if command.is_empty() {
             faults.push(&[], "COMMAND: is missing; write it after --, for example -- ./migrate");
         }
@@ -125,7 +125,7 @@ impl LockConfig {
                 of: of?,
                 conflict_exit_code,
                 timings: timings?,
-                epoch: epoch?,
+                epoch: epoch.ok()?,
                 is_in_pod: environment.store.in_cluster,
                 command,
                 warnings,

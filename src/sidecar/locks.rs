@@ -7,9 +7,9 @@ use tokio::task::{JoinError, JoinSet};
 use tracing::{info, warn};
 
 use crate::driver::ElectionConfig;
-use crate::locks::{self, LockClient, LockSettings};
+use crate::locks::{self, EpochGuard, IfBehind, LockClient, LockSettings};
 use crate::stores::clock;
-use crate::stores::contract::ClaimsUser;
+use crate::stores::contract::{Claims as _, ClaimsUser};
 use crate::stores::input::HumanDuration;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::report::LockReporter;
@@ -25,7 +25,7 @@ impl SidecarLocks {
     /// `seed` is a new random number.
     pub(super) fn start(config: &ElectionConfig, seed: u64, metrics: Arc<Metrics>) -> Self {
         let ElectionConfig { store, identity, epoch, timings, .. } = config;
-        let claims = store.claims(ClaimsUser::Sidecar);
+        let claims = EpochGuard::new(store.claims(ClaimsUser::Sidecar), *epoch, IfBehind::Warn, |why| warn!("{why}"));
         let settings =
             LockSettings { identity: identity.clone(), epoch: *epoch, timings: *timings, kind: claims.kind(), seed };
         let (client, lock_driver) = locks::start(claims, settings);

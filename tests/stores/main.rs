@@ -4,6 +4,7 @@
 
 mod claims;
 mod emptied_holder;
+mod epochs;
 mod migration;
 mod model;
 mod records;
@@ -26,6 +27,7 @@ async fn keeps_the_contract(lock: Lock) -> Result<()> {
     }
     records::check(&store).await?;
     claims::check(&store).await?;
+    epochs::check(&store, lock).await?;
     migration::check(&store)
 }
 

@@ -9,6 +9,7 @@ mod fixture;
 mod hooks;
 mod kills_and_freezes;
 mod lock;
+mod lock_layouts;
 mod stops;
 mod trials;
 mod unusual_processes;

@@ -165,6 +165,9 @@ pub enum Operation {
     ListClaims(Vec<SessionId>),
     /// Lists up to [`LISTED_MAX`] claims in one space, for people: [`Answer::Claims`].
     ListSpace(Space),
+    /// Finds the highest of this epoch, the noted one and that of the election's sidecars, and notes it for good:
+    /// [`Answer::Epoch`]. It writes nothing if that is the noted one, or 0.
+    RaiseEpoch(Epoch),
 
     /// Creates a session: [`Answer::Written`]. In etcd that is a lease with one key attached to it: [`Answer::Granted`].
     OpenSession(SessionId, SessionRecord),
@@ -230,6 +233,8 @@ pub enum Answer {
     Sessions(Vec<(SessionId, Stored<SessionRecord>)>),
     /// The session exists. This is the raft term in the answer's header.
     Alive(RaftTerm),
+    /// The highest epoch of the election.
+    Epoch(Epoch),
     /// The server that has answered, and its server record.
     Server(Lookup<ServerRecord>),
 }

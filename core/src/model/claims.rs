@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::election::{Instant, RaftTerm, Revision, Server, Uid};
+use crate::election::{Epoch, Instant, RaftTerm, Revision, Server, Uid};
 use crate::locks::{
     Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, ServerRecord, SessionId, SessionRecord, Slot, Space,
     StoreKind, WatchReport,
@@ -19,6 +19,7 @@ pub struct ClaimStore {
     claims: BTreeMap<Slot, Stored<Claim>>,
     sessions: BTreeMap<SessionId, Stored<SessionRecord>>,
     server_record: Option<Stored<ServerRecord>>,
+    epoch: Epoch,
     /// The number of the last write of a claim. Other records count their own writes, so that the order of unrelated
     /// writes does not multiply the states of a search.
     last_number: i64,
@@ -43,6 +44,7 @@ impl ClaimStore {
             claims: BTreeMap::new(),
             sessions: BTreeMap::new(),
             server_record: None,
+            epoch: Epoch(0),
             last_number: 0,
             wanted: BTreeSet::new(),
             reports: Vec::new(),
@@ -107,6 +109,10 @@ impl ClaimStore {
             Operation::ListClaims(except) => {
                 let others = self.claims.iter().filter(|(_, claim)| !except.contains(&claim.content.by.session));
                 Some(Answer::Claims(others.take(LISTED_MAX).map(owned).collect()))
+            }
+            Operation::RaiseEpoch(epoch) => {
+                self.epoch = self.epoch.max(*epoch);
+                Some(Answer::Epoch(self.epoch))
             }
             Operation::ListSpace(space) => {
                 let listed = self.claims.iter().filter(|(slot, _)| slot.name.space() == *space);

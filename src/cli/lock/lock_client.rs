@@ -9,14 +9,17 @@ use std::time::Duration;
 use hyper::{Method, StatusCode};
 
 use crate::cli::ask::HttpAnswer;
+use crate::cli::output::print_error;
 use crate::cli::sidecar_client::{AskFault, check_sidecar, refusal, request};
+use crate::election::Epoch;
 use crate::locks::{
-    self, DoubtJson, GrantJson, Heard, HeldJson, LockClient, LockDriver, LockName, LockNotice, LockSettings, Owner,
-    REPLY_TIMEOUT, Request, Wish,
+    self, DoubtJson, EpochGuard, GrantJson, Heard, HeldJson, IfBehind, LockClient, LockDriver, LockName, LockNotice,
+    LockSettings, Owner, REPLY_TIMEOUT, Reply, Request, Wish,
 };
 use crate::settings::wanted::WantedSidecar;
 use crate::settings::{ApiAddress, LockConfig, Target};
 use crate::stores::contract::{Claims, ClaimsUser};
+use crate::stores::input::printable;
 
 /// How much longer than the sidecar itself a request waits.
 const SIDECAR_SLACK: Duration = Duration::from_secs(1);
@@ -34,7 +37,7 @@ type LastFailure = Rc<Cell<Option<String>>>;
 
 enum Backend {
     Sidecar(ApiAddress, WantedSidecar),
-    Store(LockClient, Arc<dyn Claims>),
+    Store(LockClient, Arc<EpochGuard>),
 }
 
 /// The session of this process, if it asks no sidecar.
@@ -64,11 +67,13 @@ impl LockAsker {
         let (backend, driver) = match &config.target {
             Target::Sidecar(address, wanted) => (Backend::Sidecar(address.clone(), wanted.clone()), None),
             Target::Store { store, identity } => {
-                let claims = store.claims(ClaimsUser::Command);
-                let (identity, epoch, timings) = (identity.clone(), config.epoch, config.timings);
+                let (epoch, if_behind) = config.epoch.map_or((Epoch(0), IfBehind::Follow), |it| (it, IfBehind::Refuse));
+                let warn = |why: &str| print_error(&format!("warning: {}\n", printable(why)));
+                let claims = EpochGuard::new(store.claims(ClaimsUser::Command), epoch, if_behind, warn);
+                let (identity, timings) = (identity.clone(), config.timings);
                 let seed = u64::try_from(random >> 64).expect("half of the bits are left");
                 let settings = LockSettings { identity, epoch, timings, kind: claims.kind(), seed };
-                let (client, driver) = locks::start(Arc::clone(&claims), settings);
+                let (client, driver) = locks::start(Arc::<EpochGuard>::clone(&claims), settings);
                 (Backend::Store(client, claims), Some(driver))
             }
         };
@@ -91,8 +96,12 @@ impl LockAsker {
             self.failure_before_release.set(self.failure.take());
         }
         let heard = match &self.backend {
-            Backend::Store(client, _) => {
-                client.ask(Request { name: self.name.clone(), owner: self.owner.clone(), wish }).await.into()
+            Backend::Store(client, claims) => {
+                let mut reply = client.ask(Request { name: self.name.clone(), owner: self.owner.clone(), wish }).await;
+                if let Reply::Granted(grant) = &mut reply {
+                    grant.term.epoch = claims.epoch();
+                }
+                reply.into()
             }
             Backend::Sidecar(address, wanted) => match self.ask_sidecar(address, wanted, wish).await {
                 Ok(answer) => heard(address, &answer),

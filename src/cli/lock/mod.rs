@@ -15,6 +15,7 @@ use self::lock_client::LockAsker;
 use super::exec::program_of;
 use super::exit::Exit;
 use super::output::{fail, print_error};
+use super::run::sabotage;
 use super::standalone::{StartError, prepare, random};
 use crate::locks::{CommandAction, CommandResult, Grant, Heard, LockCommand, StopTimes};
 use crate::settings::environment::ProcessEnvironment;
@@ -57,6 +58,9 @@ Examples:
 /// Every fault of the configuration.
 pub async fn run(flags: &NamedLockFlags) -> Result<Exit, Vec<ConfigFault>> {
     let config = LockConfig::parse(flags, &ProcessEnvironment::read())?;
+    if let Err(error) = sabotage() {
+        return Ok(fail(Exit::Configuration, error));
+    }
     for warning in &config.warnings {
         print_error(&format!("warning: {}\n", printable(warning)));
     }

@@ -39,7 +39,8 @@ pub trait Claims: Debug + Send + Sync {
 /// The results of the calls in one request.
 pub type Answers<'a> = BoxFuture<'a, Vec<(Subject, Result<Answer, Failure>)>>;
 
-pub(crate) fn alone(claims: &(impl Claims + ?Sized), call: Call, timeout: Duration) -> Answers<'_> {
+/// A request with only this call.
+pub fn alone(claims: &(impl Claims + ?Sized), call: Call, timeout: Duration) -> Answers<'_> {
     let subject = call.subject.clone();
     claims.call(call, timeout).map(|result| vec![(subject, result)]).boxed()
 }

@@ -13,8 +13,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use thiserror::Error;
 
-pub(crate) use self::claims::alone;
-pub use self::claims::{Answers, Claims, ClaimsUser, Releases};
+pub use self::claims::{Answers, Claims, ClaimsUser, Releases, alone};
 pub use self::description::{ElectionName, LockAddress, StoreDescription};
 pub use self::records::{NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, WritePurpose};
 pub use self::survey::{ELECTIONS_LISTED_MAX, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope};

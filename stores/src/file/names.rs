@@ -41,6 +41,11 @@ impl Names {
         format!("{}.locks", self.stem)
     }
 
+    /// The highest epoch of the locks by name.
+    pub(super) fn epoch(&self) -> String {
+        format!("{}.epoch", self.stem)
+    }
+
     pub(super) fn job(&self, job: &JobName) -> String {
         format!("{}@{job}.json", self.stem)
     }

@@ -1,5 +1,6 @@
 //! The JSON that several stores keep alike.
 
 pub(crate) mod claim;
+pub(crate) mod epoch;
 pub mod job;
 pub(crate) mod note;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::rows::{Row, server};
-use crate::election::{Revision, Server};
+use crate::election::{Epoch, Revision, Server};
 use crate::formats::claim::{Unreadable, read, read_claim, read_session, slot_of};
 use crate::input::printable;
 use crate::locks::{
@@ -23,6 +23,8 @@ use crate::timestamps::{millis, timestamp};
 pub(super) const LOCKS: &str = "/locks";
 /// The same for the sessions.
 pub(super) const SESSIONS: &str = "/sessions";
+/// The same for the row of the highest epoch.
+pub(super) const EPOCH: &str = "/epoch";
 /// The column `job` of the server row. No claim has it, because no name is empty.
 pub(super) const SERVER_JOB: &str = "/";
 /// The first word of the notification about a new member.
@@ -109,6 +111,7 @@ pub(super) fn answer(operation: &Operation, server: Server, found: &[Value]) -> 
         (Operation::ReadSession(_) | Operation::ListSessions, _) => {
             Answer::Sessions(rows.map(|row| session(&row?)).collect::<Result<_, _>>()?)
         }
+        (Operation::RaiseEpoch(own), highest) => Answer::Epoch(highest.and_then(Value::as_u64).map_or(*own, Epoch)),
         (Operation::ReadServer, _) => {
             Answer::Server(Lookup { server, stored: rows.next().map(|row| server_record(&row?)).transpose()? })
         }

@@ -7,9 +7,10 @@ use std::ops::Range;
 
 use serde_json::json;
 
-use super::claim_rows::{LOCKS, SERVER_JOB, SESSIONS, job_prefix, server_json, session_job, slot_job};
+use super::claim_rows::{EPOCH, LOCKS, SERVER_JOB, SESSIONS, job_prefix, server_json, session_job, slot_job};
 use super::failure::TABLE;
 use super::rows::{IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING};
+use crate::election::Epoch;
 use crate::formats::claim::{claim_json, session_json};
 use crate::locks::{
     Call, Claim, Claimant, LISTED_MAX, LockName, Operation, SLOTS_MAX, ServerRecord, SessionId, Slot, Space, StoreKind,
@@ -68,6 +69,7 @@ impl Statement {
                 let others = "r.holder IS NOT NULL AND r.holder <> ALL (string_to_array($6, ' '))";
                 list(LOCKS, others, vec![except.join(" ")])
             }
+            Operation::RaiseEpoch(epoch) => raise_epoch(*epoch),
             Operation::ListSpace(space) => {
                 let is_in_space = match space {
                     Space::Locks => "r.holder IS NOT NULL AND NOT r.record ?| '{of,member}'",
@@ -114,6 +116,21 @@ impl Statement {
         let Operation::Release(slot, _) = &calls[0].operation else { unreachable!("each item is a write") };
         delete_shards(&slot.name, items)
     }
+}
+
+/// The election's own row keeps the epoch of its last leader.
+fn raise_epoch(own: Epoch) -> Statement {
+    let queries = format!(
+        "known AS (SELECT greatest($6::bigint, max(r.epoch)) AS highest,
+             coalesce(max(r.epoch) FILTER (WHERE r.election = $2), 0) AS noted
+           FROM {TABLE} r WHERE r.namespace = $1 AND (r.election, r.job) IN (($2, $3), (split_part($2, '/', 1), ''))),
+         raised AS (INSERT INTO {TABLE} AS r ({COLUMNS})
+           SELECT {NEW_ROW}, s.clock, jsonb_build_object('version', 1), NULL, highest, NULL FROM s, known
+           WHERE {IS_SERVER} AND highest > noted
+           ON CONFLICT (namespace, election, job) DO UPDATE SET epoch = greatest(r.epoch, excluded.epoch))"
+    );
+    Statement::new(EPOCH, SERVER_JOB.into(), "SELECT to_json(highest) AS row FROM known", vec![own.to_string()])
+        .after(&queries)
 }
 
 fn claim(slot: &Slot, by: &Claimant) -> Statement {

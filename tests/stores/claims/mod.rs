@@ -154,6 +154,11 @@ async fn check_clients(a: Client, b: Client, of_other_election: Client) -> Resul
         calls_that_are_sent_together_have_their_own_answers(&a, &b, &slots).await?;
     }
     releases_are_reported(&a, &b).await?;
+    for (client, own, highest) in
+        [(&a, 0, 0), (&a, 2, 2), (&b, 1, 2), (&b, 3, 3), (&a, 0, 3), (&of_other_election, 0, 0)]
+    {
+        assert_eq!(client.call(Operation::RaiseEpoch(Epoch(own))).await?, Answer::Epoch(Epoch(highest)));
+    }
     names_stay_distinct(&a, &b, &of_other_election).await?;
     members_and_shards_are_no_locks_and_are_always_reported(&a, &b).await?;
     if a.claims.kind() == StoreKind::Postgres {

@@ -1,6 +1,8 @@
 //! Locks by name: a session is a lease, and a claim is a key that is attached to it.
 
+mod epoch;
 mod keys;
+mod layouts;
 mod names;
 mod releases;
 mod sessions;
@@ -12,6 +14,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
 use self::keys::ClaimKeys;
+use self::layouts::OtherLayout;
 use self::sessions::Opening;
 use super::EtcdConfig;
 use super::endpoint::Session;
@@ -28,12 +31,13 @@ use crate::timestamps::millis;
 /// One request costs etcd more than one write in it. This is far below its default `--max-txn-ops` of 128.
 const WRITES_TOGETHER_MAX: usize = 16;
 
-/// What a working endpoint has answered, or why a person must act.
-type Outcome = Result<Answer, String>;
+/// What a working endpoint has answered, or why the call cannot succeed now.
+type Outcome = Result<Answer, Failure>;
 
 pub(super) struct EtcdClaims {
     lock: LockKeyName,
     keys: ClaimKeys,
+    other_layout: OtherLayout,
     user: ClaimsUser,
     for_session: Arc<Pool>,
     for_names: Arc<Pool>,
@@ -92,7 +96,14 @@ impl EtcdClaims {
             // One name cannot delay the session, and a second connection costs a handshake and an authentication.
             ClaimsUser::Command | ClaimsUser::Reader => Arc::clone(&for_session),
         };
-        Self { lock: lock.clone(), keys: ClaimKeys::new(lock), user, for_session, for_names }
+        Self {
+            lock: lock.clone(),
+            keys: ClaimKeys::new(lock),
+            other_layout: OtherLayout::of(lock),
+            user,
+            for_session,
+            for_names,
+        }
     }
 
     async fn write_together(&self, calls: Vec<Call>, timeout: Duration) -> Vec<(Subject, Result<Answer, Failure>)> {
@@ -115,7 +126,7 @@ impl EtcdClaims {
         let granted_in = OnceLock::new();
         let send = |link| self.send(link, &known, operations, &granted_in);
         match known.in_use().call(timeout, send).await {
-            Ok(outcome) => outcome.map_err(|why| Failure::Refused(why.into())),
+            Ok(outcome) => outcome,
             Err(error) if error.kind == CallErrorKind::LeaseNotFound => Ok(vec![Answer::Conflict; operations.len()]),
             Err(error) => {
                 pool.handle_failure(&known, &error).await;
@@ -132,11 +143,11 @@ impl EtcdClaims {
         known: &Endpoints,
         operations: &[Operation],
         granted_in: &OnceLock<RaftTerm>,
-    ) -> Result<Result<Vec<Answer>, String>, CallError> {
+    ) -> Result<Result<Vec<Answer>, Failure>, CallError> {
         let (link, keys) = (&link, &self.keys);
         let outcome: Result<Outcome, CallError> = match &operations[0] {
             Operation::Claim(..) | Operation::Move(..) | Operation::Release(..) => {
-                return names::write(link, keys, operations).await.map(Ok);
+                return names::write(link, (keys, &self.other_layout), operations).await;
             }
             Operation::Read { name, slots, .. } => names::read(link, keys, name, slots).await,
             Operation::ListOwn(id) => names::list_own(link, keys, *id).await.map(Ok),
@@ -155,6 +166,7 @@ impl EtcdClaims {
                 }
                 outcome
             }
+            Operation::RaiseEpoch(own) => Box::pin(epoch::raise(link, &self.lock, *own)).await,
             Operation::EndSession(id, _) => sessions::end(link, *id).await.map(Ok),
             Operation::KeepAlive(id) => sessions::keep_alive(link, *id).await.map(Ok),
             Operation::Confirm(id) => sessions::confirm(link, keys, *id).await.map(Ok),
@@ -163,7 +175,9 @@ impl EtcdClaims {
             | Operation::ListSessions
             | Operation::ReadServer
             | Operation::WriteServer(..)
-            | Operation::Rewrite(..) => Ok(Err("etcd got a call for another store; report this bug".into())),
+            | Operation::Rewrite(..) => {
+                Ok(Err(Failure::Refused("etcd got a call for another store; report this bug".into())))
+            }
         };
         Ok(outcome?.map(|answer| vec![answer]))
     }

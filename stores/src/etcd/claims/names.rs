@@ -10,13 +10,14 @@ use tonic_prost::ProstCodec;
 
 use super::Outcome;
 use super::keys::{ClaimKeys, session_in, version};
+use super::layouts::OtherLayout;
 use crate::election::CallError;
 use crate::etcd::endpoint::Session;
 use crate::etcd::error::{from_client_error, from_status, from_transport_error, missing_in_answer};
 use crate::etcd::keys::header;
 use crate::formats::claim::claim_json;
 use crate::input::shell_word;
-use crate::locks::{Answer, Claimant, LISTED_MAX, LockName, Operation, SessionId, Slot};
+use crate::locks::{Answer, Claimant, Failure, LISTED_MAX, LockName, Operation, SessionId, Slot};
 use crate::records::Version;
 
 /// This many of the largest claims are far below the 4 MiB that one answer may have.
@@ -44,19 +45,22 @@ struct TimeToLiveResponse {
 /// Sends claims, moves or releases of different slots as one transaction. Each has its own condition and its own answer.
 pub(super) async fn write(
     link: &Session,
-    keys: &ClaimKeys,
+    (keys, other_layout): (&ClaimKeys, &OtherLayout),
     operations: &[Operation],
-) -> Result<Vec<Answer>, CallError> {
-    let txn = match operations {
-        [only] => transaction(keys, only),
-        all => Txn::new().and_then(all.iter().map(|it| TxnOp::txn(transaction(keys, it))).collect::<Vec<_>>()),
+) -> Result<Result<Vec<Answer>, Failure>, CallError> {
+    let writes: Vec<_> = operations.iter().map(|it| TxnOp::txn(transaction(keys, it))).collect();
+    let done = if matches!(operations[0], Operation::Claim(..)) {
+        match other_layout.unless_used(link, writes).await? {
+            Ok(done) => done,
+            Err(failure) => return Ok(Err(failure)),
+        }
+    } else {
+        link.client().await?.txn(Txn::new().and_then(writes)).await.map_err(|error| from_client_error(&error))?
     };
-    let done = link.client().await?.txn(txn).await.map_err(|error| from_client_error(&error))?;
     let at = header(done.header())?.revision;
     let mut nested = done.op_responses().into_iter();
     let answer = |operation: &Operation| {
         let has_succeeded = match nested.next() {
-            _ if operations.len() == 1 => done.succeeded(),
             Some(TxnOpResponse::Txn(inner)) => inner.succeeded(),
             Some(_) | None => return Err(missing_in_answer("the result of a nested transaction")),
         };
@@ -67,7 +71,7 @@ pub(super) async fn write(
             (true, _release) => Answer::Deleted { was_wanted: false },
         })
     };
-    operations.iter().map(answer).collect()
+    operations.iter().map(answer).collect::<Result<_, _>>().map(Ok)
 }
 
 fn transaction(keys: &ClaimKeys, operation: &Operation) -> Txn {
@@ -108,7 +112,7 @@ pub(super) async fn read(
         keys.claim_in(kv)
             .map_err(|why| format!("etcd: the key {} {why}", shell_word(&String::from_utf8_lossy(kv.key()))))
     });
-    Ok(claims.collect::<Result<_, _>>().map(Answer::Claims))
+    Ok(claims.collect::<Result<_, _>>().map(Answer::Claims).map_err(|why| Failure::Refused(why.into())))
 }
 
 /// etcd knows the keys of each lease, so this reads no claim of others. etcd-client cannot raise the limit of this answer.

@@ -17,7 +17,7 @@ use crate::etcd::probe::{check_can_hold_locks, unsupported};
 use crate::etcd::vetoes::sees_other_candidates;
 use crate::formats::claim::session_json;
 use crate::lock_key::LockKeyName;
-use crate::locks::{Answer, SessionId, SessionRecord};
+use crate::locks::{Answer, Failure, SessionId, SessionRecord};
 use crate::protections::Protection;
 
 /// The start of a session.
@@ -51,7 +51,7 @@ impl Opening<'_> {
         let (server, layout, granted_in) = tokio::join!(check_server(link), self.wrong_layout(link), grant);
         server?;
         if let Some(why) = layout? {
-            return Ok(Err(why));
+            return Ok(Err(Failure::Refused(why.into())));
         }
         let answer = self.write_key(link, granted_in?).await?;
         // The id is random, so the new key serves as the mark.
@@ -59,7 +59,7 @@ impl Opening<'_> {
             && !Protection::NoStoreCheck.is_off()
             && let Some(foreign) = foreign_endpoint(known, &self.keys.session(self.id)).await?
         {
-            return Ok(Err(two_stores(known, foreign, "a lock could have a holder in each")));
+            return Ok(Err(Failure::Refused(two_stores(known, foreign, "a lock could have a holder in each").into())));
         }
         Ok(Ok(answer))
     }

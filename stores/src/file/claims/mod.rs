@@ -1,6 +1,7 @@
 //! Locks by name. Their records are in a folder of their own, because each write of the election lists its folder.
 
 mod entries;
+mod epoch;
 mod names;
 mod record_folders;
 mod releases;
@@ -130,7 +131,7 @@ struct ClaimFiles {
 impl ClaimFiles {
     /// Each call opens the folders again, because they may have been removed or replaced.
     fn carry_out(&self, operation: &Operation) -> Result<Answer, Fault> {
-        let creates = matches!(operation, Operation::Claim(..) | Operation::OpenSession(..));
+        let creates = matches!(operation, Operation::Claim(..) | Operation::OpenSession(..) | Operation::RaiseEpoch(_));
         let parent = if creates { Some(self.location.open()?) } else { self.location.open_if_present()? };
         let Some(parent) = parent.map(RecordFolders) else { return Ok(without_folder(operation)) };
         let (name, tidies) = (self.location.names.locks(), self.user != ClaimsUser::Reader);
@@ -156,6 +157,9 @@ impl ClaimFiles {
             Operation::ListOwn(id) => reader.list_own(*id, &self.claimed),
             Operation::ListClaims(except) => reader.list_claims(|by| !except.contains(&by.session)).map(Answer::Claims),
             Operation::ListSpace(space) => reader.list_claims(|by| by.purpose.space() == *space).map(Answer::Claims),
+            Operation::RaiseEpoch(own) => {
+                epoch::raise(&parent.0, &self.location.names, *own)?.map(Answer::Epoch).ok_or(Fault::Disturbed)
+            }
             Operation::OpenSession(id, record) => {
                 self.show_use(parent.0, &records.0)?;
                 sessions::open(records, self.process, *id, record)

@@ -24,7 +24,8 @@ use self::sessions::Sessions;
 use super::{LeaseConfig, OPERATION, WATCH_SECONDS};
 use crate::clock;
 use crate::contract::{Claims, Releases};
-use crate::election::Instant;
+use crate::election::{Epoch, Instant};
+use crate::formats::epoch::changed_meanwhile;
 use crate::input::HumanDuration;
 use crate::kubernetes::{ApiCode, ApiFault, ClientCache, with_timeout};
 use crate::locks::{Answer, Call, Failure, LISTED_MAX, LockName, Operation, Slot, StoreKind, Subject, WatchReport};
@@ -135,6 +136,7 @@ impl ClaimLeases {
             }
             Operation::ListClaims(except) => list_claims(objects.claims_except(&except)).await?,
             Operation::ListSpace(space) => list_claims(objects.claims_in(space)).await?,
+            Operation::RaiseEpoch(own) => Answer::Epoch(self.raise_epoch(requests, own).await?),
             Operation::OpenSession(id, session) => self.sessions.open((requests, objects), id, &session).await?,
             Operation::RenewSession(id, version, session) => {
                 self.sessions.renew((requests, objects), id, &version, &session).await?
@@ -162,6 +164,21 @@ impl ClaimLeases {
                 return Err(Failure::Refused("Leases have no such call; please report this bug".into()).into());
             }
         })
+    }
+
+    /// The election's own Lease keeps the epoch of its last leader.
+    async fn raise_epoch(&self, requests: &Requests, own: Epoch) -> Result<Epoch, Fault> {
+        let name = self.objects.epoch_name();
+        let (last, election) = tokio::try_join!(requests.get(&name), requests.get(&self.config.name))?;
+        let noted = last.as_ref().map_or(Ok(Epoch(0)), objects::epoch_in)?;
+        let term = election.and_then(|election| super::object::read(&election).ok()?.note.term);
+        let highest = term.map_or(own, |term| term.epoch.max(own)).max(noted);
+        if highest > noted {
+            let (exists, next) = (last.is_some(), self.objects.next_epoch(last, highest));
+            let written = if exists { requests.replace(&next).await? } else { requests.create(&next).await? };
+            written.ok_or_else(changed_meanwhile)?;
+        }
+        Ok(highest)
     }
 
     async fn release(&self, requests: &Requests, slot: &Slot, version: &Version) -> Result<Answer, Fault> {

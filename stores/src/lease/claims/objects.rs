@@ -6,8 +6,9 @@ use kube::ResourceExt as _;
 use kube::api::DynamicObject;
 use serde_json::json;
 
-use crate::election::{Revision, Uid};
+use crate::election::{Epoch, Revision, Uid};
 use crate::formats::claim::{Unreadable, claim_json, name_hash, read_claim, read_session, session_json, short_hash};
+use crate::formats::epoch::{epoch_json, read_epoch};
 use crate::lease::{lease_resource, object};
 use crate::locks::{Claim, Claimant, Failure, LockName, SessionId, SessionRecord, Slot, Space};
 use crate::records::{Stored, Version};
@@ -60,6 +61,20 @@ impl Objects {
 
     pub(super) fn session_name(&self, id: SessionId) -> String {
         format!("{}.session.{id}", self.lease)
+    }
+
+    /// The policy allows it as a claim. No lock has this hash, because none has a line break in its name.
+    pub(super) fn epoch_name(&self) -> String {
+        format!("{}.lock.{}.0", self.lease, short_hash("epoch\n"))
+    }
+
+    /// The object that notes this epoch. It keeps the version of the last one, and what other tools have added.
+    pub(super) fn next_epoch(&self, last: Option<DynamicObject>, epoch: Epoch) -> DynamicObject {
+        let new = || DynamicObject::new(&self.epoch_name(), &lease_resource()).data(json!({"spec": {}}));
+        let mut object = last.unwrap_or_else(new);
+        object.labels_mut().extend([(LEASE_LABEL.into(), self.label.clone()), (KIND_LABEL.into(), "epoch".into())]);
+        object.annotations_mut().insert(RECORD.to_owned(), epoch_json(epoch));
+        object
     }
 
     pub(super) fn all_sessions(&self) -> String {
@@ -146,6 +161,10 @@ impl Objects {
         let content = read_session(record(object)).map_err(|why| unreadable(object, why))?;
         Ok(Some((id, Stored { version: version(object), content })))
     }
+}
+
+pub(super) fn epoch_in(object: &DynamicObject) -> Result<Epoch, Failure> {
+    read_epoch(record(object)).map_err(|why| unreadable(object, why))
 }
 
 const fn kind(space: Space) -> &'static str {

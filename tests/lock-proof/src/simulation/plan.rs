@@ -75,7 +75,7 @@ pub(super) const fn kind_of(operation: &Operation) -> usize {
         | Operation::ReplaceSession { .. }
         | Operation::RenewSession(..)
         | Operation::KeepAlive(_) => 4,
-        Operation::ReadServer | Operation::WriteServer(..) | Operation::Move(..) => 5,
+        Operation::RaiseEpoch(_) | Operation::ReadServer | Operation::WriteServer(..) | Operation::Move(..) => 5,
         Operation::Rewrite(..) => 6,
     }
 }

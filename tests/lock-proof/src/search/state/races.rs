@@ -37,7 +37,8 @@ const fn part_of(operation: &Operation) -> Part {
         | Operation::ReadSession(id) => Part::Session(*id),
         Operation::ListSessions => Part::AllSessions,
         Operation::ReadServer => Part::Server,
-        Operation::WriteServer(..)
+        Operation::RaiseEpoch(_)
+        | Operation::WriteServer(..)
         | Operation::KeepAlive(_)
         | Operation::Confirm(_)
         | Operation::ReplaceSession { .. }

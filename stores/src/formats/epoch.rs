@@ -1,0 +1,27 @@
+//! The highest epoch of an election's locks by name, as JSON. Every later version must be able to read it.
+
+use serde::{Deserialize, Serialize};
+
+use super::claim::{Unreadable, read};
+use crate::election::Epoch;
+use crate::locks::Failure;
+
+#[derive(Deserialize, Serialize)]
+struct EpochJson {
+    version: u32,
+    epoch: u64,
+}
+
+pub(crate) fn epoch_json(epoch: Epoch) -> String {
+    serde_json::to_string(&EpochJson { version: 1, epoch: epoch.0 }).expect("numbers can be written")
+}
+
+/// A candidate's key in etcd has the same two fields.
+pub(crate) fn read_epoch(text: &[u8]) -> Result<Epoch, Unreadable> {
+    read(text, |json: EpochJson| Some(Epoch(json.epoch)))
+}
+
+/// The write has lost against another one, which may have noted a lower epoch.
+pub(crate) fn changed_meanwhile() -> Failure {
+    Failure::Unavailable("another process has just noted its epoch".into())
+}
