@@ -178,8 +178,8 @@ impl LockStore {
             Server::Kubernetes(server) => {
                 let namespace = self.arguments.last().context("the last argument is the namespace")?;
                 let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{election}");
-                let patch = serde_json::json!({"spec": {"holderIdentity": null}});
-                server.admin().patch(&path, Content::MergePatch, &patch)?.ok().map(drop)
+                let change = serde_json::json!({"spec": {"holderIdentity": null}});
+                server.admin().patch(&path, Content::MergePatch, &change)?.ok().map(drop)
             }
         }
     }
