@@ -192,6 +192,14 @@ pub enum Protection {
     RightBeforeMove,
     /// The session of an earlier raft term is revoked before its claims have moved.
     RevokeBeforeMove,
+    /// The wait on a new server that has lost the whole server record is the own lease.
+    NoFirstLease,
+    /// Locks by name are claimed at once, although the own session was deleted, and so perhaps all records.
+    NoDeletionWait,
+    /// That wait is the own lease, although a longer one was seen.
+    OwnLeaseAfterDeletion,
+    /// The model of the stores takes a claim whose session was deleted.
+    ClaimWithoutSession,
 
     /// A shard that must move is released at once, although answers that list it are valid.
     NoShardWait,

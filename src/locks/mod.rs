@@ -24,9 +24,21 @@ pub use self::json::{DoubtJson, GrantJson, HeldJson, HolderJson, HoldersJson};
 pub use self::shards_json::{GroupJson, GroupsJson, MemberJson, ShardJson, ShardListJson};
 use self::state::SharedLocks;
 use crate::stores::contract::Claims;
+use crate::stores::input::HumanDuration;
 
 /// The locks of one process. They send nothing and set no timer before the first request.
 pub fn start(claims: Arc<dyn Claims>, settings: LockSettings) -> (LockClient, LockDriver) {
     let shared = Arc::new(SharedLocks::new(claims, settings));
     (LockClient(Arc::clone(&shared)), LockDriver(shared))
+}
+
+/// Tells a person of [`LockNotice::LeaseLimited`].
+#[must_use]
+pub fn why_limited(Raise { from, remaining }: Raise) -> String {
+    format!(
+        "--lease-ttl: a failover of PostgreSQL could still lose the first write of this lease, so locks by name keep to \
+         {} for another {} min",
+        HumanDuration(from),
+        remaining.as_secs().div_ceil(60)
+    )
 }

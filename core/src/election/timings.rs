@@ -185,6 +185,11 @@ impl Timings {
         Some(Self { lease_ttl, keepalive_interval, attempt_timeout, safety_margin, ..self })
     }
 
+    /// The same for a session of locks by name, which has no work to stop.
+    pub(crate) fn shortened_for_session(self, lease_ttl: Duration) -> Option<Self> {
+        Self { stop_time: Duration::ZERO, ..self }.shortened_to(lease_ttl)
+    }
+
     fn faults(&self) -> Vec<TimingFault> {
         let mut faults = Vec::new();
         if !(LEASE_TTL_MIN..=LEASE_TTL_MAX).contains(&self.lease_ttl) {

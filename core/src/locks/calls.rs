@@ -24,6 +24,8 @@ pub struct Claimant {
     pub identity: Identity,
     /// `--epoch`
     pub epoch: Epoch,
+    /// That of its session. Claims of older programs lack it.
+    pub lease: Option<Duration>,
     /// When it first claimed, by its own clock. For people.
     pub since: WallTime,
     /// It fits the space of the slot's name.
@@ -112,6 +114,17 @@ pub struct ServerRecord {
     pub open_on: Server,
     /// No session has had a longer lease.
     pub longest_lease: Duration,
+    /// It is there while a failover can lose the write of that lease.
+    pub raise: Option<Raise>,
+}
+
+/// A recent raise of the longest lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Raise {
+    /// After a failover that loses it, others wait at least this long.
+    pub from: Duration,
+    /// For how long it stays in the record. The store counts this down by its own clock, because no process may live so long.
+    pub remaining: Duration,
 }
 
 /// What a call is about. There is at most one open call for each.
@@ -146,7 +159,8 @@ pub enum Operation {
     /// Creates the record of a slot if there is none: [`Answer::Claimed`]. Its token is above those of all claims of the
     /// election that were answered before this one was sent, and above all earlier ones of this slot.
     ///
-    /// In etcd it is attached to the session's lease, and is a conflict without that lease or its key.
+    /// Without the record of its session it changes nothing, and gets [`Answer::NoSession`], or in etcd a conflict. Only
+    /// Leases cannot check that. In etcd it is attached to the session's lease.
     Claim(Slot, Claimant),
     /// Deletes this version of a slot's record: [`Answer::Deleted`].
     Release(Slot, Version),
@@ -214,6 +228,8 @@ pub enum Operation {
 pub enum Answer {
     /// The condition did not hold.
     Conflict,
+    /// The session of a claim has no record.
+    NoSession,
     /// The new version. A read shows the same one until the next write of Bellwether.
     Written(Version),
     /// The version of a new session, and the raft term of a linearizable read before its lease was granted.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::calls::{Call, Operation, Subject};
+use super::deletion::DeletionWait;
 use super::ids::{SessionId, Slot, Ticket};
 use super::messages::{Counts, Doubt, LockEffect, LockNotice, LockSettings, Reply};
 use super::peers::Peers;
@@ -19,6 +20,7 @@ pub(super) struct Context {
     pub(super) settings: LockSettings,
     pub(super) phase: Phase,
     pub(super) session: Session,
+    pub(super) deletion: DeletionWait,
     pub(super) peers: Peers,
     pub(super) upkeep: Upkeep,
     pub(super) watch: Watch,
@@ -47,6 +49,7 @@ impl Context {
         Self {
             phase: Phase::Running,
             session: Session::new(&settings),
+            deletion: DeletionWait::new(settings.timings.lease_ttl()),
             peers: Peers::default(),
             upkeep: Upkeep::new(),
             watch: Watch::UNUSED,
@@ -121,6 +124,16 @@ impl Context {
     /// The wait for a new server, if there is one.
     pub(super) fn server_wait(&self, now: ClockReading) -> Option<Duration> {
         self.session.server.opens_at(self.settings.timings.lease_ttl()).map(|at| at.since(now.boot))
+    }
+
+    /// Why no claim may be sent for a known time.
+    pub(super) fn claim_doubt(&self, now: ClockReading) -> Option<Doubt> {
+        let (for_server, for_deletion) =
+            (self.server_wait(now).unwrap_or_default(), self.deletion.until.since(now.boot));
+        if for_deletion > for_server {
+            return Some(Doubt::Deletion(for_deletion));
+        }
+        (!for_server.is_zero()).then_some(Doubt::NewServer(for_server))
     }
 
     /// Why a request has had no result in time.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::calls::{Answer, Call, Failure, Subject, WatchReport};
+use super::calls::{Answer, Call, Failure, Raise, Subject, WatchReport};
 use super::ids::{GroupName, LockName, Owner, SessionId, Slot, Ticket};
 use super::kind::StoreKind;
 use super::shard_messages::{ShardReply, ShardRequest};
@@ -114,6 +114,9 @@ pub enum Doubt {
     /// Claims are possible again after this time.
     #[error("PostgreSQL has restarted or failed over; locks can be taken again within {}s", .0.as_secs() + 1)]
     NewServer(Duration),
+    /// Claims are possible again after this time.
+    #[error("records of locks were deleted in the store, and their holders may still act; locks can be taken again within {}s", .0.as_secs() + 1)]
+    Deletion(Duration),
     /// The process is ending.
     #[error("this sidecar is stopping")]
     Stopping,
@@ -123,7 +126,7 @@ impl Doubt {
     /// The time after which the doubt ends without anybody's help.
     pub const fn ends_in(&self) -> Option<Duration> {
         match self {
-            Self::SilentHolder(_, time) | Self::NewServer(time) => Some(*time),
+            Self::SilentHolder(_, time) | Self::NewServer(time) | Self::Deletion(time) => Some(*time),
             Self::Store(_) | Self::Jeopardy | Self::Stopping => None,
         }
     }
@@ -180,6 +183,10 @@ pub enum LockNotice {
     PeerEnded(Identity),
     /// Another server answers, so claims must wait for this long.
     NewServer(Duration),
+    /// The record of its session was deleted, and perhaps all others. So claims must wait for this long.
+    Deletion(Duration),
+    /// A failover could lose the write of its lease, so its session keeps to a shorter one.
+    LeaseLimited(Raise),
     /// The owner has neither renewed nor released the lock, so it was released.
     OwnerSilent(Slot),
     /// Somebody has deleted or replaced the record of a lock that was held.

@@ -18,12 +18,16 @@
 //!    and writes its claims again, with their terms (`session.rs`).
 //! 5. That write is possible only until claims are allowed on the new server. The store checks that, because a call can
 //!    arrive at any later time ([`Operation::Rewrite`]).
+//! 6. A new server may also have lost the write of a longer lease. So sessions keep to the shorter one for an hour (`server.rs`).
+//!
+//! In all stores, a process whose session was deleted waits before it claims again: all records may be gone (`deletion.rs`).
 //!
 //! Shards are such locks, which the members of a group take and release for their owners (`shards/`).
 
 mod calls;
 mod command;
 mod context;
+mod deletion;
 mod former;
 mod ids;
 mod kind;
@@ -41,8 +45,8 @@ mod upkeep;
 mod watch;
 
 pub use calls::{
-    Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, Purpose, ServerRecord, SessionRecord, Subject,
-    WatchReport,
+    Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, Purpose, Raise, ServerRecord, SessionRecord,
+    Subject, WatchReport,
 };
 pub use command::{CommandAction, CommandResult, Heard, LockCommand, StopTimes};
 pub use ids::{

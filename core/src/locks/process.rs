@@ -135,6 +135,9 @@ impl Locks {
             Ok(_) if subject == Subject::Session => self.cx.failure = None,
             Ok(_) => {}
         }
+        if let Ok(answer) = &result {
+            self.cx.deletion.note_leases(answer);
+        }
         match subject {
             Subject::Session => self.on_session_result(now, result),
             Subject::Upkeep => self.on_upkeep_result(now, result),
@@ -150,6 +153,10 @@ impl Locks {
         let (before, moves_since) = (state(&self.cx), self.cx.session.moves_since());
         let change = self.cx.session.on_result(now, &self.cx.settings, result);
         let after = state(&self.cx);
+        if self.cx.session.take_deletion() {
+            let wait = self.cx.deletion.begin(now.boot);
+            self.cx.tell(LockNotice::Deletion(wait));
+        }
         if let Some(wait) =
             self.cx.server_wait(now).filter(|_| !before.2 || matches!(change, Some(Change::NewServer(_))))
         {
@@ -166,6 +173,9 @@ impl Locks {
                     self.groups.on_session_opened(now.boot);
                 }
                 self.cx.tell(LockNotice::SessionOpened(id));
+                if let Some(raise) = self.cx.session.server.limit(now.boot, self.cx.settings.timings.lease_ttl()) {
+                    self.cx.tell(LockNotice::LeaseLimited(raise));
+                }
             }
             Some(Change::Lost) => {
                 let mut lost = 0;

@@ -2,10 +2,13 @@
 //!
 //! A new server may have lost claims whose holders still act. A new process cannot know when the server changed, nor how
 //! long their leases are. So the server record says both: on which server somebody has waited, and for how long one must.
+//!
+//! A failover can also lose the write that has raised that time, or has created the record. So for an hour after such a write,
+//! sessions keep to the time that applied before it.
 
 use std::time::Duration;
 
-use super::calls::{Operation, ServerRecord};
+use super::calls::{Operation, Raise, ServerRecord};
 use super::messages::LockSettings;
 use crate::election::{Instant, Server};
 use crate::protections::Protection;
@@ -13,6 +16,10 @@ use crate::records::{Lookup, Stored, Version};
 
 /// How often the record is read during the wait. A process that saw this server earlier ends the wait for all.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a raise is remembered. As for the election, a replica server that is further behind must not be promoted.
+const RAISE_REMEMBERED_FOR: Duration = Duration::from_hours(1);
+/// What a missing record stands for. All versions must agree on it. It is the default lease, so most sessions have no limit.
+const FIRST_LEASE: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum KnownServer {
@@ -27,6 +34,8 @@ pub(super) struct Reading {
     found: Lookup<ServerRecord>,
     /// When this server first answered.
     since: Instant,
+    /// When the last answer with this record arrived.
+    seen: Instant,
     /// `None`: the record or the server may have changed.
     read: Option<Instant>,
 }
@@ -62,8 +71,22 @@ impl KnownServer {
         let Self::Read(reading) = self else { return None };
         let open_on = reading.record().map_or(reading.found.server.of_new_record(), |record| record.open_on);
         let longest = reading.record().filter(|_| !Protection::NoLongestLease.is_off()).map(|it| it.longest_lease);
-        let wait = if Protection::NoServerWait.is_off() { Duration::ZERO } else { longest.unwrap_or(lease).max(lease) };
+        // A record that was created after a promotion may stand in the place of a lost one.
+        let of_lost = (open_on == Server::ONLY && !Protection::NoFirstLease.is_off()).then_some(FIRST_LEASE);
+        let wait = longest.into_iter().chain(of_lost).fold(lease, Duration::max);
+        let wait = if Protection::NoServerWait.is_off() { Duration::ZERO } else { wait };
         (open_on != reading.found.server).then(|| reading.since.after(wait))
+    }
+
+    /// The raise that limits a session with this lease, if there is one.
+    pub(super) fn limit(&self, now: Instant, lease: Duration) -> Option<Raise> {
+        let Self::Read(reading) = self else { return None };
+        reading.raise(now).filter(|raise| raise.from < lease && !Protection::NoShortestLease.is_off())
+    }
+
+    /// The version of the record. Only a raise and the end of a wait change it.
+    pub(super) fn version(&self) -> Option<Version> {
+        if let Self::Read(reading) = self { reading.found.unchanged().version } else { None }
     }
 
     pub(super) const fn is_outdated(&self) -> bool {
@@ -80,7 +103,10 @@ impl KnownServer {
         let (server, record) = (reading.found.server, reading.record());
         let write = |open_on| {
             let longest_lease = record.map_or(lease, |record| record.longest_lease.max(lease));
-            Operation::WriteServer(reading.found.unchanged().version, ServerRecord { open_on, longest_lease })
+            let (before, earlier) = (record.map_or(FIRST_LEASE, |record| record.longest_lease), reading.raise(now));
+            let from = earlier.map_or(before, |raise| raise.from);
+            let raise = (before < lease).then_some(Raise { from, remaining: RAISE_REMEMBERED_FOR }).or(earlier);
+            Operation::WriteServer(reading.found.unchanged().version, ServerRecord { open_on, longest_lease, raise })
         };
         if !self.allows_session(lease) {
             return Some((now, write(record.map_or(server.of_new_record(), |record| record.open_on))));
@@ -93,13 +119,13 @@ impl KnownServer {
     pub(super) fn on_read(&mut self, now: Instant, found: Lookup<ServerRecord>) -> bool {
         let before = if let Self::Read(reading) = self { Some((reading.found.server, reading.since)) } else { None };
         let same = before.filter(|(server, _)| *server == found.server);
-        *self = Self::Read(Reading { found, since: same.map_or(now, |(_, since)| since), read: Some(now) });
+        *self = Self::Read(Reading { found, since: same.map_or(now, |(_, since)| since), seen: now, read: Some(now) });
         before.is_some() && same.is_none()
     }
 
-    pub(super) fn on_written(&mut self, version: Version, content: ServerRecord) {
+    pub(super) fn on_written(&mut self, now: Instant, version: Version, content: ServerRecord) {
         if let Self::Read(reading) = self {
-            reading.found.stored = Some(Stored { version, content });
+            (reading.found.stored, reading.seen) = (Some(Stored { version, content }), now);
         }
     }
 
@@ -111,6 +137,12 @@ impl KnownServer {
 }
 
 impl Reading {
+    fn raise(&self, now: Instant) -> Option<Raise> {
+        let raise = self.record()?.raise?;
+        let remaining = raise.remaining.saturating_sub(now.since(self.seen));
+        (!remaining.is_zero()).then_some(Raise { remaining, ..raise })
+    }
+
     fn record(&self) -> Option<&ServerRecord> {
         self.found.stored.as_ref().map(|stored| &stored.content)
     }

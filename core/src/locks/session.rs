@@ -7,14 +7,15 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::calls::{Answer, Failure, Operation, SessionRecord};
+use super::calls::{Answer, Failure, Operation, ServerRecord, SessionRecord};
 use super::former::FormerSessions;
 use super::ids::SessionId;
+use super::kind::StoreKind;
 use super::messages::LockSettings;
 use super::server::KnownServer;
-use crate::election::{ClockReading, Instant, RaftTerm, Until};
+use crate::election::{ClockReading, Instant, RaftTerm, Timings, Until};
 use crate::protections::Protection;
-use crate::records::Version;
+use crate::records::{Lookup, Version};
 
 /// A session that may have been revoked is renewed this long after the last time, instead of at its interval.
 const EARLY_RENEWAL: Duration = Duration::from_millis(500);
@@ -31,6 +32,34 @@ pub(super) struct Session {
     ids: Range<SessionId>,
     /// A session has ended and may have left records, so the next one is opened although no request needs it.
     must_reopen: bool,
+    deletion: Deletion,
+}
+
+/// Whether the record of the session was deleted by something else than its store or another process.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Deletion {
+    NoSign,
+    /// The server record had this version at the last renewal. It stays for ever, so it also shows a deletion after the
+    /// session's right has passed. A `DROP` in a long transaction blocks all renewals until then.
+    Witness(Version),
+    Found,
+}
+
+/// What a renewal gives.
+#[derive(Clone, Copy, Debug)]
+struct Rules {
+    kind: StoreKind,
+    lease: Duration,
+    timings: Timings,
+}
+
+impl Rules {
+    /// If the margin does not fit into the limit, a renewal gives little or no right.
+    fn new(settings: &LockSettings, limit: Option<Duration>) -> Self {
+        let own = settings.timings;
+        let timings = limit.and_then(|limit| own.shortened_for_session(limit)).unwrap_or(own);
+        Self { kind: settings.kind, lease: limit.unwrap_or(own.lease_ttl()), timings }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -62,7 +91,9 @@ enum Step {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     MayExist,
+    /// Its right had passed, so it may have expired.
     Ended,
+    Deleted,
     OtherRaftTerm,
 }
 
@@ -96,7 +127,16 @@ impl Session {
         let first = SessionId((settings.seed >> 2).cast_signed() + 1);
         let (server, pause_until) = (KnownServer::new(settings), Instant::from_nanos(0));
         let formers = FormerSessions::default();
-        Self { server, open: None, formers, call: None, pause_until, ids: first..first, must_reopen: false }
+        Self {
+            server,
+            open: None,
+            formers,
+            call: None,
+            pause_until,
+            ids: first..first,
+            must_reopen: false,
+            deletion: Deletion::NoSign,
+        }
     }
 
     pub(super) fn id(&self) -> Option<SessionId> {
@@ -133,6 +173,15 @@ impl Session {
     pub(super) fn exists(&self) -> bool {
         let is_opening = matches!(self.call, Some((Operation::OpenSession(..) | Operation::ReplaceSession { .. }, _)));
         self.open.is_some() || self.formers.newest().is_some() || is_opening
+    }
+
+    /// Whether the last result has shown that records were deleted.
+    pub(super) fn take_deletion(&mut self) -> bool {
+        let is_found = self.deletion == Deletion::Found;
+        if is_found {
+            self.deletion = Deletion::NoSign;
+        }
+        is_found
     }
 
     pub(super) fn renew_early(&mut self) {
@@ -210,25 +259,33 @@ impl Session {
             Ok(answer) => answer,
             Err(failure) => return self.on_failure(now.boot, &operation, failure),
         };
+        if let (Operation::OpenSession(..) | Operation::RenewSession(..), Answer::Written(_)) = (&operation, &answer) {
+            self.deletion = self.server.version().map_or(Deletion::NoSign, Deletion::Witness);
+        }
+        let limit = self.server.limit(now.boot, settings.timings.lease_ttl());
+        let rules = Rules::new(settings, limit.map(|raise| raise.from));
         match (operation, answer) {
-            (Operation::ReadServer, Answer::Server(found)) => {
-                return self
-                    .server
-                    .on_read(now.boot, found)
-                    .then(|| Change::NewServer(self.close().map(|open| open.until)));
+            (Operation::ReadServer, Answer::Server(found)) => return self.on_server(now.boot, found),
+            (Operation::WriteServer(_, record), Answer::Written(version)) => {
+                self.server.on_written(now.boot, version, record);
             }
-            (Operation::WriteServer(_, record), Answer::Written(version)) => self.server.on_written(version, record),
             (Operation::WriteServer(..), _) => self.server.read_again(),
             (Operation::OpenSession(id, _), Answer::Written(version)) => {
-                return Some(self.on_opened(OpenSession::renewed(id, version, None, sent, now, settings)));
+                return Some(self.on_opened(OpenSession::renewed(id, version, None, sent, now, rules)));
             }
             (Operation::OpenSession(id, _) | Operation::ReplaceSession { id, .. }, Answer::Granted(version, term)) => {
-                return Some(self.on_opened(OpenSession::renewed(id, version, Some(term), sent, now, settings)));
+                return Some(self.on_opened(OpenSession::renewed(id, version, Some(term), sent, now, rules)));
             }
             (Operation::EndSession(..), Answer::Deleted { .. }) => self.open = None,
-            (operation, answer) => match self.open.as_mut()?.on_answer(now, settings, (&operation, sent), answer) {
+            (operation, answer) => match self.open.as_mut()?.on_answer(now, rules, (&operation, sent), answer) {
                 Fate::MayExist => {}
-                Fate::Ended => return self.close().map(|_| Change::Lost),
+                fate @ (Fate::Ended | Fate::Deleted) => {
+                    if fate == Fate::Deleted {
+                        self.deletion = Deletion::Found;
+                    }
+                    self.server.read_again();
+                    return self.close().map(|_| Change::Lost);
+                }
                 Fate::OtherRaftTerm => {
                     let OpenSession { id, version, until, .. } = self.close()?;
                     self.formers.add(now.boot, id, version, until);
@@ -237,6 +294,18 @@ impl Session {
             },
         }
         None
+    }
+
+    fn on_server(&mut self, now: Instant, found: Lookup<ServerRecord>) -> Option<Change> {
+        let would_be_open = found.stored.is_none() && found.server.of_new_record() == found.server;
+        let is_other = self.server.on_read(now, found);
+        let until = if is_other { self.close().map(|open| open.until) } else { None };
+        if let (Deletion::Witness(known), None) = (&self.deletion, &self.open) {
+            // Another server often has another version, or none. That causes the wait for a new server.
+            let is_replaced = if is_other { would_be_open } else { self.server.version().as_ref() != Some(known) };
+            self.deletion = if is_replaced { Deletion::Found } else { Deletion::NoSign };
+        }
+        is_other.then_some(Change::NewServer(until))
     }
 
     fn on_opened(&mut self, open: OpenSession) -> Change {
@@ -279,12 +348,11 @@ impl OpenSession {
         granted_in: Option<RaftTerm>,
         sent: ClockReading,
         now: ClockReading,
-        settings: &LockSettings,
+        Rules { lease, timings, .. }: Rules,
     ) -> Self {
-        let timings = settings.timings;
         let sent = if Protection::LatestSend.is_off() { now } else { sent };
         let margin = if Protection::NoMargin.is_off() { Duration::ZERO } else { timings.safety_margin() };
-        let until = Until::from_renewal(sent, timings.lease_ttl(), margin);
+        let until = Until::from_renewal(sent, lease, margin);
         Self {
             id,
             version,
@@ -313,12 +381,13 @@ impl OpenSession {
     fn on_answer(
         &mut self,
         now: ClockReading,
-        settings: &LockSettings,
+        rules: Rules,
         (operation, sent): (&Operation, ClockReading),
         answer: Answer,
     ) -> Fate {
-        let renewed = |version, sent| Self::renewed(self.id, version, self.granted_in, sent, now, settings);
+        let renewed = |version, sent| Self::renewed(self.id, version, self.granted_in, sent, now, rules);
         let counts_in = |raft_term| self.granted_in == Some(raft_term) || Protection::NoSessionMove.is_off();
+        let missing = if self.until.passed(now) { Fate::Ended } else { Fate::Deleted };
         match (answer, self.step) {
             (Answer::Written(version), _) => *self = renewed(version, sent),
             (Answer::Alive(confirmed), Step::Confirm { sent, raft_term }) => {
@@ -337,10 +406,12 @@ impl OpenSession {
             }
             (Answer::Alive(raft_term), _) => self.step = Step::Confirm { sent, raft_term },
             (Answer::Sessions(mut found), _) => {
-                let Some((_, stored)) = found.pop() else { return Fate::Ended };
+                let Some((_, stored)) = found.pop() else { return missing };
                 (self.version, self.step) = (stored.version, Step::Renew(now.boot));
             }
-            (Answer::Conflict, _) if settings.kind.ends_sessions() => return Fate::Ended,
+            // Its lease lives.
+            (Answer::Conflict, Step::Confirm { .. }) => return Fate::Deleted,
+            (Answer::Conflict, _) if rules.kind.ends_sessions() => return missing,
             (Answer::Conflict, _) => self.step = Step::Read,
             (answer, _) => unreachable!("{answer:?} is no answer to {operation:?}"),
         }

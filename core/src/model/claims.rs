@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::election::{Epoch, Instant, RaftTerm, Revision, Server, Uid};
 use crate::locks::{
-    Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, ServerRecord, SessionId, SessionRecord, Slot, Space,
-    StoreKind, WatchReport,
+    Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, Raise, ServerRecord, SessionId, SessionRecord, Slot,
+    Space, StoreKind, WatchReport,
 };
 use crate::protections::Protection;
 use crate::records::{Lookup, Stored, Version};
@@ -20,6 +20,10 @@ pub struct ClaimStore {
     sessions: BTreeMap<SessionId, Stored<SessionRecord>>,
     server_record: Option<Stored<ServerRecord>>,
     epoch: Epoch,
+    /// When the raise in that record ends.
+    raise_until: Option<Instant>,
+    /// How often all records were deleted.
+    wipes: u32,
     /// The number of the last write of a claim. Other records count their own writes, so that the order of unrelated
     /// writes does not multiply the states of a search.
     last_number: i64,
@@ -27,8 +31,8 @@ pub struct ClaimStore {
     wanted: BTreeSet<Slot>,
     reports: Vec<WatchReport>,
     raft_term: RaftTerm,
-    /// When etcd's leases end.
-    expiries: BTreeMap<SessionId, Instant>,
+    /// When etcd's leases end, and how long they are.
+    expiries: BTreeMap<SessionId, (Instant, Duration)>,
     /// The leases that etcd's previous leader knows.
     deposed: BTreeSet<SessionId>,
     /// When a lease ends by the clock of a former leader. Keep-alives of later raft terms do not move that.
@@ -38,13 +42,16 @@ pub struct ClaimStore {
 impl ClaimStore {
     /// An empty store.
     pub fn new(kind: StoreKind) -> Self {
+        let started = Server::ONLY.started.after(Duration::from_secs((kind == StoreKind::Postgres).into()));
         Self {
             kind,
-            server: Server::ONLY,
+            server: Server { started, ..Server::ONLY },
             claims: BTreeMap::new(),
             sessions: BTreeMap::new(),
             server_record: None,
             epoch: Epoch(0),
+            raise_until: None,
+            wipes: 0,
             last_number: 0,
             wanted: BTreeSet::new(),
             reports: Vec::new(),
@@ -68,11 +75,6 @@ impl ClaimStore {
     /// That of etcd's current leader.
     pub const fn raft_term(&self) -> RaftTerm {
         self.raft_term
-    }
-
-    /// What the server record says, or zero.
-    pub fn longest_lease(&self) -> Duration {
-        self.server_record.as_ref().map_or(Duration::ZERO, |stored| stored.content.longest_lease)
     }
 
     /// Whether [`take_reports`](Self::take_reports) would give any.
@@ -137,16 +139,16 @@ impl ClaimStore {
             Operation::ListSessions if !is_etcd => {
                 Some(Answer::Sessions(self.sessions.iter().take(LISTED_MAX).map(owned).collect()))
             }
-            Operation::KeepAlive(id) if is_etcd => self.expiries.get_mut(id).filter(|end| now < **end).map(|end| {
-                *end = now.after(self.sessions[id].content.lease);
-                Answer::Alive(self.raft_term)
-            }),
+            Operation::KeepAlive(id) if is_etcd => {
+                self.expiries.get_mut(id).filter(|(end, _)| now < *end).map(|(end, lease)| {
+                    *end = now.after(*lease);
+                    Answer::Alive(self.raft_term)
+                })
+            }
             Operation::Confirm(id) if is_etcd => self.sessions.get(id).map(|_| Answer::Alive(self.raft_term)),
             Operation::Move(slot, version, by) if is_etcd => self.move_claim(slot, version, by),
-            Operation::ReadServer if is_postgres => {
-                Some(Answer::Server(Lookup { server: self.server, stored: self.server_record.clone() }))
-            }
-            Operation::WriteServer(version, record) if is_postgres => self.write_server(version.as_ref(), *record),
+            Operation::ReadServer if is_postgres => Some(self.read_server(now)),
+            Operation::WriteServer(version, record) if is_postgres => self.write_server(now, version.as_ref(), *record),
             Operation::Rewrite(slot, version, claim) if is_postgres => self.rewrite(slot, version.as_ref(), claim),
             Operation::RenewSession(..)
             | Operation::ReadSession(_)
@@ -163,7 +165,11 @@ impl ClaimStore {
     }
 
     fn version(&self, number: i64) -> Version {
-        Version { uid: Uid("".into()), number: Revision(number), written_on: self.server }
+        Version {
+            uid: Uid(if self.wipes == 0 { "".into() } else { self.wipes.to_string().into() }),
+            number: Revision(number),
+            written_on: self.server,
+        }
     }
 
     fn version_after(&self, replaced: Option<&Version>) -> Version {
@@ -175,7 +181,11 @@ impl ClaimStore {
     }
 
     fn claim(&mut self, slot: &Slot, by: &Claimant) -> Option<Answer> {
-        let lacks_lease = self.kind == StoreKind::Etcd && !self.sessions.contains_key(&by.session);
+        let is_checked = self.kind != StoreKind::Lease && !Protection::ClaimWithoutSession.is_off();
+        if is_checked && !self.sessions.contains_key(&by.session) {
+            return (self.kind != StoreKind::Etcd).then_some(Answer::NoSession);
+        }
+        let lacks_lease = self.kind == StoreKind::Etcd && !self.expiries.contains_key(&by.session);
         (!lacks_lease && !self.claims.contains_key(slot)).then(|| {
             let token = Revision(self.last_number + 1);
             self.reports.extend(WatchReport::of_claim(slot));
@@ -185,7 +195,7 @@ impl ClaimStore {
 
     fn move_claim(&mut self, slot: &Slot, replaced: &Version, by: &Claimant) -> Option<Answer> {
         let token = self.claims.get(slot).filter(|claim| claim.version == *replaced)?.content.token;
-        self.sessions.contains_key(&by.session).then(|| {
+        self.expiries.contains_key(&by.session).then(|| {
             self.reports.extend(WatchReport::of_claim(slot));
             Answer::Written(self.write_claim(slot, Claim { by: by.clone(), token }))
         })
@@ -220,16 +230,26 @@ impl ClaimStore {
         let version = self.version_after(replaced);
         self.sessions.insert(id, Stored { version: version.clone(), content });
         if self.kind == StoreKind::Etcd {
-            self.expiries.insert(id, now.after(record.lease));
+            self.expiries.insert(id, (now.after(record.lease), record.lease));
         }
         Some(version)
     }
 
-    fn write_server(&mut self, replaced: Option<&Version>, content: ServerRecord) -> Option<Answer> {
+    fn read_server(&self, now: Instant) -> Answer {
+        let mut stored = self.server_record.clone();
+        if let Some(Stored { content: record, .. }) = &mut stored {
+            let remaining = self.raise_until.filter(|until| now < *until).map(|until| until.since(now));
+            record.raise = record.raise.zip(remaining).map(|(raise, remaining)| Raise { remaining, ..raise });
+        }
+        Answer::Server(Lookup { server: self.server, stored })
+    }
+
+    fn write_server(&mut self, now: Instant, replaced: Option<&Version>, content: ServerRecord) -> Option<Answer> {
         (version_of(self.server_record.as_ref()) == replaced).then(|| {
             // Until this write, a promoted server repeats the tokens that were lost.
             self.last_number = self.last_number.max(i64::from(self.server.timeline - 1) << Server::CLOCK_BITS);
             let version = self.version_after(replaced);
+            self.raise_until = content.raise.map(|raise| now.after(raise.remaining));
             self.server_record = Some(Stored { version: version.clone(), content });
             Answer::Written(version)
         })
@@ -257,6 +277,15 @@ impl ClaimStore {
         }
     }
 
+    /// Deletes the table, the folder or the prefix. The leases of etcd stay, and tokens still grow, as they do by the clock.
+    pub fn wipe(&mut self) {
+        for slot in self.claims.keys().cloned().collect::<Vec<_>>() {
+            self.delete_claim(&slot);
+        }
+        self.sessions.clear();
+        (self.server_record, self.raise_until, self.wipes) = (None, None, self.wipes + 1);
+    }
+
     /// With files: the last process that relied on this session has ended.
     pub fn mark_gone(&mut self, id: SessionId) {
         if let Some(session) = self.sessions.get_mut(&id) {
@@ -266,12 +295,12 @@ impl ClaimStore {
 
     /// When the next lease of etcd ends.
     pub fn next_expiry(&self) -> Option<Instant> {
-        self.expiries.values().min().copied()
+        self.expiries.values().map(|(end, _)| *end).min()
     }
 
     /// etcd revokes the leases that have ended. Until then they cannot be renewed, but their keys exist.
     pub fn expire(&mut self, now: Instant) {
-        while let Some((&id, _)) = self.expiries.iter().find(|(_, end)| **end <= now) {
+        while let Some((&id, _)) = self.expiries.iter().find(|(_, (end, _))| *end <= now) {
             self.delete_session(id);
         }
     }
@@ -280,9 +309,9 @@ impl ClaimStore {
     pub fn elect(&mut self, now: Instant) {
         self.raft_term.0 += 1;
         self.deposed = self.expiries.keys().copied().collect();
-        for (id, end) in &mut self.expiries {
+        for (id, (end, lease)) in &mut self.expiries {
             self.former_expiries.entry(*id).or_insert(*end);
-            *end = now.after(self.sessions[id].content.lease);
+            *end = now.after(*lease);
         }
     }
 

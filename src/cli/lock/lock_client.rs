@@ -50,6 +50,8 @@ impl OwnSession {
         let note = |notice| {
             if let LockNotice::Failed(why) = notice {
                 self.1.set(Some(why.to_string()));
+            } else if let LockNotice::LeaseLimited(raise) = notice {
+                print_error(&format!("warning: {}\n", locks::why_limited(raise)));
             }
         };
         let (mut driver, mut work) = (std::pin::pin!(driver.run(note)), std::pin::pin!(work));

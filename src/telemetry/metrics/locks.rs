@@ -110,6 +110,8 @@ impl Metrics {
             | LockNotice::SessionMoved(_)
             | LockNotice::PeerEnded(_)
             | LockNotice::NewServer(_)
+            | LockNotice::Deletion(_)
+            | LockNotice::LeaseLimited(_)
             | LockNotice::MemberDelayed(..)
             | LockNotice::OwnerShared(_) => {}
         }

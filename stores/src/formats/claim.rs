@@ -32,6 +32,9 @@ struct ClaimJson {
     session: String,
     identity: String,
     epoch: u64,
+    /// Older programs do not write it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    lease_ms: Option<u64>,
     since: Timestamp,
     /// Only a membership has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -57,6 +60,7 @@ pub(crate) fn claim_json(slot: &Slot, by: &Claimant) -> String {
         session: by.session.to_string(),
         identity: by.identity.to_string(),
         epoch: by.epoch.0,
+        lease_ms: by.lease.map(millis),
         since: timestamp(by.since),
         of: by.purpose.of(),
         member: by.purpose.member(),
@@ -73,8 +77,8 @@ pub(crate) fn read_claim(text: &[u8]) -> Result<(Slot, Claimant), Unreadable> {
             _ => return None,
         };
         let (session, since) = (SessionId::parse(&json.session)?, wall_time(json.since)?);
-        let by =
-            Claimant { session, identity: Identity::new(&json.identity), epoch: Epoch(json.epoch), since, purpose };
+        let (identity, lease) = (Identity::new(&json.identity), json.lease_ms.and_then(lease_of));
+        let by = Claimant { session, identity, epoch: Epoch(json.epoch), lease, since, purpose };
         Some((slot_of(purpose.space(), &json.name, json.index)?, by))
     })
 }
@@ -105,11 +109,14 @@ pub(crate) fn session_json(session: &SessionRecord) -> String {
 
 pub(crate) fn read_session(text: &[u8]) -> Result<SessionRecord, Unreadable> {
     read(text, |json: SessionJson| {
-        let lease =
-            Some(Duration::from_millis(json.lease_ms)).filter(|it| (LEASE_TTL_MIN..=LEASE_TTL_MAX).contains(it))?;
+        let lease = lease_of(json.lease_ms)?;
         let (identity, renewed) = (Identity::new(&json.identity), wall_time(json.renewed_at)?);
         Some(SessionRecord { identity, lease, renewed, has_gone: false })
     })
+}
+
+fn lease_of(millis: u64) -> Option<Duration> {
+    Some(Duration::from_millis(millis)).filter(|it| (LEASE_TTL_MIN..=LEASE_TTL_MAX).contains(it))
 }
 
 /// Checks the format's version, and then converts the JSON.

@@ -13,7 +13,7 @@ use crate::election::{Epoch, Revision, Server};
 use crate::formats::claim::{Unreadable, read, read_claim, read_session, slot_of};
 use crate::input::printable;
 use crate::locks::{
-    Answer, Claim, Failure, GroupName, LockName, Operation, ServerRecord, SessionId, SessionRecord, Slot, Space,
+    Answer, Claim, Failure, GroupName, LockName, Operation, Raise, ServerRecord, SessionId, SessionRecord, Slot, Space,
     WatchReport,
 };
 use crate::records::{Lookup, Stored, Version};
@@ -36,6 +36,20 @@ struct ServerJson {
     timeline: u32,
     started: Timestamp,
     longest_lease_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    raise: Option<RaiseJson>,
+    /// The statements add these two, by the server's clock. Only the first is stored.
+    #[serde(default, skip_serializing)]
+    written_ms: u64,
+    #[serde(default, skip_serializing)]
+    read_ms: u64,
+}
+
+#[derive(Deserialize, Serialize)]
+struct RaiseJson {
+    from_ms: u64,
+    /// It counts from `written_ms`.
+    remaining_ms: u64,
 }
 
 pub(super) fn server_json(record: &ServerRecord) -> String {
@@ -44,6 +58,9 @@ pub(super) fn server_json(record: &ServerRecord) -> String {
         timeline: record.open_on.timeline,
         started: timestamp(record.open_on.started),
         longest_lease_ms: millis(record.longest_lease),
+        raise: record.raise.map(|it| RaiseJson { from_ms: millis(it.from), remaining_ms: millis(it.remaining) }),
+        written_ms: 0,
+        read_ms: 0,
     };
     serde_json::to_string(&json).expect("numbers and timestamps can be written")
 }
@@ -121,6 +138,7 @@ pub(super) fn answer(operation: &Operation, server: Server, found: &[Value]) -> 
         (Operation::EndSession(..), Some(_)) => Answer::Deleted { was_wanted: false },
         // The core then reads the server row again, and creates it.
         (Operation::Claim(..), Some(Value::Bool(false))) => return Err(Failure::OtherServer),
+        (Operation::Claim(..), Some(Value::Bool(true))) => Answer::NoSession,
         _ => match (operation, rows.next().transpose()?) {
             (_, None) => Answer::Conflict,
             (Operation::Claim(..), Some(row)) => Answer::Claimed(row.version(), Revision(row.version)),
@@ -148,7 +166,11 @@ fn session(row: &Row) -> Result<(SessionId, Stored<SessionRecord>), Failure> {
 fn server_record(row: &Row) -> Result<Stored<ServerRecord>, Failure> {
     let convert = |json: ServerJson| {
         let longest_lease = Duration::from_millis(json.longest_lease_ms);
-        Some(ServerRecord { open_on: server(json.timeline, json.started), longest_lease })
+        let raise = json.raise.and_then(|raise| {
+            let remaining = raise.remaining_ms.checked_sub(json.read_ms.saturating_sub(json.written_ms))?;
+            Some(Raise { from: Duration::from_millis(raise.from_ms), remaining: Duration::from_millis(remaining) })
+        });
+        Some(ServerRecord { open_on: server(json.timeline, json.started), longest_lease, raise })
     };
     Ok(Stored { version: server_version(row), content: content(row, |text| read(text, convert))? })
 }

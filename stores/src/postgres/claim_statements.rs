@@ -78,7 +78,7 @@ impl Statement {
                 };
                 list(LOCKS, is_in_space, Vec::new())
             }
-            Operation::OpenSession(id, record) => create(SESSIONS, session_job(*id), session_json(record)),
+            Operation::OpenSession(id, record) => create(SESSIONS, session_job(*id), "$6::jsonb", session_json(record)),
             Operation::RenewSession(id, version, record) => {
                 let update = format!(
                     "UPDATE {TABLE} r SET version = {NEXT_VERSION}, {WRITTEN_HERE}, record = $8::jsonb
@@ -90,7 +90,7 @@ impl Statement {
             Operation::EndSession(id, version) => delete(SESSIONS, session_job(*id), version),
             Operation::ReadSession(id) => Self::read_row(SESSIONS, session_job(*id)),
             Operation::ListSessions => list(SESSIONS, "true", Vec::new()),
-            Operation::ReadServer => Self::read_row(LOCKS, SERVER_JOB.to_owned()),
+            Operation::ReadServer => read_server(),
             Operation::WriteServer(version, record) => write_server(version.as_ref(), record),
             Operation::KeepAlive(_)
             | Operation::Confirm(_)
@@ -145,18 +145,22 @@ fn claim_shards(name: &LockName, by: &Claimant, records: String) -> Statement {
 }
 
 /// The token is the next version of the server row. That row stays locked until the commit, so claims have an order.
-/// No indexed column of it changes. The answer is `false` if there is no such row.
+/// No indexed column of it changes. The answer is `false` if there is no such row, and `true` if the session has none.
 fn claim_rows(job: String, jobs_and_records: &str, condition: &str, values: Vec<String>) -> Statement {
     let is_counter = format!("{IN_ELECTION} AND r.job = '{SERVER_JOB}'");
     let queries = format!(
-        "counter AS (UPDATE {TABLE} r SET version = {NEXT_VERSION}, {WRITTEN_HERE} FROM s
-           WHERE {is_counter} AND {IS_SERVER} AND {condition} RETURNING r.version, s.timeline, s.started),
+        "session AS (SELECT FROM {TABLE} r
+           WHERE r.namespace = $1 AND r.election = left($2, -length('{LOCKS}')) || '{SESSIONS}' AND r.job = '/' || $7),
+         counter AS (UPDATE {TABLE} r SET version = {NEXT_VERSION}, {WRITTEN_HERE} FROM s
+           WHERE {is_counter} AND {IS_SERVER} AND EXISTS (SELECT FROM session) AND {condition} RETURNING r.version, s.timeline, s.started),
          claimed AS (INSERT INTO {TABLE} AS r ({COLUMNS})
            SELECT $1, $2, c.job, gen_random_uuid(), s.timeline, s.started, s.version, c.record, $7, $8::bigint, s.version
            FROM counter s, ({jobs_and_records}) c (job, record) {IF_MISSING} {RETURNING})"
     );
     let found = format!(
-        "SELECT row FROM claimed UNION ALL SELECT 'false'::json WHERE NOT EXISTS (SELECT FROM {TABLE} r WHERE {is_counter})"
+        "SELECT row FROM claimed UNION ALL SELECT to_json(has_counter)
+         FROM (SELECT EXISTS (SELECT FROM {TABLE} r WHERE {is_counter})) it (has_counter)
+         WHERE NOT has_counter OR NOT EXISTS (SELECT FROM session)"
     );
     Statement::new(LOCKS, job, &found, values).after(&queries)
 }
@@ -274,19 +278,29 @@ fn list(part: &'static str, condition: &str, values: Vec<String>) -> Statement {
 }
 
 /// An earlier row may have been lost, so the version counts each earlier timeline as a failover.
-fn create(part: &'static str, job: String, record: String) -> Statement {
+fn create(part: &'static str, job: String, expression: &str, record: String) -> Statement {
     let insert = format!(
-        "INSERT INTO {TABLE} AS r ({COLUMNS}) SELECT {NEW_ROW}, ((s.timeline - 1) << 42) + s.clock, $6::jsonb, NULL, NULL, NULL
+        "INSERT INTO {TABLE} AS r ({COLUMNS}) SELECT {NEW_ROW}, ((s.timeline - 1) << 42) + s.clock, {expression}, NULL, NULL, NULL
          FROM s WHERE {IS_SERVER} {IF_MISSING} {RETURNING}"
     );
     Statement::new(part, job, &insert, vec![record])
 }
 
+/// The answer also has the server's clock, by which a raise ends.
+fn read_server() -> Statement {
+    let select = format!(
+        "SELECT jsonb_set(to_jsonb(r), '{{record}}', r.record || jsonb_build_object('read_ms', s.clock))::json AS row
+         FROM {TABLE} r, s WHERE {IS_ROW}"
+    );
+    Statement::new(LOCKS, SERVER_JOB.to_owned(), &select, Vec::new())
+}
+
 fn write_server(version: Option<&Version>, record: &ServerRecord) -> Statement {
     let (job, record) = (SERVER_JOB.to_owned(), server_json(record));
-    let Some(version) = version else { return create(LOCKS, job, record) };
+    let stamped = "$6::jsonb || jsonb_build_object('written_ms', s.clock)";
+    let Some(version) = version else { return create(LOCKS, job, stamped, record) };
     let update = format!(
-        "UPDATE {TABLE} r SET uid = gen_random_uuid(), version = {NEXT_VERSION}, {WRITTEN_HERE}, record = $6::jsonb
+        "UPDATE {TABLE} r SET uid = gen_random_uuid(), version = {NEXT_VERSION}, {WRITTEN_HERE}, record = {stamped}
          FROM s WHERE {IS_ROW} AND {IS_SERVER} AND r.uid::text = $7 {RETURNING}"
     );
     Statement::new(LOCKS, job, &update, vec![record, version.uid.0.to_string()])

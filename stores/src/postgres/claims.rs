@@ -101,6 +101,9 @@ impl PostgresClaims {
         if server != calls[0].server || found.first() == Some(&Value::Bool(false)) {
             return Err(Failure::OtherServer);
         }
+        if found.first() == Some(&Value::Bool(true)) {
+            return Ok(vec![Answer::NoSession; calls.len()]);
+        }
         let (mut answers, mut payloads) = (Vec::new(), Vec::new());
         for Call { operation, .. } in calls {
             let job = shard_of(operation).map(slot_job);

@@ -4,6 +4,8 @@
 #[cfg(test)]
 mod few_reads;
 #[cfg(test)]
+mod long_times;
+#[cfg(test)]
 mod new_raft_term;
 #[cfg(test)]
 mod open_server;

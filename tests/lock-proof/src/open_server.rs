@@ -1,5 +1,5 @@
 //! A server that allows claims while a right from the previous one lasts. Neither check reaches that, because it needs
-//! a known limit: a failover that loses the longest lease.
+//! a broken condition, such as a replica server that lags by more than an hour.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const LEASE: Duration = Duration::from_secs(10);
 fn allow_claims(store: &mut ClaimStore, like: &Call) {
     let mut apply = |operation| store.apply(Clock::TRUE.read(Duration::ZERO).boot, &Call { operation, ..like.clone() });
     let Ok(Answer::Server(found)) = apply(Operation::ReadServer) else { panic!("PostgreSQL has that operation") };
-    let record = ServerRecord { open_on: found.server, longest_lease: LEASE };
+    let record = ServerRecord { open_on: found.server, longest_lease: LEASE, raise: None };
     assert!(matches!(apply(Operation::WriteServer(found.unchanged().version, record)), Ok(Answer::Written(_))));
 }
 

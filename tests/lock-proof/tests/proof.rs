@@ -28,11 +28,13 @@ fn no_simulated_run_breaks_a_promise() {
         "claims written again",
         "claims moved",
         "deleted claims noticed",
+        "deletions of all records",
         "elections during a move",
         "keep-alives answered by a deposed leader",
         "leases revoked by a former leader",
         "locks of silent owners released",
         "sessions ended by others",
+        "sessions with a limited lease",
     ] {
         assert!(tally.contains_key(what), "the runs have no {what}");
     }
@@ -60,6 +62,11 @@ fn keeping_one_slot_reads_nothing_about_the_holders_of_the_others() {
 #[test]
 fn a_waiter_gets_a_turn_although_other_processes_share_all_slots() {
     play(StoreKind::Etcd, 4, &mut Tally::new());
+}
+
+#[test]
+fn a_waiter_gets_a_turn_although_another_process_releases_several_slots_in_each_turn() {
+    play(StoreKind::Lease, 726, &mut Tally::new());
 }
 
 #[test]

@@ -8,8 +8,8 @@ use bellwether::records::Version;
 use bellwether::stores::contract::{Claims, ClaimsUser};
 use bellwether::stores::settings::parse_store;
 use bellwether_core::locks::{
-    Answer, Call, Claim, Claimant, Failure, GroupName, LockName, Operation, Purpose, ServerRecord, SessionId, Slot,
-    Subject,
+    Answer, Call, Claim, Claimant, Failure, GroupName, LockName, Operation, Purpose, ServerRecord, SessionId,
+    SessionRecord, Slot, Subject,
 };
 use futures_util::future::join_all;
 use support::postgres::{DATABASE, PASSWORD, Postgres};
@@ -31,7 +31,14 @@ fn slot(name: &str) -> Slot {
 
 fn claimant() -> Claimant {
     let since = WallTime::from_unix_nanos(0);
-    Claimant { session: SessionId(1), identity: Identity::new("web-0"), epoch: Epoch(0), since, purpose: Purpose::Lock }
+    Claimant {
+        session: SessionId(1),
+        identity: Identity::new("web-0"),
+        epoch: Epoch(0),
+        lease: None,
+        since,
+        purpose: Purpose::Lock,
+    }
 }
 
 impl Locks {
@@ -45,13 +52,18 @@ impl Locks {
         let Ok(Answer::Server(found)) = locks.call(Operation::ReadServer).await else { bail!("no server") };
         locks.server = found.server;
         locks.open_on(found.server).await?;
+        let Claimant { session, identity, since, .. } = claimant();
+        let record = SessionRecord { identity, lease: WAIT_TIMEOUT, renewed: since, has_gone: false };
+        locks.call(Operation::OpenSession(session, record)).await.map_err(|failure| anyhow!("{failure:?}"))?;
         Ok(locks)
     }
 
     async fn open_on(&self, open_on: Server) -> Result<()> {
         let Ok(Answer::Server(found)) = self.call(Operation::ReadServer).await else { bail!("no server") };
-        let write =
-            Operation::WriteServer(found.unchanged().version, ServerRecord { open_on, longest_lease: WAIT_TIMEOUT });
+        let write = Operation::WriteServer(
+            found.unchanged().version,
+            ServerRecord { open_on, longest_lease: WAIT_TIMEOUT, raise: None },
+        );
         self.call(write).await.map(drop).map_err(|failure| anyhow!("{failure:?}"))
     }
 

@@ -1,5 +1,6 @@
 //! The calls of locks by name.
 
+mod commands;
 mod postgres;
 
 use std::collections::BTreeSet;
@@ -12,7 +13,7 @@ use bellwether::records::{Stored, Version};
 use bellwether::stores::contract::{Claims, ClaimsUser};
 use bellwether::stores::settings::parse_store;
 use bellwether_core::locks::{
-    Answer, Call, Claim, Claimant, Failure, GroupName, LockName, Operation, Purpose, SLOTS_MAX, ServerRecord,
+    Answer, Call, Claim, Claimant, Failure, GroupName, LockName, Operation, Purpose, Raise, SLOTS_MAX, ServerRecord,
     SessionId, SessionRecord, Slot, Space, StoreKind, Subject, WatchReport,
 };
 use futures_util::StreamExt as _;
@@ -55,7 +56,14 @@ impl Client {
 
     async fn of(claims: Arc<dyn Claims>, id: i64) -> Result<Self> {
         let (identity, since) = (Identity::new(&format!("replica-{id}")), WallTime::from_unix_nanos(1 << 60));
-        let by = Claimant { session: SessionId(id), identity, epoch: Epoch(3), since, purpose: Purpose::Lock };
+        let by = Claimant {
+            session: SessionId(id),
+            identity,
+            epoch: Epoch(3),
+            lease: Some(LEASE),
+            since,
+            purpose: Purpose::Lock,
+        };
         let mut client = Self { claims, server: Server::ONLY, by, session: Version::numbered(Revision(0)) };
         if client.claims.kind() == StoreKind::Postgres {
             let Answer::Server(found) = client.call(Operation::ReadServer).await? else { bail!("no server") };
@@ -73,7 +81,7 @@ impl Client {
     /// Allows claims on this server, and on no other.
     async fn open_on(&self, open_on: Server) -> Result<()> {
         let Answer::Server(found) = self.call(Operation::ReadServer).await? else { bail!("no server") };
-        let record = ServerRecord { open_on, longest_lease: LEASE };
+        let record = ServerRecord { open_on, longest_lease: LEASE, raise: None };
         self.written(Operation::WriteServer(found.unchanged().version, record)).await.map(drop)
     }
 
@@ -163,6 +171,7 @@ async fn check_clients(a: Client, b: Client, of_other_election: Client) -> Resul
     members_and_shards_are_no_locks_and_are_always_reported(&a, &b).await?;
     if a.claims.kind() == StoreKind::Postgres {
         claims_are_written_again_and_only_on_their_server(&a, &b).await?;
+        a_raise_is_shown_with_the_time_that_remains(&a).await?;
     }
     if a.claims.kind() == StoreKind::Etcd {
         claims_move_with_their_terms_and_only_if_unchanged(&a, &b).await?;
@@ -355,6 +364,24 @@ async fn claims_are_written_again_and_only_on_their_server(a: &Client, b: &Clien
     Ok(())
 }
 
+async fn a_raise_is_shown_with_the_time_that_remains(a: &Client) -> Result<()> {
+    let read = async || match a.call(Operation::ReadServer).await? {
+        Answer::Server(found) => found.stored.context("no server record"),
+        other => bail!("{other:?}"),
+    };
+    let from = Duration::from_secs(3);
+    for remaining in [LEASE, Duration::ZERO] {
+        let Stored { version, content } = read().await?;
+        let record = ServerRecord { raise: Some(Raise { from, remaining }), ..content };
+        a.written(Operation::WriteServer(Some(version), record)).await?;
+        tokio::time::sleep(Duration::from_millis(2)).await;
+        let shown = read().await?.content.raise;
+        let fits = |it: Raise| it.from == from && it.remaining <= LEASE && it.remaining + PATIENCE > LEASE;
+        ensure!(shown.map_or(remaining.is_zero(), |it| fits(it) && !remaining.is_zero()), "{shown:?}");
+    }
+    Ok(())
+}
+
 async fn claims_move_with_their_terms_and_only_if_unchanged(a: &Client, b: &Client) -> Result<()> {
     let (old, group) = (Client::of(a.claims.clone(), 11).await?, GroupName::parse("moving").expect("it is valid"));
     let (id, former) = (SessionId(12), old.by.session);
@@ -424,5 +451,17 @@ async fn sessions_have_versions(a: &Client, b: &Client) -> Result<()> {
     ensure!(matches!(b.call(Operation::EndSession(id, third.clone())).await?, Answer::Deleted { .. }));
     ensure!(a.call(renew(&third)).await? == Answer::Conflict, "an ended session has returned");
     ensure!(a.call(Operation::ReadSession(id)).await? == Answer::Sessions(Vec::new()));
+    if a.claims.kind() != StoreKind::Lease {
+        let shards = GroupName::parse("late").expect("it is valid").shards();
+        let claim = |slot: Slot| Call {
+            subject: Subject::Name(slot.clone()),
+            server: a.server,
+            operation: Operation::Claim(slot.clone(), a.claimant(&slot)),
+        };
+        let calls = [slot("late", 0), shards.slot(0), shards.slot(1)].map(claim).into();
+        let answers = join_all(a.claims.call_all(calls, PATIENCE)).await.concat();
+        ensure!(answers.iter().all(|(_, it)| *it == Ok(Answer::NoSession)), "{answers:?}");
+        ensure!(b.claims(Operation::ListClaims(Vec::new())).await?.is_empty());
+    }
     Ok(())
 }

@@ -13,8 +13,8 @@ use crate::records::Stored;
 
 const TERMS_WENT_BACK: &str = "the store gives lower terms than before, so it was restored or is another one; check \
                                that, then raise --epoch on all replicas";
-/// A server that allows claims refuses each rewrite, and etcd each move to a lease that has ended. This process may learn of
-/// that only a second later.
+/// A server that allows claims refuses each rewrite, and a store each write for a session that has ended. This process may
+/// learn of that only a second later.
 const REWRITE_PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -71,7 +71,7 @@ impl Name {
                 None => (self.next_poll(cx)?, read),
             },
         };
-        Some((at.max(self.pause_until), step))
+        Some((at.max(self.pause_until).max(cx.deletion.until), step))
     }
 
     /// The lowest slot that may be free, if a request can use it.
@@ -93,7 +93,8 @@ impl Name {
         let due = self.next_call(now, cx).filter(|(at, _)| *at <= now.boot);
         let (Some((_, step)), Some(session)) = (due, cx.session.id()) else { return };
         let (identity, epoch) = (&cx.settings.identity, cx.settings.epoch);
-        let by = |since, purpose| Claimant { session, identity: identity.clone(), epoch, since, purpose };
+        let lease = Some(cx.settings.timings.lease_ttl());
+        let by = |since, purpose| Claimant { session, identity: identity.clone(), epoch, lease, since, purpose };
         let operation = match step {
             Step::Read { slots, .. } => {
                 self.must_read = false;
@@ -168,7 +169,7 @@ impl Name {
             (Step::Rewrite(_), Ok(_conflict)) => {
                 (self.must_read, self.pause_until) = (true, now.boot.after(REWRITE_PAUSE));
             }
-            (Step::Move(_), Ok(_conflict)) => {
+            (Step::Move(_), Ok(_)) | (_, Ok(Answer::NoSession)) => {
                 cx.session.renew_early();
                 (self.must_read, self.pause_until) = (true, now.boot.after(REWRITE_PAUSE));
             }

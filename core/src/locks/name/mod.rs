@@ -164,7 +164,7 @@ impl Name {
     pub(super) fn settle(&mut self, now: ClockReading, cx: &mut Context) -> bool {
         if !cx.is_running() {
             // Other processes delete the rest.
-            let can_delete = cx.session.valid(now).is_some() && self.pause_until <= now.boot;
+            let can_delete = cx.session.valid(now).is_some() && self.pause_until.max(cx.deletion.until) <= now.boot;
             self.slots.retain(|(_, it)| matches!(it, SlotState::Held(_)) || (can_delete && it.is_unused()));
             self.must_read = false;
         }

@@ -122,8 +122,8 @@ impl Name {
 
     /// Why this request cannot have the lock. `None`: it may still get it, or a call will tell.
     fn verdict(&self, now: ClockReading, cx: &Context, waiter: &Waiter) -> Option<Reply> {
-        if let Some(wait) = cx.server_wait(now).filter(|wait| !wait.is_zero()) {
-            return Some(Reply::Unknown(Doubt::NewServer(wait)));
+        if let Some(doubt) = cx.claim_doubt(now) {
+            return Some(Reply::Unknown(doubt));
         }
         cx.session.valid(now)?;
         let taken = self.slots.iter().take_while(|(index, state)| *index < waiter.of && !state.is_unused());

@@ -191,8 +191,7 @@ impl Member {
             | Admission::Claiming(_)
             | Admission::Written(_)
             | Admission::Checking(_) => {
-                let wait = turn.cx.server_wait(turn.now).filter(|wait| !wait.is_zero());
-                return Err(wait.map_or_else(|| turn.cx.store_doubt(), Doubt::NewServer));
+                return Err(turn.cx.claim_doubt(turn.now).unwrap_or_else(|| turn.cx.store_doubt()));
             }
         };
         let shards = self.group.shards();

@@ -92,7 +92,8 @@ impl Claims for FileClaims {
         let files = Arc::clone(&self.files);
         let unavailable = |why: &str| Failure::Unavailable(FolderFault::new(&self.files.location.path, why).0.into());
         Box::pin(async move {
-            match tokio::time::timeout(timeout, threads.run(move || files.carry_out(&call.operation))).await {
+            match tokio::time::timeout(timeout, threads.run(move || files.carry_out_for_session(&call.operation))).await
+            {
                 Ok(Ok(answer)) => Ok(answer),
                 Ok(Err(Fault::System(fault) | Fault::Foreign(fault))) => Err(Failure::Refused(fault.0.into())),
                 Ok(Err(Fault::Disturbed)) => Err(unavailable("was changed or removed while it was in use")),
@@ -129,6 +130,18 @@ struct ClaimFiles {
 }
 
 impl ClaimFiles {
+    /// The session is read after a claim, so that a slot does not count as free while the whole folder is being removed.
+    fn carry_out_for_session(&self, operation: &Operation) -> Result<Answer, Fault> {
+        let answer = self.carry_out(operation)?;
+        if let (Operation::Claim(slot, by), Answer::Claimed(version, _)) = (operation, &answer)
+            && self.carry_out(&Operation::ReadSession(by.session))? == Answer::Sessions(Vec::new())
+        {
+            self.carry_out(&Operation::Release(slot.clone(), version.clone()))?;
+            return Ok(Answer::NoSession);
+        }
+        Ok(answer)
+    }
+
     /// Each call opens the folders again, because they may have been removed or replaced.
     fn carry_out(&self, operation: &Operation) -> Result<Answer, Fault> {
         let creates = matches!(operation, Operation::Claim(..) | Operation::OpenSession(..) | Operation::RaiseEpoch(_));

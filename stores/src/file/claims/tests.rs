@@ -38,6 +38,7 @@ fn by() -> Claimant {
         session: ID,
         identity: Identity::new("one"),
         epoch: Epoch(0),
+        lease: None,
         since: WallTime::from_unix_nanos(5),
         purpose: Purpose::Lock,
     }

@@ -149,6 +149,24 @@ pub const SMALL: &[Bound] = &[
         ..POSTGRES
     },
     Bound {
+        name: "lost-raise",
+        controls: &[Protection::NoShortestLease],
+        leases: [3, 2],
+        start: &[Take(1), Release(1), Lag, Take(0), Freeze(0), ChangeServer],
+        left: left(3, [0, 1], 0, 0, 0),
+        reaches: &[Sight::Takeover],
+        ..POSTGRES
+    },
+    Bound {
+        name: "lost-server-record",
+        controls: &[Protection::NoShortestLease, Protection::NoFirstLease],
+        leases: [20, 2],
+        start: &[Lag, Take(0), Freeze(0), ChangeServer, Take(1)],
+        left: left(15, [0, 0], 0, 0, 0),
+        reaches: &[Sight::Takeover],
+        ..POSTGRES
+    },
+    Bound {
         name: "etcd",
         controls: &[
             Protection::NoRaftTermCheck,

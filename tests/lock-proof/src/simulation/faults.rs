@@ -26,6 +26,8 @@ pub(super) enum Fault {
     Failover,
     DeleteClaim,
     DeleteSession,
+    /// Somebody deletes the table, the folder or the prefix.
+    Wipe,
 }
 
 impl Fault {
@@ -72,6 +74,7 @@ impl World<'_> {
                 self.store.restart();
             }
             Fault::Failover => self.fail_over(),
+            Fault::Wipe => self.wipe(),
             Fault::DeleteClaim | Fault::DeleteSession => self.delete(fault == Fault::DeleteSession),
         }
         Ok(())
@@ -114,10 +117,37 @@ impl World<'_> {
         self.interrupt_store();
         let kept = self.random.index(self.history.len() + 1);
         let replica = self.history.drain(kept..).next().map_or_else(|| self.store.clone(), |(_, store)| store);
-        self.store.fail_over(replica);
+        let far_behind = self.before_raise.take().filter(|_| self.random.chance(70));
+        if far_behind.is_some() {
+            self.count("failovers that lost a longer lease");
+            self.history.clear();
+            // A process with that lease would raise it again at once on the new server.
+            for (machine, plan) in self.machines.iter_mut().zip(&self.plan.machines) {
+                if plan.timings.lease_ttl() == self.plan.longest_lease {
+                    machine.cut_until = machine.cut_until.max(self.now + self.plan.longest_lease);
+                }
+            }
+        }
+        self.store.fail_over(far_behind.unwrap_or(replica));
         self.count("failovers");
         let claims = self.store.claims().clone();
         self.log(format_args!("store: the new server has {claims:?}"));
+    }
+
+    /// The guarantee needs each process to have a session, and to have seen each holder that has a longer lease.
+    fn wipe(&mut self) {
+        let all = || self.machines.iter().zip(&self.plan.machines).map(|(it, plan)| (it, plan.timings.lease_ttl()));
+        let is_covered = all().all(|(machine, lease)| {
+            let has_session = machine.sessions.last().is_some_and(|id| self.store.sessions().contains_key(id));
+            let mut longer = all().filter(|(_, its)| *its > lease);
+            has_session && longer.all(|(other, _)| other.sessions.iter().any(|id| machine.has_seen.contains(id)))
+        });
+        if is_covered {
+            self.count("deletions of all records");
+            self.log(format_args!("store: all records are deleted"));
+            self.store.wipe();
+            self.publish();
+        }
     }
 
     /// An operator deletes a claim, or its session.

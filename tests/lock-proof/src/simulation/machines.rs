@@ -29,6 +29,8 @@ pub(super) struct Machine {
     pub watch: Option<Watch>,
     /// All that its process has tried to open.
     pub sessions: Vec<SessionId>,
+    /// The sessions whose claims it has read.
+    pub has_seen: BTreeSet<SessionId>,
     /// What has arrived while it was frozen.
     inbox: VecDeque<LockEvent>,
     timeout: Option<Duration>,
@@ -144,6 +146,8 @@ const fn name_of(notice: &LockNotice) -> &'static str {
         LockNotice::SessionMoved(_) => "sessions moved",
         LockNotice::PeerEnded(_) => "sessions ended by others",
         LockNotice::NewServer(_) => "waits on a new server",
+        LockNotice::Deletion(_) => "waits after a deletion",
+        LockNotice::LeaseLimited(_) => "sessions with a limited lease",
         LockNotice::OwnerSilent(_) => "locks of silent owners released",
         LockNotice::ClaimDeleted(_) => "deleted claims noticed",
         LockNotice::NotRewritten(_) => "claims not written again in time",

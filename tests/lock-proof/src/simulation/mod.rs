@@ -27,37 +27,45 @@ pub const STORES: [(&str, StoreKind); 4] = [
 ];
 
 /// Each protection, and the store and the seed of a run that breaks a promise without it.
-pub const CONTROLS: [(Protection, StoreKind, u64); 17] = [
+pub const CONTROLS: [(Protection, StoreKind, u64); 23] = [
     (Protection::NoSessionEnd, StoreKind::Lease, 33),
     (Protection::NoSessionWait, StoreKind::File, 0),
     (Protection::SessionReadFirst, StoreKind::Lease, 117),
-    (Protection::NoServerWait, StoreKind::Postgres, 5),
-    (Protection::NoLongestLease, StoreKind::Postgres, 892),
-    (Protection::NoRewrite, StoreKind::Postgres, 27),
-    (Protection::RewriteOnOpenServer, StoreKind::Postgres, 317),
+    (Protection::NoServerWait, StoreKind::Postgres, 20),
+    (Protection::NoLongestLease, StoreKind::Postgres, 158),
+    (Protection::NoRewrite, StoreKind::Postgres, 57),
+    (Protection::RewriteOnOpenServer, StoreKind::Postgres, 268),
     (Protection::LocksOutliveSession, StoreKind::Etcd, 33),
     (Protection::NoAnswerWait, StoreKind::File, 0),
     (Protection::NoAudit, StoreKind::Etcd, 44),
-    (Protection::NoMargin, StoreKind::Etcd, 80),
-    (Protection::LatestSend, StoreKind::Etcd, 33),
-    (Protection::NoRaftTermCheck, StoreKind::Etcd, 4),
-    (Protection::NoConfirm, StoreKind::Etcd, 23),
-    (Protection::NoSessionMove, StoreKind::Etcd, 17),
+    (Protection::NoMargin, StoreKind::Etcd, 60),
+    (Protection::LatestSend, StoreKind::Etcd, 57),
+    (Protection::NoRaftTermCheck, StoreKind::Etcd, 56),
+    (Protection::NoConfirm, StoreKind::Etcd, 27),
+    (Protection::NoSessionMove, StoreKind::Etcd, 3),
     (Protection::RightBeforeMove, StoreKind::Etcd, 127),
     (Protection::RevokeBeforeMove, StoreKind::Etcd, 6),
+    (Protection::NoShortestLease, StoreKind::Postgres, 234),
+    (Protection::NoDeletionWait, StoreKind::Postgres, 1),
+    (Protection::NoDeletionWait, StoreKind::File, 1),
+    (Protection::NoDeletionWait, StoreKind::Etcd, 1),
+    (Protection::OwnLeaseAfterDeletion, StoreKind::Etcd, 194),
+    (Protection::ClaimWithoutSession, StoreKind::File, 12),
 ];
 
 /// The same for runs with shards.
-pub const SHARD_CONTROLS: [(Protection, StoreKind, u64); 9] = [
+pub const SHARD_CONTROLS: [(Protection, StoreKind, u64); 11] = [
     (Protection::NoShardWait, StoreKind::Etcd, 0),
     (Protection::NoStoppedVersion, StoreKind::Etcd, 0),
     (Protection::NoSecondMemberRead, StoreKind::Lease, 6),
     (Protection::NoRestartDelay, StoreKind::File, 0),
     (Protection::NoAnswerWait, StoreKind::File, 10),
-    (Protection::NoRewrite, StoreKind::Postgres, 17),
-    (Protection::NoSessionMove, StoreKind::Etcd, 6),
-    (Protection::RightBeforeMove, StoreKind::Etcd, 380),
+    (Protection::NoRewrite, StoreKind::Postgres, 21),
+    (Protection::NoSessionMove, StoreKind::Etcd, 2),
+    (Protection::RightBeforeMove, StoreKind::Etcd, 26),
     (Protection::RevokeBeforeMove, StoreKind::Etcd, 9),
+    (Protection::NoShortestLease, StoreKind::Postgres, 625),
+    (Protection::NoDeletionWait, StoreKind::Postgres, 1),
 ];
 
 /// How often each thing has happened. It shows that the runs reach what they are meant to test.

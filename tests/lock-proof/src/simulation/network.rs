@@ -158,14 +158,13 @@ impl World<'_> {
         let before = (has_history && !is_read).then(|| self.store.clone());
         let outcome = self.store.apply(Clock::TRUE.read(self.now).boot, call);
         if let Some(before) = before {
-            // A known limit: a failover must not lose the write that has raised the longest lease.
-            let shortest = self.plan.machines.iter().map(|it| it.timings.lease_ttl()).min();
-            if Some(self.store.longest_lease()) > shortest.max(Some(before.longest_lease())) {
-                self.history.clear();
-            } else {
-                self.history.drain(..self.history.len().saturating_sub(HISTORY_MAX));
-                self.history.push_back((self.now, before));
+            if let (Operation::WriteServer(_, record), Ok(Answer::Written(_))) = (&call.operation, &outcome)
+                && record.raise.is_some_and(|raise| raise.remaining == Duration::from_hours(1))
+            {
+                self.before_raise = Some(before.clone());
             }
+            self.history.drain(..self.history.len().saturating_sub(HISTORY_MAX));
+            self.history.push_back((self.now, before));
         }
         self.publish();
         outcome
@@ -179,6 +178,9 @@ impl World<'_> {
             // The timer of a frozen process does not fire, so an answer can still come first.
             self.schedule(until, Event::Ends(sent, outcome));
         } else if machine.calls.remove(&sent.number) {
+            if let Ok(Answer::Claims(claims)) = &outcome {
+                machine.has_seen.extend(claims.iter().map(|(_, claim)| claim.content.by.session));
+            }
             self.hand_in(sent.machine, Some(LockEvent::Answered(sent.call.subject.clone(), outcome)))?;
         }
         Ok(())

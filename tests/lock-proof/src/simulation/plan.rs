@@ -117,6 +117,8 @@ impl Plan {
             0 => {}
             // Nothing else fails, or no process could notice the deletion in time.
             1 => plan.faults = vec![Fault::DeleteClaim, Fault::DeleteClaim, Fault::DeleteSession],
+            // A process that starts or is cut off at that time cannot know of it.
+            2 if kind != StoreKind::Lease => plan.faults = vec![Fault::Wipe],
             _ => {
                 plan.faults = Fault::of(kind).into_iter().filter(|_| random.chance(60)).collect();
                 plan.loss = random.pick(&[0, 1, 10]);

@@ -55,6 +55,8 @@ pub(super) struct World<'a> {
     pub store: ClaimStore,
     /// Earlier states of the store that a replica server or a cache may have, each with the time of its end.
     pub history: VecDeque<(Duration, ClaimStore)>,
+    /// The store before the last raise of the longest lease. A replica server can lag that far.
+    pub before_raise: Option<ClaimStore>,
     pub store_down_until: Duration,
     /// Rewrites that reach the store only after a release of their slot.
     pub held_back: Vec<Sent>,
@@ -95,6 +97,7 @@ impl<'a> World<'a> {
             phase_began: Duration::ZERO,
             store: ClaimStore::new(kind),
             history: VecDeque::new(),
+            before_raise: None,
             store_down_until: Duration::ZERO,
             held_back: Vec::new(),
             rights: Rights::default(),

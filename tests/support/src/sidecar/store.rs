@@ -223,6 +223,13 @@ impl LockStore {
         Ok(etcd)
     }
 
+    /// # Errors
+    /// When the lock is not in PostgreSQL.
+    pub fn postgres(&self) -> Result<&Postgres> {
+        let Server::Postgres(server) = &self.server else { bail!("the lock is not in PostgreSQL") };
+        Ok(server)
+    }
+
     /// The etcd, to break it.
     ///
     /// # Errors

@@ -268,7 +268,8 @@ impl EtcdJudge {
         let old = std::mem::replace(&mut self.facts.lock, lock.cloned());
         let Some(old) = old.filter(|_| self.facts.wiped_at != Some(now)) else { return Ok(()) };
         let token = old.create_revision;
-        if lock.is_some_and(|new| (new.create_revision, &new.holder) == (token, &old.holder) && new.lease != old.lease) {
+        if lock.is_some_and(|new| (new.create_revision, &new.holder) == (token, &old.holder) && new.lease != old.lease)
+        {
             // A move to another lease takes nothing away.
             return Ok(());
         }
