@@ -65,8 +65,17 @@ fn a_waiter_gets_a_turn_although_other_processes_share_all_slots() {
 }
 
 #[test]
-fn a_waiter_gets_a_turn_although_another_process_releases_several_slots_in_each_turn() {
+fn a_waiter_gets_a_turn_although_sessions_that_have_ended_are_before_it_in_line() {
     play(StoreKind::Lease, 726, &mut Tally::new());
+    play(StoreKind::Etcd, 1910, &mut Tally::new());
+}
+
+#[test]
+fn an_owner_becomes_a_member_although_a_sweep_is_the_first_to_find_its_slot_taken() {
+    assert_eq!(
+        Run { kind: StoreKind::Lease, has_shards: true, seed: 621, control: None }.play(&mut Tally::new()),
+        Ok(())
+    );
 }
 
 #[test]

@@ -234,8 +234,6 @@ impl Name {
                 let state = SlotState::of_record(cx, claim);
                 if let SlotState::Foreign { session, .. } = state {
                     self.line.on_other_holder(session);
-                    // One read of the group replaces the polls of all its names.
-                    self.wanted_for = None;
                 }
                 self.set(index, Some(state));
             }

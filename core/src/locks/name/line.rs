@@ -22,6 +22,8 @@ const MEMORY: Duration = Duration::from_millis(100);
 pub(super) struct Line {
     /// The last holder is at the end.
     order: Vec<SessionId>,
+    /// The other session whose release was the last one.
+    released_by: Option<SessionId>,
     /// Since when this process has not paused. Other holders do not count, because they may have other slots.
     streak_since: Instant,
     /// This process does not claim earlier.
@@ -32,7 +34,7 @@ pub(super) struct Line {
 
 impl Line {
     pub(super) const fn new(now: Instant) -> Self {
-        Self { order: Vec::new(), streak_since: now, claim_at: now, keep_until: now }
+        Self { order: Vec::new(), released_by: None, streak_since: now, claim_at: now, keep_until: now }
     }
 
     /// Another session holds the name, or has just held it.
@@ -53,11 +55,16 @@ impl Line {
         // If the store cannot tell, it was probably the one whose turn it was.
         if let Some(holder) = by.or(self.order.first().copied().filter(|first| *first != me)) {
             self.on_other_holder(holder);
+            // It has held the name twice in a row, so the others in line have gone. They would make this process late for ever.
+            if self.released_by.replace(holder) == Some(holder) {
+                self.order.retain(|it| *it == me || *it == holder);
+            }
         }
         self.claim_at = now.after(kind.turn() * self.before(me));
     }
 
     pub(super) fn on_own_release(&mut self, now: Instant, kind: StoreKind, me: SessionId, was_wanted: bool) {
+        self.released_by = None;
         let mut pause = kind.turn() * self.before(me);
         if was_wanted {
             // The waiter may have no watch.

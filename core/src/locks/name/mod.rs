@@ -168,6 +168,10 @@ impl Name {
             self.slots.retain(|(_, it)| matches!(it, SlotState::Held(_)) || (can_delete && it.is_unused()));
             self.must_read = false;
         }
+        if self.has_foreign(1) {
+            // One read of the group replaces the polls of all its names.
+            self.wanted_for = None;
+        }
         self.answer_waiters(now, cx);
         for (ticket, index, at) in std::mem::take(&mut self.releases) {
             if now.boot < at && self.pause_until <= now.boot && self.get(index).is_some_and(SlotState::is_unused) {
