@@ -7,7 +7,7 @@ use bellwether_core::election::{
 use super::faults::WatchFault;
 use super::{Listener, RowWorld, RowWorldEvent};
 use crate::Control;
-use crate::record::{SentRequest, as_claimed};
+use crate::record::{SentRequest, as_claimed, open_term};
 use crate::world::WorldEvent;
 
 impl RowWorld {
@@ -82,7 +82,7 @@ impl RowWorld {
             RecordAnswer::Read { record, .. } => self.was_read(sent, record.as_ref()),
             RecordAnswer::Written(after) => {
                 // Nobody relies on a name that an operator has written into a free record.
-                let claimed = before.as_ref().map(as_claimed).filter(|it| it.term().is_some());
+                let claimed = before.as_ref().map(as_claimed).filter(|it| open_term(it).is_some());
                 let lease_counts = claimed.is_some_and(|it| it.written_on == server && !self.holder_is_gone(&it));
                 self.judge_write(sent, before.as_ref(), after, lease_counts);
                 self.notify_listeners();
@@ -151,10 +151,10 @@ impl RowWorld {
         self.report(listener, after, RecordEvent::WatchEnded { watch: listener.watch, error });
     }
 
-    /// If the network is cut, the report arrives after the cut.
+    /// If the network is cut, the report arrives at the end of the cut, together with all that the connection has kept.
     fn report(&mut self, Listener { node, life, .. }: Listener, after: u64, event: RecordEvent) {
         let network = self.store.sidecars.networks[node];
-        let at = network.cut_back_until.max(self.now + after) + network.late.at(self.now) + self.message_delay(node);
+        let at = network.cut_back_until.max(self.now + after + network.late.at(self.now) + self.message_delay(node));
         self.at(at, WorldEvent::Tells { node, life, event: Event::Record(event) });
     }
 }
