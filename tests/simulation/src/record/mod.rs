@@ -44,6 +44,8 @@ pub(crate) struct Sidecars {
     /// That of each machine's process.
     pub(crate) adapters: Vec<RecordAdapter>,
     pub(crate) judge: RecordJudge,
+    /// When the claims of the last second were carried out, in true time.
+    claims: Vec<u64>,
 }
 
 impl Sidecars {
@@ -52,6 +54,7 @@ impl Sidecars {
             networks: vec![MachineNetwork::default(); machines],
             adapters: vec![RecordAdapter::default(); machines],
             judge: RecordJudge::new(kind, machines),
+            claims: Vec::new(),
         }
     }
 }

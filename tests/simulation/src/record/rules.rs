@@ -9,6 +9,10 @@ use crate::world::{Answering, InvariantResult, broken};
 /// A handover takes a handful of requests, and some more with conflicts and retries. A start, the entries of three
 /// standbys and a failover in one second take 21.
 const REQUESTS_PER_SECOND_MAX: usize = 25;
+/// Each further handover in that second adds an invitation, an acceptance, a release, a claim and an entry, each with a read.
+const REQUESTS_PER_HANDOVER: usize = 10;
+/// More claims in one second are a loop.
+const FURTHER_HANDOVERS_MAX: usize = 3;
 
 /// A process knows the highest version that it has seen. If the store shows a lower one, terms may repeat, and the
 /// process must not lead.
@@ -80,8 +84,9 @@ pub(super) fn requests_are_bounded(node: usize, reads: usize, writes: usize) -> 
 
 /// A write that fails and a watch that ends are followed by a read or a pause. Otherwise a candidate sends requests as
 /// fast as the store answers.
-pub(super) fn requests_are_paced(node: usize, in_a_second: usize) -> InvariantResult {
-    if in_a_second <= REQUESTS_PER_SECOND_MAX {
+pub(super) fn requests_are_paced(node: usize, in_a_second: usize, claims: usize) -> InvariantResult {
+    let further_handovers = claims.saturating_sub(1).min(FURTHER_HANDOVERS_MAX);
+    if in_a_second <= REQUESTS_PER_SECOND_MAX + further_handovers * REQUESTS_PER_HANDOVER {
         return Ok(());
     }
     broken("requests_are_paced", format!("{node} has sent {in_a_second} requests within a second"))

@@ -8,9 +8,9 @@ use bellwether_core::election::{
     Revision, Server, SharedRecord, WatchId,
 };
 
-use super::RecordStore;
 use super::facts::{as_claimed, holder_of};
 use super::rules::{requests_are_bounded, requests_are_paced};
+use super::{RecordStore, Sidecars};
 use crate::world::{World, WorldEvent};
 
 const SECOND: u64 = 1_000_000_000;
@@ -135,10 +135,12 @@ impl<S: RecordStore> World<S> {
     }
 
     fn count_request(&mut self, node: usize) {
-        let sent = &mut self.store.sidecars().adapters[node].sent;
+        let Sidecars { adapters, claims, .. } = self.store.sidecars();
+        let sent = &mut adapters[node].sent;
+        claims.retain(|at| at + SECOND > self.now);
         sent.push_back(self.now);
         sent.retain(|at| at + SECOND > self.now);
-        let verdict = requests_are_paced(node, sent.len());
+        let verdict = requests_are_paced(node, sent.len(), claims.len());
         self.record_result(verdict);
     }
 
@@ -172,7 +174,8 @@ impl<S: RecordStore> World<S> {
         if before.spec.holder != after.spec.holder || before.written_on != after.written_on {
             self.note(format!("{} → {} at {} by {}", holder(before), holder(after), after.version, sent.node));
         }
-        let judge = &mut self.store.sidecars().judge;
+        let Sidecars { judge, claims, .. } = self.store.sidecars();
+        claims.extend((after.spec.transitions > before.spec.transitions).then_some(self.now));
         let verdict = judge.written(self.now, sent.node, &self.nodes[sent.node], &sent.me, before, after);
         judge.spec_changed(self.now, &self.nodes);
         if lease_counts {
