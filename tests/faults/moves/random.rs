@@ -71,10 +71,15 @@ impl Scenario for Cluster {
     }
 
     fn finish(rig: &mut Rig) -> Result<()> {
-        let moves = rig.sidecars().iter().flat_map(|it| it.log()).filter(|line| line.contains(MOVED)).count();
-        rig.count(MOVES, u64::try_from(moves)?);
-        Ok(())
+        (0..rig.candidates.len()).try_for_each(|place| count_moves(rig, place))
     }
+}
+
+/// Each process has its own log, so this is due before it ends.
+fn count_moves(rig: &mut Rig, place: usize) -> Result<()> {
+    let moves = rig.sidecar(place).log().iter().filter(|line| line.contains(MOVED)).count();
+    rig.count(MOVES, u64::try_from(moves)?);
+    Ok(())
 }
 
 fn etcd_leader(rig: &mut Rig) -> Result<usize> {
@@ -109,13 +114,16 @@ fn during_a_move(rig: &mut Rig, end: fn(&mut Rig, usize) -> Result<()>) -> Resul
     let (any, prefers_leader) = (rig.random.below(rig.candidates.len()), rig.random.below(4) == 0);
     let place = rig.leader().filter(|_| prefers_leader).unwrap_or(any);
     rig.hit(place);
+    count_moves(rig, place)?;
     end(rig, place)
 }
 
 fn plan(lock: Lock, faults: &[&str]) -> Result<Plan> {
     let plan = Plan::new(BINARY, lock)?.with_load(Load::LocksAndShards);
+    // A process that has resumed a term waits for a whole `--answer-validity` before it releases.
+    let flags = if faults == RESTARTS { plan.flags } else { TIMINGS };
     let only = faults.iter().map(ToString::to_string).collect();
-    Ok(Plan { flags: TIMINGS, only, trials: trials(CLUSTERS, SOAK_TRIALS)?, elections: CLUSTERS, ..plan })
+    Ok(Plan { flags, only, trials: trials(CLUSTERS, SOAK_TRIALS)?, elections: CLUSTERS, ..plan })
 }
 
 /// The members have etcd's default timings.
@@ -126,8 +134,8 @@ fn play(plan: &Plan, second: &Path) -> Result<Results> {
     run(plan, |_| Ok(Cluster { etcd: block_on(EtcdCluster::start(options.clone()))?, second: second.to_owned() }))
 }
 
-fn no_answers_overlap(lock: Lock, fault: &str) -> Result<()> {
-    ensure!(play(&plan(lock, &[fault])?, Path::new(BINARY))?.count(MOVES) > 0, "no fault has caused a move");
+fn no_answers_overlap(lock: Lock, faults: &[&str], second: impl AsRef<Path>) -> Result<()> {
+    ensure!(play(&plan(lock, faults)?, second.as_ref())?.count(MOVES) > 0, "no fault has caused a move");
     Ok(())
 }
 
@@ -136,12 +144,12 @@ mod soak {
 
     #[test]
     fn pauses_of_the_etcd_leader_cause_no_overlap() -> Result<()> {
-        no_answers_overlap(Lock::Etcd, PAUSED)
+        no_answers_overlap(Lock::Etcd, &[PAUSED], BINARY)
     }
 
     #[test]
     fn in_a_queue_such_pauses_cause_no_overlap() -> Result<()> {
-        no_answers_overlap(Lock::Queue, PAUSED)
+        no_answers_overlap(Lock::Queue, &[PAUSED], BINARY)
     }
 
     #[test]
@@ -149,14 +157,14 @@ mod soak {
         // strace may attach to any process in there. The rig blocks, so it needs a thread outside the runtime.
         lab::inside("moves::random::soak::stalls_of_its_disk_cause_no_overlap", async || {
             let _loopback = Lab::new()?;
-            in_parallel(1, |_| no_answers_overlap(Lock::Etcd, STALLED)).map(drop)
+            in_parallel(1, |_| no_answers_overlap(Lock::Etcd, &[STALLED], BINARY)).map(drop)
         })
     }
 
     #[test]
     fn restarts_of_both_versions_during_moves_cause_no_overlap() -> Result<()> {
         let Some(released) = released::program() else { return skip(released::MISSING) };
-        [Lock::Etcd, Lock::Queue].into_iter().try_for_each(|lock| play(&plan(lock, &RESTARTS)?, &released).map(drop))
+        [Lock::Etcd, Lock::Queue].into_iter().try_for_each(|lock| no_answers_overlap(lock, &RESTARTS, &released))
     }
 
     /// The first violation ends a control. A current etcd revokes live leases after about one pause in ten.
