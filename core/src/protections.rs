@@ -192,6 +192,8 @@ pub enum Protection {
     RightBeforeMove,
     /// The session of an earlier raft term is revoked before its claims have moved.
     RevokeBeforeMove,
+    /// A session counts as ended when a keep-alive says so, although a former leader of etcd knows no later lease.
+    NoEndConfirm,
     /// The wait on a new server that has lost the whole server record is the own lease.
     NoFirstLease,
     /// Locks by name are claimed at once, although the own session was deleted, and so perhaps all records.

@@ -195,7 +195,8 @@ pub enum Operation {
     /// Not in etcd. Lists up to [`LISTED_MAX`] sessions: [`Answer::Sessions`].
     ListSessions,
 
-    /// Only in etcd. Renews the lease: [`Answer::Alive`], or a conflict if there is no such lease.
+    /// Only in etcd. Renews the lease: [`Answer::Alive`], or a conflict if there is no such lease. A former leader
+    /// can give either answer, so only `Confirm` decides.
     KeepAlive(SessionId),
     /// Only in etcd. Reads the key of the session: [`Answer::Alive`], or a conflict if there is no such key.
     Confirm(SessionId),

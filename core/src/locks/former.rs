@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::calls::{Answer, Failure, Operation};
 use super::ids::SessionId;
 use crate::election::{Instant, Until};
+use crate::protections::Protection;
 use crate::records::Version;
 
 /// No move takes so long. One that cannot succeed, as in a full etcd, must not keep its locks taken for ever.
@@ -26,11 +27,13 @@ struct FormerSession {
     since: Instant,
     /// When its last keep-alive was sent.
     kept_alive: Instant,
+    /// That keep-alive has not found its lease.
+    is_doubted: bool,
 }
 
 impl FormerSessions {
     pub(super) fn add(&mut self, now: Instant, id: SessionId, version: Version, until: Until) {
-        self.0.push(FormerSession { id, version, until, since: now, kept_alive: now });
+        self.0.push(FormerSession { id, version, until, since: now, kept_alive: now, is_doubted: false });
     }
 
     pub(super) fn newest(&self) -> Option<SessionId> {
@@ -49,8 +52,10 @@ impl FormerSessions {
     /// The next call, and when it is due. A move without an answer may have put a claim on any of them. So none is revoked
     /// before all claims have moved.
     pub(super) fn next_call(&self, interval: Duration, have_claims: bool) -> Option<(Instant, Operation)> {
-        let former = self.0.iter().min_by_key(|former| former.kept_alive)?;
-        Some(if have_claims {
+        let former = self.0.iter().min_by_key(|former| (!former.is_doubted, former.kept_alive))?;
+        Some(if have_claims && former.is_doubted {
+            (former.kept_alive, Operation::Confirm(former.id))
+        } else if have_claims {
             (former.kept_alive.after(interval), Operation::KeepAlive(former.id))
         } else {
             (former.since, Operation::EndSession(former.id, former.version.clone()))
@@ -67,11 +72,14 @@ impl FormerSessions {
     ) -> bool {
         let at = self.0.iter().position(|former| former.id == id).expect("it stays while its call is open");
         let former = &mut self.0[at];
+        let is_missing = *result == Ok(Answer::Conflict);
         former.kept_alive = sent;
+        former.is_doubted =
+            is_missing && matches!(operation, Operation::KeepAlive(_)) && !Protection::NoEndConfirm.is_off();
         let is_given_up = now >= former.since.after(MOVE_TIME_MAX).max(former.until.boot());
         // If a revoke has failed, the lease expires by itself.
         let has_ended =
-            is_given_up || matches!(operation, Operation::EndSession(..)) || *result == Ok(Answer::Conflict);
+            is_given_up || matches!(operation, Operation::EndSession(..)) || (is_missing && !former.is_doubted);
         if has_ended {
             self.0.remove(at);
         }

@@ -19,6 +19,8 @@ use crate::records::{Lookup, Version};
 
 /// A session that may have been revoked is renewed this long after the last time, instead of at its interval.
 const EARLY_RENEWAL: Duration = Duration::from_millis(500);
+/// Between keep-alives that find no lease while its key exists. A short lease still has time for several.
+const EXPIRED_PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Session {
@@ -85,6 +87,8 @@ enum Step {
         sent: ClockReading,
         raft_term: RaftTerm,
     },
+    /// A keep-alive has not found the lease. A former leader of etcd knows none that was granted after its time.
+    ConfirmEnd,
 }
 
 /// What an answer shows about the open session.
@@ -249,10 +253,14 @@ impl Session {
         result: Result<Answer, Failure>,
     ) -> Option<Change> {
         let (operation, sent) = self.call.take()?;
-        if let Operation::KeepAlive(id) | Operation::EndSession(id, _) = operation
+        if let Operation::KeepAlive(id) | Operation::Confirm(id) | Operation::EndSession(id, _) = operation
             && Some(id) != self.id()
         {
+            let has_right = self.formers.until(id).is_some_and(|until| !until.passed(now));
             let has_ended = self.formers.on_result(now.boot, id, (&operation, sent.boot), &result);
+            if has_ended && has_right && matches!(operation, Operation::Confirm(_)) {
+                self.deletion = Deletion::Found;
+            }
             return has_ended.then_some(Change::FormerEnded(id));
         }
         let answer = match result {
@@ -401,6 +409,9 @@ impl OpenSession {
                     self.step = Step::Renew(now.boot);
                 }
             }
+            (Answer::Alive(raft_term), Step::ConfirmEnd) if !counts_in(raft_term) => return Fate::OtherRaftTerm,
+            // A lease that has expired keeps its key until etcd has revoked it.
+            (Answer::Alive(_), Step::ConfirmEnd) => self.step = Step::Renew(now.boot.after(EXPIRED_PAUSE)),
             (Answer::Alive(raft_term), _) if Protection::NoConfirm.is_off() && counts_in(raft_term) => {
                 *self = renewed(self.version.clone(), sent);
             }
@@ -411,6 +422,9 @@ impl OpenSession {
             }
             // Its lease lives.
             (Answer::Conflict, Step::Confirm { .. }) => return Fate::Deleted,
+            (Answer::Conflict, Step::Renew(_)) if rules.kind.ends_sessions() && !Protection::NoEndConfirm.is_off() => {
+                self.step = Step::ConfirmEnd;
+            }
             (Answer::Conflict, _) if rules.kind.ends_sessions() => return missing,
             (Answer::Conflict, _) => self.step = Step::Read,
             (answer, _) => unreachable!("{answer:?} is no answer to {operation:?}"),

@@ -320,10 +320,11 @@ impl ClaimStore {
         self.former_expiries.iter().filter(|(_, end)| **end <= now).map(|(id, _)| *id).collect()
     }
 
-    /// What etcd's previous leader answers to a keep-alive, if it knows the lease. That renews nothing.
+    /// What etcd's previous leader answers to a keep-alive. That renews nothing, and it knows no later lease.
     pub fn answer_of_deposed(&self, call: &Call) -> Option<Answer> {
-        matches!(&call.operation, Operation::KeepAlive(id) if self.deposed.contains(id))
-            .then(|| Answer::Alive(RaftTerm(self.raft_term.0 - 1)))
+        let Operation::KeepAlive(id) = &call.operation else { return None };
+        let its_term = Some(RaftTerm(self.raft_term.0 - 1)).filter(|term| term.0 > 0)?;
+        Some(if self.deposed.contains(id) { Answer::Alive(its_term) } else { Answer::Conflict })
     }
 
     /// PostgreSQL starts again, and has lost nothing.

@@ -177,3 +177,35 @@ fn shards_that_cannot_move_do_not_stay_taken() {
     world.play(LEASE * 6, as_full_etcd);
     assert!(world.store.claims().is_empty() && world.notices.contains(&LockNotice::SessionLost(5)));
 }
+
+/// One keep-alive of a session reaches a leader that has never heard of it. Returns whether the owner keeps its terms.
+fn outlasts_a_former_leader(is_moving: bool) -> bool {
+    let mut world = World::after_election(4);
+    let (shards, mut denied) = (world.shards.clone(), Vec::new());
+    if !is_moving {
+        world.play(LEASE, |_, _| None);
+    }
+    let old = world.store.sessions().keys().next().copied();
+    world.play(LEASE, |_, call| match call.operation {
+        // While claims move, the first keep-alive is the one that finds the new raft term.
+        Operation::KeepAlive(id) if Some(id) == old => {
+            denied.push(id);
+            (denied.len() == 1 + usize::from(is_moving)).then_some(Ok(Answer::Conflict))
+        }
+        Operation::Move(..) if denied.len() < 2 => Some(Err(Failure::Unavailable("no answer".into()))),
+        _ => None,
+    });
+    world.shards == shards && world.now < world.until
+}
+
+#[test]
+fn a_keep_alive_that_finds_no_lease_ends_no_session_that_exists() {
+    assert!(outlasts_a_former_leader(false) && outlasts_a_former_leader(true));
+}
+
+#[cfg(feature = "sabotage")]
+#[test]
+fn control_without_the_confirm_it_does() {
+    crate::turn_off(Some(bellwether_core::protections::Protection::NoEndConfirm));
+    assert!(!outlasts_a_former_leader(false) && !outlasts_a_former_leader(true));
+}

@@ -201,7 +201,16 @@ pub const LARGE: &[Bound] = &[
         name: "etcd-any-order",
         order: Order::Any,
         start: &[Take(0), Take(1)],
-        left: left(3, [0, 0], 0, 1, 1),
+        left: left(3, [0, 0], 0, 1, 0),
+        reaches: &[Sight::Handover, Sight::Takeover, Sight::LostLock],
+        ..ETCD
+    },
+    Bound {
+        name: "move-any-order",
+        order: Order::Any,
+        start: &[Take(0), Take(1), ChangeServer],
+        left: left(2, [0, 0], 0, 1, 0),
+        reaches: &[Sight::Handover, Sight::Takeover, Sight::Rewrite],
         ..ETCD
     },
 ];
