@@ -70,7 +70,7 @@ impl EtcdJudge {
     /// The same for a command whose lock key somebody has removed, as far as the other candidates can know that.
     fn nobody_leads_beside_a_protected_command(&self, one: Alive) -> InvariantResult {
         let of = Answering { node: one.node, life: one.life, term: one.term };
-        match self.answering().iter().find(|other| other.term != one.term && self.facts.must_wait(**other, of)) {
+        match self.answering().iter().find(|other| other.term > one.term && self.facts.must_wait(**other, of)) {
             Some(later) => broken(CHILD_INVARIANT, format!("{one:?} beside {later:?}")),
             None => Ok(()),
         }
