@@ -268,3 +268,18 @@ fn a_new_lease_that_has_expired_before_the_move_is_requested_again() {
     scene.answer_all();
     assert_eq!((scene.remaining(), scene.transitions()), (T - M, vec![]));
 }
+
+#[test]
+fn a_move_ends_the_reconnect_window() {
+    let mut scene = CandidateTest::new().leader();
+    let until = scene.lead().until;
+    let stream = scene.until_next_keep_alive();
+    scene.answer(Operation::KeepAlive);
+    elect_etcd_leader(&mut scene);
+    scene.answer(Operation::Confirm);
+    scene.end_stream(stream);
+    scene.answer(Operation::Grant);
+    assert!(scene.lead().until.boot() < until.boot());
+    scene.answer(Operation::Move);
+    assert_eq!(scene.lead().until, until);
+}

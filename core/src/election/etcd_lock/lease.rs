@@ -151,7 +151,7 @@ impl Lease {
     }
 
     /// The keys have moved to the lease `id`. The right to lead stays, but no keep-alive of the old lease counts for the
-    /// new one. The caller closes the streams.
+    /// new one. The caller closes the streams. The reconnect window ends, because etcd has just shown the keys.
     pub(super) fn continue_as(&mut self, id: LeaseId, granted_in: RaftTerm, moved_at: Option<Revision>, now: Instant) {
         *self = Self {
             replaced: Some(self.id),
@@ -160,7 +160,6 @@ impl Lease {
             claimed: self.claimed,
             last_confirmed: self.last_confirmed,
             until: self.until,
-            reconnect_by: self.reconnect_by,
             ..Self::granted(id, Some(granted_in), now)
         };
     }
