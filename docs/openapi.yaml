@@ -1858,7 +1858,7 @@ components:
         failed_operation:
           description: The operation that failed last, if its health is `failing`.
           enum:
-            [null, probe, grant, observe, register, amend, invite, unregister, claim, move, resume, announce, name_successor,
+            [null, probe, grant, observe, register, amend, invite, unregister, claim, move, hold, resume, announce, name_successor,
              read_successor, find,
              mark_reset, confirm, delete_lock, delete_held, revoke, keepalive, watch]
         failure:

@@ -68,6 +68,7 @@ scenarios! {
         announcements::a_successor_is_announced_once_and_the_lock_key_shows_it,
         announcements::the_end_of_an_announcement_is_not_reported,
         held::a_guarded_claim_needs_its_own_key_and_no_held_key,
+        held::only_the_leader_writes_the_held_key_again_and_its_release_deletes_that,
         held::only_its_own_term_and_lease_delete_the_held_key,
         moves::a_move_takes_all_keys_or_none_and_creates_none,
         leases::a_repeated_grant_returns_the_first_ttl,

@@ -246,6 +246,9 @@ impl TestedEtcd for RealEtcd {
             OperatorAction::DeleteLock => {
                 client.delete(LOCK, None).await?;
             }
+            OperatorAction::DeleteHeld => {
+                client.delete(format!("{LOCK}/held"), None).await?;
+            }
             OperatorAction::DeletePrefix => {
                 client.delete(LOCK, Some(etcd_client::DeleteOptions::new().with_prefix())).await?;
             }

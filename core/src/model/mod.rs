@@ -49,6 +49,7 @@ impl CandidateCall {
             | Call::Invite { .. }
             | Call::Claim { .. }
             | Call::Move { .. }
+            | Call::Hold { .. }
             | Call::Resume { .. }
             | Call::Announce { .. }
             | Call::NameSuccessor { .. }
@@ -71,6 +72,8 @@ impl CandidateCall {
 pub enum OperatorAction {
     /// Deletes the lock key.
     DeleteLock,
+    /// Deletes the key `held`.
+    DeleteHeld,
     /// Deletes the lock key and all keys below it.
     DeletePrefix,
     /// Puts the lock key. An existing key keeps its create revision, and is detached from its lease.

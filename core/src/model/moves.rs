@@ -23,8 +23,7 @@ impl EtcdStore {
             self.increment_revision();
             let (lease, mod_revision) = (Some(to), self.revision);
             if let Some(lock) = lock {
-                let of_term = (lock.create_revision, lock.lease);
-                if let Some(held) = self.vetoes.held.as_mut().filter(|it| (it.create_revision, it.lease) == of_term) {
+                if let Some(held) = self.vetoes.held.as_mut().filter(|it| it.lease == Some(from)) {
                     (held.lease, held.ttl) = (lease, ttl);
                 }
                 self.put_lock(LockKey { lease, mod_revision, ..lock });

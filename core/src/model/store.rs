@@ -83,6 +83,7 @@ impl EtcdStore {
             Call::Invite { to, lease, replaces, record } => self.amend(to, *lease, *replaces, record)?,
             Call::Claim { lease, record, guard } => self.claim(me, *lease, record, *guard)?,
             Call::Move { from, to, ttl, keys } => self.move_keys(me, [*from, *to], *ttl, *keys)?,
+            Call::Hold { lease, token, ttl } => self.hold(*lease, *token, *ttl),
             Call::Resume { lease, token, record } => self.resume(me, *lease, *token, record)?,
             Call::Announce { lease, token, version } => self.announce(me, *lease, [*token, *version], None)?,
             Call::NameSuccessor { lease, token, version, successor } => {
@@ -98,7 +99,9 @@ impl EtcdStore {
                 self.release(&queued.map_or_else(|| queue_key(*lease), queue_key), *create_revision, *lease)
             }
             Call::DeleteHeld(held) => {
-                self.in_one_revision(|store| store.remove_held(held.create_revision, held.lease));
+                self.in_one_revision(|store| {
+                    store.remove_held_if(|it| (it.create_revision, it.lease) == (held.create_revision, held.lease))
+                });
                 Body::Gone
             }
             Call::Revoke { lease } => self.revoke(*lease).map(|()| Body::Gone)?,
@@ -123,6 +126,7 @@ impl EtcdStore {
         }
         match action {
             OperatorAction::DeleteLock => self.drop_lock(),
+            OperatorAction::DeleteHeld => self.in_one_revision(|store| store.remove_held_if(|_| true)),
             OperatorAction::DeletePrefix => self.in_one_revision(Self::remove_all),
             OperatorAction::PutLock { holder, lease } => self.operator_puts_lock(holder, *lease)?,
             OperatorAction::DeleteCandidate(identity) => self.drop_candidate(identity),
@@ -219,13 +223,11 @@ impl EtcdStore {
         let attached = self.candidates.values().filter(|key| key.lease == Some(lease));
         let candidates: Vec<Identity> = attached.map(|key| key.identity.clone()).collect();
         let announces = self.announcement.as_ref().is_some_and(|(lock, _)| lock.lease == Some(lease));
-        let held = self.vetoes.held.filter(|held| held.lease == Some(lease));
-        if holds_lock || announces || held.is_some() || !candidates.is_empty() {
+        let has_held = self.vetoes.held.is_some_and(|held| held.lease == Some(lease));
+        if holds_lock || announces || has_held || !candidates.is_empty() {
             self.increment_revision();
         }
-        if let Some(held) = held {
-            self.remove_held(held.create_revision, held.lease);
-        }
+        self.remove_held_if(|_| has_held);
         if announces {
             // No watch reports this: the watch of the announcement filters deletions out.
             self.announcement = None;
@@ -302,6 +304,17 @@ impl EtcdStore {
         Ok(Body::Claimed { won: true, lock: Some(lock), vetoes: self.vetoes })
     }
 
+    fn hold(&mut self, lease: LeaseId, token: Revision, ttl: Duration) -> Body {
+        let lease = Some(lease);
+        if self.vetoes.held.is_none()
+            && self.lock.as_ref().is_some_and(|it| (it.create_revision, it.lease) == (token, lease))
+        {
+            self.increment_revision();
+            self.vetoes.held = Some(HeldKey { lease, create_revision: self.revision, ttl });
+        }
+        Body::Marked
+    }
+
     fn resume(
         &mut self,
         me: &Identity,
@@ -363,7 +376,9 @@ impl EtcdStore {
         self.in_one_revision(|store| {
             if !store.is_queue {
                 let holds = store.lock.as_ref().map(|lock| (lock.create_revision, lock.lease)) == expected;
-                return (holds && store.remove_lock()) | store.remove_held(create_revision, Some(lease));
+                let is_own =
+                    |held: &HeldKey| held.lease == Some(lease) && (holds || held.create_revision == create_revision);
+                return (holds && store.remove_lock()) | store.remove_held_if(is_own);
             }
             let holds = store.candidates.get(queued).map(|key| (key.create_revision, key.lease)) == expected;
             if holds {
@@ -439,9 +454,8 @@ impl EtcdStore {
         self.lock.take().map(|_| self.record_deletion(WatchTarget::Lock)).is_some()
     }
 
-    fn remove_held(&mut self, create_revision: Revision, lease: Option<LeaseId>) -> bool {
-        let held = self.vetoes.held.take_if(|held| (held.create_revision, held.lease) == (create_revision, lease));
-        held.map(|_| self.record_deletion(WatchTarget::Held)).is_some()
+    fn remove_held_if(&mut self, is_meant: impl FnOnce(&HeldKey) -> bool) -> bool {
+        self.vetoes.held.take_if(|held| is_meant(held)).map(|_| self.record_deletion(WatchTarget::Held)).is_some()
     }
 
     pub(super) fn remove_candidate(&mut self, identity: &Identity) -> bool {
@@ -451,7 +465,7 @@ impl EtcdStore {
     /// The marks that forbid leading stay.
     fn remove_all(&mut self) -> bool {
         let mut found = !self.is_queue && self.remove_lock();
-        found |= self.vetoes.held.is_some_and(|held| self.remove_held(held.create_revision, held.lease));
+        found |= self.remove_held_if(|_| true);
         found |= self.announcement.take().is_some();
         for identity in self.candidates.keys().cloned().collect::<Vec<_>>() {
             found |= self.remove_candidate(&identity);

@@ -174,3 +174,19 @@ fn a_late_release_leaves_the_key_of_the_next_term_alone() {
     scene.rival_calls(ME, &late);
     assert_eq!(scene.etcd.vetoes.held.map(|held| held.create_revision), Some(scene.token()));
 }
+
+#[test]
+fn a_leader_writes_a_missing_key_held_again_and_releases_it_like_the_first() {
+    let mut scene = CandidateTest::new().leader();
+    for _ in 0..2 {
+        scene.etcd.operate(&OperatorAction::DeleteHeld).unwrap();
+        scene.live(K);
+        assert_eq!(scene.etcd.vetoes.held.map(|held| (held.lease, held.ttl)), Some((Some(scene.my_lease()), T)));
+        scene.live(K);
+    }
+    scene.etcd.delete_lock();
+    scene.live(V - NANO);
+    assert!(scene.etcd.vetoes.held.is_some());
+    scene.live(NANO);
+    assert_eq!(scene.etcd.vetoes.held, None);
+}

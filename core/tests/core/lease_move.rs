@@ -35,6 +35,13 @@ fn moving_leader() -> (CandidateTest, Pending) {
     (scene, transaction)
 }
 
+fn queue_leader() -> CandidateTest {
+    let lock = LockKind::Etcd(EtcdKeys { layout: Layout::Queue, ..EtcdKeys::new(1) });
+    let mut scene = CandidateTest::of(Settings { lock, ..bare() });
+    scene.etcd.is_queue = true;
+    scene.leader()
+}
+
 /// The rival moves its lock key to a new lease. Returns that lease.
 fn rival_moves(scene: &mut CandidateTest) -> LeaseId {
     let (lock, to) = (scene.etcd.lock().expect("the rival leads").clone(), LeaseId(4712));
@@ -239,10 +246,7 @@ fn the_leader_of_a_long_line_announces_the_moved_key() {
 
 #[test]
 fn in_a_queue_a_second_key_has_the_name_of_the_new_lease_and_both_go_together() {
-    let lock = LockKind::Etcd(EtcdKeys { layout: Layout::Queue, ..EtcdKeys::new(1) });
-    let mut scene = CandidateTest::of(Settings { lock, ..bare() });
-    scene.etcd.is_queue = true;
-    let mut scene = scene.leader();
+    let mut scene = queue_leader();
     let term = scene.lead().term;
     for _ in 0..2 {
         elect_etcd_leader(&mut scene);
@@ -282,4 +286,22 @@ fn a_move_ends_the_reconnect_window() {
     assert!(scene.lead().until.boot() < until.boot());
     scene.answer(Operation::Move);
     assert_eq!(scene.lead().until, until);
+}
+
+#[test]
+fn a_second_key_does_not_block_the_queue_after_the_first_was_deleted_in_jeopardy() {
+    let mut scene = queue_leader();
+    elect_etcd_leader(&mut scene);
+    scene.live(K);
+    let term = scene.lead().term;
+    let stream = scene.until_next_keep_alive();
+    scene.end_stream(stream);
+    while scene.leads() {
+        scene.pass(Duration::from_millis(100));
+        scene.lose_all();
+    }
+    scene.etcd.delete_lock();
+    scene.catch_up();
+    scene.live(T);
+    assert!(scene.leads() && scene.lead().term > term);
 }

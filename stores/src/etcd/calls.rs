@@ -53,6 +53,7 @@ async fn dispatch(
         Call::Move { from, to, ttl, keys: moved } => {
             move_keys(client, keys, request.queued, [*from, *to], *ttl, *moved).await
         }
+        Call::Hold { lease, token, ttl } => hold(client, keys, *lease, *token, *ttl).await,
         Call::Resume { lease, token, record } => resume(client, keys, *lease, *token, record).await,
         Call::Announce { lease, token, version } => announce(client, keys, *lease, [*token, *version], None).await,
         Call::NameSuccessor { lease, token, version, successor } => {
@@ -66,7 +67,7 @@ async fn dispatch(
             delete_lock(client, keys, request.queued, *create_revision, *lease).await
         }
         Call::DeleteHeld(key) => {
-            let delete = |held: HeldOps<'_>| held.if_of(key.create_revision, key.lease, held.delete());
+            let delete = |held: HeldOps<'_>| held.if_of(Some(key.create_revision), key.lease, held.delete());
             gone(&keys.held.write(&mut client, |held| Txn::new().and_then(Vec::from_iter(held.map(delete)))).await?)
         }
         Call::Revoke { lease } => revoke(client, keys, *lease).await,
@@ -244,6 +245,21 @@ async fn claim(
     Ok(Answer { header, body: Body::Claimed { won, lock, vetoes } })
 }
 
+async fn hold(
+    mut client: Client,
+    keys: &ElectionKeys,
+    lease: LeaseId,
+    token: Revision,
+    ttl: Duration,
+) -> Result<Answer, CallError> {
+    let txn = |held: Option<HeldOps<'_>>| {
+        let mut conditions = vec![created_at(keys.lock(), token), has_lease(keys.lock(), lease)];
+        conditions.extend(held.map(HeldOps::is_missing));
+        Txn::new().when(conditions).and_then(Vec::from_iter(held.map(|held| held.put(lease, ttl))))
+    };
+    Ok(Answer { header: header(keys.held.write(&mut client, txn).await?.header())?, body: Body::Marked })
+}
+
 async fn move_keys(
     mut client: Client,
     keys: &ElectionKeys,
@@ -261,7 +277,7 @@ async fn move_keys(
             conditions.extend([Compare::mod_revision(key, CompareOp::Equal, version.0), has_lease(key, from)]);
             writes.push(TxnOp::put(key, "", Some(attached().with_ignore_value())));
         }
-        writes.extend(held.zip(moved.lock).map(|(held, (token, _))| held.if_of(token, Some(from), held.put(to, ttl))));
+        writes.extend(held.zip(moved.lock).map(|(held, _)| held.if_of(None, Some(from), held.put(to, ttl))));
         writes.extend(keys.second_key(queued, from).map(|key| TxnOp::delete(key, None)));
         writes.extend(keys.second_key(queued, to).map(|key| TxnOp::put(key, keys.identity.as_str(), Some(attached()))));
         let reads = vec![keys.read_lock(), TxnOp::get(candidate.as_str(), None)];
@@ -401,13 +417,13 @@ async fn delete_lock(
 ) -> Result<Answer, CallError> {
     let key = keys.lock_held_by(queued.unwrap_or(lease));
     let txn = |held: Option<HeldOps<'_>>| {
-        let own_held = Vec::from_iter(held.map(|held| held.if_of(token, Some(lease), held.delete())));
+        let own_held = |created_at| Vec::from_iter(held.map(|held| held.if_of(created_at, Some(lease), held.delete())));
         let deletes =
             [key.clone()].into_iter().chain(keys.second_key(queued, lease)).map(|key| TxnOp::delete(key, None));
         Txn::new()
             .when([created_at(&key, token), has_lease(&key, lease)])
-            .and_then(deletes.chain(own_held.clone()).collect::<Vec<_>>())
-            .or_else(own_held)
+            .and_then(deletes.chain(own_held(None)).collect::<Vec<_>>())
+            .or_else(own_held(Some(token)))
     };
     gone(&keys.held.write(&mut client, txn).await?)
 }

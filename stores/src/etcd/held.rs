@@ -1,7 +1,7 @@
 //! The key `<lock key>/held`, as a part of other transactions. An election also works without it: the user may lack
 //! the permission, or another program may use that name.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Duration;
 
 use etcd_client::{Client, Compare, CompareOp, KeyValue, PutOptions, Txn, TxnOp, TxnOpResponse, TxnResponse};
@@ -16,6 +16,8 @@ use crate::timestamps::millis;
 
 /// A later version must keep `lease_ms`, so the number is not checked.
 const HELD_VERSION: u32 = 1;
+/// After this many denials the key is left out for good. One can be chance: a role was granted again between two tries.
+const DENIALS_MAX: u8 = 2;
 
 #[derive(Deserialize, Serialize)]
 struct HeldJson {
@@ -41,13 +43,12 @@ impl HeldOps<'_> {
         TxnOp::delete(self.0, None)
     }
 
-    /// Does this only if the key is that of this term and lease. The transaction around it goes on in both cases.
-    pub(super) fn if_of(self, token: Revision, lease: Option<LeaseId>, then: TxnOp) -> TxnOp {
-        let is_of_term = [
-            Compare::create_revision(self.0, CompareOp::Equal, token.0),
-            Compare::lease(self.0, CompareOp::Equal, lease.map_or(0, |lease| lease.0)),
-        ];
-        TxnOp::txn(Txn::new().when(is_of_term).and_then([then]))
+    /// Does this only if the key has this lease, and this `create_revision` if one is given. The transaction around it
+    /// goes on in both cases.
+    pub(super) fn if_of(self, created_at: Option<Revision>, lease: Option<LeaseId>, then: TxnOp) -> TxnOp {
+        let mut conditions = vec![Compare::lease(self.0, CompareOp::Equal, lease.map_or(0, |lease| lease.0))];
+        conditions.extend(created_at.map(|at| Compare::create_revision(self.0, CompareOp::Equal, at.0)));
+        TxnOp::txn(Txn::new().when(conditions).and_then([then]))
     }
 }
 
@@ -56,7 +57,8 @@ impl HeldOps<'_> {
 pub(super) struct HeldAccess {
     /// `None` in a queue.
     name: Option<String>,
-    is_denied: AtomicBool,
+    /// How many transactions etcd has accepted only without the key.
+    denials: AtomicU8,
     /// The last read has shown a value that no sidecar has written.
     is_foreign: AtomicBool,
     has_warned: AtomicBool,
@@ -65,17 +67,23 @@ pub(super) struct HeldAccess {
 impl HeldAccess {
     pub(super) fn new(lock: &LockKeyName) -> Self {
         let name = (lock.layout() == Layout::Key).then(|| lock.held());
-        Self { name, is_denied: false.into(), is_foreign: false.into(), has_warned: false.into() }
+        Self { name, denials: 0.into(), is_foreign: false.into(), has_warned: false.into() }
     }
 
     fn permitted(&self) -> Option<HeldOps<'_>> {
-        self.name.as_deref().filter(|_| !self.is_denied.load(Ordering::Relaxed)).map(HeldOps)
+        self.name.as_deref().filter(|_| !self.is_denied()).map(HeldOps)
     }
 
-    /// etcd refuses a whole transaction for one key without a permission. If it accepts the same one without this key,
-    /// the key is left out from now on.
+    fn is_denied(&self) -> bool {
+        self.denials.load(Ordering::Relaxed) >= DENIALS_MAX
+    }
+
+    /// etcd refuses a whole transaction for one key without a permission. This counts the transactions that it has
+    /// accepted without this key.
     fn note_success(&self, held: Option<HeldOps<'_>>) {
-        self.is_denied.fetch_or(held.is_none(), Ordering::Relaxed);
+        if held.is_none() && !self.is_denied() {
+            self.denials.fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     /// Runs the transaction of `build`.
@@ -121,7 +129,7 @@ impl HeldAccess {
     /// Warns once if the key cannot be used. That matters only to a sidecar that leads.
     pub(super) fn warn_if_unusable(&self) {
         let Some(name) = &self.name else { return };
-        let (cause, fix) = if self.is_denied.load(Ordering::Relaxed) {
+        let (cause, fix) = if self.is_denied() {
             ("etcd's permissions forbid", "grant its user read and write on that key, then restart it".to_owned())
         } else if self.is_foreign.load(Ordering::Relaxed) {
             let fix = format!("if no other program needs that key, remove it: etcdctl del {}", shell_word(name));

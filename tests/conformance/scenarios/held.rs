@@ -62,3 +62,20 @@ pub async fn only_its_own_term_and_lease_delete_the_held_key(
     }
     trace.log_watch(etcd, watch, QUIET).await
 }
+
+pub async fn only_the_leader_writes_the_held_key_again_and_its_release_deletes_that(
+    etcd: &mut impl TestedEtcd,
+    trace: &mut Trace,
+) -> Result<()> {
+    trace.set_base(etcd, 0).await?;
+    let claim = guarded_claim(etcd, "web-0", LEASE).await?;
+    let token = expect_answer(etcd, "web-0", 0, claim).await?.header.revision;
+    etcd.operate(OperatorAction::DeleteHeld).await?;
+    let hold = |lease, token| Call::Hold { lease, token, ttl: TTL };
+    let (right, release) = (hold(LEASE, token), Call::DeleteLock { create_revision: token, lease: LEASE });
+    for call in [hold(OTHER, token), hold(LEASE, Revision(token.0 - 1)), right.clone(), right.clone(), release, right] {
+        trace.call(etcd, "web-0", 0, call).await?.ok();
+        trace.call(etcd, "web-0", 0, Call::Confirm).await?.ok();
+    }
+    Ok(())
+}

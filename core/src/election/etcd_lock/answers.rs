@@ -96,6 +96,7 @@ impl EtcdLock {
             (Call::Find { only: None }, Body::Found(keys)) => self.on_standbys_found(now, &keys),
             (Call::Find { only: Some(_) }, Body::Found(keys)) => self.on_leader_found(now, &keys),
             (Call::DeleteLock { create_revision, .. }, Body::Gone) => self.on_lock_deleted_by_me(now, create_revision),
+            (Call::Hold { .. }, Body::Marked) => {}
             (Call::DeleteHeld(_), Body::Gone) => self.on_held_key_gone(now),
             (Call::Revoke { lease }, Body::Gone) => self.on_revoked(lease),
             (call, body) => unreachable!("{:?} answered with {body:?}", call.operation()),
@@ -257,6 +258,7 @@ fn linearizable_floor(call: &Call, sent: &SentRequest) -> Option<Revision> {
         | Call::Unregister { .. }
         | Call::Claim { .. }
         | Call::Move { .. }
+        | Call::Hold { .. }
         | Call::Resume { .. }
         | Call::Announce { .. }
         | Call::NameSuccessor { .. }

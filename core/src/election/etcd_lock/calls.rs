@@ -123,7 +123,7 @@ pub enum Call {
         guard: Option<ClaimGuard>,
     },
     /// `TXN IF` each of these keys has that version and the lease `from`, `THEN` attach them to `to`, with their values.
-    /// With the lock key goes the key `held` of its term, if it exists. Both branches return the lock key and my
+    /// With the lock key goes the key `held`, if it has that lease. Both branches return the lock key and my
     /// candidate key.
     ///
     /// In a queue the transaction also creates a second key, named after `to`, and deletes that of an earlier move.
@@ -137,6 +137,16 @@ pub enum Call {
         ttl: Duration,
         /// The keys to move.
         keys: MovedKeys,
+    },
+    /// `TXN IF create_revision(lock)==token AND lease(lock)==lease AND create_revision(held)==0 THEN put(held, ttl,
+    /// lease)`. If a condition does not hold, the call still succeeds.
+    Hold {
+        /// The lease of the lock key.
+        lease: LeaseId,
+        /// The token of the term.
+        token: Revision,
+        /// The TTL of the lease.
+        ttl: Duration,
     },
     /// `TXN IF create_revision(lock)==token AND lease(lock)==lease AND lease(my candidate key)==lease THEN put(my
     /// candidate key, record, lease)`. Both branches return the current lock key. If another process still holds this
@@ -190,8 +200,8 @@ pub enum Call {
     /// Read the lock key and my candidate key in one transaction: the second half of a confirmed renewal.
     Confirm,
     /// Delete the lock key if it has this `create_revision` and this lease. The revision alone is not enough: after a
-    /// wipe, the store can give the same revision to the key of another candidate. The key `held` is deleted under the
-    /// same conditions, also without the lock key. In a queue, the second key of a move is deleted with the first.
+    /// wipe, the store can give the same revision to the key of another candidate. The key `held` goes with it if it
+    /// has this lease. Without the lock key, it must also have this `create_revision`. In a queue, the second key of a move is deleted with the first.
     DeleteLock {
         /// The expected `create_revision`.
         create_revision: Revision,
@@ -221,6 +231,7 @@ impl Call {
             Self::Unregister { .. } => Operation::Unregister,
             Self::Claim { .. } => Operation::Claim,
             Self::Move { .. } => Operation::Move,
+            Self::Hold { .. } => Operation::Hold,
             Self::Resume { .. } => Operation::Resume,
             Self::Announce { .. } => Operation::Announce,
             Self::NameSuccessor { .. } => Operation::NameSuccessor,
@@ -243,6 +254,7 @@ impl Call {
             | Self::Amend { lease, .. }
             | Self::Claim { lease, .. }
             | Self::Move { to: lease, .. }
+            | Self::Hold { lease, .. }
             | Self::Resume { lease, .. }
             | Self::Announce { lease, .. }
             | Self::NameSuccessor { lease, .. } => Some(*lease),
@@ -284,6 +296,8 @@ pub enum Operation {
     Claim,
     /// [`Call::Move`]
     Move,
+    /// [`Call::Hold`]
+    Hold,
     /// [`Call::Resume`]
     Resume,
     /// [`Call::Announce`]

@@ -222,6 +222,9 @@ impl EtcdLock {
             && let Some(lease) = self.held_lease().map(|lease| lease.id)
             && let Some(lock) = self.observed_lock.attached_to(lease)
         {
+            if self.is_own_second_key(lock) {
+                return self.revoke_lease(now);
+            }
             let create_revision = lock.create_revision;
             self.request(now, Call::DeleteLock { create_revision, lease });
         }

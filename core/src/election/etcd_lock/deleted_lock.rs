@@ -78,6 +78,11 @@ impl EtcdLock {
         }
         self.deleted.read = Some((held, at));
         self.deleted.last_ttl = held.map_or(self.deleted.last_ttl, |held| held.ttl);
+        if let Some((held, lease)) =
+            held.zip(self.held_lease_mut()).filter(|(held, lease)| held.lease == Some(lease.id))
+        {
+            (lease.claimed, lease.held_again) = (Some(held.create_revision), None);
+        }
         if self.deleted.awaited.is_some_and(|(awaited, _)| Some(awaited) != held) {
             self.on_held_key_gone(now);
         }
@@ -101,10 +106,11 @@ impl EtcdLock {
             }
             return;
         };
-        if let Some(lease) = self.held_lease_mut().filter(|lease| held.lease == Some(lease.id)) {
-            // The answer to an earlier claim was lost.
-            lease.claimed = Some(held.create_revision);
-        } else if self.deleted.read.is_some_and(|(newest, _)| newest == Some(held)) && self.deleted.awaited.is_none() {
+        let is_own = self.held_lease().is_some_and(|lease| held.lease == Some(lease.id));
+        if !is_own
+            && self.deleted.read.is_some_and(|(newest, _)| newest == Some(held))
+            && self.deleted.awaited.is_none()
+        {
             let wait = if Protection::NoHeldWait.is_off() { Duration::ZERO } else { held.ttl };
             self.deleted.awaited = Some((held, now.boot.after(wait)));
             self.report(Notice::LockKeyDeleted { wait });
@@ -130,7 +136,7 @@ impl EtcdLock {
         }
     }
 
-    /// This candidate has deleted the keys of its term with this token.
+    /// This candidate has deleted the keys of its term with this `create_revision`.
     pub(super) fn on_own_held_key_deleted(&mut self, now: ClockReading, token: Revision) {
         if self.held_lease_mut().and_then(|lease| lease.claimed.take_if(|claimed| *claimed == token)).is_some() {
             self.deleted.free_from(now.boot);
@@ -153,6 +159,23 @@ impl EtcdLock {
             && self.observed_lock.is_known()
         {
             self.request(now, Call::DeleteLock { create_revision, lease: lease.id });
+        }
+    }
+
+    /// Writes the key `held` if a leader's read shows that it is missing. Somebody may have deleted it, and a term that
+    /// Bellwether 0.3 has begun has none.
+    pub(super) fn restore_held_key(&mut self, now: ClockReading) {
+        let Some(token) = self.link.leading_term().map(|term| term.token) else {
+            return self.pending.give_up(Operation::Hold);
+        };
+        let is_missing = self.deleted.read.is_some_and(|(held, at)| held.is_none() && at >= token);
+        let applies = is_missing && !self.is_queue() && !Protection::NoHeldKey.is_off();
+        if let Some(lease) = self.held_lease_mut().filter(|lease| applies && lease.held_again != Some(token))
+            && let Some(ttl) = lease.last_keep_alive.map(|keep_alive| keep_alive.ttl)
+        {
+            lease.held_again = Some(token);
+            let lease = lease.id;
+            self.request(now, Call::Hold { lease, token, ttl });
         }
     }
 

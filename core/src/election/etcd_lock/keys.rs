@@ -24,7 +24,7 @@ pub struct LockKey {
 pub struct HeldKey {
     /// The lease it is attached to.
     pub lease: Option<LeaseId>,
-    /// The token of the term.
+    /// The token of the term, or later if its leader had to write the key again.
     pub create_revision: Revision,
     /// The value: for how long after a renewal the leader of that term may act.
     pub ttl: Duration,

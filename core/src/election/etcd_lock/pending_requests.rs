@@ -83,6 +83,7 @@ impl RequestSender<'_> {
             | Operation::Register
             | Operation::Amend
             | Operation::Move
+            | Operation::Hold
             | Operation::Invite
             | Operation::Unregister
             | Operation::Announce

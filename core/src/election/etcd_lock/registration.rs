@@ -42,7 +42,11 @@ impl EtcdLock {
     fn update_registration(&mut self, now: ClockReading, lease: LeaseId) {
         match self.own_key.state() {
             Registration::None if self.lease_in_doubt().is_some() => {}
-            Registration::None if self.has_only_second_key() => self.revoke_lease(now),
+            Registration::None if self.has_moved_in_queue() => {
+                if !self.must_keep_lock() {
+                    self.revoke_lease(now);
+                }
+            }
             Registration::None if self.is_resuming() => {
                 if let Some(call) = self.resume_call(now, lease).filter(|_| !self.pending.is_pending(Operation::Resume))
                 {

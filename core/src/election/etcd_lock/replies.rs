@@ -181,7 +181,7 @@ pub enum Body {
     Successor(Option<Identity>),
     /// To `Find`: the keys, oldest first.
     Found(Vec<CandidateKey>),
-    /// To `MarkReset`.
+    /// To `MarkReset` and `Hold`.
     Marked,
     /// To `Confirm`.
     Confirmed {

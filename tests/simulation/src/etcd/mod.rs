@@ -62,8 +62,10 @@ pub struct LockChange {
     pub lock: Option<LockKey>,
     /// The entry was an operator's command.
     pub is_by_operator: bool,
-    /// The terms that it has left without the key `held`, because it was a revoke or deleted the prefix.
+    /// The terms that it has left without the key `held`.
     pub exposed: Vec<Revision>,
+    /// The term whose leader has written that key again.
+    pub protected: Option<Revision>,
     /// It deleted the prefix.
     pub is_of_prefix: bool,
 }
@@ -94,6 +96,8 @@ pub struct ModelledCluster {
     /// When each lease was last renewed, or granted, by a leader with a majority.
     checkpoints: BTreeMap<LeaseId, u64>,
     stale_revokes: Vec<StaleRevoke>,
+    /// For each key `held` that a leader has written again, by its `create_revision`: the token of its term.
+    held_again: BTreeMap<Revision, Revision>,
     /// Those that were not polled yet.
     lock_changes: VecDeque<LockChange>,
     /// The store is over its quota.
@@ -124,6 +128,7 @@ impl ModelledCluster {
             truth: empty,
             checkpoints: BTreeMap::new(),
             stale_revokes: Vec::new(),
+            held_again: BTreeMap::new(),
             lock_changes: VecDeque::new(),
             is_full: false,
             agenda: Agenda::new(),

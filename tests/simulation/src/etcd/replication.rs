@@ -1,7 +1,7 @@
 //! The way of a proposal until every member has applied it.
 
 use bellwether_core::election::{Body, Call, LeaseId, Revision};
-use bellwether_core::model::{CandidateCall, EtcdStore, OperatorAction, StoreRefusal};
+use bellwether_core::model::{CandidateCall, OperatorAction, StoreRefusal};
 
 use super::agenda::ClusterStep;
 use super::elections::MESSAGE_DELAY;
@@ -117,7 +117,7 @@ impl ModelledCluster {
     /// A committed entry changes the true state, even if no member knows yet that it is committed.
     fn apply_to_truth(&mut self, entry: &LogEntry) {
         let (command, before) = (&entry.proposal.command, self.truth.lock.clone());
-        let tokens_before = tokens(&self.truth);
+        let tokens_before = self.tokens();
         let done = command.apply(&mut self.truth);
         if let (Some(lease), Ok(_)) = (command.revoked_lease(), done) {
             self.checkpoints.remove(&lease);
@@ -131,19 +131,32 @@ impl ModelledCluster {
         {
             self.checkpoints.entry(*lease).and_modify(|renewed| *renewed = self.now);
         }
+        let is_hold = matches!(command, LogCommand::Call(CandidateCall { call: Call::Hold { .. }, .. }));
+        let new_held = self.truth.vetoes.held.filter(|_| is_hold && tokens_before[1].is_none());
+        let protected = new_held.and(tokens_before[0]);
+        self.held_again.extend(new_held.map(|held| held.create_revision).zip(protected));
         let is_of_prefix = matches!(command, LogCommand::Operator(OperatorAction::DeletePrefix));
-        let exposes = is_of_prefix || matches!(command, LogCommand::Operator(OperatorAction::Revoke(_)));
+        let exposes = is_of_prefix
+            || matches!(command, LogCommand::Operator(OperatorAction::Revoke(_) | OperatorAction::DeleteHeld));
         let is_exposed = |(before, after): (Option<Revision>, _)| before.filter(|_| exposes && before != after);
-        let exposed: Vec<_> = tokens_before.into_iter().zip(tokens(&self.truth)).filter_map(is_exposed).collect();
-        if self.truth.lock != before || !exposed.is_empty() {
+        let exposed: Vec<_> = tokens_before.into_iter().zip(self.tokens()).filter_map(is_exposed).collect();
+        if self.truth.lock != before || !exposed.is_empty() || protected.is_some() {
             let is_by_operator = matches!(command, LogCommand::Operator(_));
             self.lock_changes.push_back(LockChange {
                 lock: self.truth.lock.clone(),
                 is_by_operator,
                 exposed,
+                protected,
                 is_of_prefix,
             });
         }
+    }
+
+    /// The terms of the lock key and of the key `held`.
+    fn tokens(&self) -> [Option<Revision>; 2] {
+        let held = self.truth.vetoes.held.map(|held| held.create_revision);
+        let lock = self.truth.lock.as_ref().map(|lock| lock.create_revision);
+        [lock, held.map(|at| self.held_again.get(&at).copied().unwrap_or(at))]
     }
 
     /// A follower learns what is committed. This has no effect if that part of the log was cut off in the meantime.
@@ -245,9 +258,4 @@ impl ModelledCluster {
         self.members[leader].timers.remove(&Timer::Expiry);
         self.append(leader, Proposal { command: LogCommand::Noop, origin: None, over_quota: false });
     }
-}
-
-/// The terms of the lock key and of the key `held`.
-fn tokens(store: &EtcdStore) -> [Option<Revision>; 2] {
-    [store.lock.as_ref().map(|lock| lock.create_revision), store.vetoes.held.map(|held| held.create_revision)]
 }

@@ -254,6 +254,9 @@ impl EtcdWorld {
             }
         }
         while let Some(change) = self.store.cluster.poll_lock_change() {
+            if let Some(token) = change.protected {
+                self.store.judge.record_protection(token);
+            }
             for token in change.exposed {
                 self.store.judge.record_exposure(token, change.is_of_prefix);
             }

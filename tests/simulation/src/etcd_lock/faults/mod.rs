@@ -202,6 +202,7 @@ pub(crate) enum RestoreSource {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OperatorFault {
     DeleteLock,
+    DeleteHeld,
     DeletePrefix,
     /// Overwrites the lock key, with the same lease or with another one that expires soon.
     PutOverLock {
@@ -287,6 +288,7 @@ impl OperatorFault {
     const fn kind(self) -> &'static str {
         match self {
             Self::DeleteLock => "operator deletes the lock",
+            Self::DeleteHeld => "operator deletes the key held",
             Self::DeletePrefix => "operator deletes the prefix",
             Self::PutOverLock { .. } => "operator puts over the lock",
             Self::PutWithoutLease { .. } => "operator puts a lock without a lease",

@@ -24,6 +24,7 @@ impl EtcdWorld {
         let holder = Identity::new("operator");
         match (fault, lock) {
             (OperatorFault::DeleteLock, Some(_)) => self.operates(OperatorAction::DeleteLock),
+            (OperatorFault::DeleteHeld, _) => self.operates(OperatorAction::DeleteHeld),
             (OperatorFault::DeletePrefix, _) => self.operates(OperatorAction::DeletePrefix),
             (OperatorFault::RevokeLease, Some(lock)) => {
                 lock.lease.is_some_and(|lease| self.operates(OperatorAction::Revoke(lease)))

@@ -446,7 +446,7 @@ impl Planner {
         })
     }
 
-    /// An operator starts a candidate with the other layout, and deletes the prefix. After a wipe, the operator restarts a candidate with the old
+    /// An operator starts a candidate with the other layout, and deletes the prefix and `held`. After a wipe, the operator restarts a candidate with the old
     /// epoch, and raises the epoch only later.
     fn add_mistakes(&mut self, plan: &mut Vec<PlannedFault>) {
         let ttl = self.ttl();
@@ -460,8 +460,9 @@ impl Planner {
                 mistakes.push(PlannedFault { at: planned.at + self.random.nanos(*down, *down + ttl), fault });
             }
         }
-        let fault = SimulatedFault::Operator(OperatorFault::DeletePrefix);
-        mistakes.push(PlannedFault { at: self.random.nanos(ttl, self.setup.storm), fault });
+        for fault in [OperatorFault::DeletePrefix, OperatorFault::DeleteHeld].map(SimulatedFault::Operator) {
+            mistakes.push(PlannedFault { at: self.random.nanos(ttl, self.setup.storm), fault });
+        }
         plan.append(&mut mistakes);
     }
 

@@ -42,6 +42,10 @@ impl ExposedTerms {
         self.terms.entry(token).or_insert_with(|| in_line.map(|(node, stay)| (node, stay.number)).collect());
     }
 
+    pub(super) fn protect(&mut self, token: Revision) {
+        self.terms.remove(&token);
+    }
+
     pub(super) fn forget_terms(&mut self) {
         self.terms.clear();
     }

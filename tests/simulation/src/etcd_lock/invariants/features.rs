@@ -101,6 +101,7 @@ impl EtcdJudge {
             | Call::Find { .. }
             | Call::MarkReset { .. }
             | Call::Move { .. }
+            | Call::Hold { .. }
             | Call::DeleteHeld(_)
             | Call::Confirm => None,
         };
@@ -195,6 +196,7 @@ fn observers_only_read(node: usize, call: &Call) -> InvariantResult {
         | Call::MarkReset { .. }
         | Call::Confirm
         | Call::Move { .. }
+        | Call::Hold { .. }
         | Call::DeleteHeld(_)
         | Call::DeleteLock { .. }
         | Call::Revoke { .. } => broken("observers_only_read", format!("{node} sends {call:?}")),

@@ -232,6 +232,7 @@ impl EtcdJudge {
             | Call::ReadSuccessor { .. }
             | Call::Find { .. }
             | Call::MarkReset { .. }
+            | Call::Hold { .. }
             | Call::DeleteHeld(_)
             | Call::Confirm => {}
         }
@@ -243,7 +244,12 @@ impl EtcdJudge {
         self.facts.excused_tokens.extend(self.facts.lock.as_ref().map(|lock| lock.create_revision));
     }
 
-    /// An operator has revoked the lease of this term, or has deleted the prefix.
+    /// The leader of this term has written the key `held` again.
+    pub(crate) fn record_protection(&mut self, token: Revision) {
+        self.facts.exposed.protect(token);
+    }
+
+    /// An operator has revoked the lease of this term, or has deleted its key `held` or the prefix.
     pub(crate) fn record_exposure(&mut self, token: Revision, is_of_prefix: bool) {
         if is_of_prefix {
             self.facts.exposed.expose_to_newcomers(token);

@@ -61,6 +61,8 @@ struct Member {
     /// The request that its process has not answered yet, and when it must have.
     asked: Option<(u64, Instant)>,
     writes: u64,
+    /// Whether a move to a new lease is among these writes.
+    has_moved: bool,
 }
 
 /// An operator asks the leader to hand over.
@@ -117,6 +119,7 @@ impl Succession {
             Effect::Etcd(EtcdEffect::Request(request)) => {
                 let reads = matches!(request.call, Call::Probe | Call::Observe { .. } | Call::Confirm);
                 self.members[node].writes += u64::from(!reads && !matches!(request.call, Call::Find { .. }));
+                self.members[node].has_moved |= matches!(request.call, Call::Move { .. });
             }
             Effect::Record(RecordEffect::Request(request)) => {
                 let RecordCall::Write(write) = &mut request.call else { return };
@@ -311,7 +314,7 @@ impl<S: Store> World<S> {
     }
 
     fn check_rest(&mut self) {
-        self.succession().members.iter_mut().for_each(|member| member.writes = 0);
+        self.succession().members.iter_mut().for_each(|member| (member.writes, member.has_moved) = (0, false));
         self.run_for(REST, |_| false);
         let (leader, Succession { lock, members, .. }) = (self.leader(), self.succession());
         let (lock, members) = (*lock, members.clone());
@@ -325,7 +328,9 @@ impl<S: Store> World<S> {
             let interval = (leader == Some(node) && !lock.is_in_etcd()).then_some(interval);
             let address = leader.and_then(|leader| members[leader].address.as_ref());
             let wanted = address.filter(|_| member.address.is_some());
-            let verdict = rules::only_renewals_are_written_at_rest(node, member.writes, REST, interval)
+            // A standby that becomes the heir may move once: a grant, a transaction and a revoke.
+            let writes = member.writes.saturating_sub(if member.has_moved { 3 } else { 0 });
+            let verdict = rules::only_renewals_are_written_at_rest(node, writes, REST, interval)
                 .and(rules::the_address_becomes_known(node, &process.published, wanted));
             self.record_result(verdict);
         }
