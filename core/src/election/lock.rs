@@ -16,6 +16,7 @@ use super::view::{CandidateView, EndpointView, KnownLeader, StoreContact};
 
 /// The lock of a candidate.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a candidate has one")]
 pub(super) enum Lock {
     /// A key in etcd.
     Etcd(EtcdLock),

@@ -162,10 +162,7 @@ impl NotLeading {
             Self::LockFree => {
                 "the lock is free; it claims the lock now, or after the candidate that has waited longest".into()
             }
-            Self::KeyDeleted { wait } => format!(
-                "keys of the election were deleted in etcd, and the last leader may still lead; it waits for {} s at most from when it noticed that",
-                wait.as_secs()
-            ),
+            Self::KeyDeleted { wait } => keys_deleted(*wait),
             Self::Unconfirmed => "it holds the lock, but no renewal has been confirmed yet".into(),
             Self::CoolingDown(reason) => {
                 format!("{}; for a while it claims the lock only if no other candidate does", cool_down_cause(*reason))
@@ -226,6 +223,13 @@ fn deleted(what: &str, holder: Option<&Identity>, wait: Duration) -> String {
         |holder| format!(" while {holder} held it, and {holder} may still lead"),
     );
     format!("{what} was deleted{danger}; it waits until {seconds:.0} s after the deletion")
+}
+
+fn keys_deleted(wait: Duration) -> String {
+    format!(
+        "keys of the election were deleted in etcd, and the last leader may still lead; it waits for {} s at most from when it noticed that",
+        wait.as_secs()
+    )
 }
 
 fn with_cause(sentence: &str, cause: Option<&str>) -> String {

@@ -5,6 +5,7 @@
 //! when a lease expires, and revokes it.
 
 mod claims;
+mod deletions;
 mod lease;
 mod moves;
 mod queue;

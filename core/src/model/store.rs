@@ -40,7 +40,7 @@ pub struct EtcdStore {
     behaviour: Behaviour,
     lease_ttl_min: Duration,
     /// The announcement, while it exists: the lock key that it describes, and the successor.
-    announcement: Option<(LockKey, Option<Identity>)>,
+    pub(super) announcement: Option<(LockKey, Option<Identity>)>,
     history: VecDeque<RecordedChange>,
 }
 
@@ -199,14 +199,6 @@ impl EtcdStore {
         self.revision.0 += 1;
     }
 
-    /// Runs a transaction that deletes keys. It takes a revision only if it says that it has found one.
-    fn in_one_revision(&mut self, delete: impl FnOnce(&mut Self) -> bool) {
-        self.increment_revision();
-        if !delete(self) {
-            self.revision.0 -= 1;
-        }
-    }
-
     fn grant(&mut self, lease: LeaseId, ttl: Duration) -> Result<Body, StoreRefusal> {
         if self.leases.contains_key(&lease) {
             return Err(StoreRefusal::LeaseExists);
@@ -214,31 +206,6 @@ impl EtcdStore {
         let ttl = ttl.max(self.lease_ttl_min);
         self.leases.insert(lease, ttl);
         Ok(Body::Granted { ttl })
-    }
-
-    /// All attached keys are deleted in one revision, in the order of their names. The lock key has the shorter name.
-    fn revoke(&mut self, lease: LeaseId) -> Result<(), StoreRefusal> {
-        self.leases.remove(&lease).ok_or(StoreRefusal::LeaseNotFound)?;
-        let holds_lock = !self.is_queue && self.lock.as_ref().is_some_and(|lock| lock.lease == Some(lease));
-        let attached = self.candidates.values().filter(|key| key.lease == Some(lease));
-        let candidates: Vec<Identity> = attached.map(|key| key.identity.clone()).collect();
-        let announces = self.announcement.as_ref().is_some_and(|(lock, _)| lock.lease == Some(lease));
-        let has_held = self.vetoes.held.is_some_and(|held| held.lease == Some(lease));
-        if holds_lock || announces || has_held || !candidates.is_empty() {
-            self.increment_revision();
-        }
-        self.remove_held_if(|_| has_held);
-        if announces {
-            // No watch reports this: the watch of the announcement filters deletions out.
-            self.announcement = None;
-        }
-        if holds_lock {
-            self.remove_lock();
-        }
-        for identity in candidates {
-            self.remove_candidate(&identity);
-        }
-        Ok(())
     }
 
     fn register(
@@ -363,33 +330,6 @@ impl EtcdStore {
         Body::Confirmed { lock: self.lock.clone(), candidate: self.candidates.get(me).cloned(), vetoes: self.vetoes }
     }
 
-    fn unregister(&mut self, me: &Identity, create_revision: Revision) -> Body {
-        if self.candidates.get(me).is_some_and(|key| key.create_revision == create_revision) {
-            self.drop_candidate(me);
-        }
-        Body::Gone
-    }
-
-    /// `queued` is the name of the key in a queue.
-    fn release(&mut self, queued: &Identity, create_revision: Revision, lease: LeaseId) -> Body {
-        let expected = Some((create_revision, Some(lease)));
-        self.in_one_revision(|store| {
-            if !store.is_queue {
-                let holds = store.lock.as_ref().map(|lock| (lock.create_revision, lock.lease)) == expected;
-                let is_own =
-                    |held: &HeldKey| held.lease == Some(lease) && (holds || held.create_revision == create_revision);
-                return (holds && store.remove_lock()) | store.remove_held_if(is_own);
-            }
-            let holds = store.candidates.get(queued).map(|key| (key.create_revision, key.lease)) == expected;
-            if holds {
-                store.remove_candidate(queued);
-                store.remove_second_key(queued, lease);
-            }
-            holds
-        });
-        Body::Gone
-    }
-
     /// etcd checks the lease only in the branch of a transaction that it carries out.
     pub(super) fn require(&self, lease: LeaseId) -> Result<(), StoreRefusal> {
         if self.leases.contains_key(&lease) { Ok(()) } else { Err(StoreRefusal::LeaseNotFound) }
@@ -434,50 +374,7 @@ impl EtcdStore {
         self.record(WatchTarget::Candidate(key.identity.clone()), WatchedChange::CandidatePut(key));
     }
 
-    fn drop_lock(&mut self) {
-        if self.is_queue {
-            let front = self.candidates.values().min_by_key(|key| key.create_revision).map(|key| key.identity.clone());
-            if let Some(front) = front {
-                self.drop_candidate(&front);
-            }
-            return;
-        }
-        self.in_one_revision(Self::remove_lock);
-    }
-
-    fn drop_candidate(&mut self, identity: &Identity) {
-        self.in_one_revision(|store| store.remove_candidate(identity));
-    }
-
-    /// Each of these removes keys at the current revision, and returns whether there was one.
-    fn remove_lock(&mut self) -> bool {
-        self.lock.take().map(|_| self.record_deletion(WatchTarget::Lock)).is_some()
-    }
-
-    fn remove_held_if(&mut self, is_meant: impl FnOnce(&HeldKey) -> bool) -> bool {
-        self.vetoes.held.take_if(|held| is_meant(held)).map(|_| self.record_deletion(WatchTarget::Held)).is_some()
-    }
-
-    pub(super) fn remove_candidate(&mut self, identity: &Identity) -> bool {
-        self.candidates.remove(identity).map(|key| self.record_deletion(WatchTarget::Candidate(key.identity))).is_some()
-    }
-
-    /// The marks that forbid leading stay.
-    fn remove_all(&mut self) -> bool {
-        let mut found = !self.is_queue && self.remove_lock();
-        found |= self.remove_held_if(|_| true);
-        found |= self.announcement.take().is_some();
-        for identity in self.candidates.keys().cloned().collect::<Vec<_>>() {
-            found |= self.remove_candidate(&identity);
-        }
-        found
-    }
-
-    fn record_deletion(&mut self, target: WatchTarget) {
-        self.record(target, WatchedChange::Deleted(self.revision));
-    }
-
-    fn record(&mut self, target: WatchTarget, change: WatchedChange) {
+    pub(super) fn record(&mut self, target: WatchTarget, change: WatchedChange) {
         self.history.push_back(RecordedChange { revision: self.revision, target, change });
     }
 

@@ -33,7 +33,7 @@ fn heir() -> (CandidateTest, Revision) {
 /// Whether the heir leaves the lock free for the rival's lease after this action.
 fn waits_for_the_lease_after(action: &OperatorAction) -> bool {
     let (mut scene, _) = heir();
-    scene.etcd.operate(action).unwrap();
+    scene.etcd.operate(action).expect("a delete is never refused");
     scene.live(RIVAL_TTL - NANO);
     let has_waited = scene.etcd.lock().is_none();
     assert_eq!(scene.view().not_leading, has_waited.then_some(NotLeading::KeyDeleted { wait: RIVAL_TTL }));

@@ -168,12 +168,7 @@ impl Reporter {
             Notice::EndpointRefused { endpoint, pinned, found } => {
                 self.endpoint_refused(*endpoint, *pinned, *found, now.boot);
             }
-            Notice::EndpointReadmitted { endpoint } => {
-                info!(
-                    endpoint = self.url(*endpoint),
-                    "this endpoint leads to the same etcd as the others again, and is used"
-                );
-            }
+            Notice::EndpointReadmitted { endpoint } => self.endpoint_readmitted(*endpoint),
             Notice::SeveralClusters { endpoint, pinned, found } => {
                 self.several_clusters(*endpoint, *pinned, *found, now.boot);
             }
@@ -204,6 +199,10 @@ impl Reporter {
                 warn!("could not release the lock; it expires within {:?}", self.lease_ttl);
             }
         }
+    }
+
+    fn endpoint_readmitted(&self, endpoint: EndpointId) {
+        info!(endpoint = self.url(endpoint), "this endpoint leads to the same etcd as the others again, and is used");
     }
 
     fn renewed(&mut self, took: Duration) {

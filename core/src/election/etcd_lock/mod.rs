@@ -19,6 +19,7 @@ mod invitation;
 mod keys;
 mod leader_address;
 mod lease;
+mod lease_end;
 mod lease_move;
 mod line;
 mod line_check;

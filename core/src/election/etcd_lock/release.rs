@@ -56,11 +56,11 @@ impl EtcdLock {
             (ReleaseState::None, ..) if self.lease_in_doubt().is_some() => {
                 self.release_state = ReleaseState::Moving { deadline: now.boot.after(self.attempt_timeout()) };
             }
-            (ReleaseState::None, LockStatus::Holding(Term { token, .. }), Some(lease), Some(successor)) => {
-                let (lease, version) = (lease.id, lease.version_of(token));
+            (ReleaseState::None, LockStatus::Holding(Term { token, .. }), Some(held), Some(successor)) => {
+                let (id, version) = (held.id, held.version_of(token));
                 self.release_state = ReleaseState::Naming { deadline: now.boot.after(self.attempt_timeout()) };
                 self.on_successor_read(token, Some(successor.clone()));
-                self.request(now, Call::NameSuccessor { lease, token, version, successor });
+                self.request(now, Call::NameSuccessor { lease: id, token, version, successor });
             }
             _ => self.free_lock(now, leave),
         }
@@ -176,7 +176,7 @@ impl EtcdLock {
         match self.release_state {
             ReleaseState::None => {}
             ReleaseState::Moving { .. } | ReleaseState::Naming { .. } | ReleaseState::Lock { .. } => {
-                self.finish_release(true)
+                self.finish_release(true);
             }
             ReleaseState::Lease { .. } => self.leave(),
         }

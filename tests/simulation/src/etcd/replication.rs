@@ -136,9 +136,9 @@ impl ModelledCluster {
         let protected = new_held.and(tokens_before[0]);
         self.held_again.extend(new_held.map(|held| held.create_revision).zip(protected));
         let is_of_prefix = matches!(command, LogCommand::Operator(OperatorAction::DeletePrefix));
-        let exposes = is_of_prefix
+        let removes_held = is_of_prefix
             || matches!(command, LogCommand::Operator(OperatorAction::Revoke(_) | OperatorAction::DeleteHeld));
-        let is_exposed = |(before, after): (Option<Revision>, _)| before.filter(|_| exposes && before != after);
+        let is_exposed = |(before, after): (Option<Revision>, _)| before.filter(|_| removes_held && before != after);
         let exposed: Vec<_> = tokens_before.into_iter().zip(self.tokens()).filter_map(is_exposed).collect();
         if self.truth.lock != before || !exposed.is_empty() || protected.is_some() {
             let is_by_operator = matches!(command, LogCommand::Operator(_));
