@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use bellwether_core::election::{Epoch, Identity, Revision, Timings, TimingsRequest};
 use bellwether_core::locks::{
-    Answer, Call, Failure, GroupName, ListVersion, ListWish, LockEffect, LockEvent, LockNotice, LockSettings,
-    Operation, Owner, SHARDS_MAX, ShardReply, ShardRequest, ShardWish, Space, StoreKind, Ticket, WatchReport,
+    Answer, Call, Failure, GroupName, ListVersion, ListWish, LockEffect, LockEvent, LockName, LockNotice, LockSettings,
+    Operation, Owner, Request, SHARDS_MAX, ShardReply, ShardRequest, ShardWish, Space, StoreKind, Ticket, WatchReport,
+    Wish,
 };
 use bellwether_core::model::ClaimStore;
 
@@ -208,4 +209,30 @@ fn a_keep_alive_that_finds_no_lease_ends_no_session_that_exists() {
 fn control_without_the_confirm_it_does() {
     crate::turn_off(Some(bellwether_core::protections::Protection::NoEndConfirm));
     assert!(!outlasts_a_former_leader(false) && !outlasts_a_former_leader(true));
+}
+
+/// Somebody has deleted the session's key, but its lease and its claims live on.
+#[test]
+fn the_claims_of_a_lost_session_are_left_to_its_lease() {
+    let mut world = World::after_election(4);
+    let take = |world: &mut World, ticket: u64| {
+        let (name, owner) =
+            (LockName::parse("n").expect("it is short"), Owner::parse(&ticket.to_string()).expect("it is short"));
+        let wish = Wish::Take { of: 1, wait: Duration::ZERO, valid_for: LEASE };
+        world.inbox.push_back(LockEvent::Request(Ticket(ticket), Request { name, owner, wish }));
+    };
+    world.play(LEASE, |_, _| None);
+    take(&mut world, 1_000_000);
+    let lost = *world.store.sessions().keys().next().expect("it has one");
+    let claims_of_lost =
+        |world: &World| world.store.claims().values().filter(|claim| claim.content.by.session == lost).count();
+    let without_key =
+        |_: &mut ClaimStore, call: &Call| (call.operation == Operation::Confirm(lost)).then_some(Ok(Answer::Conflict));
+    world.play(VALID_FOR, without_key);
+    assert!(world.notices.contains(&LockNotice::SessionLost(6)), "{:?}", world.notices);
+    take(&mut world, 1_000_001);
+    world.play(VALID_FOR, without_key);
+    assert_eq!(claims_of_lost(&world), 6);
+    world.play(LEASE, without_key);
+    assert_eq!(claims_of_lost(&world), 0);
 }

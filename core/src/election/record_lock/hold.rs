@@ -22,7 +22,10 @@ impl RecordLock {
             return (self.has_term() && self.won.is_some()) || (names_me && Protection::OwnOldRecordCounts.is_off());
         }
         // The name alone is not enough: an operator may have written it over that of a leader.
-        let has_noted_term = self.observed.record().and_then(SharedRecord::term).is_some();
+        // Neither is the note of an earlier term, which client-go leaves as it is.
+        let has_noted_term = self.observed.record().is_some_and(|record| {
+            record.term().is_some_and(|term| term.acquired.is_none() || term.acquired == record.spec.acquired)
+        });
         names_me && (has_noted_term || self.shows_own_claim() || Protection::OwnNameCounts.is_off())
     }
 

@@ -140,3 +140,16 @@ fn a_candidate_that_may_have_missed_a_claim_waits_after_a_deletion() {
     stage.live(CREATION_DELAY_MAX * 2);
     assert!(stage.leads());
 }
+
+/// client-go leaves the note of the last sidecar as it is.
+#[test]
+fn a_former_leader_does_not_hold_the_lock_because_somebody_has_written_its_name_back() {
+    let mut stage = LeaseCandidateTest::leader();
+    let me = stage.api.object().spec.holder.clone();
+    stage.event(Event::Resign { cooldown: Duration::ZERO });
+    stage.settle_answers();
+    stage.answer();
+    stage.api.rival_writes(RIVAL, T, 1);
+    stage.api.edit(|object| (object.spec.holder, object.spec.acquired) = (me.clone(), object.spec.renewed));
+    assert_waits_for_a_lease(&mut stage);
+}
