@@ -192,6 +192,7 @@ impl Trace {
             Body::Announced => "announced".to_owned(),
             Body::Successor(successor) => format!("successor {successor:?}"),
             Body::Found(keys) => format!("found {:?}", keys.iter().map(|key| self.candidate(key)).collect::<Vec<_>>()),
+            Body::Holding { is_permitted } => format!("permitted {is_permitted}"),
             Body::Marked => "marked".to_owned(),
             Body::Gone => "gone".to_owned(),
         }

@@ -279,7 +279,7 @@ impl EtcdStore {
             self.increment_revision();
             self.vetoes.held = Some(HeldKey { lease, create_revision: self.revision, ttl });
         }
-        Body::Marked
+        Body::Holding { is_permitted: true }
     }
 
     fn resume(

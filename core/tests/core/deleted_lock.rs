@@ -182,8 +182,8 @@ fn a_leader_writes_a_missing_key_held_again_and_releases_it_like_the_first() {
         scene.etcd.operate(&OperatorAction::DeleteHeld).unwrap();
         scene.live(K);
         assert_eq!(scene.etcd.vetoes.held.map(|held| (held.lease, held.ttl)), Some((Some(scene.my_lease()), T)));
-        scene.live(K);
     }
+    scene.live(K);
     scene.etcd.delete_lock();
     scene.live(V - NANO);
     assert!(scene.etcd.vetoes.held.is_some());

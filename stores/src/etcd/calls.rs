@@ -257,7 +257,8 @@ async fn hold(
         conditions.extend(held.map(HeldOps::is_missing));
         Txn::new().when(conditions).and_then(Vec::from_iter(held.map(|held| held.put(lease, ttl))))
     };
-    Ok(Answer { header: header(keys.held.write(&mut client, txn).await?.header())?, body: Body::Marked })
+    let header = header(keys.held.write(&mut client, txn).await?.header())?;
+    Ok(Answer { header, body: Body::Holding { is_permitted: !keys.held.is_denied() } })
 }
 
 async fn move_keys(

@@ -74,7 +74,7 @@ impl HeldAccess {
         self.name.as_deref().filter(|_| !self.is_denied()).map(HeldOps)
     }
 
-    fn is_denied(&self) -> bool {
+    pub(super) fn is_denied(&self) -> bool {
         self.denials.load(Ordering::Relaxed) >= DENIALS_MAX
     }
 

@@ -96,7 +96,7 @@ impl EtcdLock {
             (Call::Find { only: None }, Body::Found(keys)) => self.on_standbys_found(now, &keys),
             (Call::Find { only: Some(_) }, Body::Found(keys)) => self.on_leader_found(now, &keys),
             (Call::DeleteLock { create_revision, .. }, Body::Gone) => self.on_lock_deleted_by_me(now, create_revision),
-            (Call::Hold { .. }, Body::Marked) => {}
+            (Call::Hold { .. }, Body::Holding { is_permitted }) => self.on_hold_answered(is_permitted),
             (Call::DeleteHeld(_), Body::Gone) => self.on_held_key_gone(now),
             (Call::Revoke { lease }, Body::Gone) => self.on_revoked(lease),
             (call, body) => unreachable!("{:?} answered with {body:?}", call.operation()),

@@ -33,6 +33,8 @@ pub(super) struct DeletedLock {
     free_from: Option<Instant>,
     /// The duration of the wait that ends then, if this candidate's own key was deleted.
     own_key_wait: Option<Duration>,
+    /// This user may not write the key `held`, so a leader does not try at each renewal.
+    is_denied: bool,
 }
 
 impl DeletedLock {
@@ -81,7 +83,7 @@ impl EtcdLock {
         if let Some((held, lease)) =
             held.zip(self.held_lease_mut()).filter(|(held, lease)| held.lease == Some(lease.id))
         {
-            (lease.claimed, lease.held_again) = (Some(held.create_revision), None);
+            lease.claimed = Some(held.create_revision);
         }
         if self.deleted.awaited.is_some_and(|(awaited, _)| Some(awaited) != held) {
             self.on_held_key_gone(now);
@@ -147,6 +149,9 @@ impl EtcdLock {
         if self.deleted.free_from.is_none_or(|from| now.boot >= from) {
             self.deleted.own_key_wait = None;
         }
+        if !self.is_held() {
+            self.pending.give_up(Operation::Hold);
+        }
         self.deleted.awaited = self.deleted.awaited.filter(|_| self.link.is_standing_by());
         match self.deleted.awaited {
             Some((held, until)) if now.boot >= until => self.request(now, Call::DeleteHeld(held)),
@@ -162,21 +167,24 @@ impl EtcdLock {
         }
     }
 
-    /// Writes the key `held` if a leader's read shows that it is missing. Somebody may have deleted it, and a term that
-    /// Bellwether 0.3 has begun has none.
+    /// Writes the key `held` if a leader's confirm has just shown that it is missing. Somebody may have deleted it, and a
+    /// term that Bellwether 0.3 has begun has none.
     pub(super) fn restore_held_key(&mut self, now: ClockReading) {
-        let Some(token) = self.link.leading_term().map(|term| term.token) else {
-            return self.pending.give_up(Operation::Hold);
-        };
-        let is_missing = self.deleted.read.is_some_and(|(held, at)| held.is_none() && at >= token);
-        let applies = is_missing && !self.is_queue() && !Protection::NoHeldKey.is_off();
-        if let Some(lease) = self.held_lease_mut().filter(|lease| applies && lease.held_again != Some(token))
-            && let Some(ttl) = lease.last_keep_alive.map(|keep_alive| keep_alive.ttl)
+        let is_possible = !self.deleted.is_denied && !self.is_queue() && !Protection::NoHeldKey.is_off();
+        if is_possible
+            && self.must_confirm()
+            && let Some((None, at)) = self.deleted.read
+            && let Some(lock) =
+                self.observed_lock.lock().filter(|lock| self.is_as_claimed(lock) && lock.create_revision <= at)
+            && let Some((lease, keep_alive)) =
+                self.held_lease().and_then(|lease| Some((lease.id, lease.last_keep_alive?)))
         {
-            lease.held_again = Some(token);
-            let lease = lease.id;
-            self.request(now, Call::Hold { lease, token, ttl });
+            self.request(now, Call::Hold { lease, token: lock.create_revision, ttl: keep_alive.ttl });
         }
+    }
+
+    pub(super) const fn on_hold_answered(&mut self, is_permitted: bool) {
+        self.deleted.is_denied = !is_permitted;
     }
 
     /// Watches the key `held` while this candidate waits for it.

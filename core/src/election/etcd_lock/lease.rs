@@ -40,8 +40,6 @@ pub(super) struct Lease {
     pub(super) moved_at: Option<Revision>,
     /// The `create_revision` of the key `held` of a term with this lease, until this candidate has deleted it.
     pub(super) claimed: Option<Revision>,
-    /// The term for which a missing key `held` was written, until a read shows it. A user without the permission tries once.
-    pub(super) held_again: Option<Revision>,
     /// The last keep-alive that was answered with TTL > 0, confirmed or not.
     pub(super) last_keep_alive: Option<AnsweredKeepAlive>,
     /// The answered keep-alive before `last_keep_alive`.
@@ -138,7 +136,6 @@ impl Lease {
             first: id,
             moved_at: None,
             claimed: None,
-            held_again: None,
             last_keep_alive: None,
             previous_keep_alive: None,
             last_confirmed: None,

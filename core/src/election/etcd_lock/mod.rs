@@ -227,7 +227,6 @@ impl EtcdLock {
         self.advance_lease(now);
         self.advance_registration(now);
         self.advance_deleted_lock(now);
-        self.restore_held_key(now);
         self.advance_move(now);
         self.advance_amendment(now);
         self.advance_announcement(now);

@@ -243,6 +243,7 @@ impl EtcdLock {
                     self.on_superseded();
                 } else {
                     self.on_confirmed(now, &attempt, keep_alive, answer.header, lock);
+                    self.restore_held_key(now);
                 }
             }
         }

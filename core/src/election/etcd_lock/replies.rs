@@ -168,6 +168,11 @@ pub enum Body {
         /// My candidate key, if it exists.
         candidate: Option<CandidateKey>,
     },
+    /// To `Hold`.
+    Holding {
+        /// Whether etcd lets this user write the key `held`.
+        is_permitted: bool,
+    },
     /// To `Resume`.
     Resumed {
         /// My candidate key, if the transaction wrote it; `None` if a condition did not hold.
@@ -181,7 +186,7 @@ pub enum Body {
     Successor(Option<Identity>),
     /// To `Find`: the keys, oldest first.
     Found(Vec<CandidateKey>),
-    /// To `MarkReset` and `Hold`.
+    /// To `MarkReset`.
     Marked,
     /// To `Confirm`.
     Confirmed {
