@@ -65,7 +65,7 @@ async fn control_without_resource_version_the_late_patch_of_an_old_leader_is_acc
     fixture.wait_for_pod("old", REPAIR_TIMEOUT, |pod| pod.label(ROLE) != Some("leader")).map(drop)
 }
 
-/// An operator has deleted the lock key of `old`. `old` is not notified, and believes for most of a minute that it
+/// An operator has revoked the lease of `old`. `old` is not notified, and believes for most of a minute that it
 /// leads. `new` leads in a higher term.
 async fn replace_leader_unnoticed(sabotage: &str) -> Result<PodFixture> {
     let mut fixture = PodFixture::shared(&[&LONG_LEASE, &SHORT_VALIDITY]).await?;
@@ -74,7 +74,7 @@ async fn replace_leader_unnoticed(sabotage: &str) -> Result<PodFixture> {
     fixture.join("new")?;
     fixture.wait_until_settled()?;
     fixture.proxy_to_etcd("old")?.black_hole();
-    fixture.etcd.delete(&fixture.lock_key()).await?;
+    fixture.expire_lease().await?;
     fixture.wait_for("new", |status, _| status == 200)?;
     Ok(fixture)
 }
