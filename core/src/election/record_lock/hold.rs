@@ -24,7 +24,9 @@ impl RecordLock {
         // The name alone is not enough: an operator may have written it over that of a leader.
         // Neither is the note of an earlier term, which client-go leaves as it is.
         let has_noted_term = self.observed.record().is_some_and(|record| {
-            record.term().is_some_and(|term| term.acquired.is_none() || term.acquired == record.spec.acquired)
+            record
+                .term()
+                .is_some_and(|term| term.acquired.zip(record.spec.acquired).is_none_or(|(noted, at)| noted == at))
         });
         names_me && (has_noted_term || self.shows_own_claim() || Protection::OwnNameCounts.is_off())
     }
