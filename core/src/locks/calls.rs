@@ -180,7 +180,7 @@ pub enum Operation {
     /// Lists up to [`LISTED_MAX`] claims in one space, for people: [`Answer::Claims`].
     ListSpace(Space),
     /// Finds the highest of this epoch, the noted one and that of the election's sidecars, and notes it for good:
-    /// [`Answer::Epoch`]. It writes nothing if that is the noted one, or 0.
+    /// [`Answer::Epoch`]. It writes nothing if that is the noted one, or 0. etcd notes it only if it is this one.
     RaiseEpoch(Epoch),
 
     /// Creates a session: [`Answer::Written`]. In etcd that is a lease with one key attached to it: [`Answer::Granted`].
@@ -206,7 +206,8 @@ pub enum Operation {
         id: SessionId,
         /// Its record.
         record: SessionRecord,
-        /// It is not changed. While it exists, the store needs none of the checks that it has passed for this one.
+        /// It is not changed. The store needs none of the checks that it has passed for this one. Without its record, the
+        /// answer is [`Answer::NoSession`].
         former: SessionId,
     },
     /// Only in etcd. Attaches this version of a slot's record to the claimant's session: [`Answer::Written`]. It keeps its
@@ -217,6 +218,8 @@ pub enum Operation {
     ReadServer,
     /// Only in PostgreSQL. Replaces this version of the server record, or creates it: [`Answer::Written`]. Claims do not
     /// change that version. Later tokens are above all tokens of earlier servers, also the lost ones.
+    ///
+    /// Only the creation sets the version's number. It is 0 once an older program has written the record.
     WriteServer(Option<Version>, ServerRecord),
     /// Only in PostgreSQL. Replaces this version of a slot's record, or creates it, with the token of an earlier claim:
     /// [`Answer::Written`]. It is a conflict unless the server record exists and its `open_on` is another server. After
@@ -229,7 +232,7 @@ pub enum Operation {
 pub enum Answer {
     /// The condition did not hold.
     Conflict,
-    /// The session of a claim has no record.
+    /// The session of a claim, or the one to be replaced, has no record.
     NoSession,
     /// The new version. A read shows the same one until the next write of Bellwether.
     Written(Version),

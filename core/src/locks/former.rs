@@ -36,6 +36,11 @@ impl FormerSessions {
         self.0.push(FormerSession { id, version, until, since: now, kept_alive: now, is_doubted: false });
     }
 
+    /// Returns the end of its right.
+    pub(super) fn remove(&mut self, id: SessionId) -> Option<Until> {
+        self.0.extract_if(.., |former| former.id == id).next().map(|former| former.until)
+    }
+
     pub(super) fn newest(&self) -> Option<SessionId> {
         self.0.last().map(|former| former.id)
     }
@@ -51,11 +56,11 @@ impl FormerSessions {
 
     /// The next call, and when it is due. A move without an answer may have put a claim on any of them. So none is revoked
     /// before all claims have moved.
-    pub(super) fn next_call(&self, interval: Duration, have_claims: bool) -> Option<(Instant, Operation)> {
+    pub(super) fn next_call(&self, interval: Duration, are_needed: bool) -> Option<(Instant, Operation)> {
         let former = self.0.iter().min_by_key(|former| (!former.is_doubted, former.kept_alive))?;
-        Some(if have_claims && former.is_doubted {
+        Some(if are_needed && former.is_doubted {
             (former.kept_alive, Operation::Confirm(former.id))
-        } else if have_claims {
+        } else if are_needed {
             (former.kept_alive.after(interval), Operation::KeepAlive(former.id))
         } else {
             (former.since, Operation::EndSession(former.id, former.version.clone()))

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::calls::{Operation, Raise, ServerRecord};
 use super::messages::LockSettings;
-use crate::election::{Instant, Server};
+use crate::election::{Instant, Revision, Server};
 use crate::protections::Protection;
 use crate::records::{Lookup, Stored, Version};
 
@@ -38,6 +38,14 @@ pub(super) struct Reading {
     seen: Instant,
     /// `None`: the record or the server may have changed.
     read: Option<Instant>,
+}
+
+/// What tells the record from one that was created in its place.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Witness {
+    version: Version,
+    longest_lease: Duration,
+    allows_claims: bool,
 }
 
 impl KnownServer {
@@ -84,9 +92,22 @@ impl KnownServer {
         reading.raise(now).filter(|raise| raise.from < lease && !Protection::NoShortestLease.is_off())
     }
 
-    /// The version of the record. Only a raise and the end of a wait change it.
-    pub(super) fn version(&self) -> Option<Version> {
-        if let Self::Read(reading) = self { reading.found.unchanged().version } else { None }
+    pub(super) fn witness(&self) -> Option<Witness> {
+        let Self::Read(reading) = self else { return None };
+        let Stored { version, content } = reading.found.stored.clone()?;
+        Some(Witness { version, longest_lease: content.longest_lease, allows_claims: self.allows_claims() })
+    }
+
+    /// Whether that record was deleted. A raise and the end of a wait only rewrite it.
+    pub(super) fn has_lost(&self, known: &Witness) -> bool {
+        let Some(found) = self.witness() else { return true };
+        if found.version.number != Revision(0) {
+            return found.version.number != known.version.number;
+        }
+        // An older program does not mark a creation, so only the content can show a rewrite.
+        let is_raised = found.longest_lease > known.longest_lease;
+        let is_opened = found.longest_lease == known.longest_lease && found.allows_claims && !known.allows_claims;
+        found.version != known.version && !is_raised && !is_opened
     }
 
     pub(super) const fn is_outdated(&self) -> bool {

@@ -12,7 +12,7 @@ use super::former::FormerSessions;
 use super::ids::SessionId;
 use super::kind::StoreKind;
 use super::messages::LockSettings;
-use super::server::KnownServer;
+use super::server::{KnownServer, Witness};
 use crate::election::{ClockReading, Instant, RaftTerm, Timings, Until};
 use crate::protections::Protection;
 use crate::records::{Lookup, Version};
@@ -41,9 +41,9 @@ pub(super) struct Session {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Deletion {
     NoSign,
-    /// The server record had this version at the last renewal. It stays for ever, so it also shows a deletion after the
-    /// session's right has passed. A `DROP` in a long transaction blocks all renewals until then.
-    Witness(Version),
+    /// The server record at the last renewal. It stays for ever, so it also shows a deletion after the session's right
+    /// has passed. A `DROP` in a long transaction blocks all renewals until then.
+    Witness(Witness),
     Found,
 }
 
@@ -205,8 +205,10 @@ impl Session {
         if self.call.is_some() {
             return None;
         }
-        let have_claims = is_moving && !Protection::RevokeBeforeMove.is_off();
-        let for_formers = self.formers.next_call(settings.timings.keepalive_interval(), have_claims);
+        // Until its replacement exists, only a former session can show a deletion.
+        let is_replacing = self.open.is_none() && need == Need::Session;
+        let are_needed = is_replacing || (is_moving && !Protection::RevokeBeforeMove.is_off());
+        let for_formers = self.formers.next_call(settings.timings.keepalive_interval(), are_needed);
         // If both are due, the call that can give a right goes first.
         self.next_for_right(now, settings, need).into_iter().chain(for_formers).min_by_key(|(at, _)| now.boot.max(*at))
     }
@@ -268,7 +270,7 @@ impl Session {
             Err(failure) => return self.on_failure(now.boot, &operation, failure),
         };
         if let (Operation::OpenSession(..) | Operation::RenewSession(..), Answer::Written(_)) = (&operation, &answer) {
-            self.deletion = self.server.version().map_or(Deletion::NoSign, Deletion::Witness);
+            self.deletion = self.server.witness().map_or(Deletion::NoSign, Deletion::Witness);
         }
         let limit = self.server.limit(now.boot, settings.timings.lease_ttl());
         let rules = Rules::new(settings, limit.map(|raise| raise.from));
@@ -283,6 +285,12 @@ impl Session {
             }
             (Operation::OpenSession(id, _) | Operation::ReplaceSession { id, .. }, Answer::Granted(version, term)) => {
                 return Some(self.on_opened(OpenSession::renewed(id, version, Some(term), sent, now, rules)));
+            }
+            (Operation::ReplaceSession { former, .. }, Answer::NoSession) => {
+                if !self.formers.remove(former)?.passed(now) {
+                    self.deletion = Deletion::Found;
+                }
+                return Some(Change::FormerEnded(former));
             }
             (Operation::EndSession(..), Answer::Deleted { .. }) => self.open = None,
             (operation, answer) => match self.open.as_mut()?.on_answer(now, rules, (&operation, sent), answer) {
@@ -310,7 +318,7 @@ impl Session {
         let until = if is_other { self.close().map(|open| open.until) } else { None };
         if let (Deletion::Witness(known), None) = (&self.deletion, &self.open) {
             // Another server often has another version, or none. That causes the wait for a new server.
-            let is_replaced = if is_other { would_be_open } else { self.server.version().as_ref() != Some(known) };
+            let is_replaced = if is_other { would_be_open } else { self.server.has_lost(known) };
             self.deletion = if is_replaced { Deletion::Found } else { Deletion::NoSign };
         }
         is_other.then_some(Change::NewServer(until))

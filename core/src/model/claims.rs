@@ -120,9 +120,8 @@ impl ClaimStore {
                 let listed = self.claims.iter().filter(|(slot, _)| slot.name.space() == *space);
                 Some(Answer::Claims(listed.take(LISTED_MAX).map(owned).collect()))
             }
-            Operation::OpenSession(id, record) | Operation::ReplaceSession { id, record, .. } if is_etcd => {
-                self.write_session(now, *id, None, record).map(|version| Answer::Granted(version, self.raft_term))
-            }
+            Operation::OpenSession(id, record) if is_etcd => self.grant(now, *id, record, None),
+            Operation::ReplaceSession { id, record, former } if is_etcd => self.grant(now, *id, record, Some(*former)),
             Operation::OpenSession(id, record) => self.write_session(now, *id, None, record).map(Answer::Written),
             Operation::EndSession(id, version) => {
                 version_of(self.sessions.get(id)).is_some_and(|stored| is_etcd || stored == version).then(|| {
@@ -215,6 +214,13 @@ impl ClaimStore {
         version
     }
 
+    fn grant(&mut self, now: Instant, id: SessionId, new: &SessionRecord, former: Option<SessionId>) -> Option<Answer> {
+        if former.is_some_and(|former| !self.sessions.contains_key(&former)) {
+            return Some(Answer::NoSession);
+        }
+        self.write_session(now, id, None, new).map(|version| Answer::Granted(version, self.raft_term))
+    }
+
     fn write_session(
         &mut self,
         now: Instant,
@@ -248,7 +254,9 @@ impl ClaimStore {
         (version_of(self.server_record.as_ref()) == replaced).then(|| {
             // Until this write, a promoted server repeats the tokens that were lost.
             self.last_number = self.last_number.max(i64::from(self.server.timeline - 1) << Server::CLOCK_BITS);
-            let version = self.version_after(replaced);
+            let created = self.version(i64::from(self.wipes) + 1);
+            let Version { uid, number, .. } = replaced.unwrap_or(&created);
+            let version = Version { uid: Uid(format!("{}+", uid.0).into()), number: *number, written_on: self.server };
             self.raise_until = content.raise.map(|raise| now.after(raise.remaining));
             self.server_record = Some(Stored { version: version.clone(), content });
             Answer::Written(version)

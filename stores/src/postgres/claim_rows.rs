@@ -175,9 +175,10 @@ fn server_record(row: &Row) -> Result<Stored<ServerRecord>, Failure> {
     Ok(Stored { version: server_version(row), content: content(row, |text| read(text, convert))? })
 }
 
-/// Only the uid, because each claim writes the other columns.
+/// Of the columns only the uid, because each claim writes the others.
 fn server_version(row: &Row) -> Version {
-    Version { uid: row.version().uid, ..Version::numbered(Revision(0)) }
+    let created = row.record.get("created_ms").and_then(Value::as_i64).unwrap_or(0);
+    Version { uid: row.version().uid, ..Version::numbered(Revision(created)) }
 }
 
 fn content<T>(row: &Row, read: impl FnOnce(&[u8]) -> Result<T, Unreadable>) -> Result<T, Failure> {

@@ -298,9 +298,12 @@ fn read_server() -> Statement {
 fn write_server(version: Option<&Version>, record: &ServerRecord) -> Statement {
     let (job, record) = (SERVER_JOB.to_owned(), server_json(record));
     let stamped = "$6::jsonb || jsonb_build_object('written_ms', s.clock)";
-    let Some(version) = version else { return create(LOCKS, job, stamped, record) };
+    let Some(version) = version else {
+        return create(LOCKS, job, &format!("{stamped} || jsonb_build_object('created_ms', s.clock)"), record);
+    };
     let update = format!(
         "UPDATE {TABLE} r SET uid = gen_random_uuid(), version = {NEXT_VERSION}, {WRITTEN_HERE}, record = {stamped}
+           || jsonb_strip_nulls(jsonb_build_object('created_ms', r.record -> 'created_ms'))
          FROM s WHERE {IS_ROW} AND {IS_SERVER} AND r.uid::text = $7 {RETURNING}"
     );
     Statement::new(LOCKS, job, &update, vec![record, version.uid.0.to_string()])

@@ -2,6 +2,8 @@
 //! model of the stores. [`simulation`] plays long random runs, and [`search`] visits all states of short ones.
 
 #[cfg(test)]
+mod deletions;
+#[cfg(test)]
 mod few_reads;
 #[cfg(test)]
 mod long_times;

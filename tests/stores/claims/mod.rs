@@ -373,7 +373,8 @@ async fn a_raise_is_shown_with_the_time_that_remains(a: &Client) -> Result<()> {
     for remaining in [LEASE, Duration::ZERO] {
         let Stored { version, content } = read().await?;
         let record = ServerRecord { raise: Some(Raise { from, remaining }), ..content };
-        a.written(Operation::WriteServer(Some(version), record)).await?;
+        let next = a.written(Operation::WriteServer(Some(version.clone()), record)).await?;
+        ensure!(next != version && next.number == version.number && next.number != Revision(0), "{next:?}");
         tokio::time::sleep(Duration::from_millis(2)).await;
         let shown = read().await?.content.raise;
         let fits = |it: Raise| it.from == from && it.remaining <= LEASE && it.remaining + PATIENCE > LEASE;
@@ -389,6 +390,9 @@ async fn claims_move_with_their_terms_and_only_if_unchanged(a: &Client, b: &Clie
     let Answer::Granted(session, raft_term) = a.call(replace.clone()).await? else { bail!("no new session") };
     ensure!(a.call(Operation::Confirm(id)).await? == Answer::Alive(raft_term));
     ensure!(a.call(replace).await? == Answer::Conflict, "a lease was granted twice");
+    let record = session_record(&old.by.identity, 0);
+    let of_missing = Operation::ReplaceSession { id: SessionId(98), record, former: SessionId(99) };
+    ensure!(a.call(of_missing).await? == Answer::NoSession);
     let slots: Vec<_> = (0..20).map(|index| group.shards().slot(index)).collect();
     let claims = try_join_all(slots.iter().map(|slot| old.claim(slot))).await?;
     let by = Claimant { session: id, ..old.claimant(&slots[0]) };

@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use etcd_client::{GetOptions, LeaseGrantOptions, PutOptions};
+use etcd_client::{Compare, CompareOp, GetOptions, LeaseGrantOptions, PutOptions, Txn, TxnOp};
 
 use super::Outcome;
 use super::keys::{ClaimKeys, version};
@@ -38,7 +38,7 @@ impl Opening<'_> {
         let Some(former) = self.former else { return self.open_checked(link, known).await };
         // The checks are for a process that holds nothing. They must not cost a holder its locks, nor delay their move.
         let Answer::Alive(raft_term) = confirm(link, self.keys, former).await? else {
-            return self.open_checked(link, known).await;
+            return Ok(Ok(Answer::NoSession));
         };
         let granted_in = self.grant(link, raft_term).await?;
         self.write_key(link, granted_in).await.map(Ok)
@@ -81,9 +81,13 @@ impl Opening<'_> {
     async fn write_key(&self, link: &Session, granted_in: Option<RaftTerm>) -> Result<Answer, CallError> {
         let Some(raft_term) = granted_in else { return Ok(Answer::Conflict) };
         let attached = PutOptions::new().with_lease(self.id.0);
-        let put = link.client().await?.put(self.keys.session(self.id), session_json(self.record), Some(attached)).await;
-        let at = header(put.map_err(|error| from_client_error(&error))?.header())?.revision;
-        Ok(Answer::Granted(version(self.id, at), raft_term))
+        let put = TxnOp::put(self.keys.session(self.id), session_json(self.record), Some(attached));
+        // The new session could not show a deletion that came just before its key.
+        let has_former = self.former.map(|it| Compare::lease(self.keys.session(it), CompareOp::Equal, it.0));
+        let write = Txn::new().when(Vec::from_iter(has_former)).and_then([put]);
+        let done = link.client().await?.txn(write).await.map_err(|error| from_client_error(&error))?;
+        let at = header(done.header())?.revision;
+        Ok(if done.succeeded() { Answer::Granted(version(self.id, at), raft_term) } else { Answer::NoSession })
     }
 
     /// The candidates decide which layout is right. Without any, the sessions that exist do.

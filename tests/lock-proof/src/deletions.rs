@@ -1,0 +1,114 @@
+//! When a process takes the records for deleted. The simulation judges neither a needless wait nor older programs.
+
+use std::time::Duration;
+
+use bellwether_core::election::{Epoch, Identity, Revision, Server, Timings, TimingsRequest};
+use bellwether_core::locks::{
+    Answer, Call, Failure, LockEffect, LockEvent, LockName, LockNotice, LockSettings, Operation, Owner, Request,
+    ServerRecord, StoreKind, Subject, Ticket, VALID_FOR_MAX, Wish,
+};
+use bellwether_core::model::ClaimStore;
+
+use crate::process::{Clock, Process};
+
+const LEASE: Duration = Duration::from_secs(15);
+const STEP: Duration = Duration::from_millis(10);
+
+struct World {
+    process: Process,
+    store: ClaimStore,
+    now: Duration,
+    events: Vec<LockEvent>,
+    /// The server record shows no creation, as after a write of an older program.
+    is_unmarked: bool,
+    has_found_deletion: bool,
+}
+
+impl World {
+    /// The process holds a lock, or waits for the lock of a process that lives.
+    fn new(kind: StoreKind, seed: u64, store: ClaimStore) -> Self {
+        let timings = Timings::new(TimingsRequest::default()).expect("the defaults fit");
+        let settings = LockSettings { identity: Identity::new("a"), epoch: Epoch(0), timings, kind, seed };
+        let (name, owner) = (LockName::parse("n").expect("it is short"), Owner::parse("a").expect("it is short"));
+        let wish = Wish::Take { of: 1, wait: LEASE * 4, valid_for: VALID_FOR_MAX };
+        let events = vec![LockEvent::Request(Ticket(0), Request { name, owner, wish })];
+        let process = Process::new(settings, Clock::TRUE);
+        let mut world =
+            Self { process, store, now: Duration::ZERO, events, is_unmarked: false, has_found_deletion: false };
+        world.play(LEASE / 10, |_, _| true);
+        world
+    }
+
+    /// `arrives` says whether a call reaches the store.
+    fn play(&mut self, time: Duration, mut arrives: impl FnMut(&mut ClaimStore, &Operation) -> bool) {
+        let end = self.now + time;
+        while self.now < end {
+            self.now += STEP;
+            for effect in self.process.step(self.now, self.events.pop()).expect("no promise breaks") {
+                self.has_found_deletion |= matches!(effect, LockEffect::Tell(LockNotice::Deletion(_)));
+                let LockEffect::Call(call) = effect else { continue };
+                let mut result = if arrives(&mut self.store, &call.operation) {
+                    self.store.apply(Clock::TRUE.read(self.now).boot, &call)
+                } else {
+                    Err(Failure::Unavailable("no answer".into()))
+                };
+                if let Ok(Answer::Server(found)) = &mut result
+                    && let Some(stored) = found.stored.as_mut().filter(|_| self.is_unmarked)
+                {
+                    stored.version.number = Revision(0);
+                }
+                self.events.insert(0, LockEvent::Answered(call.subject, result));
+            }
+        }
+    }
+
+    /// Another process writes the server record with this lease.
+    fn write_server(&mut self, longest_lease: Duration) {
+        let now = Clock::TRUE.read(self.now).boot;
+        let mut apply =
+            |server, operation| self.store.apply(now, &Call { subject: Subject::Session, server, operation });
+        let Ok(Answer::Server(found)) = apply(Server::ONLY, Operation::ReadServer) else { panic!("it is PostgreSQL") };
+        let record = ServerRecord { open_on: found.server, longest_lease, raise: None };
+        let written = apply(found.server, Operation::WriteServer(found.unchanged().version, record));
+        assert!(matches!(written, Ok(Answer::Written(_))));
+    }
+}
+
+#[test]
+fn after_an_expiry_only_a_new_server_record_counts_as_a_deletion() {
+    let cases = [(false, false, 40), (false, true, 40), (true, false, 40), (true, false, 1), (true, true, 1)];
+    for (is_wiped, is_unmarked, leases) in cases {
+        let mut world = World::new(StoreKind::Postgres, 0, ClaimStore::new(StoreKind::Postgres));
+        world.play(LEASE * 2, |_, _| false);
+        let session = *world.store.sessions().keys().next().expect("it has one");
+        world.store.delete_session(session);
+        if is_wiped {
+            world.store.wipe();
+        }
+        world.write_server(LEASE * leases);
+        world.is_unmarked = is_unmarked;
+        world.play(LEASE / 5, |_, operation| !matches!(operation, Operation::WriteServer(..)));
+        assert_eq!(world.has_found_deletion, is_wiped, "{is_unmarked}, {leases}");
+    }
+}
+
+#[test]
+fn a_waiter_finds_a_deletion_that_comes_while_it_replaces_its_session() {
+    for failures in [0, 1] {
+        let holder = World::new(StoreKind::Etcd, 0, ClaimStore::new(StoreKind::Etcd));
+        let (mut world, mut attempts) = (World::new(StoreKind::Etcd, 400, holder.store), 0);
+        world.store.elect(Clock::TRUE.read(world.now).boot);
+        world.play(LEASE / 2, |store, operation| {
+            let Operation::ReplaceSession { .. } = operation else { return true };
+            attempts += 1;
+            if attempts == 1 {
+                store.wipe();
+            }
+            attempts > failures
+        });
+        assert!(attempts > 0 && world.has_found_deletion, "{failures}");
+        assert!(world.store.claims().is_empty(), "the holder still acts");
+        world.play(LEASE * 2, |_, _| true);
+        assert_eq!(world.store.claims().len(), 1);
+    }
+}
