@@ -11,15 +11,16 @@ use hyper::{Method, StatusCode};
 use crate::cli::ask::HttpAnswer;
 use crate::cli::output::print_error;
 use crate::cli::sidecar_client::{AskFault, check_sidecar, refusal, request};
-use crate::election::Epoch;
+use crate::election::{Epoch, Instant};
 use crate::locks::{
     self, DoubtJson, EpochGuard, GrantJson, Heard, HeldJson, IfBehind, LockClient, LockDriver, LockName, LockNotice,
     LockSettings, Owner, REPLY_TIMEOUT, Reply, Request, Wish,
 };
 use crate::settings::wanted::WantedSidecar;
 use crate::settings::{ApiAddress, LockConfig, Target};
+use crate::stores::clock;
 use crate::stores::contract::{Claims, ClaimsUser};
-use crate::stores::input::printable;
+use crate::stores::input::{HumanDuration, printable};
 
 /// How much longer than the sidecar itself a request waits.
 const SIDECAR_SLACK: Duration = Duration::from_secs(1);
@@ -30,10 +31,13 @@ pub(super) struct LockAsker {
     backend: Backend,
     failure: LastFailure,
     failure_before_release: Cell<Option<String>>,
+    limit: LeaseLimit,
 }
 
 /// Shared by the requests and the own session.
 type LastFailure = Rc<Cell<Option<String>>>;
+/// The shorter lease that the own session keeps to, and until when.
+type LeaseLimit = Rc<Cell<Option<(Duration, Instant)>>>;
 
 enum Backend {
     Sidecar(ApiAddress, WantedSidecar),
@@ -41,7 +45,7 @@ enum Backend {
 }
 
 /// The session of this process, if it asks no sidecar.
-pub(super) struct OwnSession(Option<LockDriver>, LastFailure);
+pub(super) struct OwnSession(Option<LockDriver>, LastFailure, LeaseLimit);
 
 impl OwnSession {
     /// Runs the session while `work` runs, and then until it is released. If the store is away, it expires instead.
@@ -51,6 +55,7 @@ impl OwnSession {
             if let LockNotice::Failed(why) = notice {
                 self.1.set(Some(why.to_string()));
             } else if let LockNotice::LeaseLimited(raise) = notice {
+                self.2.set(Some((raise.from, clock::now().boot.after(raise.remaining))));
                 print_error(&format!("warning: {}\n", locks::why_limited(raise)));
             }
         };
@@ -80,7 +85,7 @@ impl LockAsker {
             }
         };
         let owner = Owner::parse(&format!("{random:032x}")).expect("it has 32 digits");
-        let failure = LastFailure::default();
+        let (failure, limit) = (LastFailure::default(), LeaseLimit::default());
         (
             Self {
                 name: config.name.clone(),
@@ -88,8 +93,9 @@ impl LockAsker {
                 backend,
                 failure: Rc::clone(&failure),
                 failure_before_release: Cell::default(),
+                limit: Rc::clone(&limit),
             },
-            OwnSession(driver, failure),
+            OwnSession(driver, failure, limit),
         )
     }
 
@@ -129,6 +135,19 @@ impl LockAsker {
             (Backend::Store(..), Some(why)) => format!("the last failure was: {why}"),
             (Backend::Store(..), None) => "the store was slow, or this process was paused".into(),
         }
+    }
+
+    /// What a message about a lost lock must add if the lease was shorter than `--lease-ttl`.
+    pub(super) fn note_of_limit(&self) -> String {
+        let limit = self.limit.get().filter(|(_, until)| clock::now().boot < *until);
+        limit.map_or_else(String::new, |(lease, until)| {
+            format!(
+                "; its lease was only {}, because a longer --lease-ttl counts on PostgreSQL an hour after its first use, \
+                 which is in {} min",
+                HumanDuration(lease),
+                until.since(clock::now().boot).as_secs().div_ceil(60)
+            )
+        })
     }
 
     async fn ask_sidecar(

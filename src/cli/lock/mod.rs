@@ -183,9 +183,11 @@ fn exit(config: &LockConfig, asker: &LockAsker, result: CommandResult) -> Exit {
         }
         (CommandResult::Unknown(why), _) => (Exit::CannotStart, format!("was not started: {why}")),
         (CommandResult::Refused(why), _) => (Exit::Configuration, format!("was not started: {why}")),
-        (CommandResult::Lost(why), _) => (Exit::CannotStart, format!("was stopped, because {why}")),
+        (CommandResult::Lost(why), _) => {
+            (Exit::CannotStart, format!("was stopped, because {why}{}", asker.note_of_limit()))
+        }
         (CommandResult::NotRenewed, _) => {
-            let why = asker.failure_of_renewal();
+            let why = asker.failure_of_renewal() + &asker.note_of_limit();
             (Exit::CannotStart, format!("was stopped, because its lock was not renewed in time; {why}"))
         }
     };

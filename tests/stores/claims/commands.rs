@@ -33,12 +33,16 @@ impl Commands {
     }
 
     fn start(&self, lease: &str, script: &str) -> Result<Process> {
+        Process::spawn(self.command(lease, script))
+    }
+
+    fn command(&self, lease: &str, script: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_bellwether"));
         command.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path))).env("PGPASSWORD", PASSWORD);
         command.envs(self.control.map(|name| ("BELLWETHER_SABOTAGE", name)));
         command.args(["lock", "migrate", "--election", "test", "--lease-ttl", lease]).args(&self.store);
         command.args(["--", "/bin/sh", "-c", script]).current_dir(&self.folder).stdin(Stdio::null());
-        Process::spawn(command)
+        command
     }
 
     fn start_holder(&self, lease: &str) -> Result<Process> {
@@ -121,6 +125,21 @@ async fn waiters_do_not_take_a_deleted_prefix_for_free() -> Result<()> {
 #[tokio::test]
 async fn waiters_do_not_take_a_new_folder_for_free() -> Result<()> {
     delete_while_two_wait(Lock::File, None).await
+}
+
+#[test]
+fn a_command_that_loses_its_lock_names_the_limit_of_its_lease() -> Result<()> {
+    let mut server = Postgres::start()?;
+    let commands = Commands::new(&["--postgres-url", &server.url()], None)?;
+    ensure!(commands.start("6s", "true")?.wait_exit(PATIENCE)?.success());
+    let (mut command, log) = (commands.command("60s", HOLDER), commands.folder.path().join("log"));
+    command.stderr(fs::File::create(&log)?);
+    let mut holder = Process::spawn(command)?;
+    wait_for("the holder's command", PATIENCE, || Ok(commands.folder.path().join("pid").exists()))?;
+    server.kill9()?;
+    let (code, said) = (holder.wait_exit(PATIENCE)?.code(), fs::read_to_string(log)?);
+    ensure!(code == Some(75) && said.contains("its lease was only 6s"), "{said}");
+    Ok(())
 }
 
 /// Only `make soak` runs these. A control needs the second command to be faster than the holder's right.
