@@ -9,18 +9,25 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use tokio::sync::watch;
+use tokio::time::sleep;
 
-use super::{Answer, Call, Claim, Failure, Operation, StoreKind};
-use crate::election::Epoch;
+use super::{Answer, Call, Claim, Failure, Operation, StoreKind, Subject};
+use crate::election::{Epoch, Server};
 use crate::protections::Protection;
 use crate::stores::clock;
 use crate::stores::contract::{Answers, Claims, Releases, alone};
 use crate::stores::timestamps::millis;
 
+/// A sidecar's later claims are checked this long after them, so that none waits and many share one check.
+const CHECK_DELAY: Duration = Duration::from_secs(1);
+/// Between a sidecar's attempts to note its epoch at the start. The election reports why the store fails.
+const NOTE_INTERVAL: Duration = Duration::from_secs(5);
+
 /// What a process does if the election has had a higher epoch than its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IfBehind {
-    /// A sidecar. Its election needs the same epoch, so it keeps that. It checks before its first claim.
+    /// A sidecar. Its election needs the same epoch, so it keeps that. It checks before its first claim, and after the others.
     Warn,
     /// A command with `--epoch`. It checks before each claim, because it may have waited for long.
     Refuse,
@@ -35,13 +42,62 @@ pub struct EpochGuard {
     if_behind: IfBehind,
     epoch: AtomicU64,
     has_claimed: AtomicBool,
+    /// It changes with each claim that was not checked, and names its server.
+    unchecked: watch::Sender<Server>,
+    has_warned: AtomicBool,
     warn: fn(&str),
 }
 
 impl EpochGuard {
     /// `warn` is called at most once.
     pub fn new(claims: Arc<dyn Claims>, epoch: Epoch, if_behind: IfBehind, warn: fn(&str)) -> Arc<Self> {
-        Arc::new(Self { claims, if_behind, epoch: AtomicU64::new(epoch.0), has_claimed: AtomicBool::new(false), warn })
+        let (epoch, unchecked) = (AtomicU64::new(epoch.0), watch::Sender::new(Server::ONLY));
+        Arc::new(Self {
+            claims,
+            if_behind,
+            epoch,
+            has_claimed: false.into(),
+            unchecked,
+            has_warned: false.into(),
+            warn,
+        })
+    }
+
+    /// Notes the epoch of a candidate for later commands. Only etcd needs that: the other stores keep the epoch of the last
+    /// leader. The connection of `claims` ends with this call.
+    pub async fn note_candidate(&self, claims: Arc<dyn Claims>, timeout: Duration) {
+        let own = self.epoch();
+        if claims.kind() != StoreKind::Etcd || own == Epoch(0) || Protection::NoEpochCheck.is_off() {
+            return;
+        }
+        loop {
+            match claims.call(raise(Server::ONLY, own), timeout).await {
+                Ok(_) => return,
+                Err(Failure::Refused(why)) => return self.warn_once(&not_compared(own, &why)),
+                Err(Failure::Unavailable(_) | Failure::OtherServer) => sleep(NOTE_INTERVAL).await,
+            }
+        }
+    }
+
+    /// Checks a sidecar's epoch after its claims, until it has warned. It sends nothing while there are none, and never ends.
+    pub async fn check_after_claims(&self, timeout: Duration) {
+        let mut unchecked = self.unchecked.subscribe();
+        while unchecked.changed().await.is_ok() && !self.has_warned.load(Ordering::Relaxed) {
+            let server = *unchecked.borrow_and_update();
+            sleep(CHECK_DELAY).await;
+            match self.check(server, timeout).await {
+                Ok(Some(warning)) => self.warn_once(&warning),
+                Err(Failure::Unavailable(_)) => unchecked.mark_changed(),
+                Ok(None) | Err(Failure::OtherServer | Failure::Refused(_)) => {}
+            }
+        }
+        std::future::pending::<()>().await;
+    }
+
+    fn warn_once(&self, warning: &str) {
+        if !self.has_warned.swap(true, Ordering::Relaxed) {
+            (self.warn)(warning);
+        }
     }
 
     /// The epoch that the claims have. With [`IfBehind::Follow`] it can be above the one that the core knows.
@@ -49,22 +105,26 @@ impl EpochGuard {
         Epoch(self.epoch.load(Ordering::Relaxed))
     }
 
+    /// Whether the check must come before this call. Otherwise it orders a later one, if the call needs any.
     fn must_check(&self, call: &Call) -> bool {
-        let is_checked = self.if_behind == IfBehind::Warn && self.has_claimed.load(Ordering::Relaxed);
-        matches!(call.operation, Operation::Claim(..)) && !is_checked && !Protection::NoEpochCheck.is_off()
+        if !matches!(call.operation, Operation::Claim(..)) || Protection::NoEpochCheck.is_off() {
+            return false;
+        }
+        let is_later = self.if_behind == IfBehind::Warn && self.has_claimed.load(Ordering::Relaxed);
+        if is_later {
+            self.unchecked.send_replace(call.server);
+        }
+        !is_later
     }
 
     /// Returns what a person must know if the claim is carried out.
-    async fn check(&self, claim: &Call, timeout: Duration) -> Result<Option<String>, Failure> {
+    async fn check(&self, server: Server, timeout: Duration) -> Result<Option<String>, Failure> {
         let own = self.epoch();
-        let call = Call { operation: Operation::RaiseEpoch(own), ..claim.clone() };
-        let highest = match self.claims.call(call, timeout).await {
+        let highest = match self.claims.call(raise(server, own), timeout).await {
             Ok(Answer::Epoch(highest)) => highest,
             Ok(other) => unreachable!("{other:?} is no epoch"),
             // Rights that cover only claims and sessions are enough for a lock.
-            Err(Failure::Refused(why)) => {
-                return Ok(Some(format!("--epoch: {own} cannot be compared with that of other users of locks: {why}")));
-            }
+            Err(Failure::Refused(why)) => return Ok(Some(not_compared(own, &why))),
             Err(failure @ (Failure::Unavailable(_) | Failure::OtherServer)) => return Err(failure),
         };
         if highest <= own {
@@ -94,17 +154,30 @@ impl EpochGuard {
     }
 
     async fn check_and_claim(&self, call: Call, timeout: Duration) -> Result<Answer, Failure> {
-        let began = clock::now().boot;
-        let warning = self.check(&call, timeout).await?;
+        let (began, before) = (clock::now().boot, self.epoch());
         // Whole milliseconds, because a message may name the limit.
-        let passed = Duration::from_millis(millis(clock::now().boot.since(began)));
-        let answer = self.claims.call(self.with_epoch(call), timeout.saturating_sub(passed)).await?;
+        let rest = || timeout.saturating_sub(Duration::from_millis(millis(clock::now().boot.since(began))));
+        let mut warning = self.check(call.server, timeout).await?;
+        // etcd notes only an epoch that a process has.
+        if self.epoch() != before && self.kind() == StoreKind::Etcd {
+            warning = self.check(call.server, rest()).await?;
+        }
+        let answer = self.claims.call(self.with_epoch(call), rest()).await?;
+        self.has_claimed.store(true, Ordering::Relaxed);
         // A refusal of the claim itself has said what is wrong.
-        if let (false, Some(warning)) = (self.has_claimed.swap(true, Ordering::Relaxed), warning) {
-            (self.warn)(&warning);
+        if let Some(warning) = warning {
+            self.warn_once(&warning);
         }
         Ok(answer)
     }
+}
+
+const fn raise(server: Server, own: Epoch) -> Call {
+    Call { subject: Subject::Upkeep, server, operation: Operation::RaiseEpoch(own) }
+}
+
+fn not_compared(own: Epoch, why: &str) -> String {
+    format!("--epoch: {own} cannot be compared with that of other users of locks: {why}")
 }
 
 impl Claims for EpochGuard {

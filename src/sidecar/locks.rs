@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{OptionFuture, join};
 use tokio::task::{JoinError, JoinSet};
 use tracing::{info, warn};
 
 use crate::driver::ElectionConfig;
+use crate::election::Participation;
 use crate::locks::{self, EpochGuard, IfBehind, LockClient, LockSettings};
 use crate::stores::clock;
 use crate::stores::contract::{Claims as _, ClaimsUser};
@@ -28,12 +30,23 @@ impl SidecarLocks {
         let claims = EpochGuard::new(store.claims(ClaimsUser::Sidecar), *epoch, IfBehind::Warn, |why| warn!("{why}"));
         let settings =
             LockSettings { identity: identity.clone(), epoch: *epoch, timings: *timings, kind: claims.kind(), seed };
-        let (client, lock_driver) = locks::start(claims, settings);
+        let (client, lock_driver) = locks::start(Arc::<EpochGuard>::clone(&claims), settings);
         let (mut driver, mut reporter) = (JoinSet::new(), LockReporter::default());
-        driver.spawn(lock_driver.run(move |notice| {
+        let run = lock_driver.run(move |notice| {
             metrics.observe_locks(&notice);
             reporter.report(&notice, clock::now().boot);
-        }));
+        });
+        // An observer may have no right to write.
+        let for_note = (config.part == Participation::Candidate).then(|| store.claims(ClaimsUser::Command));
+        let timeout = timings.attempt_timeout();
+        driver.spawn(async move {
+            let note = OptionFuture::from(for_note.map(|it| claims.note_candidate(it, timeout)));
+            tokio::select! {
+                biased;
+                _ = join(claims.check_after_claims(timeout), note) => {}
+                () = run => {}
+            }
+        });
         Self { client, driver, stop_timeout: timings.drain_timeout() + timings.attempt_timeout() }
     }
 

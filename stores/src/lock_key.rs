@@ -127,6 +127,12 @@ impl LockKeyName {
         }
     }
 
+    /// The key of the highest epoch: `<lock key>:locks/epoch`. It has no lease, so below the lock key it would block a queue.
+    #[must_use]
+    pub fn epoch(&self) -> String {
+        format!("{}epoch", self.clone().with(Layout::Queue).locks_prefix())
+    }
+
     /// Why a key without a lease is in a queue, if it is the record of a job.
     #[must_use]
     pub fn job_in_queue(&self, key: &str) -> Option<String> {

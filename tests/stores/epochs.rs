@@ -1,14 +1,17 @@
 //! The pair (epoch, term) of a lock by name, if its users have different epochs.
 
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use support::etcd::{EtcdOptions, EtcdServer};
 use support::sidecar::{Lock, LockStore};
 use support::{Sidecar, SidecarOptions, wait_for};
 
 use crate::PATIENCE;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
+const KEY: &str = "/bellwether/default/epochs:locks/epoch";
 
 /// The exit code, the epoch that the command has got, and the messages.
 fn lock(store: &LockStore, flags: &[&str], control: Option<&str>) -> Result<(Option<i32>, String, String)> {
@@ -19,35 +22,66 @@ fn lock(store: &LockStore, flags: &[&str], control: Option<&str>) -> Result<(Opt
     Ok((output.status.code(), String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?))
 }
 
+fn take(sidecar: &Sidecar, name: &str) -> Result<()> {
+    wait_for("a lock", PATIENCE, || Ok(sidecar.request("POST", &format!("/locks/{name}?owner=a"), &[])?.status == 200))
+}
+
 pub async fn check(store: &LockStore, kind: Lock) -> Result<()> {
     let options = store.sidecar(BINARY, "a").with(&["--epoch", "1", "--lease-ttl", "60s"]);
     let mut sidecar = Sidecar::start(&SidecarOptions { election: "epochs".into(), ..options })?;
     sidecar.wait_until_leading(PATIENCE)?;
-    let take = |sidecar: &Sidecar| {
-        wait_for("a lock", PATIENCE, || Ok(sidecar.request("POST", "/locks/other?owner=a", &[])?.status == 200))
-    };
-    // A key in a queue has no epoch, so there only a lock shows it.
-    if kind == Lock::Queue {
-        take(&sidecar)?;
+    if let Ok(etcd) = store.etcd() {
+        let is_noted = async {
+            while etcd.get(KEY).await?.is_none() {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+            anyhow::Ok(())
+        };
+        tokio::time::timeout(PATIENCE, is_noted).await??;
     }
     assert_eq!(lock(store, &[], None)?.1, "1");
     let (code, epoch, said) = lock(store, &["--epoch", "0"], None)?;
     ensure!(code == Some(64) && epoch.is_empty() && said.contains("set --epoch 1"), "{code:?} {said}");
 
+    take(&sidecar, "first")?;
     assert_eq!(lock(store, &["--epoch", "2"], None)?.1, "2");
-    if kind != Lock::Queue {
-        take(&sidecar)?;
-        sidecar.wait_for_log("set --epoch 2", PATIENCE)?;
-    }
+    take(&sidecar, "second")?;
+    sidecar.wait_for_log("set --epoch 2", PATIENCE)?;
     sidecar.kill9()?;
     assert_eq!(lock(store, &[], None)?.1, "2");
     if let Ok(etcd) = store.etcd() {
         let mark = if kind == Lock::Queue { ":reset" } else { "/announced" };
-        etcd.put(&format!("/bellwether/default/epochs{mark}"), r#"{"version":1,"reset_in_epoch":2}"#, 0).await?;
+        let (mark, reset) = (format!("/bellwether/default/epochs{mark}"), r#"{"version":1,"reset_in_epoch":2}"#);
+        etcd.put(&mark, reset, 0).await?;
+        assert_eq!(lock(store, &["--epoch", "2"], None)?.0, Some(64));
+        etcd.delete(&mark).await?;
+        assert_eq!(lock(store, &["--epoch", "2"], None)?.1, "2", "a refusal has noted the next epoch");
+        etcd.put(&mark, reset, 0).await?;
         assert_eq!(lock(store, &[], None)?.1, "3", "terms of the epoch 2 may repeat");
+        etcd.delete(&mark).await?;
+        assert_eq!(lock(store, &[], None)?.1, "3", "an epoch was used, but not noted");
+        let below = etcd.keys_below("/bellwether/default/epochs/").await?;
+        ensure!(below.iter().all(|key| key.lease() != 0), "a key would block a queue: {below:?}");
     }
     if cfg!(feature = "sabotage") {
         assert_eq!(lock(store, &[], Some("no-epoch-check"))?.1, "0");
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_sidecar_names_the_grants_that_it_lacks_beside_the_lock_key() -> Result<()> {
+    let mut etcd = EtcdServer::start_with(EtcdOptions::fast()).await?;
+    etcd.add_user("web", "secret-of-web", "/bellwether/default/epochs/").await?;
+    etcd.enable_auth().await?;
+    let options = SidecarOptions::new(BINARY, "a", &[etcd.endpoint()])
+        .with(&["--etcd-user", "web", "--epoch", "1", "--lease-ttl", "60s", "--never-lead"])
+        .with_env("BELLWETHER_ETCD_PASSWORD", "secret-of-web");
+    let sidecar = Sidecar::start(&SidecarOptions { election: "epochs".into(), ..options })?;
+    for name in ["a", "b", "c"] {
+        take(&sidecar, name)?;
+    }
+    sidecar.wait_for_log("read on the prefix /bellwether/default/epochs:locks/", PATIENCE)?;
+    sidecar.wait_for_log(&format!("read and write on {KEY}"), PATIENCE)?;
     Ok(())
 }

@@ -16,13 +16,13 @@ use crate::locks::{Answer, Failure};
 const CANDIDATES_READ_MAX: i64 = 8;
 
 pub(super) async fn raise(link: &Session, lock: &LockKeyName, own: Epoch) -> Result<Outcome, CallError> {
-    let (client, key) = (link.client().await?, format!("{}epoch", lock.locks_prefix()));
+    let (client, key) = (link.client().await?, lock.epoch());
     let (last, mark, candidates) = tokio::try_join!(
-        async { client.clone().get(key.as_str(), None).await.map_err(|error| from_client_error(&error)) },
+        read_if_allowed(client.clone(), key.clone(), None),
         read_if_allowed(client.clone(), lock.reset_mark(), None),
         read_candidates(client.clone(), lock),
     )?;
-    let last = last.kvs().first();
+    let last = last.first();
     let noted = match last.map_or(Ok(Epoch(0)), |kv| read_epoch(kv.value())) {
         Ok(noted) => noted,
         Err(why) => return Ok(Err(Failure::Refused(format!("etcd: the key {} {why}", shell_word(&key)).into()))),
@@ -31,11 +31,17 @@ pub(super) async fn raise(link: &Session, lock: &LockKeyName, own: Epoch) -> Res
     let after_reset = mark.iter().filter_map(|kv| parse_reset_mark(kv.value())).map(|it| Epoch(it.0.saturating_add(1)));
     let of_candidates = candidates.iter().filter_map(|kv| read_epoch(kv.value()).ok());
     let highest = after_reset.chain(of_candidates).fold(own.max(noted), Epoch::max);
-    if highest > noted {
+    // Only an epoch that is in use is noted. That after a reset must end when the mark is deleted.
+    if own == highest && own > noted {
         let unchanged = Compare::mod_revision(key.as_str(), CompareOp::Equal, last.map_or(0, KeyValue::mod_revision));
-        let write = Txn::new().when([unchanged]).and_then([TxnOp::put(key, epoch_json(highest), None)]);
-        if !client.clone().txn(write).await.map_err(|error| from_client_error(&error))?.succeeded() {
-            return Ok(Err(changed_meanwhile()));
+        let write = Txn::new().when([unchanged]).and_then([TxnOp::put(key.as_str(), epoch_json(own), None)]);
+        match client.clone().txn(write).await.map_err(|error| from_client_error(&error)) {
+            Err(error) if error.kind == CallErrorKind::PermissionDenied => {
+                let why = format!("etcd refuses; grant the user of --etcd-user read and write on {}", shell_word(&key));
+                return Ok(Err(Failure::Refused(why.into())));
+            }
+            Ok(done) if !done.succeeded() => return Ok(Err(changed_meanwhile())),
+            done => drop(done?),
         }
     }
     Ok(Ok(Answer::Epoch(highest)))
@@ -50,7 +56,7 @@ async fn read_candidates(client: Client, lock: &LockKeyName) -> Result<Vec<KeyVa
     }
 }
 
-/// Locks need no permission for the keys of the election.
+/// Locks need no permission for these keys. A process whose epoch is above 0 is told if it cannot note that.
 async fn read_if_allowed(
     mut client: Client,
     key: String,

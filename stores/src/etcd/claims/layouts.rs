@@ -1,7 +1,7 @@
 //! Keeps the claims of `--lock etcd` and `--lock queue` apart. Each has keys of its own, so a lock could have a holder with
 //! each. A check before the claim would miss a process that starts at the same time, so it is a condition of the claim.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use etcd_client::{Compare, CompareOp, Txn, TxnOp, TxnResponse};
 
@@ -13,16 +13,20 @@ use crate::lock_key::LockKeyName;
 use crate::locks::{Failure, Space};
 use crate::protections::Protection;
 
+/// After this many denials the check is left out for good. One can be chance: a role was granted again between two tries.
+const DENIALS_MAX: usize = 2;
+
 /// The claims that the same lock key has with the other `--lock`.
 pub(super) struct OtherLayout {
     lock: LockKeyName,
-    /// As in the election, keys that this user may not read do not count.
-    is_hidden: AtomicBool,
+    /// How many claims etcd has accepted only without the check. As in the election, hidden keys do not count.
+    denials: AtomicUsize,
 }
 
 impl OtherLayout {
     pub(super) fn of(lock: &LockKeyName) -> Self {
-        Self { lock: lock.in_other_layout(), is_hidden: AtomicBool::new(Protection::NoClaimLayoutCheck.is_off()) }
+        let denials = if Protection::NoClaimLayoutCheck.is_off() { DENIALS_MAX } else { 0 };
+        Self { lock: lock.in_other_layout(), denials: denials.into() }
     }
 
     /// Carries out the writes in one transaction, unless there are such claims. They end by themselves.
@@ -32,7 +36,7 @@ impl OtherLayout {
         writes: Vec<TxnOp>,
     ) -> Result<Result<TxnResponse, Failure>, CallError> {
         let mut client = link.client().await?;
-        if !self.is_hidden.load(Ordering::Relaxed) {
+        if self.denials.load(Ordering::Relaxed) < DENIALS_MAX {
             let keys = ClaimKeys::new(&self.lock);
             let are_missing = Space::ALL.map(|it| Compare::version(keys.space(it), CompareOp::Equal, 0).with_prefix());
             match client
@@ -45,7 +49,14 @@ impl OtherLayout {
             }
         }
         let done = client.txn(Txn::new().and_then(writes)).await.map_err(|error| from_client_error(&error))?;
-        self.is_hidden.store(true, Ordering::Relaxed);
+        if self.denials.fetch_add(1, Ordering::Relaxed) == 0 {
+            tracing::info!(
+                "etcd's permissions hide the locks and shards of --lock {} from this sidecar, so one could have a holder \
+                 with each --lock; grant its user read on the prefix {}, then restart it",
+                self.lock.lock(),
+                self.lock.locks_prefix()
+            );
+        }
         Ok(Ok(done))
     }
 
