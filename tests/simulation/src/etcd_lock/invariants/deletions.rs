@@ -12,6 +12,8 @@ struct Stay {
     leases: BTreeSet<LeaseId>,
     /// Whether it knows that it has a key.
     is_registered: bool,
+    /// Whether a registration has no answer yet. The process ignores a second answer.
+    is_registering: bool,
 }
 
 /// The key `held` protects every term that is not in here.
@@ -56,15 +58,19 @@ impl ExposedTerms {
 
     pub(super) fn record_registration(&mut self, node: usize, lease: Option<LeaseId>) {
         let stay = &mut self.stays[node];
-        stay.is_registered |= lease.is_some_and(|lease| stay.leases.contains(&lease));
+        stay.is_registered |=
+            std::mem::take(&mut stay.is_registering) && lease.is_some_and(|lease| stay.leases.contains(&lease));
     }
 
     pub(super) fn record_call(&mut self, node: usize, call: &Call) {
         match call {
             Call::Unregister { .. } => self.end_stay(node),
-            Call::Register { lease, .. } if !self.stays[node].leases.contains(lease) => {
-                self.end_stay(node);
+            Call::Register { lease, .. } => {
+                if !self.stays[node].leases.contains(lease) {
+                    self.end_stay(node);
+                }
                 self.stays[node].leases.insert(*lease);
+                self.stays[node].is_registering = true;
             }
             Call::Move { to, .. } => {
                 self.stays[node].leases.insert(*to);
