@@ -49,7 +49,7 @@ pub struct EpochGuard {
 }
 
 impl EpochGuard {
-    /// `warn` is called at most once.
+    /// `warn` is called at most once for the start, and once for all claims.
     pub fn new(claims: Arc<dyn Claims>, epoch: Epoch, if_behind: IfBehind, warn: fn(&str)) -> Arc<Self> {
         let (epoch, unchecked) = (AtomicU64::new(epoch.0), watch::Sender::new(Server::ONLY));
         Arc::new(Self {
@@ -73,7 +73,7 @@ impl EpochGuard {
         loop {
             match claims.call(raise(Server::ONLY, own), timeout).await {
                 Ok(_) => return,
-                Err(Failure::Refused(why)) => return self.warn_once(&not_compared(own, &why)),
+                Err(Failure::Refused(why)) => return (self.warn)(&not_compared(own, &why)),
                 Err(Failure::Unavailable(_) | Failure::OtherServer) => sleep(NOTE_INTERVAL).await,
             }
         }

@@ -45,10 +45,11 @@ pub fn init(config: LogConfig) {
     init_with(config.format, filter(config.level));
 }
 
-/// cron sends a mail for every line of output. So a job logs only what needs a person: errors, and the warnings about
-/// the table and the encryption in PostgreSQL.
+/// cron sends a mail for every line of output. So a job logs only what needs a person: errors, the warnings about the
+/// table and the encryption in PostgreSQL, and that about a missing permission for locks in etcd.
 pub fn init_for_job() {
-    init_with(LogFormat::Text, filter(LogLevel::Error).with_target("bellwether_stores::postgres", LevelFilter::WARN));
+    let warnings = ["bellwether_stores::postgres", "bellwether_stores::etcd::claims::layouts"];
+    init_with(LogFormat::Text, filter(LogLevel::Error).with_targets(warnings.map(|it| (it, LevelFilter::WARN))));
 }
 
 fn init_with(format: LogFormat, filter: Targets) {

@@ -9,6 +9,7 @@ use support::sidecar::{Lock, LockStore};
 use support::{Sidecar, SidecarOptions, wait_for};
 
 use crate::PATIENCE;
+use crate::status::status;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 const KEY: &str = "/bellwether/default/epochs:locks/epoch";
@@ -38,6 +39,10 @@ pub async fn check(store: &LockStore, kind: Lock) -> Result<()> {
             anyhow::Ok(())
         };
         tokio::time::timeout(PATIENCE, is_noted).await??;
+        let all = status(store, &["--all"])?;
+        let listed =
+            all["elections"].as_array().into_iter().flatten().filter(|it| it.to_string().contains("default/epochs"));
+        assert_eq!(listed.count(), 1, "{all}");
     }
     assert_eq!(lock(store, &[], None)?.1, "1");
     let (code, epoch, said) = lock(store, &["--epoch", "0"], None)?;

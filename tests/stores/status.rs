@@ -30,7 +30,7 @@ fn table(store: &LockStore, flags: &[&str]) -> Result<(i32, String)> {
     run(&[&["status", "--from", "store", "--timeout", "1m"], &store.arguments(), flags])
 }
 
-fn status(store: &LockStore, flags: &[&str]) -> Result<Value> {
+pub fn status(store: &LockStore, flags: &[&str]) -> Result<Value> {
     Ok(serde_json::from_str(&table(store, &[flags, &["-o", "json"]].concat())?.1)?)
 }
 

@@ -418,7 +418,7 @@ impl OpenSession {
                 }
             }
             (Answer::Alive(raft_term), Step::ConfirmEnd) if !counts_in(raft_term) => return Fate::OtherRaftTerm,
-            // A lease that has expired keeps its key until etcd has revoked it.
+            // The pause keeps the two calls from repeating as fast as etcd answers.
             (Answer::Alive(_), Step::ConfirmEnd) => self.step = Step::Renew(now.boot.after(EXPIRED_PAUSE)),
             (Answer::Alive(raft_term), _) if Protection::NoConfirm.is_off() && counts_in(raft_term) => {
                 *self = renewed(self.version.clone(), sent);

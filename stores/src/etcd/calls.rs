@@ -253,6 +253,8 @@ async fn hold(
     ttl: Duration,
 ) -> Result<Answer, CallError> {
     let txn = |held: Option<HeldOps<'_>>| {
+        // Without the put, etcd writes nothing to its log.
+        let held = held.filter(|_| !keys.held.is_foreign());
         let mut conditions = vec![created_at(keys.lock(), token), has_lease(keys.lock(), lease)];
         conditions.extend(held.map(HeldOps::is_missing));
         Txn::new().when(conditions).and_then(Vec::from_iter(held.map(|held| held.put(lease, ttl))))

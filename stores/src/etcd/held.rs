@@ -86,6 +86,10 @@ impl HeldAccess {
         }
     }
 
+    pub(super) fn is_foreign(&self) -> bool {
+        self.is_foreign.load(Ordering::Relaxed)
+    }
+
     /// Runs the transaction of `build`.
     pub(super) async fn write(
         &self,
@@ -108,7 +112,7 @@ impl HeldAccess {
         vetoes: &VetoKeys,
         build: impl Fn(Vec<TxnOp>, Option<HeldOps<'_>>) -> Txn,
     ) -> Result<(TxnResponse, Vetoes), CallError> {
-        let (mut held, mut is_foreign) = (self.permitted(), self.is_foreign.load(Ordering::Relaxed));
+        let (mut held, mut is_foreign) = (self.permitted(), self.is_foreign());
         loop {
             let read: Vec<TxnOp> = held.iter().map(|held| TxnOp::get(held.0, None)).collect();
             let txn = |others| build([read.clone(), others].concat(), held.filter(|_| !is_foreign));
@@ -131,7 +135,7 @@ impl HeldAccess {
         let Some(name) = &self.name else { return };
         let (cause, fix) = if self.is_denied() {
             ("etcd's permissions forbid", "grant its user read and write on that key, then restart it".to_owned())
-        } else if self.is_foreign.load(Ordering::Relaxed) {
+        } else if self.is_foreign() {
             let fix = format!("if no other program needs that key, remove it: etcdctl del {}", shell_word(name));
             ("another program's value is in", fix)
         } else {

@@ -141,6 +141,8 @@ fn election_of(key: &str) -> Option<(ElectionName, bool)> {
     let (namespace, rest) = key.strip_prefix(DEFAULT_PREFIX)?.split_once('/')?;
     let (name, rest) = rest.split_at(rest.find(['/', ':']).unwrap_or(rest.len()));
     check_namespace(namespace).and(check_election(name)).ok()?;
+    // Both layouts have this key, so it does not show which one is in use.
+    (rest != ":locks/epoch").then_some(())?;
     let is_of_one_key = ["", "/announced", "/held"].contains(&rest)
         || ["/candidates/", "/locks/", "/once/"].iter().any(|it| rest.starts_with(it));
     Some((ElectionName { namespace: namespace.into(), name: name.into() }, !is_of_one_key))

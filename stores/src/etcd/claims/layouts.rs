@@ -50,8 +50,8 @@ impl OtherLayout {
         }
         let done = client.txn(Txn::new().and_then(writes)).await.map_err(|error| from_client_error(&error))?;
         if self.denials.fetch_add(1, Ordering::Relaxed) == 0 {
-            tracing::info!(
-                "etcd's permissions hide the locks and shards of --lock {} from this sidecar, so one could have a holder \
+            tracing::warn!(
+                "etcd's permissions hide the locks and shards of --lock {} from this process, so one could have a holder \
                  with each --lock; grant its user read on the prefix {}, then restart it",
                 self.lock.lock(),
                 self.lock.locks_prefix()
