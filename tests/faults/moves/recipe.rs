@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use etcd_client::{Compare, CompareOp, PutOptions, Txn, TxnOp};
+use nix::sys::signal::Signal;
 use support::Moment;
 use support::etcd::EtcdCluster;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::{hand_over, key_of};
 use crate::group::{LOCK_KEY, PATIENCE, STEADY, SidecarGroup, three_members};
@@ -16,6 +17,8 @@ const NAME: &str = "by-recipe";
 const LEASE_TTL: i64 = 600;
 /// A move takes several times as long.
 const CLAIM_INTERVAL: Duration = Duration::from_millis(1);
+/// etcd reports a dropped request only after seconds, and both moves would be over by then.
+const CLAIM_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Creates the lock key as soon as it is missing. Returns the lease.
 async fn claim(etcd: &EtcdCluster) -> Result<i64> {
@@ -27,7 +30,7 @@ async fn claim(etcd: &EtcdCluster) -> Result<i64> {
     let deadline = Moment::now().after(PATIENCE);
     loop {
         // etcd drops requests during its election. The second transaction shows whether the first one had an effect.
-        client.txn(Txn::new().when([is_missing.clone()]).and_then([put.clone()])).await.ok();
+        timeout(CLAIM_TIMEOUT, client.txn(Txn::new().when([is_missing.clone()]).and_then([put.clone()]))).await.ok();
         if client.txn(Txn::new().when([is_ours.clone()])).await.is_ok_and(|answer| answer.succeeded()) {
             return Ok(lease);
         }
@@ -43,23 +46,26 @@ async fn it_shares_the_lock_with(standbys: usize, timings: &[&str]) -> Result<()
         .polled_every(Duration::from_millis(20));
     group.join("first")?;
     let lead = group.wait_for_lead_of("first", Moment::now())?;
-    let moves_and_resigns = async {
+    let moves_and_stops = async {
         for _ in 0..2 {
             let lock = key_of(&etcd, &lead).await?;
             etcd.move_leader_on().await?;
             etcd.wait_for_move(&lock).await?;
         }
         group.has_led_since(&lead)?;
-        ensure!(group.sidecar("first")?.resign("1s")? == 202);
-        Ok(())
+        // After a resignation the sidecar would claim again within a second, and could be faster than the program.
+        group.sidecar("first")?.signal(Signal::SIGTERM)
     };
     let claims = async { anyhow::Ok((claim(&etcd).await?, Moment::now())) };
-    let ((), (lease, won)) = tokio::try_join!(moves_and_resigns, claims)?;
+    let ((), (lease, won)) = tokio::try_join!(moves_and_stops, claims)?;
     for answer in group.leading_answers("first")? {
         let valid_for = answer.sample.leading().map(|it| it.valid_for).unwrap_or_default();
         ensure!(answer.sample.sent.after(valid_for) <= won, "{NAME} has the lock while this is valid: {answer:?}");
     }
 
+    group.sidecar("first")?.wait_exit(PATIENCE)?;
+    group.restart_with("first", &[])?;
+    group.wait_for("first", |_, body| body["state"] == "standby")?;
     (0..standbys).try_for_each(|number| group.join(&format!("standby-{number}")))?;
     etcd.move_leader_on().await?;
     for name in group.names() {
