@@ -59,6 +59,7 @@ async fn leads_without_held(adapter: &mut Adapter) -> Result<()> {
     assert_eq!(adapter.guarded_claim(LEASE).await?, (true, None));
     let Body::Confirmed { lock: Some(lock), .. } = adapter.call(Call::Confirm).await?.body else { bail!("no lock") };
     let (token, to) = (lock.create_revision, LeaseId(4712));
+    adapter.call(Call::Hold { lease: LEASE, token, ttl: TTL }).await?;
     adapter.grant(to, TTL).await?;
     let keys = MovedKeys { lock: Some((token, token)), candidate: Some(token) };
     adapter.call(Call::Move { from: LEASE, to, ttl: TTL, keys }).await?;

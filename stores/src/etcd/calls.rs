@@ -68,7 +68,7 @@ async fn dispatch(
         }
         Call::DeleteHeld(key) => {
             let delete = |held: HeldOps<'_>| held.if_of(Some(key.create_revision), key.lease, held.delete());
-            gone(&keys.held.write(&mut client, |held| Txn::new().and_then(Vec::from_iter(held.map(delete)))).await?)
+            gone(&keys.held.write(&mut client, |held| linearizable(keys, Vec::new(), held.map(delete))).await?)
         }
         Call::Revoke { lease } => revoke(client, keys, *lease).await,
     }
@@ -245,6 +245,12 @@ async fn claim(
     Ok(Answer { header, body: Body::Claimed { won, lock, vetoes } })
 }
 
+/// A transaction whose write may be left out. etcd answers one without any operation from a member's own state, and an
+/// old revision in that answer would look like a restored store. So the other branch reads.
+fn linearizable(keys: &ElectionKeys, conditions: Vec<Compare>, write: Option<TxnOp>) -> Txn {
+    Txn::new().when(conditions).and_then(Vec::from_iter(write)).or_else([TxnOp::get(keys.lock(), None)])
+}
+
 async fn hold(
     mut client: Client,
     keys: &ElectionKeys,
@@ -257,7 +263,7 @@ async fn hold(
         let held = held.filter(|_| !keys.held.is_foreign());
         let mut conditions = vec![created_at(keys.lock(), token), has_lease(keys.lock(), lease)];
         conditions.extend(held.map(HeldOps::is_missing));
-        Txn::new().when(conditions).and_then(Vec::from_iter(held.map(|held| held.put(lease, ttl))))
+        linearizable(keys, conditions, held.map(|held| held.put(lease, ttl)))
     };
     let header = header(keys.held.write(&mut client, txn).await?.header())?;
     Ok(Answer { header, body: Body::Holding { is_permitted: !keys.held.is_denied() } })
