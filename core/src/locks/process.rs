@@ -148,8 +148,10 @@ impl Locks {
     }
 
     fn on_session_result(&mut self, now: ClockReading, result: Result<Answer, Failure>) {
-        let state =
-            |cx: &Context| (cx.session.valid(now), cx.session.server.allows_claims(), cx.server_wait(now).is_some());
+        let state = |cx: &Context| {
+            let server = &cx.session.server;
+            (cx.session.valid(now), (server.allows_claims(), server.is_outdated()), cx.server_wait(now).is_some())
+        };
         let (before, moves_since) = (state(&self.cx), self.cx.session.moves_since());
         let change = self.cx.session.on_result(now, &self.cx.settings, result);
         let after = state(&self.cx);

@@ -74,6 +74,11 @@ impl KnownServer {
         }
     }
 
+    /// Whether a claim may be sent now. The read that is due may show a deletion.
+    pub(super) fn is_ready_for_claims(&self) -> bool {
+        self.allows_claims() && !self.is_outdated()
+    }
+
     /// When claims will be allowed, if they must wait for that.
     pub(super) fn opens_at(&self, lease: Duration) -> Option<Instant> {
         let Self::Read(reading) = self else { return None };

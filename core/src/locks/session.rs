@@ -41,7 +41,7 @@ pub(super) struct Session {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Deletion {
     NoSign,
-    /// The server record at the last renewal. It stays for ever, so it also shows a deletion after the session's right
+    /// The server record as it was last seen. It stays for ever, so it also shows a deletion after the session's right
     /// has passed. A `DROP` in a long transaction blocks all renewals until then.
     Witness(Witness),
     Found,
@@ -270,7 +270,7 @@ impl Session {
             Err(failure) => return self.on_failure(now.boot, &operation, failure),
         };
         if let (Operation::OpenSession(..) | Operation::RenewSession(..), Answer::Written(_)) = (&operation, &answer) {
-            self.deletion = self.server.witness().map_or(Deletion::NoSign, Deletion::Witness);
+            self.deletion = self.witness();
         }
         let limit = self.server.limit(now.boot, settings.timings.lease_ttl());
         let rules = Rules::new(settings, limit.map(|raise| raise.from));
@@ -316,15 +316,24 @@ impl Session {
         let would_be_open = found.stored.is_none() && found.server.of_new_record() == found.server;
         let is_other = self.server.on_read(now, found);
         let until = if is_other { self.close().map(|open| open.until) } else { None };
-        if let (Deletion::Witness(known), None) = (&self.deletion, &self.open) {
+        if let Deletion::Witness(known) = &self.deletion {
             // Another server often has another version, or none. That causes the wait for a new server.
             let is_replaced = if is_other { would_be_open } else { self.server.has_lost(known) };
-            self.deletion = if is_replaced { Deletion::Found } else { Deletion::NoSign };
+            self.deletion = if is_replaced { Deletion::Found } else { self.witness() };
         }
         is_other.then_some(Change::NewServer(until))
     }
 
+    fn witness(&self) -> Deletion {
+        self.server.witness().map_or(Deletion::NoSign, Deletion::Witness)
+    }
+
     fn on_opened(&mut self, open: OpenSession) -> Change {
+        // A session shows only the deletions after its creation. The server record shows one just before it. A process
+        // that has only just started saves that read: it could also have started a moment later.
+        if open.id != self.ids.start {
+            self.server.read_again();
+        }
         self.must_reopen = false;
         Change::Opened(self.open.insert(open).id)
     }

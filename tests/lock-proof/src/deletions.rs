@@ -61,17 +61,16 @@ impl World {
             }
         }
     }
+}
 
-    /// Another process writes the server record with this lease.
-    fn write_server(&mut self, longest_lease: Duration) {
-        let now = Clock::TRUE.read(self.now).boot;
-        let mut apply =
-            |server, operation| self.store.apply(now, &Call { subject: Subject::Session, server, operation });
-        let Ok(Answer::Server(found)) = apply(Server::ONLY, Operation::ReadServer) else { panic!("it is PostgreSQL") };
-        let record = ServerRecord { open_on: found.server, longest_lease, raise: None };
-        let written = apply(found.server, Operation::WriteServer(found.unchanged().version, record));
-        assert!(matches!(written, Ok(Answer::Written(_))));
-    }
+/// Another process writes the server record with this lease.
+fn write_server(store: &mut ClaimStore, longest_lease: Duration) {
+    let now = Clock::TRUE.read(Duration::ZERO).boot;
+    let mut apply = |server, operation| store.apply(now, &Call { subject: Subject::Session, server, operation });
+    let Ok(Answer::Server(found)) = apply(Server::ONLY, Operation::ReadServer) else { panic!("it is PostgreSQL") };
+    let record = ServerRecord { open_on: found.server, longest_lease, raise: None };
+    let written = apply(found.server, Operation::WriteServer(found.unchanged().version, record));
+    assert!(matches!(written, Ok(Answer::Written(_))));
 }
 
 #[test]
@@ -85,7 +84,7 @@ fn after_an_expiry_only_a_new_server_record_counts_as_a_deletion() {
         if is_wiped {
             world.store.wipe();
         }
-        world.write_server(LEASE * leases);
+        write_server(&mut world.store, LEASE * leases);
         world.is_unmarked = is_unmarked;
         world.play(LEASE / 5, |_, operation| !matches!(operation, Operation::WriteServer(..)));
         assert_eq!(world.has_found_deletion, is_wiped, "{is_unmarked}, {leases}");
@@ -109,6 +108,30 @@ fn a_waiter_finds_a_deletion_that_comes_while_it_replaces_its_session() {
         assert!(attempts > 0 && world.has_found_deletion, "{failures}");
         assert!(world.store.claims().is_empty(), "the holder still acts");
         world.play(LEASE * 2, |_, _| true);
+        assert_eq!(world.store.claims().len(), 1);
+    }
+}
+
+#[test]
+fn a_waiter_finds_a_deletion_that_comes_just_before_its_next_session() {
+    for is_created_again in [false, true] {
+        let holder = World::new(StoreKind::Postgres, 0, ClaimStore::new(StoreKind::Postgres));
+        let mut world = World::new(StoreKind::Postgres, 400, holder.store);
+        world.play(LEASE * 2, |_, _| false);
+        let session = *world.store.sessions().keys().last().expect("the waiter's is the higher one");
+        world.store.delete_session(session);
+        world.play(LEASE / 2, |store, operation| {
+            if let Operation::OpenSession(..) = operation {
+                store.wipe();
+                if is_created_again {
+                    write_server(store, LEASE);
+                }
+            }
+            true
+        });
+        assert!(world.has_found_deletion, "{is_created_again}");
+        assert!(world.store.claims().is_empty(), "the holder still acts");
+        world.play(LEASE, |_, _| true);
         assert_eq!(world.store.claims().len(), 1);
     }
 }

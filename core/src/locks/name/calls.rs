@@ -62,7 +62,7 @@ impl Name {
             (Some(index), _) => (now.boot, Step::Release(index)),
             (None, _) if self.must_read => (now.boot, read),
             (None, Some(step)) => (now.boot, step),
-            (None, None) if !cx.session.server.allows_claims() => return None,
+            (None, None) if !cx.session.server.is_ready_for_claims() => return None,
             (None, None) => match self.free_slot() {
                 Some(index) => {
                     let purpose = self.wanted_for.unwrap_or(Purpose::Lock);
