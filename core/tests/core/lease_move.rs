@@ -153,6 +153,27 @@ fn a_release_during_a_move_frees_the_lock_whichever_lease_has_it() {
 }
 
 #[test]
+fn a_release_after_an_unanswered_move_is_confirmed_only_when_the_lock_is_free() {
+    for is_repetition_answered in [true, false] {
+        let (mut scene, transaction) = moving_leader();
+        scene.silence_watches();
+        scene.event(Event::Stop);
+        scene.settle_answers();
+        scene.apply(&transaction);
+        scene.pass(R);
+        scene.fail(Operation::Revoke, CallErrorKind::Unavailable);
+        if !is_repetition_answered {
+            scene.pass(R);
+            scene.lose_all();
+        }
+        scene.live(R);
+        assert!(scene.has_exited());
+        assert_eq!(scene.etcd.lock().is_none(), is_repetition_answered);
+        assert_eq!(scene.told(|notice| *notice == Notice::Released { confirmed: is_repetition_answered }), 1);
+    }
+}
+
+#[test]
 fn a_leader_that_gets_no_new_lease_stops_although_its_keep_alives_are_answered() {
     let mut scene = leader_after_an_election(CandidateTest::new().leader());
     let until = scene.lead().until;

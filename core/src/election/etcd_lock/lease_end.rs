@@ -64,7 +64,10 @@ impl EtcdLock {
             LeaseState::Granting(id, _) | LeaseState::Revoking(id) => *id,
             LeaseState::Held(lease) => lease.id,
         };
-        self.revoke_lease_in_doubt(now);
+        if let Some((lease, endpoint)) = self.give_up_move().zip(self.endpoints.preferred()) {
+            // If the request fails, that lease expires.
+            self.send_once(now, endpoint, Call::Revoke { lease });
+        }
         let streams = self.forget_lease();
         self.pending.give_up(Operation::DeleteLock);
         self.lease = LeaseState::Revoking(id);
@@ -74,6 +77,7 @@ impl EtcdLock {
     }
 
     pub(super) fn on_revoked(&mut self, revoked: LeaseId) {
+        self.on_next_lease_revoked(revoked);
         if !matches!(self.lease, LeaseState::Revoking(id) if id == revoked) {
             return;
         }

@@ -220,14 +220,12 @@ impl EtcdLock {
         }
     }
 
-    /// Releases whatever an unanswered move has attached to the new lease. If the request fails, the lease expires.
-    pub(super) fn revoke_lease_in_doubt(&mut self, now: ClockReading) {
-        let Some(lease) = self.lease_in_doubt() else { return };
+    /// Stops waiting for an unanswered move. Returns its lease, which may have the keys.
+    pub(super) fn give_up_move(&mut self) -> Option<LeaseId> {
+        let lease = self.lease_in_doubt()?;
         self.pending.give_up(Operation::Move);
         self.set_next_lease(None);
-        if let Some(endpoint) = self.endpoints.preferred() {
-            self.send_once(now, endpoint, Call::Revoke { lease });
-        }
+        Some(lease)
     }
 }
 

@@ -7,7 +7,7 @@ use super::calls::{Call, Operation};
 use super::lease::LeaseState;
 use super::watches::Watched;
 use crate::election::contract::LockStatus;
-use crate::election::ids::{Revision, Term};
+use crate::election::ids::{LeaseId, Revision, Term};
 use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::Notice;
 use crate::protections::Protection;
@@ -23,8 +23,11 @@ const REVOKE_DELAY: Duration = Duration::from_millis(20);
 pub(super) enum ReleaseState {
     /// No release is in progress.
     None,
-    /// A move is not answered, so it is not known which lease has the lock. At the deadline both are released.
+    /// A move is not answered, so it is not known which lease has the lock. At the deadline the new one is revoked.
     Moving { deadline: Instant },
+    /// The lease of an unanswered move is being revoked, and the old one is released next. At the deadline both are left
+    /// to expire.
+    RevokingNext { lease: LeaseId, deadline: Instant },
     /// The successor is being written. At the deadline the lock is released without one.
     Naming { deadline: Instant },
     /// The lock is being released. At each deadline the next method follows: delete the key, revoke the lease, let it
@@ -40,6 +43,7 @@ impl ReleaseState {
         match self {
             Self::None => None,
             Self::Moving { deadline: at }
+            | Self::RevokingNext { deadline: at, .. }
             | Self::Naming { deadline: at }
             | Self::Lock { deadline: at }
             | Self::Lease { at } => Some(at),
@@ -52,7 +56,7 @@ impl EtcdLock {
         let successor = self.link.named_successor().filter(|_| !self.is_queue()).cloned();
         match (self.release_state, self.link.status, self.held_lease(), successor) {
             // The process was told to stop meanwhile. The next step takes that into account.
-            (ReleaseState::Moving { .. } | ReleaseState::Naming { .. }, ..) => {}
+            (ReleaseState::Moving { .. } | ReleaseState::RevokingNext { .. } | ReleaseState::Naming { .. }, ..) => {}
             (ReleaseState::None, ..) if self.lease_in_doubt().is_some() => {
                 self.release_state = ReleaseState::Moving { deadline: now.boot.after(self.attempt_timeout()) };
             }
@@ -108,10 +112,9 @@ impl EtcdLock {
     pub(in crate::election) fn advance_release(&mut self, now: ClockReading) {
         match (self.release_state, &self.lease) {
             (ReleaseState::Moving { deadline }, _) if now.boot >= deadline || self.lease_in_doubt().is_none() => {
-                self.revoke_lease_in_doubt(now);
-                self.release_state = ReleaseState::None;
-                self.release(now, self.link.is_leaving());
+                self.release_after_move(now);
             }
+            (ReleaseState::RevokingNext { deadline, .. }, _) if now.boot >= deadline => self.finish_release(false),
             (ReleaseState::Naming { deadline }, _) if now.boot >= deadline => self.on_successor_written(now),
             (ReleaseState::Lock { deadline }, lease) if now.boot >= deadline => match lease {
                 // The result of the delete is not known. Revoke the lease instead: that cannot be ambiguous.
@@ -134,11 +137,30 @@ impl EtcdLock {
             (
                 ReleaseState::None
                 | ReleaseState::Moving { .. }
+                | ReleaseState::RevokingNext { .. }
                 | ReleaseState::Naming { .. }
                 | ReleaseState::Lock { .. }
                 | ReleaseState::Lease { .. },
                 _,
             ) => {}
+        }
+    }
+
+    fn release_after_move(&mut self, now: ClockReading) {
+        if let Some(lease) = self.give_up_move() {
+            self.release_state = ReleaseState::RevokingNext { lease, deadline: now.boot.after(self.attempt_timeout()) };
+            self.request(now, Call::Revoke { lease });
+        } else {
+            self.release_state = ReleaseState::None;
+            self.release(now, self.link.is_leaving());
+        }
+    }
+
+    pub(super) fn on_next_lease_revoked(&mut self, revoked: LeaseId) {
+        if let ReleaseState::RevokingNext { lease, deadline } = self.release_state
+            && lease == revoked
+        {
+            self.release_state = ReleaseState::Moving { deadline };
         }
     }
 
@@ -174,10 +196,10 @@ impl EtcdLock {
     /// The lease does not exist any more, or belongs to another process: there is nothing left to release.
     pub(super) fn on_nothing_held(&mut self) {
         match self.release_state {
-            ReleaseState::None => {}
-            ReleaseState::Moving { .. } | ReleaseState::Naming { .. } | ReleaseState::Lock { .. } => {
-                self.finish_release(true);
-            }
+            // The new lease may have the lock, so its revoke goes on.
+            ReleaseState::None | ReleaseState::RevokingNext { .. } => {}
+            ReleaseState::Moving { .. } => self.finish_release(false),
+            ReleaseState::Naming { .. } | ReleaseState::Lock { .. } => self.finish_release(true),
             ReleaseState::Lease { .. } => self.leave(),
         }
     }
