@@ -21,8 +21,8 @@ use crate::stores::timestamps::millis;
 
 /// A sidecar's later claims are checked this long after them, so that none waits and many share one check.
 const CHECK_DELAY: Duration = Duration::from_secs(1);
-/// Between a sidecar's attempts to note its epoch at the start. The election reports why the store fails.
-const NOTE_INTERVAL: Duration = Duration::from_secs(5);
+/// Between a sidecar's attempts that the store fails or refuses. Somebody may grant the right later, but etcd logs each refusal.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What a process does if the election has had a higher epoch than its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +35,12 @@ pub enum IfBehind {
     Follow,
 }
 
+/// What a person must know if a claim is carried out.
+enum Warning {
+    NotCompared(String),
+    Behind(String),
+}
+
 /// Passes all calls on to the store, and checks the epoch before a claim.
 #[derive(Debug)]
 pub struct EpochGuard {
@@ -44,12 +50,13 @@ pub struct EpochGuard {
     has_claimed: AtomicBool,
     /// It changes with each claim that was not checked, and names its server.
     unchecked: watch::Sender<Server>,
-    has_warned: AtomicBool,
+    has_warned_not_compared: AtomicBool,
+    has_warned_behind: AtomicBool,
     warn: fn(&str),
 }
 
 impl EpochGuard {
-    /// `warn` is called at most once for the start, and once for all claims.
+    /// `warn` is called at most once for the start, and once for each kind of warning about claims.
     pub fn new(claims: Arc<dyn Claims>, epoch: Epoch, if_behind: IfBehind, warn: fn(&str)) -> Arc<Self> {
         let (epoch, unchecked) = (AtomicU64::new(epoch.0), watch::Sender::new(Server::ONLY));
         Arc::new(Self {
@@ -58,7 +65,8 @@ impl EpochGuard {
             epoch,
             has_claimed: false.into(),
             unchecked,
-            has_warned: false.into(),
+            has_warned_not_compared: false.into(),
+            has_warned_behind: false.into(),
             warn,
         })
     }
@@ -74,19 +82,22 @@ impl EpochGuard {
             match claims.call(raise(Server::ONLY, own), timeout).await {
                 Ok(_) => return,
                 Err(Failure::Refused(why)) => return (self.warn)(&not_compared(own, &why)),
-                Err(Failure::Unavailable(_) | Failure::OtherServer) => sleep(NOTE_INTERVAL).await,
+                Err(Failure::Unavailable(_) | Failure::OtherServer) => sleep(RETRY_INTERVAL).await,
             }
         }
     }
 
-    /// Checks a sidecar's epoch after its claims, until it has warned. It sends nothing while there are none, and never ends.
+    /// Checks a sidecar's epoch after its claims, until it is behind. It sends nothing while there are none, and never ends.
     pub async fn check_after_claims(&self, timeout: Duration) {
         let mut unchecked = self.unchecked.subscribe();
-        while unchecked.changed().await.is_ok() && !self.has_warned.load(Ordering::Relaxed) {
+        while unchecked.changed().await.is_ok() && !self.has_warned_behind.load(Ordering::Relaxed) {
             let server = *unchecked.borrow_and_update();
             sleep(CHECK_DELAY).await;
             match self.check(server, timeout).await {
-                Ok(Some(warning)) => self.warn_once(&warning),
+                Ok(Some(warning)) => {
+                    self.warn_once(&warning);
+                    sleep(RETRY_INTERVAL).await;
+                }
                 Err(Failure::Unavailable(_)) => unchecked.mark_changed(),
                 Ok(None) | Err(Failure::OtherServer | Failure::Refused(_)) => {}
             }
@@ -94,9 +105,13 @@ impl EpochGuard {
         std::future::pending::<()>().await;
     }
 
-    fn warn_once(&self, warning: &str) {
-        if !self.has_warned.swap(true, Ordering::Relaxed) {
-            (self.warn)(warning);
+    fn warn_once(&self, warning: &Warning) {
+        let (has_warned, text) = match warning {
+            Warning::NotCompared(text) => (&self.has_warned_not_compared, text),
+            Warning::Behind(text) => (&self.has_warned_behind, text),
+        };
+        if !has_warned.swap(true, Ordering::Relaxed) {
+            (self.warn)(text);
         }
     }
 
@@ -117,14 +132,13 @@ impl EpochGuard {
         !is_later
     }
 
-    /// Returns what a person must know if the claim is carried out.
-    async fn check(&self, server: Server, timeout: Duration) -> Result<Option<String>, Failure> {
+    async fn check(&self, server: Server, timeout: Duration) -> Result<Option<Warning>, Failure> {
         let own = self.epoch();
         let highest = match self.claims.call(raise(server, own), timeout).await {
             Ok(Answer::Epoch(highest)) => highest,
             Ok(other) => unreachable!("{other:?} is no epoch"),
             // Rights that cover only claims and sessions are enough for a lock.
-            Err(Failure::Refused(why)) => return Ok(Some(not_compared(own, &why))),
+            Err(Failure::Refused(why)) => return Ok(Some(Warning::NotCompared(not_compared(own, &why)))),
             Err(failure @ (Failure::Unavailable(_) | Failure::OtherServer)) => return Err(failure),
         };
         if highest <= own {
@@ -135,7 +149,7 @@ impl EpochGuard {
              falls; set --epoch {highest}"
         );
         match self.if_behind {
-            IfBehind::Warn => Ok(Some(format!("{behind} or more on all sidecars"))),
+            IfBehind::Warn => Ok(Some(Warning::Behind(format!("{behind} or more on all sidecars")))),
             IfBehind::Refuse => Err(Failure::Refused(format!("{behind}, or leave it out").into())),
             IfBehind::Follow => {
                 self.epoch.fetch_max(highest.0, Ordering::Relaxed);

@@ -4,6 +4,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use etcd_client::Permission;
 use support::etcd::{EtcdOptions, EtcdServer};
 use support::sidecar::{Lock, LockStore};
 use support::{Sidecar, SidecarOptions, wait_for};
@@ -88,5 +89,12 @@ async fn a_sidecar_names_the_grants_that_it_lacks_beside_the_lock_key() -> Resul
     }
     sidecar.wait_for_log("read on the prefix /bellwether/default/epochs:locks/", PATIENCE)?;
     sidecar.wait_for_log(&format!("read and write on {KEY}"), PATIENCE)?;
+
+    // That warning must not hide a later one.
+    let beside = Permission::read_write("/bellwether/default/epochs:locks/").with_prefix();
+    etcd.any_client().await?.role_grant_permission("web", beside).await?;
+    etcd.put(KEY, r#"{"version":1,"epoch":2}"#, 0).await?;
+    take(&sidecar, "d")?;
+    sidecar.wait_for_log("set --epoch 2", PATIENCE)?;
     Ok(())
 }
