@@ -35,7 +35,7 @@ mod control {
     use std::time::Duration;
 
     use anyhow::{Context as _, Result, ensure};
-    use support::etcd::security::Security;
+    use support::etcd::security::{LOCK_KEY, Security};
     use support::lab::{BlockAction, inside};
     use support::rig::stores::etcd::{Etcd, Hosts};
     use support::rig::{PATIENCE, Plan, Rig, block_on};
@@ -58,8 +58,6 @@ mod control {
     /// keep-alives. That is a milder fault. So all writes end before the disk stalls, and this pause is several times as
     /// long as the last flush needs.
     const STORE_FLUSHED: Duration = Duration::from_millis(500);
-    /// The leader moves to a new lease at its first renewal after an election in etcd. This is the time of two.
-    const LEASE_MOVED: Duration = Duration::from_millis(3400);
 
     /// One sidecar leads through the etcd leader, and its heirs use the other members. Then the disk of the etcd leader
     /// stalls.
@@ -81,8 +79,12 @@ mod control {
         }
         rig.settle()?;
         rig.elect_leader_with_proxies()?;
-        block_on(rig.scenario.cluster.move_leader(STALLED))?;
-        thread::sleep(LEASE_MOVED);
+        let cluster = &rig.scenario.cluster;
+        if block_on(cluster.wait_for_leader())? != STALLED {
+            let lock = block_on(cluster.get_kv(LOCK_KEY))?.context("a sidecar leads")?;
+            block_on(cluster.move_leader(STALLED))?;
+            block_on(cluster.wait_for_move(&lock))?;
+        }
         rig.settle()?;
         let cluster = &rig.scenario.cluster;
         ensure!(block_on(cluster.wait_for_leader())? == STALLED, "another member has been elected meanwhile");
