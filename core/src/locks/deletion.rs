@@ -13,7 +13,7 @@ use crate::protections::Protection;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct DeletionWait {
     longest_lease: Duration,
-    /// No call about a name is sent earlier.
+    /// No call about a name is sent earlier, except while the server allows no claims anyway.
     pub(super) until: Instant,
 }
 

@@ -115,6 +115,11 @@ impl KnownServer {
         found.version != known.version && !is_raised && !is_opened
     }
 
+    /// Whether every process waits on this server for as long as that record has demanded.
+    pub(super) fn outwaits(&self, now: Instant, known: &Witness) -> bool {
+        self.opens_at(Duration::ZERO).is_some_and(|at| at >= now.after(known.longest_lease))
+    }
+
     pub(super) const fn is_outdated(&self) -> bool {
         matches!(self, Self::Unread | Self::Read(Reading { read: None, .. }))
     }

@@ -313,12 +313,11 @@ impl Session {
     }
 
     fn on_server(&mut self, now: Instant, found: Lookup<ServerRecord>) -> Option<Change> {
-        let would_be_open = found.stored.is_none() && found.server.of_new_record() == found.server;
         let is_other = self.server.on_read(now, found);
         let until = if is_other { self.close().map(|open| open.until) } else { None };
         if let Deletion::Witness(known) = &self.deletion {
-            // Another server often has another version, or none. That causes the wait for a new server.
-            let is_replaced = if is_other { would_be_open } else { self.server.has_lost(known) };
+            // A failover can lose the record too. That needs no second wait, if the one for the server is long enough.
+            let is_replaced = self.server.has_lost(known) && !(is_other && self.server.outwaits(now, known));
             self.deletion = if is_replaced { Deletion::Found } else { self.witness() };
         }
         is_other.then_some(Change::NewServer(until))

@@ -135,3 +135,35 @@ fn a_waiter_finds_a_deletion_that_comes_just_before_its_next_session() {
         assert_eq!(world.store.claims().len(), 1);
     }
 }
+
+#[test]
+fn a_waiter_finds_a_deletion_on_a_new_server_where_another_process_was_first() {
+    for (is_wiped, is_failover) in [(true, false), (true, true), (false, false), (false, true)] {
+        let holder = World::new(StoreKind::Postgres, 0, ClaimStore::new(StoreKind::Postgres));
+        let mut world = World::new(StoreKind::Postgres, 400, holder.store);
+        if is_wiped {
+            world.store.wipe();
+        }
+        if is_failover {
+            world.store.fail_over(world.store.clone());
+        } else {
+            world.store.restart();
+        }
+        write_server(&mut world.store, LEASE);
+        world.play(LEASE / 2, |_, _| true);
+        assert_eq!(world.has_found_deletion, is_wiped, "{is_failover}");
+        assert!(!is_wiped || world.store.claims().is_empty(), "the holder still acts");
+    }
+}
+
+#[test]
+fn a_holder_keeps_its_lock_although_a_failover_has_lost_a_record_with_a_longer_lease() {
+    let mut store = ClaimStore::new(StoreKind::Postgres);
+    let replica = store.clone();
+    write_server(&mut store, LEASE * 4);
+    let mut world = World::new(StoreKind::Postgres, 0, store);
+    world.store.fail_over(replica);
+    world.play(LEASE / 2, |_, _| true);
+    assert!(world.has_found_deletion, "the wait for the new server is too short for that lease");
+    assert_eq!(world.store.claims().len(), 1);
+}

@@ -71,7 +71,9 @@ impl Name {
                 None => (self.next_poll(cx)?, read),
             },
         };
-        Some((at.max(self.pause_until).max(cx.deletion.until), step))
+        // A holder must write its locks on a new server before their right ends.
+        let at = if may_rewrite { at } else { at.max(cx.deletion.until) };
+        Some((at.max(self.pause_until), step))
     }
 
     /// The lowest slot that may be free, if a request can use it.

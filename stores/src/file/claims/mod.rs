@@ -130,7 +130,7 @@ struct ClaimFiles {
 }
 
 impl ClaimFiles {
-    /// The session is read after a claim, so that a slot does not count as free while the whole folder is being removed.
+    /// The session is read after a claim, so that no slot counts as free in a folder that has replaced the known one.
     fn carry_out_for_session(&self, operation: &Operation) -> Result<Answer, Fault> {
         let answer = self.carry_out(operation)?;
         if let (Operation::Claim(slot, by), Answer::Claimed(version, _)) = (operation, &answer)

@@ -146,6 +146,10 @@ impl World<'_> {
             self.count("deletions of all records");
             self.log(format_args!("store: all records are deleted"));
             self.store.wipe();
+            if self.plan.kind == StoreKind::Postgres && self.random.chance(50) {
+                self.log(format_args!("store: starts again"));
+                self.store.restart();
+            }
             self.publish();
         }
     }
