@@ -60,6 +60,32 @@ fn control_without_one_of_the_rules_it_claims_at_once() {
 }
 
 #[test]
+fn a_standby_that_has_not_read_the_lease_of_the_newest_leader_waits_for_a_minute() {
+    let mut scene = CandidateTest::new().third();
+    let create_revision = scene.etcd.lock().unwrap().create_revision;
+    scene.rival_calls(RIVAL, &Call::DeleteLock { create_revision, lease: RIVAL_LEASE });
+    let place = scene.etcd.candidate(&Identity::new(RIVAL)).unwrap().create_revision;
+    let (record, guard) =
+        (CandidateRecord::new(Epoch(0), scene.now().wall), Some(ClaimGuard { place, ttl: RIVAL_TTL }));
+    scene.rival_calls(RIVAL, &Call::Claim { lease: RIVAL_LEASE, record, guard });
+    scene.answer_all();
+    scene.etcd.operate(&OperatorAction::DeletePrefix).unwrap();
+    scene.live(RIVAL_TTL);
+    assert!(scene.etcd.lock().is_none());
+    scene.live(Duration::from_mins(1) - RIVAL_TTL + CLAIM_DELAY_MAX);
+    assert!(scene.leads());
+}
+
+#[test]
+fn a_leader_that_has_lost_only_its_candidate_key_announces_no_wait() {
+    let mut scene = CandidateTest::new().leader();
+    scene.etcd.operate(&OperatorAction::DeleteCandidate(Identity::new(ME))).unwrap();
+    scene.live(T);
+    assert!(scene.leads() && scene.etcd.candidate(&Identity::new(ME)).is_some());
+    assert_eq!(scene.told(|notice| matches!(notice, Notice::OwnKeyDeleted { .. })), 0);
+}
+
+#[test]
 fn a_new_process_waits_too() {
     let mut scene = CandidateTest::new();
     rival_leads(&mut scene);

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::from_client_error;
 use super::vetoes::VetoKeys;
-use crate::election::{CallError, CallErrorKind, HeldKey, Layout, LeaseId, Revision, Vetoes};
+use crate::election::{CallError, CallErrorKind, HeldKey, LEASE_TTL_MAX, Layout, LeaseId, Revision, Vetoes};
 use crate::input::shell_word;
 use crate::lock_key::LockKeyName;
 use crate::timestamps::millis;
@@ -162,6 +162,6 @@ fn parse(kv: &KeyValue) -> Option<HeldKey> {
     Some(HeldKey {
         lease: (kv.lease() != 0).then(|| LeaseId(kv.lease())),
         create_revision: Revision(kv.create_revision()),
-        ttl: Duration::from_millis(json.lease_ms),
+        ttl: Duration::from_millis(json.lease_ms).min(LEASE_TTL_MAX),
     })
 }

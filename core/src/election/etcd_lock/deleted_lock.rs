@@ -20,13 +20,18 @@ use crate::election::not_leading::NotLeading;
 use crate::election::notice::{ClaimResult, Notice};
 use crate::protections::Protection;
 
+/// Stands for the lease of a leader whose key `held` was not read. A deleted record causes no longer wait either.
+const UNKNOWN_LEASE: Duration = Duration::from_mins(1);
+
 /// What this candidate knows about leaders that may act without the lock key.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct DeletedLock {
     /// The key `held` as the newest read has shown it, and the revision of that read.
     read: Option<(Option<HeldKey>, Revision)>,
-    /// The lease of the last leader whose key `held` was read.
-    last_ttl: Duration,
+    /// The last key `held` that was read, even if it is gone.
+    last: Option<HeldKey>,
+    /// The token of the newest term of another candidate. A watch shows a term, but not its lease.
+    newest_term: Option<Revision>,
     /// The key that has refused a claim, and when this candidate may delete it.
     awaited: Option<(HeldKey, Instant)>,
     /// The lock counts as free from this instant at the earliest. So the candidates claim in their usual order.
@@ -42,9 +47,16 @@ impl DeletedLock {
         self.free_from = self.free_from.max(Some(at));
     }
 
+    /// The lease of the last leader.
+    fn last_ttl(&self) -> Duration {
+        let read = self.last.map_or(Duration::ZERO, |held| held.ttl);
+        let is_unread = self.newest_term > self.last.map(|held| held.create_revision);
+        if is_unread { read.max(UNKNOWN_LEASE) } else { read }
+    }
+
     /// The revisions of another store say nothing.
     pub(super) const fn forget_store(&mut self) {
-        (self.read, self.awaited) = (None, None);
+        (self.read, self.awaited, self.last, self.newest_term) = (None, None, None, None);
     }
 }
 
@@ -79,7 +91,7 @@ impl EtcdLock {
             return;
         }
         self.deleted.read = Some((held, at));
-        self.deleted.last_ttl = held.map_or(self.deleted.last_ttl, |held| held.ttl);
+        self.deleted.last = held.or(self.deleted.last);
         if let Some((held, lease)) =
             held.zip(self.held_lease_mut()).filter(|(held, lease)| held.lease == Some(lease.id))
         {
@@ -90,8 +102,11 @@ impl EtcdLock {
         }
     }
 
-    /// A lock key with this candidate's lease came with a key `held`, which only this candidate removes at once.
-    pub(super) fn note_own_claim(&mut self) {
+    /// Notes whose the lock key is. One with this candidate's lease came with a key `held`, which only this candidate removes at once.
+    pub(super) fn note_claim(&mut self) {
+        if let Some(lock) = self.observed_lock.lock().filter(|_| !self.is_held()) {
+            self.deleted.newest_term = Some(lock.create_revision);
+        }
         let Some(lease) = self.held_lease().filter(|_| !self.is_queue()) else { return };
         let own = self.observed_lock.attached_to(lease.id).filter(|lock| !self.follows_a_deleted_lock(lock));
         if let Some((token, lease)) = own.map(|lock| lock.create_revision).zip(self.held_lease_mut()) {
@@ -125,10 +140,12 @@ impl EtcdLock {
             return;
         }
         let granted = self.held_lease().and_then(|lease| lease.last_keep_alive).map(|keep_alive| keep_alive.ttl);
-        let wait = self.lease_ttl().max(self.deleted.last_ttl).max(granted.unwrap_or_default());
+        let wait = self.lease_ttl().max(self.deleted.last_ttl()).max(granted.unwrap_or_default());
         self.deleted.free_from(now.boot.after(wait));
         self.deleted.own_key_wait = Some(wait);
-        self.report(Notice::OwnKeyDeleted { wait });
+        if self.link.term().is_none() {
+            self.report(Notice::OwnKeyDeleted { wait });
+        }
     }
 
     /// The awaited key `held` does not exist any more.
