@@ -113,15 +113,15 @@ impl Reporter {
         if alarms.corrupt && self.should_log_fault(LastingFault::Corrupt(endpoint), now) {
             error!(
                 endpoint = self.url(endpoint),
-                "etcd has raised its CORRUPT alarm: its members' data differ. The leader stays, but when it dies its lock \
-                 does not expire, and nobody can take over; replace the member that differs, then etcdctl alarm disarm"
+                "etcd has raised its CORRUPT alarm: its members' data differ. Nobody can take over, and the leader stops \
+                 if etcd elects a new leader of its own; replace the member that differs, then etcdctl alarm disarm"
             );
         }
         if alarms.no_space && self.should_log_fault(LastingFault::NoSpace(endpoint), now) {
             error!(
                 endpoint = self.url(endpoint),
-                "etcd is out of space: the leader stays, but nobody can claim; compact, defragment, then etcdctl alarm \
-                 disarm"
+                "etcd is out of space: nobody can claim, and the leader stops if etcd restarts or elects a new leader of \
+                 its own; compact, defragment, then etcdctl alarm disarm"
             );
         }
     }
