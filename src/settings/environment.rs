@@ -17,6 +17,8 @@ pub struct ProcessEnvironment {
     pub host_name: String,
     /// Whether `BELLWETHER_POD_ELECTION` is set and empty.
     pub pod_lacks_election_label: bool,
+    /// Whether this is a command or a hook of bellwether. `BELLWETHER_EPOCH` then belongs to that term.
+    pub has_term: bool,
     /// Reads the IP addresses of all network interfaces.
     pub own_ips: fn() -> Vec<IpAddr>,
     /// The variables of nais' elector that are set, for example `ELECTOR_HTTP`.
@@ -31,6 +33,7 @@ impl ProcessEnvironment {
             store: StoreEnvironment::read(),
             host_name: nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned(),
             pod_lacks_election_label: std::env::var_os(POD_ELECTION_VARIABLE).is_some_and(|label| label.is_empty()),
+            has_term: text_of("BELLWETHER_TERM").is_some(),
             own_ips,
             elector: NAIS_VARIABLES.into_iter().filter_map(|(name, _)| Some((name, text_of(name)?))).collect(),
         }

@@ -111,7 +111,8 @@ impl LockConfig {
         }
         let timings = TimingFlags { lease_ttl: flags.lease_ttl.clone(), ..TimingFlags::default() };
         let timings = parse_timings(&timings, StopTime::NoWork, None, &mut faults);
-        let epoch = faults.read(&flags.epoch);
+        // The epoch of a parent's term may be that of another election.
+        let epoch = if environment.has_term && !flags.epoch.is_typed() { Ok(None) } else { faults.read(&flags.epoch) };
         if command.is_empty() {
             faults.push(&[], "COMMAND: is missing; write it after --, for example -- ./migrate");
         }

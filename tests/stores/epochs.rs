@@ -16,9 +16,19 @@ const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 const KEY: &str = "/bellwether/default/epochs:locks/epoch";
 
 /// The exit code, the epoch that the command has got, and the messages.
-fn lock(store: &LockStore, flags: &[&str], control: Option<&str>) -> Result<(Option<i32>, String, String)> {
+type Outcome = (Option<i32>, String, String);
+
+fn lock(store: &LockStore, flags: &[&str], control: Option<&str>) -> Result<Outcome> {
+    lock_with(store, flags, control.map(|name| ("BELLWETHER_SABOTAGE", name)))
+}
+
+fn lock_with<'a>(
+    store: &LockStore,
+    flags: &[&str],
+    variables: impl IntoIterator<Item = (&'a str, &'a str)>,
+) -> Result<Outcome> {
     let mut command = Command::new(BINARY);
-    command.env_clear().envs(control.map(|name| ("BELLWETHER_SABOTAGE", name)));
+    command.env_clear().envs(variables);
     command.args(["lock", "migrate", "--election", "epochs", "--lease-ttl", "60s"]).args(store.arguments()).args(flags);
     let output = command.args(["--", "/bin/sh", "-c", "printf $BELLWETHER_EPOCH"]).output()?;
     Ok((output.status.code(), String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?))
@@ -48,6 +58,9 @@ pub async fn check(store: &LockStore, kind: Lock) -> Result<()> {
     assert_eq!(lock(store, &[], None)?.1, "1");
     let (code, epoch, said) = lock(store, &["--epoch", "0"], None)?;
     ensure!(code == Some(64) && epoch.is_empty() && said.contains("set --epoch 1"), "{code:?} {said}");
+
+    let nested = lock_with(store, &[], [("BELLWETHER_TERM", "5"), ("BELLWETHER_EPOCH", "7")])?;
+    assert_eq!(nested.1, "1", "the parent may be in another election");
 
     take(&sidecar, "first")?;
     assert_eq!(lock(store, &["--epoch", "2"], None)?.1, "2");
