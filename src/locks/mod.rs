@@ -13,6 +13,7 @@ mod shards_json;
 mod state;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 pub use bellwether_core::locks::*;
 
@@ -30,6 +31,16 @@ use crate::stores::input::HumanDuration;
 pub fn start(claims: Arc<dyn Claims>, settings: LockSettings) -> (LockClient, LockDriver) {
     let shared = Arc::new(SharedLocks::new(claims, settings));
     (LockClient(Arc::clone(&shared)), LockDriver(shared))
+}
+
+/// Tells a person of [`LockNotice::Deletion`].
+#[must_use]
+pub fn why_deleted(wait: Duration) -> String {
+    format!(
+        "somebody has deleted the session for locks by name, and perhaps all their records; their holders may still act, \
+         so no lock can be taken here for {}",
+        HumanDuration(wait)
+    )
 }
 
 /// Tells a person of [`LockNotice::LeaseLimited`].

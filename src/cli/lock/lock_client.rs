@@ -54,6 +54,9 @@ impl OwnSession {
         let note = |notice| {
             if let LockNotice::Failed(why) = notice {
                 self.1.set(Some(why.to_string()));
+            } else if let LockNotice::Deletion(wait) = notice {
+                self.1.set(Some("its session was deleted".into()));
+                print_error(&format!("warning: {}\n", locks::why_deleted(wait)));
             } else if let LockNotice::LeaseLimited(raise) = notice {
                 self.2.set(Some((raise.from, clock::now().boot.after(raise.remaining))));
                 print_error(&format!("warning: {}\n", locks::why_limited(raise)));

@@ -7,7 +7,7 @@ use tracing::{debug, info, warn};
 
 use super::{FAULT_LOG_INTERVAL, millis};
 use crate::election::Instant;
-use crate::locks::{LockNotice, SHARED_OWNER, Slot, Space, why_limited};
+use crate::locks::{LockNotice, SHARED_OWNER, Slot, Space, why_deleted, why_limited};
 use crate::stores::input::{HumanDuration, printable};
 
 /// How many lines of one kind are written in a [`FAULT_LOG_INTERVAL`]. They show examples, and the metrics count all.
@@ -74,12 +74,7 @@ fn log(notice: &LockNotice, left_out: Option<u64>) {
             "PostgreSQL may have lost writes, by a restart, a failover or a restore; no lock by name can be taken for {}",
             HumanDuration(*wait)
         ),
-        LockNotice::Deletion(wait) => warn!(
-            left_out,
-            "somebody has deleted the session for locks by name, and perhaps all their records; their holders may still \
-             act, so no lock can be taken here for {}",
-            HumanDuration(*wait)
-        ),
+        LockNotice::Deletion(wait) => warn!(left_out, "{}", why_deleted(*wait)),
         LockNotice::LeaseLimited(raise) => warn!(left_out, "{}", why_limited(*raise)),
         LockNotice::OwnerSilent(slot) => lost(
             slot,

@@ -51,6 +51,17 @@ impl Commands {
         Ok(holder)
     }
 
+    fn loses_its_lock(&self, lease: &str, fault: impl FnOnce() -> Result<()>, words: &str) -> Result<()> {
+        let (mut command, log) = (self.command(lease, HOLDER), self.folder.path().join("log"));
+        command.stderr(fs::File::create(&log)?);
+        let mut holder = Process::spawn(command)?;
+        wait_for("the holder's command", PATIENCE, || Ok(self.folder.path().join("pid").exists()))?;
+        fault()?;
+        let (code, said) = (holder.wait_exit(PATIENCE)?.code(), fs::read_to_string(log)?);
+        ensure!(code == Some(75) && said.contains(words), "{said}");
+        Ok(())
+    }
+
     /// The waiters must run after the holder. In a control, one must run beside it.
     fn judge(&self, waiters: impl IntoIterator<Item = Process>) -> Result<()> {
         for mut waiter in waiters {
@@ -132,14 +143,14 @@ fn a_command_that_loses_its_lock_names_the_limit_of_its_lease() -> Result<()> {
     let mut server = Postgres::start()?;
     let commands = Commands::new(&["--postgres-url", &server.url()], None)?;
     ensure!(commands.start("6s", "true")?.wait_exit(PATIENCE)?.success());
-    let (mut command, log) = (commands.command("60s", HOLDER), commands.folder.path().join("log"));
-    command.stderr(fs::File::create(&log)?);
-    let mut holder = Process::spawn(command)?;
-    wait_for("the holder's command", PATIENCE, || Ok(commands.folder.path().join("pid").exists()))?;
-    server.kill9()?;
-    let (code, said) = (holder.wait_exit(PATIENCE)?.code(), fs::read_to_string(log)?);
-    ensure!(code == Some(75) && said.contains("its lease was only 6s"), "{said}");
-    Ok(())
+    commands.loses_its_lock("60s", || server.kill9(), "its lease was only 6s")
+}
+
+#[test]
+fn a_command_whose_table_is_dropped_names_that_cause() -> Result<()> {
+    let server = Postgres::start()?;
+    let commands = Commands::new(&["--postgres-url", &server.url()], None)?;
+    commands.loses_its_lock("10s", || server.sql("DROP TABLE bellwether").map(drop), "somebody has deleted")
 }
 
 /// Only `make soak` runs these. A control needs the second command to be faster than the holder's right.
