@@ -101,6 +101,9 @@ impl RecordLock {
             // A standby of an older version drops these.
             (term.priority, term.address) = (Some(self.settings.priority), self.settings.address.clone());
             (term.readiness, term.acquired) = (self.link.directive.readiness, write.spec.acquired);
+        } else if let Some(won) = self.won {
+            // Somebody has removed it. Without it, an emptied holder would count as a release.
+            write.note.term = Some(self.noted_term(now, won.token, &write.spec));
         }
         self.write(now, Purpose::Renew, write);
     }

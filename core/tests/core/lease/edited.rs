@@ -97,6 +97,32 @@ fn a_renewal_notes_the_time_again_that_an_older_standby_has_dropped() {
 }
 
 #[test]
+fn a_renewal_notes_the_term_again_that_somebody_has_removed() {
+    let mut stage = LeaseCandidateTest::leader();
+    let term = stage.api.object().note.term.clone();
+    stage.api.edit(|object| object.note.term = None);
+    stage.live(T / 3);
+    assert_eq!(stage.api.object().note.term, term);
+}
+
+#[test]
+fn a_shortened_duration_does_not_shorten_the_wait() {
+    for hides_a_renewal in [false, true] {
+        let mut stage = next_after(|_, _| {});
+        stage.catch_up();
+        for seconds in [2, 1] {
+            stage.api.edit(|object| {
+                object.spec.duration = Some(Duration::from_secs(seconds));
+                if hides_a_renewal {
+                    object.spec.renewed = Some(WallTime::from_unix_nanos(1));
+                }
+            });
+        }
+        assert_waits_for_a_lease(&mut stage);
+    }
+}
+
+#[test]
 fn a_claim_after_a_deletion_is_kept_while_answers_of_the_deleted_term_are_valid() {
     let timings = Timings::new(TimingsRequest { answer_validity: Some(VALIDITY * 5), ..TimingsRequest::default() });
     let settings = Settings { timings: timings.expect("they are valid"), ..settings_with_seed(8) };
