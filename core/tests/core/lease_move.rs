@@ -174,6 +174,25 @@ fn a_release_after_an_unanswered_move_is_confirmed_only_when_the_lock_is_free() 
 }
 
 #[test]
+fn a_leader_that_resigns_repeats_that_revoke_for_a_lease_or_until_it_is_stopped() {
+    for is_stopped in [false, true] {
+        let (mut scene, _) = moving_leader();
+        let token = scene.token();
+        scene.event(Event::Resign { cooldown: T });
+        scene.settle_answers();
+        scene.pass(R);
+        if is_stopped {
+            scene.event(Event::Stop);
+        }
+        scene.pass(R * 2);
+        scene.lose_all();
+        assert_eq!(scene.has_exited(), is_stopped);
+        scene.live(R * 2);
+        assert_eq!(scene.etcd.lock().is_some_and(|lock| lock.create_revision == token), is_stopped);
+    }
+}
+
+#[test]
 fn a_leader_that_gets_no_new_lease_stops_although_its_keep_alives_are_answered() {
     let mut scene = leader_after_an_election(CandidateTest::new().leader());
     let until = scene.lead().until;

@@ -56,7 +56,11 @@ impl EtcdLock {
         let successor = self.link.named_successor().filter(|_| !self.is_queue()).cloned();
         match (self.release_state, self.link.status, self.held_lease(), successor) {
             // The process was told to stop meanwhile. The next step takes that into account.
-            (ReleaseState::Moving { .. } | ReleaseState::RevokingNext { .. } | ReleaseState::Naming { .. }, ..) => {}
+            (ReleaseState::Moving { .. } | ReleaseState::Naming { .. }, ..) => {}
+            (ReleaseState::RevokingNext { lease, deadline }, ..) => {
+                let deadline = deadline.min(self.release_deadline(now, leave));
+                self.release_state = ReleaseState::RevokingNext { lease, deadline };
+            }
             (ReleaseState::None, ..) if self.lease_in_doubt().is_some() => {
                 self.release_state = ReleaseState::Moving { deadline: now.boot.after(self.attempt_timeout()) };
             }
@@ -84,8 +88,7 @@ impl EtcdLock {
         }
         match (self.link.status, self.held_lease().map(|lease| lease.id)) {
             (LockStatus::Holding(term), Some(id)) => {
-                let timeout = if leave { self.attempt_timeout() } else { self.lease_ttl() };
-                self.release_state = ReleaseState::Lock { deadline: now.boot.after(timeout) };
+                self.release_state = ReleaseState::Lock { deadline: self.release_deadline(now, leave) };
                 self.request(now, Call::DeleteLock { create_revision: term.token, lease: id });
             }
             (LockStatus::Unknown | LockStatus::NoTerm, _) | (LockStatus::Holding(_), None) if leave => {
@@ -93,6 +96,11 @@ impl EtcdLock {
             }
             (LockStatus::Unknown | LockStatus::NoTerm | LockStatus::Holding(_), _) => self.finish_release(true),
         }
+    }
+
+    /// A process that stays tries until the lease would have expired anyway.
+    fn release_deadline(&self, now: ClockReading, leave: bool) -> Instant {
+        now.boot.after(if leave { self.attempt_timeout() } else { self.lease_ttl() })
     }
 
     /// Revokes the lease, which releases everything attached to it.
@@ -148,7 +156,8 @@ impl EtcdLock {
 
     fn release_after_move(&mut self, now: ClockReading) {
         if let Some(lease) = self.give_up_move() {
-            self.release_state = ReleaseState::RevokingNext { lease, deadline: now.boot.after(self.attempt_timeout()) };
+            let deadline = self.release_deadline(now, self.link.is_leaving());
+            self.release_state = ReleaseState::RevokingNext { lease, deadline };
             self.request(now, Call::Revoke { lease });
         } else {
             self.release_state = ReleaseState::None;
