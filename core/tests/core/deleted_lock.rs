@@ -59,20 +59,37 @@ fn control_without_one_of_the_rules_it_claims_at_once() {
     }
 }
 
-#[test]
-fn a_standby_that_has_not_read_the_lease_of_the_newest_leader_waits_for_a_minute() {
+/// The third in line has seen a new term only by its watch. Then somebody deletes the prefix.
+fn third_after_a_deletion() -> CandidateTest {
     let mut scene = CandidateTest::new().third();
-    let create_revision = scene.etcd.lock().unwrap().create_revision;
+    let create_revision = scene.etcd.lock().expect("the rival leads").create_revision;
     scene.rival_calls(RIVAL, &Call::DeleteLock { create_revision, lease: RIVAL_LEASE });
-    let place = scene.etcd.candidate(&Identity::new(RIVAL)).unwrap().create_revision;
+    let place = scene.etcd.candidate(&Identity::new(RIVAL)).expect("it stays in line").create_revision;
     let (record, guard) =
         (CandidateRecord::new(Epoch(0), scene.now().wall), Some(ClaimGuard { place, ttl: RIVAL_TTL }));
     scene.rival_calls(RIVAL, &Call::Claim { lease: RIVAL_LEASE, record, guard });
     scene.answer_all();
-    scene.etcd.operate(&OperatorAction::DeletePrefix).unwrap();
+    scene.etcd.operate(&OperatorAction::DeletePrefix).expect("a delete is never refused");
+    scene
+}
+
+#[test]
+fn a_standby_that_has_not_read_the_lease_of_the_newest_leader_waits_for_a_minute() {
+    let mut scene = third_after_a_deletion();
     scene.live(RIVAL_TTL);
     assert!(scene.etcd.lock().is_none());
     scene.live(Duration::from_mins(1) - RIVAL_TTL + CLAIM_DELAY_MAX);
+    assert!(scene.leads());
+}
+
+#[test]
+fn that_minute_ends_when_another_candidate_leads() {
+    let mut scene = third_after_a_deletion();
+    scene.live(T * 2);
+    rival_leads(&mut scene);
+    scene.answer_all();
+    scene.rival_dies();
+    scene.live(CLAIM_DELAY_MAX);
     assert!(scene.leads());
 }
 

@@ -342,7 +342,7 @@ fn lock_key_deleted(wait: Duration) {
 fn own_key_deleted(wait: Duration) {
     warn!(
         "somebody has deleted this candidate's key in etcd, and maybe the lock key of a leader that still acts; not \
-         claiming the lock for {wait:?}"
+         claiming the lock for up to {wait:?}"
     );
 }
 

@@ -36,7 +36,10 @@ pub(super) struct DeletedLock {
     awaited: Option<(HeldKey, Instant)>,
     /// The lock counts as free from this instant at the earliest. So the candidates claim in their usual order.
     free_from: Option<Instant>,
-    /// The duration of the wait that ends then, if this candidate's own key was deleted.
+    /// The wait for a leader whose lease is not known: the revision of the new own key, and the end. It ends early when
+    /// a leader is seen after that revision, because this candidate would otherwise miss its turn.
+    unknown_lease: Option<(Revision, Instant)>,
+    /// The duration of the wait, if this candidate's own key was deleted.
     own_key_wait: Option<Duration>,
     /// This user may not write the key `held`, so a leader does not try at each renewal.
     is_denied: bool,
@@ -47,11 +50,8 @@ impl DeletedLock {
         self.free_from = self.free_from.max(Some(at));
     }
 
-    /// The lease of the last leader.
-    fn last_ttl(&self) -> Duration {
-        let read = self.last.map_or(Duration::ZERO, |held| held.ttl);
-        let is_unread = self.newest_term > self.last.map(|held| held.create_revision);
-        if is_unread { read.max(UNKNOWN_LEASE) } else { read }
+    fn end_of_waits(&self) -> Option<Instant> {
+        self.free_from.max(self.unknown_lease.map(|(_, until)| until))
     }
 
     /// The revisions of another store say nothing.
@@ -71,7 +71,7 @@ impl EtcdLock {
     pub(super) fn claimable_since(&self) -> Option<Instant> {
         let is_in_the_way = self.deleted.awaited.is_some() || self.held_lease().is_some_and(Lease::has_held_key);
         let free_since = self.observed_lock.free_since().filter(|_| !is_in_the_way)?;
-        Some(self.deleted.free_from.map_or(free_since, |from| from.max(free_since)))
+        Some(self.deleted.end_of_waits().map_or(free_since, |from| from.max(free_since)))
     }
 
     /// Whether the lock key or the key `held` is attached to this candidate's lease, as far as is known.
@@ -102,11 +102,16 @@ impl EtcdLock {
         }
     }
 
-    /// Notes whose the lock key is. One with this candidate's lease came with a key `held`, which only this candidate removes at once.
-    pub(super) fn note_claim(&mut self) {
+    /// `at` is the revision at which the lock was observed.
+    pub(super) fn note_other_term(&mut self, at: Revision) {
         if let Some(lock) = self.observed_lock.lock().filter(|_| !self.is_held()) {
             self.deleted.newest_term = Some(lock.create_revision);
+            self.deleted.unknown_lease.take_if(|(registered, _)| *registered <= at);
         }
+    }
+
+    /// A lock key with this candidate's lease came with a key `held`, which only this candidate removes at once.
+    pub(super) fn note_own_claim(&mut self) {
         let Some(lease) = self.held_lease().filter(|_| !self.is_queue()) else { return };
         let own = self.observed_lock.attached_to(lease.id).filter(|lock| !self.follows_a_deleted_lock(lock));
         if let Some((token, lease)) = own.map(|lock| lock.create_revision).zip(self.held_lease_mut()) {
@@ -135,13 +140,18 @@ impl EtcdLock {
     }
 
     /// This candidate has registered again with the same lease, because somebody had deleted its key.
-    pub(super) fn on_own_key_deleted(&mut self, now: ClockReading) {
+    pub(super) fn on_own_key_deleted(&mut self, now: ClockReading, registered: Revision) {
         if self.is_queue() || Protection::NoOwnKeyWait.is_off() {
             return;
         }
         let granted = self.held_lease().and_then(|lease| lease.last_keep_alive).map(|keep_alive| keep_alive.ttl);
-        let wait = self.lease_ttl().max(self.deleted.last_ttl()).max(granted.unwrap_or_default());
+        let last = self.deleted.last;
+        let mut wait = granted.into_iter().chain(last.map(|held| held.ttl)).fold(self.lease_ttl(), Duration::max);
         self.deleted.free_from(now.boot.after(wait));
+        if self.deleted.newest_term > last.map(|held| held.create_revision) {
+            self.deleted.unknown_lease = Some((registered, now.boot.after(UNKNOWN_LEASE)));
+            wait = wait.max(UNKNOWN_LEASE);
+        }
         self.deleted.own_key_wait = Some(wait);
         if self.link.term().is_none() {
             self.report(Notice::OwnKeyDeleted { wait });
@@ -163,7 +173,7 @@ impl EtcdLock {
     }
 
     pub(super) fn advance_deleted_lock(&mut self, now: ClockReading) {
-        if self.deleted.free_from.is_none_or(|from| now.boot >= from) {
+        if self.deleted.end_of_waits().is_none_or(|from| now.boot >= from) {
             self.deleted.own_key_wait = None;
         }
         if !self.is_held() {
@@ -216,7 +226,11 @@ impl EtcdLock {
 
     pub(super) fn deleted_lock_deadline(&self) -> Option<Instant> {
         let awaited = self.deleted.awaited.filter(|_| !self.pending.is_pending(Operation::DeleteHeld));
-        awaited.map(|(_, until)| until).into_iter().chain(self.deleted.own_key_wait.and(self.deleted.free_from)).min()
+        awaited
+            .map(|(_, until)| until)
+            .into_iter()
+            .chain(self.deleted.own_key_wait.and(self.deleted.end_of_waits()))
+            .min()
     }
 
     /// Why this candidate does not claim although the lock key is missing.

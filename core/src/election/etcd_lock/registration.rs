@@ -235,7 +235,7 @@ impl EtcdLock {
                 self.history.note_revision(header.revision);
             }
             if self.own_key.on_registered(key) {
-                self.on_own_key_deleted(now);
+                self.on_own_key_deleted(now, key.create_revision);
             }
             self.on_new_place(sent.endpoint);
             self.check_refused_endpoints(now);
