@@ -37,8 +37,8 @@ pub fn start(claims: Arc<dyn Claims>, settings: LockSettings) -> (LockClient, Lo
 #[must_use]
 pub fn why_deleted(wait: Duration) -> String {
     format!(
-        "somebody has deleted the session for locks by name, and perhaps all their records; their holders may still act, \
-         so no lock can be taken here for {}",
+        "somebody has deleted, or the store has lost, the session for locks by name, and perhaps all their records; their \
+         holders may still act, so no lock can be taken here for {}",
         HumanDuration(wait)
     )
 }

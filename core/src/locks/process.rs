@@ -159,9 +159,8 @@ impl Locks {
             let wait = self.cx.deletion.begin(now.boot);
             self.cx.tell(LockNotice::Deletion(wait));
         }
-        if let Some(wait) =
-            self.cx.server_wait(now).filter(|_| !before.2 || matches!(change, Some(Change::NewServer(_))))
-        {
+        let is_new_wait = !before.2 || matches!(change, Some(Change::NewServer(_)));
+        if let Some(wait) = self.cx.server_wait(now).filter(|wait| is_new_wait && !wait.is_zero()) {
             self.cx.tell(LockNotice::NewServer(wait));
         }
         match change {

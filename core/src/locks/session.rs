@@ -316,9 +316,8 @@ impl Session {
         let is_other = self.server.on_read(now, found);
         let until = if is_other { self.close().map(|open| open.until) } else { None };
         if let Deletion::Witness(known) = &self.deletion {
-            // A failover can lose the record too. That needs no second wait, if the one for the server is long enough.
-            let is_replaced = self.server.has_lost(known) && !(is_other && self.server.outwaits(now, known));
-            self.deletion = if is_replaced { Deletion::Found } else { self.witness() };
+            // The wait for a new server is not enough: a process that has known that server for long ends it at once.
+            self.deletion = if self.server.has_lost(known) { Deletion::Found } else { self.witness() };
         }
         is_other.then_some(Change::NewServer(until))
     }

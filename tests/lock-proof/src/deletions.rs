@@ -21,7 +21,7 @@ struct World {
     events: Vec<LockEvent>,
     /// The server record shows no creation, as after a write of an older program.
     is_unmarked: bool,
-    has_found_deletion: bool,
+    deletion_wait: Option<Duration>,
 }
 
 impl World {
@@ -33,8 +33,7 @@ impl World {
         let wish = Wish::Take { of: 1, wait: LEASE * 4, valid_for: VALID_FOR_MAX };
         let events = vec![LockEvent::Request(Ticket(0), Request { name, owner, wish })];
         let process = Process::new(settings, Clock::TRUE);
-        let mut world =
-            Self { process, store, now: Duration::ZERO, events, is_unmarked: false, has_found_deletion: false };
+        let mut world = Self { process, store, now: Duration::ZERO, events, is_unmarked: false, deletion_wait: None };
         world.play(LEASE / 10, |_, _| true);
         world
     }
@@ -45,7 +44,9 @@ impl World {
         while self.now < end {
             self.now += STEP;
             for effect in self.process.step(self.now, self.events.pop()).expect("no promise breaks") {
-                self.has_found_deletion |= matches!(effect, LockEffect::Tell(LockNotice::Deletion(_)));
+                if let LockEffect::Tell(LockNotice::Deletion(wait)) = effect {
+                    self.deletion_wait.get_or_insert(wait);
+                }
                 let LockEffect::Call(call) = effect else { continue };
                 let mut result = if arrives(&mut self.store, &call.operation) {
                     self.store.apply(Clock::TRUE.read(self.now).boot, &call)
@@ -87,7 +88,7 @@ fn after_an_expiry_only_a_new_server_record_counts_as_a_deletion() {
         write_server(&mut world.store, LEASE * leases);
         world.is_unmarked = is_unmarked;
         world.play(LEASE / 5, |_, operation| !matches!(operation, Operation::WriteServer(..)));
-        assert_eq!(world.has_found_deletion, is_wiped, "{is_unmarked}, {leases}");
+        assert_eq!(world.deletion_wait.is_some(), is_wiped, "{is_unmarked}, {leases}");
     }
 }
 
@@ -105,7 +106,7 @@ fn a_waiter_finds_a_deletion_that_comes_while_it_replaces_its_session() {
             }
             attempts > failures
         });
-        assert!(attempts > 0 && world.has_found_deletion, "{failures}");
+        assert!(attempts > 0 && world.deletion_wait.is_some(), "{failures}");
         assert!(world.store.claims().is_empty(), "the holder still acts");
         world.play(LEASE * 2, |_, _| true);
         assert_eq!(world.store.claims().len(), 1);
@@ -129,7 +130,7 @@ fn a_waiter_finds_a_deletion_that_comes_just_before_its_next_session() {
             }
             true
         });
-        assert!(world.has_found_deletion, "{is_created_again}");
+        assert!(world.deletion_wait.is_some(), "{is_created_again}");
         assert!(world.store.claims().is_empty(), "the holder still acts");
         world.play(LEASE, |_, _| true);
         assert_eq!(world.store.claims().len(), 1);
@@ -151,19 +152,38 @@ fn a_waiter_finds_a_deletion_on_a_new_server_where_another_process_was_first() {
         }
         write_server(&mut world.store, LEASE);
         world.play(LEASE / 2, |_, _| true);
-        assert_eq!(world.has_found_deletion, is_wiped, "{is_failover}");
+        assert_eq!(world.deletion_wait.is_some(), is_wiped, "{is_failover}");
         assert!(!is_wiped || world.store.claims().is_empty(), "the holder still acts");
     }
 }
 
 #[test]
-fn a_holder_keeps_its_lock_although_a_failover_has_lost_a_record_with_a_longer_lease() {
-    let mut store = ClaimStore::new(StoreKind::Postgres);
-    let replica = store.clone();
-    write_server(&mut store, LEASE * 4);
-    let mut world = World::new(StoreKind::Postgres, 0, store);
-    world.store.fail_over(replica);
+fn a_holder_keeps_its_lock_although_a_failover_has_lost_the_server_record() {
+    let mut world = World::new(StoreKind::Postgres, 0, ClaimStore::new(StoreKind::Postgres));
+    world.store.fail_over(ClaimStore::new(StoreKind::Postgres));
     world.play(LEASE / 2, |_, _| true);
-    assert!(world.has_found_deletion, "the wait for the new server is too short for that lease");
+    assert!(world.deletion_wait.is_some(), "a lost record looks like a deleted one");
     assert_eq!(world.store.claims().len(), 1);
+}
+
+#[test]
+fn the_wait_after_a_deletion_lasts_although_another_process_ends_that_for_the_new_server() {
+    let holder = World::new(StoreKind::Postgres, 0, ClaimStore::new(StoreKind::Postgres));
+    let mut world = World::new(StoreKind::Postgres, 400, holder.store);
+    world.store.fail_over(world.store.clone());
+    world.store.wipe();
+    world.play(LEASE / 3, |_, _| true);
+    write_server(&mut world.store, LEASE);
+    world.play(LEASE / 2, |_, _| true);
+    assert!(world.store.claims().is_empty(), "the holder still acts");
+}
+
+#[test]
+fn a_process_learns_of_a_longer_lease_before_that_counts() {
+    let mut world = World::new(StoreKind::Postgres, 0, ClaimStore::new(StoreKind::Postgres));
+    write_server(&mut world.store, LEASE * 8);
+    world.play(Duration::from_mins(31), |_, _| true);
+    world.store.wipe();
+    world.play(LEASE, |_, _| true);
+    assert_eq!(world.deletion_wait, Some(LEASE * 8));
 }
