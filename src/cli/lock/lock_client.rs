@@ -36,8 +36,15 @@ pub(super) struct LockAsker {
 
 /// Shared by the requests and the own session.
 type LastFailure = Rc<Cell<Option<String>>>;
+type LeaseLimit = Rc<Limits>;
+
 /// The shorter lease that the own session keeps to, and until when.
-type LeaseLimit = Rc<Cell<Option<(Duration, Instant)>>>;
+#[derive(Default)]
+struct Limits {
+    of_session: Cell<Option<(Duration, Instant)>>,
+    /// As it was at the grant. A later session, or a deletion, says nothing about it.
+    of_lock: Cell<Option<(Duration, Instant)>>,
+}
 
 enum Backend {
     Sidecar(ApiAddress, WantedSidecar),
@@ -56,9 +63,10 @@ impl OwnSession {
                 self.1.set(Some(why.to_string()));
             } else if let LockNotice::Deletion(wait) = notice {
                 self.1.set(Some("its session was deleted".into()));
+                self.2.of_lock.take();
                 print_error(&format!("warning: {}\n", locks::why_deleted(wait)));
             } else if let LockNotice::LeaseLimited(raise) = notice {
-                self.2.set(Some((raise.from, clock::now().boot.after(raise.remaining))));
+                self.2.of_session.set(Some((raise.from, clock::now().boot.after(raise.remaining))));
                 print_error(&format!("warning: {}\n", locks::why_limited(raise)));
             }
         };
@@ -111,6 +119,9 @@ impl LockAsker {
                 let mut reply = client.ask(Request { name: self.name.clone(), owner: self.owner.clone(), wish }).await;
                 if let Reply::Granted(grant) = &mut reply {
                     grant.term.epoch = claims.epoch();
+                    if matches!(wish, Wish::Take { .. }) {
+                        self.limit.of_lock.set(self.limit.of_session.get());
+                    }
                 }
                 reply.into()
             }
@@ -142,7 +153,7 @@ impl LockAsker {
 
     /// What a message about a lost lock must add if the lease was shorter than `--lease-ttl`.
     pub(super) fn note_of_limit(&self) -> String {
-        let limit = self.limit.get().filter(|(_, until)| clock::now().boot < *until);
+        let limit = self.limit.of_lock.get().filter(|(_, until)| clock::now().boot < *until);
         limit.map_or_else(String::new, |(lease, until)| {
             format!(
                 "; its lease was only {}, because a longer --lease-ttl counts on PostgreSQL an hour after its first use, \

@@ -51,7 +51,7 @@ impl Commands {
         Ok(holder)
     }
 
-    fn loses_its_lock(&self, lease: &str, fault: impl FnOnce() -> Result<()>, words: &str) -> Result<()> {
+    fn loses_its_lock(&self, lease: &str, fault: impl FnOnce() -> Result<()>, words: &str) -> Result<String> {
         let (mut command, log) = (self.command(lease, HOLDER), self.folder.path().join("log"));
         command.stderr(fs::File::create(&log)?);
         let mut holder = Process::spawn(command)?;
@@ -59,7 +59,7 @@ impl Commands {
         fault()?;
         let (code, said) = (holder.wait_exit(PATIENCE)?.code(), fs::read_to_string(log)?);
         ensure!(code == Some(75) && said.contains(words), "{said}");
-        Ok(())
+        Ok(said)
     }
 
     /// The waiters must run after the holder. In a control, one must run beside it.
@@ -143,14 +143,17 @@ fn a_command_that_loses_its_lock_names_the_limit_of_its_lease() -> Result<()> {
     let mut server = Postgres::start()?;
     let commands = Commands::new(&["--postgres-url", &server.url()], None)?;
     ensure!(commands.start("6s", "true")?.wait_exit(PATIENCE)?.success());
-    commands.loses_its_lock("60s", || server.kill9(), "its lease was only 6s")
+    commands.loses_its_lock("60s", || server.kill9(), "its lease was only 6s").map(drop)
 }
 
 #[test]
 fn a_command_whose_table_is_dropped_names_that_cause() -> Result<()> {
     let server = Postgres::start()?;
     let commands = Commands::new(&["--postgres-url", &server.url()], None)?;
-    commands.loses_its_lock("10s", || server.sql("DROP TABLE bellwether").map(drop), "somebody has deleted")
+    let said =
+        commands.loses_its_lock("16s", || server.sql("DROP TABLE bellwether").map(drop), "somebody has deleted")?;
+    ensure!(!said.contains("its lease was only"), "{said}");
+    Ok(())
 }
 
 /// Only `make soak` runs these. A control needs the second command to be faster than the holder's right.
