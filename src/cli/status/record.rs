@@ -8,7 +8,8 @@ use crate::stores::timestamps::seconds;
 /// cannot show whether it is still renewed, so this compares its time with `now`, which no candidate does.
 pub fn report(empty: StatusReport, record: &SharedRecord, holder_has_gone: bool, now: WallTime) -> StatusReport {
     let (spec, term) = (&record.spec, record.term());
-    let ends = spec.renewed.zip(spec.duration).map(|(renewed, lease)| (renewed, lease.checked_sub(now.since(renewed))));
+    let ends =
+        spec.renewed.zip(record.duration()).map(|(renewed, lease)| (renewed, lease.checked_sub(now.since(renewed))));
     let why_not = match (record.holder(), ends) {
         (Some(holder), _) if holder_has_gone => {
             Some(format!("{} holds the lock, but its process has ended", holder.identity()))

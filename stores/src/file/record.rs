@@ -174,7 +174,7 @@ mod tests {
         let handover = HELD
             .replace(
                 r#"},"standbys""#,
-                r#","since":"2027-01-15T08:00:00.000001Z","priority":1,"address":"a:1"},"standbys""#,
+                r#","since":"2027-01-15T08:00:00.000001Z","ttl_ms":15000,"priority":1,"address":"a:1"},"standbys""#,
             )
             .replace(
                 "}]}",

@@ -1,13 +1,15 @@
 //! The parts of a record's note that all stores write alike as JSON. Every later version must be able to read them.
 //! Older versions ignore the fields that they do not know, and drop them when they write.
 
+use std::time::Duration;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::election::{
     Address, Identity, Nonce, NotedStandby, NotedSuccessor, NotedTerm, Priority, Protocol, Readiness,
 };
-use crate::timestamps::{timestamp, wall_time};
+use crate::timestamps::{millis, timestamp, wall_time};
 
 const HTTP: &str = "http";
 
@@ -17,6 +19,9 @@ pub struct LeaderJson {
     /// Not `acquired_at`, because a row has these fields beside that of its spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     since: Option<Timestamp>,
+    /// Not `lease_ms`, for the same reason.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    ttl_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     priority: Option<u16>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -52,14 +57,21 @@ impl LeaderJson {
     /// Takes the fields from a term.
     pub fn of(term: &NotedTerm) -> Self {
         let address = AddressJson::of(term.address.as_ref());
-        let since = term.acquired.map(timestamp);
-        Self { since, priority: term.priority.map(|priority| priority.0), ready: term.readiness.field(), address }
+        let (since, ttl_ms) = (term.acquired.map(timestamp), term.lease.map(millis));
+        Self {
+            since,
+            ttl_ms,
+            priority: term.priority.map(|priority| priority.0),
+            ready: term.readiness.field(),
+            address,
+        }
     }
 
     /// Puts the fields into a term.
     pub fn add_to(&self, term: NotedTerm) -> NotedTerm {
         NotedTerm {
             acquired: self.since.and_then(wall_time),
+            lease: self.ttl_ms.map(Duration::from_millis),
             priority: self.priority.map(Priority),
             readiness: Readiness::from_field(self.ready),
             address: self.address.read(),

@@ -146,7 +146,7 @@ mod tests {
         stored["later"] = json!(true);
         assert_eq!(read(&stored).ok(), Some(record));
         stored.as_object_mut().expect("it is an object").remove("later");
-        stored["since"] = stored["acquired_at"].clone();
+        (stored["since"], stored["ttl_ms"]) = (stored["acquired_at"].clone(), json!(15000));
         (stored["priority"], stored["address"]) = (json!(1), json!("a:1"));
         (stored["standbys"][0]["priority"], stored["standbys"][0]["nonce"]) = (json!(2), json!("00000000000000cd"));
         stored["successor"] = json!({"identity": "b", "accepted": true});

@@ -70,6 +70,7 @@ impl RecordLock {
         let answer_validity = (self.kind == RecordKind::Plain).then_some(validity);
         NotedTerm {
             acquired: spec.acquired,
+            lease: spec.duration,
             answer_validity,
             priority: Some(self.settings.priority),
             readiness: self.link.directive.readiness,
@@ -100,7 +101,8 @@ impl RecordLock {
         } else if let Some(term) = write.note.term.as_mut().filter(|term| term.holder == self.me) {
             // A standby of an older version drops these.
             (term.priority, term.address) = (Some(self.settings.priority), self.settings.address.clone());
-            (term.readiness, term.acquired) = (self.link.directive.readiness, write.spec.acquired);
+            term.readiness = self.link.directive.readiness;
+            (term.acquired, term.lease) = (write.spec.acquired, write.spec.duration);
         } else if let Some(won) = self.won {
             // Somebody has removed it. Without it, an emptied holder would count as a release.
             write.note.term = Some(self.noted_term(now, won.token, &write.spec));
@@ -110,7 +112,7 @@ impl RecordLock {
 
     pub(super) fn write_release(&mut self, now: ClockReading, record: &SharedRecord) {
         let timestamp = Some(self.next_timestamp(now));
-        let duration = self.kind.released_duration(record.spec.duration);
+        let duration = self.kind.released_duration(record.duration());
         let spec =
             RecordSpec { holder: None, duration, acquired: timestamp, renewed: timestamp, ..record.spec.clone() };
         if let Some(won) = &mut self.won {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::record::{LeaseChange, SharedRecord};
 use super::{RecordKind, RecordLock};
 use crate::election::instant::ClockReading;
-use crate::election::timings::Timings;
+use crate::election::timings::{LEASE_TTL_MIN, Timings};
 use crate::protections::Protection;
 
 /// How long a change is remembered. A replica server that is further behind must not be promoted.
@@ -25,7 +25,8 @@ impl RecordLock {
         // The write that noted `remaining` came before this process saw it, so no clocks need to agree.
         let passed = now.boot.since(self.observed.since());
         let earlier = record.note.lease_change.filter(|change| change.remaining > passed);
-        let before = record.spec.duration.filter(|before| *before != duration && self.kind == RecordKind::Replicated);
+        let before = record.duration().filter(is_of_a_sidecar);
+        let before = before.filter(|before| *before != duration && self.kind == RecordKind::Replicated);
         let Some(before) = before else {
             return earlier.map(|change| LeaseChange { remaining: change.remaining.saturating_sub(passed), ..change });
         };
@@ -43,9 +44,9 @@ impl RecordLock {
     /// The shortest lease, if the work could not be stopped within it.
     pub(super) fn timings_for(&self, record: &SharedRecord) -> Result<Timings, Duration> {
         let own = self.settings.timings;
-        let named = record.spec.duration.into_iter().chain(record.note.lease_change.map(|change| change.shortest));
+        let named = record.duration().into_iter().chain(record.note.lease_change.map(|change| change.shortest));
         let applies = self.kind == RecordKind::Replicated && !Protection::NoShortestLease.is_off();
-        match named.min().filter(|shortest| applies && *shortest < own.lease_ttl()) {
+        match named.filter(is_of_a_sidecar).min().filter(|shortest| applies && *shortest < own.lease_ttl()) {
             Some(shortest) => own.shortened_to(shortest).ok_or(shortest),
             None => Ok(own),
         }
@@ -55,4 +56,9 @@ impl RecordLock {
     pub(super) fn too_short_lease(&self) -> Option<Duration> {
         self.timings_for(self.observed.record()?).err()
     }
+}
+
+/// No candidate could lead for a shorter lease, so an edit to one would stop the election.
+fn is_of_a_sidecar(lease: &Duration) -> bool {
+    *lease >= LEASE_TTL_MIN
 }

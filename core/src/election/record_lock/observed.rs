@@ -21,8 +21,6 @@ pub(super) struct ObservedRecord {
     record: Option<SharedRecord>,
     /// When this process first saw the current uid and spec.
     since: Instant,
-    /// The duration from before an edit that has shortened it. The holder still counts with that one.
-    unedited_duration: Duration,
     /// The server that answered the last read, and when it first answered.
     server: Option<(Server, Instant)>,
     /// An earlier record that the same server shows again, and since when.
@@ -63,7 +61,6 @@ impl ObservedRecord {
             at: None,
             record: None,
             since: Instant::from_nanos(0),
-            unedited_duration: Duration::ZERO,
             server: None,
             restored: None,
             gone: None,
@@ -139,8 +136,6 @@ impl ObservedRecord {
         self.deleted_holds.retain(|hold| !hold.is_certain || hold.holder.as_ref() != holder);
         if !is_same {
             self.since = held_since(now, record.as_ref());
-            let is_edit = self.record.as_ref().zip(record.as_ref()).is_some_and(|(old, new)| may_be_edit(old, new));
-            self.unedited_duration = if is_edit { self.duration() } else { Duration::ZERO };
         }
         self.restored.take_if(|(restored, _)| Some(&*restored) != record.as_ref());
         self.at = Some(at);
@@ -171,7 +166,7 @@ impl ObservedRecord {
 
     /// How long an old record counts as held, from the first answer of its new server or from its restore.
     pub(super) fn wait_for_old_record(&self) -> Duration {
-        let named = self.record.iter().flat_map(|it| [it.spec.duration, it.note.lease_change.map(|it| it.longest)]);
+        let named = self.record.iter().flat_map(|it| [it.duration(), it.note.lease_change.map(|it| it.longest)]);
         named.flatten().fold(self.ttl, Duration::max).min(LEASE_TTL_MAX)
     }
 
@@ -185,9 +180,7 @@ impl ObservedRecord {
     /// How long the record is held after its last change. No sidecar asks for more than the limit.
     fn duration(&self) -> Duration {
         let held = self.record.as_ref().filter(|record| record.holder().is_some());
-        held.map_or(Duration::ZERO, |record| {
-            record.spec.duration.unwrap_or(self.ttl).max(self.unedited_duration).min(LEASE_TTL_MAX)
-        })
+        held.map_or(Duration::ZERO, |record| record.duration().unwrap_or(self.ttl).min(LEASE_TTL_MAX))
     }
 
     /// After a restore of the store: accepts a lower version than the last one.
@@ -228,12 +221,6 @@ impl ObservedRecord {
         Some(self.end_of_dead_holder().map_or(expires, |end| end.min(expires)))
             .max(self.deleted_holds.first().map(|hold| hold.until))
     }
-}
-
-/// Whether somebody else than the holder may have written the new duration. A renewal has a new time, and keeps it.
-fn may_be_edit(old: &SharedRecord, new: &SharedRecord) -> bool {
-    let is_renewal = new.spec.renewed != old.spec.renewed && new.spec.duration >= old.spec.duration;
-    old.uid == new.uid && old.holder() == new.holder() && !is_renewal
 }
 
 /// When the hold time of a newly seen holder starts. The times that it wrote are not used, because clocks differ.

@@ -153,6 +153,8 @@ pub struct NotedTerm {
     /// The time of acquisition that its claim wrote. Each release and each later claim writes another one into the spec.
     /// `None` if an older version wrote the record last.
     pub acquired: Option<WallTime>,
+    /// The duration that its leader wrote last, and counts with whatever an edit makes of the spec. `None` as above.
+    pub lease: Option<Duration>,
     /// `--epoch` of that sidecar.
     pub epoch: Epoch,
     /// The version that its claim wrote. In a Lease, the version that its claim replaced.
@@ -174,6 +176,7 @@ impl NotedTerm {
         Self {
             holder,
             acquired: None,
+            lease: None,
             epoch,
             token,
             answer_validity: None,
@@ -228,6 +231,12 @@ impl SharedRecord {
         let is_unreleased = |term: &&NotedTerm| term.acquired.is_some() && term.acquired == self.spec.acquired;
         let term = self.note.term.as_ref().filter(is_unreleased).filter(|_| !Protection::EmptiedHolderIsFree.is_off());
         self.spec.holder.as_ref().or(term.map(|term| &term.holder))
+    }
+
+    /// How long a write of the holder holds the lock. An edit cannot shorten that.
+    #[must_use]
+    pub fn duration(&self) -> Option<Duration> {
+        self.spec.duration.max(self.term().and_then(|term| term.lease))
     }
 
     /// The term that its holder leads, if that is a Bellwether sidecar.

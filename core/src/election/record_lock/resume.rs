@@ -51,7 +51,7 @@ impl RecordLock {
     /// that is not lowered while they are valid.
     pub(super) fn duration_to_write(&self, now: ClockReading, record: &SharedRecord) -> Duration {
         let is_relied_on = now.boot < self.inherited_answers_until && !Protection::NoInheritedDuration.is_off();
-        record.spec.duration.filter(|_| is_relied_on).unwrap_or_default().max(self.lease_ttl())
+        record.duration().filter(|_| is_relied_on).unwrap_or_default().max(self.lease_ttl())
     }
 
     /// Whether the record still shows the claim of that process. The holder may be a later process that has resumed the

@@ -88,10 +88,12 @@ fn a_leader_that_is_stopped_releases_an_emptied_record_no_earlier() {
 }
 
 #[test]
-fn a_renewal_notes_the_time_again_that_an_older_standby_has_dropped() {
+fn a_renewal_notes_the_fields_again_that_an_older_standby_has_dropped() {
     let mut stage = LeaseCandidateTest::leader();
     let term = stage.api.object().note.term.clone();
-    stage.api.edit(|object| object.note.term = term.clone().map(|term| NotedTerm { acquired: None, ..term }));
+    stage
+        .api
+        .edit(|object| object.note.term = term.clone().map(|term| NotedTerm { acquired: None, lease: None, ..term }));
     stage.live(T / 3);
     assert_eq!(stage.api.object().note.term, term);
 }
@@ -106,20 +108,16 @@ fn a_renewal_notes_the_term_again_that_somebody_has_removed() {
 }
 
 #[test]
-fn a_shortened_duration_does_not_shorten_the_wait() {
-    for hides_a_renewal in [false, true] {
-        let mut stage = next_after(|_, _| {});
-        stage.catch_up();
-        for seconds in [2, 1] {
-            stage.api.edit(|object| {
-                object.spec.duration = Some(Duration::from_secs(seconds));
-                if hides_a_renewal {
-                    object.spec.renewed = Some(WallTime::from_unix_nanos(1));
-                }
-            });
-        }
-        assert_waits_for_a_lease(&mut stage);
-    }
+fn a_shortened_duration_does_not_shorten_the_wait_of_a_new_process() {
+    assert_waits_for_a_lease(&mut next_after(|spec, _| spec.duration = Some(Duration::from_secs(1))));
+}
+
+#[test]
+fn a_longer_duration_that_was_corrected_does_not_count() {
+    let mut stage = next_after(|spec, _| spec.duration = Some(Duration::from_hours(1)));
+    stage.catch_up();
+    stage.api.edit(|object| object.spec.duration = Some(T));
+    assert_waits_for_a_lease(&mut stage);
 }
 
 #[test]

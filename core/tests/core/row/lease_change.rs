@@ -68,3 +68,17 @@ fn a_holder_that_stands_down_does_not_renew_without_a_pause_if_a_failover_brings
     assert!(stage.record().note.lease_change.is_some());
     assert_eq!(stage.requests(), []);
 }
+
+#[test]
+fn a_duration_that_an_operator_has_shortened_is_no_change_of_the_lease() {
+    for (seconds, is_noted) in [(1, true), (1, false), (2, true)] {
+        let mut first = RowTest::alone(settings(T, StopTime::NoWork, 1));
+        let mut row = first.record().clone();
+        row.spec.duration = Some(Duration::from_secs(seconds));
+        row.note.term.take_if(|_| !is_noted);
+        first.api.put(Some(row));
+        let mut next = first.next(settings(T, StopTime::Given(T / 15), 2));
+        next.live(T + MOMENT);
+        assert!(next.leads(), "{seconds}, {is_noted}");
+    }
+}
