@@ -83,6 +83,17 @@ fn a_standby_that_has_not_read_the_lease_of_the_newest_leader_waits_for_a_minute
 }
 
 #[test]
+fn a_lock_key_that_an_operator_puts_and_deletes_does_not_end_that_minute() {
+    let mut scene = third_after_a_deletion();
+    scene.live(K);
+    scene.etcd.operate(&OperatorAction::PutLock { holder: Identity::new(ME), lease: None }).unwrap();
+    scene.live(K);
+    scene.etcd.delete_lock();
+    scene.live(RIVAL_TTL - K * 2);
+    assert!(scene.etcd.lock().is_none());
+}
+
+#[test]
 fn that_minute_ends_when_another_candidate_leads() {
     let mut scene = third_after_a_deletion();
     scene.live(T * 2);

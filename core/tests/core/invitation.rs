@@ -6,6 +6,7 @@ use bellwether_core::election::{
     Call, CandidateKey, CandidateRecord, Event, FRONT_SIZE, HandoverRefusal, Identity, LeaseId, Notice, PodCondition,
     Priority, PublicState, Readiness, SILENT_KUBELET_TIMEOUT, SUCCESSOR_CHECK_TIMEOUT, Settings,
 };
+use bellwether_core::model::OperatorAction;
 
 use crate::scene::{COOLDOWN, CandidateTest, ME, RIVAL, RIVAL_LEASE, T, bare, candidate_lease};
 
@@ -117,6 +118,18 @@ fn a_candidate_that_leaves_the_line_is_refused_and_one_that_returns_is_invited_a
         }
         assert_eq!(refusal(&scene), (!returns).then_some(HandoverRefusal::NotInLine));
     }
+}
+
+#[test]
+fn a_candidate_that_may_not_claim_after_a_deletion_of_its_key_does_not_accept() {
+    let mut scene = CandidateTest::new().heir();
+    scene.etcd.operate(&OperatorAction::DeleteCandidate(Identity::new(ME))).unwrap();
+    scene.live(POLL);
+    set_invited(&mut scene, ME, true);
+    scene.live(POLL);
+    assert!(is_invited(&scene, ME));
+    scene.live(Duration::from_mins(1));
+    assert!(!is_invited(&scene, ME));
 }
 
 #[test]

@@ -25,11 +25,13 @@ impl EtcdLock {
         let leads = self.link.leading_term().is_some();
         let key = self.own_key.stored().filter(|_| leads || (self.link.is_standing_by() && !self.is_held()))?;
         let readiness = self.link.directive.readiness;
-        let outdated = key.record.as_ref().filter(|record| record.readiness != readiness || key.is_invited())?;
+        let stays_invited = key.is_invited() && self.waits_for_own_key();
+        let accepts = key.is_invited() && !stays_invited;
+        let outdated = key.record.as_ref().filter(|record| record.readiness != readiness || accepts)?;
         // A key with another nonce belongs to a process that has taken over this lease.
         let lease = self.held_lease().filter(|_| outdated.nonce == Some(self.settings.nonce))?.id;
         let leading_since = outdated.leading_since.filter(|_| leads);
-        let record = CandidateRecord { leading_since, readiness, invited: Some(false), ..outdated.clone() };
+        let record = CandidateRecord { leading_since, readiness, invited: Some(stays_invited), ..outdated.clone() };
         Some(Call::Amend { lease, replaces: key.mod_revision, record })
     }
 

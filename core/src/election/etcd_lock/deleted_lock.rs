@@ -37,7 +37,7 @@ pub(super) struct DeletedLock {
     /// The lock counts as free from this instant at the earliest. So the candidates claim in their usual order.
     free_from: Option<Instant>,
     /// The wait for a leader whose lease is not known: the revision of the new own key, and the end. It ends early when
-    /// a leader is seen after that revision, because this candidate would otherwise miss its turn.
+    /// a key `held` is read after that revision, because this candidate would otherwise miss its turn.
     unknown_lease: Option<(Revision, Instant)>,
     /// The duration of the wait, if this candidate's own key was deleted.
     own_key_wait: Option<Duration>,
@@ -92,6 +92,7 @@ impl EtcdLock {
         }
         self.deleted.read = Some((held, at));
         self.deleted.last = held.or(self.deleted.last);
+        self.deleted.unknown_lease.take_if(|(registered, _)| held.is_some() && *registered <= at);
         if let Some((held, lease)) =
             held.zip(self.held_lease_mut()).filter(|(held, lease)| held.lease == Some(lease.id))
         {
@@ -102,12 +103,18 @@ impl EtcdLock {
         }
     }
 
-    /// `at` is the revision at which the lock was observed.
-    pub(super) fn note_other_term(&mut self, at: Revision) {
-        if let Some(lock) = self.observed_lock.lock().filter(|_| !self.is_held()) {
-            self.deleted.newest_term = Some(lock.create_revision);
-            self.deleted.unknown_lease.take_if(|(registered, _)| *registered <= at);
+    /// Anybody can put a lock key. Only a read shows whether it came with a key `held`.
+    pub(super) fn note_other_term(&mut self, now: ClockReading) {
+        let Some(lock) = self.observed_lock.lock().filter(|_| !self.is_held()) else { return };
+        let is_new = self.deleted.newest_term.replace(lock.create_revision) != Some(lock.create_revision);
+        if is_new && self.deleted.unknown_lease.is_some_and(|(_, until)| now.boot < until) {
+            self.reads.read_by(now.boot);
         }
+    }
+
+    /// Whether this candidate may not claim, even if a leader releases the lock for it.
+    pub(super) const fn waits_for_own_key(&self) -> bool {
+        self.deleted.own_key_wait.is_some()
     }
 
     /// A lock key with this candidate's lease came with a key `held`, which only this candidate removes at once.

@@ -118,7 +118,7 @@ impl EtcdLock {
         if !self.observed_lock.update(now.boot, at, lock) || self.detect_store_restore(now, at) {
             return;
         }
-        self.note_other_term(at);
+        self.note_other_term(now);
         self.note_own_claim();
         if let Some(holder) =
             self.observed_lock.lock().filter(|lock| lock.lease.is_none()).map(|lock| lock.holder.clone())
