@@ -18,9 +18,6 @@ use crate::records::{Lookup, Stored, Version};
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a raise is remembered. As for the election, a replica server that is further behind must not be promoted.
 const RAISE_REMEMBERED_FOR: Duration = Duration::from_hours(1);
-/// How often the record is read otherwise. So each process knows a longer lease before that counts, and can wait for it
-/// after a deletion.
-const REFRESH_INTERVAL: Duration = Duration::from_mins(30);
 /// What a missing record stands for. All versions must agree on it. It is the default lease, so most sessions have no limit.
 const FIRST_LEASE: Duration = Duration::from_secs(15);
 
@@ -140,10 +137,7 @@ impl KnownServer {
         if !self.allows_session(lease) {
             return Some((now, write(record.map_or(server.of_new_record(), |record| record.open_on))));
         }
-        let Some(opens_at) = self.opens_at(lease) else {
-            return Some((read.after(REFRESH_INTERVAL), Operation::ReadServer));
-        };
-        let read_at = read.after(READ_INTERVAL);
+        let (opens_at, read_at) = (self.opens_at(lease)?, read.after(READ_INTERVAL));
         Some(if opens_at <= read_at { (opens_at, write(server)) } else { (read_at, Operation::ReadServer) })
     }
 

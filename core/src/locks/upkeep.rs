@@ -15,6 +15,9 @@ use crate::protections::Protection;
 const SWEEP_DELAY: Duration = Duration::from_secs(1);
 /// What a dead process has left blocks nobody, so there is no hurry.
 const SWEEP_INTERVAL: Duration = Duration::from_mins(1);
+/// A longer lease counts an hour after it was written into the server record. So each process reads it in time, even if
+/// some reads fail, and can wait for it after a deletion.
+const SERVER_READ_INTERVAL: Duration = Duration::from_mins(15);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Upkeep {
@@ -26,6 +29,8 @@ pub(super) struct Upkeep {
     /// A claim of this session has had no answer, so the store may write it at any time.
     pub(super) expects_late_claim: bool,
     sweep_at: Instant,
+    /// `None` in a store without a server record.
+    read_server_at: Option<Instant>,
     /// The sessions that the first half of a sweep has found.
     pub(super) listed: Option<Vec<SessionId>>,
 }
@@ -39,6 +44,7 @@ impl Upkeep {
             audit_has_failed: false,
             expects_late_claim: false,
             sweep_at: at,
+            read_server_at: None,
             listed: None,
         }
     }
@@ -46,6 +52,7 @@ impl Upkeep {
     pub(super) fn on_opened(&mut self, now: Instant, settings: &LockSettings) {
         (self.audit_at, self.expects_late_claim) = (next_audit(now, settings), false);
         (self.sweep_at, self.listed) = (now.after(SWEEP_DELAY), None);
+        self.read_server_at = settings.kind.loses_writes().then(|| now.after(SERVER_READ_INTERVAL));
     }
 
     /// There may be claims of a session that has ended.
@@ -74,12 +81,15 @@ impl Upkeep {
             None => (self.sweep_at, Operation::ListSessions),
             Some(listed) => (now, Operation::ListClaims(listed.clone())),
         });
-        audit.into_iter().chain(sweep).min_by_key(|(at, _)| *at).filter(|_| self.call.is_none())
+        let read_server = self.read_server_at.map(|at| (at, Operation::ReadServer));
+        audit.into_iter().chain(sweep).chain(read_server).min_by_key(|(at, _)| *at).filter(|_| self.call.is_none())
     }
 
     pub(super) fn on_sent(&mut self, now: Instant, settings: &LockSettings, me: SessionId, operation: Operation) {
         if let Operation::ListOwn(_) = operation {
             self.audit_at = next_audit(now, settings);
+        } else if let Operation::ReadServer = operation {
+            self.read_server_at = Some(now.after(SERVER_READ_INTERVAL));
         } else if self.listed.take().is_none() {
             self.sweep_at = now.after(SWEEP_INTERVAL);
         }

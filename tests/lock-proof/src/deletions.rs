@@ -187,3 +187,12 @@ fn a_process_learns_of_a_longer_lease_before_that_counts() {
     world.play(LEASE, |_, _| true);
     assert_eq!(world.deletion_wait, Some(LEASE * 8));
 }
+
+#[test]
+fn renewals_go_on_if_that_read_fails() {
+    let mut world = World::new(StoreKind::Postgres, 0, ClaimStore::new(StoreKind::Postgres));
+    world.play(Duration::from_mins(31), |_, operation| *operation != Operation::ReadServer);
+    let before = world.store.sessions().clone();
+    world.play(LEASE, |_, operation| *operation != Operation::ReadServer);
+    assert!(world.store.sessions().keys().eq(before.keys()) && *world.store.sessions() != before);
+}
