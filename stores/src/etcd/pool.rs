@@ -87,10 +87,15 @@ impl Pool {
 
     /// Goes on to the next endpoint, unless another call has done that. `failed` may be of another pool.
     pub(super) fn leave(&self, failed: &Endpoints) {
+        self.change_to_other(failed, 0);
+    }
+
+    /// The same, to the endpoint with this place in [`Endpoints::others`].
+    pub(super) fn change_to_other(&self, failed: &Endpoints, place: usize) {
         self.in_use.send_if_modified(|in_use| {
             let is_current = *in_use == failed.in_use;
             if is_current {
-                *in_use = (*in_use + 1) % self.size();
+                *in_use = (*in_use + 1 + place) % self.size();
             }
             is_current
         });

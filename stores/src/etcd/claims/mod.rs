@@ -10,8 +10,9 @@ mod sessions;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
 
 use self::keys::ClaimKeys;
 use self::layouts::OtherLayout;
@@ -30,6 +31,9 @@ use crate::timestamps::millis;
 
 /// One request costs etcd more than one write in it. This is far below its default `--max-txn-ops` of 128.
 const WRITES_TOGETHER_MAX: usize = 16;
+
+/// A healthy etcd renews a lease far sooner, so at rest only one endpoint is asked.
+const HEDGE_DELAY: Duration = Duration::from_millis(500);
 
 /// What a working endpoint has answered, or why the call cannot succeed now.
 type Outcome = Result<Answer, Failure>;
@@ -125,7 +129,15 @@ impl EtcdClaims {
         let timeout = timeout.saturating_sub(Duration::from_millis(millis(clock::now().boot.since(began))));
         let granted_in = OnceLock::new();
         let send = |link| self.send(link, &known, operations, &granted_in);
-        match known.in_use().call(timeout, send).await {
+        let result = tokio::select! {
+            result = known.in_use().call(timeout, send) => result,
+            Some((place, answer)) = self.renew_elsewhere(&known, operations, timeout) => {
+                self.for_session.change_to_other(&known, place);
+                self.for_names.change_to_other(&known, place);
+                return Ok(vec![answer]);
+            }
+        };
+        match result {
             Ok(outcome) => outcome,
             Err(error) if error.kind == CallErrorKind::LeaseNotFound => Ok(vec![Answer::Conflict; operations.len()]),
             Err(error) => {
@@ -135,6 +147,33 @@ impl EtcdClaims {
                 Err(failure(&known.with_url(&error), &self.keys.prefix))
             }
         }
+    }
+
+    /// Sends a renewal that takes long to the other endpoints too. A paused leader of etcd also silences the members that
+    /// have forwarded a call to it, and the right of a command does not last for one timeout after another.
+    ///
+    /// Only a success counts, because an endpoint may belong to another etcd. It comes with the place of its endpoint.
+    async fn renew_elsewhere(
+        &self,
+        known: &Endpoints,
+        operations: &[Operation],
+        timeout: Duration,
+    ) -> Option<(usize, Answer)> {
+        let (Operation::KeepAlive(_) | Operation::Confirm(_)) = operations[0] else { return None };
+        let delay = HEDGE_DELAY.min(timeout / 2);
+        tokio::time::sleep(delay).await;
+        let granted_in = OnceLock::new();
+        let send = |link| self.send(link, known, operations, &granted_in);
+        let attempts = known.others().enumerate().map(|(place, endpoint)| {
+            endpoint.call(timeout.saturating_sub(delay), send).map(move |result| (place, result)).boxed()
+        });
+        let mut attempts: FuturesUnordered<_> = attempts.collect();
+        while let Some((place, result)) = attempts.next().await {
+            if let Some(answer @ Answer::Alive(_)) = result.ok().and_then(|outcome| outcome.ok()?.pop()) {
+                return Some((place, answer));
+            }
+        }
+        None
     }
 
     async fn send(
