@@ -31,19 +31,21 @@ pub(super) struct LockAsker {
     backend: Backend,
     failure: LastFailure,
     failure_before_release: Cell<Option<String>>,
-    limit: LeaseLimit,
+    notes: Rc<SessionNotes>,
 }
 
 /// Shared by the requests and the own session.
 type LastFailure = Rc<Cell<Option<String>>>;
-type LeaseLimit = Rc<Limits>;
 
-/// The shorter lease that the own session keeps to, and until when.
+/// What the own session has reported that explains a lost lock.
 #[derive(Default)]
-struct Limits {
-    of_session: Cell<Option<(Duration, Instant)>>,
-    /// As it was at the grant. A later session, or a deletion, says nothing about it.
-    of_lock: Cell<Option<(Duration, Instant)>>,
+struct SessionNotes {
+    /// The shorter lease that it keeps to, and until when.
+    limit: Cell<Option<(Duration, Instant)>>,
+    /// The same at the grant. A later session says nothing about the lock.
+    limit_of_lock: Cell<Option<(Duration, Instant)>>,
+    /// Since the grant.
+    was_deleted: Cell<bool>,
 }
 
 enum Backend {
@@ -52,7 +54,7 @@ enum Backend {
 }
 
 /// The session of this process, if it asks no sidecar.
-pub(super) struct OwnSession(Option<LockDriver>, LastFailure, LeaseLimit);
+pub(super) struct OwnSession(Option<LockDriver>, LastFailure, Rc<SessionNotes>);
 
 impl OwnSession {
     /// Runs the session while `work` runs, and then until it is released. If the store is away, it expires instead.
@@ -62,11 +64,10 @@ impl OwnSession {
             if let LockNotice::Failed(why) = notice {
                 self.1.set(Some(why.to_string()));
             } else if let LockNotice::Deletion(wait) = notice {
-                self.1.set(Some("its session was deleted".into()));
-                self.2.of_lock.take();
+                self.2.was_deleted.set(true);
                 print_error(&format!("warning: {}\n", locks::why_deleted(wait)));
             } else if let LockNotice::LeaseLimited(raise) = notice {
-                self.2.of_session.set(Some((raise.from, clock::now().boot.after(raise.remaining))));
+                self.2.limit.set(Some((raise.from, clock::now().boot.after(raise.remaining))));
                 print_error(&format!("warning: {}\n", locks::why_limited(raise)));
             }
         };
@@ -96,7 +97,7 @@ impl LockAsker {
             }
         };
         let owner = Owner::parse(&format!("{random:032x}")).expect("it has 32 digits");
-        let (failure, limit) = (LastFailure::default(), LeaseLimit::default());
+        let (failure, notes) = (LastFailure::default(), Rc::default());
         (
             Self {
                 name: config.name.clone(),
@@ -104,9 +105,9 @@ impl LockAsker {
                 backend,
                 failure: Rc::clone(&failure),
                 failure_before_release: Cell::default(),
-                limit: Rc::clone(&limit),
+                notes: Rc::clone(&notes),
             },
-            OwnSession(driver, failure, limit),
+            OwnSession(driver, failure, notes),
         )
     }
 
@@ -120,7 +121,8 @@ impl LockAsker {
                 if let Reply::Granted(grant) = &mut reply {
                     grant.term.epoch = claims.epoch();
                     if matches!(wish, Wish::Take { .. }) {
-                        self.limit.of_lock.set(self.limit.of_session.get());
+                        self.notes.limit_of_lock.set(self.notes.limit.get());
+                        self.notes.was_deleted.set(false);
                     }
                 }
                 reply.into()
@@ -146,6 +148,7 @@ impl LockAsker {
     pub(super) fn failure_of_renewal(&self) -> String {
         match (&self.backend, self.failure_before_release.take()) {
             (Backend::Sidecar(..), _) => "the sidecar's log says why".into(),
+            (Backend::Store(..), _) if self.notes.was_deleted.get() => "its session was deleted".into(),
             (Backend::Store(..), Some(why)) => format!("the last failure was: {why}"),
             (Backend::Store(..), None) => "the store was slow, or this process was paused".into(),
         }
@@ -153,7 +156,8 @@ impl LockAsker {
 
     /// What a message about a lost lock must add if the lease was shorter than `--lease-ttl`.
     pub(super) fn note_of_limit(&self) -> String {
-        let limit = self.limit.of_lock.get().filter(|(_, until)| clock::now().boot < *until);
+        let limit = self.notes.limit_of_lock.get().filter(|_| !self.notes.was_deleted.get());
+        let limit = limit.filter(|(_, until)| clock::now().boot < *until);
         limit.map_or_else(String::new, |(lease, until)| {
             format!(
                 "; its lease was only {}, because a longer --lease-ttl counts on PostgreSQL an hour after its first use, \
