@@ -11,8 +11,9 @@ use crate::world::{MachineFault, PlannedFault};
 
 /// The leader stops: up to 2 s for the last answers, 1 s until a standby without a watch reads, and the claim.
 const HANDOVER: Duration = Duration::from_secs(4);
-/// If a watch ends just before a renewal, that renewal is reported after twice the delay: up to 1 s too late.
-const NEW_WATCHES: Duration = Duration::from_secs(3);
+/// If a watch ends just before a renewal, that renewal is reported after twice the delay. With the next one that costs up
+/// to 1.6 s, and up to six watches end during the fault.
+const NEW_WATCHES: Duration = Duration::from_secs(10);
 /// A holder gives up after one lease without leading. It learns that up to one lease late. If it learns nothing in
 /// time, its lease expires.
 const REPLACEMENT: Duration = Duration::from_secs(35);
