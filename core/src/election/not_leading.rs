@@ -28,7 +28,7 @@ pub enum NotLeading {
     LockWithoutLease(Identity),
     /// The lock is free. This candidate is about to claim it, or lets the heir claim first.
     LockFree,
-    /// Somebody has deleted the lock key in etcd, and its leader may not know that yet.
+    /// Somebody has deleted the lock key or this candidate's key in etcd, and the leader may not know that yet.
     KeyDeleted {
         /// How long this candidate waits at most, from when it learned of the deletion.
         wait: Duration,

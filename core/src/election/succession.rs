@@ -76,9 +76,10 @@ impl HandoverRefusal {
             Self::IsLeader => format!("{to} is the leader already; name another candidate"),
             Self::NotInLine => format!("{to} is not in line; {CAUSES}"),
             Self::NotNext(next) => format!("in a queue only the next in line can take over, and that is {next}"),
-            Self::NotAccepted => {
-                format!("{to} has not accepted within {SUCCESSOR_CHECK_TIMEOUT:?}; it has died or is cut off, {CAUSES}")
-            }
+            Self::NotAccepted => format!(
+                "{to} has not accepted within {SUCCESSOR_CHECK_TIMEOUT:?}; it has died or is cut off, it waits because its key \
+                 was deleted, {CAUSES}"
+            ),
             Self::NoAnswer => {
                 format!("etcd has not shown the candidates within {SUCCESSOR_CHECK_TIMEOUT:?}; try again")
             }

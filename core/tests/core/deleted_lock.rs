@@ -219,6 +219,15 @@ fn it_does_so_also_when_it_is_told_to_stop() {
 }
 
 #[test]
+fn a_leader_whose_key_was_overwritten_expects_no_deletion_from_its_watch() {
+    let mut scene = CandidateTest::new().leader();
+    scene.etcd.operate(&OperatorAction::PutLock { holder: Identity::new(RIVAL), lease: None }).unwrap();
+    scene.live(T);
+    assert_eq!(scene.etcd.vetoes.held, None);
+    assert_eq!(scene.told(|notice| matches!(notice, Notice::EtcdFailed { .. })), 0);
+}
+
+#[test]
 fn a_late_release_leaves_the_key_of_the_next_term_alone() {
     let mut scene = CandidateTest::new().leader();
     let late = Call::DeleteLock { create_revision: scene.token(), lease: scene.my_lease() };

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Call, CandidateKey, CandidateRecord, Event, FRONT_SIZE, HandoverRefusal, Identity, LeaseId, Notice, PodCondition,
-    Priority, PublicState, Readiness, SILENT_KUBELET_TIMEOUT, SUCCESSOR_CHECK_TIMEOUT, Settings,
+    Call, CandidateKey, CandidateRecord, Event, FRONT_SIZE, HandoverRefusal, Identity, LeaseId, NotLeading, Notice,
+    PodCondition, Priority, PublicState, Readiness, SILENT_KUBELET_TIMEOUT, SUCCESSOR_CHECK_TIMEOUT, Settings,
 };
 use bellwether_core::model::OperatorAction;
 
@@ -128,6 +128,7 @@ fn a_candidate_that_may_not_claim_after_a_deletion_of_its_key_does_not_accept() 
     set_invited(&mut scene, ME, true);
     scene.live(POLL);
     assert!(is_invited(&scene, ME));
+    assert!(matches!(scene.view().not_leading, Some(NotLeading::KeyDeleted { .. })));
     scene.live(Duration::from_mins(1));
     assert!(!is_invited(&scene, ME));
 }

@@ -95,7 +95,9 @@ impl EtcdLock {
             (Call::ReadSuccessor { token }, Body::Successor(successor)) => self.on_successor_read(token, successor),
             (Call::Find { only: None }, Body::Found(keys)) => self.on_standbys_found(now, &keys),
             (Call::Find { only: Some(_) }, Body::Found(keys)) => self.on_leader_found(now, &keys),
-            (Call::DeleteLock { create_revision, .. }, Body::Gone) => self.on_lock_deleted_by_me(now, create_revision),
+            (Call::DeleteLock { create_revision, lease }, Body::Gone) => {
+                self.on_lock_deleted_by_me(now, create_revision, lease);
+            }
             (Call::Hold { .. }, Body::Holding { is_permitted }) => self.on_hold_answered(is_permitted),
             (Call::DeleteHeld(_), Body::Gone) => self.on_held_key_gone(now),
             (Call::Revoke { lease }, Body::Gone) => self.on_revoked(lease),

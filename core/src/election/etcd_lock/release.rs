@@ -173,8 +173,8 @@ impl EtcdLock {
         }
     }
 
-    /// The conditional delete has a definite answer: the key of that claim does not exist any more.
-    pub(super) fn on_lock_deleted_by_me(&mut self, now: ClockReading, deleted: Revision) {
+    /// The conditional delete has a definite answer: the key of that claim does not exist any more, or has lost this lease.
+    pub(super) fn on_lock_deleted_by_me(&mut self, now: ClockReading, deleted: Revision, lease: LeaseId) {
         self.on_own_held_key_deleted(now, deleted);
         if self.link.is_leaving() && matches!(self.release_state, ReleaseState::Lock { .. }) {
             self.report(Notice::Released { confirmed: true });
@@ -183,7 +183,7 @@ impl EtcdLock {
         }
         self.disregard_earlier_requests();
         // Only a read can show when the key was deleted, and whether a new one exists.
-        if self.observed_lock.lock().is_some_and(|lock| lock.create_revision == deleted) {
+        if self.observed_lock.lock().is_some_and(|lock| lock.create_revision == deleted && lock.lease == Some(lease)) {
             self.observed_lock.forget(self.history.revision());
             self.campaign.end_idle_time();
             // That read has nothing to compare with, so it cannot show that the watch has missed the deletion.

@@ -69,7 +69,11 @@ impl EtcdLock {
             Some(lock) if self.held_lease().is_some_and(|lease| lock.lease == Some(lease.id)) => {
                 NotLeading::Unconfirmed
             }
-            Some(lock) => NotLeading::LockHeld(lock.holder.clone()),
+            // A leader that wants to hand over to this candidate refers to this reason.
+            Some(lock) => {
+                let wait = self.wait_after_deletion().filter(|_| self.waits_for_own_key());
+                wait.unwrap_or_else(|| NotLeading::LockHeld(lock.holder.clone()))
+            }
             None if self.alarms.no_space => NotLeading::EtcdNoSpace,
             None => self.wait_after_deletion().unwrap_or(NotLeading::LockFree),
         }
