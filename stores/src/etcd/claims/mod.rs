@@ -34,6 +34,9 @@ const WRITES_TOGETHER_MAX: usize = 16;
 
 /// A healthy etcd renews a lease far sooner, so at rest only one endpoint is asked.
 const HEDGE_DELAY: Duration = Duration::from_millis(500);
+/// How often each other endpoint is asked, with that delay in between. An election in etcd takes up to 2 s, and a call that
+/// comes earlier may be forwarded to the former leader.
+const HEDGES: u32 = 4;
 
 /// What a working endpoint has answered, or why the call cannot succeed now.
 type Outcome = Result<Answer, Failure>;
@@ -160,12 +163,16 @@ impl EtcdClaims {
         timeout: Duration,
     ) -> Option<(usize, Answer)> {
         let (Operation::KeepAlive(_) | Operation::Confirm(_)) = operations[0] else { return None };
-        let delay = HEDGE_DELAY.min(timeout / 2);
-        tokio::time::sleep(delay).await;
-        let granted_in = OnceLock::new();
+        let (step, granted_in) = (HEDGE_DELAY.min(timeout / (HEDGES + 1)), OnceLock::new());
+        tokio::time::sleep(step).await;
         let send = |link| self.send(link, known, operations, &granted_in);
-        let attempts = known.others().enumerate().map(|(place, endpoint)| {
-            endpoint.call(timeout.saturating_sub(delay), send).map(move |result| (place, result)).boxed()
+        let attempts = known.others().enumerate().flat_map(|other| (0..HEDGES).map(move |round| (other, round)));
+        let attempts = attempts.map(|((place, endpoint), round)| {
+            async move {
+                tokio::time::sleep(step * round).await;
+                (place, endpoint.call(timeout.saturating_sub(step * (round + 1)), send).await)
+            }
+            .boxed()
         });
         let mut attempts: FuturesUnordered<_> = attempts.collect();
         while let Some((place, result)) = attempts.next().await {
