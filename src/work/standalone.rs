@@ -6,6 +6,7 @@ use std::io;
 use std::os::fd::AsFd as _;
 use std::time::Duration;
 
+use bellwether_core::locks::CommandEnd;
 use signal_hook::consts::SIGTERM;
 
 use super::protocol::Deadline;
@@ -63,15 +64,15 @@ impl StandaloneCommand {
         self.run.stop_with_grace(clock::now().boot.after(grace));
     }
 
-    /// Completes when none of its processes are left, or when it has exited by itself and they may stay. Returns the exit
-    /// code; `None`: it was cut short. Cancel-safe.
-    pub async fn ended(&mut self) -> Option<u8> {
+    /// Completes when none of its processes are left, or when it has exited by itself and they may stay. Cancel-safe.
+    pub async fn ended(&mut self) -> CommandEnd {
         loop {
             match self.run.next().await {
                 RunEvent::Started(_) => {}
-                RunEvent::Ended(RunEnd::Exited(ending)) => return Some(ending.exit_code()),
-                RunEvent::Ended(RunEnd::Refused(code)) => return Some(code),
-                RunEvent::Ended(RunEnd::CutShort | RunEnd::GuardianDied) => return None,
+                RunEvent::Ended(RunEnd::Exited(ending)) => return CommandEnd::Exited(ending.exit_code()),
+                RunEvent::Ended(RunEnd::Refused(code)) => return CommandEnd::Exited(code),
+                RunEvent::Ended(RunEnd::CutShort) => return CommandEnd::CutShort,
+                RunEvent::Ended(RunEnd::GuardianDied) => return CommandEnd::GuardianDied,
             }
         }
     }

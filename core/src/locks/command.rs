@@ -79,6 +79,24 @@ pub enum CommandAction {
     Exit(CommandResult),
 }
 
+/// How a command has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CommandEnd {
+    /// By itself, with this exit code.
+    Exited(u8),
+    /// It was stopped. A renewal may still have succeeded since.
+    CutShort,
+    /// It was killed, because its guardian had ended.
+    GuardianDied,
+}
+
+impl CommandEnd {
+    /// `None` if its work may not be done.
+    pub const fn exit_code(self) -> Option<u8> {
+        if let Self::Exited(code) = self { Some(code) } else { None }
+    }
+}
+
 /// The result of `bellwether lock`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CommandResult {
@@ -267,15 +285,17 @@ impl LockCommand {
         (self.phase, self.request) = (Phase::Taking(taking), RequestState::Due(deadline.map_or(at, |it| it.min(at))));
     }
 
-    /// Handles the end of the command and all its processes. Without an exit code it was cut short.
-    pub fn on_command_ended(&mut self, now: ClockReading, exit_code: Option<u8>) {
+    /// Handles the end of the command and all its processes.
+    pub fn on_command_ended(&mut self, now: ClockReading, end: CommandEnd) {
         let Phase::Running(running) = &mut self.phase else { return };
-        let result = match (exit_code, running.trouble.take()) {
+        let result = match (end, running.trouble.take()) {
             _ if running.is_lost => CommandResult::Lost("its lock was lost".into()),
-            (Some(code), _) => CommandResult::Ended(code),
-            (None, _) if !running.times.until.passed(now) => CommandResult::Lost("its guardian has died".into()),
-            (None, Some(why)) => CommandResult::Lost(format!("its lock could not be kept: {why}")),
-            (None, None) => CommandResult::NotRenewed,
+            (CommandEnd::Exited(code), _) => CommandResult::Ended(code),
+            (CommandEnd::GuardianDied, _) if !running.times.until.passed(now) => {
+                CommandResult::Lost("its guardian has died".into())
+            }
+            (_, Some(why)) => CommandResult::Lost(format!("its lock could not be kept: {why}")),
+            (_, None) => CommandResult::NotRenewed,
         };
         self.release(now, result);
     }
@@ -351,7 +371,7 @@ mod tests {
         let mut command = LockCommand::new(at(0), 1, None);
         hear(&mut command, 0, granted(0, 10_000));
         assert_eq!(hear(&mut command, 1000, Heard::Over), Some(CommandAction::Stop));
-        command.on_command_ended(at(1001), Some(0));
+        command.on_command_ended(at(1001), CommandEnd::Exited(0));
         let lost = CommandResult::Lost("its lock was lost".into());
         assert_eq!(hear(&mut command, 1002, Heard::Over), Some(CommandAction::Exit(lost)));
     }
@@ -363,5 +383,17 @@ mod tests {
         assert_eq!(hear(&mut command, 0, doubt()), Some(CommandAction::Waits("silent".into())));
         assert_eq!(hear(&mut command, 15_000, doubt()), None);
         assert_eq!(hear(&mut command, 18_000, doubt()), Some(CommandAction::Ask(Wish::Release)));
+    }
+
+    #[test]
+    fn a_late_renewal_does_not_put_the_blame_on_the_guardian() {
+        let died = CommandResult::Lost("its guardian has died".into());
+        for (end, result) in [(CommandEnd::CutShort, CommandResult::NotRenewed), (CommandEnd::GuardianDied, died)] {
+            let mut command = LockCommand::new(at(0), 1, None);
+            hear(&mut command, 0, granted(0, 5000));
+            hear(&mut command, 4000, granted(0, 5000));
+            command.on_command_ended(at(4500), end);
+            assert_eq!(hear(&mut command, 4500, Heard::Over), Some(CommandAction::Exit(result)));
+        }
     }
 }

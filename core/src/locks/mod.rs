@@ -48,7 +48,7 @@ pub use calls::{
     Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, Purpose, Raise, ServerRecord, SessionRecord,
     Subject, WatchReport,
 };
-pub use command::{CommandAction, CommandResult, Heard, LockCommand, StopTimes};
+pub use command::{CommandAction, CommandEnd, CommandResult, Heard, LockCommand, StopTimes};
 pub use ids::{
     GroupName, LockName, NAME_BYTES_MAX, OWNER_BYTES_MAX, Owner, SHARDS_MAX, SLOTS_MAX, SessionId, Slot, Space, Ticket,
 };

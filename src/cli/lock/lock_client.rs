@@ -44,7 +44,7 @@ struct SessionNotes {
     limit: Cell<Option<(Duration, Instant)>>,
     /// The same at the grant. A later session says nothing about the lock.
     limit_of_lock: Cell<Option<(Duration, Instant)>>,
-    /// Since the grant.
+    /// Since the grant, and no call has failed later. A lock can outlast a deletion, if that comes with a failover.
     was_deleted: Cell<bool>,
 }
 
@@ -63,6 +63,7 @@ impl OwnSession {
         let note = |notice| {
             if let LockNotice::Failed(why) = notice {
                 self.1.set(Some(why.to_string()));
+                self.2.was_deleted.set(false);
             } else if let LockNotice::Deletion(wait) = notice {
                 self.2.was_deleted.set(true);
                 print_error(&format!("warning: {}\n", locks::why_deleted(wait)));

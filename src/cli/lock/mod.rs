@@ -17,7 +17,7 @@ use super::exit::Exit;
 use super::output::{fail, print_error};
 use super::run::sabotage;
 use super::standalone::{StartError, prepare, random};
-use crate::locks::{CommandAction, CommandResult, Grant, Heard, LockCommand, StopTimes};
+use crate::locks::{CommandAction, CommandEnd, CommandResult, Grant, Heard, LockCommand, StopTimes};
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{LockConfig, NamedLockFlags};
 use crate::signals::{Signal, Signals, caller_ignores_sighup};
@@ -108,7 +108,7 @@ async fn drive(
                 (CommandAction::Start(grant, times), _) => {
                     work = start_command(config, &grant, &times, asker.sign_of_life());
                     if work.is_none() {
-                        command.on_command_ended(clock::now(), Some(126));
+                        command.on_command_ended(clock::now(), CommandEnd::Exited(126));
                     }
                 }
                 (CommandAction::Extend(times), Some(work)) => work.extend(&times.until, times.stop_time),
@@ -129,9 +129,9 @@ async fn drive(
         tokio::select! {
             // A command that has ended in time has not lost its lock, whatever a later reply says.
             biased;
-            Some(exit_code) = OptionFuture::from(work.as_mut().map(StandaloneCommand::ended)) => {
+            Some(end) = OptionFuture::from(work.as_mut().map(StandaloneCommand::ended)) => {
                 work = None;
-                command.on_command_ended(clock::now(), exit_code);
+                command.on_command_ended(clock::now(), end);
             }
             signal = signals.next() => match (signal, &mut work) {
                 // The command gets these signals as it would without bellwether.

@@ -208,7 +208,7 @@ async fn wait(
 ) -> OnceInput {
     tokio::select! {
         replied = async { match request { Some(request) => request.await, None => pending().await } } => OnceInput::JobReply(replied),
-        outcome = async { match work { Some(work) => work.ended().await, None => pending().await } } => OnceInput::Ended(outcome),
+        outcome = async { match work { Some(work) => work.ended().await.exit_code(), None => pending().await } } => OnceInput::Ended(outcome),
         signal = signals.next() => OnceInput::Signal(signal),
         () = async { match max_wait { Some(max_wait) => tokio::time::sleep(max_wait).await, None => pending().await } } => OnceInput::Due,
     }
