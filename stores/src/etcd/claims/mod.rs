@@ -34,8 +34,8 @@ const WRITES_TOGETHER_MAX: usize = 16;
 
 /// A healthy etcd renews a lease far sooner, so at rest only one endpoint is asked.
 const HEDGE_DELAY: Duration = Duration::from_millis(500);
-/// How often each other endpoint is asked, with that delay in between. An election in etcd takes up to 2 s, and a call that
-/// comes earlier may be forwarded to the former leader.
+/// How often each other endpoint is asked, with at most that delay in between. An election in etcd takes up to 2 s, and a
+/// call that comes earlier may be forwarded to the former leader.
 const HEDGES: u32 = 4;
 
 /// What a working endpoint has answered, or why the call cannot succeed now.
@@ -163,14 +163,15 @@ impl EtcdClaims {
         timeout: Duration,
     ) -> Option<(usize, Answer)> {
         let (Operation::KeepAlive(_) | Operation::Confirm(_)) = operations[0] else { return None };
-        let (step, granted_in) = (HEDGE_DELAY.min(timeout / (HEDGES + 1)), OnceLock::new());
-        tokio::time::sleep(step).await;
+        let (first, granted_in) = (HEDGE_DELAY.min(timeout / 2), OnceLock::new());
+        let step = HEDGE_DELAY.min(timeout.saturating_sub(first) / HEDGES);
+        tokio::time::sleep(first).await;
         let send = |link| self.send(link, known, operations, &granted_in);
         let attempts = known.others().enumerate().flat_map(|other| (0..HEDGES).map(move |round| (other, round)));
         let attempts = attempts.map(|((place, endpoint), round)| {
             async move {
                 tokio::time::sleep(step * round).await;
-                (place, endpoint.call(timeout.saturating_sub(step * (round + 1)), send).await)
+                (place, endpoint.call(timeout.saturating_sub(first + step * round), send).await)
             }
             .boxed()
         });
