@@ -104,8 +104,8 @@ pub enum CommandResult {
     Ended(u8),
     /// It was stopped before its end, for this reason.
     Lost(String),
-    /// It was stopped, because the answers became too short. No reply has said why.
-    NotRenewed,
+    /// It was stopped, because the answers became too short. A reply may have said why.
+    NotRenewed(Option<String>),
     /// It was not started, because this replica holds the lock.
     Held(String),
     /// It was not started, because there was no answer. This is why.
@@ -294,8 +294,7 @@ impl LockCommand {
             (CommandEnd::GuardianDied, _) if !running.times.until.passed(now) => {
                 CommandResult::Lost("its guardian has died".into())
             }
-            (_, Some(why)) => CommandResult::Lost(format!("its lock could not be kept: {why}")),
-            (_, None) => CommandResult::NotRenewed,
+            (CommandEnd::CutShort | CommandEnd::GuardianDied, why) => CommandResult::NotRenewed(why),
         };
         self.release(now, result);
     }
@@ -388,7 +387,8 @@ mod tests {
     #[test]
     fn a_late_renewal_does_not_put_the_blame_on_the_guardian() {
         let died = CommandResult::Lost("its guardian has died".into());
-        for (end, result) in [(CommandEnd::CutShort, CommandResult::NotRenewed), (CommandEnd::GuardianDied, died)] {
+        for (end, result) in [(CommandEnd::CutShort, CommandResult::NotRenewed(None)), (CommandEnd::GuardianDied, died)]
+        {
             let mut command = LockCommand::new(at(0), 1, None);
             hear(&mut command, 0, granted(0, 5000));
             hear(&mut command, 4000, granted(0, 5000));

@@ -155,7 +155,7 @@ impl LockAsker {
         }
     }
 
-    /// What a message about a lost lock must add if the lease was shorter than `--lease-ttl`.
+    /// What a message about a lock that was not renewed must add if the lease was shorter than `--lease-ttl`.
     pub(super) fn note_of_limit(&self) -> String {
         let limit = self.notes.limit_of_lock.get().filter(|_| !self.notes.was_deleted.get());
         let limit = limit.filter(|(_, until)| clock::now().boot < *until);

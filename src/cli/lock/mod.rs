@@ -183,10 +183,12 @@ fn exit(config: &LockConfig, asker: &LockAsker, result: CommandResult) -> Exit {
         }
         (CommandResult::Unknown(why), _) => (Exit::CannotStart, format!("was not started: {why}")),
         (CommandResult::Refused(why), _) => (Exit::Configuration, format!("was not started: {why}")),
-        (CommandResult::Lost(why), _) => {
-            (Exit::CannotStart, format!("was stopped, because {why}{}", asker.note_of_limit()))
+        (CommandResult::Lost(why), _) => (Exit::CannotStart, format!("was stopped, because {why}")),
+        (CommandResult::NotRenewed(Some(why)), _) => {
+            let note = asker.note_of_limit();
+            (Exit::CannotStart, format!("was stopped, because its lock could not be kept: {why}{note}"))
         }
-        (CommandResult::NotRenewed, _) => {
+        (CommandResult::NotRenewed(None), _) => {
             let why = asker.failure_of_renewal() + &asker.note_of_limit();
             (Exit::CannotStart, format!("was stopped, because its lock was not renewed in time; {why}"))
         }
