@@ -103,9 +103,11 @@ impl EtcdLock {
         }
     }
 
-    /// Anybody can put a lock key. Only a read shows whether it came with a key `held`.
+    /// Anybody can put a lock key. One without a lease is no term, and only a read shows whether one has a key `held`.
     pub(super) fn note_other_term(&mut self, now: ClockReading) {
-        let Some(lock) = self.observed_lock.lock().filter(|_| !self.is_held()) else { return };
+        let Some(lock) = self.observed_lock.lock().filter(|lock| lock.lease.is_some() && !self.is_held()) else {
+            return;
+        };
         let is_new = self.deleted.newest_term.replace(lock.create_revision) != Some(lock.create_revision);
         if is_new && self.deleted.unknown_lease.is_some_and(|(_, until)| now.boot < until) {
             self.reads.read_by(now.boot);
