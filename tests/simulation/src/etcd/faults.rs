@@ -177,6 +177,7 @@ impl ModelledCluster {
     /// All members go down and start with this backup. The revision is that of the backup, and every lease in it starts
     /// with its whole TTL.
     pub fn restore(&mut self, now: u64, backup: &Snapshot) {
+        self.term_before_restore = Some(self.term);
         self.restart_with_store(now, &backup.0.clone());
     }
 

@@ -60,7 +60,7 @@ pub struct StaleRevoke {
 pub struct LockChange {
     /// The key after that entry.
     pub lock: Option<LockKey>,
-    /// The entry was an operator's command.
+    /// The entry was an operator's command, or a revoke that a restore has made possible.
     pub is_by_operator: bool,
     /// The terms that it has left without the key `held`.
     pub exposed: Vec<Revision>,
@@ -96,6 +96,8 @@ pub struct ModelledCluster {
     /// When each lease was last renewed, or granted, by a leader with a majority.
     checkpoints: BTreeMap<LeaseId, u64>,
     stale_revokes: Vec<StaleRevoke>,
+    /// The raft term in which the store was last replaced by a backup. Raft terms then begin again.
+    term_before_restore: Option<u64>,
     /// For each key `held` that a leader has written again, by its `create_revision`: the token of its term.
     held_again: BTreeMap<Revision, Revision>,
     /// Those that were not polled yet.
@@ -128,6 +130,7 @@ impl ModelledCluster {
             truth: empty,
             checkpoints: BTreeMap::new(),
             stale_revokes: Vec::new(),
+            term_before_restore: None,
             held_again: BTreeMap::new(),
             lock_changes: VecDeque::new(),
             is_full: false,

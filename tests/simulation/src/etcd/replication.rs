@@ -136,12 +136,17 @@ impl ModelledCluster {
         let protected = new_held.and(tokens_before[0]);
         self.held_again.extend(new_held.map(|held| held.create_revision).zip(protected));
         let is_of_prefix = matches!(command, LogCommand::Operator(OperatorAction::DeletePrefix));
+        // A candidate that has missed the restore and the elections since can take a repeated raft term for that of its lease.
+        let is_by_restore = matches!(command, LogCommand::Revoke { stale: true, .. })
+            && command.revoked_lease().is_some_and(|lease| self.base.leases.contains_key(&lease))
+            && Some(self.term) <= self.term_before_restore;
         let removes_held = is_of_prefix
+            || is_by_restore
             || matches!(command, LogCommand::Operator(OperatorAction::Revoke(_) | OperatorAction::DeleteHeld));
         let is_exposed = |(before, after): (Option<Revision>, _)| before.filter(|_| removes_held && before != after);
         let exposed: Vec<_> = tokens_before.into_iter().zip(self.tokens()).filter_map(is_exposed).collect();
         if self.truth.lock != before || !exposed.is_empty() || protected.is_some() {
-            let is_by_operator = matches!(command, LogCommand::Operator(_));
+            let is_by_operator = is_by_restore || matches!(command, LogCommand::Operator(_));
             self.lock_changes.push_back(LockChange {
                 lock: self.truth.lock.clone(),
                 is_by_operator,
