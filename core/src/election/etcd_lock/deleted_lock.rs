@@ -20,7 +20,7 @@ use crate::election::not_leading::NotLeading;
 use crate::election::notice::{ClaimResult, Notice};
 use crate::protections::Protection;
 
-/// Stands for the lease of a leader whose key `held` was not read. A deleted record causes no longer wait either.
+/// The lease of a leader whose key `held` was not read. The other stores have the same limit after a deletion.
 const UNKNOWN_LEASE: Duration = Duration::from_mins(1);
 
 /// What this candidate knows about leaders that may act without the lock key.
@@ -103,7 +103,7 @@ impl EtcdLock {
         }
     }
 
-    /// Anybody can put a lock key. One without a lease is no term, and only a read shows whether one has a key `held`.
+    /// A lock key without a lease is no term. A watch does not show the key `held`, so a waiting candidate reads it.
     pub(super) fn note_other_term(&mut self, now: ClockReading) {
         let Some(lock) = self.observed_lock.lock().filter(|lock| lock.lease.is_some() && !self.is_held()) else {
             return;

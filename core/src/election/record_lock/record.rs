@@ -153,7 +153,7 @@ pub struct NotedTerm {
     /// The time of acquisition that its claim wrote. Each release and each later claim writes another one into the spec.
     /// `None` if an older version wrote the record last.
     pub acquired: Option<WallTime>,
-    /// The duration that its leader wrote last, and counts with whatever an edit makes of the spec. `None` as above.
+    /// The duration that its leader wrote last. An edit of the spec does not change it. `None` as for `acquired`.
     pub lease: Option<Duration>,
     /// `--epoch` of that sidecar.
     pub epoch: Epoch,

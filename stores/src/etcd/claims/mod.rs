@@ -32,7 +32,7 @@ use crate::timestamps::millis;
 /// One request costs etcd more than one write in it. This is far below its default `--max-txn-ops` of 128.
 const WRITES_TOGETHER_MAX: usize = 16;
 
-/// A healthy etcd renews a lease far sooner, so at rest only one endpoint is asked.
+/// A healthy etcd renews a lease in far less time, so at rest only one endpoint is asked.
 const HEDGE_DELAY: Duration = Duration::from_millis(500);
 /// How often each other endpoint is asked, with at most that delay in between. An election in etcd takes up to 2 s, and a
 /// call that comes earlier may be forwarded to the former leader.
