@@ -110,6 +110,26 @@ fn a_lease_whose_grant_crosses_an_election_is_replaced_too() {
 }
 
 #[test]
+fn a_lease_is_replaced_although_its_raft_term_comes_again_after_a_restore() {
+    let mut scene = CandidateTest::new().leader();
+    elect_etcd_leader(&mut scene);
+    scene.live(T);
+    let lease = scene.my_lease();
+    scene.etcd.raft_term -= 1;
+    scene.until_next_keep_alive();
+    scene.answer(Operation::KeepAlive);
+    scene.answer(Operation::Confirm);
+    let _lost = scene.take(Operation::Grant);
+    elect_etcd_leader(&mut scene);
+    scene.until_next_keep_alive();
+    scene.answer(Operation::KeepAlive);
+    scene.answer(Operation::Confirm);
+    scene.live(T);
+    assert!(scene.leads());
+    assert_ne!(scene.my_lease(), lease, "the restored leader of etcd has a clock for it");
+}
+
+#[test]
 fn a_move_without_an_answer_is_recognized_by_the_watch_or_by_its_repetition() {
     for has_watches in [true, false] {
         let (mut scene, transaction) = moving_leader();

@@ -24,6 +24,29 @@ pub(super) enum LeaseState {
     Revoking(LeaseId),
 }
 
+impl LeaseState {
+    /// After a restore the raft terms come again, and each leader of etcd has a clock for the leases of the backup.
+    pub(super) fn forget_raft_terms(&mut self) {
+        /// etcd counts from 1.
+        const NEVER: RaftTerm = RaftTerm(0);
+        match self {
+            Self::None | Self::Revoking(_) => {}
+            Self::Granting(_, granted_in) => *granted_in = NEVER,
+            Self::Held(lease) => {
+                lease.granted_in = None;
+                if let Some(
+                    NextLease::Granting { granted_in }
+                    | NextLease::Granted { granted_in, .. }
+                    | NextLease::Attaching { granted_in, .. },
+                ) = &mut lease.next
+                {
+                    *granted_in = NEVER;
+                }
+            }
+        }
+    }
+}
+
 /// A granted lease.
 #[derive(Clone, Debug)]
 pub(super) struct Lease {

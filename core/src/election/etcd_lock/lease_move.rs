@@ -49,6 +49,9 @@ impl EtcdLock {
     /// the higher one was known. Then the store was restored.
     pub(super) fn note_raft_term(&mut self, now: ClockReading, sent: Instant, term: RaftTerm) {
         if self.raft_term.is_none_or(|known| term > known.term || sent >= known.arrived) {
+            if self.raft_term() > Some(term) {
+                self.lease.forget_raft_terms();
+            }
             self.raft_term = Some(KnownRaftTerm { term, arrived: now.boot });
         }
     }

@@ -98,6 +98,8 @@ pub struct ModelledCluster {
     stale_revokes: Vec<StaleRevoke>,
     /// The raft term in which the store was last replaced by a backup. Raft terms then begin again.
     term_before_restore: Option<u64>,
+    /// The raft term of each grant.
+    granted_in: BTreeMap<LeaseId, u64>,
     /// For each key `held` that a leader has written again, by its `create_revision`: the token of its term.
     held_again: BTreeMap<Revision, Revision>,
     /// Those that were not polled yet.
@@ -131,6 +133,7 @@ impl ModelledCluster {
             checkpoints: BTreeMap::new(),
             stale_revokes: Vec::new(),
             term_before_restore: None,
+            granted_in: BTreeMap::new(),
             held_again: BTreeMap::new(),
             lock_changes: VecDeque::new(),
             is_full: false,

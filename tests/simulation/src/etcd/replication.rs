@@ -125,6 +125,9 @@ impl ModelledCluster {
                 self.stale_revokes.push(StaleRevoke { at: self.now, lease });
             }
         }
+        if let LogCommand::Call(CandidateCall { call: Call::Grant { lease, .. }, .. }) = command {
+            self.granted_in.entry(*lease).or_insert(entry.term);
+        }
         // Every real leader starts a renewed lease again, and a claim of an earlier raft term relies on that.
         if let LogCommand::Call(CandidateCall { call: Call::Claim { lease, .. }, .. }) = command
             && entry.term < self.term
@@ -138,8 +141,7 @@ impl ModelledCluster {
         let is_of_prefix = matches!(command, LogCommand::Operator(OperatorAction::DeletePrefix));
         // A candidate that has missed the restore and the elections since can take a repeated raft term for that of its lease.
         let is_by_restore = matches!(command, LogCommand::Revoke { stale: true, .. })
-            && command.revoked_lease().is_some_and(|lease| self.base.leases.contains_key(&lease))
-            && Some(self.term) <= self.term_before_restore;
+            && command.revoked_lease().is_some_and(|lease| self.has_repeated_the_raft_term_of(lease));
         let removes_held = is_of_prefix
             || is_by_restore
             || matches!(command, LogCommand::Operator(OperatorAction::Revoke(_) | OperatorAction::DeleteHeld));
@@ -155,6 +157,11 @@ impl ModelledCluster {
                 is_of_prefix,
             });
         }
+    }
+
+    fn has_repeated_the_raft_term_of(&self, lease: LeaseId) -> bool {
+        let is_repeated = |granted_in: &u64| *granted_in <= self.term && Some(self.term) <= self.term_before_restore;
+        self.base.leases.contains_key(&lease) && self.granted_in.get(&lease).is_some_and(is_repeated)
     }
 
     /// The terms of the lock key and of the key `held`.

@@ -7,20 +7,35 @@ use super::LeaseWorld;
 use crate::clock::nanos;
 use crate::world::{InvariantResult, broken};
 
+/// How long there may be no leader: without a break, and in the whole run.
+#[derive(Clone, Copy, Default)]
+pub(super) struct GapLimits {
+    pub(super) each: Duration,
+    pub(super) all: Duration,
+}
+
+impl GapLimits {
+    pub(super) const fn in_all(all: Duration) -> Self {
+        Self { each: all, all }
+    }
+}
+
 /// The times that the checks add up.
 #[derive(Default)]
 pub(super) struct Progress {
     checked_at: u64,
-    /// How long in all no sidecar has led since the first one did, and the limit for that.
+    /// How long in all no sidecar has led since the first one did.
     without_leader: Duration,
-    without_leader_max: Duration,
+    /// The part of that time since the last leader.
+    gap: Duration,
+    limits: GapLimits,
     /// Since when a client and a sidecar have led at the same time.
     overlaps: BTreeMap<(usize, usize), u64>,
 }
 
 impl Progress {
-    pub(super) fn new(without_leader_max: Duration) -> Self {
-        Self { without_leader_max, ..Self::default() }
+    pub(super) fn new(limits: GapLimits) -> Self {
+        Self { limits, ..Self::default() }
     }
 }
 
@@ -36,10 +51,15 @@ impl LeaseWorld {
     pub(super) fn check_progress(&mut self) {
         let (judge, progress) = (&self.store.sidecars.judge, &mut self.store.progress);
         if judge.answering().is_empty() && judge.terms() > 0 {
-            progress.without_leader += Duration::from_nanos(self.now - progress.checked_at);
+            let passed = Duration::from_nanos(self.now - progress.checked_at);
+            progress.without_leader += passed;
+            progress.gap += passed;
+        } else {
+            progress.gap = Duration::ZERO;
         }
         progress.checked_at = self.now;
-        let verdict = the_election_goes_on(progress.without_leader, progress.without_leader_max);
+        let verdict = the_election_goes_on(progress.without_leader, progress.limits.all)
+            .and(the_election_goes_on(progress.gap, progress.limits.each));
         self.record_result(verdict);
     }
 

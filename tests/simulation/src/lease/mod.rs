@@ -102,10 +102,10 @@ impl Store for Kubernetes {
         let nodes = draw_machines(&Scenario { bare, ..scenario.clone() }, &mut random, || request);
         let clients = if bare || !random.once_in(4) { 0 } else { 1 + random.below(2) };
         let servers = 1 + random.below(3);
-        let (plan, without_leader_max) = if scenario.profile == FaultProfile::Overload {
+        let (plan, gap_limits) = if scenario.profile == FaultProfile::Overload {
             overload::plan(scenario.seed)
         } else {
-            (faults::plan(scenario, nodes.len(), servers, clients), Duration::MAX)
+            (faults::plan(scenario, nodes.len(), servers, clients), checks::GapLimits::in_all(Duration::MAX))
         };
         let store = Self {
             data: LeaseStore::new(
@@ -122,7 +122,7 @@ impl Store for Kubernetes {
             refuses_until: 0,
             late_writes: Delay::default(),
             watch_fault: None,
-            progress: Progress::new(without_leader_max),
+            progress: Progress::new(gap_limits),
         };
         let mut world = World::new(scenario, store, nodes);
         world.schedule_faults(plan, &scenario.left_out);

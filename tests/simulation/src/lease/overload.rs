@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use super::checks::GapLimits;
 use super::faults::{LeaseFault, WatchFault};
 use crate::clock::nanos;
 use crate::random::SeededRandom;
@@ -10,16 +11,17 @@ use crate::record::{MachineTarget, SidecarFault};
 use crate::world::{MachineFault, PlannedFault};
 
 /// The leader stops: up to 2 s for the last answers, 1 s until a standby without a watch reads, and the claim.
-const HANDOVER: Duration = Duration::from_secs(4);
+const HANDOVER: GapLimits = GapLimits::in_all(Duration::from_secs(4));
 /// If a watch ends just before a renewal, that renewal is reported after twice the delay. With the next one that costs up
 /// to 1.6 s, and up to six watches end during the fault.
-const NEW_WATCHES: Duration = Duration::from_secs(10);
+const NEW_WATCHES: GapLimits = GapLimits { each: Duration::from_secs(2), all: Duration::from_secs(10) };
 /// A holder gives up after one lease without leading. It learns that up to one lease late. If it learns nothing in
 /// time, its lease expires.
-const REPLACEMENT: Duration = Duration::from_secs(35);
+const REPLACEMENT: GapLimits = GapLimits::in_all(Duration::from_secs(35));
+const NOTHING: GapLimits = GapLimits::in_all(Duration::ZERO);
 
-/// The faults of a run, and how long in all there may be no leader after the first one.
-pub(super) fn plan(seed: u64) -> (Vec<PlannedFault<LeaseFault>>, Duration) {
+/// The faults of a run, and how long there may be no leader after the first one.
+pub(super) fn plan(seed: u64) -> (Vec<PlannedFault<LeaseFault>>, GapLimits) {
     let mut random = SeededRandom::of(seed, "lease overload");
     let kind = random.below(7);
     let mut seconds = |least, most| random.nanos(Duration::from_secs(least), Duration::from_secs(most));
@@ -29,7 +31,7 @@ pub(super) fn plan(seed: u64) -> (Vec<PlannedFault<LeaseFault>>, Duration) {
         0 => (LeaseFault::WritesAreAnsweredLate { by: seconds(3, 20), lasts }, HANDOVER),
         1 => (LeaseFault::Sidecar(SidecarFault::HearsLate { whom: holder, by: seconds(3, 4), lasts }), NEW_WATCHES),
         2 => (LeaseFault::Sidecar(SidecarFault::HearsLate { whom: holder, by: seconds(9, 15), lasts }), REPLACEMENT),
-        3 => (LeaseFault::Throttles { retry_after: Duration::from_secs(32), lasts: seconds(1, 5) }, Duration::ZERO),
+        3 => (LeaseFault::Throttles { retry_after: Duration::from_secs(32), lasts: seconds(1, 5) }, NOTHING),
         4 => (LeaseFault::WatchGoesSilent { whom: everybody, ends_after: lasts }, HANDOVER),
         _ => (LeaseFault::WatchesFail { how: WatchFault::draw(&mut random), lasts }, HANDOVER),
     };
