@@ -178,6 +178,9 @@ fn with_rbac_jobs_a_scheduled_run_starts_once_under_the_policy() -> Result<()> {
     wait_until("the role is in force", may_list, |may| *may)?;
     let (first, _token) = fixture.sidecar("web-0", &[])?;
     let (second, _its_token) = fixture.sidecar("web-1", &[])?;
+    for sidecar in [&first, &second] {
+        sidecar.wait_for(WAIT_TIMEOUT, |_, body| body["state"] != "starting")?;
+    }
     let run = |digit: u8| format!("/once/nightly?every=24h&run=0b0b6f0e-1111-4111-8111-00000000000{digit}");
     let given = first.request("POST", &run(1), &[])?;
     ensure!(given.status == 200, "{given:?}");
