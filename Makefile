@@ -145,7 +145,7 @@ FAULT_VARIABLES = BELLWETHER_FAULTS_LOCK='$(LOCK)' BELLWETHER_FAULTS_DURATION='$
 faults: ## Break sidecars and their store at random for DURATION (10m); LOCK=lease: another store; report and picture in target/faults
 	@$(WITH) protoc $(FAULT_TOOLS_$(or $(LOCK),etcd)) -- env $(FAULT_VARIABLES) \
 	  cargo test --quiet --locked --workspace --features sabotage --test faults -- \
-	  --exact mixed::whatever_breaks_alone_or_together_at_most_one_leads_and_somebody_leads_again --nocapture
+	  --exact mixed::soak::whatever_breaks_alone_or_together_at_most_one_leads_and_somebody_leads_again --nocapture
 
 .PHONY: faults-locks faults-shards
 faults-locks: ## Cause these faults while clients use 50 locks by name; report in target/faults-locks (CONTROL=no-session-wait: must find two holders)

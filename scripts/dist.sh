@@ -87,6 +87,6 @@ done
 (cd "$release" && sha256sum -- * >SHA256SUMS)
 if [[ $triple == "$(uname -m)"-* ]]; then
   BELLWETHER_RELEASE=$PWD/$release BELLWETHER_IMAGE=$PWD/target/image/$arch/root \
-    scripts/test.sh --profile release --test image --test packages >&2
+    scripts/test.sh --part release >&2
 fi
 printf '%s\n' "$release"

@@ -80,7 +80,7 @@ check_go() {
   # With the flags of scripts/tools.sh, the standard library is in Go's cache already.
   export CGO_ENABLED=0 GOWORK=off GOFLAGS="-trimpath -buildvcs=false '-gcflags=all=-N -l -dwarf=false'"
   for module in $(files {clients,examples,tests}/'*go.mod'); do go_checks "${module%/*}" ./...; done
-  go_checks . tests/leader_port/clients/*.go
+  go_checks . tests/leader_port/slow/clients/*.go
 }
 
 check_java() {

@@ -23,7 +23,7 @@ shift
 round=0
 while [[ $round -eq 0 || $SECONDS -lt $duration ]]; do
   echo "== round $((round + 1)), after $SECONDS s of $duration"
-  BELLWETHER_SOAK=$round scripts/test.sh --profile soak "$@"
+  BELLWETHER_SOAK=$round scripts/test.sh --part soak "$@"
   round=$((round + 1))
 done
 echo "$round rounds without a failure"

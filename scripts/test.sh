@@ -2,10 +2,13 @@
 # Builds the tests, runs them in parallel, and ends with one line: "N passed, N failed, N skipped". A test is skipped if it
 # could not show its claim on this machine (tests/support/src/skip.rs).
 #
-#   scripts/test.sh [--profile NAME] ARGUMENT…      a profile of .config/nextest.toml; arguments for `cargo nextest run`
-#   scripts/test.sh --part main|slow                one of the two parts of the default profile
+#   scripts/test.sh [--part PART] [--list] ARGUMENT…
+#
+# PART is quick, main, slow, soak or release: see tests/programs.txt. Without it, the arguments select from main and slow. They are
+# for `cargo nextest run`. With --list, the script only builds and names the tests.
 #
 # Variables: ETCD=etcd-3.6, KUBERNETES=kubernetes-newest and POSTGRES=postgres-17 choose other tools of scripts/tools.sh.
+# ALLOWED_SKIPS names a file with the only reasons for which a test may be skipped.
 # The exit code is 0 only if there were tests and all passed.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -13,43 +16,72 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # PGHOST and its kin may name a database that no test must touch.
 unset "${!PG@}"
 
-profile=default
-if [[ ${1:-} == --profile ]]; then
-  profile=$2
-  shift 2
-fi
-
-# The main part must build and pass in 15 minutes on two cores with empty caches. It has these programs and the unit tests of the
-# libraries, without the tests that take the most processor time. The slow part is all the rest, so no test is in neither.
-readonly main_programs=(core seeds proof cli http file etcd lease postgres stores kubernetes faults leader_port once work)
-readonly slow_tests='binary(seeds) & test(/^controls::|^profiles::the_same_seed_/)
-  | binary(postgres) & test(/^failovers::/)
-  | binary(kubernetes) & test(/^charts::|^chart_rendering::|^policy::|^manifests::|^api_server_faults::/) - test(/^charts::helm_installs_/)
-  | binary(faults) & test(/^succession::|^stalled_disk::|^mixed::/)
-  | binary(leader_port) & test(/^released::|^clients::/)'
-part=
+part=any
 if [[ ${1:-} == --part ]]; then
   part=$2
-  main="(kind(lib)$(printf ' | binary(=%s)' "${main_programs[@]}")) - ($slow_tests)"
-  case $part in
-    main) set -- --lib "${main_programs[@]/#/--test=}" -E "$main" ;;
-    slow) set -- -E "not ($main)" ;;
-    *) echo "scripts/test.sh: --part is main or slow, not $part" >&2 && exit 2 ;;
-  esac
+  shift 2
 fi
+lists=no
+if [[ ${1:-} == --list ]]; then
+  lists=yes
+  shift
+fi
+# A part needs the tools of the parts before it.
+declare -rA order=([quick]=0 [main]=1 [slow]=2 [any]=2 [release]=2 [soak]=3)
+[[ -v order[$part] ]] || { echo "scripts/test.sh: --part is quick, main, slow, soak or release, not $part" >&2 && exit 2; }
 
-# runs PROGRAM ARGUMENT…: whether these arguments run the tests in tests/PROGRAM…. They do, unless they select only
-# other tests.
-runs() {
-  local program=$1 told=no
+# The rows of the table, without comments.
+rows() { grep -Ev '^(#|$)' tests/programs.txt; }
+
+# programs COLUMN VALUE: nextest's filter for the programs with this word in the column `part`, `check` or `tools`.
+programs() {
+  local name
+  local -A row
+  printf '(none()'
+  while read -r name 'row[part]' 'row[check]' 'row[tools]'; do
+    [[ " ${row[$1]} " == *" $2 "* ]] || continue
+    if [[ $name == lib:* ]]; then printf ' | kind(lib) & package(%s)' "${name#lib:}"; else printf ' | kind(test) & binary(=%s)' "$name"; fi
+  done < <(rows)
+  printf ')'
+}
+
+quick='test(/(^|::)quick::/)' slow='test(/(^|::)slow::/)' soak='test(/(^|::)soak::/)' trials='test(/(^|::)trials::/)'
+# The programs `seeds` and `proof` have no such modules.
+quick="($quick | binary(seeds) & test(/^profiles::no_/))"
+slow="($slow | binary(seeds) & test(/^controls::|^profiles::the_same_seed_/))"
+trials="($trials | binary(seeds) & test(/^profiles::no_/) | binary(proof) & test(/^no_/))"
+
+main="($(programs part main) - $slow - $soak)"
+release="($(programs part release) - $slow - $soak)"
+case $part in
+  quick) filter="$main & ($(programs check all) | $(programs check quick) & $quick)" ;;
+  main) filter=$main ;;
+  # All the rest, so no test is in no part.
+  slow) filter="all() - $main - $release - $soak" ;;
+  any) filter="all() - $release - $soak" ;;
+  soak) filter="$soak | $trials" ;;
+  release) filter=$release ;;
+esac
+
+# These parts name their programs, so that cargo builds no others.
+targets=()
+while read -r name its_part check _; do
+  if [[ $part == quick && $check != - || $part != slow && $part == "$its_part" ]]; then
+    if [[ $name != lib:* ]]; then targets+=("--test=$name"); elif [[ ${targets[*]} != *--lib* ]]; then targets+=(--lib); fi
+  fi
+done < <(rows)
+set -- "${targets[@]}" "$@"
+
+# builds PROGRAM ARGUMENT…: whether cargo builds this program with these arguments. It does, unless they name only others.
+builds() {
+  local wanted=--test=$1 argument told=no
+  if [[ $1 == lib:* ]]; then wanted=--lib; fi
   shift
   while [[ $# -gt 0 && $1 != -- ]]; do
-    case $1 in
-      "--test=$program"* | --tests | --all-targets) return 0 ;;
-      --test)
-        [[ ${2:-} != "$program"* ]] || return 0
-        told=yes
-        ;;
+    argument=$1
+    if [[ $1 == --test ]]; then argument+="=${2:-}"; fi
+    case $argument in
+      "$wanted" | --tests | --all-targets) return 0 ;;
       --test=* | --lib | --bin | --bin=* | --bins | --example | --example=* | --examples) told=yes ;;
     esac
     shift
@@ -57,43 +89,33 @@ runs() {
   [[ $told == no ]]
 }
 
-# The tools that only some tests need. If one of them cannot be had, those tests fail and say so, and the others run.
-readonly kubernetes=${KUBERNETES:-kubernetes}
-# A version that was asked for must be there: otherwise the tests would pass with the machine's.
-postgres=${POSTGRES:-postgres}
-if [[ $postgres == postgres ]]; then postgres='postgres?'; fi
+declare -A needed=()
+while read -r name its_part _ its_tools; do
+  if [[ $its_part == release && $part != release ]] || ! builds "$name" "$@"; then continue; fi
+  for tool in $its_tools; do
+    if [[ $tool != *:* || ${order[$part]} -ge ${order[${tool%:*}]} ]]; then needed[${tool#*:}]=yes; fi
+  done
+done < <(rows)
+readonly servers=${needed[shared-server]:-no} nodes=${needed[cluster]:-no} kubernetes=${KUBERNETES:-kubernetes}
+
+# If a tool with `?` cannot be had, the tests that need it say so, and the others run.
 tools=("${ETCD:-etcd}")
-servers=no
-if runs kubernetes "$@" || runs lease "$@" || runs conformance "$@"; then
-  servers=yes
-  tools+=("$kubernetes?" 'helm?')
-fi
-# `--lib` also selects the library tests of tests/support, which need these tools.
-if runs faults "$@" || runs conformance "$@" || [[ " $* " == *" --lib "* ]]; then tools+=('faults?'); fi
-if [[ $profile != check ]] && runs faults "$@"; then tools+=("$kubernetes?" "$postgres"); fi
-if [[ $profile == soak ]] && runs faults "$@"; then tools+=('released?'); fi
-if [[ $part != main ]] && runs leader_port "$@"; then tools+=('released?'); fi
-if [[ $profile == soak ]] && runs node "$@"; then tools+=('lint?'); fi
-if runs manifests "$@"; then tools+=('kubectl?'); fi
-if [[ $profile == release ]]; then tools+=('helm?' 'faults?' 'wheel?' 'npm?' 'crane?'); fi
-if runs peers "$@"; then tools+=('peers?' 'faults?'); fi
-if runs postgres "$@" || runs peers "$@" || runs conformance "$@" || runs once "$@" || runs work "$@"; then tools+=("$postgres"); fi
-if runs stores "$@"; then tools+=("$kubernetes?" "$postgres"); fi
-if runs leader_port "$@"; then tools+=('clients?' "$postgres"); fi
-if runs clients "$@"; then tools+=('npm?' 'recipes?' 'released?' 'redis-server?'); fi
-if runs once "$@"; then tools+=("$kubernetes?"); fi
-if runs postgres "$@" || runs stores "$@"; then tools+=('pgbouncer?'); fi
-nodes=no
-if [[ $profile == default || $profile == soak ]] && runs node "$@"; then
-  nodes=yes
-  tools+=("$kubernetes?" 'helm?' "${kubernetes/kubernetes/cluster}?" 'faults?' 'released?' "$postgres")
-fi
-node_profile=node
-if [[ $profile == soak ]]; then
-  node_profile=node-soak
+for tool in $(printf '%s\n' "${!needed[@]}" | sort); do
+  case $tool in
+    shared-server) ;;
+    kubernetes | cluster) tools+=("${kubernetes/kubernetes/$tool}?") ;;
+    # A version that was asked for must be there: otherwise the tests would pass with the machine's.
+    postgres) if [[ ${POSTGRES:-postgres} == postgres ]]; then tools+=('postgres?'); else tools+=("$POSTGRES"); fi ;;
+    *) tools+=("$tool?") ;;
+  esac
+done
+# The profiles of .config/nextest.toml say how the tests run.
+profile=default node_profile=node
+if [[ $part == soak ]]; then
+  profile=soak node_profile=node-soak
   export BELLWETHER_CLUSTER_IPV6=1
 fi
-readonly tools servers nodes node_profile
+readonly tools profile node_profile
 with_tools() { scripts/tools.sh with protoc nextest "${tools[@]}" -- "$@"; }
 
 work=$(mktemp -d)
@@ -120,15 +142,29 @@ if [[ -t 1 ]]; then export CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-always}; fi
 
 # The sabotage feature lets tests turn one protection off, to show that they then fail (core/src/protections.rs).
 readonly of_all=(--workspace --locked --features sabotage)
-readonly programs=${CARGO_TARGET_DIR:-target}/debug/examples
+readonly helpers=${CARGO_TARGET_DIR:-target}/debug/examples
 code=0
+
+# The part is each profile's default filter, so that a filter among the arguments selects within it.
+on_nodes=$(programs tools cluster)
+printf "profile.%s.default-filter = '(%s) %s %s'\n" "$profile" "$filter" - "$on_nodes" "$node_profile" "$filter" '&' "$on_nodes" \
+  >"$work/part.toml"
+readonly of_part=("${of_all[@]}" --tool-config-file "part:$work/part.toml")
+
+# list PROFILE ARGUMENT…
+list() { scripts/tools.sh with protoc nextest -- cargo nextest list "${of_part[@]}" --message-format oneline --profile "$@"; }
+if [[ $lists == yes ]]; then
+  list "$profile" "$@"
+  list "$node_profile" "$@"
+  exit
+fi
 
 # nextest PROFILE ARGUMENT…: runs tests. The array `beside` has a command that starts servers and then runs the tests.
 beside=()
 nextest() {
-  local profile=$1
+  local its_profile=$1
   shift
-  with_tools "${beside[@]}" cargo nextest run "${of_all[@]}" --profile "$profile" --no-tests pass "$@" 2>&1
+  with_tools "${beside[@]}" cargo nextest run "${of_part[@]}" --profile "$its_profile" --no-tests pass "$@" 2>&1
 }
 
 # The scenarios on two real Kubernetes nodes. They mostly wait, so they run beside the other tests.
@@ -136,26 +172,25 @@ nextest() {
 nodes() {
   local why
   # Without arguments it says whether this machine can run a cluster.
-  if ! why=$(with_tools "$programs/cluster" 2>&1); then
+  if ! why=$(with_tools "$helpers/cluster" 2>&1); then
     why=${why#*Error: }
     why="no real nodes: ${why%%$'\n'*}" awk '{ print $NF "\t" ENVIRON["why"] }' "$work/scenarios" >"$work/not-started"
     return
   fi
   # The bounds of `make soak` are those of the shipped program. A debug build can take 50 ms more for a handover.
-  if [[ $profile == soak && -z ${BELLWETHER_IMAGE:-} ]]; then
+  if [[ $part == soak && -z ${BELLWETHER_IMAGE:-} ]]; then
     BELLWETHER_IMAGE=$(scripts/tools.sh with protoc -- scripts/image-stages.sh)
     export BELLWETHER_IMAGE
   fi
   # The nodes' files are in the folder that this script removes, also when it is interrupted.
-  beside=(env TMPDIR="$work" "$programs/cluster" "$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)")
+  beside=(env TMPDIR="$work" "$helpers/cluster" "$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)")
   nextest "$node_profile" "$@"
 }
 
 # selects_nodes ARGUMENT…: whether the arguments select such a scenario, and lists them in a file. If an argument is for `run`
 # only, all scenarios count as one.
 selects_nodes() {
-  scripts/tools.sh with nextest -- cargo nextest list "${of_all[@]}" --profile "$node_profile" --message-format oneline "$@" \
-    >"$work/scenarios" 2>/dev/null || echo tests/node >"$work/scenarios"
+  list "$node_profile" "$@" >"$work/scenarios" 2>/dev/null || echo tests/node >"$work/scenarios"
   [[ -s $work/scenarios ]]
 }
 
@@ -173,10 +208,10 @@ if [[ -t 1 ]]; then export NEXTEST_STATUS_LEVEL=${NEXTEST_STATUS_LEVEL:-pass}; f
 if [[ $nodes == yes ]] && selects_nodes "$@"; then
   in_background nodes "$@" >"$work/nodes.log" 2>&1
   # Some tests of `make soak` compare durations with bounds, which they would miss next to a cluster.
-  if [[ $profile == soak ]]; then wait_for_job || code=$?; fi
+  if [[ $part == soak ]]; then wait_for_job || code=$?; fi
 fi
 # All tests share one API server.
-if [[ $servers == yes ]]; then beside=("$programs/shared_servers"); fi
+if [[ $servers == yes ]]; then beside=("$helpers/shared_servers"); fi
 nextest "$profile" "$@" | tee "$work/log" || code=${PIPESTATUS[0]}
 if [[ -n $job ]]; then wait_for_job || code=$?; fi
 if [[ -f $work/nodes.log ]]; then cat "$work/nodes.log"; fi
@@ -200,6 +235,13 @@ if [[ $code -ne 0 && $failed -eq 0 ]]; then
   echo "cargo nextest ended with exit code $code"
 elif [[ $passed -eq 0 && $failed -eq 0 ]]; then
   echo "no test has shown anything"
+  code=1
+fi
+if [[ -n ${ALLOWED_SKIPS:-} ]] && ! awk -F '\t' -v list="$ALLOWED_SKIPS" '
+  FILENAME == list { if (!/^(#|$)/) allowed[$0]; next }
+  { for (start in allowed) if (index($2, start) == 1) next }
+  { print "must not be skipped, because " list " lacks this reason: " $1 ": " $2; found = 1 }
+  END { exit found }' "$ALLOWED_SKIPS" "$SKIPPED_TESTS" "$work/not-started"; then
   code=1
 fi
 echo "$passed passed, $failed failed, $skipped skipped"

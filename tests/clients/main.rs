@@ -4,7 +4,6 @@ mod actor;
 mod application;
 mod audit;
 mod examples;
-mod handover;
 mod own_tests;
 mod program;
 mod recipes;
@@ -13,6 +12,10 @@ mod runner;
 mod step;
 mod table;
 mod trial;
+
+mod soak {
+    mod handover;
+}
 
 use std::time::Duration;
 

@@ -12,30 +12,6 @@ use crate::group::{LOCK_KEY, NEVER_EXPIRES, PATIENCE, SidecarGroup, VALID_UNTIL_
 /// The polling interval of a test with many sidecars. That test measures nothing to the millisecond.
 const RARELY: Duration = Duration::from_millis(20);
 
-#[tokio::test]
-async fn on_sigterm_the_leader_exits_0_and_the_heir_leads_when_the_last_answer_has_expired() -> Result<()> {
-    let etcd = one_member().await?;
-    let mut group = SidecarGroup::new(etcd.endpoints(), &[&NEVER_EXPIRES]);
-    for name in ["old", "heir", "last"] {
-        group.join(name)?;
-    }
-    let old = group.wait_for_lead_of("old", Moment::now())?;
-    let told = group.wait_for("heir", |status, body| status == 503 && body["name"] == "old")?;
-    ensure!(told["state"] == "standby" && told["term"] == old.term.1, "{told} and {old:?}");
-    for name in ["old", "heir"] {
-        group.sidecar(name)?.wait_for_stdout(&["old is the leader"], PATIENCE)?;
-    }
-    group.sidecar("old")?.signal(Signal::SIGTERM)?;
-    let new = group.wait_for_next_term(&old)?;
-    ensure!(new.name == "heir", "{} took over, but was not the first in line", new.name);
-    let status = group.sidecar("old")?.wait_exit(PATIENCE)?;
-    ensure!(status.code() == Some(0), "{status}");
-    // The judgement checks that the last 200 of the old leader came, and expired, before the first 200 of the new one.
-    let audit = group.end()?;
-    ensure!(audit.takeovers.len() == 1, "{audit}");
-    Ok(())
-}
-
 /// Only the first [`FRONT_SIZE`] candidates watch the lock key. This must change neither what the last sidecar
 /// reports nor who leads in the end.
 #[tokio::test]
@@ -68,17 +44,45 @@ async fn the_last_of_a_long_line_names_each_new_leader_and_leads_when_everybody_
     Ok(())
 }
 
-#[tokio::test]
-async fn after_kill_9_another_leads_once_the_lease_has_expired_and_not_before_the_last_answer_has() -> Result<()> {
-    let etcd = one_member().await?;
-    let mut group = SidecarGroup::new(etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
-    group.join("old")?;
-    group.join("heir")?;
-    let old = group.elect("old")?;
-    group.sidecar("old")?.kill9()?;
-    let new = group.wait_for_next_term(&old)?;
-    ensure!(new.name == "heir");
-    // The answers were valid up to `until`. The judgement compares that with the first 200 of the heir.
-    group.end()?;
-    Ok(())
+mod quick {
+    use super::*;
+
+    #[tokio::test]
+    async fn on_sigterm_the_leader_exits_0_and_the_heir_leads_when_the_last_answer_has_expired() -> Result<()> {
+        let etcd = one_member().await?;
+        let mut group = SidecarGroup::new(etcd.endpoints(), &[&NEVER_EXPIRES]);
+        for name in ["old", "heir", "last"] {
+            group.join(name)?;
+        }
+        let old = group.wait_for_lead_of("old", Moment::now())?;
+        let told = group.wait_for("heir", |status, body| status == 503 && body["name"] == "old")?;
+        ensure!(told["state"] == "standby" && told["term"] == old.term.1, "{told} and {old:?}");
+        for name in ["old", "heir"] {
+            group.sidecar(name)?.wait_for_stdout(&["old is the leader"], PATIENCE)?;
+        }
+        group.sidecar("old")?.signal(Signal::SIGTERM)?;
+        let new = group.wait_for_next_term(&old)?;
+        ensure!(new.name == "heir", "{} took over, but was not the first in line", new.name);
+        let status = group.sidecar("old")?.wait_exit(PATIENCE)?;
+        ensure!(status.code() == Some(0), "{status}");
+        // The judgement checks that the last 200 of the old leader came, and expired, before the first 200 of the new one.
+        let audit = group.end()?;
+        ensure!(audit.takeovers.len() == 1, "{audit}");
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn after_kill_9_another_leads_once_the_lease_has_expired_and_not_before_the_last_answer_has() -> Result<()> {
+        let etcd = one_member().await?;
+        let mut group = SidecarGroup::new(etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
+        group.join("old")?;
+        group.join("heir")?;
+        let old = group.elect("old")?;
+        group.sidecar("old")?.kill9()?;
+        let new = group.wait_for_next_term(&old)?;
+        ensure!(new.name == "heir");
+        // The answers were valid up to `until`. The judgement compares that with the first 200 of the heir.
+        group.end()?;
+        Ok(())
+    }
 }

@@ -21,9 +21,12 @@ mod resume;
 mod rollout;
 mod secured;
 mod shards;
-mod stalled_disk;
 mod store;
-mod succession;
 mod thaw;
 mod two_stores;
 mod wall_clock;
+
+mod slow {
+    mod stalled_disk;
+    mod succession;
+}

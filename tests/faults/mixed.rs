@@ -3,25 +3,15 @@
 //! `make faults LOCK=lease DURATION=10m` is the long run. It writes its report to `target/faults`. `SEED=…` repeats an
 //! order of faults, and `ONLY='sidecar killed,no space'` runs only these faults.
 
-use anyhow::Result;
-use support::lab::inside;
-use support::rig::Plan;
-use support::rig::stores::run_on_its_store;
-use support::sidecar::Lock;
-
 const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 
-#[test]
-fn whatever_breaks_alone_or_together_at_most_one_leads_and_somebody_leads_again() -> Result<()> {
-    let plan = Plan::of_make_faults(BINARY, env!("CARGO_MANIFEST_DIR"))?;
-    let run = || run_on_its_store(&plan).map(drop);
-    match plan.lock {
-        Lock::Etcd | Lock::Queue => {
-            inside("mixed::whatever_breaks_alone_or_together_at_most_one_leads_and_somebody_leads_again", async || {
-                run()
-            })
-        }
-        Lock::Lease | Lock::Postgres | Lock::File => run(),
+mod soak {
+    use anyhow::Result;
+    use support::rig::Plan;
+
+    #[test]
+    fn whatever_breaks_alone_or_together_at_most_one_leads_and_somebody_leads_again() -> Result<()> {
+        crate::load::play(&Plan::of_make_faults(super::BINARY, env!("CARGO_MANIFEST_DIR"))?)
     }
 }
 
@@ -30,7 +20,7 @@ fn whatever_breaks_alone_or_together_at_most_one_leads_and_somebody_leads_again(
 /// The disk of the etcd leader stalls for longer than the lease lives. An old etcd leader then still acknowledges
 /// keep-alives of leases that the next etcd leader has expired. The confirming read keeps a sidecar from counting them.
 #[cfg(feature = "sabotage")]
-mod control {
+mod slow {
     use std::thread;
     use std::time::Duration;
 
@@ -106,8 +96,6 @@ mod control {
     #[test]
     fn control_without_the_confirming_read_the_judgement_finds_two_leaders() -> Result<()> {
         // The rig blocks, so it needs a thread outside the runtime.
-        inside("mixed::control::control_without_the_confirming_read_the_judgement_finds_two_leaders", async || {
-            in_parallel(1, |_| stall_below_the_leader()).map(drop)
-        })
+        inside(async || in_parallel(1, |_| stall_below_the_leader()).map(drop))
     }
 }

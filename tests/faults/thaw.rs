@@ -157,32 +157,43 @@ fn freezes(etcd: &EtcdServer, trials: usize, sabotage: Option<&'static str>) -> 
     Ok(total)
 }
 
-#[tokio::test]
-async fn a_thawed_leader_never_answers_200() -> Result<()> {
-    let trials = trials(TRIALS, SOAK_TRIALS)?;
-    let etcd = one_member().await?;
-    let tally = freezes(&etcd, trials, None)?;
-    figure(
-        "thawed leaders",
-        format_args!(
-            "{} trials, {} answers after the thaw, {} of them 200",
-            tally.trials,
-            tally.answered,
-            tally.wrong.len()
-        ),
-    );
-    ensure!(tally.trials >= trials);
-    ensure!(tally.answered >= trials * FLOODS, "the requests that waited were not answered");
-    ensure!(tally.wrong.is_empty(), "{:?}", tally.wrong);
-    Ok(())
-}
+mod trials {
+    use super::*;
 
-#[cfg(feature = "sabotage")]
-#[tokio::test]
-async fn control_without_the_check_at_every_request_a_thawed_leader_answers_200() -> Result<()> {
-    let etcd = one_member().await?;
-    let tally = freezes(&etcd, CONTROL_TRIALS, Some("no-request-check"))?;
-    figure("thawed leaders without the check", format_args!("{} × 200 in {} trials", tally.wrong.len(), tally.trials));
-    ensure!(!tally.wrong.is_empty(), "no wrong answer in {CONTROL_TRIALS} trials without the check: {tally:?}");
-    Ok(())
+    #[cfg(feature = "sabotage")]
+    #[tokio::test]
+    async fn control_without_the_check_at_every_request_a_thawed_leader_answers_200() -> Result<()> {
+        let etcd = one_member().await?;
+        let tally = freezes(&etcd, CONTROL_TRIALS, Some("no-request-check"))?;
+        figure(
+            "thawed leaders without the check",
+            format_args!("{} × 200 in {} trials", tally.wrong.len(), tally.trials),
+        );
+        ensure!(!tally.wrong.is_empty(), "no wrong answer in {CONTROL_TRIALS} trials without the check: {tally:?}");
+        Ok(())
+    }
+
+    mod quick {
+        use super::*;
+
+        #[tokio::test]
+        async fn a_thawed_leader_never_answers_200() -> Result<()> {
+            let trials = trials(TRIALS, SOAK_TRIALS)?;
+            let etcd = one_member().await?;
+            let tally = freezes(&etcd, trials, None)?;
+            figure(
+                "thawed leaders",
+                format_args!(
+                    "{} trials, {} answers after the thaw, {} of them 200",
+                    tally.trials,
+                    tally.answered,
+                    tally.wrong.len()
+                ),
+            );
+            ensure!(tally.trials >= trials);
+            ensure!(tally.answered >= trials * FLOODS, "the requests that waited were not answered");
+            ensure!(tally.wrong.is_empty(), "{:?}", tally.wrong);
+            Ok(())
+        }
+    }
 }

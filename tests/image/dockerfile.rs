@@ -67,57 +67,61 @@ pub fn image() -> Result<PathBuf> {
     Ok(folder)
 }
 
-#[test]
-fn the_label_s_version_and_the_compiler_s_are_those_of_the_manifest() -> Result<()> {
-    let dockerfile = Dockerfile::read()?;
-    ensure!(dockerfile.default("VERSION")? == env!("CARGO_PKG_VERSION"));
-    let compiler = dockerfile.default("RUST_VERSION")?;
-    ensure!(compiler.starts_with(concat!(env!("CARGO_PKG_RUST_VERSION"), ".")), "{compiler}");
-    Ok(())
-}
+mod slow {
+    use super::*;
 
-/// cargo needs the manifest of each member, also of those that it does not build.
-#[test]
-fn the_builder_gets_every_manifest_and_whatever_is_copied() -> Result<()> {
-    let manifest = fs::read_to_string(repository().join("Cargo.toml"))?;
-    let members = manifest.split_once("\nmembers = [").and_then(|(_, rest)| rest.split_once(']'));
-    let members = members.context("the workspace has no list of members")?.0.split(',');
-    let members = members.map(|member| member.trim().trim_matches('"')).filter(|member| *member != ".");
-    let dockerfile = Dockerfile::read()?;
-    let instructions = dockerfile.0.iter().filter(|(word, rest)| word == "COPY" && !rest.starts_with("--from"));
-    let sources: Vec<&str> = instructions.flat_map(|(_, rest)| rest.split(' ').rev().skip(1)).collect();
-    for member in members {
-        let wanted = format!("{member}/Cargo.toml");
-        ensure!(sources.contains(&&*wanted), "the Dockerfile does not copy {wanted}");
+    #[test]
+    fn the_label_s_version_and_the_compiler_s_are_those_of_the_manifest() -> Result<()> {
+        let dockerfile = Dockerfile::read()?;
+        ensure!(dockerfile.default("VERSION")? == env!("CARGO_PKG_VERSION"));
+        let compiler = dockerfile.default("RUST_VERSION")?;
+        ensure!(compiler.starts_with(concat!(env!("CARGO_PKG_RUST_VERSION"), ".")), "{compiler}");
+        Ok(())
     }
-    let ignored = fs::read_to_string(repository().join(".dockerignore"))?;
-    let passes: Vec<&str> = ignored.lines().filter_map(|line| line.strip_prefix('!')).collect();
-    for source in sources {
-        ensure!(passes.contains(&source), ".dockerignore keeps {source} from the builder");
-    }
-    Ok(())
-}
 
-#[test]
-fn the_user_is_a_number_and_not_root() -> Result<()> {
-    let (user, group) = Dockerfile::read()?.user()?;
-    ensure!(user > 0 && group > 0, "{user}:{group}");
-    Ok(())
-}
-
-#[test]
-fn each_label_that_names_a_build_argument_comes_after_it() -> Result<()> {
-    let dockerfile = Dockerfile::read()?;
-    let labels = dockerfile.last("LABEL")?;
-    for (label, argument) in
-        [("version", "VERSION"), ("revision", "REVISION"), ("created", "CREATED"), ("source", "SOURCE")]
-    {
-        let pair = format!("org.opencontainers.image.{label}=\"${{{argument}}}\"");
-        ensure!(labels.contains(&pair), "no {pair} in {labels}");
-        let position = |is_it: &dyn Fn(&(String, String)) -> bool| dockerfile.0.iter().rposition(is_it);
-        let declared = position(&|(word, rest)| word == "ARG" && rest.starts_with(&format!("{argument}=")));
-        ensure!(declared.is_some() && declared < position(&|(word, _)| word == "LABEL"), "{argument}");
-        ensure!(declared > position(&|(word, _)| word == "FROM"), "{argument} is not declared in the final stage");
+    /// cargo needs the manifest of each member, also of those that it does not build.
+    #[test]
+    fn the_builder_gets_every_manifest_and_whatever_is_copied() -> Result<()> {
+        let manifest = fs::read_to_string(repository().join("Cargo.toml"))?;
+        let members = manifest.split_once("\nmembers = [").and_then(|(_, rest)| rest.split_once(']'));
+        let members = members.context("the workspace has no list of members")?.0.split(',');
+        let members = members.map(|member| member.trim().trim_matches('"')).filter(|member| *member != ".");
+        let dockerfile = Dockerfile::read()?;
+        let instructions = dockerfile.0.iter().filter(|(word, rest)| word == "COPY" && !rest.starts_with("--from"));
+        let sources: Vec<&str> = instructions.flat_map(|(_, rest)| rest.split(' ').rev().skip(1)).collect();
+        for member in members {
+            let wanted = format!("{member}/Cargo.toml");
+            ensure!(sources.contains(&&*wanted), "the Dockerfile does not copy {wanted}");
+        }
+        let ignored = fs::read_to_string(repository().join(".dockerignore"))?;
+        let passes: Vec<&str> = ignored.lines().filter_map(|line| line.strip_prefix('!')).collect();
+        for source in sources {
+            ensure!(passes.contains(&source), ".dockerignore keeps {source} from the builder");
+        }
+        Ok(())
     }
-    Ok(())
+
+    #[test]
+    fn the_user_is_a_number_and_not_root() -> Result<()> {
+        let (user, group) = Dockerfile::read()?.user()?;
+        ensure!(user > 0 && group > 0, "{user}:{group}");
+        Ok(())
+    }
+
+    #[test]
+    fn each_label_that_names_a_build_argument_comes_after_it() -> Result<()> {
+        let dockerfile = Dockerfile::read()?;
+        let labels = dockerfile.last("LABEL")?;
+        for (label, argument) in
+            [("version", "VERSION"), ("revision", "REVISION"), ("created", "CREATED"), ("source", "SOURCE")]
+        {
+            let pair = format!("org.opencontainers.image.{label}=\"${{{argument}}}\"");
+            ensure!(labels.contains(&pair), "no {pair} in {labels}");
+            let position = |is_it: &dyn Fn(&(String, String)) -> bool| dockerfile.0.iter().rposition(is_it);
+            let declared = position(&|(word, rest)| word == "ARG" && rest.starts_with(&format!("{argument}=")));
+            ensure!(declared.is_some() && declared < position(&|(word, _)| word == "LABEL"), "{argument}");
+            ensure!(declared > position(&|(word, _)| word == "FROM"), "{argument} is not declared in the final stage");
+        }
+        Ok(())
+    }
 }

@@ -70,24 +70,6 @@ async fn repeated_relabelling_of_another_pod_causes_backoff_and_one_log_line() -
 }
 
 #[tokio::test]
-async fn repeated_edits_of_its_own_pod_are_logged_while_they_last() -> Result<()> {
-    let mut fixture = PodFixture::settled_with(&["web-0"]).await?;
-    let other_writer = keep_labelling(&fixture, "web-0", "wrong")?;
-    fixture.sidecar("web-0")?.wait_for_log(CONFLICT_MESSAGE, WAIT_TIMEOUT)?;
-    fixture.wait_until_synced("web-0", false)?;
-    // The label is right for only 20 ms in 4 s.
-    let looks = (0..20).map(|_| {
-        thread::sleep(Duration::from_millis(50));
-        fixture.sidecar("web-0")?.metric("bellwether_label_synced")
-    });
-    let wrong = looks.collect::<Result<Vec<_>>>()?.into_iter().filter(|synced| *synced == Some(0.0)).count();
-    ensure!(wrong >= 15, "the metric was 0 in only {wrong} of 20 reads");
-    drop(other_writer);
-    fixture.wait_until_settled_within(REPAIR_TIMEOUT)?;
-    fixture.wait_until_synced("web-0", true)
-}
-
-#[tokio::test]
 async fn another_pod_with_the_label_and_a_higher_term_is_logged_while_it_exists() -> Result<()> {
     let mut fixture = PodFixture::settled_with(&["web-0"]).await?;
     fixture.wait_until_synced("web-0", true)?;
@@ -197,4 +179,26 @@ async fn the_pods_managed_fields_and_the_audit_log_name_the_writer() -> Result<(
         ensure!(agent.starts_with("bellwether/"), "{agent}: {}", entry["requestURI"]);
     }
     Ok(())
+}
+
+mod soak {
+    use super::*;
+
+    #[tokio::test]
+    async fn repeated_edits_of_its_own_pod_are_logged_while_they_last() -> Result<()> {
+        let mut fixture = PodFixture::settled_with(&["web-0"]).await?;
+        let other_writer = keep_labelling(&fixture, "web-0", "wrong")?;
+        fixture.sidecar("web-0")?.wait_for_log(CONFLICT_MESSAGE, WAIT_TIMEOUT)?;
+        fixture.wait_until_synced("web-0", false)?;
+        // The label is right for only 20 ms in 4 s.
+        let looks = (0..20).map(|_| {
+            thread::sleep(Duration::from_millis(50));
+            fixture.sidecar("web-0")?.metric("bellwether_label_synced")
+        });
+        let wrong = looks.collect::<Result<Vec<_>>>()?.into_iter().filter(|synced| *synced == Some(0.0)).count();
+        ensure!(wrong >= 15, "the metric was 0 in only {wrong} of 20 reads");
+        drop(other_writer);
+        fixture.wait_until_settled_within(REPAIR_TIMEOUT)?;
+        fixture.wait_until_synced("web-0", true)
+    }
 }

@@ -83,18 +83,6 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 #[test]
-fn no_request_fails_when_leaders_resign_and_stop() -> Result<()> {
-    let rounds = amount::trials(2, 20)?;
-    let outcomes = requests_during_handovers(&LONG_VALIDITY, |round, _| round == rounds)?;
-    let failed: Vec<_> = outcomes.iter().filter_map(|outcome| outcome.as_ref().err()).collect();
-    let longest = outcomes.iter().flatten().max().copied().unwrap_or_default();
-    let summary = format!("{} of {} failed, the longest took {longest:?}", failed.len(), outcomes.len());
-    figure(&format!("requests of 50 ms during {rounds} resignations and {rounds} stops"), summary);
-    ensure!(failed.is_empty(), "{failed:?}");
-    Ok(())
-}
-
-#[test]
 fn control_requests_fail_if_the_release_does_not_wait_for_them() -> Result<()> {
     let any_failed = |outcomes: &Outcomes| outcomes.iter().any(Result::is_err);
     let flags = ["--answer-validity", "0s"];
@@ -196,7 +184,7 @@ fn a_stopping_standby_still_routes_until_a_second_signal() -> Result<()> {
     let was_in_time = !signalled.after(Duration::from_secs(3)).passed();
     let code = standby.sidecar.wait_exit(PATIENCE)?.code();
     if !was_in_time {
-        return skip("the machine was so busy that the sidecar had ended before the second signal");
+        return skip("the machine is too busy: the sidecar had ended before the second signal");
     }
     let name = Some("web-0".to_owned());
     ensure!((&answers, code) == (&(name.clone(), name), Some(143)), "{answers:?}, {code:?}");
@@ -214,4 +202,20 @@ fn connections_do_not_go_to_the_last_leader_if_the_next_has_no_leader_port() -> 
     drop(first);
     observer.sidecar.wait_for(PATIENCE, |_, answer| answer["name"] == "plain")?;
     observer.closes_after_the_wait("the leader plain has no leader port")
+}
+
+mod trials {
+    use super::*;
+
+    #[test]
+    fn no_request_fails_when_leaders_resign_and_stop() -> Result<()> {
+        let rounds = amount::trials(2, 20)?;
+        let outcomes = requests_during_handovers(&LONG_VALIDITY, |round, _| round == rounds)?;
+        let failed: Vec<_> = outcomes.iter().filter_map(|outcome| outcome.as_ref().err()).collect();
+        let longest = outcomes.iter().flatten().max().copied().unwrap_or_default();
+        let summary = format!("{} of {} failed, the longest took {longest:?}", failed.len(), outcomes.len());
+        figure(&format!("requests of 50 ms during {rounds} resignations and {rounds} stops"), summary);
+        ensure!(failed.is_empty(), "{failed:?}");
+        Ok(())
+    }
 }

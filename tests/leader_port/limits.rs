@@ -102,8 +102,11 @@ fn memory(replica: &Replica) -> Result<(u64, u64)> {
 
 fn stalled_connections_fit(protocol: [&str; 2], chart_limit: u64) -> Result<()> {
     let (_, files) = getrlimit(Resource::RLIMIT_NOFILE)?;
-    if files < 4096 || Command::new("ss").arg("-V").output().is_err() {
-        return skip("it needs 4,096 open files and the program ss");
+    if files < 4096 {
+        return skip("too few open files are allowed: it needs 4,096");
+    }
+    if Command::new("ss").arg("-V").output().is_err() {
+        return skip("not installed: ss");
     }
     setrlimit(Resource::RLIMIT_NOFILE, files, files)?;
     let store = LockStore::file()?;
@@ -141,16 +144,6 @@ fn stalled_connections_fit(protocol: [&str; 2], chart_limit: u64) -> Result<()> 
 }
 
 #[test]
-fn all_connections_of_tcp_fit_into_the_charts_memory_limit_when_they_stall() -> Result<()> {
-    stalled_connections_fit(TCP, 64 << 20)
-}
-
-#[test]
-fn all_connections_of_http_fit_into_the_charts_memory_limit_when_they_stall() -> Result<()> {
-    stalled_connections_fit(HTTP, 384 << 20)
-}
-
-#[test]
 fn a_sidecar_does_not_connect_to_itself_if_the_leader_advertises_its_address() -> Result<()> {
     let store = LockStore::file()?;
     let observer = Replica::without_application(store.sidecar(BINARY, "observer").with(&["--never-lead"]))?;
@@ -161,4 +154,18 @@ fn a_sidecar_does_not_connect_to_itself_if_the_leader_advertises_its_address() -
     observer.closes_after_the_wait("which leads to this sidecar")?;
     observer.wait_for_metric("connections_total{result=\"timeout\"}", 1)?;
     observer.wait_for_metric("connections_total{result=\"leader\"}", 0)
+}
+
+mod soak {
+    use super::*;
+
+    #[test]
+    fn all_connections_of_tcp_fit_into_the_charts_memory_limit_when_they_stall() -> Result<()> {
+        stalled_connections_fit(TCP, 64 << 20)
+    }
+
+    #[test]
+    fn all_connections_of_http_fit_into_the_charts_memory_limit_when_they_stall() -> Result<()> {
+        stalled_connections_fit(HTTP, 384 << 20)
+    }
 }

@@ -1,6 +1,5 @@
 //! The leader port, with real sidecars.
 
-mod clients;
 mod cuts;
 mod endings;
 mod faults;
@@ -9,6 +8,10 @@ mod handovers;
 mod http_1;
 mod http_2;
 mod limits;
-mod released;
 mod script;
 mod web;
+
+mod slow {
+    mod clients;
+    mod released;
+}

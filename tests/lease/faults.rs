@@ -31,14 +31,18 @@ const FAULTS: [&str; 10] = [
     "server stopped",
 ];
 
-#[test]
-fn under_random_faults_at_most_one_leads_and_the_election_recovers() -> Result<()> {
-    let plan = Plan {
-        duration: minutes("BELLWETHER_LEASE_MINUTES")?.unwrap_or(time(TIME, SOAK_TIME)?),
-        only: FAULTS.map(str::to_owned).into(),
-        mixes: true,
-        repairs_within: FAULT_DURATION_MAX,
-        ..Plan::new(env!("CARGO_BIN_EXE_bellwether"), Lock::Lease)?.polled_fast()
-    };
-    run_on_its_store(&plan).map(drop)
+mod trials {
+    use super::*;
+
+    #[test]
+    fn under_random_faults_at_most_one_leads_and_the_election_recovers() -> Result<()> {
+        let plan = Plan {
+            duration: minutes("BELLWETHER_LEASE_MINUTES")?.unwrap_or(time(TIME, SOAK_TIME)?),
+            only: FAULTS.map(str::to_owned).into(),
+            mixes: true,
+            repairs_within: FAULT_DURATION_MAX,
+            ..Plan::new(env!("CARGO_BIN_EXE_bellwether"), Lock::Lease)?.polled_fast()
+        };
+        run_on_its_store(&plan).map(drop)
+    }
 }

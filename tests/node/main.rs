@@ -9,13 +9,16 @@ mod crashes;
 mod images;
 mod injection;
 mod install;
-mod networks;
 mod nodes;
 mod postgres;
 mod requests;
 mod rollouts;
 mod scenario;
-mod series;
 mod trial_etcd;
 mod upgrade;
 mod watching;
+
+mod soak {
+    mod networks;
+    mod series;
+}

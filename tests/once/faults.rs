@@ -115,14 +115,6 @@ fn plan() -> Result<Plan> {
     Ok(Plan { flags: &[], poll_interval: POLL_INTERVAL, ..Plan::new(BINARY, Lock::Etcd)? })
 }
 
-#[test]
-fn whatever_breaks_no_run_is_doubled_and_few_are_lost() -> Result<()> {
-    let duration = minutes("BELLWETHER_ONCE_MINUTES")?.unwrap_or(time(Duration::ZERO, SOAK_TIME)?);
-    let elections = if soak_round()?.is_some() { SOAK_GROUPS } else { GROUPS };
-    let plan = Plan { duration, elections, ..plan()? };
-    run(&plan, |number| Crontabs::start(&plan, number)).map(drop)
-}
-
 /// Another machine starts the command only after the lease of the first has run out. Without that wait two run at once.
 #[cfg(feature = "sabotage")]
 #[test]
@@ -134,4 +126,16 @@ fn control_without_the_wait_two_commands_run_at_once() -> Result<()> {
     let found = time.judge(false).err().map(|error| error.to_string());
     anyhow::ensure!(found.as_ref().is_some_and(|error| error.contains("at the same time")), "{found:?}");
     Ok(())
+}
+
+mod trials {
+    use super::*;
+
+    #[test]
+    fn whatever_breaks_no_run_is_doubled_and_few_are_lost() -> Result<()> {
+        let duration = minutes("BELLWETHER_ONCE_MINUTES")?.unwrap_or(time(Duration::ZERO, SOAK_TIME)?);
+        let elections = if soak_round()?.is_some() { SOAK_GROUPS } else { GROUPS };
+        let plan = Plan { duration, elections, ..plan()? };
+        run(&plan, |number| Crontabs::start(&plan, number)).map(drop)
+    }
 }

@@ -6,9 +6,12 @@
 )]
 
 mod connecting;
-mod failovers;
 pub mod harness;
 mod jobs;
 mod neighbours;
 mod servers;
 mod tables;
+
+mod slow {
+    mod failovers;
+}

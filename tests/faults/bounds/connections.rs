@@ -35,41 +35,49 @@ impl SidecarGroup {
     }
 }
 
-#[tokio::test]
-async fn the_leader_answers_200_throughout_each_time_all_connections_are_reset() -> Result<()> {
-    let etcd = EtcdCluster::start(three_members()).await?;
-    let (proxies, through_proxies) = proxies(&etcd)?;
-    let (mut group, lead) = five(through_proxies, &[&VALID_UNTIL_LEASE_END])?;
-    let what = "all connections reset: until all five have renewed over new ones";
-    let mut figures = BoundedDurations::new(what, Duration::ZERO..=LEADS_ON);
-    for _ in 0..trials(30, 100)? {
-        let renewals = group.renewals()?;
-        let reset = Moment::now();
-        let made = reset_all(&proxies);
-        let enough = made + group.names().len();
-        wait_for("all connect again", || proxies.iter().map(Proxy::accepted).sum::<usize>() >= enough)?;
-        group.wait_until_all_renew(&renewals)?;
-        group.wait_until_promised(&lead, reset.after(LEADS_ON))?;
-        figures.add(Moment::now().since(reset), group.circumstances(reset, &[&lead])?);
+mod trials {
+    use super::*;
+
+    #[tokio::test]
+    async fn control_without_a_reconnect_window_a_reset_of_all_connections_stands_the_leader_down() -> Result<()> {
+        let etcd = EtcdCluster::start(three_members()).await?;
+        let (proxies, through_proxies) = proxies(&etcd)?;
+        let (mut group, lead) = five(through_proxies, &[&["--reconnect-window", "0s"]])?;
+        reset_all(&proxies);
+        // This is read from the log and the metrics: the leader may lead again before any poller notices.
+        group.wait_for_log(&lead.name, "in jeopardy")?;
+        group.wait_for_lead_since(Moment::now())?;
+        ensure!(group.jeopardy_episodes()? >= 1.0, "the leader stood down without Jeopardy");
+        group.end()?;
+        Ok(())
     }
-    group.has_led_since(&lead)?;
-    let episodes = group.jeopardy_episodes()?;
-    ensure!(episodes < 1.0, "{episodes} episodes of Jeopardy");
-    let audit = group.end()?;
-    ensure!(audit.terms.len() == 1, "{audit}");
-    figures.judge()
 }
 
-#[tokio::test]
-async fn control_without_a_reconnect_window_a_reset_of_all_connections_stands_the_leader_down() -> Result<()> {
-    let etcd = EtcdCluster::start(three_members()).await?;
-    let (proxies, through_proxies) = proxies(&etcd)?;
-    let (mut group, lead) = five(through_proxies, &[&["--reconnect-window", "0s"]])?;
-    reset_all(&proxies);
-    // This is read from the log and the metrics: the leader may lead again before any poller notices.
-    group.wait_for_log(&lead.name, "in jeopardy")?;
-    group.wait_for_lead_since(Moment::now())?;
-    ensure!(group.jeopardy_episodes()? >= 1.0, "the leader stood down without Jeopardy");
-    group.end()?;
-    Ok(())
+mod soak {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_leader_answers_200_throughout_each_time_all_connections_are_reset() -> Result<()> {
+        let etcd = EtcdCluster::start(three_members()).await?;
+        let (proxies, through_proxies) = proxies(&etcd)?;
+        let (mut group, lead) = five(through_proxies, &[&VALID_UNTIL_LEASE_END])?;
+        let what = "all connections reset: until all five have renewed over new ones";
+        let mut figures = BoundedDurations::new(what, Duration::ZERO..=LEADS_ON);
+        for _ in 0..trials(30, 100)? {
+            let renewals = group.renewals()?;
+            let reset = Moment::now();
+            let made = reset_all(&proxies);
+            let enough = made + group.names().len();
+            wait_for("all connect again", || proxies.iter().map(Proxy::accepted).sum::<usize>() >= enough)?;
+            group.wait_until_all_renew(&renewals)?;
+            group.wait_until_promised(&lead, reset.after(LEADS_ON))?;
+            figures.add(Moment::now().since(reset), group.circumstances(reset, &[&lead])?);
+        }
+        group.has_led_since(&lead)?;
+        let episodes = group.jeopardy_episodes()?;
+        ensure!(episodes < 1.0, "{episodes} episodes of Jeopardy");
+        let audit = group.end()?;
+        ensure!(audit.terms.len() == 1, "{audit}");
+        figures.judge()
+    }
 }

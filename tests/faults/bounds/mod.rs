@@ -9,11 +9,13 @@ mod scene;
 
 mod connections;
 mod etcd_leader;
-mod handover;
-mod partition;
-mod quorum;
-mod released;
-mod resignation;
+mod soak {
+    mod handover;
+    mod partition;
+    mod quorum;
+    mod released;
+    mod resignation;
+}
 
 /// The number of trials for each fault in one round of `make soak`.
 const SOAK_TRIALS: usize = 20;

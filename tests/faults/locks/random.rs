@@ -10,7 +10,7 @@ use support::rig::{Load, Plan};
 use support::sidecar::Lock;
 
 use super::BINARY;
-use crate::load::{play, play_in};
+use crate::load::play;
 
 /// Longer than the short lease, so that a frozen sidecar can lose its locks.
 const SHORT_FAULT: Duration = Duration::from_millis(2500);
@@ -38,14 +38,11 @@ fn control_without_the_wait_for_a_session_a_name_has_two_holders() -> Result<()>
 #[test]
 #[ignore = "`make faults-locks` runs it"]
 fn as_make_says() -> Result<()> {
-    play_in(
-        "locks::random::as_make_says",
-        &Plan::of_make_faults(BINARY, env!("CARGO_MANIFEST_DIR"))?.with_load(Load::NamedLocks),
-    )
+    play(&Plan::of_make_faults(BINARY, env!("CARGO_MANIFEST_DIR"))?.with_load(Load::NamedLocks))
 }
 
 mod soak {
-    use super::{BINARY, Load, Lock, Plan, Result, SOAK_TIME, play, play_in};
+    use super::{BINARY, Load, Lock, Plan, Result, SOAK_TIME, play};
 
     fn long_run(lock: Lock) -> Result<Plan> {
         Ok(Plan { duration: SOAK_TIME, mixes: true, ..Plan::new(BINARY, lock)?.with_load(Load::NamedLocks) })
@@ -53,7 +50,7 @@ mod soak {
 
     #[test]
     fn no_name_has_two_holders_in_etcd() -> Result<()> {
-        play_in("locks::random::soak::no_name_has_two_holders_in_etcd", &long_run(Lock::Etcd)?)
+        play(&long_run(Lock::Etcd)?)
     }
 
     #[test]

@@ -155,7 +155,7 @@ mod soak {
     #[test]
     fn stalls_of_its_disk_cause_no_overlap() -> Result<()> {
         // strace may attach to any process in there. The rig blocks, so it needs a thread outside the runtime.
-        lab::inside("moves::random::soak::stalls_of_its_disk_cause_no_overlap", async || {
+        lab::inside(async || {
             let _loopback = Lab::new()?;
             in_parallel(1, |_| no_answers_overlap(Lock::Etcd, &[STALLED], BINARY)).map(drop)
         })

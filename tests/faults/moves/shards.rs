@@ -122,15 +122,20 @@ mod soak {
         a_session_moves_beside(&released).await
     }
 
-    /// One session has as many shards as a sidecar allows. The timings of the sidecar and of etcd are the defaults.
-    #[tokio::test]
-    async fn no_answer_lapses_while_the_most_shards_move() -> Result<()> {
-        let etcd = EtcdCluster::start(EtcdOptions { members: 3, ..EtcdOptions::default() }).await?;
-        let group = Group { name: "tenants", of: SHARDS_MAX.into(), validities: &["5s"], wait: Duration::from_secs(1) };
-        let holders = Holders::start(&etcd, &[Path::new(BINARY)], &[], group)?;
-        for _ in 0..support::amount::trials(1, 5)? {
-            holders.move_unnoticed(&etcd).await?;
+    mod most_shards {
+        use super::*;
+
+        /// One session has as many shards as a sidecar allows. The timings of the sidecar and of etcd are the defaults.
+        #[tokio::test]
+        async fn no_answer_lapses_while_the_most_shards_move() -> Result<()> {
+            let etcd = EtcdCluster::start(EtcdOptions { members: 3, ..EtcdOptions::default() }).await?;
+            let group =
+                Group { name: "tenants", of: SHARDS_MAX.into(), validities: &["5s"], wait: Duration::from_secs(1) };
+            let holders = Holders::start(&etcd, &[Path::new(BINARY)], &[], group)?;
+            for _ in 0..support::amount::trials(1, 5)? {
+                holders.move_unnoticed(&etcd).await?;
+            }
+            Ok(())
         }
-        Ok(())
     }
 }

@@ -14,7 +14,7 @@ const LINE: &str = "the state cannot be written";
 /// The old state file must stay as it was, so that the next process reads nothing wrong.
 #[test]
 fn a_leader_whose_state_folder_is_full_leads_on_and_says_so_once() -> Result<()> {
-    inside("resume::disk::a_leader_whose_state_folder_is_full_leads_on_and_says_so_once", async || {
+    inside(async || {
         let _loopback = Lab::new()?;
         let root = tempfile::tempdir()?;
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;

@@ -136,16 +136,20 @@ fn everybody(rig: &mut Rig, leader: usize) -> Result<Moment> {
     restart_within(rig, leader, Duration::ZERO)
 }
 
-#[test]
-fn whenever_a_leader_is_killed_and_started_again_never_two_lead_and_terms_only_grow() -> Result<()> {
-    let plan = Plan::new(env!("CARGO_BIN_EXE_bellwether"), Lock::Etcd)?.polled_fast();
-    let plan = Plan { flags: TIMINGS, trials: trials(TRIALS, SOAK_TRIALS)?, elections: ELECTIONS, ..plan };
-    let store = Arc::new(plan.start_store()?);
-    let start = |_| Ok(Restarts { store: Arc::clone(&store), has_resumed: false });
-    let resumed = run(&plan, start)?.count(RESUMED);
-    ensure!(soak_round()?.is_none() || resumed > plan.trials / 10, "only {resumed} terms were resumed");
-    if resumed == 0 {
-        return skip("no restarted leader resumed its term; on a busy machine each restart may be too slow");
+mod trials {
+    use super::*;
+
+    #[test]
+    fn whenever_a_leader_is_killed_and_started_again_never_two_lead_and_terms_only_grow() -> Result<()> {
+        let plan = Plan::new(env!("CARGO_BIN_EXE_bellwether"), Lock::Etcd)?.polled_fast();
+        let plan = Plan { flags: TIMINGS, trials: trials(TRIALS, SOAK_TRIALS)?, elections: ELECTIONS, ..plan };
+        let store = Arc::new(plan.start_store()?);
+        let start = |_| Ok(Restarts { store: Arc::clone(&store), has_resumed: false });
+        let resumed = run(&plan, start)?.count(RESUMED);
+        ensure!(soak_round()?.is_none() || resumed > plan.trials / 10, "only {resumed} terms were resumed");
+        if resumed == 0 {
+            return skip("no restarted leader resumed its term; on a busy machine each restart may be too slow");
+        }
+        Ok(())
     }
-    Ok(())
 }

@@ -10,7 +10,7 @@ use support::rig::{Load, Plan};
 use support::sidecar::Lock;
 
 use super::BINARY;
-use crate::load::{play, play_in};
+use crate::load::play;
 
 /// How long each store runs in a round of `make soak`.
 const SOAK_TIME: Duration = Duration::from_secs(120);
@@ -29,11 +29,11 @@ fn owners_that_never_say_stopped_share_no_shard_with_a_new_one_and_balance_retur
 #[ignore = "`make faults-shards` runs it"]
 fn as_make_says() -> Result<()> {
     let plan = Plan::of_make_faults(BINARY, env!("CARGO_MANIFEST_DIR"))?;
-    play_in("shards::random::as_make_says", &plan.with_load(Load::Shards))
+    play(&plan.with_load(Load::Shards))
 }
 
 mod soak {
-    use super::{BINARY, Load, Lock, Plan, Result, SOAK_TIME, play, play_in};
+    use super::{BINARY, Load, Lock, Plan, Result, SOAK_TIME, play};
 
     fn long_run(lock: Lock) -> Result<Plan> {
         Ok(Plan { duration: SOAK_TIME, mixes: true, ..Plan::new(BINARY, lock)?.with_load(Load::Shards) })
@@ -41,7 +41,7 @@ mod soak {
 
     #[test]
     fn no_shard_has_two_owners_in_etcd() -> Result<()> {
-        play_in("shards::random::soak::no_shard_has_two_owners_in_etcd", &long_run(Lock::Etcd)?)
+        play(&long_run(Lock::Etcd)?)
     }
 
     #[test]

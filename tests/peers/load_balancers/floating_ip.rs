@@ -90,7 +90,7 @@ impl Machines {
 
 #[test]
 fn after_kill_9_the_address_is_removed_before_it_moves() -> Result<()> {
-    inside("load_balancers::floating_ip::after_kill_9_the_address_is_removed_before_it_moves", async || {
+    inside(async || {
         let store = LockStore::file()?;
         let mut machines = Machines::on_a_file(&store, &[])?;
         machines.leader.kill9()?;
@@ -108,7 +108,7 @@ fn after_kill_9_the_address_is_removed_before_it_moves() -> Result<()> {
 
 #[test]
 fn a_leader_that_is_cut_off_from_its_lock_gives_up_the_address() -> Result<()> {
-    inside("load_balancers::floating_ip::a_leader_that_is_cut_off_from_its_lock_gives_up_the_address", async || {
+    inside(async || {
         let lab = Lab::new()?;
         let etcd = EtcdServer::start_with(EtcdOptions::fast()).await?;
         let server = etcd.endpoint().trim_start_matches("http://").parse()?;
@@ -127,7 +127,7 @@ fn a_leader_that_is_cut_off_from_its_lock_gives_up_the_address() -> Result<()> {
 
 #[test]
 fn the_kernel_removes_the_address_of_a_killed_script() -> Result<()> {
-    inside("load_balancers::floating_ip::the_kernel_removes_the_address_of_a_killed_script", async || {
+    inside(async || {
         let store = LockStore::file()?;
         let machines = Machines::on_a_file(&store, &["EXIT"])?;
         for process in tree_of(machines.leader.pid()) {
@@ -140,8 +140,7 @@ fn the_kernel_removes_the_address_of_a_killed_script() -> Result<()> {
 
 #[test]
 fn control_without_arping_the_client_keeps_sending_to_the_old_machine() -> Result<()> {
-    let test = "load_balancers::floating_ip::control_without_arping_the_client_keeps_sending_to_the_old_machine";
-    inside(test, async || {
+    inside(async || {
         let store = LockStore::file()?;
         let mut machines = Machines::on_a_file(&store, &["arping"])?;
         machines.leader.kill9()?;

@@ -70,7 +70,7 @@ fn is_closed(mut connection: &TcpStream, within: Duration) -> Result<bool> {
 
 #[test]
 fn only_the_leader_gets_and_keeps_connections() -> Result<()> {
-    inside("load_balancers::haproxy::only_the_leader_gets_and_keeps_connections", async || {
+    inside(async || {
         let mut balanced = Balanced::start(&[])?;
         assert!(is_closed(&balanced.resign()?, WAIT_TIMEOUT)?);
 
@@ -86,8 +86,7 @@ fn only_the_leader_gets_and_keeps_connections() -> Result<()> {
 
 #[test]
 fn control_without_shutdown_sessions_the_old_leader_keeps_its_connections() -> Result<()> {
-    let test = "load_balancers::haproxy::control_without_shutdown_sessions_the_old_leader_keeps_its_connections";
-    inside(test, async || {
+    inside(async || {
         let balanced = Balanced::start(&["shutdown-sessions"])?;
         assert!(!is_closed(&balanced.resign()?, SILENCE)?);
         Ok(())

@@ -244,11 +244,6 @@ async fn no_move_to_a_new_lease_lets_a_go_program_in() -> Result<()> {
     the_queue_keeps_its_order_during_moves(2).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_go_program_behind_the_front_gets_its_turn_during_moves() -> Result<()> {
-    the_queue_keeps_its_order_during_moves(FRONT_SIZE + 1).await
-}
-
 /// The lease of the Go program has expired and a sidecar leads, but the Go program does not know it yet. This lasts no
 /// longer than `docs/etcd.md` says.
 #[tokio::test(flavor = "multi_thread")]
@@ -268,4 +263,13 @@ async fn a_go_program_that_is_cut_off_continues_for_a_second_at_most() -> Result
     figure("both led for", format_args!("{both:?}"));
     ensure!(both <= GO_CHECK_INTERVAL + SCHEDULING_DELAY_MAX);
     Ok(())
+}
+
+mod soak {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_go_program_behind_the_front_gets_its_turn_during_moves() -> Result<()> {
+        the_queue_keeps_its_order_during_moves(FRONT_SIZE + 1).await
+    }
 }

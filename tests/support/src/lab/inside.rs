@@ -24,18 +24,20 @@ pub(super) fn is_inside() -> bool {
 }
 
 /// Runs the body of a test in a network, and with a `/run`, of its own. For this the program is started again in new
-/// namespaces, where it runs only the test of this name. The namespaces, and what the test has created in them, end
+/// namespaces, where it runs only this test. The namespaces, and what the test has created in them, end
 /// with that process.
 ///
-/// `test` is the name as `cargo test` prints it: `module::the_claim`. The body gets a runtime of one thread, as in
+/// Call it on the test's own thread, which has the name of the test. The body gets a runtime of one thread, as in
 /// `#[tokio::test]`, and may also block.
 ///
 /// # Errors
 /// The error of the body. When the kernel allows no namespaces or a program is missing, the error says what to do.
-pub fn inside<Body>(test: &str, body: Body) -> Result<()>
+pub fn inside<Body>(body: Body) -> Result<()>
 where
     Body: AsyncFnOnce() -> Result<()>,
 {
+    let thread = std::thread::current();
+    let test = thread.name().context("this is not the thread of a test")?;
     let Some(entered) = env::var_os(INSIDE) else { return start_inside(test) };
     // Names of network namespaces are files below /run.
     cover("/run")?;

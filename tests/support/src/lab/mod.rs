@@ -141,7 +141,7 @@ mod tests {
 
     #[test]
     fn hosts_talk_until_a_link_is_pulled_and_again_when_it_is_back() -> Result<()> {
-        inside("lab::tests::hosts_talk_until_a_link_is_pulled_and_again_when_it_is_back", async || {
+        inside(async || {
             let (_lab, a, b) = two_hosts()?;
             let (mut near, mut far) = connect(&a, &b)?;
             says(&mut near, &mut far, PATIENCE)?;
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn a_rule_drops_one_way_only_and_only_between_two() -> Result<()> {
-        inside("lab::tests::a_rule_drops_one_way_only_and_only_between_two", async || {
+        inside(async || {
             let (mut lab, a, b) = two_hosts()?;
             let c = lab.host("c")?;
             let (mut near, mut far) = connect(&a, &b)?;
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn an_isolated_host_hears_nobody_and_is_heard_by_nobody_until_it_is_opened() -> Result<()> {
-        inside("lab::tests::an_isolated_host_hears_nobody_and_is_heard_by_nobody_until_it_is_opened", async || {
+        inside(async || {
             let (_lab, a, b) = two_hosts()?;
             let (mut near, mut far) = connect(&a, &b)?;
             b.isolate(BlockAction::Drop)?;
@@ -197,7 +197,7 @@ mod tests {
 
     #[test]
     fn a_rejected_connection_is_reset_not_silent() -> Result<()> {
-        inside("lab::tests::a_rejected_connection_is_reset_not_silent", async || {
+        inside(async || {
             let (_lab, a, b) = two_hosts()?;
             let (mut near, _far) = connect(&a, &b)?;
             let (mut other_near, mut other_far) = connect(&b, &a)?;
@@ -219,7 +219,8 @@ mod tests {
     #[test]
     fn a_test_of_a_name_that_is_not_there_fails_instead_of_running_nothing() {
         if !inside::is_inside() {
-            let error = inside("lab::tests::no_such_test", async || Ok(())).unwrap_err();
+            let other = std::thread::Builder::new().name("lab::tests::no_such_test".to_owned());
+            let error = other.spawn(|| inside(async || Ok(()))).unwrap().join().unwrap().unwrap_err();
             assert!(format!("{error:#}").contains("no_such_test"), "{error:#}");
         }
     }

@@ -11,8 +11,8 @@ use support::etcd::EtcdCluster;
 use support::rig::shards::{Group, Owner, SharedLedger, counts_since};
 use support::{HttpClient, Moment, Sidecar, SidecarOptions, released, skip};
 
-use super::SOAK_TRIALS;
-use super::scene::three_members;
+use crate::bounds::SOAK_TRIALS;
+use crate::bounds::scene::three_members;
 use crate::group::{PATIENCE, SidecarGroup, figure, one_member, wait_for, wait_until};
 
 const VERSIONS: [&str; 2] = ["released", "new"];

@@ -128,29 +128,6 @@ fn a_name_that_no_service_can_have_is_refused() -> Result<()> {
 }
 
 #[test]
-fn releases_whose_long_names_start_alike_each_keep_their_own_etcd() -> Result<()> {
-    let namespace = new_namespace()?;
-    let start = "a".repeat(47);
-    let (one, two) = (format!("{start}-one"), format!("{start}-two"));
-    let values = ["--set", "workload.kind=StatefulSet,metrics.dashboard.enabled=true,admissionPolicy.enabled=false"];
-    let etcd_after = |command, release: &str| -> Result<String> {
-        helm(command, release, &namespace, &values)?;
-        let path = format!("/apis/apps/v1/namespaces/{namespace}/statefulsets/{release}");
-        let workload = ApiServer::shared()?.admin().get(&path)?.ok()?;
-        let sidecar = &workload["spec"]["template"]["spec"]["initContainers"][0];
-        Ok(variable(sidecar, "BELLWETHER_ETCD_ENDPOINTS").context("the sidecar has no etcd")?.to_owned())
-    };
-    let (first, second) = (etcd_after("install", &one)?, etcd_after("install", &two)?);
-    // Existing releases have this name. Another name would be another lock.
-    ensure!(first == format!("http://{}-etcd-trial.{namespace}.svc:2379", "a".repeat(41)), "{first}");
-    ensure!(second != first);
-    ensure!(etcd_after("upgrade", &one)? == first);
-    Helm::new(4, ApiServer::shared()?)?.run(&namespace, &["uninstall", &one])?;
-    ensure!(etcd_after("upgrade", &two)? == second);
-    Ok(())
-}
-
-#[test]
 fn kubectl_diff_is_empty_after_kubectl_apply() -> Result<()> {
     let (server, namespace) = (ApiServer::shared()?, new_namespace()?);
     // A container without ports gives a NetworkPolicy without rules for ingress.
@@ -223,4 +200,32 @@ fn the_global_registry_and_pull_secrets_apply_to_all_pods_but_a_registry_of_an_i
         }
     }
     Ok(())
+}
+
+mod soak {
+    use super::*;
+
+    #[test]
+    fn releases_whose_long_names_start_alike_each_keep_their_own_etcd() -> Result<()> {
+        let namespace = new_namespace()?;
+        let start = "a".repeat(47);
+        let (one, two) = (format!("{start}-one"), format!("{start}-two"));
+        let values =
+            ["--set", "workload.kind=StatefulSet,metrics.dashboard.enabled=true,admissionPolicy.enabled=false"];
+        let etcd_after = |command, release: &str| -> Result<String> {
+            helm(command, release, &namespace, &values)?;
+            let path = format!("/apis/apps/v1/namespaces/{namespace}/statefulsets/{release}");
+            let workload = ApiServer::shared()?.admin().get(&path)?.ok()?;
+            let sidecar = &workload["spec"]["template"]["spec"]["initContainers"][0];
+            Ok(variable(sidecar, "BELLWETHER_ETCD_ENDPOINTS").context("the sidecar has no etcd")?.to_owned())
+        };
+        let (first, second) = (etcd_after("install", &one)?, etcd_after("install", &two)?);
+        // Existing releases have this name. Another name would be another lock.
+        ensure!(first == format!("http://{}-etcd-trial.{namespace}.svc:2379", "a".repeat(41)), "{first}");
+        ensure!(second != first);
+        ensure!(etcd_after("upgrade", &one)? == first);
+        Helm::new(4, ApiServer::shared()?)?.run(&namespace, &["uninstall", &one])?;
+        ensure!(etcd_after("upgrade", &two)? == second);
+        Ok(())
+    }
 }

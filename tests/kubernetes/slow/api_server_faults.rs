@@ -93,33 +93,37 @@ fn recovers(mut fixture: PodFixture) -> Result<()> {
     })
 }
 
-#[tokio::test]
-async fn killed_and_started_again() -> Result<()> {
-    let mut fixture = begin(PodFixture::alone(&[&OFTEN_RENEWED, &SHORT_VALIDITY]).await?)?;
-    fixture.server_mut()?.kill();
-    hand_over(&mut fixture, SOAK_OUTAGE)?;
-    fixture.server_mut()?.restart()?;
-    recovers(fixture)
-}
+mod trials {
+    use super::*;
 
-#[tokio::test]
-async fn a_handover_without_answers_takes_half_a_second_longer() -> Result<()> {
-    let mut fixture = begin(PodFixture::shared(&[&OFTEN_RENEWED, &SHORT_VALIDITY]).await?)?;
-    fixture.proxies().for_each(Proxy::black_hole);
-    let took = hand_over(&mut fixture, SOAK_FAULT)?;
-    ensure!(took > LABEL_WAIT, "the handover took only {took:?}, so it did not wait for the label");
-    ensure!(fixture.pod("web-0")?.label(ROLE) == Some("leader"), "the label was changed through the fault");
-    fixture.proxies().for_each(Proxy::heal);
-    recovers(fixture)
-}
-
-#[tokio::test]
-async fn although_it_is_slow_the_label_becomes_right() -> Result<()> {
-    let mut fixture = begin(PodFixture::shared(&[&OFTEN_RENEWED, &SHORT_VALIDITY]).await?)?;
-    for proxy in fixture.proxies() {
-        proxy.set(Direction::ToServer, Flow::Delay(Duration::from_millis(200)));
-        proxy.set(Direction::ToClient, Flow::Delay(Duration::from_millis(200)));
+    #[tokio::test]
+    async fn killed_and_started_again() -> Result<()> {
+        let mut fixture = begin(PodFixture::alone(&[&OFTEN_RENEWED, &SHORT_VALIDITY]).await?)?;
+        fixture.server_mut()?.kill();
+        hand_over(&mut fixture, SOAK_OUTAGE)?;
+        fixture.server_mut()?.restart()?;
+        recovers(fixture)
     }
-    hand_over(&mut fixture, Duration::from_millis(500))?;
-    recovers(fixture)
+
+    #[tokio::test]
+    async fn a_handover_without_answers_takes_half_a_second_longer() -> Result<()> {
+        let mut fixture = begin(PodFixture::shared(&[&OFTEN_RENEWED, &SHORT_VALIDITY]).await?)?;
+        fixture.proxies().for_each(Proxy::black_hole);
+        let took = hand_over(&mut fixture, SOAK_FAULT)?;
+        ensure!(took > LABEL_WAIT, "the handover took only {took:?}, so it did not wait for the label");
+        ensure!(fixture.pod("web-0")?.label(ROLE) == Some("leader"), "the label was changed through the fault");
+        fixture.proxies().for_each(Proxy::heal);
+        recovers(fixture)
+    }
+
+    #[tokio::test]
+    async fn although_it_is_slow_the_label_becomes_right() -> Result<()> {
+        let mut fixture = begin(PodFixture::shared(&[&OFTEN_RENEWED, &SHORT_VALIDITY]).await?)?;
+        for proxy in fixture.proxies() {
+            proxy.set(Direction::ToServer, Flow::Delay(Duration::from_millis(200)));
+            proxy.set(Direction::ToClient, Flow::Delay(Duration::from_millis(200)));
+        }
+        hand_over(&mut fixture, Duration::from_millis(500))?;
+        recovers(fixture)
+    }
 }

@@ -7,9 +7,9 @@ use support::amount::trials;
 use support::etcd::EtcdCluster;
 use support::{Direction, Flow, Moment, Proxy};
 
-use super::SOAK_TRIALS;
-use super::figures::BoundedDurations;
-use super::scene::{five_with_the_leader_behind, proxies, three_members};
+use crate::bounds::SOAK_TRIALS;
+use crate::bounds::figures::BoundedDurations;
+use crate::bounds::scene::{five_with_the_leader_behind, proxies, three_members};
 use crate::group::VALID_UNTIL_LEASE_END;
 
 const TTL: Duration = Duration::from_secs(4);

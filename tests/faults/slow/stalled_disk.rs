@@ -141,9 +141,7 @@ impl StalledElection {
 /// Those without the confirming read are the control: there, two sidecars lead for as long as the disks stall.
 #[test]
 fn keep_alives_that_stalled_members_acknowledge_make_two_leaders_only_without_the_confirming_read() -> Result<()> {
-    const TEST: &str =
-        "stalled_disk::keep_alives_that_stalled_members_acknowledge_make_two_leaders_only_without_the_confirming_read";
-    lab::inside(TEST, async || {
+    lab::inside(async || {
         let _loopback = Lab::new()?;
         // With five members, three are healthy when the etcd leader and a follower stall.
         let etcd = members(5).await?;
@@ -213,16 +211,19 @@ async fn leases_are_renewed_elsewhere_while_the_etcd_leader_stalls() -> Result<O
     }))
 }
 
-#[test]
-fn a_stalled_etcd_leader_revokes_a_lease_that_counts_only_without_the_move() -> Result<()> {
-    lab::inside("stalled_disk::a_stalled_etcd_leader_revokes_a_lease_that_counts_only_without_the_move", async || {
-        let _loopback = Lab::new()?;
-        for _ in 0..EPISODES {
-            if leases_are_renewed_elsewhere_while_the_etcd_leader_stalls().await? != Some(false) {
-                return Ok(());
+mod trials {
+    use super::*;
+
+    #[test]
+    fn a_stalled_etcd_leader_revokes_a_lease_that_counts_only_without_the_move() -> Result<()> {
+        lab::inside(async || {
+            let _loopback = Lab::new()?;
+            for _ in 0..EPISODES {
+                if leases_are_renewed_elsewhere_while_the_etcd_leader_stalls().await? != Some(false) {
+                    return Ok(());
+                }
             }
-        }
-        // This is no fault of the sidecars: the machine is busy.
-        skip(&format!("no live lease was revoked in {EPISODES} stalls"))
-    })
+            skip(&format!("the machine is too busy: no live lease was revoked in {EPISODES} stalls"))
+        })
+    }
 }

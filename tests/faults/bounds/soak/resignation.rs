@@ -8,8 +8,8 @@ use support::amount::trials;
 use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
 
-use super::SOAK_TRIALS;
-use super::figures::BoundedDurations;
+use crate::bounds::SOAK_TRIALS;
+use crate::bounds::figures::BoundedDurations;
 use crate::resignation::{INTERVAL, PLAIN, SHORT, resign};
 
 /// Compares the time without a leader with `bound`, for each lock. Prints all figures before it fails.

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 use crate::fixture::{BINARY, HTTP, PATIENCE, Replica, TCP, leader_among};
 use crate::web::{self, Seen};
 
-const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/leader_port/clients");
+const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/leader_port/slow/clients");
 /// nginx leaves out a server for 10 s after a refused connection. With this time between two stops, one is always left.
 const STOP_INTERVAL: Duration = Duration::from_secs(6);
 const COOLDOWN_IS_OVER: Duration = Duration::from_millis(500);
@@ -132,21 +132,25 @@ fn missing_program() -> Option<&'static str> {
     ["go", "nginx", "clients-python"].into_iter().find(is_missing)
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn no_request_of_a_client_that_keeps_its_connections_fails() -> Result<()> {
-    if let Some(name) = missing_program() {
-        return skip(&format!("it needs the program {name}"));
-    }
-    ensure!(failures(HTTP, amount::trials(5, 20)?, amount::trials(1, 20)?).await? == [0; 4]);
-    Ok(())
-}
+mod trials {
+    use super::*;
 
-#[tokio::test(flavor = "multi_thread")]
-async fn control_with_tcp_their_requests_fail() -> Result<()> {
-    if let Some(name) = missing_program() {
-        return skip(&format!("it needs the program {name}"));
+    #[tokio::test(flavor = "multi_thread")]
+    async fn no_request_of_a_client_that_keeps_its_connections_fails() -> Result<()> {
+        if let Some(name) = missing_program() {
+            return skip(&format!("it needs the program {name}"));
+        }
+        ensure!(failures(HTTP, amount::trials(5, 20)?, amount::trials(1, 20)?).await? == [0; 4]);
+        Ok(())
     }
-    let failed = failures(TCP, amount::trials(1, 20)?, amount::trials(0, 20)?).await?;
-    ensure!(failed.iter().any(|failed| *failed > 0));
-    Ok(())
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn control_with_tcp_their_requests_fail() -> Result<()> {
+        if let Some(name) = missing_program() {
+            return skip(&format!("it needs the program {name}"));
+        }
+        let failed = failures(TCP, amount::trials(1, 20)?, amount::trials(0, 20)?).await?;
+        ensure!(failed.iter().any(|failed| *failed > 0));
+        Ok(())
+    }
 }

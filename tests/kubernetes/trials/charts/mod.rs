@@ -177,11 +177,6 @@ fn the_notes_lead_out(major: u8) -> Result<()> {
     release.nothing_was_refused()
 }
 
-#[test]
-fn the_notes_repair_a_wiped_store_and_add_a_volume() -> Result<()> {
-    with_helm([4, 3], the_notes_lead_out)
-}
-
 /// A copy of the chart with one change in a template, and the folder that it is in.
 fn old_chart(template: &str, now: &str, then: &str) -> Result<(TempDir, PathBuf)> {
     let folder = TempDir::with_prefix("bellwether-old-chart-")?;
@@ -194,18 +189,6 @@ fn old_chart(template: &str, now: &str, then: &str) -> Result<(TempDir, PathBuf)
     ensure!(text.contains(now));
     fs::write(template, text.replace(now, then))?;
     Ok((folder, old))
-}
-
-/// Old versions of the chart have no quotes around names. So this release has an empty label in its selectors.
-#[test]
-fn an_upgrade_by_helm_3_or_4_keeps_the_selectors_of_an_old_release_named_null() -> Result<()> {
-    let (_folder, old) = old_chart("_helpers.tpl", " | quote }}", " }}")?;
-    for major in [3, 4] {
-        let release = Release::new(major)?;
-        release.helm(&["install", "null", old.to_str().context("the path is text")?])?;
-        release.helm(&["upgrade", "null", chart().to_str().context("the path is text")?])?;
-    }
-    Ok(())
 }
 
 /// Upgrades a trial etcd whose `StatefulSet` has no update strategy, as in old versions of the chart.
@@ -221,23 +204,6 @@ fn an_old_trial_etcd_outlives_an_upgrade(major: u8) -> Result<()> {
     release.put("upgrade", &["--set", "commonLabels.changed=yes"])?;
     release.wait_for_new_trial_revision()?;
     ensure!(uid()? == before, "the upgrade has replaced the trial etcd");
-    Ok(())
-}
-
-#[test]
-fn an_upgrade_does_not_replace_an_old_trial_etcd() -> Result<()> {
-    with_helm([3, 4], an_old_trial_etcd_outlives_an_upgrade)
-}
-
-/// With another cluster id in the member's next pod, the sidecars would not mark its empty store.
-#[test]
-fn an_upgrade_keeps_the_cluster_token_of_an_old_trial_etcd() -> Result<()> {
-    let (_folder, old) = old_chart("etcd-trial.yaml", "- {{ $token }}", "- --initial-cluster-token=old")?;
-    let release = Release::new(4)?;
-    release.helm(&["install", "demo", old.to_str().context("the path is text")?])?;
-    release.put("upgrade", &[])?;
-    let manifest = release.helm(&["get", "manifest", "demo"])?.stdout;
-    ensure!(manifest.contains("- --initial-cluster-token=old\n"), "{manifest}");
     Ok(())
 }
 
@@ -266,11 +232,6 @@ fn an_upgrade_keeps_the_election(major: u8) -> Result<()> {
     ensure!(deployments["items"].as_array().is_some_and(|it| it.len() == 1), "{deployments}");
     ensure!(deployments["items"][0]["spec"]["replicas"] == 3, "{deployments}");
     Ok(())
-}
-
-#[test]
-fn an_upgrade_does_not_start_a_second_election() -> Result<()> {
-    with_helm([4, 3], an_upgrade_keeps_the_election)
 }
 
 /// The chart refuses a change from etcd to a Lease while pods run, or if the terms could decrease.
@@ -305,39 +266,6 @@ fn an_upgrade_does_not_change_the_lock(major: u8) -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn an_upgrade_does_not_change_the_lock_while_pods_run() -> Result<()> {
-    with_helm([4, 3], an_upgrade_does_not_change_the_lock)
-}
-
-#[test]
-fn a_release_without_etcd_installs_and_uninstalls_under_the_restricted_standard() -> Result<()> {
-    let release = Release::new(4)?;
-    let said = release.put("install", &["--set", "lock.kind=lease,lock.flowSchema.enabled=true"])?;
-    ensure!(!said.stdout.contains("etcd"), "{said:?}");
-    for pod in release.replicas(3)? {
-        release.only_the_sidecar_has_the_token(&pod)?;
-    }
-    release.pods("", 3)?;
-    // The pod of `helm test`. Only the tests on real nodes can run it.
-    release.admin.apply(&release.namespace, &release.helm(&["get", "hooks", "demo"])?.stdout)?;
-    release.only_the_sidecar_has_the_token("demo-bellwether-test")?;
-    release.nothing_was_refused()?;
-    the_server_finds_nothing_wrong_in_the_expressions_of_the_policies(&release)?;
-    release.helm(&["uninstall", "demo", "--wait"])?;
-    Ok(())
-}
-
-#[test]
-fn an_autoscaler_s_number_of_replicas_stays() -> Result<()> {
-    let release = Release::new(4)?;
-    release.put("install", &["--set", "replicas=null"])?;
-    release.helm.shell(&format!("kubectl -n {} scale deployment/demo-bellwether --replicas=4", release.namespace))?;
-    release.put("upgrade", &["--set", "replicas=null,workload.minReadySeconds=1"])?;
-    release.replicas(4)?;
-    Ok(())
-}
-
 /// A control for the checks of warnings and events above: they notice a violation.
 fn a_violation_is_seen(major: u8) -> Result<()> {
     let release = Release::new(major)?;
@@ -348,82 +276,6 @@ fn a_violation_is_seen(major: u8) -> Result<()> {
     let refused = wait_until("pods are refused", look, Result::is_err)?;
     ensure!(refused.is_err_and(|events| events.contains("violates PodSecurity")));
     ensure!(release.admin.pods(&release.namespace, REPLICAS)?.is_empty());
-    Ok(())
-}
-
-#[test]
-fn helm_warns_of_violations_of_the_restricted_standard_and_they_are_refused() -> Result<()> {
-    with_helm([4, 3], a_violation_is_seen)
-}
-
-#[test]
-fn the_example_of_the_library_installs_under_the_restricted_standard() -> Result<()> {
-    let folder = TempDir::with_prefix("bellwether-shop-")?;
-    let library = chart().join("../bellwether-lib");
-    let copied = Command::new("cp").arg("-R").arg(library.join("examples/shop")).arg(folder.path()).status()?;
-    ensure!(copied.success());
-    // What `helm dependency update` would put there.
-    let shop = folder.path().join("shop");
-    fs::create_dir(shop.join("charts"))?;
-    symlink(library.canonicalize()?, shop.join("charts/bellwether-lib"))?;
-    let release = Release::of(4, shop, PodSecurity::Restricted)?;
-    release.put("install", &[])?;
-    for pod in release.pods("app.kubernetes.io/name=shop", 3)? {
-        release.only_the_sidecar_has_the_token(&pod)?;
-    }
-    release.nothing_was_refused()
-}
-
-#[test]
-fn an_image_may_run_as_root_where_the_values_say_so_and_the_sidecar_does_not() -> Result<()> {
-    let release = Release::of(4, chart(), PodSecurity::Privileged)?;
-    let image = r#"containers=[{"name": "web", "image": "web:1"}]"#;
-    release
-        .put("install", &["--set", "restrictContainers=false,podSecurityContext.runAsUser=0", "--set-json", image])?;
-    let pods = release.replicas(3)?;
-    release.nothing_was_refused()?;
-    let spec = release.admin.pod_object(&release.namespace, &pods[0])?["spec"].clone();
-    ensure!(spec["securityContext"]["runAsNonRoot"].is_null(), "{}", spec["securityContext"]);
-    ensure!(spec["containers"][0]["securityContext"].is_null(), "{}", spec["containers"]);
-    let sidecar = &spec["initContainers"][0]["securityContext"];
-    for (field, value) in [("runAsNonRoot", json!(true)), ("runAsUser", json!(65532)), ("runAsGroup", json!(65532))] {
-        ensure!(sidecar[field] == value, "{sidecar}");
-    }
-    ensure!(sidecar["capabilities"]["drop"] == json!(["ALL"]), "{sidecar}");
-    Ok(())
-}
-
-#[test]
-fn the_leader_service_leads_to_the_pod_with_the_label_and_to_nobody_without() -> Result<()> {
-    let release = Release::new(4)?;
-    release.put("install", &[])?;
-    let pods = release.replicas(3)?;
-    let (admin, namespace) = (release.admin, release.namespace.as_str());
-    for (pod, address) in pods.iter().zip(["10.2.0.1", "10.2.0.2", "10.2.0.3"]) {
-        admin.run_pod(namespace, pod, address)?;
-    }
-    // Each with its own token, under the Role and the policy of the release.
-    let label = |pod: &str, role: Option<&str>| -> Result<()> {
-        let sidecar = ApiServer::shared()?.client(&admin.pod_token(namespace, pod)?)?;
-        let patch = json!({"metadata": {
-            "labels": {"bellwether.dev/role": role},
-            "annotations": {"bellwether.dev/term": "0/1"},
-        }});
-        let of_pod = format!("/api/v1/namespaces/{namespace}/pods/{pod}");
-        sidecar.patch(&of_pod, Content::MergePatch, &patch)?.ok()?;
-        Ok(())
-    };
-    let leads_to = |expected: &[&str]| {
-        let look = || admin.service_addresses(namespace, "demo-bellwether-leader");
-        wait_until(&format!("the Service leads to {expected:?}"), look, |it| it == expected)
-    };
-    label(&pods[0], Some("leader"))?;
-    label(&pods[1], Some("follower"))?;
-    leads_to(&["10.2.0.1"])?;
-    label(&pods[0], None)?;
-    leads_to(&[])?;
-    label(&pods[1], Some("leader"))?;
-    leads_to(&["10.2.0.2"])?;
     Ok(())
 }
 
@@ -439,30 +291,191 @@ fn the_server_finds_nothing_wrong_in_the_expressions_of_the_policies(release: &R
     Ok(())
 }
 
-/// The server accepts everything that the CI values render, without unknown fields and without warnings.
-#[test]
-fn what_is_rendered_from_each_ci_file_is_accepted() -> Result<()> {
-    let server = ApiServer::shared()?;
-    // `make lint` checks that Helm 3 renders the same.
-    let helm = Helm::new(4, server)?;
-    let mut findings = Vec::new();
-    for file in ci_values()? {
-        let values = file.to_str().context("the path is text")?;
-        let namespace = server.admin().create_namespace("ci", PodSecurity::Restricted)?;
-        // The dry runs below store nothing, and the server accepts a pod only if its service account exists.
-        server.admin().create_service_account(&namespace, "demo-bellwether")?;
-        let rendered = helm.template(&namespace, &["--values", values])?;
-        // The tests of the injection have a server with the mutating policies.
-        let is_served = |it: &&Manifest| it.api_version() != NOT_SERVED && !it.title().starts_with("Mutating");
-        for manifest in rendered.iter().filter(is_served) {
-            let answer = server.admin().dry_run(&namespace, manifest)?;
-            let expected = |it: &String| values.ends_with("host-network-values.yaml") && it.contains("hostNetwork");
-            let warnings: Vec<_> = answer.warnings.iter().filter(|it| !expected(it)).collect();
-            if !(200..300).contains(&answer.status) || !warnings.is_empty() {
-                findings.push(format!("{values}: {}: {answer} {warnings:?}", manifest.title()));
+mod slow {
+    use super::*;
+
+    #[test]
+    fn the_notes_repair_a_wiped_store_and_add_a_volume() -> Result<()> {
+        with_helm([4, 3], the_notes_lead_out)
+    }
+
+    #[test]
+    fn an_upgrade_does_not_start_a_second_election() -> Result<()> {
+        with_helm([4, 3], an_upgrade_keeps_the_election)
+    }
+
+    #[test]
+    fn an_upgrade_does_not_change_the_lock_while_pods_run() -> Result<()> {
+        with_helm([4, 3], an_upgrade_does_not_change_the_lock)
+    }
+
+    #[test]
+    fn a_release_without_etcd_installs_and_uninstalls_under_the_restricted_standard() -> Result<()> {
+        let release = Release::new(4)?;
+        let said = release.put("install", &["--set", "lock.kind=lease,lock.flowSchema.enabled=true"])?;
+        ensure!(!said.stdout.contains("etcd"), "{said:?}");
+        for pod in release.replicas(3)? {
+            release.only_the_sidecar_has_the_token(&pod)?;
+        }
+        release.pods("", 3)?;
+        // The pod of `helm test`. Only the tests on real nodes can run it.
+        release.admin.apply(&release.namespace, &release.helm(&["get", "hooks", "demo"])?.stdout)?;
+        release.only_the_sidecar_has_the_token("demo-bellwether-test")?;
+        release.nothing_was_refused()?;
+        the_server_finds_nothing_wrong_in_the_expressions_of_the_policies(&release)?;
+        release.helm(&["uninstall", "demo", "--wait"])?;
+        Ok(())
+    }
+
+    #[test]
+    fn helm_warns_of_violations_of_the_restricted_standard_and_they_are_refused() -> Result<()> {
+        with_helm([4, 3], a_violation_is_seen)
+    }
+
+    #[test]
+    fn the_example_of_the_library_installs_under_the_restricted_standard() -> Result<()> {
+        let folder = TempDir::with_prefix("bellwether-shop-")?;
+        let library = chart().join("../bellwether-lib");
+        let copied = Command::new("cp").arg("-R").arg(library.join("examples/shop")).arg(folder.path()).status()?;
+        ensure!(copied.success());
+        // What `helm dependency update` would put there.
+        let shop = folder.path().join("shop");
+        fs::create_dir(shop.join("charts"))?;
+        symlink(library.canonicalize()?, shop.join("charts/bellwether-lib"))?;
+        let release = Release::of(4, shop, PodSecurity::Restricted)?;
+        release.put("install", &[])?;
+        for pod in release.pods("app.kubernetes.io/name=shop", 3)? {
+            release.only_the_sidecar_has_the_token(&pod)?;
+        }
+        release.nothing_was_refused()
+    }
+
+    #[test]
+    fn an_image_may_run_as_root_where_the_values_say_so_and_the_sidecar_does_not() -> Result<()> {
+        let release = Release::of(4, chart(), PodSecurity::Privileged)?;
+        let image = r#"containers=[{"name": "web", "image": "web:1"}]"#;
+        release.put(
+            "install",
+            &["--set", "restrictContainers=false,podSecurityContext.runAsUser=0", "--set-json", image],
+        )?;
+        let pods = release.replicas(3)?;
+        release.nothing_was_refused()?;
+        let spec = release.admin.pod_object(&release.namespace, &pods[0])?["spec"].clone();
+        ensure!(spec["securityContext"]["runAsNonRoot"].is_null(), "{}", spec["securityContext"]);
+        ensure!(spec["containers"][0]["securityContext"].is_null(), "{}", spec["containers"]);
+        let sidecar = &spec["initContainers"][0]["securityContext"];
+        for (field, value) in [("runAsNonRoot", json!(true)), ("runAsUser", json!(65532)), ("runAsGroup", json!(65532))]
+        {
+            ensure!(sidecar[field] == value, "{sidecar}");
+        }
+        ensure!(sidecar["capabilities"]["drop"] == json!(["ALL"]), "{sidecar}");
+        Ok(())
+    }
+
+    #[test]
+    fn the_leader_service_leads_to_the_pod_with_the_label_and_to_nobody_without() -> Result<()> {
+        let release = Release::new(4)?;
+        release.put("install", &[])?;
+        let pods = release.replicas(3)?;
+        let (admin, namespace) = (release.admin, release.namespace.as_str());
+        for (pod, address) in pods.iter().zip(["10.2.0.1", "10.2.0.2", "10.2.0.3"]) {
+            admin.run_pod(namespace, pod, address)?;
+        }
+        // Each with its own token, under the Role and the policy of the release.
+        let label = |pod: &str, role: Option<&str>| -> Result<()> {
+            let sidecar = ApiServer::shared()?.client(&admin.pod_token(namespace, pod)?)?;
+            let patch = json!({"metadata": {
+                "labels": {"bellwether.dev/role": role},
+                "annotations": {"bellwether.dev/term": "0/1"},
+            }});
+            let of_pod = format!("/api/v1/namespaces/{namespace}/pods/{pod}");
+            sidecar.patch(&of_pod, Content::MergePatch, &patch)?.ok()?;
+            Ok(())
+        };
+        let leads_to = |expected: &[&str]| {
+            let look = || admin.service_addresses(namespace, "demo-bellwether-leader");
+            wait_until(&format!("the Service leads to {expected:?}"), look, |it| it == expected)
+        };
+        label(&pods[0], Some("leader"))?;
+        label(&pods[1], Some("follower"))?;
+        leads_to(&["10.2.0.1"])?;
+        label(&pods[0], None)?;
+        leads_to(&[])?;
+        label(&pods[1], Some("leader"))?;
+        leads_to(&["10.2.0.2"])?;
+        Ok(())
+    }
+}
+
+mod soak {
+    use super::*;
+
+    /// Old versions of the chart have no quotes around names. So this release has an empty label in its selectors.
+    #[test]
+    fn an_upgrade_by_helm_3_or_4_keeps_the_selectors_of_an_old_release_named_null() -> Result<()> {
+        let (_folder, old) = old_chart("_helpers.tpl", " | quote }}", " }}")?;
+        for major in [3, 4] {
+            let release = Release::new(major)?;
+            release.helm(&["install", "null", old.to_str().context("the path is text")?])?;
+            release.helm(&["upgrade", "null", chart().to_str().context("the path is text")?])?;
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn an_upgrade_does_not_replace_an_old_trial_etcd() -> Result<()> {
+        with_helm([3, 4], an_old_trial_etcd_outlives_an_upgrade)
+    }
+
+    /// With another cluster id in the member's next pod, the sidecars would not mark its empty store.
+    #[test]
+    fn an_upgrade_keeps_the_cluster_token_of_an_old_trial_etcd() -> Result<()> {
+        let (_folder, old) = old_chart("etcd-trial.yaml", "- {{ $token }}", "- --initial-cluster-token=old")?;
+        let release = Release::new(4)?;
+        release.helm(&["install", "demo", old.to_str().context("the path is text")?])?;
+        release.put("upgrade", &[])?;
+        let manifest = release.helm(&["get", "manifest", "demo"])?.stdout;
+        ensure!(manifest.contains("- --initial-cluster-token=old\n"), "{manifest}");
+        Ok(())
+    }
+
+    #[test]
+    fn an_autoscaler_s_number_of_replicas_stays() -> Result<()> {
+        let release = Release::new(4)?;
+        release.put("install", &["--set", "replicas=null"])?;
+        release
+            .helm
+            .shell(&format!("kubectl -n {} scale deployment/demo-bellwether --replicas=4", release.namespace))?;
+        release.put("upgrade", &["--set", "replicas=null,workload.minReadySeconds=1"])?;
+        release.replicas(4)?;
+        Ok(())
+    }
+
+    /// The server accepts everything that the CI values render, without unknown fields and without warnings.
+    #[test]
+    fn what_is_rendered_from_each_ci_file_is_accepted() -> Result<()> {
+        let server = ApiServer::shared()?;
+        // `make lint` checks that Helm 3 renders the same.
+        let helm = Helm::new(4, server)?;
+        let mut findings = Vec::new();
+        for file in ci_values()? {
+            let values = file.to_str().context("the path is text")?;
+            let namespace = server.admin().create_namespace("ci", PodSecurity::Restricted)?;
+            // The dry runs below store nothing, and the server accepts a pod only if its service account exists.
+            server.admin().create_service_account(&namespace, "demo-bellwether")?;
+            let rendered = helm.template(&namespace, &["--values", values])?;
+            // The tests of the injection have a server with the mutating policies.
+            let is_served = |it: &&Manifest| it.api_version() != NOT_SERVED && !it.title().starts_with("Mutating");
+            for manifest in rendered.iter().filter(is_served) {
+                let answer = server.admin().dry_run(&namespace, manifest)?;
+                let expected = |it: &String| values.ends_with("host-network-values.yaml") && it.contains("hostNetwork");
+                let warnings: Vec<_> = answer.warnings.iter().filter(|it| !expected(it)).collect();
+                if !(200..300).contains(&answer.status) || !warnings.is_empty() {
+                    findings.push(format!("{values}: {}: {answer} {warnings:?}", manifest.title()));
+                }
             }
         }
+        ensure!(findings.is_empty(), "{findings:#?}");
+        Ok(())
     }
-    ensure!(findings.is_empty(), "{findings:#?}");
-    Ok(())
 }

@@ -8,9 +8,9 @@ use support::Moment;
 use support::amount::trials;
 use support::etcd::EtcdCluster;
 
-use super::SOAK_TRIALS;
-use super::figures::BoundedDurations;
-use super::scene::{five, three_members};
+use crate::bounds::SOAK_TRIALS;
+use crate::bounds::figures::BoundedDurations;
+use crate::bounds::scene::{five, three_members};
 use crate::group::{NEVER_EXPIRES, PATIENCE, VALID_UNTIL_LEASE_END};
 
 /// How long a handover may take after the answers have expired. In this time the label is removed, the lease is

@@ -6,8 +6,8 @@ use anyhow::{Result, ensure};
 use support::Moment;
 use support::etcd::EtcdCluster;
 
-use super::figures::BoundedDurations;
-use super::scene::{five, three_members};
+use crate::bounds::figures::BoundedDurations;
+use crate::bounds::scene::{five, three_members};
 use crate::group::{VALID_UNTIL_LEASE_END, wait_until};
 
 /// The default lease.
