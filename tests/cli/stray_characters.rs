@@ -89,7 +89,7 @@ fn a_curve_that_is_not_supported_is_named() -> anyhow::Result<()> {
     let key = folder.path().join("p521.pem").display().to_string();
     let made =
         Command::new("openssl").args(["ecparam", "-name", "secp521r1", "-genkey", "-noout", "-out", &key]).output();
-    let Ok(made) = made else { return support::skip("there is no openssl to make a key for this curve") };
+    let Ok(made) = made else { return support::skip("not installed: openssl, to make a key for this curve") };
     assert!(made.status.success(), "{made:?}");
     let (ca, _) = certificate(&folder, "ca");
     let said = fault_with_tls(&["--etcd-ca-file", &ca, "--etcd-cert-file", &ca, "--etcd-key-file", &key]);

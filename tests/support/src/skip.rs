@@ -1,7 +1,7 @@
 //! Tests that could not show their claim on this machine.
 //!
 //! Rust's test harness cannot skip a test that has begun. So the test adds itself to a list, and scripts/test.sh counts it
-//! as skipped instead of passed.
+//! as skipped instead of passed. In CI a skip fails the run, unless .ci/allowed-skips.txt has its reason.
 
 use std::env;
 use std::fs::OpenOptions;

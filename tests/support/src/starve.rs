@@ -187,7 +187,7 @@ mod tests {
     fn a_starved_process_gets_its_share_and_no_more_and_the_group_is_gone_afterwards() -> Result<()> {
         let starvation = match Starvation::to_percent(5) {
             Ok(starvation) => starvation,
-            Err(error) => return crate::skip(&format!("{error:#}")),
+            Err(error) => return crate::skip(&format!("no control group with a CPU quota: {error:#}")),
         };
         let mut command = Command::new("sh");
         command.args(["-c", "while :; do :; done"]);
