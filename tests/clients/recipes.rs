@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use support::judged::Trial;
+use support::judged::{Trial, until_judged_blocking};
 use support::process::children_of;
 use support::{skip, tools};
 
@@ -16,7 +16,7 @@ use crate::program::wait_for;
 use crate::runner::{Runner, build_go, with_installed, with_python_package};
 use crate::step::Timing;
 use crate::step::Worker::{A, A2, B};
-use crate::trial::{EVERY, until_judged};
+use crate::trial::EVERY;
 
 const NO_LIBRARIES: &str = "the libraries of the recipes could not be fetched";
 
@@ -71,7 +71,7 @@ fn of_six_gunicorn_workers_one_runs_each_tick_and_one_leads_until_it_is_killed()
     if !has_libraries() {
         return skip(NO_LIBRARIES);
     }
-    until_judged(|| Application::test("recipes/gunicorn", Timing::Default, six_gunicorn_workers))
+    until_judged_blocking(|| Application::test("recipes/gunicorn", Timing::Default, six_gunicorn_workers))
 }
 
 fn six_gunicorn_workers(application: &mut Application) -> Result<Trial> {
@@ -154,7 +154,7 @@ fn two_processes_with_robfig_cron_run_each_tick_once() -> Result<()> {
 #[test]
 fn of_three_processes_one_migrates_before_any_serves() -> Result<()> {
     with_installed(&[Runner::Threads], |_| {
-        until_judged(|| Application::test("recipes/migration", Timing::Long, three_migrations))
+        until_judged_blocking(|| Application::test("recipes/migration", Timing::Long, three_migrations))
     })
 }
 

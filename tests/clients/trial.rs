@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use support::etcd::{EtcdOptions, EtcdServer};
-use support::judged;
+use support::judged::{self, until_judged_blocking};
 use support::{Moment, released, skip, wait_for};
 
 use crate::PATIENCE;
@@ -43,14 +43,9 @@ pub fn play(scenario: &str, rows: &[Row]) -> Result<()> {
         let cases: Vec<_> = kinds.flat_map(|(row, kind)| runners.iter().map(move |&it| (row, kind, it))).collect();
         in_parallel(&cases, |&(row, kind, runner)| {
             let trial = || Trial::new(runner, kind, row.timing, etcd)?.judge(row.steps);
-            until_judged(trial).with_context(|| format!("{runner}, {kind}, {scenario}"))
+            until_judged_blocking(trial).with_context(|| format!("{runner}, {kind}, {scenario}"))
         })
     })
-}
-
-/// For trials that are not async.
-pub fn until_judged(trial: impl Fn() -> Result<judged::Trial>) -> Result<()> {
-    block_on(judged::until_judged(async || trial()))
 }
 
 fn block_on<T>(future: impl Future<Output = Result<T>>) -> Result<T> {

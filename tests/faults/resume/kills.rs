@@ -6,10 +6,11 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use support::amount::{soak_round, trials};
+use support::judged::{Trial, until_judged_blocking};
 use support::rig::{Fault, Plan, Scenario, run};
 use support::sidecar::{Lock, LockStore};
 use support::state_dir::is_resumable;
-use support::{Moment, Sidecar, skip};
+use support::{Moment, Sidecar};
 
 type Rig = support::rig::Rig<Restarts>;
 
@@ -145,11 +146,15 @@ mod trials {
         let plan = Plan { flags: TIMINGS, trials: trials(TRIALS, SOAK_TRIALS)?, elections: ELECTIONS, ..plan };
         let store = Arc::new(plan.start_store()?);
         let start = |_| Ok(Restarts { store: Arc::clone(&store), has_resumed: false });
-        let resumed = run(&plan, start)?.count(RESUMED);
-        ensure!(soak_round()?.is_none() || resumed > plan.trials / 10, "only {resumed} terms were resumed");
-        if resumed == 0 {
-            return skip("no restarted leader resumed its term; on a busy machine each restart may be too slow");
-        }
-        Ok(())
+        until_judged_blocking(|| {
+            let resumed = run(&plan, start)?.count(RESUMED);
+            ensure!(soak_round()?.is_none() || resumed > plan.trials / 10, "only {resumed} terms were resumed");
+            // On a busy machine each restart may be too slow.
+            Ok(if resumed == 0 {
+                Trial::Undecided("no restarted leader resumed its term".to_owned())
+            } else {
+                Trial::Shown
+            })
+        })
     }
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 
 use crate::figure;
 
@@ -35,12 +35,26 @@ impl Trial {
 /// Also if no trial could judge.
 pub async fn until_judged(trial: impl AsyncFn() -> Result<Trial>) -> Result<()> {
     let mut reasons = Vec::new();
-    for _ in 0..TRIALS_MAX {
-        let Trial::Undecided(why) = trial().await? else { return Ok(()) };
-        figure("one more trial, because", &why);
-        reasons.push(why);
-    }
-    bail!("no trial has shown the right order: {reasons:#?}")
+    while !has_judged(trial().await?, &mut reasons)? {}
+    Ok(())
+}
+
+/// The same for a trial that blocks.
+///
+/// # Errors
+/// Also if no trial could judge.
+pub fn until_judged_blocking(trial: impl Fn() -> Result<Trial>) -> Result<()> {
+    let mut reasons = Vec::new();
+    while !has_judged(trial()?, &mut reasons)? {}
+    Ok(())
+}
+
+fn has_judged(trial: Trial, reasons: &mut Vec<String>) -> Result<bool> {
+    let Trial::Undecided(why) = trial else { return Ok(true) };
+    figure("one more trial, because", &why);
+    reasons.push(why);
+    ensure!(reasons.len() < TRIALS_MAX, "no trial could judge: {reasons:#?}");
+    Ok(false)
 }
 
 #[tokio::test]
