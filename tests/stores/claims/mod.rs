@@ -1,6 +1,7 @@
 //! The calls of locks by name.
 
 mod commands;
+mod etcd;
 mod postgres;
 
 use std::collections::BTreeSet;
@@ -18,8 +19,6 @@ use bellwether_core::locks::{
 };
 use futures_util::StreamExt as _;
 use futures_util::future::{join_all, try_join_all};
-use support::Proxy;
-use support::etcd::{EtcdOptions, EtcdServer};
 use support::sidecar::LockStore;
 use tokio::time::timeout;
 
@@ -470,19 +469,4 @@ async fn sessions_have_versions(a: &Client, b: &Client) -> Result<()> {
         ensure!(b.claims(Operation::ListClaims(Vec::new())).await?.is_empty());
     }
     Ok(())
-}
-
-/// A paused leader of etcd also silences the members that have forwarded a call to it.
-#[tokio::test]
-async fn a_session_in_etcd_is_renewed_through_any_endpoint_that_answers() -> Result<()> {
-    let etcd = EtcdServer::start_with(EtcdOptions::fast()).await?;
-    let address = etcd.endpoint().trim_start_matches("http://").parse()?;
-    let silent = [Proxy::start(address)?, Proxy::start(address)?];
-    let endpoints = format!("http://{},http://{},{}", silent[0].address(), silent[1].address(), etcd.endpoint());
-    let client = Client::with(&["--etcd-endpoints", &endpoints], "test", 1).await?;
-    silent.iter().for_each(Proxy::black_hole);
-    for operation in [Operation::KeepAlive(SessionId(1)), Operation::Confirm(SessionId(1))] {
-        ensure!(matches!(client.call(operation).await?, Answer::Alive(_)));
-    }
-    client.call(Operation::ListOwn(SessionId(1))).await.context("other calls stay with a silent endpoint").map(drop)
 }
