@@ -21,11 +21,12 @@ use bellwether::election::{
     TimingsRequest, Until, View,
 };
 use bellwether::jobs::Jobs;
-use bellwether::locks::{self, LockSettings, StoreKind};
+use bellwether::locks::{self, LockSettings};
 use bellwether::stores::clock;
 use bellwether::stores::contract::{ClaimsUser, ElectionName, Store as _};
 use bellwether::stores::etcd::{EtcdConfig, EtcdStore};
 use bellwether::telemetry::metrics::{ApiServerUse, Metrics};
+use bellwether_core::model::StoreKind;
 use tokio::io::AsyncReadExt;
 use tokio::sync::{mpsc, watch};
 
@@ -112,7 +113,8 @@ fn serve() -> Result<()> {
         let lock = EtcdStore::new(election, "/bellwether/default/web".parse().map_err(anyhow::Error::msg)?, etcd);
         let jobs = Jobs::of_sidecar(&lock, &about.identity);
         let (identity, timings) = (about.identity.clone(), about.timings);
-        let settings = LockSettings { identity, epoch: Epoch(0), timings, kind: StoreKind::Etcd, seed: 1 };
+        let settings =
+            LockSettings { identity, epoch: Epoch(0), timings, store: StoreKind::Etcd.capabilities(), seed: 1 };
         let (locks, _unused) = locks::start(lock.claims(ClaimsUser::Sidecar), settings);
         let shared = Shared::new(about, clock::now, published, commands, metrics, jobs, locks);
         println!("{}", local_api.local_addrs().first().context("the local API has no TCP address")?);

@@ -6,12 +6,14 @@ use std::ffi::OsString;
 
 use clap::{Arg, Command};
 
+use crate::stores::settings::lock_words;
+
 /// The field of a flag or argument, and what it is for in one line.
 type Line = (&'static str, &'static str);
 
 const ELECTION: &[Line] = &[
     ("election", "The name of the election, the same for all replicas"),
-    ("lock", "Where the lock is: etcd, lease, postgres, file or queue"),
+    ("lock", "Where the lock is"),
     ("etcd_endpoints", "The URLs of etcd's members"),
     ("postgres_url", "The database, as psql takes it"),
     ("lock_dir", "The folder of a lock in a file"),
@@ -80,6 +82,7 @@ fn render(whole: &Command, lines: &[Line]) -> String {
     let name = format!("bellwether {}", whole.get_name());
     let shortened = lines.iter().enumerate().map(|(place, (field, help))| {
         let flag = whole.get_arguments().find(|flag| flag.get_id() == field).expect("the subcommand has this field");
+        let help = if *field == "lock" { format!("{help}: {}", lock_words().join(", ")) } else { (*help).to_owned() };
         Arg::clone(flag).help(help).help_heading(None).display_order(place).hide_env(true).visible_alias(None)
     });
     let mut short = Command::new(&name)

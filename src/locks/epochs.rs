@@ -12,7 +12,9 @@ use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::{Answer, Call, Claim, Failure, Operation, StoreKind, Subject};
+use super::ExpiryOperation::Move;
+use super::FailoverOperation::Rewrite;
+use super::{Answer, Call, Capabilities, Claim, Failure, Operation, Subject};
 use crate::election::{Epoch, Server};
 use crate::protections::Protection;
 use crate::stores::clock;
@@ -71,11 +73,11 @@ impl EpochGuard {
         })
     }
 
-    /// Notes the epoch of a candidate for later commands. Only etcd needs that: the other stores keep the epoch of the last
-    /// leader. The connection of `claims` ends with this call.
+    /// Notes the epoch of a candidate for later commands. A store that keeps the epoch of the last
+    /// leader does not need that. The connection of `claims` ends with this call.
     pub async fn note_candidate(&self, claims: Arc<dyn Claims>, timeout: Duration) {
         let own = self.epoch();
-        if claims.kind() != StoreKind::Etcd || own == Epoch(0) || Protection::NoEpochCheck.is_off() {
+        if claims.keeps_epoch_of_leader() || own == Epoch(0) || Protection::NoEpochCheck.is_off() {
             return;
         }
         loop {
@@ -159,8 +161,9 @@ impl EpochGuard {
     }
 
     fn with_epoch(&self, mut call: Call) -> Call {
-        if let Operation::Claim(_, by) | Operation::Move(_, _, by) | Operation::Rewrite(_, _, Claim { by, .. }) =
-            &mut call.operation
+        if let Operation::Claim(_, by)
+        | Operation::Expiry(Move(_, _, by))
+        | Operation::Failover(Rewrite(_, _, Claim { by, .. })) = &mut call.operation
         {
             by.epoch = self.epoch();
         }
@@ -172,8 +175,8 @@ impl EpochGuard {
         // Whole milliseconds, because a message may name the limit.
         let rest = || timeout.saturating_sub(Duration::from_millis(millis(clock::now().boot.since(began))));
         let mut warning = self.check(call.server, timeout).await?;
-        // etcd notes only an epoch that a process has.
-        if self.epoch() != before && self.kind() == StoreKind::Etcd {
+        // Such a store notes only an epoch that a process has.
+        if self.epoch() != before && !self.keeps_epoch_of_leader() {
             warning = self.check(call.server, rest()).await?;
         }
         let answer = self.claims.call(self.with_epoch(call), rest()).await?;
@@ -195,8 +198,12 @@ fn not_compared(own: Epoch, why: &str) -> String {
 }
 
 impl Claims for EpochGuard {
-    fn kind(&self) -> StoreKind {
-        self.claims.kind()
+    fn capabilities(&self) -> Capabilities {
+        self.claims.capabilities()
+    }
+
+    fn keeps_epoch_of_leader(&self) -> bool {
+        self.claims.keeps_epoch_of_leader()
     }
 
     fn call(&self, call: Call, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {

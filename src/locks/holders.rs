@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::FailoverOperation::ReadServer;
+use super::PeerOperation::ListSessions;
 use super::{
     Answer, Call, Claim, Failure, GROUPS_MAX, GroupCounts, GroupJson, GroupName, GroupsJson, HolderJson, HoldersJson,
-    LISTED_MAX, LockName, Operation, SLOTS_MAX, SessionRecord, Slot, Space, StoreKind, Subject,
+    LISTED_MAX, LockName, Operation, SLOTS_MAX, SessionRecord, Slot, Space, Subject,
 };
 use crate::election::Server;
 use crate::stores::clock;
@@ -52,12 +54,12 @@ pub async fn list_groups(
     let mut listed = GroupsJson { groups: Vec::new(), is_cut: is_cut || groups.len() > GROUPS_MAX };
     for (group, of) in groups.into_iter().take(GROUPS_MAX) {
         let mut shards = Vec::new();
-        let page = claims.kind().shards_per_read();
+        let page = claims.capabilities().limits.shards_per_read;
         for first in (0..of).step_by(page.into()) {
             let slots = first..(first + page).min(of);
             shards.extend(reader.claims(Operation::Read { name: group.shards(), slots, waits: false }).await?);
         }
-        listed.groups.push(GroupJson::of(&group, of, &members, &shards, claims.kind()));
+        listed.groups.push(GroupJson::of(&group, of, &members, &shards, claims.capabilities()));
     }
     Ok(listed)
 }
@@ -71,10 +73,12 @@ struct Reader<'a> {
 impl<'a> Reader<'a> {
     async fn new(claims: &'a dyn Claims, timeout: Duration) -> Result<Self, Failure> {
         let reader = Self { claims, server: Server::ONLY, timeout };
-        if claims.kind() != StoreKind::Postgres {
+        if !claims.capabilities().loses_writes() {
             return Ok(reader);
         }
-        let Answer::Server(found) = reader.call(Operation::ReadServer).await? else { return Err(unexpected()) };
+        let Answer::Server(found) = reader.call(Operation::Failover(ReadServer)).await? else {
+            return Err(unexpected());
+        };
         Ok(Self { server: found.server, ..reader })
     }
 
@@ -98,16 +102,18 @@ impl<'a> Reader<'a> {
         Ok((found, is_cut))
     }
 
-    /// Only etcd deletes the claims of a session together with it.
+    /// Only a store that ends sessions deletes their claims together with them.
     async fn keep_live(
         &self,
         found: &mut Vec<(Slot, Claim)>,
         is_dead: fn(&SessionRecord) -> bool,
     ) -> Result<(), Failure> {
-        if self.claims.kind() == StoreKind::Etcd || found.is_empty() {
+        if self.claims.capabilities().ends_sessions() || found.is_empty() {
             return Ok(());
         }
-        let Answer::Sessions(sessions) = self.call(Operation::ListSessions).await? else { return Err(unexpected()) };
+        let Answer::Sessions(sessions) = self.call(Operation::Peer(ListSessions)).await? else {
+            return Err(unexpected());
+        };
         if sessions.len() < LISTED_MAX {
             let alive: BTreeSet<_> =
                 sessions.iter().filter(|(_, it)| !is_dead(&it.content)).map(|(id, _)| id).collect();

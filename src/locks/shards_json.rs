@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Claim, GroupName, ShardList, Slot, StoreKind};
+use super::{Capabilities, Claim, GroupName, ShardList, Slot};
 use crate::stores::timestamps::{millis, seconds};
 
 /// 200: the owner's shards. Both times are rounded down.
@@ -86,7 +86,7 @@ impl GroupJson {
         of: u16,
         members: &[(Slot, Claim)],
         shards: &[(Slot, Claim)],
-        kind: StoreKind,
+        store: Capabilities,
     ) -> Self {
         let mut by_member = BTreeMap::<_, Vec<_>>::new();
         for (slot, shard) in shards {
@@ -95,7 +95,7 @@ impl GroupJson {
         let name = group.members();
         let member = |(slot, member): &(Slot, Claim)| {
             let shards = by_member.remove(&Some(slot.index)).into_iter().flatten();
-            let own = shards.filter(|(_, shard)| member.is_of_process_of(shard, kind));
+            let own = shards.filter(|(_, shard)| member.is_of_process_of(shard, store));
             MemberJson {
                 holder: member.by.identity.to_string(),
                 epoch: member.by.epoch.0,

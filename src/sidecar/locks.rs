@@ -28,8 +28,13 @@ impl SidecarLocks {
     pub(super) fn start(config: &ElectionConfig, seed: u64, metrics: Arc<Metrics>) -> Self {
         let ElectionConfig { store, identity, epoch, timings, .. } = config;
         let claims = EpochGuard::new(store.claims(ClaimsUser::Sidecar), *epoch, IfBehind::Warn, |why| warn!("{why}"));
-        let settings =
-            LockSettings { identity: identity.clone(), epoch: *epoch, timings: *timings, kind: claims.kind(), seed };
+        let settings = LockSettings {
+            identity: identity.clone(),
+            epoch: *epoch,
+            timings: *timings,
+            store: claims.capabilities(),
+            seed,
+        };
         let (client, lock_driver) = locks::start(Arc::<EpochGuard>::clone(&claims), settings);
         let (mut driver, mut reporter) = (JoinSet::new(), LockReporter::default());
         let run = lock_driver.run(move |notice| {

@@ -23,6 +23,7 @@ mod file;
 pub mod lease;
 mod postgres;
 
+mod claim_access;
 pub mod formats;
 pub mod kubernetes;
 pub mod lock_key;

@@ -8,8 +8,8 @@ use crate::input::{Faults, Flag, Flags, Setting, StoreEnvironment};
 
 /// The flags that only one store uses, and their parser.
 pub(crate) trait StoreSettings: Flags {
-    /// The values of `--lock` that choose this store.
-    fn kinds(&self) -> &'static [&'static str];
+    /// The values of `--lock` that choose this store. Its [`address`](Self::address) chooses the first.
+    fn kinds(&self) -> &'static [LockChoice];
 
     /// Adds all faults of these settings. It connects to nothing.
     fn parse(&self, request: &StoreRequest<'_>, faults: &mut Faults) -> Option<Arc<dyn Store>>;
@@ -27,8 +27,15 @@ pub(crate) trait StoreSettings: Flags {
 
     /// Why these flags are refused with another kind of lock; `None`: they are ignored.
     fn refusal(&self, chosen: &str) -> Option<String> {
-        Some(is_for(self.kinds()[0], chosen))
+        Some(is_for(self.kinds()[0].word, chosen))
     }
+}
+
+/// A value of `--lock`.
+pub(crate) struct LockChoice {
+    pub(crate) word: &'static str,
+    /// What the lock is, for `--help`.
+    pub(crate) help: &'static str,
 }
 
 /// Most likely the user has forgotten `--lock`.

@@ -240,8 +240,8 @@ fn start_locks(store: Option<&LockStore>, etcd: &EtcdStore, about: &SidecarInfo)
             .claims(ClaimsUser::Sidecar),
         None => etcd.claims(ClaimsUser::Sidecar),
     };
-    let (identity, timings, kind) = (about.identity.clone(), about.timings, claims.kind());
-    Ok(locks::start(claims, LockSettings { identity, epoch: Epoch(0), timings, kind, seed: 1 }))
+    let (identity, timings, store) = (about.identity.clone(), about.timings, claims.capabilities());
+    Ok(locks::start(claims, LockSettings { identity, epoch: Epoch(0), timings, store, seed: 1 }))
 }
 
 pub fn term(token: i64) -> Term {

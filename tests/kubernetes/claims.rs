@@ -4,10 +4,11 @@ use anyhow::{Result, anyhow, bail, ensure};
 use bellwether::election::{Epoch, Identity, Server, WallTime};
 use bellwether::stores::contract::ClaimsUser;
 use bellwether::stores::settings::parse_store;
+use bellwether_core::locks::PeerOperation::{ListSessions, RenewSession};
 use bellwether_core::locks::{
-    Answer, Call, Claimant, Failure, LockName, Operation, Purpose, SessionId, SessionRecord, Slot, Space, StoreKind,
-    Subject,
+    Answer, Call, Claimant, Failure, LockName, Operation, Purpose, SessionId, SessionRecord, Slot, Space, Subject,
 };
+use bellwether_core::model::StoreKind;
 use serde_json::{Value, json};
 use support::Proxy;
 use support::kubernetes::{ApiServer, Content, PodOptions};
@@ -70,7 +71,7 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
     wait_for_right("delete")?;
     let Answer::Written(first) = call(Operation::OpenSession(ID, session.clone()))? else { bail!("no session") };
     let by = Claimant { session: ID, identity, epoch: Epoch(0), lease: None, since: NOW, purpose: Purpose::Lock };
-    let of = StoreKind::Lease.shards_max();
+    let of = StoreKind::Lease.capabilities().limits.shards_max;
     for (space, index, purpose) in
         [(Space::Members, 0, Purpose::Member { of }), (Space::Shards, of - 1, Purpose::Shard { member: 0 })]
     {
@@ -83,7 +84,7 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
     let Answer::Claimed(claim, _) = call(Operation::Claim(slot.clone(), by))? else { bail!("no claim") };
 
     change_all(json!({"labels": {"team": "shop"}, "finalizers": ["example.com/backup"]}))?;
-    let renew = |version| call(Operation::RenewSession(ID, version, session.clone()));
+    let renew = |version| call(Operation::Peer(RenewSession(ID, version, session.clone())));
     let Answer::Written(second) = renew(first)? else { bail!("a label has ended the session") };
     ensure!(leases()?.iter().all(|lease| lease["metadata"]["labels"]["team"] == "shop"));
     change_all(json!({"labels": {"team": "sales"}}))?;
@@ -93,7 +94,7 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
     ensure!(matches!(&waits, Err(Failure::Unavailable(why)) if why.contains("example.com/backup")), "{waits:?}");
     ensure!(call(Operation::ListOwn(ID))? == Answer::Slots(vec![slot.clone()]));
     ensure!(matches!(call(Operation::EndSession(ID, second.clone()))?, Answer::Deleted { .. }));
-    ensure!(renew(second)? == Answer::Conflict && call(Operation::ListSessions)? == Answer::Sessions(Vec::new()));
+    ensure!(renew(second)? == Answer::Conflict && call(Operation::Peer(ListSessions))? == Answer::Sessions(Vec::new()));
     change_all(json!({"finalizers": null}))?;
     ensure!(call(Operation::Release(slot, claim))? == Answer::Conflict && leases()?.is_empty());
     Ok(())

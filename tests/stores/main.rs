@@ -21,6 +21,7 @@ const PATIENCE: Duration = Duration::from_secs(90);
 
 async fn keeps_the_contract(lock: Lock) -> Result<()> {
     let store = LockStore::start(lock, EtcdOptions::fast()).await?;
+    model::check_capabilities(&store, lock)?;
     status::check(&store, lock)?;
     if !matches!(lock, Lock::Etcd | Lock::Queue) {
         emptied_holder::check(&store)?;

@@ -4,13 +4,15 @@ use std::future::ready;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
-use bellwether::election::Instant;
-use bellwether::stores::contract::{Claims, Releases};
-use bellwether_core::locks::{Answer, Call, Failure, StoreKind, WatchReport};
-use bellwether_core::model::ClaimStore;
+use anyhow::{Context as _, Result, anyhow};
+use bellwether::election::{Instant, LockKind, RecordKind};
+use bellwether::stores::contract::{Claims, ClaimsUser, Releases};
+use bellwether::stores::settings::parse_store;
+use bellwether_core::locks::{Answer, Call, Capabilities, Failure, WatchReport};
+use bellwether_core::model::{ClaimStore, StoreKind};
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, stream};
+use support::sidecar::{Lock, LockStore};
 use tokio::sync::broadcast;
 
 #[derive(Debug)]
@@ -25,8 +27,8 @@ fn model(kind: StoreKind) -> Arc<dyn Claims> {
 }
 
 impl Claims for Model {
-    fn kind(&self) -> StoreKind {
-        self.kind
+    fn capabilities(&self) -> Capabilities {
+        self.kind.capabilities()
     }
 
     fn call(&self, call: Call, _: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
@@ -44,9 +46,26 @@ impl Claims for Model {
     }
 }
 
+/// What the models assume is what the real store says. Its election and its locks agree on whether it loses writes.
+pub fn check_capabilities(store: &LockStore, lock: Lock) -> Result<()> {
+    let arguments = store.arguments();
+    let arguments: Vec<_> = arguments.iter().map(AsRef::as_ref).chain(["--election", "capabilities"]).collect();
+    let store = parse_store(&arguments).map_err(|faults| anyhow!("{faults:?}"))?;
+    let modelled = match lock {
+        Lock::Etcd | Lock::Queue => StoreKind::Etcd,
+        Lock::Lease => StoreKind::Lease,
+        Lock::File => StoreKind::File,
+        Lock::Postgres => StoreKind::Postgres,
+    };
+    let stated = store.claims(ClaimsUser::Reader).capabilities();
+    assert_eq!(stated, modelled.capabilities());
+    assert_eq!(stated.loses_writes(), matches!(store.description().kind(), LockKind::Record(RecordKind::Replicated)));
+    Ok(())
+}
+
 #[tokio::test]
 async fn the_model_of_each_store_keeps_the_contract() -> Result<()> {
-    for kind in [StoreKind::Etcd, StoreKind::Lease, StoreKind::File, StoreKind::Postgres] {
+    for kind in StoreKind::ALL {
         crate::claims::check_model(model(kind), model(kind)).await.with_context(|| format!("{kind:?}"))?;
     }
     Ok(())

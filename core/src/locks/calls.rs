@@ -7,8 +7,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::capabilities::Capabilities;
 use super::ids::{GroupName, LockName, SessionId, Slot, Space};
-use super::kind::StoreKind;
 use crate::election::{Epoch, Identity, RaftTerm, Revision, Server, WallTime};
 use crate::records::{Lookup, Stored, Version};
 
@@ -81,8 +81,8 @@ pub struct Claim {
 
 impl Claim {
     /// Whether the process of this membership has claimed that shard. In etcd they name two sessions while they move.
-    pub fn is_of_process_of(&self, shard: &Self, kind: StoreKind) -> bool {
-        let may_move = kind.ends_sessions() && self.by.identity == shard.by.identity && self.token < shard.token;
+    pub fn is_of_process_of(&self, shard: &Self, store: Capabilities) -> bool {
+        let may_move = store.ends_sessions() && self.by.identity == shard.by.identity && self.token < shard.token;
         self.by.session == shard.by.session || may_move
     }
 }
@@ -142,25 +142,28 @@ pub enum Subject {
     Group(GroupName),
 }
 
-/// One call.
+/// One call. An adapter gets it with only the operations that its store has.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Call {
+pub struct Call<O = Operation> {
     /// Comes back with the result.
     pub subject: Subject,
-    /// Any other server answers [`Failure::OtherServer`], except to [`Operation::ReadServer`].
+    /// Any other server answers [`Failure::OtherServer`], except to [`FailoverOperation::ReadServer`].
     pub server: Server,
     /// What to do.
-    pub operation: Operation,
+    pub operation: O,
 }
 
 /// What a store can do. A write whose condition does not hold changes nothing, and gets [`Answer::Conflict`].
+///
+/// Its [`Sessions`](super::Sessions) say which of the last three groups a store gets. Its adapter has an empty type in
+/// the place of the others.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Operation {
+pub enum Operation<Expiry = ExpiryOperation, Peer = PeerOperation, Failover = FailoverOperation> {
     /// Creates the record of a slot if there is none: [`Answer::Claimed`]. Its token is above those of all claims of the
     /// election that were answered before this one was sent, and above all earlier ones of this slot.
     ///
-    /// Without the record of its session it changes nothing, and gets [`Answer::NoSession`], or in etcd a conflict. Only
-    /// Leases cannot check that. In etcd it is attached to the session's lease.
+    /// Without the record of its session it changes nothing, and gets [`Answer::NoSession`]. Only Leases cannot check that.
+    /// A store that ends sessions answers with a conflict instead, and attaches the claim to the session's lease.
     Claim(Slot, Claimant),
     /// Deletes this version of a slot's record: [`Answer::Deleted`].
     Release(Slot, Version),
@@ -182,25 +185,54 @@ pub enum Operation {
     /// Finds the highest of this epoch, the noted one and that of the election's sidecars, and notes it for good:
     /// [`Answer::Epoch`]. It writes nothing if that is the noted one, or 0. etcd notes it only if it is this one.
     RaiseEpoch(Epoch),
-
-    /// Creates a session: [`Answer::Written`]. In etcd that is a lease with one key attached to it: [`Answer::Granted`].
+    /// Creates a session: [`Answer::Written`]. In a store that ends sessions, that is a lease with one record attached to
+    /// it: [`Answer::Granted`].
     OpenSession(SessionId, SessionRecord),
-    /// Deletes this version of a session: [`Answer::Deleted`]. In etcd it revokes the lease, whatever the version is.
+    /// Deletes this version of a session: [`Answer::Deleted`]. A store that ends sessions revokes the lease, whatever the
+    /// version is.
     EndSession(SessionId, Version),
+    /// An [`ExpiryOperation`].
+    Expiry(Expiry),
+    /// A [`PeerOperation`].
+    Peer(Peer),
+    /// A [`FailoverOperation`].
+    Failover(Failover),
+}
 
-    /// Not in etcd. Gives this version of a session a new one: [`Answer::Written`]. Only `renewed` differs.
-    RenewSession(SessionId, Version, SessionRecord),
-    /// Not in etcd. Reads a session: [`Answer::Sessions`], with one or none.
-    ReadSession(SessionId),
-    /// Not in etcd. Lists up to [`LISTED_MAX`] sessions: [`Answer::Sessions`].
-    ListSessions,
+impl Operation {
+    /// The same operation as a store has it. `None`: the function for its group has refused it.
+    pub fn narrow<E, P, F>(
+        self,
+        expiry: fn(ExpiryOperation) -> Option<E>,
+        peer: fn(PeerOperation) -> Option<P>,
+        failover: fn(FailoverOperation) -> Option<F>,
+    ) -> Option<Operation<E, P, F>> {
+        Some(match self {
+            Self::Claim(slot, by) => Operation::Claim(slot, by),
+            Self::Release(slot, version) => Operation::Release(slot, version),
+            Self::Read { name, slots, waits } => Operation::Read { name, slots, waits },
+            Self::ListOwn(id) => Operation::ListOwn(id),
+            Self::ListClaims(except) => Operation::ListClaims(except),
+            Self::ListSpace(space) => Operation::ListSpace(space),
+            Self::RaiseEpoch(epoch) => Operation::RaiseEpoch(epoch),
+            Self::OpenSession(id, record) => Operation::OpenSession(id, record),
+            Self::EndSession(id, version) => Operation::EndSession(id, version),
+            Self::Expiry(operation) => Operation::Expiry(expiry(operation)?),
+            Self::Peer(operation) => Operation::Peer(peer(operation)?),
+            Self::Failover(operation) => Operation::Failover(failover(operation)?),
+        })
+    }
+}
 
-    /// Only in etcd. Renews the lease: [`Answer::Alive`], or a conflict if there is no such lease. A former leader
+/// For a store that ends sessions by itself.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum ExpiryOperation {
+    /// Renews the lease: [`Answer::Alive`], or a conflict if there is no such lease. A former leader of the store
     /// can give either answer, so only `Confirm` decides.
     KeepAlive(SessionId),
-    /// Only in etcd. Reads the key of the session: [`Answer::Alive`], or a conflict if there is no such key.
+    /// Reads the record of the session: [`Answer::Alive`], or a conflict if there is none.
     Confirm(SessionId),
-    /// Only in etcd. Like `OpenSession`, for a process whose claims are on a session of an earlier raft term.
+    /// Like `OpenSession`, for a process whose claims are on a session of an earlier raft term.
     ReplaceSession {
         /// The new session.
         id: SessionId,
@@ -210,18 +242,33 @@ pub enum Operation {
         /// answer is [`Answer::NoSession`].
         former: SessionId,
     },
-    /// Only in etcd. Attaches this version of a slot's record to the claimant's session: [`Answer::Written`]. It keeps its
+    /// Attaches this version of a slot's record to the claimant's session: [`Answer::Written`]. It keeps its
     /// token, and no watch reports a release. It is a conflict without the lease of that session.
     Move(Slot, Version, Claimant),
+}
 
-    /// Only in PostgreSQL. Reads the server record: [`Answer::Server`].
+/// For a store whose sessions other processes end.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum PeerOperation {
+    /// Gives this version of a session a new one: [`Answer::Written`]. Only `renewed` differs.
+    RenewSession(SessionId, Version, SessionRecord),
+    /// Reads a session: [`Answer::Sessions`], with one or none.
+    ReadSession(SessionId),
+    /// Lists up to [`LISTED_MAX`] sessions: [`Answer::Sessions`].
+    ListSessions,
+}
+
+/// For a store that can lose writes.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum FailoverOperation {
+    /// Reads the server record: [`Answer::Server`].
     ReadServer,
-    /// Only in PostgreSQL. Replaces this version of the server record, or creates it: [`Answer::Written`]. Claims do not
+    /// Replaces this version of the server record, or creates it: [`Answer::Written`]. Claims do not
     /// change that version. Later tokens are above all tokens of earlier servers, also the lost ones.
     ///
     /// Only the creation sets the version's number. It is 0 once an older program has written the record.
     WriteServer(Option<Version>, ServerRecord),
-    /// Only in PostgreSQL. Replaces this version of a slot's record, or creates it, with the token of an earlier claim:
+    /// Replaces this version of a slot's record, or creates it, with the token of an earlier claim:
     /// [`Answer::Written`]. It is a conflict unless the server record exists and its `open_on` is another server. After
     /// that the slot may have had a higher token.
     Rewrite(Slot, Option<Version>, Claim),

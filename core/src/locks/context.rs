@@ -117,7 +117,7 @@ impl Context {
         let next = self.peers.next_call(id).filter(|_| self.is_running());
         if self.send_if_due(now, Subject::Peer(id), next).is_some() {
             self.peers.on_sent(id);
-            self.schedule.load += self.settings.kind.shards_per_write();
+            self.schedule.load += self.settings.store.limits.shards_per_write;
         }
     }
 

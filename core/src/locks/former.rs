@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use super::calls::ExpiryOperation::{Confirm, KeepAlive};
 use super::calls::{Answer, Failure, Operation};
 use super::ids::SessionId;
 use crate::election::{Instant, Until};
@@ -59,9 +60,9 @@ impl FormerSessions {
     pub(super) fn next_call(&self, interval: Duration, are_needed: bool) -> Option<(Instant, Operation)> {
         let former = self.0.iter().min_by_key(|former| (!former.is_doubted, former.kept_alive))?;
         Some(if are_needed && former.is_doubted {
-            (former.kept_alive, Operation::Confirm(former.id))
+            (former.kept_alive, Operation::Expiry(Confirm(former.id)))
         } else if are_needed {
-            (former.kept_alive.after(interval), Operation::KeepAlive(former.id))
+            (former.kept_alive.after(interval), Operation::Expiry(KeepAlive(former.id)))
         } else {
             (former.since, Operation::EndSession(former.id, former.version.clone()))
         })
@@ -80,7 +81,7 @@ impl FormerSessions {
         let is_missing = *result == Ok(Answer::Conflict);
         former.kept_alive = sent;
         former.is_doubted =
-            is_missing && matches!(operation, Operation::KeepAlive(_)) && !Protection::NoEndConfirm.is_off();
+            is_missing && matches!(operation, Operation::Expiry(KeepAlive(_))) && !Protection::NoEndConfirm.is_off();
         let is_given_up = now >= former.since.after(MOVE_TIME_MAX).max(former.until.boot());
         // If a revoke has failed, the lease expires by itself.
         let has_ended =

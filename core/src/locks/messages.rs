@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::calls::{Answer, Call, Failure, Raise, Subject, WatchReport};
+use super::capabilities::Capabilities;
 use super::ids::{GroupName, LockName, Owner, SessionId, Slot, Ticket};
-use super::kind::StoreKind;
 use super::shard_messages::{ShardReply, ShardRequest};
 use crate::election::{Epoch, Identity, Revision, Term, Timings};
 
@@ -29,8 +29,8 @@ pub struct LockSettings {
     pub epoch: Epoch,
     /// The session has the lease, the interval and the margin of the election.
     pub timings: Timings,
-    /// The store.
-    pub kind: StoreKind,
+    /// What the store can do.
+    pub store: Capabilities,
     /// A random number, from which the ids of its sessions count up.
     pub seed: u64,
 }

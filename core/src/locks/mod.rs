@@ -4,9 +4,10 @@
 //! It is created when the lock is taken, and deleted when it is released. An answer needs a claim that this process saw
 //! succeed, and ends with the session's right at the latest.
 //!
-//! etcd deletes the claims of a session that has expired. A former leader of etcd can do that by its own clock, so a session
-//! is renewed only in the raft term in which it began. In any other, the process opens a new one and *moves* each claim to it,
-//! with its term. A claim always has the right of the session that it is known to be on (`former.rs`).
+//! A store says who ends a session ([`Sessions`]). etcd does that by itself, and deletes the session's claims. A former leader
+//! of etcd can do it by its own clock, so a session is renewed only in the raft term in which it began. In any other, the process
+//! opens a new one and *moves* each claim to it, with its term. A claim always has the right of the session that it is known to
+//! be on (`former.rs`).
 //!
 //! In the other stores the processes follow these rules:
 //!
@@ -17,7 +18,7 @@
 //! 4. A session and its claims count only on the server that wrote them. On the next one, a holder opens a new session
 //!    and writes its claims again, with their terms (`session.rs`).
 //! 5. That write is possible only until claims are allowed on the new server. The store checks that, because a call can
-//!    arrive at any later time ([`Operation::Rewrite`]).
+//!    arrive at any later time ([`FailoverOperation::Rewrite`]).
 //! 6. A new server may also have lost the write of a longer lease. So sessions keep to the shorter one for an hour (`server.rs`).
 //!
 //! In all stores, a process whose session was deleted waits before it claims again: all records may be gone (`deletion.rs`).
@@ -25,12 +26,12 @@
 //! Shards are such locks, which the members of a group take and release for their owners (`shards/`).
 
 mod calls;
+mod capabilities;
 mod command;
 mod context;
 mod deletion;
 mod former;
 mod ids;
-mod kind;
 mod messages;
 mod name;
 mod names;
@@ -45,14 +46,14 @@ mod upkeep;
 mod watch;
 
 pub use calls::{
-    Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, Purpose, Raise, ServerRecord, SessionRecord,
-    Subject, WatchReport,
+    Answer, Call, Claim, Claimant, ExpiryOperation, FailoverOperation, Failure, LISTED_MAX, Operation, PeerOperation,
+    Purpose, Raise, ServerRecord, SessionRecord, Subject, WatchReport,
 };
+pub use capabilities::{Capabilities, Limits, Sessions};
 pub use command::{CommandAction, CommandEnd, CommandResult, Heard, LockCommand, StopTimes};
 pub use ids::{
     GroupName, LockName, NAME_BYTES_MAX, OWNER_BYTES_MAX, Owner, SHARDS_MAX, SLOTS_MAX, SessionId, Slot, Space, Ticket,
 };
-pub use kind::StoreKind;
 pub use messages::{
     Counts, Doubt, Grant, LockEffect, LockEvent, LockNotice, LockSettings, REPLY_TIMEOUT, Reply, Request,
     VALID_FOR_DEFAULT, VALID_FOR_MAX, VALID_FOR_MIN, WAITERS_MAX, Wish,

@@ -66,8 +66,8 @@ impl Turn<'_> {
 
     /// Returns whether the name is known now.
     pub(super) fn remember(&mut self, key: &Slot) -> bool {
-        let kind = self.cx.settings.kind;
-        if self.names.len() < NAMES_PER_HELD_MAX * kind.held_max() + usize::from(kind.shards_max()) {
+        let limits = self.cx.settings.store.limits;
+        if self.names.len() < NAMES_PER_HELD_MAX * limits.held_max + usize::from(limits.shards_max) {
             self.insert(key);
         }
         self.names.contains_key(key)

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::calls::PeerOperation::ReadSession;
 use super::calls::{Answer, Failure, Operation, SessionRecord};
 use super::ids::{SessionId, Slot};
 use crate::election::{ClockReading, Identity, Instant};
@@ -115,12 +116,12 @@ impl Peers {
         let peer = self.0.get(&id)?;
         let CallState::NotBefore(not_before) = peer.call else { return None };
         Some(match &peer.seen {
-            None => (not_before, Operation::ReadSession(id)),
+            None => (not_before, Operation::Peer(ReadSession(id))),
             Some(Seen { state: SeenState::Expired, version, .. }) => {
                 (not_before, Operation::EndSession(id, version.clone()))
             }
-            Some(seen) if peer.names.is_empty() => (seen.expires.max(not_before), Operation::ReadSession(id)),
-            Some(seen) => (seen.expires.min(seen.outdated).max(not_before), Operation::ReadSession(id)),
+            Some(seen) if peer.names.is_empty() => (seen.expires.max(not_before), Operation::Peer(ReadSession(id))),
+            Some(seen) => (seen.expires.min(seen.outdated).max(not_before), Operation::Peer(ReadSession(id))),
         })
     }
 

@@ -62,7 +62,7 @@ impl Locks {
         self.with_groups(now, Groups::settle);
         // The renewal goes first.
         self.advance_session(now);
-        while let Some(subject) = self.cx.schedule.dequeue(self.cx.settings.kind) {
+        while let Some(subject) = self.cx.schedule.dequeue(self.cx.settings.store.limits) {
             match subject {
                 Subject::Name(name) => self.update(now, &name, |name, cx| name.send(now, cx)),
                 Subject::Peer(id) => self.cx.send_for_peer(now.boot, id),
@@ -213,7 +213,7 @@ impl Locks {
     }
 
     fn on_peer_result(&mut self, now: ClockReading, id: SessionId, result: Result<Answer, Failure>) {
-        self.cx.schedule.load -= self.cx.settings.kind.shards_per_write();
+        self.cx.schedule.load -= self.cx.settings.store.limits.shards_per_write;
         let news = self.cx.peers.on_result(now, id, result);
         if let Some(identity) = news.ended_here {
             self.cx.upkeep.sweep_soon(now.boot);
@@ -325,7 +325,7 @@ impl Locks {
         let me = cx.session.valid(now).filter(|_| cx.is_running() && cx.moving == 0);
         // A sweep reads all shards, which would slow down those that move.
         let has_time = cx.upkeep.listed.is_some() || !self.groups.have_changed();
-        let sweeps = has_time && !cx.settings.kind.ends_sessions() && cx.session.server.allows_claims();
+        let sweeps = has_time && !cx.settings.store.ends_sessions() && cx.session.server.allows_claims();
         let holds = cx.counts.held > 0 || self.groups.has_members();
         let next = me.and_then(|me| cx.upkeep.next_call(now.boot, me, holds, sweeps));
         if let Some((operation, me)) = cx.send_if_due(now.boot, Subject::Upkeep, next).zip(me) {

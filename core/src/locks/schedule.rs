@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::calls::Subject;
-use super::kind::StoreKind;
+use super::capabilities::Limits;
 use crate::election::Instant;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -13,7 +13,7 @@ pub(super) struct Schedule {
     /// The names and peers that have a call to send, oldest first.
     queue: VecDeque<Subject>,
     queued: BTreeSet<Subject>,
-    /// The open calls about names and peers. A write of a shard counts 1. Any other call counts [`StoreKind::shards_per_write`].
+    /// The open calls about names and peers. A write of a shard counts 1. Any other call counts [`Limits::shards_per_write`].
     pub(super) load: usize,
 }
 
@@ -50,10 +50,10 @@ impl Schedule {
     }
 
     /// The subject whose turn it is, if the store can take another call.
-    pub(super) fn dequeue(&mut self, kind: StoreKind) -> Option<Subject> {
+    pub(super) fn dequeue(&mut self, limits: Limits) -> Option<Subject> {
         let subject = self
             .queue
-            .pop_front_if(|_| self.load + kind.shards_per_write() <= kind.calls_max() * kind.shards_per_write())?;
+            .pop_front_if(|_| self.load + limits.shards_per_write <= limits.calls_max * limits.shards_per_write)?;
         self.queued.remove(&subject);
         Some(subject)
     }

@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+use super::calls::FailoverOperation::{ReadServer, WriteServer};
 use super::calls::{Operation, Raise, ServerRecord};
 use super::messages::LockSettings;
 use crate::election::{Instant, Revision, Server};
@@ -50,7 +51,7 @@ pub(super) struct Witness {
 
 impl KnownServer {
     pub(super) const fn new(settings: &LockSettings) -> Self {
-        if settings.kind.loses_writes() { Self::Unread } else { Self::Only }
+        if settings.store.loses_writes() { Self::Unread } else { Self::Only }
     }
 
     pub(super) const fn server(&self) -> Server {
@@ -123,7 +124,9 @@ impl KnownServer {
     pub(super) fn next_call(&self, now: Instant, lease: Duration) -> Option<(Instant, Operation)> {
         let (reading, read) = match self {
             Self::Only => return None,
-            Self::Unread | Self::Read(Reading { read: None, .. }) => return Some((now, Operation::ReadServer)),
+            Self::Unread | Self::Read(Reading { read: None, .. }) => {
+                return Some((now, Operation::Failover(ReadServer)));
+            }
             Self::Read(reading @ Reading { read: Some(read), .. }) => (reading, read),
         };
         let (server, record) = (reading.found.server, reading.record());
@@ -132,13 +135,16 @@ impl KnownServer {
             let (before, earlier) = (record.map_or(FIRST_LEASE, |record| record.longest_lease), reading.raise(now));
             let from = earlier.map_or(before, |raise| raise.from);
             let raise = (before < lease).then_some(Raise { from, remaining: RAISE_REMEMBERED_FOR }).or(earlier);
-            Operation::WriteServer(reading.found.unchanged().version, ServerRecord { open_on, longest_lease, raise })
+            Operation::Failover(WriteServer(
+                reading.found.unchanged().version,
+                ServerRecord { open_on, longest_lease, raise },
+            ))
         };
         if !self.allows_session(lease) {
             return Some((now, write(record.map_or(server.of_new_record(), |record| record.open_on))));
         }
         let (opens_at, read_at) = (self.opens_at(lease)?, read.after(READ_INTERVAL));
-        Some(if opens_at <= read_at { (opens_at, write(server)) } else { (read_at, Operation::ReadServer) })
+        Some(if opens_at <= read_at { (opens_at, write(server)) } else { (read_at, Operation::Failover(ReadServer)) })
     }
 
     /// Returns whether another server has answered before.

@@ -7,10 +7,13 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::calls::ExpiryOperation::{Confirm, KeepAlive, ReplaceSession};
+use super::calls::FailoverOperation::{ReadServer, WriteServer};
+use super::calls::PeerOperation::{ReadSession, RenewSession};
 use super::calls::{Answer, Failure, Operation, ServerRecord, SessionRecord};
+use super::capabilities::Capabilities;
 use super::former::FormerSessions;
 use super::ids::SessionId;
-use super::kind::StoreKind;
 use super::messages::LockSettings;
 use super::server::{KnownServer, Witness};
 use crate::election::{ClockReading, Instant, RaftTerm, Timings, Until};
@@ -50,7 +53,7 @@ enum Deletion {
 /// What a renewal gives.
 #[derive(Clone, Copy, Debug)]
 struct Rules {
-    kind: StoreKind,
+    store: Capabilities,
     lease: Duration,
     timings: Timings,
 }
@@ -60,7 +63,7 @@ impl Rules {
     fn new(settings: &LockSettings, limit: Option<Duration>) -> Self {
         let own = settings.timings;
         let timings = limit.and_then(|limit| own.shortened_for_session(limit)).unwrap_or(own);
-        Self { kind: settings.kind, lease: limit.unwrap_or(own.lease_ttl()), timings }
+        Self { store: settings.store, lease: limit.unwrap_or(own.lease_ttl()), timings }
     }
 }
 
@@ -165,7 +168,7 @@ impl Session {
     /// Whether only this process cares for the claims of that session. In etcd an answer or a report can name one from
     /// which they have moved long ago. Elsewhere an earlier session is ended like that of any other process.
     pub(super) fn is_own(&self, settings: &LockSettings, id: SessionId) -> bool {
-        if settings.kind.ends_sessions() { self.ids.contains(&id) } else { self.id() == Some(id) }
+        if settings.store.ends_sessions() { self.ids.contains(&id) } else { self.id() == Some(id) }
     }
 
     /// The session, unless it is in jeopardy.
@@ -175,7 +178,8 @@ impl Session {
 
     /// Whether the process has a session, or may get one from the open call.
     pub(super) fn exists(&self) -> bool {
-        let is_opening = matches!(self.call, Some((Operation::OpenSession(..) | Operation::ReplaceSession { .. }, _)));
+        let is_opening =
+            matches!(self.call, Some((Operation::OpenSession(..) | Operation::Expiry(ReplaceSession { .. }), _)));
         self.open.is_some() || self.formers.newest().is_some() || is_opening
     }
 
@@ -220,7 +224,7 @@ impl Session {
         let of_server = self.server.next_call(now.boot, lease);
         let (at, operation) = match &self.open {
             Some(OpenSession { id, step: Step::Read, .. }) if !self.server.is_outdated() => {
-                (now.boot, Operation::ReadSession(*id))
+                (now.boot, Operation::Peer(ReadSession(*id)))
             }
             // With an unknown version the delete would fail again and again.
             Some(open) if need == Need::End && open.step != Step::Read => {
@@ -235,14 +239,16 @@ impl Session {
             None if self.server.is_outdated() || !self.server.allows_session(lease) => of_server?,
             None => match self.formers.newest() {
                 None => (now.boot, Operation::OpenSession(self.ids.end, record())),
-                Some(former) => (now.boot, Operation::ReplaceSession { id: self.ids.end, record: record(), former }),
+                Some(former) => {
+                    (now.boot, Operation::Expiry(ReplaceSession { id: self.ids.end, record: record(), former }))
+                }
             },
         };
         Some((at.max(self.pause_until), operation))
     }
 
     pub(super) fn on_sent(&mut self, now: ClockReading, operation: Operation) {
-        if let Operation::OpenSession(..) | Operation::ReplaceSession { .. } = operation {
+        if let Operation::OpenSession(..) | Operation::Expiry(ReplaceSession { .. }) = operation {
             self.ids.end.0 += 1;
         }
         self.call = Some((operation, now));
@@ -255,12 +261,12 @@ impl Session {
         result: Result<Answer, Failure>,
     ) -> Option<Change> {
         let (operation, sent) = self.call.take()?;
-        if let Operation::KeepAlive(id) | Operation::Confirm(id) | Operation::EndSession(id, _) = operation
+        if let Operation::Expiry(KeepAlive(id) | Confirm(id)) | Operation::EndSession(id, _) = operation
             && Some(id) != self.id()
         {
             let has_right = self.formers.until(id).is_some_and(|until| !until.passed(now));
             let has_ended = self.formers.on_result(now.boot, id, (&operation, sent.boot), &result);
-            if has_ended && has_right && matches!(operation, Operation::Confirm(_)) {
+            if has_ended && has_right && matches!(operation, Operation::Expiry(Confirm(_))) {
                 self.deletion = Deletion::Found;
             }
             return has_ended.then_some(Change::FormerEnded(id));
@@ -269,24 +275,29 @@ impl Session {
             Ok(answer) => answer,
             Err(failure) => return self.on_failure(now.boot, &operation, failure),
         };
-        if let (Operation::OpenSession(..) | Operation::RenewSession(..), Answer::Written(_)) = (&operation, &answer) {
+        if let (Operation::OpenSession(..) | Operation::Peer(RenewSession(..)), Answer::Written(_)) =
+            (&operation, &answer)
+        {
             self.deletion = self.witness();
         }
         let limit = self.server.limit(now.boot, settings.timings.lease_ttl());
         let rules = Rules::new(settings, limit.map(|raise| raise.from));
         match (operation, answer) {
-            (Operation::ReadServer, Answer::Server(found)) => return self.on_server(now.boot, found),
-            (Operation::WriteServer(_, record), Answer::Written(version)) => {
+            (Operation::Failover(ReadServer), Answer::Server(found)) => return self.on_server(now.boot, found),
+            (Operation::Failover(WriteServer(_, record)), Answer::Written(version)) => {
                 self.server.on_written(now.boot, version, record);
             }
-            (Operation::WriteServer(..), _) => self.server.read_again(),
+            (Operation::Failover(WriteServer(..)), _) => self.server.read_again(),
             (Operation::OpenSession(id, _), Answer::Written(version)) => {
                 return Some(self.on_opened(OpenSession::renewed(id, version, None, sent, now, rules)));
             }
-            (Operation::OpenSession(id, _) | Operation::ReplaceSession { id, .. }, Answer::Granted(version, term)) => {
+            (
+                Operation::OpenSession(id, _) | Operation::Expiry(ReplaceSession { id, .. }),
+                Answer::Granted(version, term),
+            ) => {
                 return Some(self.on_opened(OpenSession::renewed(id, version, Some(term), sent, now, rules)));
             }
-            (Operation::ReplaceSession { former, .. }, Answer::NoSession) => {
+            (Operation::Expiry(ReplaceSession { former, .. }), Answer::NoSession) => {
                 if !self.formers.remove(former)?.passed(now) {
                     self.deletion = Deletion::Found;
                 }
@@ -345,7 +356,7 @@ impl Session {
         if let Some(open) = &mut self.open {
             open.step = Step::Renew(now);
         }
-        if failure == Failure::OtherServer || matches!(operation, Operation::WriteServer(..)) {
+        if failure == Failure::OtherServer || matches!(operation, Operation::Failover(WriteServer(..))) {
             self.server.read_again();
         }
         // The locks must be written on a new server before their right ends.
@@ -392,12 +403,12 @@ impl OpenSession {
         settings: &LockSettings,
         record: impl Fn() -> SessionRecord,
     ) -> (Instant, Operation) {
-        let Step::Renew(at) = self.step else { return (now.boot, Operation::Confirm(self.id)) };
+        let Step::Renew(at) = self.step else { return (now.boot, Operation::Expiry(Confirm(self.id))) };
         let at = if self.until.clock_jumped(now) { now.boot } else { at };
-        if settings.kind.ends_sessions() {
-            (at, Operation::KeepAlive(self.id))
+        if settings.store.ends_sessions() {
+            (at, Operation::Expiry(KeepAlive(self.id)))
         } else {
-            (at, Operation::RenewSession(self.id, self.version.clone(), record()))
+            (at, Operation::Peer(RenewSession(self.id, self.version.clone(), record())))
         }
     }
 
@@ -437,10 +448,10 @@ impl OpenSession {
             }
             // Its lease lives.
             (Answer::Conflict, Step::Confirm { .. }) => return Fate::Deleted,
-            (Answer::Conflict, Step::Renew(_)) if rules.kind.ends_sessions() && !Protection::NoEndConfirm.is_off() => {
+            (Answer::Conflict, Step::Renew(_)) if rules.store.ends_sessions() && !Protection::NoEndConfirm.is_off() => {
                 self.step = Step::ConfirmEnd;
             }
-            (Answer::Conflict, _) if rules.kind.ends_sessions() => return missing,
+            (Answer::Conflict, _) if rules.store.ends_sessions() => return missing,
             (Answer::Conflict, _) => self.step = Step::Read,
             (answer, _) => unreachable!("{answer:?} is no answer to {operation:?}"),
         }

@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
+use super::calls::FailoverOperation::ReadServer;
 use super::calls::Operation;
+use super::calls::PeerOperation::ListSessions;
 use super::ids::SessionId;
 use super::messages::LockSettings;
 use crate::election::Instant;
@@ -52,7 +54,7 @@ impl Upkeep {
     pub(super) fn on_opened(&mut self, now: Instant, settings: &LockSettings) {
         (self.audit_at, self.expects_late_claim) = (next_audit(now, settings), false);
         (self.sweep_at, self.listed) = (now.after(SWEEP_DELAY), None);
-        self.read_server_at = settings.kind.loses_writes().then(|| now.after(SERVER_READ_INTERVAL));
+        self.read_server_at = settings.store.loses_writes().then(|| now.after(SERVER_READ_INTERVAL));
     }
 
     /// There may be claims of a session that has ended.
@@ -78,17 +80,17 @@ impl Upkeep {
         let audits = (holds || self.expects_late_claim) && !Protection::NoAudit.is_off();
         let audit = audits.then_some((self.audit_at, Operation::ListOwn(me)));
         let sweep = sweeps.then(|| match &self.listed {
-            None => (self.sweep_at, Operation::ListSessions),
+            None => (self.sweep_at, Operation::Peer(ListSessions)),
             Some(listed) => (now, Operation::ListClaims(listed.clone())),
         });
-        let read_server = self.read_server_at.map(|at| (at, Operation::ReadServer));
+        let read_server = self.read_server_at.map(|at| (at, Operation::Failover(ReadServer)));
         audit.into_iter().chain(sweep).chain(read_server).min_by_key(|(at, _)| *at).filter(|_| self.call.is_none())
     }
 
     pub(super) fn on_sent(&mut self, now: Instant, settings: &LockSettings, me: SessionId, operation: Operation) {
         if let Operation::ListOwn(_) = operation {
             self.audit_at = next_audit(now, settings);
-        } else if let Operation::ReadServer = operation {
+        } else if let Operation::Failover(ReadServer) = operation {
             self.read_server_at = Some(now.after(SERVER_READ_INTERVAL));
         } else if self.listed.take().is_none() {
             self.sweep_at = now.after(SWEEP_INTERVAL);

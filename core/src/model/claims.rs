@@ -3,10 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::StoreKind;
 use crate::election::{Epoch, Instant, RaftTerm, Revision, Server, Uid};
+use crate::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceSession};
+use crate::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
+use crate::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
 use crate::locks::{
     Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, Raise, ServerRecord, SessionId, SessionRecord, Slot,
-    Space, StoreKind, WatchReport,
+    Space, WatchReport,
 };
 use crate::protections::Protection;
 use crate::records::{Lookup, Stored, Version};
@@ -92,7 +96,7 @@ impl ClaimStore {
     /// # Errors
     /// The call is for another server, or this kind of store does not have the operation.
     pub fn apply(&mut self, now: Instant, call: &Call) -> Result<Answer, Failure> {
-        if call.server != self.server && call.operation != Operation::ReadServer {
+        if call.server != self.server && call.operation != Operation::Failover(ReadServer) {
             return Err(Failure::OtherServer);
         }
         let (is_etcd, is_postgres) = (self.kind == StoreKind::Etcd, self.kind == StoreKind::Postgres);
@@ -121,7 +125,9 @@ impl ClaimStore {
                 Some(Answer::Claims(listed.take(LISTED_MAX).map(owned).collect()))
             }
             Operation::OpenSession(id, record) if is_etcd => self.grant(now, *id, record, None),
-            Operation::ReplaceSession { id, record, former } if is_etcd => self.grant(now, *id, record, Some(*former)),
+            Operation::Expiry(ReplaceSession { id, record, former }) if is_etcd => {
+                self.grant(now, *id, record, Some(*former))
+            }
             Operation::OpenSession(id, record) => self.write_session(now, *id, None, record).map(Answer::Written),
             Operation::EndSession(id, version) => {
                 version_of(self.sessions.get(id)).is_some_and(|stored| is_etcd || stored == version).then(|| {
@@ -129,36 +135,33 @@ impl ClaimStore {
                     Answer::Deleted { was_wanted: false }
                 })
             }
-            Operation::RenewSession(id, version, record) if !is_etcd => {
+            Operation::Peer(RenewSession(id, version, record)) if !is_etcd => {
                 self.write_session(now, *id, Some(version), record).map(Answer::Written)
             }
-            Operation::ReadSession(id) if !is_etcd => {
+            Operation::Peer(ReadSession(id)) if !is_etcd => {
                 Some(Answer::Sessions(self.sessions.get_key_value(id).map(owned).into_iter().collect()))
             }
-            Operation::ListSessions if !is_etcd => {
+            Operation::Peer(ListSessions) if !is_etcd => {
                 Some(Answer::Sessions(self.sessions.iter().take(LISTED_MAX).map(owned).collect()))
             }
-            Operation::KeepAlive(id) if is_etcd => {
+            Operation::Expiry(KeepAlive(id)) if is_etcd => {
                 self.expiries.get_mut(id).filter(|(end, _)| now < *end).map(|(end, lease)| {
                     *end = now.after(*lease);
                     Answer::Alive(self.raft_term)
                 })
             }
-            Operation::Confirm(id) if is_etcd => self.sessions.get(id).map(|_| Answer::Alive(self.raft_term)),
-            Operation::Move(slot, version, by) if is_etcd => self.move_claim(slot, version, by),
-            Operation::ReadServer if is_postgres => Some(self.read_server(now)),
-            Operation::WriteServer(version, record) if is_postgres => self.write_server(now, version.as_ref(), *record),
-            Operation::Rewrite(slot, version, claim) if is_postgres => self.rewrite(slot, version.as_ref(), claim),
-            Operation::RenewSession(..)
-            | Operation::ReadSession(_)
-            | Operation::ListSessions
-            | Operation::KeepAlive(_)
-            | Operation::Confirm(_)
-            | Operation::ReplaceSession { .. }
-            | Operation::Move(..)
-            | Operation::ReadServer
-            | Operation::WriteServer(..)
-            | Operation::Rewrite(..) => return Err(Failure::Refused("this store does not have the operation".into())),
+            Operation::Expiry(Confirm(id)) if is_etcd => self.sessions.get(id).map(|_| Answer::Alive(self.raft_term)),
+            Operation::Expiry(Move(slot, version, by)) if is_etcd => self.move_claim(slot, version, by),
+            Operation::Failover(ReadServer) if is_postgres => Some(self.read_server(now)),
+            Operation::Failover(WriteServer(version, record)) if is_postgres => {
+                self.write_server(now, version.as_ref(), *record)
+            }
+            Operation::Failover(Rewrite(slot, version, claim)) if is_postgres => {
+                self.rewrite(slot, version.as_ref(), claim)
+            }
+            Operation::Expiry(_) | Operation::Peer(_) | Operation::Failover(_) => {
+                return Err(Failure::Refused("this store does not have the operation".into()));
+            }
         };
         Ok(answer.unwrap_or(Answer::Conflict))
     }
@@ -330,7 +333,7 @@ impl ClaimStore {
 
     /// What etcd's previous leader answers to a keep-alive. That renews nothing, and it knows no later lease.
     pub fn answer_of_deposed(&self, call: &Call) -> Option<Answer> {
-        let Operation::KeepAlive(id) = &call.operation else { return None };
+        let Operation::Expiry(KeepAlive(id)) = &call.operation else { return None };
         let its_term = Some(RaftTerm(self.raft_term.0 - 1)).filter(|term| term.0 > 0)?;
         Some(if self.deposed.contains(id) { Answer::Alive(its_term) } else { Answer::Conflict })
     }

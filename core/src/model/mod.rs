@@ -6,6 +6,7 @@
 
 mod claims;
 mod deletions;
+mod kind;
 mod lease;
 mod moves;
 mod queue;
@@ -13,6 +14,7 @@ mod row;
 mod store;
 
 pub use claims::ClaimStore;
+pub use kind::StoreKind;
 pub use lease::{LeaseStore, StoredChange};
 pub use row::{RowStore, VersionPart};
 pub use store::EtcdStore;

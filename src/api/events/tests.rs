@@ -4,6 +4,7 @@ use std::io::Read as _;
 use std::os::unix::net::UnixStream as StdUnixStream;
 use std::time::Duration;
 
+use bellwether_core::model::StoreKind;
 use futures_util::FutureExt as _;
 use futures_util::task::noop_waker;
 use tokio::net::UnixStream;
@@ -16,7 +17,7 @@ use crate::election::{
     Epoch, Identity, Lead, Participation, PublicState, Revision, Timings, TimingsRequest, Until, View,
 };
 use crate::jobs::Jobs;
-use crate::locks::{self, LockClient, LockSettings, StoreKind};
+use crate::locks::{self, LockClient, LockSettings};
 use crate::stores::clock;
 use crate::stores::contract::{ClaimsUser, ElectionName, Store as _};
 use crate::stores::etcd::EtcdConfig;
@@ -49,7 +50,13 @@ fn unused(info: &SidecarInfo) -> (Jobs, LockClient) {
     let etcd = EtcdConfig { endpoints: Vec::new(), tls: None, auth: None };
     let key = "/bellwether/default/web".parse().expect("the key is valid");
     let (store, identity) = (EtcdStore::new(election, key, etcd), info.identity.clone());
-    let settings = LockSettings { identity, epoch: Epoch(0), timings: info.timings, kind: StoreKind::Etcd, seed: 1 };
+    let settings = LockSettings {
+        identity,
+        epoch: Epoch(0),
+        timings: info.timings,
+        store: StoreKind::Etcd.capabilities(),
+        seed: 1,
+    };
     (Jobs::of_sidecar(&store, &info.identity), locks::start(store.claims(ClaimsUser::Sidecar), settings).0)
 }
 

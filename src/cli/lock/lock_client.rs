@@ -92,7 +92,7 @@ impl LockAsker {
                 let claims = EpochGuard::new(store.claims(ClaimsUser::Command), epoch, if_behind, warn);
                 let (identity, timings) = (identity.clone(), config.timings);
                 let seed = u64::try_from(random >> 64).expect("half of the bits are left");
-                let settings = LockSettings { identity, epoch, timings, kind: claims.kind(), seed };
+                let settings = LockSettings { identity, epoch, timings, store: claims.capabilities(), seed };
                 let (client, driver) = locks::start(Arc::<EpochGuard>::clone(&claims), settings);
                 (Backend::Store(client, claims), Some(driver))
             }

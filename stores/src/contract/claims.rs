@@ -9,16 +9,22 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 
 use super::StoreError;
-use crate::locks::{Answer, Call, Failure, StoreKind, Subject, WatchReport};
+use crate::locks::{Answer, Call, Capabilities, Failure, Subject, WatchReport};
 
 /// The claims and sessions of one election. They have connections of their own, so that they never delay the election.
 pub trait Claims: Debug + Send + Sync {
-    /// Which rules the core applies.
-    fn kind(&self) -> StoreKind;
+    /// What the store can do. It must get no operation that these exclude.
+    fn capabilities(&self) -> Capabilities;
 
-    /// Sends one call once, and ends within `timeout`. Up to [`StoreKind::calls_max`] calls about names and peers run
-    /// at a time, and a few lists. None of them delays a call about [`Subject::Session`]. Writes of shards count less:
-    /// see [`StoreKind::shards_per_write`].
+    /// Whether the election's lock keeps the epoch of its last leader. If not, the store notes only an epoch that a process
+    /// raises as its own.
+    fn keeps_epoch_of_leader(&self) -> bool {
+        true
+    }
+
+    /// Sends one call once, and ends within `timeout`. Up to [`calls_max`](crate::locks::Limits::calls_max) calls about
+    /// names and peers run at a time, and a few lists. None of them delays a call about [`Subject::Session`]. Writes of
+    /// shards count less: see [`shards_per_write`](crate::locks::Limits::shards_per_write).
     fn call(&self, call: Call, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>>;
 
     /// Sends calls that are due together, each as [`call`](Self::call) does. A store may put several into one request.

@@ -9,7 +9,7 @@ use super::mounts::Mounts;
 use super::names::Names;
 use crate::contract::Store;
 use crate::input::{FaultPhrase, Faults, Flag, Setting, Takes, flags};
-use crate::store_settings::{StoreRequest, StoreSettings, is_for};
+use crate::store_settings::{LockChoice, StoreRequest, StoreSettings, is_for};
 
 const KIND: &str = "file";
 
@@ -23,8 +23,8 @@ flags! {
 }
 
 impl StoreSettings for FileFlags {
-    fn kinds(&self) -> &'static [&'static str] {
-        &[KIND]
+    fn kinds(&self) -> &'static [LockChoice] {
+        &[LockChoice { word: KIND, help: "a file, for replicas on one machine" }]
     }
 
     fn parse(&self, request: &StoreRequest<'_>, faults: &mut Faults) -> Option<Arc<dyn Store>> {

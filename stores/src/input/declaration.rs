@@ -14,7 +14,7 @@ use super::{FaultPhrase, Flag, NameCheck, Setting, parse_duration, variable};
 /// Declares a struct of flags, which clap can use like one with `#[derive(Args)]`.
 ///
 /// * A field `lease_ttl: Flag<Duration> = Takes::duration()` is `--lease-ttl` and `BELLWETHER_LEASE_TTL`. Its comment
-///   is its help.
+///   is its help, unless [`Takes::with`] sets one.
 /// * A field without `=` is another struct of flags.
 /// * `under "Heading"` after the struct's name is the heading in the help. Without it, the last heading goes on.
 ///
@@ -157,7 +157,8 @@ impl<T> Takes<T> {
     pub fn argument(self, field: &'static str, help: &'static str) -> Arg {
         let long = field.replace('_', "-");
         let argument = if self.has_variable { self.argument.env(variable(&long)) } else { self.argument };
-        argument.id(field).long(long).help(help.trim())
+        let help = argument.get_help().cloned().unwrap_or_else(|| help.trim().into());
+        argument.id(field).long(long).help(help)
     }
 
     #[doc(hidden)]

@@ -9,9 +9,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::rows::{Row, server};
+use crate::claim_access::WithFailovers;
 use crate::election::{Epoch, Revision, Server};
 use crate::formats::claim::{Unreadable, read, read_claim, read_session, slot_of};
 use crate::input::printable;
+use crate::locks::FailoverOperation::{ReadServer, WriteServer};
+use crate::locks::PeerOperation::{ListSessions, ReadSession};
 use crate::locks::{
     Answer, Claim, Failure, GroupName, LockName, Operation, Raise, ServerRecord, SessionId, SessionRecord, Slot, Space,
     WatchReport,
@@ -110,7 +113,7 @@ pub(super) fn read_payload(payload: &str) -> WatchReport {
 }
 
 /// What the rows of an operation's statement mean.
-pub(super) fn answer(operation: &Operation, server: Server, found: &[Value]) -> Result<Answer, Failure> {
+pub(super) fn answer(operation: &WithFailovers, server: Server, found: &[Value]) -> Result<Answer, Failure> {
     let mut rows = found.iter().map(|row| {
         Row::deserialize(row).map_err(|error| Failure::Refused(super::rows::unreadable(&error).message.into()))
     });
@@ -125,11 +128,11 @@ pub(super) fn answer(operation: &Operation, server: Server, found: &[Value]) -> 
             Answer::Slots(jobs.filter_map(|job| slot_in(job.as_str()?)).collect())
         }
         // No session is left out, because a missing one counts as ended.
-        (Operation::ReadSession(_) | Operation::ListSessions, _) => {
+        (Operation::Peer(ReadSession(_) | ListSessions), _) => {
             Answer::Sessions(rows.map(|row| session(&row?)).collect::<Result<_, _>>()?)
         }
         (Operation::RaiseEpoch(own), highest) => Answer::Epoch(highest.and_then(Value::as_u64).map_or(*own, Epoch)),
-        (Operation::ReadServer, _) => {
+        (Operation::Failover(ReadServer), _) => {
             Answer::Server(Lookup { server, stored: rows.next().map(|row| server_record(&row?)).transpose()? })
         }
         (Operation::Release(slot, _), Some(holder)) => {
@@ -142,7 +145,7 @@ pub(super) fn answer(operation: &Operation, server: Server, found: &[Value]) -> 
         _ => match (operation, rows.next().transpose()?) {
             (_, None) => Answer::Conflict,
             (Operation::Claim(..), Some(row)) => Answer::Claimed(row.version(), Revision(row.version)),
-            (Operation::WriteServer(..), Some(row)) => Answer::Written(server_version(&row)),
+            (Operation::Failover(WriteServer(..)), Some(row)) => Answer::Written(server_version(&row)),
             (_, Some(row)) => Answer::Written(row.version()),
         },
     })

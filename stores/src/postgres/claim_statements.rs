@@ -10,12 +10,18 @@ use serde_json::json;
 use super::claim_rows::{EPOCH, LOCKS, SERVER_JOB, SESSIONS, job_prefix, server_json, session_job, slot_job};
 use super::failure::TABLE;
 use super::rows::{IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING};
+use crate::claim_access::WithFailovers;
 use crate::election::Epoch;
 use crate::formats::claim::{claim_json, session_json};
+use crate::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
+use crate::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
 use crate::locks::{
-    Call, Claim, Claimant, LISTED_MAX, LockName, Operation, SLOTS_MAX, ServerRecord, SessionId, Slot, Space, StoreKind,
+    Call, Claim, Claimant, LISTED_MAX, Limits, LockName, Operation, SLOTS_MAX, ServerRecord, SessionId, Slot, Space,
 };
 use crate::records::Version;
+
+/// Each transaction that claims waits for the commit of the one before it, so one statement writes many shards.
+pub(super) const LIMITS: Limits = Limits { shards_per_write: 32, ..Limits::USUAL };
 
 const IN_ELECTION: &str = "r.namespace = $1 AND r.election = $2";
 const COLUMNS: &str = "namespace, election, job, uid, timeline, server_started, version, record, holder, epoch, term";
@@ -53,12 +59,11 @@ impl Statement {
         Self::new(part, job, &format!("SELECT to_json(r) AS row FROM {TABLE} r WHERE {IS_ROW}"), Vec::new())
     }
 
-    /// `None`: only etcd has this operation.
-    pub(super) fn of(operation: &Operation) -> Option<Self> {
-        Some(match operation {
+    pub(super) fn of(operation: &WithFailovers) -> Self {
+        match operation {
             Operation::Claim(slot, by) => claim(slot, by),
             Operation::Release(slot, version) => delete(LOCKS, slot_job(slot), version),
-            Operation::Rewrite(slot, version, claim) => rewrite(slot, version.as_ref(), claim),
+            Operation::Failover(Rewrite(slot, version, claim)) => rewrite(slot, version.as_ref(), claim),
             Operation::Read { name, slots, .. } if name.space() == Space::Members && *slots == (0..SLOTS_MAX) => {
                 read_members(name)
             }
@@ -79,7 +84,7 @@ impl Statement {
                 list(LOCKS, is_in_space, Vec::new())
             }
             Operation::OpenSession(id, record) => create(SESSIONS, session_job(*id), "$6::jsonb", session_json(record)),
-            Operation::RenewSession(id, version, record) => {
+            Operation::Peer(RenewSession(id, version, record)) => {
                 let update = format!(
                     "UPDATE {TABLE} r SET version = {NEXT_VERSION}, {WRITTEN_HERE}, record = $8::jsonb
                      FROM s WHERE {IS_ROW} AND {IS_SERVER} AND r.uid::text = $6 AND r.version = $7::bigint {RETURNING}"
@@ -88,21 +93,18 @@ impl Statement {
                 Self::new(SESSIONS, session_job(*id), &update, values)
             }
             Operation::EndSession(id, version) => delete(SESSIONS, session_job(*id), version),
-            Operation::ReadSession(id) => Self::read_row(SESSIONS, session_job(*id)),
-            Operation::ListSessions => list(SESSIONS, "true", Vec::new()),
-            Operation::ReadServer => read_server(),
-            Operation::WriteServer(version, record) => write_server(version.as_ref(), record),
-            Operation::KeepAlive(_)
-            | Operation::Confirm(_)
-            | Operation::ReplaceSession { .. }
-            | Operation::Move(..) => return None,
-        })
+            Operation::Peer(ReadSession(id)) => Self::read_row(SESSIONS, session_job(*id)),
+            Operation::Peer(ListSessions) => list(SESSIONS, "true", Vec::new()),
+            Operation::Failover(ReadServer) => read_server(),
+            Operation::Failover(WriteServer(version, record)) => write_server(version.as_ref(), record),
+            Operation::Expiry(never) => match *never {},
+        }
     }
 
     /// For several claims by one session, or several releases, of the shards of one group. Its rows are those that it has
     /// written or deleted.
-    pub(super) fn of_shards(calls: &[Call]) -> Self {
-        let item = |Call { operation, .. }: &Call| {
+    pub(super) fn of_shards(calls: &[Call<WithFailovers>]) -> Self {
+        let item = |Call { operation, .. }: &Call<WithFailovers>| {
             if let Operation::Claim(slot, by) = operation {
                 return claim_json(slot, by);
             }
@@ -264,7 +266,7 @@ fn read_members(name: &LockName) -> Statement {
 
 /// Only the keys, because there can be many. Claims that the core has given up can come on top of those that it holds.
 fn list_own(session: SessionId) -> Statement {
-    let most = 2 * (StoreKind::Postgres.held_max() + usize::from(StoreKind::Postgres.shards_max()));
+    let most = 2 * (LIMITS.held_max + usize::from(LIMITS.shards_max));
     let select = format!(
         "SELECT to_json(ARRAY(SELECT job FROM {TABLE} r WHERE {IN_ELECTION} AND r.holder = $6 LIMIT {most})) AS row"
     );

@@ -11,17 +11,19 @@ use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
 use super::claim_rows::{LOCKS, answer, join_payload, read_payload, release_payload, slot_job};
-use super::claim_statements::Statement;
+use super::claim_statements::{LIMITS, Statement};
 use super::database::Database;
 use super::link::{IDLE_MAX, Link, Purpose};
 use super::listener::{Listener, channel};
 use super::rows::{ANSWER, IS_DROPPED, SERVER, rest, texts};
 use super::session::{NOTIFICATIONS_MAX, Session};
+use crate::claim_access::{ClaimAccess, WithFailovers};
 use crate::clock;
-use crate::contract::{Answers, Claims, ClaimsUser, Releases, StoreError, alone};
+use crate::contract::{Answers, ClaimsUser, Releases, StoreError};
 use crate::election::Server;
 use crate::input::HumanDuration;
-use crate::locks::{Answer, Call, Failure, Operation, Slot, Space, StoreKind, Subject, WatchReport};
+use crate::locks::FailoverOperation::{ReadServer, WriteServer};
+use crate::locks::{Answer, Call, Failure, Limits, Operation, Slot, Space, Subject, WatchReport};
 use crate::random::random;
 
 /// How long the notification may delay the answer to a write. Waiters also read without one.
@@ -34,7 +36,7 @@ const CONNECT_DELAY: Duration = Duration::from_millis(25);
 pub(super) struct PostgresClaims {
     session: Link,
     /// A call takes the first link whose mutex is free. So the others connect only when calls overlap.
-    pool: [(Mutex<()>, Link); StoreKind::Postgres.calls_max()],
+    pool: [(Mutex<()>, Link); LIMITS.calls_max],
     /// A command has one name, so it needs no pool. Behind a pooler in session mode, commands that each needed a second
     /// connection could wait for each other for ever.
     uses_pool: bool,
@@ -55,7 +57,7 @@ impl PostgresClaims {
     }
 
     /// Returns one answer for each call. Only writes of shards can be several.
-    async fn call_in_pool(&self, calls: &[Call], limit: Duration) -> Result<Vec<Answer>, Failure> {
+    async fn call_in_pool(&self, calls: &[Call<WithFailovers>], limit: Duration) -> Result<Vec<Answer>, Failure> {
         let began = clock::now().boot;
         let turns = self.pool.iter().enumerate().map(|(at, (turn, link))| async move {
             if at > 0 && !link.is_connected() {
@@ -83,19 +85,28 @@ impl PostgresClaims {
         result
     }
 
-    async fn call_together(&self, calls: Vec<Call>, limit: Duration) -> Vec<(Subject, Result<Answer, Failure>)> {
+    async fn call_together(
+        &self,
+        calls: Vec<Call<WithFailovers>>,
+        limit: Duration,
+    ) -> Vec<(Subject, Result<Answer, Failure>)> {
         let began = clock::now().boot;
         let result = self.call_in_pool(&calls, limit).await;
         // An application's transaction may have locked one of the rows. That must not keep the others from moving.
         let is_early = rest(limit, began) > limit / 2;
         if result.is_err() && is_early && matches!(calls[0].operation, Operation::Release(..)) {
-            return join_all(calls.into_iter().map(|call| alone(self, call, limit / 2))).await.concat();
+            return join_all(calls.into_iter().map(|call| self.call_alone(call, limit / 2))).await.concat();
         }
         let result = |at: usize| result.as_ref().map(|answers| answers[at].clone()).map_err(Failure::clone);
         calls.into_iter().enumerate().map(|(at, call)| (call.subject, result(at))).collect()
     }
 
-    async fn write_shards(&self, link: &Link, calls: &[Call], limit: Duration) -> Result<Vec<Answer>, Failure> {
+    async fn write_shards(
+        &self,
+        link: &Link,
+        calls: &[Call<WithFailovers>],
+        limit: Duration,
+    ) -> Result<Vec<Answer>, Failure> {
         let began = clock::now().boot;
         let (server, found) = run(link, &Statement::of_shards(calls), calls[0].server, limit).await?;
         if server != calls[0].server || found.first() == Some(&Value::Bool(false)) {
@@ -126,16 +137,15 @@ impl PostgresClaims {
         }
     }
 
-    async fn carry_out(&self, link: &Link, call: &Call, limit: Duration) -> Result<Answer, Failure> {
+    async fn carry_out(&self, link: &Link, call: &Call<WithFailovers>, limit: Duration) -> Result<Answer, Failure> {
         let (began, operation) = (clock::now().boot, &call.operation);
-        let statement =
-            Statement::of(operation).ok_or_else(|| Failure::Refused("PostgreSQL has no leases of etcd".into()))?;
+        let statement = Statement::of(operation);
         let (server, found) = match run(link, &statement, call.server, limit).await {
             // A reader creates no table, and nobody holds a lock without one.
             Err(_) if link.database.known().lacks_table => (call.server, Vec::new()),
             result => result?,
         };
-        if server != call.server && *operation != Operation::ReadServer {
+        if server != call.server && *operation != Operation::Failover(ReadServer) {
             return Err(Failure::OtherServer);
         }
         let mut payload = None;
@@ -145,9 +155,9 @@ impl PostgresClaims {
                 payload = by.purpose.of().and(slot.name.group()).as_ref().map(join_payload);
             }
             // Each process begins with these two, and they rarely conflict. So only they look for the cause.
-            (Operation::OpenSession(..) | Operation::WriteServer(..), None) => {
+            (Operation::OpenSession(..) | Operation::Failover(WriteServer(..)), None) => {
                 let replaced =
-                    if let Operation::WriteServer(Some(it), _) = operation { Some(&*it.uid.0) } else { None };
+                    if let Operation::Failover(WriteServer(Some(it), _)) = operation { Some(&*it.uid.0) } else { None };
                 let now =
                     run(link, &Statement::read_row(statement.part, statement.job), server, rest(limit, began)).await;
                 if now
@@ -164,14 +174,14 @@ impl PostgresClaims {
 }
 
 /// The shard that an operation claims or releases.
-fn shard_of(operation: &Operation) -> Option<&Slot> {
+fn shard_of(operation: &WithFailovers) -> Option<&Slot> {
     let (Operation::Claim(slot, _) | Operation::Release(slot, _)) = operation else { return None };
     (slot.name.space() == Space::Shards).then_some(slot)
 }
 
 /// Whether two calls can share [a statement](Statement::of_shards).
-fn are_alike(one: &Call, other: &Call) -> bool {
-    let key = |call: &Call| {
+fn are_alike(one: &Call<WithFailovers>, other: &Call<WithFailovers>) -> bool {
+    let key = |call: &Call<WithFailovers>| {
         let session = if let Operation::Claim(_, by) = &call.operation { Some(by.session) } else { None };
         Some((shard_of(&call.operation)?.name.clone(), session, call.server))
     };
@@ -211,12 +221,11 @@ impl fmt::Debug for PostgresClaims {
     }
 }
 
-impl Claims for PostgresClaims {
-    fn kind(&self) -> StoreKind {
-        StoreKind::Postgres
-    }
+impl ClaimAccess for PostgresClaims {
+    type Operation = WithFailovers;
+    const LIMITS: Limits = LIMITS;
 
-    fn call(&self, call: Call, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
+    fn call(&self, call: Call<WithFailovers>, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
         Box::pin(async move {
             if self.uses_pool && call.subject != Subject::Session {
                 return Ok(self.call_in_pool(&[call], timeout).await?.swap_remove(0));
@@ -228,14 +237,14 @@ impl Claims for PostgresClaims {
         })
     }
 
-    fn call_all(&self, mut calls: Vec<Call>, timeout: Duration) -> Vec<Answers<'_>> {
+    fn call_all(&self, mut calls: Vec<Call<WithFailovers>>, timeout: Duration) -> Vec<Answers<'_>> {
         let mut requests = Vec::new();
         while !calls.is_empty() {
             let first = calls.remove(0);
             let others = calls.extract_if(.., |call| are_alike(&first, call));
-            let mut together: Vec<_> = others.take(StoreKind::Postgres.shards_per_write() - 1).collect();
+            let mut together: Vec<_> = others.take(LIMITS.shards_per_write - 1).collect();
             requests.push(if together.is_empty() {
-                alone(self, first, timeout)
+                self.call_alone(first, timeout)
             } else {
                 together.insert(0, first);
                 self.call_together(together, timeout).boxed()

@@ -51,11 +51,8 @@ flags! {
         election: Flag<String> = Takes::name_of_lock("NAME", check_election),
         /// The namespace of the election [default: the pod's, from its service account; else "default"]
         namespace: Flag<String> = Takes::name_of_lock("NAME", check_namespace).alias("election-namespace"),
-        /// The kind of lock, the same for all replicas. etcd: a key in etcd (--etcd-endpoints). lease: a Lease object
-        /// in Kubernetes. postgres: a row in PostgreSQL (--postgres-url). file: a file, for replicas on one machine.
-        /// queue: the oldest key in etcd below --lock-key, as with Go's concurrency package and etcdctl elect [default:
-        /// file if --lock-dir is on the command line, postgres if --postgres-url is, else etcd]
-        lock: Flag<&'static str> = Takes::word("KIND", kinds()),
+        /// Its help comes from the stores.
+        lock: Flag<&'static str> = Takes::word("KIND", kinds()).with(|it| it.help(lock_help())),
         stores: Stores,
     }
 }
@@ -68,8 +65,30 @@ flags! {
     }
 }
 
+/// The values of `--lock`. The first is the default.
+pub fn lock_words() -> Vec<&'static str> {
+    Stores::default().all().into_iter().flat_map(StoreSettings::kinds).map(|kind| kind.word).collect()
+}
+
 fn kinds() -> Vec<(&'static str, &'static str)> {
-    Stores::default().all().into_iter().flat_map(StoreSettings::kinds).map(|kind| (*kind, *kind)).collect()
+    lock_words().into_iter().map(|word| (word, word)).collect()
+}
+
+fn lock_help() -> String {
+    let stores = Stores::default();
+    let all = stores.all();
+    let kinds = all.iter().flat_map(|store| store.kinds()).map(|kind| format!("{}: {}", kind.word, kind.help));
+    let (default, others) = all.split_first().expect("there are stores");
+    let by_address = others.iter().filter_map(|store| Some((store.kinds()[0].word, store.address()?)));
+    let defaults = by_address.enumerate().map(|(at, (word, address))| {
+        format!("{word} if {address} is{}", if at == 0 { " on the command line" } else { "" })
+    });
+    format!(
+        "The kind of lock, the same for all replicas. {} [default: {}, else {}]",
+        kinds.collect::<Vec<_>>().join(". "),
+        defaults.collect::<Vec<_>>().join(", "),
+        default.kinds()[0].word
+    )
 }
 
 /// The store that these flags name, for a program other than `bellwether`. It also reads their variables.
@@ -146,7 +165,8 @@ impl LockFlags {
         let kind = self.parse_kind(faults);
         let name = self.parse_name(environment, faults);
         let kind = kind?;
-        let (chosen, others): (Vec<_>, Vec<_>) = stores.into_iter().partition(|store| store.kinds().contains(&kind));
+        let (chosen, others): (Vec<_>, Vec<_>) =
+            stores.into_iter().partition(|store| store.kinds().iter().any(|it| it.word == kind));
         for other in others {
             let Some(why) = other.refusal(kind) else { continue };
             for flag in other.settings().into_iter().filter(|flag| is_refused(flag)) {
@@ -172,8 +192,8 @@ impl LockFlags {
         let mut named =
             others.iter().filter_map(|store| Some((store.address().filter(|flag| flag.is_typed())?, store)));
         match (named.next(), named.next()) {
-            (None, _) => Some(default.kinds()[0]),
-            (Some((_, store)), None) => Some(store.kinds()[0]),
+            (None, _) => Some(default.kinds()[0].word),
+            (Some((_, store)), None) => Some(store.kinds()[0].word),
             (Some((one, _)), Some((other, _))) => {
                 faults.push_conflict(one, other);
                 None

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use bellwether_core::election::{Epoch, Identity, Revision, Server, Timings, TimingsRequest};
+use bellwether_core::locks::ExpiryOperation::ReplaceSession;
+use bellwether_core::locks::FailoverOperation::{ReadServer, WriteServer};
 use bellwether_core::locks::{
     Answer, Call, Failure, LockEffect, LockEvent, LockName, LockNotice, LockSettings, Operation, Owner, Request,
-    ServerRecord, StoreKind, Subject, Ticket, VALID_FOR_MAX, Wish,
+    ServerRecord, Subject, Ticket, VALID_FOR_MAX, Wish,
 };
-use bellwether_core::model::ClaimStore;
+use bellwether_core::model::{ClaimStore, StoreKind};
 
 use crate::process::{Clock, Process};
 
@@ -28,7 +30,8 @@ impl World {
     /// The process holds a lock, or waits for the lock of a process that lives.
     fn new(kind: StoreKind, seed: u64, store: ClaimStore) -> Self {
         let timings = Timings::new(TimingsRequest::default()).expect("the defaults fit");
-        let settings = LockSettings { identity: Identity::new("a"), epoch: Epoch(0), timings, kind, seed };
+        let settings =
+            LockSettings { identity: Identity::new("a"), epoch: Epoch(0), timings, store: kind.capabilities(), seed };
         let (name, owner) = (LockName::parse("n").expect("it is short"), Owner::parse("a").expect("it is short"));
         let wish = Wish::Take { of: 1, wait: LEASE * 4, valid_for: VALID_FOR_MAX };
         let events = vec![LockEvent::Request(Ticket(0), Request { name, owner, wish })];
@@ -68,9 +71,11 @@ impl World {
 fn write_server(store: &mut ClaimStore, longest_lease: Duration) {
     let now = Clock::TRUE.read(Duration::ZERO).boot;
     let mut apply = |server, operation| store.apply(now, &Call { subject: Subject::Session, server, operation });
-    let Ok(Answer::Server(found)) = apply(Server::ONLY, Operation::ReadServer) else { panic!("it is PostgreSQL") };
+    let Ok(Answer::Server(found)) = apply(Server::ONLY, Operation::Failover(ReadServer)) else {
+        panic!("it is PostgreSQL")
+    };
     let record = ServerRecord { open_on: found.server, longest_lease, raise: None };
-    let written = apply(found.server, Operation::WriteServer(found.unchanged().version, record));
+    let written = apply(found.server, Operation::Failover(WriteServer(found.unchanged().version, record)));
     assert!(matches!(written, Ok(Answer::Written(_))));
 }
 
@@ -87,7 +92,7 @@ fn after_an_expiry_only_a_new_server_record_counts_as_a_deletion() {
         }
         write_server(&mut world.store, LEASE * leases);
         world.is_unmarked = is_unmarked;
-        world.play(LEASE / 5, |_, operation| !matches!(operation, Operation::WriteServer(..)));
+        world.play(LEASE / 5, |_, operation| !matches!(operation, Operation::Failover(WriteServer(..))));
         assert_eq!(world.deletion_wait.is_some(), is_wiped, "{is_unmarked}, {leases}");
     }
 }
@@ -99,7 +104,7 @@ fn a_waiter_finds_a_deletion_that_comes_while_it_replaces_its_session() {
         let (mut world, mut attempts) = (World::new(StoreKind::Etcd, 400, holder.store), 0);
         world.store.elect(Clock::TRUE.read(world.now).boot);
         world.play(LEASE / 2, |store, operation| {
-            let Operation::ReplaceSession { .. } = operation else { return true };
+            let Operation::Expiry(ReplaceSession { .. }) = operation else { return true };
             attempts += 1;
             if attempts == 1 {
                 store.wipe();
@@ -191,8 +196,8 @@ fn a_process_learns_of_a_longer_lease_before_that_counts() {
 #[test]
 fn renewals_go_on_if_that_read_fails() {
     let mut world = World::new(StoreKind::Postgres, 0, ClaimStore::new(StoreKind::Postgres));
-    world.play(Duration::from_mins(31), |_, operation| *operation != Operation::ReadServer);
+    world.play(Duration::from_mins(31), |_, operation| *operation != Operation::Failover(ReadServer));
     let before = world.store.sessions().clone();
-    world.play(LEASE, |_, operation| *operation != Operation::ReadServer);
+    world.play(LEASE, |_, operation| *operation != Operation::Failover(ReadServer));
     assert!(world.store.sessions().keys().eq(before.keys()) && *world.store.sessions() != before);
 }

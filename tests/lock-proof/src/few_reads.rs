@@ -6,9 +6,9 @@ use std::time::Duration;
 use bellwether_core::election::{Epoch, Identity, Timings, TimingsRequest};
 use bellwether_core::locks::{
     Answer, GroupName, ListVersion, ListWish, LockEffect, LockEvent, LockSettings, Operation, Owner, ShardReply,
-    ShardRequest, ShardWish, Space, StoreKind, Ticket, WatchReport,
+    ShardRequest, ShardWish, Space, Ticket, WatchReport,
 };
-use bellwether_core::model::ClaimStore;
+use bellwether_core::model::{ClaimStore, StoreKind};
 
 use crate::process::{Clock, Process};
 
@@ -63,8 +63,10 @@ impl World {
     fn join(&mut self, seed: u64) {
         let timings = Timings::new(TimingsRequest::default()).expect("the defaults fit");
         let (identity, kind) = (Identity::new("a"), self.kind);
-        let process =
-            Process::new(LockSettings { identity, epoch: Epoch(0), timings, kind, seed: seed << 8 }, Clock::TRUE);
+        let process = Process::new(
+            LockSettings { identity, epoch: Epoch(0), timings, store: kind.capabilities(), seed: seed << 8 },
+            Clock::TRUE,
+        );
         self.replicas.push(Replica { process, inbox: [request(0, None)].into(), is_watching: false, shards: 0 });
     }
 

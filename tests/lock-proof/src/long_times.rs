@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use bellwether_core::election::{Epoch, Identity, Timings, TimingsRequest};
 use bellwether_core::locks::{
-    Failure, LockEffect, LockEvent, LockName, LockSettings, Owner, Reply, Request, StoreKind, Ticket, VALID_FOR_MAX,
-    Wish,
+    Failure, LockEffect, LockEvent, LockName, LockSettings, Owner, Reply, Request, Ticket, VALID_FOR_MAX, Wish,
 };
-use bellwether_core::model::ClaimStore;
+use bellwether_core::model::{ClaimStore, StoreKind};
 
 use crate::process::{Clock, Process};
 
@@ -29,8 +28,13 @@ impl World {
     fn start(&self, lease: Duration) -> Process {
         let request = TimingsRequest { lease_ttl: Some(lease), ..TimingsRequest::default() };
         let (timings, seed) = (Timings::new(request).expect("the defaults fit"), (self.now + lease).as_secs() << 16);
-        let settings =
-            LockSettings { identity: Identity::new("a"), epoch: Epoch(0), timings, kind: StoreKind::Postgres, seed };
+        let settings = LockSettings {
+            identity: Identity::new("a"),
+            epoch: Epoch(0),
+            timings,
+            store: StoreKind::Postgres.capabilities(),
+            seed,
+        };
         Process::new(settings, Clock::TRUE)
     }
 

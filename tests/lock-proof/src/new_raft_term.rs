@@ -4,12 +4,12 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bellwether_core::election::{Epoch, Identity, Revision, Timings, TimingsRequest};
+use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceSession};
 use bellwether_core::locks::{
     Answer, Call, Failure, GroupName, ListVersion, ListWish, LockEffect, LockEvent, LockName, LockNotice, LockSettings,
-    Operation, Owner, Request, SHARDS_MAX, ShardReply, ShardRequest, ShardWish, Space, StoreKind, Ticket, WatchReport,
-    Wish,
+    Operation, Owner, Request, SHARDS_MAX, ShardReply, ShardRequest, ShardWish, Space, Ticket, WatchReport, Wish,
 };
-use bellwether_core::model::ClaimStore;
+use bellwether_core::model::{ClaimStore, StoreKind};
 
 use crate::Outcome;
 use crate::process::{Clock, Process};
@@ -39,7 +39,13 @@ impl World {
     /// The election comes just before a renewal, so the old right is as short as it can be.
     fn after_election(of: u16) -> Self {
         let (kind, timings) = (StoreKind::Etcd, Timings::new(TimingsRequest::default()).expect("the defaults fit"));
-        let settings = LockSettings { identity: Identity::new("a"), epoch: Epoch(0), timings, kind, seed: 0 };
+        let settings = LockSettings {
+            identity: Identity::new("a"),
+            epoch: Epoch(0),
+            timings,
+            store: kind.capabilities(),
+            seed: 0,
+        };
         let mut world = Self {
             of,
             process: Process::new(settings, Clock::TRUE),
@@ -121,7 +127,7 @@ impl World {
 fn as_full_etcd(_: &mut ClaimStore, call: &Call) -> Option<Outcome> {
     let writes = matches!(
         call.operation,
-        Operation::OpenSession(..) | Operation::ReplaceSession { .. } | Operation::Claim(..) | Operation::Move(..)
+        Operation::OpenSession(..) | Operation::Claim(..) | Operation::Expiry(ReplaceSession { .. } | Move(..))
     );
     writes.then(|| Err(Failure::Refused("etcd is full".into())))
 }
@@ -133,16 +139,19 @@ fn the_most_shards_move_with_one_call_each_and_no_answer_lapses() {
     world.play(LEASE, |_, _| None);
     world.assert_moved(&shards);
     assert!(!world.has_lapsed);
-    let first = world.calls.iter().find(|it| matches!(it, Operation::Move(..)));
-    assert!(matches!(first, Some(Operation::Move(slot, ..)) if slot.name.space() == Space::Members), "{first:?}");
-    assert_eq!(world.count(|it| matches!(it, Operation::Move(..))), shards.len() + 1);
+    let first = world.calls.iter().find(|it| matches!(it, Operation::Expiry(Move(..))));
+    assert!(
+        matches!(first, Some(Operation::Expiry(Move(slot, ..))) if slot.name.space() == Space::Members),
+        "{first:?}"
+    );
+    assert_eq!(world.count(|it| matches!(it, Operation::Expiry(Move(..)))), shards.len() + 1);
     // All shards are read once after any change of the members.
     assert!(world.count(|it| matches!(it, Operation::Read { name, .. } if name.space() == Space::Shards)) <= 10);
     assert!(matches!(world.notices[..], [LockNotice::SessionOpened(_), LockNotice::SessionMoved(_)]));
 
     world.calls.clear();
     world.play(LEASE, |_, _| None);
-    assert_eq!(world.count(|it| matches!(it, Operation::KeepAlive(_))), 3);
+    assert_eq!(world.count(|it| matches!(it, Operation::Expiry(KeepAlive(_)))), 3);
 }
 
 #[test]
@@ -150,7 +159,7 @@ fn shards_keep_their_terms_if_each_move_loses_its_answer_and_a_second_election_c
     let mut world = World::after_election(200);
     let (shards, now, mut moves) = (world.shards.clone(), Clock::TRUE.read(world.now).boot, 0);
     world.play(LEASE * 2, |store, call| {
-        let Operation::Move(..) = call.operation else { return None };
+        let Operation::Expiry(Move(..)) = call.operation else { return None };
         moves += 1;
         if moves == 100 {
             store.elect(now);
@@ -189,11 +198,11 @@ fn outlasts_a_former_leader(is_moving: bool) -> bool {
     let old = world.store.sessions().keys().next().copied();
     world.play(LEASE, |_, call| match call.operation {
         // While claims move, the first keep-alive is the one that finds the new raft term.
-        Operation::KeepAlive(id) if Some(id) == old => {
+        Operation::Expiry(KeepAlive(id)) if Some(id) == old => {
             denied.push(id);
             (denied.len() == 1 + usize::from(is_moving)).then_some(Ok(Answer::Conflict))
         }
-        Operation::Move(..) if denied.len() < 2 => Some(Err(Failure::Unavailable("no answer".into()))),
+        Operation::Expiry(Move(..)) if denied.len() < 2 => Some(Err(Failure::Unavailable("no answer".into()))),
         _ => None,
     });
     world.shards == shards && world.now < world.until
@@ -226,8 +235,9 @@ fn the_claims_of_a_lost_session_are_left_to_its_lease() {
     let lost = *world.store.sessions().keys().next().expect("it has one");
     let claims_of_lost =
         |world: &World| world.store.claims().values().filter(|claim| claim.content.by.session == lost).count();
-    let without_key =
-        |_: &mut ClaimStore, call: &Call| (call.operation == Operation::Confirm(lost)).then_some(Ok(Answer::Conflict));
+    let without_key = |_: &mut ClaimStore, call: &Call| {
+        (call.operation == Operation::Expiry(Confirm(lost))).then_some(Ok(Answer::Conflict))
+    };
     world.play(VALID_FOR, without_key);
     assert!(world.notices.contains(&LockNotice::SessionLost(6)), "{:?}", world.notices);
     take(&mut world, 1_000_001);

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bellwether_core::election::{ClockReading, Instant, WallTime};
 use bellwether_core::locks::{
-    LockEffect, LockEvent, LockSettings, Locks, Operation, REPLY_TIMEOUT, Reply, ShardReply, ShardWish, Space,
-    StoreKind, Subject, Ticket, Wish,
+    Limits, LockEffect, LockEvent, LockSettings, Locks, Operation, REPLY_TIMEOUT, Reply, ShardReply, ShardWish, Space,
+    Subject, Ticket, Wish,
 };
 
 use crate::{Promise, Verdict, Violation};
@@ -46,7 +46,7 @@ impl Clock {
 pub(crate) struct Process {
     pub locks: Locks,
     pub clock: Clock,
-    kind: StoreKind,
+    limits: Limits,
     calls: BTreeSet<Subject>,
     /// The open requests, and when their replies are due.
     requests: BTreeMap<Ticket, (Asked, Instant)>,
@@ -60,8 +60,8 @@ enum Asked {
 
 impl Process {
     pub fn new(settings: LockSettings, clock: Clock) -> Self {
-        let kind = settings.kind;
-        Self { locks: Locks::new(settings), clock, kind, calls: BTreeSet::new(), requests: BTreeMap::new() }
+        let limits = settings.store.limits;
+        Self { locks: Locks::new(settings), clock, limits, calls: BTreeSet::new(), requests: BTreeMap::new() }
     }
 
     /// The true time of its next timeout.
@@ -104,8 +104,8 @@ impl Process {
         }
         let names = self.calls.iter().filter_map(|it| if let Subject::Name(slot) = it { Some(slot) } else { None });
         let (shards, others): (Vec<_>, Vec<_>) = names.partition(|slot| slot.name.space() == Space::Shards);
-        let about_names = others.len() + shards.len().div_ceil(self.kind.shards_per_write());
-        Promise::FewCalls.unless(about_names <= self.kind.calls_max(), || format!("{:?}", self.calls))?;
+        let about_names = others.len() + shards.len().div_ceil(self.limits.shards_per_write);
+        Promise::FewCalls.unless(about_names <= self.limits.calls_max, || format!("{:?}", self.calls))?;
         let wake = self.locks.poll_timeout();
         let missed = self.requests.iter().find(|(_, (_, due))| wake.is_none_or(|at| at > reading.boot.max(*due)));
         Promise::OneReply.unless(missed.is_none(), || format!("{missed:?} is open, and the timeout is {wake:?}"))?;

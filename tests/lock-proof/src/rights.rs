@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bellwether_core::election::Term;
+use bellwether_core::locks::FailoverOperation::Rewrite;
 use bellwether_core::locks::{Answer, Operation, Owner, Slot};
 
 use crate::{Outcome, Promise, Verdict};
@@ -41,7 +42,9 @@ impl Rights {
     pub fn judge_write(&self, operation: &Operation, outcome: &Outcome) -> Verdict {
         let (slot, epoch, token) = match (operation, outcome) {
             (Operation::Claim(slot, by), Ok(Answer::Claimed(_, token))) => (slot, by.epoch, *token),
-            (Operation::Rewrite(slot, _, claim), Ok(Answer::Written(_))) => (slot, claim.by.epoch, claim.token),
+            (Operation::Failover(Rewrite(slot, _, claim)), Ok(Answer::Written(_))) => {
+                (slot, claim.by.epoch, claim.token)
+            }
             _ => return Ok(()),
         };
         let (term, last) = (Term { epoch, token }, self.last(slot));

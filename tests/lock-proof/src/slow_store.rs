@@ -5,9 +5,9 @@ use std::time::Duration;
 use bellwether_core::election::{Epoch, Identity, Timings, TimingsRequest};
 use bellwether_core::locks::{
     Failure, GroupName, ListWish, LockEffect, LockEvent, LockSettings, Operation, Owner, ShardRequest, ShardWish,
-    Space, StoreKind, Ticket, VALID_FOR_MAX,
+    Space, Ticket, VALID_FOR_MAX,
 };
-use bellwether_core::model::ClaimStore;
+use bellwether_core::model::{ClaimStore, StoreKind};
 
 use crate::process::{Clock, Process};
 
@@ -17,7 +17,8 @@ const MINUTE: Duration = Duration::from_mins(1);
 /// Plays a minute with one member. Returns how many shards it has, and how many calls have failed.
 fn play(mut fails: impl FnMut(&Operation) -> bool) -> (usize, usize) {
     let (kind, timings) = (StoreKind::File, Timings::new(TimingsRequest::default()).expect("the defaults fit"));
-    let settings = LockSettings { identity: Identity::new("a"), epoch: Epoch(0), timings, kind, seed: 0 };
+    let settings =
+        LockSettings { identity: Identity::new("a"), epoch: Epoch(0), timings, store: kind.capabilities(), seed: 0 };
     let (mut process, mut store) = (Process::new(settings, Clock::TRUE), ClaimStore::new(kind));
     let (group, owner) = (GroupName::parse("g").expect("it is short"), Owner::parse("a").expect("it is short"));
     let wish = ListWish { of: OF, valid_for: VALID_FOR_MAX, wait: Duration::ZERO, seen: None, stopped: None };

@@ -1,6 +1,6 @@
 //! With all protections no promise breaks. Without any one of them, one does.
 
-use bellwether_core::locks::StoreKind;
+use bellwether_core::model::StoreKind;
 use lock_proof::search::{LARGE, SMALL};
 use lock_proof::simulation::{Run, STORES, Tally};
 

@@ -7,6 +7,7 @@ use bellwether::election::{Epoch, Identity, Revision, Server, WallTime};
 use bellwether::records::Version;
 use bellwether::stores::contract::{Claims, ClaimsUser};
 use bellwether::stores::settings::parse_store;
+use bellwether_core::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
 use bellwether_core::locks::{
     Answer, Call, Claim, Claimant, Failure, GroupName, LockName, Operation, Purpose, ServerRecord, SessionId,
     SessionRecord, Slot, Subject,
@@ -49,7 +50,7 @@ impl Locks {
         let store = ["--lock", "postgres", "--postgres-url", &url, "--postgres-password-file", &password];
         let store = parse_store(&[&election[..], &store].concat()).map_err(|faults| anyhow!("{faults:?}"))?;
         let mut locks = Self { claims: store.claims(ClaimsUser::Sidecar), server: Server::ONLY };
-        let Ok(Answer::Server(found)) = locks.call(Operation::ReadServer).await else { bail!("no server") };
+        let Ok(Answer::Server(found)) = locks.call(Operation::Failover(ReadServer)).await else { bail!("no server") };
         locks.server = found.server;
         locks.open_on(found.server).await?;
         let Claimant { session, identity, since, .. } = claimant();
@@ -59,11 +60,11 @@ impl Locks {
     }
 
     async fn open_on(&self, open_on: Server) -> Result<()> {
-        let Ok(Answer::Server(found)) = self.call(Operation::ReadServer).await else { bail!("no server") };
-        let write = Operation::WriteServer(
+        let Ok(Answer::Server(found)) = self.call(Operation::Failover(ReadServer)).await else { bail!("no server") };
+        let write = Operation::Failover(WriteServer(
             found.unchanged().version,
             ServerRecord { open_on, longest_lease: WAIT_TIMEOUT, raise: None },
-        );
+        ));
         self.call(write).await.map(drop).map_err(|failure| anyhow!("{failure:?}"))
     }
 
@@ -134,7 +135,8 @@ async fn a_write_passes_only_while_its_lock_is_held_and_delays_only_that_lock() 
     let read = locks.call(Operation::Read { name: slot("import").name, slots: 0..1, waits: true }).await;
     assert!(matches!(&read, Ok(Answer::Claims(claims)) if claims.len() == 1), "{read:?}");
     locks.open_on(Server::ONLY).await?;
-    let again = locks.call(Operation::Rewrite(slot("import"), Some(version), Claim { by: claimant(), token })).await;
+    let again =
+        locks.call(Operation::Failover(Rewrite(slot("import"), Some(version), Claim { by: claimant(), token }))).await;
     let Ok(Answer::Written(version)) = again else { bail!("{again:?}") };
     assert!(locks.call(Operation::Release(slot("import"), version.clone())).await.is_err());
 

@@ -1,6 +1,7 @@
 //! What only etcd has: several endpoints.
 
 use anyhow::{Context as _, Result, ensure};
+use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive};
 use bellwether_core::locks::{Answer, Operation, SessionId};
 use support::Proxy;
 use support::etcd::{EtcdOptions, EtcdServer};
@@ -16,7 +17,7 @@ async fn a_session_in_etcd_is_renewed_through_any_endpoint_that_answers() -> Res
     let endpoints = format!("http://{},http://{},{}", silent[0].address(), silent[1].address(), etcd.endpoint());
     let client = Client::with(&["--etcd-endpoints", &endpoints], "test", 1).await?;
     silent.iter().for_each(Proxy::black_hole);
-    for operation in [Operation::KeepAlive(SessionId(1)), Operation::Confirm(SessionId(1))] {
+    for operation in [Operation::Expiry(KeepAlive(SessionId(1))), Operation::Expiry(Confirm(SessionId(1)))] {
         ensure!(matches!(client.call(operation).await?, Answer::Alive(_)));
     }
     client.call(Operation::ListOwn(SessionId(1))).await.context("other calls stay with a silent endpoint").map(drop)

@@ -13,10 +13,14 @@ use bellwether::election::{Epoch, Identity, Revision, Server, WallTime};
 use bellwether::records::{Stored, Version};
 use bellwether::stores::contract::{Claims, ClaimsUser};
 use bellwether::stores::settings::parse_store;
+use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceSession};
+use bellwether_core::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
+use bellwether_core::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
 use bellwether_core::locks::{
     Answer, Call, Claim, Claimant, Failure, GroupName, LockName, Operation, Purpose, Raise, SLOTS_MAX, ServerRecord,
-    SessionId, SessionRecord, Slot, Space, StoreKind, Subject, WatchReport,
+    SessionId, SessionRecord, Slot, Space, Subject, WatchReport,
 };
+use bellwether_core::model::StoreKind;
 use futures_util::StreamExt as _;
 use futures_util::future::{join_all, try_join_all};
 use support::sidecar::LockStore;
@@ -66,8 +70,8 @@ impl Client {
             purpose: Purpose::Lock,
         };
         let mut client = Self { claims, server: Server::ONLY, by, session: Version::numbered(Revision(0)) };
-        if client.claims.kind() == StoreKind::Postgres {
-            let Answer::Server(found) = client.call(Operation::ReadServer).await? else { bail!("no server") };
+        if client.claims.capabilities().loses_writes() {
+            let Answer::Server(found) = client.call(Operation::Failover(ReadServer)).await? else { bail!("no server") };
             client.server = found.server;
             client.open_on(found.server).await?;
         }
@@ -81,9 +85,9 @@ impl Client {
 
     /// Allows claims on this server, and on no other.
     async fn open_on(&self, open_on: Server) -> Result<()> {
-        let Answer::Server(found) = self.call(Operation::ReadServer).await? else { bail!("no server") };
+        let Answer::Server(found) = self.call(Operation::Failover(ReadServer)).await? else { bail!("no server") };
         let record = ServerRecord { open_on, longest_lease: LEASE, raise: None };
-        self.written(Operation::WriteServer(found.unchanged().version, record)).await.map(drop)
+        self.written(Operation::Failover(WriteServer(found.unchanged().version, record))).await.map(drop)
     }
 
     async fn try_on(&self, server: Server, operation: Operation) -> Result<Answer, Failure> {
@@ -156,9 +160,9 @@ pub async fn check_model(store: Arc<dyn Claims>, of_other_election: Arc<dyn Clai
 async fn check_clients(a: Client, b: Client, of_other_election: Client) -> Result<()> {
     a_slot_has_one_claim_and_its_terms_grow(&a, &b).await?;
     one_of_many_claims_wins(&a, &b).await?;
-    let (kind, group) = (a.claims.kind(), GroupName::parse("it's \\ é").expect("it is valid"));
-    let locks = (0..kind.calls_max()).map(|at| slot(&format!("together-{at:02}"), 0));
-    let shards = (0..).take(kind.calls_max() * kind.shards_per_write()).map(|index| group.shards().slot(index));
+    let (limits, group) = (a.claims.capabilities().limits, GroupName::parse("it's \\ é").expect("it is valid"));
+    let locks = (0..limits.calls_max).map(|at| slot(&format!("together-{at:02}"), 0));
+    let shards = (0..).take(limits.calls_max * limits.shards_per_write).map(|index| group.shards().slot(index));
     for slots in [locks.collect::<Vec<_>>(), shards.collect()] {
         calls_that_are_sent_together_have_their_own_answers(&a, &b, &slots).await?;
     }
@@ -170,11 +174,11 @@ async fn check_clients(a: Client, b: Client, of_other_election: Client) -> Resul
     }
     names_stay_distinct(&a, &b, &of_other_election).await?;
     members_and_shards_are_no_locks_and_are_always_reported(&a, &b).await?;
-    if a.claims.kind() == StoreKind::Postgres {
+    if a.claims.capabilities().loses_writes() {
         claims_are_written_again_and_only_on_their_server(&a, &b).await?;
         a_raise_is_shown_with_the_time_that_remains(&a).await?;
     }
-    if a.claims.kind() == StoreKind::Etcd {
+    if a.claims.capabilities().ends_sessions() {
         claims_move_with_their_terms_and_only_if_unchanged(&a, &b).await?;
         a_session_ends_with_its_claims(&a, &b).await
     } else {
@@ -310,7 +314,7 @@ async fn members_and_shards_are_no_locks_and_are_always_reported(a: &Client, b: 
     ensure!(timeout(PATIENCE, watch.next()).await? == Some(WatchReport::Began));
     let read = async |name, slots| b.claims(Operation::Read { name, slots, waits: false }).await;
     ensure!(read(group.members(), 0..SLOTS_MAX).await?.is_empty() && read(group.shards(), 0..1).await?.is_empty());
-    let last = a.claims.kind().shards_max() - 1;
+    let last = a.claims.capabilities().limits.shards_max - 1;
     let slots = [slot("g/é 1/member-1", 7), group.members().slot(7), group.shards().slot(7), group.shards().slot(last)];
     let mut claims = Vec::new();
     for slot in &slots {
@@ -340,13 +344,14 @@ async fn claims_are_written_again_and_only_on_their_server(a: &Client, b: &Clien
     let (slot, other) = (slot("carried", 0), Server { timeline: 7, ..a.server });
     let first = a.claim(&slot).await?;
     let carried = Claim { by: b.by.clone(), token: first.content.token };
-    let rewrite = |version: Option<&Version>| Operation::Rewrite(slot.clone(), version.cloned(), carried.clone());
+    let rewrite =
+        |version: Option<&Version>| Operation::Failover(Rewrite(slot.clone(), version.cloned(), carried.clone()));
     for operation in [
         rewrite(Some(&first.version)),
         Operation::Claim(self::slot("elsewhere", 0), a.by.clone()),
         Operation::Release(slot.clone(), first.version.clone()),
         Operation::Read { name: slot.name.clone(), slots: 0..1, waits: false },
-        Operation::ReadSession(a.by.session),
+        Operation::Peer(ReadSession(a.by.session)),
         Operation::EndSession(a.by.session, a.session.clone()),
     ] {
         ensure!(a.try_on(other, operation.clone()).await == Err(Failure::OtherServer), "{operation:?}");
@@ -366,7 +371,7 @@ async fn claims_are_written_again_and_only_on_their_server(a: &Client, b: &Clien
 }
 
 async fn a_raise_is_shown_with_the_time_that_remains(a: &Client) -> Result<()> {
-    let read = async || match a.call(Operation::ReadServer).await? {
+    let read = async || match a.call(Operation::Failover(ReadServer)).await? {
         Answer::Server(found) => found.stored.context("no server record"),
         other => bail!("{other:?}"),
     };
@@ -374,7 +379,7 @@ async fn a_raise_is_shown_with_the_time_that_remains(a: &Client) -> Result<()> {
     for remaining in [LEASE, Duration::ZERO] {
         let Stored { version, content } = read().await?;
         let record = ServerRecord { raise: Some(Raise { from, remaining }), ..content };
-        let next = a.written(Operation::WriteServer(Some(version.clone()), record)).await?;
+        let next = a.written(Operation::Failover(WriteServer(Some(version.clone()), record))).await?;
         ensure!(next != version && next.number == version.number && next.number != Revision(0), "{next:?}");
         tokio::time::sleep(Duration::from_millis(2)).await;
         let shown = read().await?.content.raise;
@@ -387,17 +392,17 @@ async fn a_raise_is_shown_with_the_time_that_remains(a: &Client) -> Result<()> {
 async fn claims_move_with_their_terms_and_only_if_unchanged(a: &Client, b: &Client) -> Result<()> {
     let (old, group) = (Client::of(a.claims.clone(), 11).await?, GroupName::parse("moving").expect("it is valid"));
     let (id, former) = (SessionId(12), old.by.session);
-    let replace = Operation::ReplaceSession { id, record: session_record(&old.by.identity, 0), former };
+    let replace = Operation::Expiry(ReplaceSession { id, record: session_record(&old.by.identity, 0), former });
     let Answer::Granted(session, raft_term) = a.call(replace.clone()).await? else { bail!("no new session") };
-    ensure!(a.call(Operation::Confirm(id)).await? == Answer::Alive(raft_term));
+    ensure!(a.call(Operation::Expiry(Confirm(id))).await? == Answer::Alive(raft_term));
     ensure!(a.call(replace).await? == Answer::Conflict, "a lease was granted twice");
     let record = session_record(&old.by.identity, 0);
-    let of_missing = Operation::ReplaceSession { id: SessionId(98), record, former: SessionId(99) };
+    let of_missing = Operation::Expiry(ReplaceSession { id: SessionId(98), record, former: SessionId(99) });
     ensure!(a.call(of_missing).await? == Answer::NoSession);
     let slots: Vec<_> = (0..20).map(|index| group.shards().slot(index)).collect();
     let claims = try_join_all(slots.iter().map(|slot| old.claim(slot))).await?;
     let by = Claimant { session: id, ..old.claimant(&slots[0]) };
-    let move_of = |at: usize| Operation::Move(slots[at].clone(), claims[at].version.clone(), by.clone());
+    let move_of = |at: usize| Operation::Expiry(Move(slots[at].clone(), claims[at].version.clone(), by.clone()));
     ensure!(old.release(&slots[0], &claims[0]).await? && old.release(&slots[1], &claims[1]).await?);
     let of_b = b.claim(&slots[1]).await?;
     let mut watch = b.claims.watch();
@@ -417,7 +422,7 @@ async fn claims_move_with_their_terms_and_only_if_unchanged(a: &Client, b: &Clie
     }
     ensure!(a.call(move_of(2)).await? == Answer::Conflict && !a.release(&slots[2], &claims[2]).await?);
     a.call(Operation::EndSession(former, old.session.clone())).await?;
-    let back = Operation::Move(slots[2].clone(), expected[1].1.version.clone(), old.claimant(&slots[2]));
+    let back = Operation::Expiry(Move(slots[2].clone(), expected[1].1.version.clone(), old.claimant(&slots[2])));
     ensure!(a.call(back).await? == Answer::Conflict, "a claim has moved to a session that has ended");
     ensure!(b.read(&group.shards(), 20).await? == expected);
     ensure!(b.release(&slots[1], &of_b).await?);
@@ -431,11 +436,13 @@ async fn claims_move_with_their_terms_and_only_if_unchanged(a: &Client, b: &Clie
 async fn a_session_ends_with_its_claims(a: &Client, b: &Client) -> Result<()> {
     let (slot, id) = (slot("leased", 0), a.by.session);
     a.claim(&slot).await?;
-    for operation in [Operation::KeepAlive(id), Operation::Confirm(id)] {
+    for operation in [Operation::Expiry(KeepAlive(id)), Operation::Expiry(Confirm(id))] {
         ensure!(matches!(a.call(operation).await?, Answer::Alive(_)));
     }
     a.call(Operation::EndSession(id, a.session.clone())).await?;
-    for operation in [Operation::KeepAlive(id), Operation::Confirm(id), Operation::Claim(slot.clone(), a.by.clone())] {
+    for operation in
+        [Operation::Expiry(KeepAlive(id)), Operation::Expiry(Confirm(id)), Operation::Claim(slot.clone(), a.by.clone())]
+    {
         ensure!(a.call(operation).await? == Answer::Conflict);
     }
     b.claim(&slot).await.map(drop)
@@ -443,20 +450,21 @@ async fn a_session_ends_with_its_claims(a: &Client, b: &Client) -> Result<()> {
 
 async fn sessions_have_versions(a: &Client, b: &Client) -> Result<()> {
     let id = a.by.session;
-    let renew = |version: &Version| Operation::RenewSession(id, version.clone(), session_record(&a.by.identity, 5));
+    let renew =
+        |version: &Version| Operation::Peer(RenewSession(id, version.clone(), session_record(&a.by.identity, 5)));
     let second = a.written(renew(&a.session)).await?;
     ensure!(second != a.session && a.call(renew(&a.session)).await? == Answer::Conflict);
     let stored = (id, Stored { version: second.clone(), content: session_record(&a.by.identity, 5) });
-    ensure!(b.call(Operation::ReadSession(id)).await? == Answer::Sessions(vec![stored.clone()]));
-    let Answer::Sessions(all) = b.call(Operation::ListSessions).await? else { bail!("no sessions") };
+    ensure!(b.call(Operation::Peer(ReadSession(id))).await? == Answer::Sessions(vec![stored.clone()]));
+    let Answer::Sessions(all) = b.call(Operation::Peer(ListSessions)).await? else { bail!("no sessions") };
     ensure!(all.len() == 2 && all.contains(&stored), "{all:?}");
     // A clock that stands still must not hide a renewal.
     let third = a.written(renew(&second)).await?;
     ensure!(b.call(Operation::EndSession(id, second)).await? == Answer::Conflict);
     ensure!(matches!(b.call(Operation::EndSession(id, third.clone())).await?, Answer::Deleted { .. }));
     ensure!(a.call(renew(&third)).await? == Answer::Conflict, "an ended session has returned");
-    ensure!(a.call(Operation::ReadSession(id)).await? == Answer::Sessions(Vec::new()));
-    if a.claims.kind() != StoreKind::Lease {
+    ensure!(a.call(Operation::Peer(ReadSession(id))).await? == Answer::Sessions(Vec::new()));
+    if a.claims.capabilities() != StoreKind::Lease.capabilities() {
         let shards = GroupName::parse("late").expect("it is valid").shards();
         let claim = |slot: Slot| Call {
             subject: Subject::Name(slot.clone()),

@@ -4,6 +4,7 @@ use std::process::Command;
 
 use anyhow::{Result, bail, ensure};
 use bellwether::election::Server;
+use bellwether_core::locks::FailoverOperation::{ReadServer, Rewrite};
 use bellwether_core::locks::{Answer, Claim, Failure, GroupName, Operation, SLOTS_MAX, SessionId, WatchReport};
 use futures_util::StreamExt as _;
 use support::postgres::{PASSWORD, PgBouncer, PoolMode, Postgres, USER, url_of};
@@ -138,9 +139,9 @@ async fn postgres_gives_higher_terms_after_a_failover_that_has_lost_claims() -> 
     // No call about the session comes first, so the pool must find the new server alone.
     let claim = Operation::Claim(slot("other", 0), a.by.clone());
     timeout(PATIENCE, async { while a.try_on(a.server, claim.clone()).await != Err(Failure::OtherServer) {} }).await?;
-    let Answer::Server(found) = a.call(Operation::ReadServer).await? else { bail!("no server") };
+    let Answer::Server(found) = a.call(Operation::Failover(ReadServer)).await? else { bail!("no server") };
     a.server = found.server;
-    a.written(Operation::Rewrite(slot("import", 0), None, Claim { by: a.by.clone(), token: lost })).await?;
+    a.written(Operation::Failover(Rewrite(slot("import", 0), None, Claim { by: a.by.clone(), token: lost }))).await?;
     ensure!(new.sql("SELECT version FROM bellwether WHERE job = '/'")? == lost.0.to_string());
     a.open_on(found.server).await?;
     let next = a.claim(&slot("other", 0)).await?.content.token;

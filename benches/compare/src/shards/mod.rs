@@ -104,7 +104,7 @@ pub fn measure(programs: &Programs, stores: &[Kind], amount: Amount) -> Result<V
 }
 
 fn on(kind: Kind, programs: &Programs, amount: Amount) -> Result<Shards> {
-    let largest = kind.in_core().shards_max() / amount.divisor;
+    let largest = kind.in_core().capabilities().limits.shards_max / amount.divisor;
     let sizes = [size(kind, programs, largest.div_ceil(GROWTH), amount)?, size(kind, programs, largest, amount)?];
     let of = if kind == Kind::Lease { 256 } else { 1024 };
     eprintln!("shards on {}: {of}, with the floor", kind.name());

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use super::{HeldRecord, Hold, Name, SlotState};
 use crate::election::{ClockReading, Instant, Revision};
+use crate::locks::calls::ExpiryOperation::Move;
+use crate::locks::calls::FailoverOperation::Rewrite;
 use crate::locks::calls::{Answer, Claim, Claimant, Failure, Operation, Purpose, Subject};
 use crate::locks::context::Context;
 use crate::locks::ids::{SessionId, Slot, Space};
@@ -86,7 +88,8 @@ impl Name {
     fn next_poll(&self, cx: &Context) -> Option<Instant> {
         self.foreign(self.waiters.iter().map(|waiter| waiter.of).max()?).next()?;
         let (settings, has_watch) = (&cx.settings, cx.watch.has_begun());
-        let interval = if has_watch { settings.timings.keepalive_interval() } else { settings.kind.poll_interval() };
+        let interval =
+            if has_watch { settings.timings.keepalive_interval() } else { settings.store.limits.poll_interval };
         Some(self.last_read.map_or(self.pause_until, |sent| sent.after(interval)))
     }
 
@@ -108,10 +111,10 @@ impl Name {
                 Some(SlotState::Unused { version, .. }) => Operation::Release(self.slot(index), version.clone()),
                 Some(SlotState::Held(hold @ Hold { record: HeldRecord::Old { found, .. }, .. })) => {
                     let claim = Claim { by: by(hold.since, hold.purpose()), token: hold.token };
-                    Operation::Rewrite(self.slot(index), found.clone(), claim)
+                    Operation::Failover(Rewrite(self.slot(index), found.clone(), claim))
                 }
                 Some(SlotState::Held(hold @ Hold { record: HeldRecord::Moving { version, .. }, .. })) => {
-                    Operation::Move(self.slot(index), version.clone(), by(hold.since, hold.purpose()))
+                    Operation::Expiry(Move(self.slot(index), version.clone(), by(hold.since, hold.purpose())))
                 }
                 state => unreachable!("{step:?} is not for {state:?}"),
             },
@@ -123,7 +126,7 @@ impl Name {
 
     fn load(&self, step: Step, cx: &Context) -> usize {
         let is_write = matches!(step, Step::Claim { .. } | Step::Release(_));
-        if is_write && self.key.name.space() == Space::Shards { 1 } else { cx.settings.kind.shards_per_write() }
+        if is_write && self.key.name.space() == Space::Shards { 1 } else { cx.settings.store.limits.shards_per_write }
     }
 
     pub(in crate::locks) fn on_result(&mut self, now: ClockReading, cx: &mut Context, result: Result<Answer, Failure>) {
@@ -162,9 +165,9 @@ impl Name {
             (Step::Release(index), Ok(answer)) => {
                 if let Some(SlotState::Unused { was_held: true, .. }) = self.get(index) {
                     let was_wanted = answer == Answer::Deleted { was_wanted: true };
-                    self.line.on_own_release(now.boot, cx.settings.kind, session, was_wanted);
+                    self.line.on_own_release(now.boot, cx.settings.store.limits, session, was_wanted);
                     // A move without an answer may have given it another version.
-                    self.must_read |= answer == Answer::Conflict && cx.settings.kind.ends_sessions();
+                    self.must_read |= answer == Answer::Conflict && cx.settings.store.ends_sessions();
                 }
                 self.set(index, None);
             }
@@ -190,7 +193,7 @@ impl Name {
     }
 
     fn on_read(&mut self, now: Instant, cx: &mut Context, slots: u16, found: Vec<(Slot, Stored<Claim>)>) {
-        if found.is_empty() && self.is_wanted() && cx.settings.kind.ends_sessions() {
+        if found.is_empty() && self.is_wanted() && cx.settings.store.ends_sessions() {
             // A claim also fails if its lease was revoked.
             cx.session.renew_early();
         }

@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use crate::election::Instant;
+use crate::locks::capabilities::Limits;
 use crate::locks::ids::SessionId;
-use crate::locks::kind::StoreKind;
 
 /// Further processes take their chance. If all these have left, one claim is late by so many turns.
 const SESSIONS_MAX: usize = 16;
@@ -51,7 +51,7 @@ impl Line {
         self.order.push(holder);
     }
 
-    pub(super) fn on_other_release(&mut self, now: Instant, kind: StoreKind, me: SessionId, by: Option<SessionId>) {
+    pub(super) fn on_other_release(&mut self, now: Instant, limits: Limits, me: SessionId, by: Option<SessionId>) {
         // If the store cannot tell, it was probably the one whose turn it was.
         if let Some(holder) = by.or(self.order.first().copied().filter(|first| *first != me)) {
             self.on_other_holder(holder);
@@ -60,17 +60,17 @@ impl Line {
                 self.order.retain(|it| *it == me || *it == holder);
             }
         }
-        self.claim_at = now.after(kind.turn() * self.before(me));
+        self.claim_at = now.after(limits.turn * self.before(me));
     }
 
-    pub(super) fn on_own_release(&mut self, now: Instant, kind: StoreKind, me: SessionId, was_wanted: bool) {
+    pub(super) fn on_own_release(&mut self, now: Instant, limits: Limits, me: SessionId, was_wanted: bool) {
         self.released_by = None;
-        let mut pause = kind.turn() * self.before(me);
+        let mut pause = limits.turn * self.before(me);
         if was_wanted {
             // The waiter may have no watch.
-            pause = pause.max(kind.poll_interval() + kind.turn());
+            pause = pause.max(limits.poll_interval + limits.turn);
         } else if now.since(self.streak_since) >= STREAK_MAX {
-            (pause, self.streak_since) = (pause.max(kind.turn() * PAUSE_TURNS), now);
+            (pause, self.streak_since) = (pause.max(limits.turn * PAUSE_TURNS), now);
         }
         (self.claim_at, self.keep_until) = (now.after(pause), now.after(pause.max(MEMORY)));
     }

@@ -210,7 +210,7 @@ impl Name {
             cx.effects.extend(cx.watch.need(now.boot));
         }
         sessions.retain(|id| {
-            !cx.settings.kind.ends_sessions() && (waits || cx.peers.standing(*id, now.boot) == Standing::Unchecked)
+            !cx.settings.store.ends_sessions() && (waits || cx.peers.standing(*id, now.boot) == Standing::Unchecked)
         });
         sessions.sort_unstable();
         sessions.dedup();
@@ -281,7 +281,7 @@ impl Name {
         // The answer of an open read can be older than this report.
         self.must_read |= self.call.as_ref().is_some_and(OpenCall::is_read);
         if let Some(me) = cx.session.id() {
-            self.line.on_other_release(now.boot, cx.settings.kind, me, by.or(known));
+            self.line.on_other_release(now.boot, cx.settings.store.limits, me, by.or(known));
         }
         if self.waits(now.boot) {
             cx.effects.extend(cx.watch.need(now.boot));

@@ -133,7 +133,7 @@ impl Name {
         for (session, identity) in self.foreign(waiter.of) {
             self.last_read.filter(|sent| *sent >= waiter.arrived)?;
             match cx.peers.standing(session, now.boot) {
-                _ if cx.settings.kind.ends_sessions() => {}
+                _ if cx.settings.store.ends_sessions() => {}
                 Standing::Alive => {}
                 Standing::Unchecked => return None,
                 Standing::Silent(ends) => {
@@ -172,7 +172,7 @@ impl Hold {
 
 /// Why no further request may wait.
 fn refusal(cx: &Context) -> Option<Reply> {
-    let held_max = cx.settings.kind.held_max();
+    let held_max = cx.settings.store.limits.held_max;
     let why = if !cx.is_running() {
         return Some(Reply::Unknown(Doubt::Stopping));
     } else if cx.counts.waiting >= WAITERS_MAX {

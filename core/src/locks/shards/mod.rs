@@ -93,7 +93,7 @@ impl Groups {
         }
         let others = self.by_name.iter().filter(|(other, _)| *other != name);
         let shards = usize::from(of) + others.map(|(_, group)| usize::from(group.largest_of())).sum::<usize>();
-        let shards_max = turn.cx.settings.kind.shards_max();
+        let shards_max = turn.cx.settings.store.limits.shards_max;
         if shards > usize::from(shards_max) {
             let why = format!(
                 "of: the groups of this sidecar would have {shards} shards, and with this store the maximum is \

@@ -179,7 +179,7 @@ impl Group {
         let members: BTreeMap<_, _> = self.reads.members.iter().map(|(slot, it)| (slot.index, &it.content)).collect();
         for (index, shard) in table.claims.iter().filter(|(_, claim)| !self.is_dead(turn, claim)) {
             let member = shard.content.by.purpose.member().and_then(|at| members.get_key_value(&at));
-            let owner = member.filter(|(_, member)| member.is_of_process_of(&shard.content, turn.cx.settings.kind));
+            let owner = member.filter(|(_, member)| member.is_of_process_of(&shard.content, turn.cx.settings.store));
             owners[usize::from(*index)] = owner.and_then(|(at, member)| places.get((member.by.session, *at)));
         }
         for member in self.members.values() {
@@ -200,7 +200,7 @@ impl Group {
             self.reads.members_by(now);
         }
         let polls = !turn.cx.watch.has_begun() && self.members.values().any(|member| !member.awaited.is_empty());
-        let interval = if polls { settings.kind.poll_interval() } else { settings.timings.keepalive_interval() };
+        let interval = if polls { settings.store.limits.poll_interval } else { settings.timings.keepalive_interval() };
         if !is_balanced {
             self.reads.table_by(now.after(interval));
         }

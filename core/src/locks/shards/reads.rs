@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::forecast::Forecast;
 use super::group::Group;
 use crate::election::Instant;
+use crate::locks::calls::PeerOperation::ListSessions;
 use crate::locks::calls::{Answer, Claim, Failure, LISTED_MAX, Operation, SessionRecord, Subject};
 use crate::locks::ids::{SLOTS_MAX, SessionId, Slot};
 use crate::locks::names::Turn;
@@ -173,7 +174,7 @@ impl Group {
 
     /// Asks for a read if a member has waited in vain without one. Otherwise returns when it will.
     pub(super) fn check_progress(&mut self, turn: &Turn<'_>) -> Option<Instant> {
-        let at = self.reads.progress_at?.after(turn.cx.settings.kind.poll_interval());
+        let at = self.reads.progress_at?.after(turn.cx.settings.store.limits.poll_interval);
         let lacks_shards = self.members.values().any(|member| member.shards.len() < member.quota);
         if lacks_shards && turn.now.boot < at {
             return Some(at);
@@ -204,9 +205,9 @@ impl Group {
                 self.on_members_read_sent();
                 Operation::Read { name: self.name.members(), slots: 0..SLOTS_MAX, waits: false }
             }
-            (Step::Sessions, _) => Operation::ListSessions,
+            (Step::Sessions, _) => Operation::Peer(ListSessions),
             (Step::Table, Some(Table { of, next, .. })) => {
-                let slots = *next..(next + cx.settings.kind.shards_per_read()).min(*of);
+                let slots = *next..(next + cx.settings.store.limits.shards_per_read).min(*of);
                 Operation::Read { name: self.name.shards(), slots, waits: false }
             }
             (Step::Table, None) => unreachable!("the step ends with its table"),
@@ -234,7 +235,7 @@ impl Group {
                 self.reads.after_sessions(now, self.of, self.is_joining());
             }
             (Step::Table, Ok(Answer::Claims(claims))) => {
-                if let Some(table) = self.reads.on_page(turn.cx.settings.kind.shards_per_read(), claims) {
+                if let Some(table) = self.reads.on_page(turn.cx.settings.store.limits.shards_per_read, claims) {
                     self.plan(turn, table);
                 }
             }
@@ -277,7 +278,7 @@ impl Group {
     /// Returns whether one of these sessions is new. etcd deletes the claims of those that end, so there it does nothing.
     pub(super) fn follow(&mut self, turn: &Turn<'_>, sessions: impl Iterator<Item = SessionId>) -> bool {
         let known = self.reads.sessions.len();
-        for id in sessions.filter(|_| !turn.cx.settings.kind.ends_sessions()) {
+        for id in sessions.filter(|_| !turn.cx.settings.store.ends_sessions()) {
             self.reads.sessions.entry(id).or_default();
         }
         self.reads.sessions.len() > known

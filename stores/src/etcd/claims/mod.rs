@@ -21,12 +21,14 @@ use super::EtcdConfig;
 use super::endpoint::Session;
 use super::error::store_error;
 use super::pool::{Endpoints, Pool};
+use crate::claim_access::{ClaimAccess, WithExpiry};
 use crate::clock;
-use crate::contract::{Answers, Claims, ClaimsUser, Releases, alone};
+use crate::contract::{Answers, ClaimsUser, Releases};
 use crate::election::{CallError, CallErrorKind, RaftTerm, Unsupported};
 use crate::input::HumanDuration;
 use crate::lock_key::LockKeyName;
-use crate::locks::{Answer, Call, Failure, Operation, StoreKind, Subject};
+use crate::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceSession};
+use crate::locks::{Answer, Call, Failure, Limits, Operation, Subject};
 use crate::timestamps::millis;
 
 /// One request costs etcd more than one write in it. This is far below its default `--max-txn-ops` of 128.
@@ -56,12 +58,14 @@ impl std::fmt::Debug for EtcdClaims {
     }
 }
 
-impl Claims for EtcdClaims {
-    fn kind(&self) -> StoreKind {
-        StoreKind::Etcd
-    }
+impl ClaimAccess for EtcdClaims {
+    type Operation = WithExpiry;
+    /// etcd writes calls that arrive together with one wait for its disk.
+    const LIMITS: Limits = Limits { calls_max: 64, ..Limits::USUAL };
+    /// The keys of the candidates end with their processes.
+    const KEEPS_EPOCH_OF_LEADER: bool = false;
 
-    fn call(&self, call: Call, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
+    fn call(&self, call: Call<WithExpiry>, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
         Box::pin(async move {
             let pool = if call.subject == Subject::Session { &self.for_session } else { &self.for_names };
             Ok(self.request(pool, &[call.operation], timeout).await?.swap_remove(0))
@@ -69,9 +73,9 @@ impl Claims for EtcdClaims {
     }
 
     /// Kinds are not mixed. A full etcd still takes releases, and a lease that has ended fails a whole transaction.
-    fn call_all(&self, mut calls: Vec<Call>, timeout: Duration) -> Vec<Answers<'_>> {
-        let kinds: [fn(&mut Call) -> bool; 3] = [
-            |call| matches!(call.operation, Operation::Move(..)),
+    fn call_all(&self, mut calls: Vec<Call<WithExpiry>>, timeout: Duration) -> Vec<Answers<'_>> {
+        let kinds: [fn(&mut Call<WithExpiry>) -> bool; 3] = [
+            |call| matches!(call.operation, Operation::Expiry(Move(..))),
             |call| matches!(call.operation, Operation::Claim(..)),
             |call| matches!(call.operation, Operation::Release(..)),
         ];
@@ -85,7 +89,7 @@ impl Claims for EtcdClaims {
                 requests.push(self.write_together(together, timeout).boxed());
             }
         }
-        requests.extend(calls.into_iter().map(|call| alone(self, call, timeout)));
+        requests.extend(calls.into_iter().map(|call| self.call_alone(call, timeout)));
         requests
     }
 
@@ -113,7 +117,11 @@ impl EtcdClaims {
         }
     }
 
-    async fn write_together(&self, calls: Vec<Call>, timeout: Duration) -> Vec<(Subject, Result<Answer, Failure>)> {
+    async fn write_together(
+        &self,
+        calls: Vec<Call<WithExpiry>>,
+        timeout: Duration,
+    ) -> Vec<(Subject, Result<Answer, Failure>)> {
         let (subjects, operations): (Vec<_>, Vec<_>) = calls.into_iter().map(|it| (it.subject, it.operation)).unzip();
         let answers = self.request(&self.for_names, &operations, timeout).await;
         let result = |at: usize| answers.as_ref().map(|all| all[at].clone()).map_err(Failure::clone);
@@ -121,7 +129,7 @@ impl EtcdClaims {
     }
 
     /// Returns one answer for each operation. Only claims, moves or releases can be several.
-    async fn request(&self, pool: &Pool, operations: &[Operation], timeout: Duration) -> Result<Vec<Answer>, Failure> {
+    async fn request(&self, pool: &Pool, operations: &[WithExpiry], timeout: Duration) -> Result<Vec<Answer>, Failure> {
         let began = clock::now().boot;
         let known = tokio::time::timeout(timeout, pool.endpoints()).await.map_err(|_elapsed| {
             Failure::Unavailable(
@@ -159,10 +167,10 @@ impl EtcdClaims {
     async fn renew_elsewhere(
         &self,
         known: &Endpoints,
-        operations: &[Operation],
+        operations: &[WithExpiry],
         timeout: Duration,
     ) -> Option<(usize, Answer)> {
-        let (Operation::KeepAlive(_) | Operation::Confirm(_)) = operations[0] else { return None };
+        let Operation::Expiry(KeepAlive(_) | Confirm(_)) = operations[0] else { return None };
         let (first, granted_in) = (HEDGE_DELAY.min(timeout / 2), OnceLock::new());
         let step = HEDGE_DELAY.min(timeout.saturating_sub(first) / HEDGES);
         tokio::time::sleep(first).await;
@@ -188,21 +196,21 @@ impl EtcdClaims {
         &self,
         link: Session,
         known: &Endpoints,
-        operations: &[Operation],
+        operations: &[WithExpiry],
         granted_in: &OnceLock<RaftTerm>,
     ) -> Result<Result<Vec<Answer>, Failure>, CallError> {
         let (link, keys) = (&link, &self.keys);
         let outcome: Result<Outcome, CallError> = match &operations[0] {
-            Operation::Claim(..) | Operation::Move(..) | Operation::Release(..) => {
+            Operation::Claim(..) | Operation::Expiry(Move(..)) | Operation::Release(..) => {
                 return names::write(link, (keys, &self.other_layout), operations).await;
             }
             Operation::Read { name, slots, .. } => names::read(link, keys, name, slots).await,
             Operation::ListOwn(id) => names::list_own(link, keys, *id).await.map(Ok),
             Operation::ListClaims(except) => names::list(link, keys, &keys.prefix, except).await.map(Ok),
             Operation::ListSpace(space) => names::list(link, keys, &keys.space(*space), &[]).await.map(Ok),
-            operation @ (Operation::OpenSession(id, record) | Operation::ReplaceSession { id, record, .. }) => {
+            operation @ (Operation::OpenSession(id, record) | Operation::Expiry(ReplaceSession { id, record, .. })) => {
                 let former =
-                    if let Operation::ReplaceSession { former, .. } = operation { Some(*former) } else { None };
+                    if let Operation::Expiry(ReplaceSession { former, .. }) = operation { Some(*former) } else { None };
                 let unchecked = (self.user == ClaimsUser::Command).then_some(&self.lock);
                 let opening = Opening { keys, id: *id, record, former, unchecked, granted_in };
                 // Boxed, because it would make the future of every call several times larger.
@@ -215,16 +223,9 @@ impl EtcdClaims {
             }
             Operation::RaiseEpoch(own) => Box::pin(epoch::raise(link, &self.lock, *own)).await,
             Operation::EndSession(id, _) => sessions::end(link, *id).await.map(Ok),
-            Operation::KeepAlive(id) => sessions::keep_alive(link, *id).await.map(Ok),
-            Operation::Confirm(id) => sessions::confirm(link, keys, *id).await.map(Ok),
-            Operation::RenewSession(..)
-            | Operation::ReadSession(_)
-            | Operation::ListSessions
-            | Operation::ReadServer
-            | Operation::WriteServer(..)
-            | Operation::Rewrite(..) => {
-                Ok(Err(Failure::Refused("etcd got a call for another store; report this bug".into())))
-            }
+            Operation::Expiry(KeepAlive(id)) => sessions::keep_alive(link, *id).await.map(Ok),
+            Operation::Expiry(Confirm(id)) => sessions::confirm(link, keys, *id).await.map(Ok),
+            Operation::Peer(never) | Operation::Failover(never) => match *never {},
         };
         Ok(outcome?.map(|answer| vec![answer]))
     }

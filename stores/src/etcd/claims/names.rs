@@ -11,12 +11,14 @@ use tonic_prost::ProstCodec;
 use super::Outcome;
 use super::keys::{ClaimKeys, session_in, version};
 use super::layouts::OtherLayout;
+use crate::claim_access::WithExpiry;
 use crate::election::CallError;
 use crate::etcd::endpoint::Session;
 use crate::etcd::error::{from_client_error, from_status, from_transport_error, missing_in_answer};
 use crate::etcd::keys::header;
 use crate::formats::claim::claim_json;
 use crate::input::shell_word;
+use crate::locks::ExpiryOperation::Move;
 use crate::locks::{Answer, Claimant, Failure, LISTED_MAX, LockName, Operation, SessionId, Slot};
 use crate::records::Version;
 
@@ -46,7 +48,7 @@ struct TimeToLiveResponse {
 pub(super) async fn write(
     link: &Session,
     (keys, other_layout): (&ClaimKeys, &OtherLayout),
-    operations: &[Operation],
+    operations: &[WithExpiry],
 ) -> Result<Result<Vec<Answer>, Failure>, CallError> {
     let writes: Vec<_> = operations.iter().map(|it| TxnOp::txn(transaction(keys, it))).collect();
     let done = if matches!(operations[0], Operation::Claim(..)) {
@@ -59,7 +61,7 @@ pub(super) async fn write(
     };
     let at = header(done.header())?.revision;
     let mut nested = done.op_responses().into_iter();
-    let answer = |operation: &Operation| {
+    let answer = |operation: &WithExpiry| {
         let has_succeeded = match nested.next() {
             Some(TxnOpResponse::Txn(inner)) => inner.succeeded(),
             Some(_) | None => return Err(missing_in_answer("the result of a nested transaction")),
@@ -67,14 +69,14 @@ pub(super) async fn write(
         Ok(match (has_succeeded, operation) {
             (false, _) => Answer::Conflict,
             (true, Operation::Claim(_, by)) => Answer::Claimed(version(by.session, at), at),
-            (true, Operation::Move(_, _, by)) => Answer::Written(version(by.session, at)),
+            (true, Operation::Expiry(Move(_, _, by))) => Answer::Written(version(by.session, at)),
             (true, _release) => Answer::Deleted { was_wanted: false },
         })
     };
     operations.iter().map(answer).collect::<Result<_, _>>().map(Ok)
 }
 
-fn transaction(keys: &ClaimKeys, operation: &Operation) -> Txn {
+fn transaction(keys: &ClaimKeys, operation: &WithExpiry) -> Txn {
     let key = |slot: &Slot| keys.slot(&slot.name, slot.index);
     let put = |slot, by: &Claimant| {
         TxnOp::put(key(slot), claim_json(slot, by), Some(PutOptions::new().with_lease(by.session.0)))
@@ -92,7 +94,7 @@ fn transaction(keys: &ClaimKeys, operation: &Operation) -> Txn {
         let has_session = Compare::lease(keys.session(by.session), CompareOp::Equal, by.session.0);
         return Txn::new().when([is_free, has_session]).and_then([put(slot, by)]);
     }
-    if let Operation::Move(slot, version, by) = operation {
+    if let Operation::Expiry(Move(slot, version, by)) = operation {
         return if_unchanged(slot, version).and_then([put(slot, by)]);
     }
     let Operation::Release(slot, version) = operation else { unreachable!("{operation:?} is no write of a claim") };

@@ -13,7 +13,7 @@ use crate::contract::{ElectionName, Store};
 use crate::election::Layout;
 use crate::input::{Faults, Flag, Setting, Takes, check_lock_key, flags};
 use crate::lock_key::LockKeyName;
-use crate::store_settings::{LockName, StoreRequest, StoreSettings};
+use crate::store_settings::{LockChoice, LockName, StoreRequest, StoreSettings};
 
 flags! {
     /// The key of the lock, and how to reach etcd.
@@ -46,8 +46,14 @@ impl EtcdFlags {
 }
 
 impl StoreSettings for EtcdFlags {
-    fn kinds(&self) -> &'static [&'static str] {
-        &["etcd", Self::QUEUE]
+    fn kinds(&self) -> &'static [LockChoice] {
+        &[
+            LockChoice { word: "etcd", help: "a key in etcd (--etcd-endpoints)" },
+            LockChoice {
+                word: Self::QUEUE,
+                help: "the oldest key in etcd below --lock-key, as with Go's concurrency package and etcdctl elect",
+            },
+        ]
     }
 
     fn parse(&self, request: &StoreRequest<'_>, faults: &mut Faults) -> Option<Arc<dyn Store>> {

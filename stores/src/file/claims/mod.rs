@@ -26,10 +26,12 @@ use super::location::Location;
 use super::names::{is_bin_of, is_draft_of};
 use super::threads::Threads;
 use super::watch::Watcher;
-use crate::contract::{Claims, ClaimsUser, Releases};
+use crate::claim_access::{ClaimAccess, WithPeers};
+use crate::contract::{ClaimsUser, Releases};
 use crate::formats::claim::Unreadable;
 use crate::input::HumanDuration;
-use crate::locks::{Answer, Call, Failure, Operation, Space, StoreKind, Subject, WatchReport};
+use crate::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
+use crate::locks::{Answer, Call, Failure, Limits, Operation, Space, Subject, WatchReport};
 use crate::random::random;
 
 pub(super) struct FileClaims {
@@ -69,12 +71,12 @@ impl FileClaims {
     }
 }
 
-impl Claims for FileClaims {
-    fn kind(&self) -> StoreKind {
-        StoreKind::File
-    }
+impl ClaimAccess for FileClaims {
+    type Operation = WithPeers;
+    /// Each shard is a folder that must be opened and listed.
+    const LIMITS: Limits = Limits { shards_per_read: 128, ..Limits::USUAL };
 
-    fn call(&self, call: Call, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
+    fn call(&self, call: Call<WithPeers>, timeout: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
         let threads = match call.subject {
             Subject::Session => &self.for_session,
             Subject::Upkeep | Subject::Group(_) => &self.for_upkeep,
@@ -131,10 +133,10 @@ struct ClaimFiles {
 
 impl ClaimFiles {
     /// The session is read after a claim, so that no slot counts as free in a folder that has replaced the known one.
-    fn carry_out_for_session(&self, operation: &Operation) -> Result<Answer, Fault> {
+    fn carry_out_for_session(&self, operation: &WithPeers) -> Result<Answer, Fault> {
         let answer = self.carry_out(operation)?;
         if let (Operation::Claim(slot, by), Answer::Claimed(version, _)) = (operation, &answer)
-            && self.carry_out(&Operation::ReadSession(by.session))? == Answer::Sessions(Vec::new())
+            && self.carry_out(&Operation::Peer(ReadSession(by.session)))? == Answer::Sessions(Vec::new())
         {
             self.carry_out(&Operation::Release(slot.clone(), version.clone()))?;
             return Ok(Answer::NoSession);
@@ -143,12 +145,12 @@ impl ClaimFiles {
     }
 
     /// Each call opens the folders again, because they may have been removed or replaced.
-    fn carry_out(&self, operation: &Operation) -> Result<Answer, Fault> {
+    fn carry_out(&self, operation: &WithPeers) -> Result<Answer, Fault> {
         let creates = matches!(operation, Operation::Claim(..) | Operation::OpenSession(..) | Operation::RaiseEpoch(_));
         let parent = if creates { Some(self.location.open()?) } else { self.location.open_if_present()? };
         let Some(parent) = parent.map(RecordFolders) else { return Ok(without_folder(operation)) };
         let (name, tidies) = (self.location.names.locks(), self.user != ClaimsUser::Reader);
-        if tidies && *operation == Operation::ListSessions {
+        if tidies && *operation == Operation::Peer(ListSessions) {
             let drafts = parent.0.list(|entry| is_draft_of(entry, &name) || is_bin_of(entry, &name))?;
             for draft in drafts {
                 parent.sweep(&draft);
@@ -178,18 +180,10 @@ impl ClaimFiles {
                 sessions::open(records, self.process, *id, record)
             }
             Operation::EndSession(id, version) => sessions::end(records, *id, version),
-            Operation::RenewSession(id, version, record) => sessions::renew(records, *id, version, record),
-            Operation::ReadSession(id) => Ok(Answer::Sessions(reader.read_session(*id)?.into_iter().collect())),
-            Operation::ListSessions => reader.list_sessions(),
-            Operation::KeepAlive(_)
-            | Operation::Confirm(_)
-            | Operation::ReplaceSession { .. }
-            | Operation::Move(..)
-            | Operation::ReadServer
-            | Operation::WriteServer(..)
-            | Operation::Rewrite(..) => {
-                Err(FolderFault("the files got a call for another store; report this bug".into()).into())
-            }
+            Operation::Peer(RenewSession(id, version, record)) => sessions::renew(records, *id, version, record),
+            Operation::Peer(ReadSession(id)) => Ok(Answer::Sessions(reader.read_session(*id)?.into_iter().collect())),
+            Operation::Peer(ListSessions) => reader.list_sessions(),
+            Operation::Expiry(never) | Operation::Failover(never) => match *never {},
         }
     }
 
@@ -250,10 +244,10 @@ fn watched_folder(location: &Location) -> Result<PathBuf, FolderFault> {
     Ok(location.path.join(name))
 }
 
-fn without_folder(operation: &Operation) -> Answer {
+fn without_folder(operation: &WithPeers) -> Answer {
     if matches!(operation, Operation::Read { .. } | Operation::ListClaims(_) | Operation::ListSpace(_)) {
         Answer::Claims(Vec::new())
-    } else if matches!(operation, Operation::ReadSession(_) | Operation::ListSessions) {
+    } else if matches!(operation, Operation::Peer(ReadSession(_) | ListSessions)) {
         Answer::Sessions(Vec::new())
     } else if matches!(operation, Operation::ListOwn(_)) {
         Answer::Slots(Vec::new())

@@ -52,7 +52,7 @@ fn entries_of(folder: &Path) -> Vec<String> {
 }
 
 impl FileClaims {
-    fn answer(&self, operation: &Operation) -> Answer {
+    fn answer(&self, operation: &WithPeers) -> Answer {
         self.files.carry_out(operation).unwrap()
     }
 
@@ -78,7 +78,7 @@ impl FileClaims {
     }
 
     fn sessions(&self) -> Vec<SessionRecord> {
-        let Answer::Sessions(all) = self.answer(&Operation::ListSessions) else { panic!("no sessions") };
+        let Answer::Sessions(all) = self.answer(&Operation::Peer(ListSessions)) else { panic!("no sessions") };
         all.into_iter().map(|(_, session)| session.content).collect()
     }
 }
@@ -177,7 +177,7 @@ fn blank_files_can_be_ended() {
         fs::write(records.0.path().join(entry).join(entries::file(version)), [0; 9]).unwrap();
     }
     let blank = claims.read("a").unwrap();
-    assert_eq!(claims.answer(&Operation::ReadSession(blank.content.by.session)), Answer::Sessions(Vec::new()));
+    assert_eq!(claims.answer(&Operation::Peer(ReadSession(blank.content.by.session))), Answer::Sessions(Vec::new()));
     assert!(claims.release("a", &blank.version) && claims.sessions().len() == 1);
     assert_ne!(claims.answer(&Operation::EndSession(ID, session)), Answer::Conflict);
     claims.answer(&Operation::ListClaims(Vec::new()));

@@ -22,13 +22,15 @@ pub(super) use self::objects::SESSION_LABEL;
 use self::requests::{Deletion, Fault, Requests, failure};
 use self::sessions::Sessions;
 use super::{LeaseConfig, OPERATION, WATCH_SECONDS};
+use crate::claim_access::{ClaimAccess, WithPeers};
 use crate::clock;
-use crate::contract::{Claims, Releases};
+use crate::contract::Releases;
 use crate::election::{Epoch, Instant};
 use crate::formats::epoch::changed_meanwhile;
 use crate::input::HumanDuration;
 use crate::kubernetes::{ApiCode, ApiFault, ClientCache, with_timeout};
-use crate::locks::{Answer, Call, Failure, LISTED_MAX, LockName, Operation, Slot, StoreKind, Subject, WatchReport};
+use crate::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
+use crate::locks::{Answer, Call, Failure, LISTED_MAX, Limits, LockName, Operation, Slot, Subject, WatchReport};
 use crate::records::Version;
 
 /// The longest `Retry-After` that is obeyed. Releases wait too, and others wait for those locks.
@@ -57,12 +59,19 @@ impl std::fmt::Debug for ClaimLeases {
     }
 }
 
-impl Claims for ClaimLeases {
-    fn kind(&self) -> StoreKind {
-        StoreKind::Lease
-    }
+impl ClaimAccess for ClaimLeases {
+    type Operation = WithPeers;
+    /// The API server has other work to do, and each claim is an object of its own.
+    const LIMITS: Limits = Limits {
+        calls_max: 8,
+        held_max: 2_000,
+        shards_max: 2_048,
+        turn: Duration::from_millis(50),
+        poll_interval: Duration::from_secs(1),
+        ..Limits::USUAL
+    };
 
-    fn call(&self, call: Call, most: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
+    fn call(&self, call: Call<WithPeers>, most: Duration) -> BoxFuture<'_, Result<Answer, Failure>> {
         Box::pin(async move {
             self.objects.check_length()?;
             let left = if matches!(call.subject, Subject::Name(_)) { self.obey_retry_after(most).await? } else { most };
@@ -114,7 +123,7 @@ impl ClaimLeases {
         }
     }
 
-    async fn send(&self, requests: &Requests, operation: Operation) -> Result<Answer, Fault> {
+    async fn send(&self, requests: &Requests, operation: WithPeers) -> Result<Answer, Fault> {
         let objects = &self.objects;
         let with_labels = |selector: String| ListParams::default().labels(&selector);
         // A claim that cannot be read must not hide the others. The read of its name reports it.
@@ -138,30 +147,21 @@ impl ClaimLeases {
             Operation::ListSpace(space) => list_claims(objects.claims_in(space)).await?,
             Operation::RaiseEpoch(own) => Answer::Epoch(self.raise_epoch(requests, own).await?),
             Operation::OpenSession(id, session) => self.sessions.open((requests, objects), id, &session).await?,
-            Operation::RenewSession(id, version, session) => {
+            Operation::Peer(RenewSession(id, version, session)) => {
                 self.sessions.renew((requests, objects), id, &version, &session).await?
             }
             Operation::EndSession(id, version) => {
                 self.sessions.end(requests, &objects.session_name(id), &version).await?
             }
-            Operation::ReadSession(id) => {
+            Operation::Peer(ReadSession(id)) => {
                 let found = requests.get(&objects.session_name(id)).await?;
                 Answer::Sessions(found.map_or(Ok(None), |object| objects.session_in(&object))?.into_iter().collect())
             }
             // A session that cannot be read fails the list, because it must not count as missing. And the API server
             // gets no limit, because a list that is shorter than `LISTED_MAX` must be complete.
-            Operation::ListSessions => {
+            Operation::Peer(ListSessions) => {
                 let params = with_labels(objects.all_sessions());
                 Answer::Sessions(requests.list(&params, LISTED_MAX, |object| objects.session_in(object)).await?)
-            }
-            Operation::KeepAlive(_)
-            | Operation::Confirm(_)
-            | Operation::ReplaceSession { .. }
-            | Operation::Move(..)
-            | Operation::ReadServer
-            | Operation::WriteServer(..)
-            | Operation::Rewrite(..) => {
-                return Err(Failure::Refused("Leases have no such call; please report this bug".into()).into());
             }
         })
     }

@@ -8,7 +8,7 @@ pub use self::kubeconfig::{KubeconfigFlags, LeaseByKubeconfig, NoApiServer, find
 use super::LeaseStore;
 use crate::contract::Store;
 use crate::input::{Faults, Flag, Takes, check_lease_name, flags, redacted_path};
-use crate::store_settings::{LockName, StoreRequest, StoreSettings};
+use crate::store_settings::{LockChoice, LockName, StoreRequest, StoreSettings};
 
 flags! {
     /// Which Lease. `--kubeconfig` is not here, because the pod's label uses it with every store.
@@ -20,8 +20,8 @@ flags! {
 }
 
 impl StoreSettings for LeaseFlags {
-    fn kinds(&self) -> &'static [&'static str] {
-        &["lease"]
+    fn kinds(&self) -> &'static [LockChoice] {
+        &[LockChoice { word: "lease", help: "a Lease object in Kubernetes" }]
     }
 
     fn parse(&self, request: &StoreRequest<'_>, faults: &mut Faults) -> Option<Arc<dyn Store>> {

@@ -15,7 +15,7 @@ use super::password::Password;
 use super::tls::TlsSettings;
 use crate::contract::Store;
 use crate::input::{Faults, Flag, Setting, Takes, flags};
-use crate::store_settings::{StoreRequest, StoreSettings};
+use crate::store_settings::{LockChoice, StoreRequest, StoreSettings};
 
 const PORT_DEFAULT: u16 = 5432;
 /// While there is no primary, all hosts are tried at the same time.
@@ -42,8 +42,8 @@ flags! {
 }
 
 impl StoreSettings for PostgresFlags {
-    fn kinds(&self) -> &'static [&'static str] {
-        &["postgres"]
+    fn kinds(&self) -> &'static [LockChoice] {
+        &[LockChoice { word: "postgres", help: "a row in PostgreSQL (--postgres-url)" }]
     }
 
     fn parse(&self, request: &StoreRequest<'_>, faults: &mut Faults) -> Option<Arc<dyn Store>> {

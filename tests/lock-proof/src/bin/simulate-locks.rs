@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use bellwether_core::locks::StoreKind;
+use bellwether_core::model::StoreKind;
 use bellwether_core::protections::Protection;
 use clap::Parser;
 use lock_proof::simulation::{CONTROLS, Run, SHARD_CONTROLS, STORES, Tally};

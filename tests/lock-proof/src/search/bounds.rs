@@ -1,6 +1,6 @@
 //! What each search covers.
 
-use bellwether_core::locks::StoreKind;
+use bellwether_core::model::StoreKind;
 use bellwether_core::protections::Protection;
 
 use super::state::Step::{self, ChangeServer, Freeze, Lag, Release, Take, Tick};

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use bellwether_core::election::Term;
-use bellwether_core::locks::{StoreKind, WatchReport};
+use bellwether_core::locks::WatchReport;
+use bellwether_core::model::StoreKind;
 
 use super::phases::Phase;
 use super::plan::Draw as _;

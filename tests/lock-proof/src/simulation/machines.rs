@@ -4,7 +4,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bellwether_core::election::{Epoch, Identity};
-use bellwether_core::locks::{LockEffect, LockEvent, LockNotice, LockSettings, SessionId, StoreKind};
+use bellwether_core::locks::{LockEffect, LockEvent, LockNotice, LockSettings, SessionId};
+use bellwether_core::model::StoreKind;
 
 use super::network::Watch;
 use super::phases::Phase;
@@ -46,7 +47,13 @@ impl World<'_> {
     pub fn start(&mut self, at: usize) {
         let (plan, life) = (self.plan.machines[at], self.number());
         let (identity, seed) = (Identity::new(&format!("p{at}")), self.random.number());
-        let settings = LockSettings { identity, epoch: Epoch(0), timings: plan.timings, kind: self.plan.kind, seed };
+        let settings = LockSettings {
+            identity,
+            epoch: Epoch(0),
+            timings: plan.timings,
+            store: self.plan.kind.capabilities(),
+            seed,
+        };
         self.machines[at] = Machine { process: Some(Process::new(settings, plan.clock)), life, ..Machine::default() };
         self.log(format_args!("p{at} starts"));
         self.begin_clients(at);

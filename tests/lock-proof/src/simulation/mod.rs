@@ -13,7 +13,7 @@ mod world;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use bellwether_core::locks::StoreKind;
+use bellwether_core::model::StoreKind;
 use bellwether_core::protections::Protection;
 
 use crate::{Promise, Violation, turn_off};

@@ -4,7 +4,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bellwether_core::election::{RaftTerm, Term};
-use bellwether_core::locks::{Answer, Call, Failure, LockEvent, Operation, Slot, StoreKind, WatchReport};
+use bellwether_core::locks::ExpiryOperation::{Move, ReplaceSession};
+use bellwether_core::locks::FailoverOperation::{Rewrite, WriteServer};
+use bellwether_core::locks::{Answer, Call, Failure, LockEvent, Operation, Slot, WatchReport};
+use bellwether_core::model::StoreKind;
 
 use super::phases::Phase;
 use super::plan::{Draw as _, kind_of};
@@ -51,10 +54,10 @@ impl World<'_> {
 
     pub fn send(&mut self, at: usize, call: Call) {
         self.count("calls");
-        if let Operation::OpenSession(id, _) | Operation::ReplaceSession { id, .. } = call.operation {
+        if let Operation::OpenSession(id, _) | Operation::Expiry(ReplaceSession { id, .. }) = call.operation {
             self.machines[at].sessions.push(id);
         }
-        if let Operation::ReplaceSession { .. } = call.operation {
+        if let Operation::Expiry(ReplaceSession { .. }) = call.operation {
             self.disturb_move();
         }
         let plan = self.plan.machines[at];
@@ -64,7 +67,7 @@ impl World<'_> {
             Sent { machine: at, life, number, call: Rc::new(call), raft_term: self.store.raft_term(), way_back };
         let mut arrival = Some(self.now + self.latency());
         let mut timeout = plan.clock.after(self.now, plan.timings.attempt_timeout());
-        if matches!(sent.call.operation, Operation::Rewrite(..)) && self.goes_wrong(loss) {
+        if matches!(sent.call.operation, Operation::Failover(Rewrite(..))) && self.goes_wrong(loss) {
             self.held_back.push(sent.clone());
             arrival = None;
         } else if self.goes_wrong(loss) {
@@ -122,9 +125,9 @@ impl World<'_> {
                 self.deleted.insert((slot.clone(), term), self.deleted_sessions[&by.session]);
             }
             (Operation::Claim(..), Ok(Answer::Claimed(..))) if is_late => self.count("claims that landed late"),
-            (Operation::Rewrite(..), Ok(Answer::Written(_))) => self.count("claims written again"),
-            (Operation::Move(..), Ok(Answer::Written(_))) if is_late => self.count("moves that landed late"),
-            (Operation::Move(..), Ok(Answer::Written(_))) => self.count("claims moved"),
+            (Operation::Failover(Rewrite(..)), Ok(Answer::Written(_))) => self.count("claims written again"),
+            (Operation::Expiry(Move(..)), Ok(Answer::Written(_))) if is_late => self.count("moves that landed late"),
+            (Operation::Expiry(Move(..)), Ok(Answer::Written(_))) => self.count("claims moved"),
             (Operation::Release(slot, _), Ok(Answer::Deleted { .. })) => self.deliver_held_back(slot),
             _ => {}
         }
@@ -139,7 +142,8 @@ impl World<'_> {
 
     /// A late rewrite does harm only while its slot is free, and a random delay hardly ever hits that moment.
     fn deliver_held_back(&mut self, free: &Slot) {
-        let is_for_it = |sent: &Sent| matches!(&sent.call.operation, Operation::Rewrite(slot, ..) if slot == free);
+        let is_for_it =
+            |sent: &Sent| matches!(&sent.call.operation, Operation::Failover(Rewrite(slot, ..)) if slot == free);
         if let Some(at) = self.held_back.iter().rposition(is_for_it).filter(|_| self.goes_wrong(50)) {
             let sent = self.held_back.remove(at);
             self.schedule(self.now, Event::Arrives(sent));
@@ -158,7 +162,7 @@ impl World<'_> {
         let before = (has_history && !is_read).then(|| self.store.clone());
         let outcome = self.store.apply(Clock::TRUE.read(self.now).boot, call);
         if let Some(before) = before {
-            if let (Operation::WriteServer(_, record), Ok(Answer::Written(_))) = (&call.operation, &outcome)
+            if let (Operation::Failover(WriteServer(_, record)), Ok(Answer::Written(_))) = (&call.operation, &outcome)
                 && record.raise.is_some_and(|raise| raise.remaining == Duration::from_hours(1))
             {
                 self.before_raise = Some(before.clone());

@@ -3,7 +3,11 @@
 use std::time::Duration;
 
 use bellwether_core::election::{Random, Timings, TimingsRequest};
-use bellwether_core::locks::{LockName, Operation, StoreKind};
+use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceSession};
+use bellwether_core::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
+use bellwether_core::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
+use bellwether_core::locks::{LockName, Operation};
+use bellwether_core::model::StoreKind;
 
 use super::faults::Fault;
 use crate::process::Clock;
@@ -69,14 +73,13 @@ pub(super) const fn kind_of(operation: &Operation) -> usize {
     match operation {
         Operation::Claim(..) => 0,
         Operation::Release(..) | Operation::EndSession(..) => 1,
-        Operation::Read { .. } | Operation::ReadSession(_) | Operation::Confirm(_) => 2,
-        Operation::ListOwn(_) | Operation::ListClaims(_) | Operation::ListSpace(_) | Operation::ListSessions => 3,
+        Operation::Read { .. } | Operation::Peer(ReadSession(_)) | Operation::Expiry(Confirm(_)) => 2,
+        Operation::ListOwn(_) | Operation::ListClaims(_) | Operation::ListSpace(_) | Operation::Peer(ListSessions) => 3,
         Operation::OpenSession(..)
-        | Operation::ReplaceSession { .. }
-        | Operation::RenewSession(..)
-        | Operation::KeepAlive(_) => 4,
-        Operation::RaiseEpoch(_) | Operation::ReadServer | Operation::WriteServer(..) | Operation::Move(..) => 5,
-        Operation::Rewrite(..) => 6,
+        | Operation::Peer(RenewSession(..))
+        | Operation::Expiry(ReplaceSession { .. } | KeepAlive(_)) => 4,
+        Operation::RaiseEpoch(_) | Operation::Failover(ReadServer | WriteServer(..)) | Operation::Expiry(Move(..)) => 5,
+        Operation::Failover(Rewrite(..)) => 6,
     }
 }
 

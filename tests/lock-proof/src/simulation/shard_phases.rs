@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bellwether_core::locks::{Call, Operation, Space, StoreKind};
+use bellwether_core::locks::ExpiryOperation::Move;
+use bellwether_core::locks::FailoverOperation::Rewrite;
+use bellwether_core::locks::{Call, Operation, Space};
+use bellwether_core::model::StoreKind;
 
 use super::phases::{FAULTS_LAST, Phase};
 use super::world::World;
@@ -91,9 +94,10 @@ impl World<'_> {
     }
 
     pub fn judge_calm(&self, call: &Call) -> Verdict {
-        let writes = matches!(call.operation, Operation::Claim(..) | Operation::Release(..) | Operation::Rewrite(..));
+        let writes =
+            matches!(call.operation, Operation::Claim(..) | Operation::Release(..) | Operation::Failover(Rewrite(..)));
         let is_allowed = match self.phase {
-            Phase::Shards(ShardPhase::Calm) => !writes && !matches!(call.operation, Operation::Move(..)),
+            Phase::Shards(ShardPhase::Calm) => !writes && !matches!(call.operation, Operation::Expiry(Move(..))),
             Phase::Shards(ShardPhase::Elects(_)) => !writes,
             Phase::Faults | Phase::Turns(_) | Phase::Shards(_) | Phase::Rest | Phase::Stops | Phase::Over => true,
         };

@@ -5,8 +5,8 @@ use std::fmt::Arguments;
 use std::time::Duration;
 
 use bellwether_core::election::{Random, Term};
-use bellwether_core::locks::{SessionId, Slot, StoreKind, WatchReport};
-use bellwether_core::model::ClaimStore;
+use bellwether_core::locks::{SessionId, Slot, WatchReport};
+use bellwether_core::model::{ClaimStore, StoreKind};
 
 use super::clients::Client;
 use super::machines::Machine;

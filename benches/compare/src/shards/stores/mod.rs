@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use bellwether_core::locks::StoreKind;
+use bellwether_core::model::StoreKind;
 use serde::{Deserialize, Serialize};
 use support::Moment;
 use tokio::runtime::Runtime;
@@ -58,7 +58,7 @@ impl Kind {
 
     /// The records of each of the floor's writers. It has as many as one sidecar may have calls open.
     fn shares(self, records: usize) -> impl Iterator<Item = Share> {
-        let writers = self.in_core().calls_max();
+        let writers = self.in_core().capabilities().limits.calls_max;
         (0..writers).map(move |first| (first..records).step_by(writers))
     }
 }

@@ -7,11 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bellwether_core::election::{Epoch, Identity, Instant, Revision, Term, Timings, TimingsRequest};
+use bellwether_core::locks::ExpiryOperation::Move;
+use bellwether_core::locks::FailoverOperation::Rewrite;
 use bellwether_core::locks::{
     Answer, Call, Failure, LockEffect, LockEvent, LockName, LockNotice, LockSettings, Operation, Owner, Reply, Request,
-    Slot, StoreKind, Ticket, VALID_FOR_MAX, VALID_FOR_MIN, WatchReport, Wish,
+    Slot, Ticket, VALID_FOR_MAX, VALID_FOR_MIN, WatchReport, Wish,
 };
-use bellwether_core::model::ClaimStore;
+use bellwether_core::model::{ClaimStore, StoreKind};
 use bellwether_core::records::Stored;
 
 use self::races::only_reads;
@@ -94,7 +96,7 @@ impl Side {
             identity: Identity::new(["a", "b"][at]),
             epoch: Epoch(0),
             timings: Timings::new(request).expect("the timings fit each lease"),
-            kind: bound.kind,
+            store: bound.kind.capabilities(),
             seed: (at as u64 + 1) << 8,
         };
         Self {
@@ -237,8 +239,10 @@ impl State {
     fn apply(&mut self, call: &Call) -> Result<Outcome, Violation> {
         let now = self.store_time();
         let outcome = self.store.edit().apply(now, call);
-        if matches!((&call.operation, &outcome), (Operation::Rewrite(..) | Operation::Move(..), Ok(Answer::Written(_))))
-        {
+        if matches!(
+            (&call.operation, &outcome),
+            (Operation::Failover(Rewrite(..)) | Operation::Expiry(Move(..)), Ok(Answer::Written(_)))
+        ) {
             self.see(Sight::Rewrite);
         }
         self.rights.judge_write(&call.operation, &outcome)?;

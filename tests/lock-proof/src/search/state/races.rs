@@ -1,5 +1,8 @@
 //! Which calls give the same results in either order. That does not hold for etcd, whose claims depend on sessions.
 
+use bellwether_core::locks::ExpiryOperation::Confirm;
+use bellwether_core::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
+use bellwether_core::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
 use bellwether_core::locks::{Operation, SessionId};
 
 /// What a call reads or writes.
@@ -26,23 +29,17 @@ const fn part_of(operation: &Operation) -> Part {
     match operation {
         Operation::Claim(..)
         | Operation::Release(..)
-        | Operation::Rewrite(..)
+        | Operation::Failover(Rewrite(..))
         | Operation::Read { .. }
         | Operation::ListOwn(_)
         | Operation::ListClaims(_)
         | Operation::ListSpace(_) => Part::Claims,
         Operation::OpenSession(id, _)
-        | Operation::RenewSession(id, ..)
         | Operation::EndSession(id, _)
-        | Operation::ReadSession(id) => Part::Session(*id),
-        Operation::ListSessions => Part::AllSessions,
-        Operation::ReadServer => Part::Server,
-        Operation::RaiseEpoch(_)
-        | Operation::WriteServer(..)
-        | Operation::KeepAlive(_)
-        | Operation::Confirm(_)
-        | Operation::ReplaceSession { .. }
-        | Operation::Move(..) => Part::Everything,
+        | Operation::Peer(RenewSession(id, ..) | ReadSession(id)) => Part::Session(*id),
+        Operation::Peer(ListSessions) => Part::AllSessions,
+        Operation::Failover(ReadServer) => Part::Server,
+        Operation::RaiseEpoch(_) | Operation::Failover(WriteServer(..)) | Operation::Expiry(_) => Part::Everything,
     }
 }
 
@@ -53,9 +50,8 @@ pub(super) const fn only_reads(operation: &Operation) -> bool {
             | Operation::ListOwn(_)
             | Operation::ListClaims(_)
             | Operation::ListSpace(_)
-            | Operation::ReadSession(_)
-            | Operation::ListSessions
-            | Operation::Confirm(_)
-            | Operation::ReadServer
+            | Operation::Peer(ReadSession(_) | ListSessions)
+            | Operation::Expiry(Confirm(_))
+            | Operation::Failover(ReadServer)
     )
 }

@@ -1,6 +1,7 @@
 //! The steps that can follow a state.
 
-use bellwether_core::locks::{Operation, StoreKind};
+use bellwether_core::locks::Operation;
+use bellwether_core::model::StoreKind;
 
 use super::races::race;
 use super::{Client, OpenCall, Stage, State};
