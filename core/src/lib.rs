@@ -61,6 +61,7 @@
     )
 )]
 
+pub mod command;
 pub mod election;
 pub mod locks;
 pub mod model;

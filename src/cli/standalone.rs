@@ -1,14 +1,17 @@
-//! The start of a process that runs one command: `bellwether once` and `bellwether lock`.
+//! The start and the end of a process that runs one command: `bellwether once` and `bellwether lock`.
 
 use std::io;
 
 use rustls::crypto::GetRandomFailed;
 use rustls::crypto::ring::default_provider;
+use signal_hook::consts::SIGINT;
+use signal_hook::low_level::emulate_default_handler;
 use thiserror::Error;
 
+use super::exit::Exit;
 use crate::signals::{Signals, restore_default_sigchld};
 use crate::telemetry::logs;
-use crate::work::{self, WorkError};
+use crate::work::{self, Supervised, WorkError};
 
 /// Why this machine cannot ask whether to start.
 #[derive(Debug, Error)]
@@ -35,4 +38,14 @@ pub(super) fn prepare() -> Result<Signals, StartError> {
     restore_default_sigchld().map_err(StartError::Signals)?;
     work::prepare().map_err(StartError::Work)?;
     Signals::listen(true).map_err(StartError::Signals)
+}
+
+/// Turns the result into an exit code. After Ctrl-C the process dies of that signal instead, because a shell stops its
+/// script only then. The first process of a container cannot.
+pub(super) fn finish<R>(ended: Supervised<R>, exit_of: impl FnOnce(R) -> Exit) -> Exit {
+    let exit = exit_of(ended.result);
+    if ended.is_interrupted && exit == Exit::of_signal(SIGINT) && std::process::id() != 1 {
+        emulate_default_handler(SIGINT).ok();
+    }
+    exit
 }

@@ -27,6 +27,7 @@ mod protocol;
 mod run;
 mod sequence;
 mod standalone;
+mod supervisor;
 
 pub(crate) use self::inheritance::prepare_child;
 use self::protocol::Deadline;
@@ -43,6 +44,7 @@ pub use self::input::RepeatableInput;
 pub use self::orphans::OrphanReaper;
 pub use self::run::Leftovers;
 pub use self::standalone::StandaloneCommand;
+pub use self::supervisor::{CommandAdapter, Supervised, supervise};
 
 /// Why the work cannot go on. The process then ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]

@@ -6,13 +6,12 @@ use std::io;
 use std::os::fd::AsFd as _;
 use std::time::Duration;
 
-use bellwether_core::locks::CommandEnd;
+use bellwether_core::command::{CommandEnd, StopTimes};
 use signal_hook::consts::SIGTERM;
 
 use super::protocol::Deadline;
 use super::run::{Leftovers, Run, RunEvent, RunKind};
 use super::sequence::RunEnd;
-use crate::election::Until;
 use crate::stores::clock;
 
 /// A command that runs, with all processes that it has started.
@@ -33,19 +32,18 @@ impl StandaloneCommand {
         command: &[OsString],
         environment: &[(&'static str, String)],
         leftovers: Leftovers<'_>,
-        until: &Until,
-        stop_time: Duration,
+        &StopTimes { until, stop_time }: &StopTimes,
     ) -> io::Result<Self> {
         let input = io::stdin().as_fd().try_clone_to_owned()?;
         let kind = RunKind::Standalone { input: input.as_fd(), leftovers };
-        let run = Run::start(command, environment, kind, Deadline::counting_jumps(until, stop_time))?;
+        let run = Run::start(command, environment, kind, Deadline::counting_jumps(&until, stop_time))?;
         Ok(Self { run, stop_time })
     }
 
     /// Moves the end.
-    pub fn extend(&mut self, until: &Until, stop_time: Duration) {
-        self.stop_time = stop_time;
-        self.run.extend(Deadline::counting_jumps(until, self.stop_time));
+    pub fn extend(&mut self, times: &StopTimes) {
+        self.stop_time = times.stop_time;
+        self.run.extend(Deadline::counting_jumps(&times.until, times.stop_time));
     }
 
     /// Sends a signal to the command's process group.

@@ -5,6 +5,7 @@
 //! which term. Whatever happens to bellwether or to its guardian, no witness may be alive outside
 //! its term.
 
+mod commands;
 mod fixture;
 mod hooks;
 mod kills_and_freezes;

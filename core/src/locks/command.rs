@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::messages::{Grant, REPLY_TIMEOUT, Reply, Wish};
+use crate::command::{ActionOf, CommandAction, CommandEnd, CommandMachine, StopTimes};
 use crate::election::{ClockReading, Instant, Revision, Until};
 
 /// A sidecar keeps the lock of a killed `bellwether lock` for this long. The default lease can promise nearly as much.
@@ -49,52 +50,13 @@ impl From<Reply> for Heard {
     }
 }
 
-/// When the command must be stopped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StopTimes {
-    /// It gets SIGTERM then.
-    pub until: Until,
-    /// It is killed this much later, when the answer ends.
-    pub stop_time: Duration,
-}
-
-/// What the caller must do.
+/// Why the command has not started yet. Each comes only once.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CommandAction {
-    /// Send this request in place of the open one, and pass the reply to [`LockCommand::on_reply`].
-    Ask(Wish),
-    /// Start the command.
-    Start(Grant, StopTimes),
-    /// Move its end.
-    Extend(StopTimes),
-    /// Pass a signal on to it.
-    Signal(i32),
-    /// Stop it.
-    Stop,
-    /// Tell a person why it has not started yet.
-    Warn(String),
-    /// Why it waits, although nothing is wrong. This comes only once.
+pub enum Delay {
+    /// Something is wrong.
+    Trouble(String),
+    /// It waits, and nothing is wrong.
     Waits(String),
-    /// End the process.
-    Exit(CommandResult),
-}
-
-/// How a command has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CommandEnd {
-    /// By itself, with this exit code.
-    Exited(u8),
-    /// It was stopped. A renewal may still have succeeded since.
-    CutShort,
-    /// It was killed, because its guardian had ended.
-    GuardianDied,
-}
-
-impl CommandEnd {
-    /// `None` if its work may not be done.
-    pub const fn exit_code(self) -> Option<u8> {
-        if let Self::Exited(code) = self { Some(code) } else { None }
-    }
 }
 
 /// The result of `bellwether lock`.
@@ -122,7 +84,7 @@ pub struct LockCommand {
     of: u16,
     phase: Phase,
     request: RequestState,
-    actions: VecDeque<CommandAction>,
+    actions: VecDeque<ActionOf<Self>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -178,62 +140,6 @@ impl LockCommand {
         command
     }
 
-    /// The next thing to do, in order.
-    pub fn poll_action(&mut self) -> Option<CommandAction> {
-        self.actions.pop_front()
-    }
-
-    /// When [`handle_timeout`](Self::handle_timeout) is due next.
-    pub const fn poll_timeout(&self) -> Option<Instant> {
-        if let RequestState::Due(at) = self.request { Some(at) } else { None }
-    }
-
-    /// Sends the request that is due.
-    pub fn handle_timeout(&mut self, now: ClockReading) {
-        if self.poll_timeout().is_none_or(|at| now.boot < at) {
-            return;
-        }
-        self.request = RequestState::Sent(now);
-        self.actions.push_back(CommandAction::Ask(match self.phase {
-            Phase::Taking(Taking { deadline, .. }) => {
-                let wait = deadline.map_or(WAIT_MAX, |at| at.since(now.boot).min(WAIT_MAX));
-                Wish::Take { of: self.of, wait, valid_for: VALID_FOR }
-            }
-            Phase::Running(Running { token, .. }) => Wish::Keep { token, valid_for: VALID_FOR },
-            Phase::Releasing(_) => Wish::Release,
-        }));
-    }
-
-    /// Handles the reply to the last request.
-    pub fn on_reply(&mut self, now: ClockReading, heard: Heard) {
-        let RequestState::Sent(sent) = std::mem::replace(&mut self.request, RequestState::None) else { return };
-        match &mut self.phase {
-            Phase::Taking(taking) => {
-                let taking = *taking;
-                self.on_reply_to_take(now, sent, taking, heard);
-            }
-            Phase::Running(running) => {
-                match heard {
-                    Heard::Granted(grant) => {
-                        running.times = stop_times(sent, &grant, running.times.stop_time);
-                        // An answer that leaves no time to work must not hide why.
-                        running.trouble.take_if(|_| !running.times.until.passed(now));
-                        self.actions.push_back(CommandAction::Extend(running.times));
-                    }
-                    Heard::Held(_) | Heard::Over => {
-                        running.is_lost = true;
-                        return self.actions.push_back(CommandAction::Stop);
-                    }
-                    Heard::Unknown(why, _) | Heard::Refused(why) => running.trouble = Some(why),
-                }
-                self.request = RequestState::Due(sent.boot.after(running.times.stop_time / KEEPS_PER_STOP_TIME));
-            }
-            // If the release has failed, the lock expires.
-            Phase::Releasing(result) => self.actions.push_back(CommandAction::Exit(result.clone())),
-        }
-        self.handle_timeout(now);
-    }
-
     fn on_reply_to_take(&mut self, now: ClockReading, sent: ClockReading, mut taking: Taking, heard: Heard) {
         let is_over = taking.deadline.is_some_and(|at| now.boot >= at);
         let (why, ends_in) = match heard {
@@ -268,14 +174,14 @@ impl LockCommand {
         if ends_in.is_some() {
             self.tell_wait(&mut taking, why);
         } else if unknown_for >= WARN_AFTER && !std::mem::replace(&mut taking.has_warned, true) {
-            self.actions.push_back(CommandAction::Warn(why));
+            self.actions.push_back(CommandAction::Tell(Delay::Trouble(why)));
         }
         self.ask_again(sent, taking);
     }
 
     fn tell_wait(&mut self, taking: &mut Taking, why: String) {
         if !std::mem::replace(&mut taking.has_told_wait, true) {
-            self.actions.push_back(CommandAction::Waits(why));
+            self.actions.push_back(CommandAction::Tell(Delay::Waits(why)));
         }
     }
 
@@ -285,8 +191,73 @@ impl LockCommand {
         (self.phase, self.request) = (Phase::Taking(taking), RequestState::Due(deadline.map_or(at, |it| it.min(at))));
     }
 
-    /// Handles the end of the command and all its processes.
-    pub fn on_command_ended(&mut self, now: ClockReading, end: CommandEnd) {
+    fn release(&mut self, now: ClockReading, result: CommandResult) {
+        (self.phase, self.request) = (Phase::Releasing(result), RequestState::Due(now.boot));
+        self.handle_timeout(now);
+    }
+}
+
+impl CommandMachine for LockCommand {
+    type Request = Wish;
+    type Reply = Heard;
+    type Grant = Grant;
+    type End = CommandEnd;
+    type Notice = Delay;
+    type Result = CommandResult;
+
+    fn poll_action(&mut self) -> Option<ActionOf<Self>> {
+        self.actions.pop_front()
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        if let RequestState::Due(at) = self.request { Some(at) } else { None }
+    }
+
+    fn handle_timeout(&mut self, now: ClockReading) {
+        if self.poll_timeout().is_none_or(|at| now.boot < at) {
+            return;
+        }
+        self.request = RequestState::Sent(now);
+        self.actions.push_back(CommandAction::Ask(match self.phase {
+            Phase::Taking(Taking { deadline, .. }) => {
+                let wait = deadline.map_or(WAIT_MAX, |at| at.since(now.boot).min(WAIT_MAX));
+                Wish::Take { of: self.of, wait, valid_for: VALID_FOR }
+            }
+            Phase::Running(Running { token, .. }) => Wish::Keep { token, valid_for: VALID_FOR },
+            Phase::Releasing(_) => Wish::Release,
+        }));
+    }
+
+    fn handle_reply(&mut self, now: ClockReading, heard: Heard) {
+        let RequestState::Sent(sent) = std::mem::replace(&mut self.request, RequestState::None) else { return };
+        match &mut self.phase {
+            Phase::Taking(taking) => {
+                let taking = *taking;
+                self.on_reply_to_take(now, sent, taking, heard);
+            }
+            Phase::Running(running) => {
+                match heard {
+                    Heard::Granted(grant) => {
+                        running.times = stop_times(sent, &grant, running.times.stop_time);
+                        // An answer that leaves no time to work must not hide why.
+                        running.trouble.take_if(|_| !running.times.until.passed(now));
+                        self.actions.push_back(CommandAction::Extend(running.times));
+                    }
+                    Heard::Held(_) | Heard::Over => {
+                        running.is_lost = true;
+                        return self.actions.push_back(CommandAction::Stop);
+                    }
+                    Heard::Unknown(why, _) | Heard::Refused(why) => running.trouble = Some(why),
+                }
+                self.request = RequestState::Due(sent.boot.after(running.times.stop_time / KEEPS_PER_STOP_TIME));
+            }
+            // If the release has failed, the lock expires.
+            Phase::Releasing(result) => self.actions.push_back(CommandAction::Exit(result.clone())),
+        }
+        self.handle_timeout(now);
+    }
+
+    fn handle_end(&mut self, now: ClockReading, end: CommandEnd) {
         let Phase::Running(running) = &mut self.phase else { return };
         let result = match (end, running.trouble.take()) {
             _ if running.is_lost => CommandResult::Lost("its lock was lost".into()),
@@ -299,19 +270,13 @@ impl LockCommand {
         self.release(now, result);
     }
 
-    /// Handles a signal that asks the process to end. The lock is kept until the command has ended.
-    pub fn on_stop_signal(&mut self, now: ClockReading, number: i32) {
+    fn handle_stop_signal(&mut self, now: ClockReading, number: i32) {
         match self.phase {
             // The reply that is on its way may give it the lock.
             Phase::Taking(_) => self.release(now, CommandResult::Signal(number)),
             Phase::Running(_) => self.actions.push_back(CommandAction::Signal(number)),
             Phase::Releasing(_) => {}
         }
-    }
-
-    fn release(&mut self, now: ClockReading, result: CommandResult) {
-        (self.phase, self.request) = (Phase::Releasing(result), RequestState::Due(now.boot));
-        self.handle_timeout(now);
     }
 }
 
@@ -337,10 +302,10 @@ mod tests {
     }
 
     /// Sends the request that is due, and returns the last action after its reply.
-    fn hear(command: &mut LockCommand, millis: u64, heard: Heard) -> Option<CommandAction> {
+    fn hear(command: &mut LockCommand, millis: u64, heard: Heard) -> Option<ActionOf<LockCommand>> {
         command.handle_timeout(at(millis));
         command.actions.clear();
-        command.on_reply(at(millis), heard);
+        command.handle_reply(at(millis), heard);
         command.actions.drain(..).next_back()
     }
 
@@ -370,7 +335,7 @@ mod tests {
         let mut command = LockCommand::new(at(0), 1, None);
         hear(&mut command, 0, granted(0, 10_000));
         assert_eq!(hear(&mut command, 1000, Heard::Over), Some(CommandAction::Stop));
-        command.on_command_ended(at(1001), CommandEnd::Exited(0));
+        command.handle_end(at(1001), CommandEnd::Exited(0));
         let lost = CommandResult::Lost("its lock was lost".into());
         assert_eq!(hear(&mut command, 1002, Heard::Over), Some(CommandAction::Exit(lost)));
     }
@@ -379,7 +344,7 @@ mod tests {
     fn without_a_wait_it_still_awaits_a_doubt_that_ends_but_not_for_ever() {
         let mut command = LockCommand::new(at(0), 1, Some(Duration::ZERO));
         let doubt = || Heard::Unknown("silent".into(), Some(Duration::from_secs(15)));
-        assert_eq!(hear(&mut command, 0, doubt()), Some(CommandAction::Waits("silent".into())));
+        assert_eq!(hear(&mut command, 0, doubt()), Some(CommandAction::Tell(Delay::Waits("silent".into()))));
         assert_eq!(hear(&mut command, 15_000, doubt()), None);
         assert_eq!(hear(&mut command, 18_000, doubt()), Some(CommandAction::Ask(Wish::Release)));
     }
@@ -392,7 +357,7 @@ mod tests {
             let mut command = LockCommand::new(at(0), 1, None);
             hear(&mut command, 0, granted(0, 5000));
             hear(&mut command, 4000, granted(0, 5000));
-            command.on_command_ended(at(4500), end);
+            command.handle_end(at(4500), end);
             assert_eq!(hear(&mut command, 4500, Heard::Over), Some(CommandAction::Exit(result)));
         }
     }

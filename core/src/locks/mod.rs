@@ -50,7 +50,7 @@ pub use calls::{
     Purpose, Raise, ServerRecord, SessionRecord, Subject, WatchReport,
 };
 pub use capabilities::{Capabilities, Limits, Sessions};
-pub use command::{CommandAction, CommandEnd, CommandResult, Heard, LockCommand, StopTimes};
+pub use command::{CommandResult, Delay, Heard, LockCommand};
 pub use ids::{
     GroupName, LockName, NAME_BYTES_MAX, OWNER_BYTES_MAX, Owner, SHARDS_MAX, SLOTS_MAX, SessionId, Slot, Space, Ticket,
 };

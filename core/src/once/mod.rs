@@ -21,5 +21,8 @@ pub use request::{
     JobAnswer, JobMemory, JobObstacle, JobRequest, JobStep, JobTask, JobWrite, StartDecision, TRIES_MAX,
 };
 pub use rules::{Ending, ObservedRecord, RefusalReason, StartVerdict, UnknownReason};
-pub use runner::{CommandOutcome, Grant, OnceResult, Reply, RunLimits, Runner, RunnerAction, RunnerWarning};
+pub use runner::{
+    CommandOutcome, Grant, OnceResult, Reply, RunLimits, Runner, RunnerAction, RunnerReply, RunnerRequest,
+    RunnerWarning,
+};
 pub use trouble::{Report, Trouble};

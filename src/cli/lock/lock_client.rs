@@ -1,6 +1,6 @@
 //! Sends the requests about one lock: to a running sidecar, or to a session of this process.
 
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::os::fd::BorrowedFd;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use hyper::{Method, StatusCode};
 
+use super::causes::Causes;
 use crate::cli::ask::HttpAnswer;
 use crate::cli::output::print_error;
 use crate::cli::sidecar_client::{AskFault, check_sidecar, refusal, request};
-use crate::election::{Epoch, Instant};
+use crate::election::Epoch;
 use crate::locks::{
     self, DoubtJson, EpochGuard, GrantJson, Heard, HeldJson, IfBehind, LockClient, LockDriver, LockName, LockNotice,
     LockSettings, Owner, REPLY_TIMEOUT, Reply, Request, Wish,
@@ -20,7 +21,7 @@ use crate::settings::wanted::WantedSidecar;
 use crate::settings::{ApiAddress, LockConfig, Target};
 use crate::stores::clock;
 use crate::stores::contract::{Claims, ClaimsUser};
-use crate::stores::input::{HumanDuration, printable};
+use crate::stores::input::printable;
 
 /// How much longer than the sidecar itself a request waits.
 const SIDECAR_SLACK: Duration = Duration::from_secs(1);
@@ -29,23 +30,7 @@ pub(super) struct LockAsker {
     name: LockName,
     owner: Owner,
     backend: Backend,
-    failure: LastFailure,
-    failure_before_release: Cell<Option<String>>,
-    notes: Rc<SessionNotes>,
-}
-
-/// Shared by the requests and the own session.
-type LastFailure = Rc<Cell<Option<String>>>;
-
-/// What the own session has reported that explains a lost lock.
-#[derive(Default)]
-struct SessionNotes {
-    /// The shorter lease that it keeps to, and until when.
-    limit: Cell<Option<(Duration, Instant)>>,
-    /// The same at the grant. A later session says nothing about the lock.
-    limit_of_lock: Cell<Option<(Duration, Instant)>>,
-    /// Since the grant, and no call has failed later. A lock can outlast a deletion, if that comes with a failover.
-    was_deleted: Cell<bool>,
+    causes: Rc<RefCell<Causes>>,
 }
 
 enum Backend {
@@ -54,7 +39,7 @@ enum Backend {
 }
 
 /// The session of this process, if it asks no sidecar.
-pub(super) struct OwnSession(Option<LockDriver>, LastFailure, Rc<SessionNotes>);
+pub(super) struct OwnSession(Option<LockDriver>, Rc<RefCell<Causes>>);
 
 impl OwnSession {
     /// Runs the session while `work` runs, and then until it is released. If the store is away, it expires instead.
@@ -62,13 +47,12 @@ impl OwnSession {
         let Some(driver) = self.0 else { return work.await };
         let note = |notice| {
             if let LockNotice::Failed(why) = notice {
-                self.1.set(Some(why.to_string()));
-                self.2.was_deleted.set(false);
+                self.1.borrow_mut().on_failure(why.to_string());
             } else if let LockNotice::Deletion(wait) = notice {
-                self.2.was_deleted.set(true);
+                self.1.borrow_mut().on_deletion();
                 print_error(&format!("warning: {}\n", locks::why_deleted(wait)));
             } else if let LockNotice::LeaseLimited(raise) = notice {
-                self.2.limit.set(Some((raise.from, clock::now().boot.after(raise.remaining))));
+                self.1.borrow_mut().on_limit(raise.from, clock::now().boot.after(raise.remaining));
                 print_error(&format!("warning: {}\n", locks::why_limited(raise)));
             }
         };
@@ -98,23 +82,13 @@ impl LockAsker {
             }
         };
         let owner = Owner::parse(&format!("{random:032x}")).expect("it has 32 digits");
-        let (failure, notes) = (LastFailure::default(), Rc::default());
-        (
-            Self {
-                name: config.name.clone(),
-                owner,
-                backend,
-                failure: Rc::clone(&failure),
-                failure_before_release: Cell::default(),
-                notes: Rc::clone(&notes),
-            },
-            OwnSession(driver, failure, notes),
-        )
+        let causes = Rc::default();
+        (Self { name: config.name.clone(), owner, backend, causes: Rc::clone(&causes) }, OwnSession(driver, causes))
     }
 
     pub(super) async fn ask(&self, wish: Wish) -> Heard {
         if wish == Wish::Release {
-            self.failure_before_release.set(self.failure.take());
+            self.causes.borrow_mut().on_release();
         }
         let heard = match &self.backend {
             Backend::Store(client, claims) => {
@@ -122,8 +96,7 @@ impl LockAsker {
                 if let Reply::Granted(grant) = &mut reply {
                     grant.term.epoch = claims.epoch();
                     if matches!(wish, Wish::Take { .. }) {
-                        self.notes.limit_of_lock.set(self.notes.limit.get());
-                        self.notes.was_deleted.set(false);
+                        self.causes.borrow_mut().on_grant();
                     }
                 }
                 reply.into()
@@ -135,38 +108,27 @@ impl LockAsker {
             },
         };
         if let Heard::Unknown(why, _) | Heard::Refused(why) = &heard {
-            self.failure.set(Some(why.clone()));
+            self.causes.borrow_mut().on_failed_request(why.clone());
         }
         heard
     }
 
     /// Why the last request, which was the release, may have had no effect.
     pub(super) fn failure_of_release(&self) -> Option<String> {
-        self.failure.take()
+        self.causes.borrow().of_release()
     }
 
     /// Why the session was not renewed, or where to read that.
     pub(super) fn failure_of_renewal(&self) -> String {
-        match (&self.backend, self.failure_before_release.take()) {
-            (Backend::Sidecar(..), _) => "the sidecar's log says why".into(),
-            (Backend::Store(..), _) if self.notes.was_deleted.get() => "its session was deleted".into(),
-            (Backend::Store(..), Some(why)) => format!("the last failure was: {why}"),
-            (Backend::Store(..), None) => "the store was slow, or this process was paused".into(),
+        match self.backend {
+            Backend::Sidecar(..) => "the sidecar's log says why".into(),
+            Backend::Store(..) => self.causes.borrow().of_renewal(),
         }
     }
 
-    /// What a message about a lock that was not renewed must add if the lease was shorter than `--lease-ttl`.
+    /// See [`Causes::note_of_limit`].
     pub(super) fn note_of_limit(&self) -> String {
-        let limit = self.notes.limit_of_lock.get().filter(|_| !self.notes.was_deleted.get());
-        let limit = limit.filter(|(_, until)| clock::now().boot < *until);
-        limit.map_or_else(String::new, |(lease, until)| {
-            format!(
-                "; its lease was only {}, because a longer --lease-ttl counts on PostgreSQL an hour after its first use, \
-                 which is in {} min",
-                HumanDuration(lease),
-                until.since(clock::now().boot).as_secs().div_ceil(60)
-            )
-        })
+        self.causes.borrow().note_of_limit(clock::now().boot)
     }
 
     async fn ask_sidecar(

@@ -1,29 +1,26 @@
 //! `bellwether lock`: runs a command while it holds a lock by name.
 
+mod causes;
 mod lock_client;
 
 use std::io::{self, IsTerminal as _};
-use std::os::fd::BorrowedFd;
-use std::time::Duration;
 
+use bellwether_core::command::{CommandEnd, StopTimes};
 use futures_util::FutureExt as _;
-use futures_util::future::{LocalBoxFuture, OptionFuture};
-use signal_hook::consts::{SIGHUP, SIGINT};
-use signal_hook::low_level::emulate_default_handler;
+use futures_util::future::LocalBoxFuture;
 
 use self::lock_client::LockAsker;
 use super::exec::program_of;
 use super::exit::Exit;
 use super::output::{fail, print_error};
 use super::run::sabotage;
-use super::standalone::{StartError, prepare, random};
-use crate::locks::{CommandAction, CommandEnd, CommandResult, Grant, Heard, LockCommand, StopTimes};
+use super::standalone::{StartError, finish, prepare, random};
+use crate::locks::{CommandResult, Delay, Grant, Heard, LockCommand, Wish};
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{LockConfig, NamedLockFlags};
-use crate::signals::{Signal, Signals, caller_ignores_sighup};
 use crate::stores::clock;
 use crate::stores::input::{ConfigFault, printable};
-use crate::work::{Leftovers, StandaloneCommand};
+use crate::work::{CommandAdapter, Leftovers, StandaloneCommand, supervise};
 
 /// The usage line, with what every start needs.
 pub const USAGE: &str = "bellwether lock <NAME> [OPTIONS] -- <COMMAND> [ARGUMENTS]…";
@@ -73,103 +70,55 @@ pub async fn run(flags: &NamedLockFlags) -> Result<Exit, Vec<ConfigFault>> {
 async fn start(config: &LockConfig) -> Result<Exit, StartError> {
     let mut signals = prepare()?;
     let (asker, session) = LockAsker::new(config, random()?);
-    let mut is_interrupted = false;
     let work = async {
-        let result = drive(config, &asker, &mut signals, &mut is_interrupted).await;
+        let command = LockCommand::new(clock::now(), config.of, config.wait);
+        let ended = supervise(command, &LockAdapter { config, asker: &asker }, &mut signals).await;
         asker.stop();
-        result
+        ended
     };
-    let result = session.run_beside(work).await;
-    if let (CommandResult::Ended(_), Some(why)) = (&result, asker.failure_of_release()) {
-        say(config, &format!("has ended, but its lock may stay taken until it expires: {why}"));
-    }
-    let exit = exit(config, &asker, result);
-    // A shell stops its script after Ctrl-C only if the child has died of it. The first process of a container cannot.
-    if is_interrupted && exit == Exit::of_signal(SIGINT) && std::process::id() != 1 {
-        emulate_default_handler(SIGINT).ok();
-    }
-    Ok(exit)
+    Ok(finish(session.run_beside(work).await, |result| exit(config, &asker, result)))
 }
 
-/// Does what the state machine orders, until it orders the end.
-async fn drive(
-    config: &LockConfig,
-    asker: &LockAsker,
-    signals: &mut Signals,
-    is_interrupted: &mut bool,
-) -> CommandResult {
-    let mut command = LockCommand::new(clock::now(), config.of, config.wait);
-    let mut request: Option<LocalBoxFuture<'_, Heard>> = None;
-    let mut work: Option<StandaloneCommand> = None;
-    loop {
-        while let Some(action) = command.poll_action() {
-            match (action, &mut work) {
-                (CommandAction::Ask(wish), _) => request = Some(asker.ask(wish).boxed_local()),
-                (CommandAction::Start(grant, times), _) => {
-                    work = start_command(config, &grant, &times, asker.sign_of_life());
-                    if work.is_none() {
-                        command.on_command_ended(clock::now(), CommandEnd::Exited(126));
-                    }
-                }
-                (CommandAction::Extend(times), Some(work)) => work.extend(&times.until, times.stop_time),
-                (CommandAction::Signal(number), Some(work)) => work.signal(number),
-                (CommandAction::Stop, Some(work)) => work.stop(),
-                (CommandAction::Extend(_) | CommandAction::Signal(_) | CommandAction::Stop, None) => {}
-                (CommandAction::Warn(why), _) => say(config, &format!("is not started yet: {why}")),
-                // cron would mail this.
-                (CommandAction::Waits(why), _) if config.is_in_pod || io::stderr().is_terminal() => {
-                    say(config, &format!("waits: {why}"));
-                }
-                (CommandAction::Waits(_), _) => {}
-                (CommandAction::Exit(result), _) => return result,
-            }
-        }
-        // Timers do not run while the machine sleeps. The guardian does not depend on this one.
-        let due_in = command.poll_timeout().map(|at| at.since(clock::now().boot).min(Duration::from_secs(1)));
-        tokio::select! {
-            // A command that has ended in time has not lost its lock, whatever a later reply says.
-            biased;
-            Some(end) = OptionFuture::from(work.as_mut().map(StandaloneCommand::ended)) => {
-                work = None;
-                command.on_command_ended(clock::now(), end);
-            }
-            signal = signals.next() => match (signal, &mut work) {
-                // The command gets these signals as it would without bellwether.
-                (Signal::Reload | Signal::Other(_), Some(work)) => work.signal(signal.number()),
-                (Signal::Stop(number), _) => {
-                    *is_interrupted |= number == SIGINT;
-                    command.on_stop_signal(clock::now(), number);
-                }
-                // The terminal has gone, so the command must not start later.
-                (Signal::Reload, None) if !caller_ignores_sighup() => command.on_stop_signal(clock::now(), SIGHUP),
-                (Signal::Reload | Signal::Other(_), None) => {}
-            },
-            Some(heard) = OptionFuture::from(request.as_mut()) => {
-                request = None;
-                command.on_reply(clock::now(), heard);
-            }
-            Some(()) = OptionFuture::from(due_in.map(tokio::time::sleep)) => command.handle_timeout(clock::now()),
-        }
-    }
+struct LockAdapter<'a> {
+    config: &'a LockConfig,
+    asker: &'a LockAsker,
 }
 
-fn start_command(
-    config: &LockConfig,
-    grant: &Grant,
-    times: &StopTimes,
-    sign_of_life: Option<BorrowedFd<'_>>,
-) -> Option<StandaloneCommand> {
-    let variables = [
-        ("BELLWETHER_TERM", grant.term.token.to_string()),
-        ("BELLWETHER_EPOCH", grant.term.epoch.to_string()),
-        ("BELLWETHER_INDEX", grant.index.to_string()),
-    ];
-    let leftovers = Leftovers::AreStopped { sign_of_life };
-    let started = StandaloneCommand::start(&config.command, &variables, leftovers, &times.until, times.stop_time);
-    started.map_err(|error| print_error(&format!("error: the command cannot be started: {error}\n"))).ok()
+impl CommandAdapter<LockCommand> for LockAdapter<'_> {
+    fn ask<'a>(&'a self, _: &LockCommand, wish: Wish) -> LocalBoxFuture<'a, Heard> {
+        self.asker.ask(wish).boxed_local()
+    }
+
+    fn start(&self, grant: Grant, times: &StopTimes) -> io::Result<StandaloneCommand> {
+        let variables = [
+            ("BELLWETHER_TERM", grant.term.token.to_string()),
+            ("BELLWETHER_EPOCH", grant.term.epoch.to_string()),
+            ("BELLWETHER_INDEX", grant.index.to_string()),
+        ];
+        let leftovers = Leftovers::AreStopped { sign_of_life: self.asker.sign_of_life() };
+        StandaloneCommand::start(&self.config.command, &variables, leftovers, times)
+    }
+
+    fn ended(&self, end: CommandEnd) -> CommandEnd {
+        end
+    }
+
+    fn tell(&self, delay: Delay) {
+        match delay {
+            Delay::Trouble(why) => say(self.config, &format!("is not started yet: {why}")),
+            Delay::Waits(why) if self.config.is_in_pod || io::stderr().is_terminal() => {
+                say(self.config, &format!("waits: {why}"));
+            }
+            // cron would mail this.
+            Delay::Waits(_) => {}
+        }
+    }
 }
 
 fn exit(config: &LockConfig, asker: &LockAsker, result: CommandResult) -> Exit {
+    if let (CommandResult::Ended(_), Some(why)) = (&result, asker.failure_of_release()) {
+        say(config, &format!("has ended, but its lock may stay taken until it expires: {why}"));
+    }
     let (exit, words) = match (result, config.conflict_exit_code) {
         (CommandResult::Ended(code), _) | (CommandResult::Held(_), Some(code)) => return Exit::Command(code),
         (CommandResult::Signal(number), _) => return Exit::of_signal(number),

@@ -34,16 +34,8 @@ impl From<JobError> for AskFault {
     }
 }
 
-/// The result of a request.
-pub(super) enum JobReply {
-    /// The answer to [`JobClient::ask`], with its body if the record could be read.
-    Asked(Reply, Option<Box<AnswerJson>>),
-    /// The answer to [`JobClient::end`].
-    Ended {
-        /// `false` if the end must be reported again.
-        is_written: bool,
-    },
-}
+/// A reply, with its body if the record could be read.
+type JobReply = (Reply, Option<Box<AnswerJson>>);
 
 impl JobClient {
     pub(super) fn new(config: &OnceConfig) -> Self {
@@ -108,10 +100,10 @@ impl JobClient {
         }
     }
 
-    /// Reports that the run of this start has ended.
-    pub(super) async fn end(&self, start: StartRequest, ending: Ending) -> JobReply {
+    /// Reports that the run of this start has ended. `false`: it must be reported again.
+    pub(super) async fn end(&self, start: StartRequest, ending: Ending) -> bool {
         let StartRequest { run, taken_by, .. } = start;
-        let is_written = match &self.backend {
+        match &self.backend {
             JobBackend::Sidecar(address, _) => {
                 let exit_code = match ending {
                     Ending::Exited(code) => format!("&exit_code={code}"),
@@ -126,8 +118,7 @@ impl JobClient {
                 answer.is_ok_and(|answer| answer.status != StatusCode::SERVICE_UNAVAILABLE)
             }
             JobBackend::Store(jobs) => jobs.end(&self.job, run, taken_by.as_ref(), ending).await.is_ok(),
-        };
-        JobReply::Ended { is_written }
+        }
     }
 
     /// Removes the record of the job. `false`: there was none.
@@ -203,7 +194,7 @@ fn reply(question: &StartRequest, is_known: bool, body: AnswerJson) -> JobReply 
     } else {
         Reply::NotYours { look_again_in: again }
     };
-    JobReply::Asked(reply, Some(Box::new(body)))
+    (reply, Some(Box::new(body)))
 }
 
 fn failed(fault: AskFault) -> JobReply {
@@ -214,11 +205,11 @@ fn failed(fault: AskFault) -> JobReply {
 }
 
 fn unknown(why: String) -> JobReply {
-    JobReply::Asked(Reply::Unknown { ask_again_in: RETRY_INTERVAL, why, watched_ttl: None }, None)
+    (Reply::Unknown { ask_again_in: RETRY_INTERVAL, why, watched_ttl: None }, None)
 }
 
 fn refused(why: String) -> JobReply {
-    JobReply::Asked(Reply::Refused(why), None)
+    (Reply::Refused(why), None)
 }
 
 /// Removes the job's name and the advice to ask again, which is for applications: this program asks again by itself.

@@ -90,11 +90,6 @@ impl<'a> Messages<'a> {
         run
     }
 
-    pub(super) fn timed_out(&self) {
-        let most = HumanDuration(self.run.limits.max_run.unwrap_or_default());
-        self.say(&format!("the command has reached --max-run {most}, and is stopped"));
-    }
-
     pub(super) fn warn(&self, warning: RunnerWarning) {
         let because = match warning {
             RunnerWarning::NotRenewed => {
@@ -107,6 +102,10 @@ impl<'a> Messages<'a> {
             ),
             RunnerWarning::TakenOver => "another start has the run now".to_owned(),
             RunnerWarning::GuardianDied => "the process bw-guardian has ended".to_owned(),
+            RunnerWarning::TimedOut => {
+                let most = HumanDuration(self.run.limits.max_run.unwrap_or_default());
+                return self.say(&format!("the command has reached --max-run {most}, and is stopped"));
+            }
             RunnerWarning::EndNotWritten => {
                 return self.say("the end of the run could not be recorded, so other starts will take it as lost");
             }

@@ -3,34 +3,28 @@
 mod job_client;
 mod messages;
 
+use std::cell::RefCell;
 use std::ffi::OsStr;
-use std::future::{Future, pending};
 use std::io;
 use std::path::Path;
-use std::pin::Pin;
-use std::time::Duration;
 
-use signal_hook::consts::SIGHUP;
+use bellwether_core::command::{CommandEnd, StopTimes};
+use futures_util::future::LocalBoxFuture;
 
-use self::job_client::{JobClient, JobReply};
+use self::job_client::JobClient;
 use self::messages::Messages;
 use super::exec::program_of;
 use super::exit::Exit;
 use super::output::{fail, no_answer, print, print_error};
 use super::sidecar_client::AskFault;
-use super::standalone::{StartError, prepare, random};
-use crate::election::{Until, WallTime};
-use crate::jobs::RunJson;
-use crate::once::{CommandOutcome, RunId, Runner, RunnerAction, StartRequest};
+use super::standalone::{StartError, finish, prepare, random};
+use crate::election::WallTime;
+use crate::once::{CommandOutcome, RunId, Runner, RunnerReply, RunnerRequest, RunnerWarning, StartRequest};
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{JobTimes, OnceConfig, OnceFlags, OnceRun, OnceTask};
-use crate::signals::{Signal, Signals};
 use crate::stores::clock;
 use crate::stores::input::ConfigFault;
-use crate::work::{Leftovers, RepeatableInput, StandaloneCommand};
-
-/// The time from SIGTERM to SIGKILL after `--max-run`, as with `docker stop`.
-const TIME_OUT_GRACE: Duration = Duration::from_secs(10);
+use crate::work::{CommandAdapter, Leftovers, RepeatableInput, StandaloneCommand, supervise};
 
 /// The usage line, with what every start needs.
 pub const USAGE: &str = "bellwether once <JOB> --schedule <SCHEDULE> [OPTIONS] -- <COMMAND> [ARGUMENTS]…";
@@ -51,7 +45,7 @@ Exit codes:
   124    the command has reached --max-run
   126    the command cannot be executed
   127    the command cannot be found
-  128+n  signal n ended the command
+  128+n  signal n ended the command or the wait
   other  the command's exit code
 
 Examples:
@@ -78,7 +72,11 @@ pub async fn run(flags: &OnceFlags) -> Result<Exit, Vec<ConfigFault>> {
     let messages = Messages::new(client.job(), run, now.wall);
     messages.warn_of_settings(&config.warnings);
     match start_request(run, program, now.wall).and_then(|ask| Ok((ask, prepare()?))) {
-        Ok((ask, signals)) => Ok(drive(&client, Runner::new(ask, run.limits, now), signals, run, messages).await),
+        Ok((ask, mut signals)) => {
+            let adapter = JobAdapter { client: &client, run, messages: messages.into(), input: None.into() };
+            let ended = supervise(Runner::new(ask, run.limits, now), &adapter, &mut signals).await;
+            Ok(finish(ended, |result| adapter.messages.borrow().exit(result)))
+        }
         Err(why) => Ok(fail(Exit::CannotStart, format!("cannot start: {why}"))),
     }
 }
@@ -109,113 +107,52 @@ async fn forget(client: &JobClient) -> Exit {
     }
 }
 
-/// What can wake the loop.
-enum OnceInput {
-    JobReply(JobReply),
-    Ended(Option<u8>),
-    Signal(Signal),
-    Due,
+struct JobAdapter<'a> {
+    client: &'a JobClient,
+    run: &'a OnceRun,
+    messages: RefCell<Messages<'a>>,
+    /// The standard input as it was at the start of the command.
+    input: RefCell<Option<RepeatableInput>>,
 }
 
-/// Does what the runner orders, until it orders the end.
-async fn drive(
-    client: &JobClient,
-    mut runner: Runner,
-    mut signals: Signals,
-    run: &OnceRun,
-    mut messages: Messages<'_>,
-) -> Exit {
-    let mut request: Option<Pin<Box<dyn Future<Output = JobReply> + '_>>> = None;
-    let mut work: Option<StandaloneCommand> = None;
-    let mut input: Option<RepeatableInput> = None;
-    loop {
-        while let Some(act) = runner.next_action() {
-            match (act, &mut work) {
-                (RunnerAction::SendRequest, _) => request = Some(Box::pin(client.ask(runner.ask().clone()))),
-                (RunnerAction::End(ending), _) => request = Some(Box::pin(client.end(runner.ask().clone(), ending))),
-                (RunnerAction::Start(until), _) => {
-                    input = RepeatableInput::of_stdin();
-                    match start(run, messages.starts(), &until) {
-                        Ok(started) => work = Some(started),
-                        Err(error) => {
-                            print_error(&format!("error: the command cannot be started: {error}\n"));
-                            runner.command_ended(clock::now(), CommandOutcome::Exited(126));
-                        }
-                    }
+impl CommandAdapter<Runner> for JobAdapter<'_> {
+    fn ask<'a>(&'a self, runner: &Runner, request: RunnerRequest) -> LocalBoxFuture<'a, RunnerReply> {
+        let start = runner.ask().clone();
+        Box::pin(async move {
+            match request {
+                RunnerRequest::Start => {
+                    let (reply, body) = self.client.ask(start).await;
+                    self.messages.borrow_mut().answered(&reply, body);
+                    RunnerReply::Start(reply)
                 }
-                (RunnerAction::Extend(until), Some(work)) => work.extend(&until, run.limits.timings.stop_time()),
-                (RunnerAction::Signal(number), Some(work)) => work.signal(number),
-                (RunnerAction::Stop, Some(work)) => work.stop(),
-                (RunnerAction::TimeOut, Some(work)) => {
-                    work.stop_within(TIME_OUT_GRACE);
-                    messages.timed_out();
-                }
-                (
-                    RunnerAction::Extend(_) | RunnerAction::Signal(_) | RunnerAction::Stop | RunnerAction::TimeOut,
-                    None,
-                ) => {}
-                (RunnerAction::Warn(warning), _) => messages.warn(warning),
-                (RunnerAction::Exit(how), _) => return messages.exit(how),
+                RunnerRequest::End(ending) => RunnerReply::End { is_written: self.client.end(start, ending).await },
+            }
+        })
+    }
+
+    fn start(&self, (): (), times: &StopTimes) -> io::Result<StandaloneCommand> {
+        self.input.replace(RepeatableInput::of_stdin());
+        let mut messages = self.messages.borrow_mut();
+        let granted = messages.starts();
+        let variables = [
+            ("BELLWETHER_JOB", granted.job.clone()),
+            ("BELLWETHER_RUN", granted.run.clone()),
+            ("BELLWETHER_SLOT", granted.slot.clone()),
+            ("BELLWETHER_START", granted.starts.to_string()),
+        ];
+        StandaloneCommand::start(&self.run.command, &variables, Leftovers::MayStay, times)
+    }
+
+    fn ended(&self, end: CommandEnd) -> CommandOutcome {
+        match end {
+            CommandEnd::Exited(code) => CommandOutcome::Exited(code),
+            CommandEnd::CutShort | CommandEnd::GuardianDied => {
+                CommandOutcome::CutShort { can_repeat: self.input.take().is_some_and(|input| input.rewind().is_ok()) }
             }
         }
-        match wait(&mut request, work.as_mut(), &mut signals, max_wait(&runner)).await {
-            OnceInput::JobReply(replied) => {
-                request = None;
-                match replied {
-                    JobReply::Asked(reply, body) => {
-                        messages.answered(&reply, body);
-                        runner.answered(clock::now(), reply);
-                    }
-                    JobReply::Ended { is_written } => runner.end_written(clock::now(), is_written),
-                }
-            }
-            OnceInput::Ended(exit_code) => {
-                work = None;
-                let cut_short =
-                    || CommandOutcome::CutShort { can_repeat: input.take().is_some_and(|it| it.rewind().is_ok()) };
-                runner.command_ended(clock::now(), exit_code.map_or_else(cut_short, CommandOutcome::Exited));
-            }
-            OnceInput::Signal(Signal::Stop(number)) => runner.handle_stop_signal(clock::now(), number),
-            // The command gets these signals as it would without bellwether.
-            OnceInput::Signal(Signal::Reload) => pass_on(work.as_mut(), SIGHUP),
-            OnceInput::Signal(Signal::Other(number)) => pass_on(work.as_mut(), number),
-            OnceInput::Due => runner.due(clock::now()),
-        }
     }
-}
 
-fn start(run: &OnceRun, granted: &RunJson, until: &Until) -> io::Result<StandaloneCommand> {
-    let variables = [
-        ("BELLWETHER_JOB", granted.job.clone()),
-        ("BELLWETHER_RUN", granted.run.clone()),
-        ("BELLWETHER_SLOT", granted.slot.clone()),
-        ("BELLWETHER_START", granted.starts.to_string()),
-    ];
-    StandaloneCommand::start(&run.command, &variables, Leftovers::MayStay, until, run.limits.timings.stop_time())
-}
-
-fn pass_on(work: Option<&mut StandaloneCommand>, signal: i32) {
-    if let Some(work) = work {
-        work.signal(signal);
+    fn tell(&self, warning: RunnerWarning) {
+        self.messages.borrow().warn(warning);
     }
-}
-
-async fn wait(
-    request: &mut Option<Pin<Box<dyn Future<Output = JobReply> + '_>>>,
-    work: Option<&mut StandaloneCommand>,
-    signals: &mut Signals,
-    max_wait: Option<Duration>,
-) -> OnceInput {
-    tokio::select! {
-        replied = async { match request { Some(request) => request.await, None => pending().await } } => OnceInput::JobReply(replied),
-        outcome = async { match work { Some(work) => work.ended().await.exit_code(), None => pending().await } } => OnceInput::Ended(outcome),
-        signal = signals.next() => OnceInput::Signal(signal),
-        () = async { match max_wait { Some(max_wait) => tokio::time::sleep(max_wait).await, None => pending().await } } => OnceInput::Due,
-    }
-}
-
-fn max_wait(runner: &Runner) -> Option<Duration> {
-    let now = clock::now().boot;
-    // Timers do not run while the machine sleeps, so they can be late. The loop reads the clock at least once a second.
-    runner.wake_at().map(|at| at.since(now).min(Duration::from_secs(1)))
 }

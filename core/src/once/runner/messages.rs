@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::election::{Identity, Timings, Until, WallTime};
+use crate::command::CommandAction;
+use crate::election::{Identity, Timings, WallTime};
 use crate::once::{Ending, KeepAlive};
 
 /// The time limits of one start.
@@ -29,7 +30,7 @@ pub struct Grant {
     pub starts: u8,
 }
 
-/// The reply to a request.
+/// Whether to start or to go on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
     /// Start, or go on.
@@ -64,28 +65,29 @@ pub enum CommandOutcome {
     },
 }
 
-/// What the caller must do.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RunnerAction {
-    /// Send the request, and pass the reply to [`super::Runner::answered`].
-    SendRequest,
-    /// Start the command. At this time, its stop must begin.
-    Start(Until),
-    /// The stop of the command must begin at this time instead.
-    Extend(Until),
-    /// Pass a signal on to the command.
-    Signal(i32),
-    /// Stop the command.
-    Stop,
-    /// Stop the command, because it has reached `--max-run`. The run stays valid, so the command may take its time.
-    TimeOut,
-    /// Tell this to a person.
-    Warn(RunnerWarning),
-    /// Report how the run ended, and pass the result to [`super::Runner::end_written`].
+/// What the runner asks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunnerRequest {
+    /// Whether to start or to go on, with [`super::Runner::ask`].
+    Start,
+    /// Record how the run has ended.
     End(Ending),
-    /// End the process, with this result.
-    Exit(OnceResult),
 }
+
+/// The reply to a [`RunnerRequest`] of the same name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RunnerReply {
+    /// Whether to start or to go on.
+    Start(Reply),
+    /// Whether the end is recorded.
+    End {
+        /// `false` if it must be reported again.
+        is_written: bool,
+    },
+}
+
+/// What the caller must do.
+pub type RunnerAction = CommandAction<RunnerRequest, (), RunnerWarning, OnceResult>;
 
 /// What went wrong with the run of this start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,6 +100,8 @@ pub enum RunnerWarning {
     TakenOver,
     /// The command was stopped, although its run was valid.
     GuardianDied,
+    /// The command is being stopped, because it has reached `--max-run`.
+    TimedOut,
     /// The store does not know how the run ended.
     EndNotWritten,
 }

@@ -6,10 +6,13 @@ mod messages;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-pub use self::messages::{CommandOutcome, Grant, OnceResult, Reply, RunLimits, RunnerAction, RunnerWarning};
+pub use self::messages::{
+    CommandOutcome, Grant, OnceResult, Reply, RunLimits, RunnerAction, RunnerReply, RunnerRequest, RunnerWarning,
+};
 use super::job::StartRequest;
 use super::record::STARTS_MAX;
 use super::rules::Ending;
+use crate::command::{CommandMachine, StopTimes};
 use crate::election::{ClockReading, Instant, Until};
 
 /// The time between a failure and the next attempt. A store in trouble must not get requests more often.
@@ -18,7 +21,11 @@ const RETRY_AFTER: Duration = Duration::from_millis(500);
 const OUTAGE_MAX: Duration = Duration::from_hours(1);
 /// The exit code after `--max-run`, the same as that of timeout(1).
 const TIMED_OUT: u8 = 124;
-/// Ctrl-C. The core depends on no library for signals.
+/// The time from SIGTERM to SIGKILL after `--max-run`, as with `docker stop`.
+const TIME_OUT_GRACE: Duration = Duration::from_secs(10);
+/// The terminal has gone. The core depends on no library for signals.
+const SIGHUP: i32 = 1;
+/// Ctrl-C.
 const SIGINT: i32 = 2;
 
 /// One start of a job.
@@ -30,7 +37,7 @@ pub struct Runner {
     phase: RunnerPhase,
     /// The signal that told bellwether to stop.
     signal: Option<i32>,
-    acts: VecDeque<RunnerAction>,
+    actions: VecDeque<RunnerAction>,
 }
 
 /// The state of the request. There is only one at a time.
@@ -124,7 +131,7 @@ impl Runner {
             request: RequestState::Sent(now),
             phase: RunnerPhase::asking(Purpose::FirstStart),
             signal: None,
-            acts: [RunnerAction::SendRequest].into(),
+            actions: [RunnerAction::Ask(RunnerRequest::Start)].into(),
         }
     }
 
@@ -134,47 +141,7 @@ impl Runner {
         &self.ask
     }
 
-    /// The next action; `None`: there is no more for now.
-    pub fn next_action(&mut self) -> Option<RunnerAction> {
-        self.acts.pop_front()
-    }
-
-    /// When to call [`Self::due`] at the latest.
-    #[must_use]
-    pub fn wake_at(&self) -> Option<Instant> {
-        let request = match self.request {
-            RequestState::Due(at) => Some(at),
-            RequestState::Sent(_) => None,
-        };
-        match self.phase {
-            RunnerPhase::Running(Running { max_run: MaxRun::At(at), .. }) => Some(request.unwrap_or(at).min(at)),
-            RunnerPhase::Asking(_) | RunnerPhase::Running(_) | RunnerPhase::Ending { .. } => request,
-            RunnerPhase::Over => None,
-        }
-    }
-
-    /// Does what is due now.
-    pub fn due(&mut self, now: ClockReading) {
-        let (action, is_urgent) = match &mut self.phase {
-            RunnerPhase::Asking(_) => (RunnerAction::SendRequest, false),
-            RunnerPhase::Running(running) => {
-                if matches!(running.max_run, MaxRun::At(at) if at <= now.boot) {
-                    running.max_run = MaxRun::Reached;
-                    self.acts.push_back(RunnerAction::TimeOut);
-                }
-                // The guardian takes the gain of the wall clock from the command's time.
-                (RunnerAction::SendRequest, running.until.clock_jumped(now))
-            }
-            RunnerPhase::Ending { ending, .. } => (RunnerAction::End(*ending), false),
-            RunnerPhase::Over => return,
-        };
-        if matches!(self.request, RequestState::Due(at) if at <= now.boot || is_urgent) {
-            self.send(now, action);
-        }
-    }
-
-    /// Handles the reply to [`RunnerAction::SendRequest`].
-    pub fn answered(&mut self, now: ClockReading, reply: Reply) {
+    fn on_start_reply(&mut self, now: ClockReading, reply: Reply) {
         let RequestState::Sent(sent) = self.request else { return };
         match self.phase {
             RunnerPhase::Asking(asking) => self.answered_before(now, sent, asking, reply),
@@ -226,7 +193,7 @@ impl Runner {
         let max_run = self.limits.max_run.map_or(MaxRun::Unlimited, |most| MaxRun::At(now.boot.after(most)));
         self.phase = RunnerPhase::Running(Running { until, starts: grant.starts, max_run, lapse: None });
         self.request = RequestState::Due(sent.boot.after(self.limits.timings.keepalive_interval()));
-        self.acts.push_back(RunnerAction::Start(until));
+        self.actions.push_back(RunnerAction::Start((), self.stop_times(until)));
     }
 
     fn answered_while_running(&mut self, now: ClockReading, sent: ClockReading, mut running: Running, reply: &Reply) {
@@ -235,12 +202,12 @@ impl Runner {
         self.request = RequestState::Due(match reply {
             Reply::Yours(_) => {
                 running.until = self.until(sent);
-                self.acts.push_back(RunnerAction::Extend(running.until));
+                self.actions.push_back(RunnerAction::Extend(self.stop_times(running.until)));
                 sent.boot.after(interval)
             }
             Reply::NotYours { .. } => {
                 if running.lapse.replace(RunnerWarning::TakenOver) != Some(RunnerWarning::TakenOver) {
-                    self.acts.push_back(RunnerAction::Stop);
+                    self.actions.push_back(RunnerAction::Stop);
                 }
                 now.boot.after(interval)
             }
@@ -249,49 +216,7 @@ impl Runner {
         self.phase = RunnerPhase::Running(running);
     }
 
-    /// Handles the end of the command.
-    pub fn command_ended(&mut self, now: ClockReading, outcome: CommandOutcome) {
-        let RunnerPhase::Running(mut running) = self.phase else { return };
-        running.check_deadline(now);
-        if running.lapse == Some(RunnerWarning::TakenOver) {
-            self.acts.push_back(RunnerAction::Warn(RunnerWarning::TakenOver));
-            return self.exit(OnceResult::CutShort);
-        }
-        if running.max_run == MaxRun::Reached {
-            return self.end(now, Ending::Exited(TIMED_OUT), Some(OnceResult::Ended(TIMED_OUT)));
-        }
-        match outcome {
-            CommandOutcome::Exited(code) => {
-                // SIGTERM comes from a machine that shuts down. Then another machine may run the job, unless it has
-                // ended well. SIGINT comes from a person who wants the run to end.
-                let is_stopped = code != 0 && self.signal.is_some_and(|signal| signal != SIGINT);
-                let ending = if is_stopped { Ending::Stopped } else { Ending::Exited(code) };
-                self.end(now, ending, Some(OnceResult::Ended(code)));
-            }
-            CommandOutcome::CutShort { can_repeat } => {
-                self.acts.push_back(RunnerAction::Warn(running.lapse.unwrap_or(RunnerWarning::GuardianDied)));
-                let resumes = can_repeat && self.limits.keep_alive.take_over && running.starts < STARTS_MAX;
-                self.end(now, Ending::Stopped, (!resumes).then_some(OnceResult::CutShort));
-            }
-        }
-    }
-
-    /// Handles a signal that tells bellwether to stop.
-    pub fn handle_stop_signal(&mut self, now: ClockReading, number: i32) {
-        self.signal = Some(number);
-        match (&self.phase, self.request) {
-            // The reply that is on its way may give the run to this start.
-            (RunnerPhase::Asking(_), RequestState::Sent(_)) => {
-                self.end(now, Ending::Stopped, Some(OnceResult::Signal(number)));
-            }
-            (RunnerPhase::Asking(_), RequestState::Due(_)) => self.exit(OnceResult::Signal(number)),
-            (RunnerPhase::Running(_), _) => self.acts.push_back(RunnerAction::Signal(number)),
-            (RunnerPhase::Ending { .. } | RunnerPhase::Over, _) => {}
-        }
-    }
-
-    /// Handles the result of [`RunnerAction::End`].
-    pub fn end_written(&mut self, now: ClockReading, is_written: bool) {
+    fn on_end_reply(&mut self, now: ClockReading, is_written: bool) {
         let RunnerPhase::Ending { since, exit, .. } = &self.phase else { return };
         let exit = exit.clone();
         // If the command was never started, the user does not have to wait for a store that is unavailable.
@@ -300,7 +225,7 @@ impl Runner {
                 self.request = RequestState::Due(now.boot.after(RETRY_AFTER));
                 return;
             }
-            self.acts.push_back(RunnerAction::Warn(RunnerWarning::EndNotWritten));
+            self.actions.push_back(RunnerAction::Tell(RunnerWarning::EndNotWritten));
         }
         match exit {
             None if is_written && self.signal.is_none() && !self.is_over(now) => self.resume(now),
@@ -313,28 +238,30 @@ impl Runner {
     fn resume(&mut self, now: ClockReading) {
         (self.ask.run, self.ask.taken_by) = (self.ask.run.successor(), None);
         self.phase = RunnerPhase::asking(Purpose::Resume);
-        self.send(now, RunnerAction::SendRequest);
+        self.send(now, RunnerRequest::Start);
     }
 
     fn end(&mut self, now: ClockReading, ending: Ending, exit: Option<OnceResult>) {
         self.phase = RunnerPhase::Ending { since: now.boot, ending, exit };
-        self.send(now, RunnerAction::End(ending));
+        self.send(now, RunnerRequest::End(ending));
     }
 
-    fn send(&mut self, now: ClockReading, request: RunnerAction) {
+    fn send(&mut self, now: ClockReading, request: RunnerRequest) {
         self.request = RequestState::Sent(now);
-        self.acts.push_back(request);
+        self.actions.push_back(RunnerAction::Ask(request));
     }
 
     fn exit(&mut self, how: OnceResult) {
         self.phase = RunnerPhase::Over;
-        self.acts.push_back(RunnerAction::Exit(how));
+        self.actions.push_back(RunnerAction::Exit(how));
     }
 
     /// How long to wait for the store after the run has begun, here or elsewhere. The machine that ran the command
     /// waits as long as those that can take it over: they must learn if it has ended well.
     fn outage_max(&self, now: ClockReading) -> Duration {
-        let can_be_taken_over = self.limits.keep_alive.take_over && self.signal.is_none() && !self.is_over(now);
+        // A hangup forbids another start, but nobody waits for this process to end.
+        let has_time = self.signal.is_none_or(|signal| signal == SIGHUP);
+        let can_be_taken_over = self.limits.keep_alive.take_over && has_time && !self.is_over(now);
         if can_be_taken_over { self.limits.wait.max(OUTAGE_MAX) } else { self.limits.wait }
     }
 
@@ -342,6 +269,10 @@ impl Runner {
     fn is_over(&self, now: ClockReading) -> bool {
         let usual = self.ask.slot.map(|slot| slot.after(self.ask.every.interval()));
         self.ask.neighbours.map(|neighbours| neighbours.next).or(usual).is_some_and(|next| now.wall >= next)
+    }
+
+    fn stop_times(&self, until: Until) -> StopTimes {
+        StopTimes { until, stop_time: self.limits.timings.stop_time() }
     }
 
     /// Until when the command may run after a renewal that was sent at `sent`. Another machine may start it after it
@@ -358,5 +289,98 @@ impl Runner {
         // lease.
         let outage = Until::from_renewal(sent, left, left / 4).earlier(stop_time);
         if outage.boot() > renewed.boot() { outage } else { renewed }
+    }
+}
+
+impl CommandMachine for Runner {
+    type Request = RunnerRequest;
+    type Reply = RunnerReply;
+    type Grant = ();
+    type End = CommandOutcome;
+    type Notice = RunnerWarning;
+    type Result = OnceResult;
+
+    fn poll_action(&mut self) -> Option<RunnerAction> {
+        self.actions.pop_front()
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        let request = match self.request {
+            RequestState::Due(at) => Some(at),
+            RequestState::Sent(_) => None,
+        };
+        match self.phase {
+            RunnerPhase::Running(Running { max_run: MaxRun::At(at), .. }) => Some(request.unwrap_or(at).min(at)),
+            RunnerPhase::Asking(_) | RunnerPhase::Running(_) | RunnerPhase::Ending { .. } => request,
+            RunnerPhase::Over => None,
+        }
+    }
+
+    fn handle_timeout(&mut self, now: ClockReading) {
+        let (request, is_urgent) = match &mut self.phase {
+            RunnerPhase::Asking(_) => (RunnerRequest::Start, false),
+            RunnerPhase::Running(running) => {
+                if matches!(running.max_run, MaxRun::At(at) if at <= now.boot) {
+                    running.max_run = MaxRun::Reached;
+                    self.actions.extend([
+                        RunnerAction::StopWithin(TIME_OUT_GRACE),
+                        RunnerAction::Tell(RunnerWarning::TimedOut),
+                    ]);
+                }
+                // The guardian takes the gain of the wall clock from the command's time.
+                (RunnerRequest::Start, running.until.clock_jumped(now))
+            }
+            RunnerPhase::Ending { ending, .. } => (RunnerRequest::End(*ending), false),
+            RunnerPhase::Over => return,
+        };
+        if matches!(self.request, RequestState::Due(at) if at <= now.boot || is_urgent) {
+            self.send(now, request);
+        }
+    }
+
+    fn handle_reply(&mut self, now: ClockReading, reply: RunnerReply) {
+        match reply {
+            RunnerReply::Start(reply) => self.on_start_reply(now, reply),
+            RunnerReply::End { is_written } => self.on_end_reply(now, is_written),
+        }
+    }
+
+    fn handle_end(&mut self, now: ClockReading, outcome: CommandOutcome) {
+        let RunnerPhase::Running(mut running) = self.phase else { return };
+        running.check_deadline(now);
+        if running.lapse == Some(RunnerWarning::TakenOver) {
+            self.actions.push_back(RunnerAction::Tell(RunnerWarning::TakenOver));
+            return self.exit(OnceResult::CutShort);
+        }
+        if running.max_run == MaxRun::Reached {
+            return self.end(now, Ending::Exited(TIMED_OUT), Some(OnceResult::Ended(TIMED_OUT)));
+        }
+        match outcome {
+            CommandOutcome::Exited(code) => {
+                // SIGTERM comes from a machine that shuts down. Then another machine may run the job, unless it has
+                // ended well. SIGINT comes from a person who wants the run to end.
+                let is_stopped = code != 0 && self.signal.is_some_and(|signal| signal != SIGINT);
+                let ending = if is_stopped { Ending::Stopped } else { Ending::Exited(code) };
+                self.end(now, ending, Some(OnceResult::Ended(code)));
+            }
+            CommandOutcome::CutShort { can_repeat } => {
+                self.actions.push_back(RunnerAction::Tell(running.lapse.unwrap_or(RunnerWarning::GuardianDied)));
+                let resumes = can_repeat && self.limits.keep_alive.take_over && running.starts < STARTS_MAX;
+                self.end(now, Ending::Stopped, (!resumes).then_some(OnceResult::CutShort));
+            }
+        }
+    }
+
+    fn handle_stop_signal(&mut self, now: ClockReading, number: i32) {
+        self.signal = self.signal.filter(|_| number == SIGHUP).or(Some(number));
+        match (&self.phase, self.request) {
+            // The reply that is on its way may give the run to this start.
+            (RunnerPhase::Asking(_), RequestState::Sent(_)) => {
+                self.end(now, Ending::Stopped, Some(OnceResult::Signal(number)));
+            }
+            (RunnerPhase::Asking(_), RequestState::Due(_)) => self.exit(OnceResult::Signal(number)),
+            (RunnerPhase::Running(_), _) => self.actions.push_back(RunnerAction::Signal(number)),
+            (RunnerPhase::Ending { .. } | RunnerPhase::Over, _) => {}
+        }
     }
 }

@@ -2,14 +2,21 @@
 
 use std::time::Duration;
 
+use bellwether_core::command::CommandMachine as _;
 use bellwether_core::election::{ClockReading, Identity, Instant, StopTime, Timings, TimingsRequest, Until, WallTime};
 use bellwether_core::once::{
     CommandOutcome, Ending, Grant, JobInterval, KeepAlive, OnceResult, Reply, RunId, RunLimits, Runner, RunnerAction,
-    RunnerWarning, StartRequest,
+    RunnerReply, RunnerRequest, RunnerWarning, StartRequest,
 };
 
+const SIGHUP: i32 = 1;
 const SIGINT: i32 = 2;
 const SIGTERM: i32 = 15;
+const ASK: RunnerAction = RunnerAction::Ask(RunnerRequest::Start);
+
+const fn end(ending: Ending) -> RunnerAction {
+    RunnerAction::Ask(RunnerRequest::End(ending))
+}
 
 fn at(millis: u64) -> ClockReading {
     let boot = Instant::from_nanos((1_000_000 + millis) * 1_000_000);
@@ -35,19 +42,19 @@ fn runner(take_over: bool) -> Runner {
         max_run: Some(Duration::from_hours(2)),
     };
     let mut runner = Runner::new(StartRequest::every(RunId::random(1), every), limits, at(0));
-    assert_eq!(acts(&mut runner), [RunnerAction::SendRequest]);
+    assert_eq!(acts(&mut runner), [ASK]);
     runner
 }
 
 fn acts(runner: &mut Runner) -> Vec<RunnerAction> {
-    std::iter::from_fn(|| runner.next_action()).collect()
+    std::iter::from_fn(|| runner.poll_action()).collect()
 }
 
 /// Lets the runner start its command. Returns the instant until which the command may run.
 fn started(runner: &mut Runner) -> Until {
-    runner.answered(at(10), yours());
+    runner.handle_reply(at(10), RunnerReply::Start(yours()));
     match acts(runner).as_slice() {
-        [RunnerAction::Start(until)] => *until,
+        [RunnerAction::Start((), times)] => times.until,
         other => panic!("expected a start, got {other:?}"),
     }
 }
@@ -62,16 +69,16 @@ fn yours() -> Reply {
 
 /// Answers the request that is due at this time. Returns what the runner does then.
 fn answer(runner: &mut Runner, millis: u64, reply: Reply) -> Vec<RunnerAction> {
-    runner.due(at(millis));
+    runner.handle_timeout(at(millis));
     acts(runner);
-    runner.answered(at(millis), reply);
+    runner.handle_reply(at(millis), RunnerReply::Start(reply));
     acts(runner)
 }
 
 #[test]
 fn a_host_that_does_not_get_the_run_ends_without_output() {
     let mut runner = runner(false);
-    runner.answered(at(10), Reply::NotYours { look_again_in: None });
+    runner.handle_reply(at(10), RunnerReply::Start(Reply::NotYours { look_again_in: None }));
     assert_eq!(acts(&mut runner), [RunnerAction::Exit(OnceResult::Elsewhere)]);
 }
 
@@ -79,18 +86,18 @@ fn a_host_that_does_not_get_the_run_ends_without_output() {
 fn the_run_of_a_command_is_renewed_and_its_end_is_recorded() {
     let mut runner = runner(false);
     started(&mut runner);
-    runner.due(at(4_999));
+    runner.handle_timeout(at(4_999));
     assert_eq!(acts(&mut runner), []);
-    runner.due(at(5_000));
-    assert_eq!(acts(&mut runner), [RunnerAction::SendRequest]);
-    runner.answered(at(5_010), yours());
+    runner.handle_timeout(at(5_000));
+    assert_eq!(acts(&mut runner), [ASK]);
+    runner.handle_reply(at(5_010), RunnerReply::Start(yours()));
     assert!(matches!(acts(&mut runner).as_slice(), [RunnerAction::Extend(_)]));
-    runner.command_ended(at(6_000), CommandOutcome::Exited(3));
-    assert_eq!(acts(&mut runner), [RunnerAction::End(Ending::Exited(3))]);
-    runner.end_written(at(6_010), false);
-    runner.due(at(6_510));
-    assert_eq!(acts(&mut runner), [RunnerAction::End(Ending::Exited(3))], "the end is sent again until it is recorded");
-    runner.end_written(at(6_520), true);
+    runner.handle_end(at(6_000), CommandOutcome::Exited(3));
+    assert_eq!(acts(&mut runner), [end(Ending::Exited(3))]);
+    runner.handle_reply(at(6_010), RunnerReply::End { is_written: false });
+    runner.handle_timeout(at(6_510));
+    assert_eq!(acts(&mut runner), [end(Ending::Exited(3))], "the end is sent again until it is recorded");
+    runner.handle_reply(at(6_520), RunnerReply::End { is_written: true });
     assert_eq!(acts(&mut runner), [RunnerAction::Exit(OnceResult::Ended(3))]);
 }
 
@@ -105,14 +112,14 @@ fn an_outage_stops_a_command_that_can_be_taken_over_and_no_other() {
 fn a_run_that_was_taken_over_is_stopped_at_once() {
     let mut runner = runner(true);
     started(&mut runner);
-    runner.due(at(5_000));
-    assert_eq!(acts(&mut runner), [RunnerAction::SendRequest]);
-    runner.answered(at(5_010), Reply::NotYours { look_again_in: None });
+    runner.handle_timeout(at(5_000));
+    assert_eq!(acts(&mut runner), [ASK]);
+    runner.handle_reply(at(5_010), RunnerReply::Start(Reply::NotYours { look_again_in: None }));
     assert_eq!(acts(&mut runner), [RunnerAction::Stop]);
-    runner.command_ended(at(6_000), CommandOutcome::Exited(143));
+    runner.handle_end(at(6_000), CommandOutcome::Exited(143));
     assert_eq!(
         acts(&mut runner),
-        [RunnerAction::Warn(RunnerWarning::TakenOver), RunnerAction::Exit(OnceResult::CutShort)]
+        [RunnerAction::Tell(RunnerWarning::TakenOver), RunnerAction::Exit(OnceResult::CutShort)]
     );
 }
 
@@ -121,15 +128,15 @@ fn a_runner_without_an_answer_fails_after_its_wait_with_the_reason() {
     let mut runner = runner(false);
     let (mut now, mut asked) = (10, 1);
     loop {
-        runner.answered(at(now), unknown());
+        runner.handle_reply(at(now), RunnerReply::Start(unknown()));
         match acts(&mut runner).as_slice() {
             [] => {}
             [RunnerAction::Exit(OnceResult::Unknown(why))] => break assert_eq!(why, "no answer"),
             other => panic!("{other:?}"),
         }
-        now = runner.wake_at().expect("a runner without an answer retries").nanos() / 1_000_000 - 1_000_000;
-        runner.due(at(now));
-        assert_eq!(acts(&mut runner), [RunnerAction::SendRequest]);
+        now = runner.poll_timeout().expect("a runner without an answer retries").nanos() / 1_000_000 - 1_000_000;
+        runner.handle_timeout(at(now));
+        assert_eq!(acts(&mut runner), [ASK]);
         asked += 1;
     }
     assert_eq!((now, asked), (60_000, 61));
@@ -139,11 +146,11 @@ fn a_runner_without_an_answer_fails_after_its_wait_with_the_reason() {
 fn a_runner_that_may_take_over_waits_until_the_next_scheduled_time() {
     let mut runner = runner(true);
     let again = Reply::NotYours { look_again_in: Some(Duration::from_secs(5)) };
-    runner.answered(at(10), again.clone());
-    assert_eq!(runner.wake_at(), Some(at(5_010).boot));
-    runner.due(at(24 * 3_600_000));
-    assert_eq!(acts(&mut runner), [RunnerAction::SendRequest]);
-    runner.answered(at(24 * 3_600_000), again);
+    runner.handle_reply(at(10), RunnerReply::Start(again.clone()));
+    assert_eq!(runner.poll_timeout(), Some(at(5_010).boot));
+    runner.handle_timeout(at(24 * 3_600_000));
+    assert_eq!(acts(&mut runner), [ASK]);
+    runner.handle_reply(at(24 * 3_600_000), RunnerReply::Start(again));
     assert_eq!(acts(&mut runner), [RunnerAction::Exit(OnceResult::Elsewhere)]);
 }
 
@@ -156,9 +163,9 @@ fn a_shutdown_leaves_the_run_to_others_unless_it_ends_well_and_ctrl_c_ends_it() 
         started(&mut runner);
         runner.handle_stop_signal(at(1_000), signal);
         assert_eq!(acts(&mut runner), [RunnerAction::Signal(signal)], "the command is not killed at once");
-        runner.command_ended(at(3_000), CommandOutcome::Exited(code));
-        assert_eq!(acts(&mut runner), [RunnerAction::End(ending)]);
-        runner.end_written(at(3_010), true);
+        runner.handle_end(at(3_000), CommandOutcome::Exited(code));
+        assert_eq!(acts(&mut runner), [end(ending)]);
+        runner.handle_reply(at(3_010), RunnerReply::End { is_written: true });
         assert_eq!(acts(&mut runner), [RunnerAction::Exit(OnceResult::Ended(code))]);
     }
 }
@@ -168,8 +175,8 @@ fn a_runner_stopped_during_its_request_reports_the_run_as_stopped_but_does_not_w
     for (signal, is_written) in [(SIGTERM, true), (SIGINT, false)] {
         let mut runner = runner(false);
         runner.handle_stop_signal(at(5), signal);
-        assert_eq!(acts(&mut runner), [RunnerAction::End(Ending::Stopped)]);
-        runner.end_written(at(10), is_written);
+        assert_eq!(acts(&mut runner), [end(Ending::Stopped)]);
+        runner.handle_reply(at(10), RunnerReply::End { is_written });
         assert_eq!(acts(&mut runner), [RunnerAction::Exit(OnceResult::Signal(signal))]);
     }
 }
@@ -177,10 +184,10 @@ fn a_runner_stopped_during_its_request_reports_the_run_as_stopped_but_does_not_w
 #[test]
 fn a_request_without_a_timely_answer_is_repeated() {
     let mut runner = runner(true);
-    runner.answered(at(11_000), yours());
+    runner.handle_reply(at(11_000), RunnerReply::Start(yours()));
     assert_eq!(acts(&mut runner), []);
-    runner.due(at(11_000));
-    assert_eq!(acts(&mut runner), [RunnerAction::SendRequest]);
+    runner.handle_timeout(at(11_000));
+    assert_eq!(acts(&mut runner), [ASK]);
 }
 
 #[test]
@@ -207,18 +214,15 @@ fn a_runner_that_stands_by_waits_an_hour_for_the_store() {
 
 #[test]
 fn after_an_outage_a_command_starts_again_only_with_its_whole_input() {
-    for (can_repeat, then) in [(true, RunnerAction::SendRequest), (false, RunnerAction::Exit(OnceResult::CutShort))] {
+    for (can_repeat, then) in [(true, ASK), (false, RunnerAction::Exit(OnceResult::CutShort))] {
         let mut runner = runner(true);
         started(&mut runner);
-        runner.command_ended(at(11_000), CommandOutcome::CutShort { can_repeat });
-        runner.end_written(at(80_000), false);
-        assert_eq!(
-            acts(&mut runner),
-            [RunnerAction::Warn(RunnerWarning::NotRenewed), RunnerAction::End(Ending::Stopped)]
-        );
-        runner.due(at(81_000));
-        runner.end_written(at(81_010), true);
-        assert_eq!(acts(&mut runner), [RunnerAction::End(Ending::Stopped), then]);
+        runner.handle_end(at(11_000), CommandOutcome::CutShort { can_repeat });
+        runner.handle_reply(at(80_000), RunnerReply::End { is_written: false });
+        assert_eq!(acts(&mut runner), [RunnerAction::Tell(RunnerWarning::NotRenewed), end(Ending::Stopped)]);
+        runner.handle_timeout(at(81_000));
+        runner.handle_reply(at(81_010), RunnerReply::End { is_written: true });
+        assert_eq!(acts(&mut runner), [end(Ending::Stopped), then]);
     }
 }
 
@@ -227,24 +231,29 @@ fn a_jump_of_the_clock_causes_a_renewal_and_is_named_if_that_comes_too_late() {
     let mut runner = runner(true);
     started(&mut runner);
     let jumped = ClockReading { wall: at(61_000).wall, ..at(1_000) };
-    runner.due(jumped);
-    assert_eq!(acts(&mut runner), [RunnerAction::SendRequest]);
-    runner.answered(jumped, yours());
-    runner.command_ended(jumped, CommandOutcome::CutShort { can_repeat: true });
-    assert!(acts(&mut runner).contains(&RunnerAction::Warn(RunnerWarning::ClockJumped(Duration::from_mins(1)))));
+    runner.handle_timeout(jumped);
+    assert_eq!(acts(&mut runner), [ASK]);
+    runner.handle_reply(jumped, RunnerReply::Start(yours()));
+    runner.handle_end(jumped, CommandOutcome::CutShort { can_repeat: true });
+    assert!(acts(&mut runner).contains(&RunnerAction::Tell(RunnerWarning::ClockJumped(Duration::from_mins(1)))));
 }
 
 #[test]
 fn max_run_does_not_wait_for_a_request_and_leaves_nothing_to_take_over() {
     let mut runner = runner(true);
     started(&mut runner);
-    runner.due(at(7_200_000));
-    assert_eq!(runner.wake_at(), Some(at(7_200_010).boot));
-    runner.due(at(7_200_010));
-    runner.command_ended(at(7_200_020), CommandOutcome::Exited(0));
+    runner.handle_timeout(at(7_200_000));
+    assert_eq!(runner.poll_timeout(), Some(at(7_200_010).boot));
+    runner.handle_timeout(at(7_200_010));
+    runner.handle_end(at(7_200_020), CommandOutcome::Exited(0));
     assert_eq!(
         acts(&mut runner),
-        [RunnerAction::SendRequest, RunnerAction::TimeOut, RunnerAction::End(Ending::Exited(124))]
+        [
+            ASK,
+            RunnerAction::StopWithin(Duration::from_secs(10)),
+            RunnerAction::Tell(RunnerWarning::TimedOut),
+            end(Ending::Exited(124))
+        ]
     );
 }
 
@@ -253,11 +262,11 @@ fn a_run_that_was_cut_short_does_not_start_again_after_a_signal_or_without_its_e
     for (is_signalled, is_written) in [(true, true), (false, false)] {
         let mut runner = runner(true);
         started(&mut runner);
-        runner.command_ended(at(1_000), CommandOutcome::CutShort { can_repeat: true });
+        runner.handle_end(at(1_000), CommandOutcome::CutShort { can_repeat: true });
         if is_signalled {
             runner.handle_stop_signal(at(1_001), SIGTERM);
         }
-        runner.end_written(at(10 * 3_600_000), is_written);
+        runner.handle_reply(at(10 * 3_600_000), RunnerReply::End { is_written });
         assert_eq!(acts(&mut runner).last(), Some(&RunnerAction::Exit(OnceResult::CutShort)), "{is_signalled}");
     }
 }
@@ -267,8 +276,22 @@ fn the_end_of_a_run_is_retried_beyond_the_wait_only_if_others_may_take_it_over()
     for take_over in [false, true] {
         let mut runner = runner(take_over);
         started(&mut runner);
-        runner.command_ended(at(1_000), CommandOutcome::Exited(0));
-        runner.end_written(at(62_000), false);
+        runner.handle_end(at(1_000), CommandOutcome::Exited(0));
+        runner.handle_reply(at(62_000), RunnerReply::End { is_written: false });
         assert_eq!(acts(&mut runner).contains(&RunnerAction::Exit(OnceResult::Ended(0))), !take_over);
+    }
+}
+
+#[test]
+fn a_hangup_does_not_shorten_the_report_of_the_end_and_does_not_undo_a_stop() {
+    for (signals, gives_up) in [(&[SIGHUP][..], false), (&[SIGTERM, SIGHUP], true)] {
+        let mut runner = runner(true);
+        started(&mut runner);
+        runner.handle_end(at(1_000), CommandOutcome::Exited(0));
+        for signal in signals {
+            runner.handle_stop_signal(at(2_000), *signal);
+        }
+        runner.handle_reply(at(62_000), RunnerReply::End { is_written: false });
+        assert_eq!(acts(&mut runner).contains(&RunnerAction::Exit(OnceResult::Ended(0))), gives_up);
     }
 }

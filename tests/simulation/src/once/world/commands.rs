@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bellwether_core::command::CommandMachine as _;
 use bellwether_core::election::Until;
 use bellwether_core::once::CommandOutcome;
 
@@ -74,7 +75,7 @@ impl JobWorld {
         };
         if it.is_alive {
             let now = self.reading(self.runs[run].machine);
-            self.runs[run].runner.command_ended(now, outcome);
+            self.runs[run].runner.handle_end(now, outcome);
             self.acts(run);
         }
     }

@@ -7,10 +7,11 @@ mod store;
 
 use std::time::Duration;
 
+use bellwether_core::command::CommandMachine as _;
 use bellwether_core::election::{ClockReading, Identity, StopTime, Timings, TimingsRequest, Until};
 use bellwether_core::once::{
     JobInterval, JobMemory, JobName, JobRecord, JobRequest, JobTask, JobWrite, KeepAlive, OnceResult, Report, RunId,
-    RunLimits, Runner, RunnerAction, StartRequest,
+    RunLimits, Runner, RunnerAction, RunnerRequest, RunnerWarning, StartRequest,
 };
 
 use self::primary::Primary;
@@ -237,7 +238,7 @@ impl JobWorld {
         let run = match event {
             JobWorldEvent::Wakes { run } => {
                 let now = self.reading(self.runs[run].machine);
-                self.runs[run].runner.due(now);
+                self.runs[run].runner.handle_timeout(now);
                 run
             }
             JobWorldEvent::TimesOut { run, call } => {
@@ -311,25 +312,26 @@ impl JobWorld {
 
     /// Carries out what the runner requests.
     fn acts(&mut self, run: usize) {
-        while let Some(act) = self.runs[run].runner.next_action() {
+        while let Some(act) = self.runs[run].runner.poll_action() {
             match act {
-                RunnerAction::SendRequest => {
+                RunnerAction::Ask(RunnerRequest::Start) => {
                     let ask = self.runs[run].runner.ask().clone();
                     self.asks(run, JobTask::Start { ask, may_begin: true });
                 }
-                RunnerAction::End(ending) => {
+                RunnerAction::Ask(RunnerRequest::End(ending)) => {
                     let id = self.runs[run].runner.ask().run;
                     self.asks(run, JobTask::End { run: id, taken_by: None, ending });
                 }
-                RunnerAction::Start(until) => self.starts(run, until),
-                RunnerAction::Extend(until) => {
+                RunnerAction::Start((), times) => self.starts(run, times.until),
+                RunnerAction::Extend(times) => {
                     if let Some(command) = &mut self.runs[run].command {
-                        command.until = until;
+                        command.until = times.until;
                     }
                     self.watches(run);
                 }
-                RunnerAction::Warn(_) => self.judge.complained(self.runs[run].start.time),
-                RunnerAction::Stop | RunnerAction::TimeOut => self.stops(run),
+                RunnerAction::Tell(RunnerWarning::TimedOut) => {}
+                RunnerAction::Tell(_) => self.judge.complained(self.runs[run].start.time),
+                RunnerAction::Stop | RunnerAction::StopWithin(_) => self.stops(run),
                 RunnerAction::Signal(_) => {}
                 RunnerAction::Exit(how) => {
                     self.runs[run].is_alive = false;
@@ -345,7 +347,7 @@ impl JobWorld {
                 }
             }
         }
-        if let Some(at) = self.runs[run].runner.wake_at().filter(|_| self.runs[run].is_alive) {
+        if let Some(at) = self.runs[run].runner.poll_timeout().filter(|_| self.runs[run].is_alive) {
             let at = self.plan.clocks[self.runs[run].machine].true_time(at);
             self.at(at, JobWorldEvent::Wakes { run });
         }

@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
+use bellwether_core::command::CommandMachine as _;
 use bellwether_core::election::ClockReading;
-use bellwether_core::once::{Grant, JobAnswer, JobRequest, JobStep, JobTask, JobWrite, Reply, RunState, StartDecision};
+use bellwether_core::once::{
+    Grant, JobAnswer, JobRequest, JobStep, JobTask, JobWrite, Reply, RunState, RunnerReply, StartDecision,
+};
 use bellwether_core::records::Stored;
 
 use super::{
@@ -48,7 +51,7 @@ impl JobWorld {
             JobStep::Done(Some(answer)) if !self.runs[run].is_ending => self.answers(run, &answer),
             JobStep::Done(_) => {
                 let now = self.closes_call(run);
-                self.runs[run].runner.end_written(now, true);
+                self.runs[run].runner.handle_reply(now, RunnerReply::End { is_written: true });
             }
             JobStep::Stop(_) => self.fails(run),
         }
@@ -143,7 +146,7 @@ impl JobWorld {
                 Reply::Unknown { ask_again_in: why.ask_again_in(), why: String::new(), watched_ttl }
             }
         };
-        it.runner.answered(now, reply);
+        it.runner.handle_reply(now, RunnerReply::Start(reply));
     }
 
     pub(super) fn times_out(&mut self, run: usize) {
@@ -160,8 +163,9 @@ impl JobWorld {
         let now = self.closes_call(run);
         let runner = &mut self.runs[run].runner;
         let why = "no answer".into();
-        runner.answered(now, Reply::Unknown { ask_again_in: Duration::from_secs(1), why, watched_ttl: None });
-        runner.end_written(now, false);
+        let unknown = Reply::Unknown { ask_again_in: Duration::from_secs(1), why, watched_ttl: None };
+        runner.handle_reply(now, RunnerReply::Start(unknown));
+        runner.handle_reply(now, RunnerReply::End { is_written: false });
     }
 
     /// A request has one result: later answers and its time limit have no effect.
