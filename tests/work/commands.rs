@@ -69,6 +69,7 @@ impl Scene {
         shell.args(["-c", &format!(r#"{caller}; exec "$@""#), "sh", env!("CARGO_BIN_EXE_bellwether")]);
         shell.args(self.command).args(["--election", "test", "--lease-ttl", "10m"]).args(self.store.arguments());
         shell.args(["--", "/bin/sh", "-c", script]).current_dir(&self.folder).stdin(Stdio::null());
+        shell.env_clear().env("PATH", "/usr/bin:/bin");
         Process::spawn(shell)
     }
 

@@ -18,6 +18,7 @@ mod lease;
 mod lease_move;
 mod line;
 mod line_check;
+mod locks;
 mod lost_answers;
 mod observation;
 mod once;

@@ -1,22 +1,10 @@
 //! Evidence for locks by name and shards. Both parts run the shipped [`Locks`](bellwether_core::locks::Locks) against the core's
 //! model of the stores. [`simulation`] plays long random runs, and [`search`] visits all states of short ones.
 
-#[cfg(test)]
-mod deletions;
-#[cfg(test)]
-mod few_reads;
-#[cfg(test)]
-mod long_times;
-#[cfg(test)]
-mod new_raft_term;
-#[cfg(test)]
-mod open_server;
 mod process;
 mod rights;
 pub mod search;
 pub mod simulation;
-#[cfg(test)]
-mod slow_store;
 
 use std::fmt;
 

@@ -1,0 +1,95 @@
+//! While the watch works, shards move without a read of all shards. The simulation judges only the result.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use bellwether_core::locks::{Answer, LockEvent, Operation, Space};
+use bellwether_core::model::StoreKind;
+
+use super::stage::{Life, SECOND, Stage, Watch, list, reads_shards};
+
+const OF: u16 = 60;
+/// Each process reads all shards once after a change. The end of a session that has left is a change too.
+const REST: Duration = Duration::from_secs(12);
+
+/// Returns how long it took until these processes have equal shares.
+fn balance(stage: &mut Stage, members: Range<usize>) -> Duration {
+    stage.play_until(|stage| members.clone().all(|at| stage[at].shards.len() * members.len() == usize::from(OF)))
+}
+
+fn join(stage: &mut Stage, process: usize) -> Duration {
+    stage.join(process, list(OF, REST));
+    balance(stage, 0..process + 1)
+}
+
+fn leave(stage: &mut Stage) -> Duration {
+    stage.tell(3, LockEvent::Stop);
+    balance(stage, 0..3)
+}
+
+fn rest(stage: &mut Stage) {
+    stage.play(REST);
+    stage.calls.clear();
+}
+
+fn three_members(kind: StoreKind, watch: Watch) -> Stage {
+    let mut stage = Stage::new(kind, 4);
+    stage.watch = watch;
+    for process in 0..3 {
+        join(&mut stage, process);
+    }
+    rest(&mut stage);
+    stage
+}
+
+/// Reads of shards, and claims of shards that failed.
+fn wasted_calls(stage: &Stage) -> usize {
+    let failed = stage.calls.iter().filter(|(_, operation, outcome)| {
+        matches!(operation, Operation::Claim(slot, _) if slot.name.space() == Space::Shards)
+            && *outcome == Ok(Answer::Conflict)
+    });
+    stage.count(reads_shards) + failed.count()
+}
+
+#[test]
+fn a_join_a_leave_and_a_crash_cost_no_read_of_shards_and_no_failed_claim() {
+    for kind in StoreKind::ALL {
+        let mut stage = three_members(kind, Watch::Works);
+        join(&mut stage, 3);
+        leave(&mut stage);
+        assert_eq!(wasted_calls(&stage), 0, "{kind:?}");
+        rest(&mut stage);
+        stage[0].life = Life::Frozen;
+        balance(&mut stage, 1..3);
+        assert_eq!(wasted_calls(&stage), 0, "{kind:?}");
+    }
+}
+
+#[test]
+fn a_member_that_hears_of_no_release_reads_before_the_next_renewal() {
+    for kind in StoreKind::ALL {
+        let mut stage = three_members(kind, Watch::Works);
+        stage.watch = Watch::LosesReleases;
+        let times = [join(&mut stage, 3), leave(&mut stage)];
+        assert!(times.iter().all(|time| *time < SECOND * 2), "{kind:?}: {times:?}");
+    }
+}
+
+#[test]
+fn a_new_replica_does_not_list_all_claims_while_a_rollout_goes_on() {
+    for kind in StoreKind::ALL {
+        let mut stage = three_members(kind, Watch::Works);
+        join(&mut stage, 3);
+        stage.play(SECOND * 2);
+        assert_eq!(wasted_calls(&stage) + stage.count(|it| matches!(it, Operation::ListClaims(_))), 0, "{kind:?}");
+    }
+}
+
+#[test]
+fn without_a_watch_a_member_that_comes_or_goes_is_noticed_within_a_second() {
+    for kind in [StoreKind::File, StoreKind::Postgres] {
+        let mut stage = three_members(kind, Watch::NeverBegins);
+        let times = [join(&mut stage, 3), leave(&mut stage)];
+        assert!(times.iter().all(|time| *time < SECOND * 2), "{kind:?}: {times:?}");
+    }
+}

@@ -1,0 +1,75 @@
+//! How a request that waits learns of a release, and whose turn it is.
+
+use bellwether_core::locks::{Operation, Reply, Ticket, Wish};
+use bellwether_core::model::StoreKind;
+
+use super::stage::{LEASE, SECOND, Stage, Watch, take_within};
+
+/// Process 0 holds the lock, and process 1 has waited for it for a while.
+fn waiting(kind: StoreKind, watch: Watch) -> (Stage, Ticket) {
+    let (mut stage, _) = Stage::held(kind, 2);
+    stage.watch = watch;
+    let ticket = stage.send(1, "n", take_within(LEASE * 3));
+    stage.play(SECOND * 3);
+    (stage, ticket)
+}
+
+#[test]
+fn a_waiter_gets_a_released_lock_at_once_by_its_watch_and_soon_without_one() {
+    for kind in StoreKind::ALL {
+        let poll_interval = kind.capabilities().limits.poll_interval;
+        for (watch, most) in
+            [(Watch::Works, SECOND / 100), (Watch::NeverBegins, poll_interval), (Watch::LosesReleases, LEASE / 3)]
+        {
+            let (mut stage, ticket) = waiting(kind, watch);
+            stage.ask(0, "n", Wish::Release);
+            let took = stage.play_until(|stage| stage.reply(ticket).is_some());
+            assert!(took <= most + SECOND / 100, "{kind:?}: {took:?}");
+            assert!(matches!(stage.reply(ticket), Some(Reply::Granted(_))));
+        }
+    }
+}
+
+#[test]
+fn a_waiter_with_a_watch_reads_the_lock_seldom() {
+    for kind in StoreKind::ALL {
+        let (mut stage, _) = waiting(kind, Watch::Works);
+        stage.calls.clear();
+        stage.play(LEASE);
+        let reads = stage.count(|it| matches!(it, Operation::Read { .. } | Operation::Claim(..)));
+        assert!((1..=4).contains(&reads), "{kind:?}: {reads}");
+    }
+}
+
+#[test]
+fn the_watch_is_closed_when_nobody_has_needed_it_for_half_a_minute() {
+    let (mut stage, ticket) = waiting(StoreKind::Etcd, Watch::Works);
+    assert!(!stage[0].is_watching);
+    stage.wait_for(ticket);
+    stage.play(LEASE);
+    assert!(stage[1].is_watching);
+    stage.play(LEASE * 2);
+    assert!(!stage[1].is_watching);
+}
+
+#[test]
+fn the_owners_of_one_process_get_a_lock_in_the_order_of_their_requests() {
+    let (mut stage, _) = Stage::held(StoreKind::Postgres, 1);
+    let tickets = ["b", "c", "d"].map(|owner| stage.send_as(0, owner, "n", take_within(LEASE)));
+    for (place, owner) in ["a", "b", "c"].into_iter().enumerate() {
+        stage.send_as(0, owner, "n", Wish::Release);
+        stage.play(SECOND);
+        assert_eq!(tickets.map(|ticket| stage.reply(ticket).is_some()), [0, 1, 2].map(|at| at <= place));
+    }
+}
+
+#[test]
+fn a_process_that_releases_and_takes_again_lets_a_waiter_go_first() {
+    for kind in StoreKind::ALL {
+        let (mut stage, ticket) = waiting(kind, Watch::Works);
+        let again = stage.send_as(0, "b", "n", take_within(LEASE));
+        stage.ask(0, "n", Wish::Release);
+        stage.play(SECOND);
+        assert!(matches!(stage.reply(ticket), Some(Reply::Granted(_))) && stage.reply(again).is_none(), "{kind:?}");
+    }
+}
