@@ -157,6 +157,7 @@ impl LabelReporter {
             }
         };
         let why = match fault.code {
+            ApiCode::Forbidden if fault.is_over_quota() => ", because a quota of the namespace is full",
             ApiCode::Forbidden => &format!(", because a right is missing; {}", self.grant(fault.operation)),
             ApiCode::Unusable => {
                 ", because no client for the API server can be created; its files are read again at every attempt"

@@ -43,7 +43,7 @@ pub enum ApiOperation {
 pub enum ApiCode {
     /// 401: the token is not accepted.
     Unauthorized,
-    /// 403: a right is missing.
+    /// 403: a right is missing, or a quota is full.
     Forbidden,
     /// 404: the object does not exist.
     NotFound,
@@ -142,6 +142,11 @@ impl ApiFault {
             | ApiCode::Unusable
             | ApiCode::Other => false,
         }
+    }
+
+    /// Whether a `ResourceQuota` has no room for the object. No right is missing then.
+    pub fn is_over_quota(&self) -> bool {
+        self.code == ApiCode::Forbidden && self.message.contains("exceeded quota")
     }
 
     /// Whether there was no answer. Another call at once would probably wait in vain for the same time.

@@ -1,6 +1,9 @@
 //! `--lock lease`: the lock and each record are Lease objects of Kubernetes.
 
+mod api;
 mod claims;
+mod error;
+mod items;
 mod lock;
 mod object;
 mod records;
@@ -11,11 +14,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::api::coordination::v1::Lease as ApiLease;
-use kube::api::{ApiResource, DynamicObject};
-use kube::{Api, Client};
+use kube::api::ApiResource;
 
 use self::claims::ClaimLeases;
-use self::lock::LeaseApi;
+use self::lock::ElectionLease;
 use self::records::RecordLeases;
 pub use self::settings::{KubeconfigFlags, LeaseByKubeconfig, LeaseFlags, NoApiServer, find_api_server};
 use crate::contract::{
@@ -27,8 +29,6 @@ use crate::kubernetes::{ApiOperation, ApiServerAccess};
 use crate::record_lock::RecordLock;
 
 const OPERATION: ApiOperation = ApiOperation::Lease;
-/// After how many seconds the API server ends a watch. The library allows less than five minutes.
-const WATCH_SECONDS: u32 = 290;
 
 /// An election on a Lease.
 #[derive(Debug)]
@@ -45,11 +45,6 @@ struct LeaseConfig {
 }
 
 impl LeaseConfig {
-    /// The Leases of the election's namespace.
-    fn leases(&self, client: Client) -> Api<DynamicObject> {
-        Api::namespaced_with(client, &self.election.namespace, &lease_resource())
-    }
-
     /// Because of this selector, a Role that is limited to the object's name also allows lists and watches.
     fn selector(&self) -> String {
         format!("metadata.name={}", self.name)
@@ -76,7 +71,7 @@ impl Store for LeaseStore {
     }
 
     fn lock(&self, _: &Identity, _: Nonce, _: &Timings) -> Result<Box<dyn Lock>, StoreError> {
-        Ok(RecordLock::boxed(LeaseApi::new(&self.config)))
+        Ok(RecordLock::boxed(ElectionLease::new(&self.config)))
     }
 
     fn records(&self) -> Box<dyn Records> {

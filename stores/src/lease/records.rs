@@ -2,23 +2,26 @@
 //!
 //! A deletion removes the annotation and keeps the object, so that no right to delete Leases is needed.
 
-use std::collections::BTreeMap;
-use std::sync::PoisonError;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use kube::api::{DynamicObject, ListParams, PostParams};
-use kube::{Api, ResourceExt as _};
+use kube::ResourceExt as _;
+use kube::api::{DynamicObject, ListParams};
 use serde_json::json;
-use tokio::sync::Mutex;
 
-use super::{LeaseConfig, OPERATION, lease_resource};
+use super::api::Leases;
+use super::error::{LeaseError, LeaseUser};
+use super::{LeaseConfig, lease_resource};
 use crate::contract::{NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, StoreCall, StoreError};
 use crate::election::{Holder, RecordSpec, Revision, Uid};
-use crate::kubernetes::{ApiCode, ApiFault, ClientCache, Clients, with_timeout};
 use crate::once::JobName;
 use crate::protections::Protection;
 use crate::records::{Lookup, Stored, Version};
 use crate::timestamps::timestamp;
 
+/// As long as a request about a job may take.
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The label with the record's name.
 const NAME_LABEL: &str = "bellwether.dev/job";
 /// The label with the election's name.
@@ -26,56 +29,57 @@ pub(super) const ELECTION_LABEL: &str = "bellwether.dev/election";
 /// The annotation with the record.
 const RECORD: &str = "bellwether.dev/once";
 
+#[derive(Debug)]
 pub(super) struct RecordLeases {
-    config: LeaseConfig,
-    client_cache: Mutex<ClientCache>,
-    /// The objects as the API server last sent them. A write replaces the whole object, and must keep the fields that
-    /// this program does not know.
-    objects: std::sync::Mutex<BTreeMap<JobName, DynamicObject>>,
+    leases: Leases,
+    known: Mutex<Known>,
 }
 
-impl std::fmt::Debug for RecordLeases {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("RecordLeases").field("config", &self.config).finish_non_exhaustive()
-    }
+/// Each has at most [`RECORDS_LISTED_MAX`] entries.
+#[derive(Debug, Default)]
+struct Known {
+    /// The objects as the API server last sent them. A write replaces the whole object, and must keep the fields that
+    /// this program does not know.
+    objects: BTreeMap<JobName, DynamicObject>,
+    /// The last write of this process has shown a holder, so the next one renews or ends a run.
+    renewed_here: BTreeSet<JobName>,
 }
 
 impl Records for RecordLeases {
     fn read<'a>(&'a self, name: &'a JobName) -> StoreCall<'a, Lookup<Vec<u8>>> {
-        Box::pin(async move { Ok(Lookup::on_only_server(self.get(name).await?.as_ref().and_then(stored))) })
+        self.call(
+            Some(name),
+            async move { Ok(Lookup::on_only_server(self.get(name).await?.as_ref().and_then(stored))) },
+        )
     }
 
     fn list(&self) -> StoreCall<'_, Vec<NamedRecord>> {
-        Box::pin(async move {
-            let found = self.call(self.api().await?.list(&list_params(&self.config))).await?;
-            Ok(records_of(&self.config.name, &found.items))
-        })
+        self.call(None, list(&self.leases))
     }
 
     fn replace<'a>(&'a self, name: &'a JobName, write: &'a RecordWrite) -> StoreCall<'a, Option<Version>> {
-        Box::pin(async move {
-            let wanted = write.unchanged.version.as_ref();
+        self.call(Some(name), async move {
+            let (config, wanted) = (&self.leases.config, write.unchanged.version.as_ref());
             let mut object = match self.object_with(name, wanted).await? {
                 Some(object) if is_at(&object, wanted) => object,
-                None if wanted.is_none() => {
-                    DynamicObject::new(&object_name(&self.config.name, name), &lease_resource())
-                }
+                None if wanted.is_none() => DynamicObject::new(&object_name(&config.name, name), &lease_resource()),
                 Some(_) | None => return Ok(None),
             };
-            object.labels_mut().insert(ELECTION_LABEL.to_owned(), self.config.election.name.clone());
+            object.labels_mut().insert(ELECTION_LABEL.to_owned(), config.election.name.clone());
             object.labels_mut().insert(NAME_LABEL.to_owned(), name.to_string());
             object.annotations_mut().insert(RECORD.to_owned(), write.content.clone());
             object.data["spec"] = spec(&write.shown);
-            Ok(self.put(name, object).await?.as_ref().and_then(stored).map(|stored| stored.version))
+            let written = self.put(name, object, write.shown.holder.is_some()).await?;
+            Ok(written.as_ref().and_then(stored).map(|stored| stored.version))
         })
     }
 
     fn delete<'a>(&'a self, name: &'a JobName, version: &'a Version) -> StoreCall<'a, bool> {
-        Box::pin(async move {
+        self.call(Some(name), async move {
             let found = self.object_with(name, Some(version)).await?;
             let Some(mut object) = found.filter(|object| is_at(object, Some(version))) else { return Ok(false) };
             object.annotations_mut().remove(RECORD);
-            Ok(self.put(name, object).await?.is_some())
+            Ok(self.put(name, object, false).await?.is_some())
         })
     }
 
@@ -88,14 +92,25 @@ impl Records for RecordLeases {
 impl RecordLeases {
     /// Creates it without connecting: the first call connects.
     pub(super) fn new(config: &LeaseConfig) -> Self {
-        let client_cache = Mutex::new(ClientCache::new(config.api_server.clone()));
-        Self { config: config.clone(), client_cache, objects: std::sync::Mutex::default() }
+        Self { leases: Leases::new(config, LeaseUser::Jobs), known: Mutex::default() }
     }
 
-    /// A get without a version is never older than the last write.
-    async fn get(&self, name: &JobName) -> Result<Option<DynamicObject>, StoreError> {
-        let found = self.call(self.api().await?.get_opt(&object_name(&self.config.name, name))).await?;
-        self.keep(name, found.as_ref());
+    /// A run that is under way does not wait for `Retry-After`: its command would be stopped.
+    fn call<'a, T: Send + 'a>(
+        &'a self,
+        name: Option<&'a JobName>,
+        requests: impl Future<Output = Result<T, LeaseError>> + Send + 'a,
+    ) -> StoreCall<'a, T> {
+        Box::pin(async move {
+            let is_renewed = name.is_some_and(|name| self.known().renewed_here.contains(name));
+            let limit = if is_renewed { CALL_TIMEOUT } else { self.leases.obey_retry_after(CALL_TIMEOUT).await? };
+            self.leases.within(limit, requests).await.map_err(StoreError::from)
+        })
+    }
+
+    async fn get(&self, name: &JobName) -> Result<Option<DynamicObject>, LeaseError> {
+        let found = self.leases.get(&object_name(&self.leases.config.name, name)).await?;
+        self.known().keep(name, found.as_ref());
         Ok(found)
     }
 
@@ -104,82 +119,63 @@ impl RecordLeases {
         &self,
         name: &JobName,
         version: Option<&Version>,
-    ) -> Result<Option<DynamicObject>, StoreError> {
-        let objects = || self.objects.lock().unwrap_or_else(PoisonError::into_inner);
+    ) -> Result<Option<DynamicObject>, LeaseError> {
         // An object without a record may have had one meanwhile, so it is always read again.
-        let kept = objects().get(name).filter(|object| version.is_some() && is_at(object, version)).cloned();
+        let kept = self.known().objects.get(name).filter(|object| version.is_some() && is_at(object, version)).cloned();
         if kept.is_some() { Ok(kept) } else { self.get(name).await }
-    }
-
-    fn keep(&self, name: &JobName, object: Option<&DynamicObject>) {
-        let mut objects = self.objects.lock().unwrap_or_else(PoisonError::into_inner);
-        objects.remove(name);
-        if objects.len() >= RECORDS_LISTED_MAX {
-            objects.pop_first();
-        }
-        objects.extend(object.map(|object| (name.clone(), object.clone())));
     }
 
     /// Replaces the version that the object names, or creates it if it names none. `None`: another writer has replaced,
     /// created or removed it.
-    async fn put(&self, name: &JobName, mut object: DynamicObject) -> Result<Option<DynamicObject>, StoreError> {
-        let (api, params) = (self.api().await?, PostParams::default());
+    async fn put(
+        &self,
+        name: &JobName,
+        mut object: DynamicObject,
+        has_holder: bool,
+    ) -> Result<Option<DynamicObject>, LeaseError> {
         let written = if object.metadata.resource_version.is_none() {
-            with_timeout(OPERATION, api.create(&params, &object)).await
+            self.leases.create(&object).await?
         } else {
             object.metadata.resource_version.take_if(|_| Protection::NoRunCompare.is_off());
-            with_timeout(OPERATION, api.replace(&object.name_any(), &params, &object)).await
+            self.leases.replace(&object).await?
         };
-        let written = match written {
-            Err(fault) if matches!(fault.code, ApiCode::Conflict | ApiCode::NotFound) => None,
-            written => Some(self.check_result(written).await?),
-        };
-        self.keep(name, written.as_ref());
+        let mut known = self.known();
+        known.keep(name, written.as_ref());
+        if written.is_some() {
+            known.note_write(name, has_holder);
+        }
         Ok(written)
     }
 
-    async fn clients(&self) -> Result<Clients, StoreError> {
-        self.client_cache.lock().await.clients(OPERATION).await.map_err(|fault| StoreError::Refused(fault.message))
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
 
-    async fn api(&self) -> Result<Api<DynamicObject>, StoreError> {
-        Ok(self.config.leases(self.clients().await?.calls))
-    }
-
-    async fn call<T>(&self, call: impl Future<Output = kube::Result<T>>) -> Result<T, StoreError> {
-        self.check_result(with_timeout(OPERATION, call).await).await
-    }
-
-    async fn check_result<T>(&self, result: Result<T, ApiFault>) -> Result<T, StoreError> {
-        if let Err(fault) = &result {
-            self.client_cache.lock().await.drop_failed_clients(fault);
+impl Known {
+    fn keep(&mut self, name: &JobName, object: Option<&DynamicObject>) {
+        self.objects.remove(name);
+        if self.objects.len() >= RECORDS_LISTED_MAX {
+            self.objects.pop_first();
         }
-        result.map_err(|fault| store_error(&fault, &self.config))
+        self.objects.extend(object.map(|object| (name.clone(), object.clone())));
+    }
+
+    fn note_write(&mut self, name: &JobName, has_holder: bool) {
+        self.renewed_here.remove(name);
+        if self.renewed_here.len() >= RECORDS_LISTED_MAX {
+            self.renewed_here.pop_first();
+        }
+        self.renewed_here.extend(has_holder.then(|| name.clone()));
     }
 }
 
-pub(super) fn store_error(ApiFault { code, message, .. }: &ApiFault, config: &LeaseConfig) -> StoreError {
-    if *code == ApiCode::Forbidden {
-        return StoreError::Refused(format!(
-            "the API server refuses: {message}; jobs need to get, list, create and update Leases in the namespace {}: set \
-             rbac.jobs to true in the chart's values, or add the rule in docs/once.md",
-            config.election.namespace
-        ));
-    }
-    StoreError::Unavailable(format!("the API server: {message}"))
-}
-
-fn selector(config: &LeaseConfig) -> String {
-    format!("{ELECTION_LABEL}={},{NAME_LABEL}", config.election.name)
-}
-
-pub(super) fn list_params(config: &LeaseConfig) -> ListParams {
-    ListParams::default().labels(&selector(config)).limit(u32::try_from(RECORDS_LISTED_MAX).unwrap_or(u32::MAX))
-}
-
-/// The records that belong to the lock `lease`.
-pub(super) fn records_of(lease: &str, objects: &[DynamicObject]) -> Vec<NamedRecord> {
-    objects.iter().filter_map(record_in).filter(|(its, _)| *its == lease).map(|(_, record)| record).collect()
+/// The records of the election. Another one can have the same name and another Lease.
+pub(super) async fn list(leases: &Leases) -> Result<Vec<NamedRecord>, LeaseError> {
+    let LeaseConfig { election, name: lease, .. } = &leases.config;
+    let params = ListParams::default().labels(&format!("{ELECTION_LABEL}={},{NAME_LABEL}", election.name));
+    let found = leases.list(&params.limit(u32::try_from(RECORDS_LISTED_MAX).unwrap_or(u32::MAX))).await?;
+    Ok(found.iter().filter_map(record_in).filter(|(its, _)| its == lease).map(|(_, record)| record).collect())
 }
 
 /// The record in an object, with the name of the Lease that is the lock of its election.

@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kube::api::{DynamicObject, ListParams, ObjectList};
-use kube::{Api, ResourceExt as _};
+use kube::ResourceExt as _;
+use kube::api::{DynamicObject, ListParams};
 
+use super::LeaseConfig;
+use super::api::Leases;
 use super::claims::SESSION_LABEL;
+use super::error::{LeaseError, LeaseUser};
 use super::object::{self, NOTE_KEY};
-use super::records::{ELECTION_LABEL, list_params, record_in, records_of, store_error};
-use super::{LeaseConfig, OPERATION, lease_resource};
+use super::records::{self, ELECTION_LABEL, record_in};
 use crate::contract::{ElectionName, ElectionState, LockState, StoreError, Survey, SurveyScope};
-use crate::input::HumanDuration;
-use crate::kubernetes::{ApiCode, ApiFault, ClientCache};
+use crate::kubernetes::ApiCode;
 
 /// As in kubectl.
 const PAGE_OBJECTS_MAX: u32 = 500;
@@ -20,50 +21,40 @@ const PAGE_OBJECTS_MAX: u32 = 500;
 const PAGES_MAX: usize = 40;
 
 pub(super) async fn survey(config: &LeaseConfig, scope: SurveyScope, timeout: Duration) -> Result<Survey, StoreError> {
-    let clients = ClientCache::new(config.api_server.clone()).clients(OPERATION).await;
-    let client = clients.map_err(|fault| StoreError::Refused(fault.message))?.calls;
-    let (leases, namespace) = (config.leases(client.clone()), &config.election.namespace);
-    let read = match scope {
-        SurveyScope::Election => one(config, &leases, timeout).await,
-        SurveyScope::Namespace => all(&leases, timeout).await,
-        SurveyScope::Store => match all(&Api::all_with(client, &lease_resource()), timeout).await {
-            Err(fault) if fault.code == ApiCode::Forbidden => all(&leases, timeout).await.map(|mut survey| {
+    let (leases, namespace) = (Leases::new(config, LeaseUser::Status), &config.election.namespace);
+    Ok(match scope {
+        SurveyScope::Election => one(&leases, timeout).await?,
+        SurveyScope::Namespace => all(&leases, timeout).await?,
+        SurveyScope::Store => match all(&leases.of_all_namespaces(), timeout).await {
+            Err(error) if error.fault.code == ApiCode::Forbidden => {
+                let mut survey = all(&leases, timeout).await?;
                 survey.notes.push(format!(
                     "this user may not list the Leases of all namespaces, so only {namespace} is shown; choose another \
                      with --namespace"
                 ));
                 survey
-            }),
-            read => read,
+            }
+            read => read?,
         },
-    };
-    read.map_err(|ApiFault { code, message, .. }| {
-        if code == ApiCode::Forbidden {
-            let right = format!("the right to list Leases in the namespace {namespace}");
-            return StoreError::Refused(format!(
-                "the API server refuses: {message}; this user needs {right}; --namespace chooses another"
-            ));
-        }
-        StoreError::Unavailable(format!("the API server: {message}"))
     })
 }
 
-async fn one(config: &LeaseConfig, leases: &Api<DynamicObject>, timeout: Duration) -> Result<Survey, ApiFault> {
-    let found = list(leases, &ListParams::default().fields(&config.selector()), timeout).await?;
-    let mut election = without_objects(config.election.clone(), &config.name);
+async fn one(leases: &Leases, timeout: Duration) -> Result<Survey, LeaseError> {
+    let found = leases.within(timeout, leases.list_lock()).await?;
+    let mut election = without_objects(leases.config.election.clone(), &leases.config.name);
     election.lock = found.items.first().map_or(Ok(LockState::Missing), lock_in);
-    let records = list(leases, &list_params(config), timeout).await.map_err(|fault| store_error(&fault, config));
-    election.records = records.map(|found| records_of(&config.name, &found.items));
+    let of_jobs = leases.for_user(LeaseUser::Jobs);
+    election.records = of_jobs.within(timeout, records::list(&of_jobs)).await.map_err(StoreError::from);
     Ok(Survey { elections: vec![election], ..Survey::default() })
 }
 
 /// A lock has no label, so all Leases are read. Those that no sidecar has written belong to other programs.
-async fn all(leases: &Api<DynamicObject>, timeout: Duration) -> Result<Survey, ApiFault> {
+async fn all(leases: &Leases, timeout: Duration) -> Result<Survey, LeaseError> {
     let mut found: BTreeMap<(String, String), ElectionState> = BTreeMap::new();
     // Locks by name can have thousands of Leases.
     let mut params = ListParams::default().labels(&format!("!{SESSION_LABEL}")).limit(PAGE_OBJECTS_MAX);
     for _ in 0..PAGES_MAX {
-        let page = list(leases, &params, timeout).await?;
+        let page = leases.within(timeout, leases.list(&params)).await?;
         for object in &page.items {
             let record = record_in(object);
             if record.is_none() && !object.annotations().contains_key(NOTE_KEY) {
@@ -96,17 +87,4 @@ fn without_objects(name: ElectionName, lease: &str) -> ElectionState {
 
 fn lock_in(object: &DynamicObject) -> Result<LockState, StoreError> {
     object::read(object).map(LockState::of).map_err(|fault| StoreError::Refused(fault.message))
-}
-
-async fn list(
-    leases: &Api<DynamicObject>,
-    params: &ListParams,
-    timeout: Duration,
-) -> Result<ObjectList<DynamicObject>, ApiFault> {
-    let late =
-        |_elapsed| ApiFault::new(OPERATION, ApiCode::Timeout, format!("no answer within {}", HumanDuration(timeout)));
-    tokio::time::timeout(timeout, leases.list(params))
-        .await
-        .map_err(late)?
-        .map_err(|error| ApiFault::of(OPERATION, &error))
 }

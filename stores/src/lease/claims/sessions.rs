@@ -8,58 +8,58 @@ use kube::ResourceExt as _;
 use kube::api::DynamicObject;
 
 use super::objects::{Objects, is_at, version};
-use super::requests::{Deletion, Fault, Requests};
+use crate::lease::api::{Deletion, Leases};
 use crate::locks::{Answer, Failure, SessionId, SessionRecord};
 use crate::records::Version;
 
 /// The first try may use an old object, and a tool that reacts to each write may disturb the second.
 const TRIES_MAX: usize = 3;
 
-#[derive(Default)]
-pub(super) struct Sessions {
+#[derive(Debug, Default)]
+pub(super) struct SessionLeases {
     /// The own session as it was last written. With it, a renewal takes one request.
     own: Mutex<Option<DynamicObject>>,
     may_delete: AtomicBool,
 }
 
-impl Sessions {
+impl SessionLeases {
     pub(super) async fn open(
         &self,
-        (requests, objects): (&Requests, &Objects),
+        (leases, objects): (&Leases, &Objects),
         id: SessionId,
         session: &SessionRecord,
-    ) -> Result<Answer, Fault> {
+    ) -> Result<Answer, Failure> {
         // Every sidecar may create Leases. One that may not delete them would take locks and never release them. No
         // object has this uid, so the request only tests the right.
         if !self.may_delete.load(Ordering::Relaxed) {
-            requests.delete(&objects.session_name(id), "none", None).await?;
+            leases.delete(&objects.session_name(id), "none", None).await?;
             self.may_delete.store(true, Ordering::Relaxed);
         }
-        let created = requests.create(&objects.next_session(None, id, session)).await?;
+        let created = leases.create(&objects.next_session(None, id, session)).await?;
         Ok(created.map_or(Answer::Conflict, |created| self.keep(created)))
     }
 
     pub(super) async fn renew(
         &self,
-        (requests, objects): (&Requests, &Objects),
+        (leases, objects): (&Leases, &Objects),
         id: SessionId,
         wanted: &Version,
         session: &SessionRecord,
-    ) -> Result<Answer, Fault> {
+    ) -> Result<Answer, Failure> {
         let name = objects.session_name(id);
         for _ in 0..TRIES_MAX {
-            let Some(last) = self.object_at(requests, &name, wanted).await? else { return Ok(Answer::Conflict) };
-            if let Some(written) = requests.replace(&objects.next_session(Some(last), id, session)).await? {
+            let Some(last) = self.object_at(leases, &name, wanted).await? else { return Ok(Answer::Conflict) };
+            if let Some(written) = leases.replace(&objects.next_session(Some(last), id, session)).await? {
                 return Ok(self.keep(written));
             }
         }
         Err(disturbed(&name))
     }
 
-    pub(super) async fn end(&self, requests: &Requests, name: &str, wanted: &Version) -> Result<Answer, Fault> {
+    pub(super) async fn end(&self, leases: &Leases, name: &str, wanted: &Version) -> Result<Answer, Failure> {
         for _ in 0..TRIES_MAX {
-            let Some(last) = self.object_at(requests, name, wanted).await? else { return Ok(Answer::Conflict) };
-            match requests.delete(name, &wanted.uid.0, last.resource_version()).await? {
+            let Some(last) = self.object_at(leases, name, wanted).await? else { return Ok(Answer::Conflict) };
+            match leases.delete(name, &wanted.uid.0, last.resource_version()).await? {
                 // Nobody renews a session that waits for a finalizer, and reads do not show it.
                 Deletion::Done | Deletion::Waits(_) => return Ok(Answer::Deleted { was_wanted: false }),
                 Deletion::Conflict => {}
@@ -69,14 +69,9 @@ impl Sessions {
     }
 
     /// `None`: the session has another version, or has ended. The kept object is used only once.
-    async fn object_at(
-        &self,
-        requests: &Requests,
-        name: &str,
-        wanted: &Version,
-    ) -> Result<Option<DynamicObject>, Fault> {
+    async fn object_at(&self, leases: &Leases, name: &str, wanted: &Version) -> Result<Option<DynamicObject>, Failure> {
         let kept = self.own().take_if(|own| is_at(own, wanted));
-        if kept.is_some() { Ok(kept) } else { Ok(requests.get(name).await?.filter(|found| is_at(found, wanted))) }
+        if kept.is_some() { Ok(kept) } else { Ok(leases.get(name).await?.filter(|found| is_at(found, wanted))) }
     }
 
     fn keep(&self, written: DynamicObject) -> Answer {
@@ -88,7 +83,6 @@ impl Sessions {
     }
 }
 
-fn disturbed(name: &str) -> Fault {
+fn disturbed(name: &str) -> Failure {
     Failure::Unavailable(format!("another program keeps changing the Lease {name}; let it skip this Lease").into())
-        .into()
 }
