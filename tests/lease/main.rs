@@ -7,3 +7,4 @@ mod faults;
 mod fixture;
 mod jobs;
 mod kubeconfig;
+mod refusals;

@@ -1,0 +1,219 @@
+//! The election, jobs and locks by name read a refusal of the API server in the same way.
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::process::Command;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use bellwether::election::{Holder, RecordSpec, Server};
+use bellwether::stores::contract::{RecordWrite, WritePurpose};
+use bellwether::stores::settings::parse_store;
+use bellwether_core::once::JobName;
+use bellwether_core::records::Unchanged;
+use serde_json::{Value, json};
+use support::kubernetes::Content;
+use support::wait_for;
+use tempfile::TempDir;
+
+use crate::fixture::{Election, LONG, WAIT_TIMEOUT};
+
+const ALL_RIGHTS: &str =
+    "[{apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, list, watch, create, update, delete]}]";
+const JOB: &str = "/once/nightly?every=24h&run=0b0b6f0e-1111-4111-8111-000000000001";
+const LOCK: &str = "/locks/import?owner=a";
+/// Far longer than the pause of a start that has got no answer.
+const RETRY_AFTER: Duration = Duration::from_secs(4);
+
+#[test]
+fn a_full_quota_gets_one_advice_and_nobody_gives_up() -> Result<()> {
+    let mut election = Election::shared(&LONG)?;
+    election.grant(ALL_RIGHTS)?;
+    let namespace = election.namespace.clone();
+    let wait_for_refusal = |words: &str| {
+        let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases?dryRun=All");
+        let lease = json!({"metadata": {"name": "trial"}});
+        wait_for(words, WAIT_TIMEOUT, || Ok(election.admin().post(&path, &lease)?.message().contains(words)))
+    };
+    let quotas = format!("/api/v1/namespaces/{namespace}/resourcequotas");
+    let none = json!({"count/leases.coordination.k8s.io": "0"});
+    election.admin().post(&quotas, &json!({"metadata": {"name": "full"}, "spec": {"hard": none}}))?.ok()?;
+    // This server has no controller that writes the status.
+    let set_status = |status: Value| {
+        election.admin().patch(&format!("{quotas}/full/status"), Content::MergePatch, &json!({"status": status}))?.ok()
+    };
+    set_status(json!({"hard": none}))?;
+    wait_for_refusal("status unknown for quota")?;
+    set_status(json!({"used": none}))?;
+    wait_for_refusal("exceeded quota")?;
+
+    election.join("web-0", &[])?;
+    let sidecar = election.sidecar("web-0")?;
+    let refusal_of = |target| {
+        let mut said = String::new();
+        wait_for(target, WAIT_TIMEOUT, || {
+            let answer = sidecar.request("POST", target, &[])?;
+            said = answer.json().to_string();
+            ensure!(answer.status == 503, "{target}: {} {said}", answer.status);
+            Ok(said.contains("exceeded quota"))
+        })
+        .map(|()| said)
+    };
+    let said = [
+        ("a job", refusal_of(JOB)?),
+        ("a lock", refusal_of(LOCK)?),
+        ("the election", sidecar.wait_for_log("the lock cannot be read, renewed or claimed", WAIT_TIMEOUT)?),
+    ];
+    let advice = format!("raise the quota on Leases in the namespace {namespace}");
+    let is_right = |said: &str| said.contains(&advice) && !said.contains("rbac") && !said.contains("right is missing");
+    let wrong: Vec<_> = said.iter().filter(|(_, said)| !is_right(said)).collect();
+    ensure!(wrong.is_empty(), "{wrong:#?}");
+
+    election.admin().delete(&format!("{quotas}/full"))?.ok()?;
+    election.next_leader(None)?;
+    for target in [JOB, LOCK] {
+        wait_for(target, WAIT_TIMEOUT, || Ok(election.sidecar("web-0")?.request("POST", target, &[])?.status == 200))?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_job_in_a_missing_namespace_is_told_so() -> Result<()> {
+    let kubeconfig = support::kubernetes::ApiServer::shared()?.admin_kubeconfig().display().to_string();
+    let flags = ["--lock=lease", "--election=test", "--namespace=missing", "--kubeconfig", &kubeconfig];
+    let records = parse_store(&flags).map_err(|faults| anyhow!("{faults:?}"))?.records();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    wait_for("the advice", WAIT_TIMEOUT, || {
+        let written = runtime.block_on(records.replace(&job("nightly"), &first_write()));
+        ensure!(written.is_err(), "it counts as a conflict: {written:?}");
+        Ok(written.is_err_and(|error| error.to_string().contains("create the namespace")))
+    })
+}
+
+#[test]
+fn a_job_obeys_retry_after() -> Result<()> {
+    let server = BusyServer::start()?;
+    server.state().refuses_next = true;
+    let mut once = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+    once.env_clear().args(["once", "nightly", "--every=24h", "--wait=2m"]).args(server.flags());
+    let output = once.args(["--", "/bin/echo", "ran"]).output()?;
+    ensure!(output.status.success() && output.stdout == b"ran\n", "{output:?}");
+    let asked = server.state().asked.clone();
+    ensure!(asked[1] - asked[0] >= RETRY_AFTER, "the second request came after {:?}", asked[1] - asked[0]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_run_that_is_under_way_does_not_wait_for_retry_after() -> Result<()> {
+    let server = BusyServer::start()?;
+    let flags = server.flags();
+    let records = parse_store(&flags.each_ref().map(String::as_str)).map_err(|it| anyhow!("{it:?}"))?.records();
+    records.replace(&job("running"), &first_write()).await?.context("the name is free")?;
+    server.state().refuses_next = true;
+    ensure!(records.read(&job("other")).await.is_err());
+    // A call that obeys would fail, because it has less time than the server has asked for.
+    ensure!(records.read(&job("running")).await?.stored.is_some());
+    Ok(())
+}
+
+fn job(name: &str) -> JobName {
+    JobName::parse(name).expect("the name is valid")
+}
+
+fn first_write() -> RecordWrite {
+    RecordWrite {
+        unchanged: Unchanged { server: Server::ONLY, version: None },
+        content: r#"{"version":1}"#.into(),
+        shown: RecordSpec { holder: Some(Holder::new("web-0")), ..RecordSpec::default() },
+        purpose: WritePurpose::Claim,
+    }
+}
+
+/// Plays an API server with room for one Lease. A real one answers 429 only under a load that a test cannot time.
+struct BusyServer {
+    address: SocketAddr,
+    state: Arc<Mutex<ServerState>>,
+    thread: Option<JoinHandle<()>>,
+    folder: TempDir,
+}
+
+#[derive(Default)]
+struct ServerState {
+    refuses_next: bool,
+    is_stopped: bool,
+    /// When each request arrived.
+    asked: Vec<Instant>,
+    lease: Option<Value>,
+}
+
+impl BusyServer {
+    fn start() -> Result<Self> {
+        let (listener, folder) = (TcpListener::bind("127.0.0.1:0")?, TempDir::new()?);
+        let (address, state) = (listener.local_addr()?, Arc::<Mutex<ServerState>>::default());
+        let kubeconfig = json!({
+            "clusters": [{"name": "busy", "cluster": {"server": format!("http://{address}")}}],
+            "contexts": [{"name": "busy", "context": {"cluster": "busy", "user": "me"}}],
+            "users": [{"name": "me", "user": {"token": "any"}}],
+            "current-context": "busy",
+        });
+        std::fs::write(folder.path().join("config"), kubeconfig.to_string())?;
+        let shared = Arc::clone(&state);
+        let thread = thread::spawn(move || {
+            for stream in listener.incoming().flatten().take_while(|_| !shared.lock().expect("no panic").is_stopped) {
+                // A client may give up at any time.
+                answer(&stream, &shared).ok();
+            }
+        });
+        Ok(Self { address, state, thread: Some(thread), folder })
+    }
+
+    fn flags(&self) -> [String; 4] {
+        let kubeconfig = format!("--kubeconfig={}", self.folder.path().join("config").display());
+        ["--lock=lease", "--election=test", "--namespace=shop", &kubeconfig].map(str::to_owned)
+    }
+
+    fn state(&self) -> MutexGuard<'_, ServerState> {
+        self.state.lock().expect("the server does not panic")
+    }
+}
+
+impl Drop for BusyServer {
+    fn drop(&mut self) {
+        self.state().is_stopped = true;
+        if let (Ok(_), Some(thread)) = (TcpStream::connect(self.address), self.thread.take()) {
+            thread.join().ok();
+        }
+    }
+}
+
+fn answer(mut stream: &TcpStream, state: &Mutex<ServerState>) -> Result<()> {
+    stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
+    let mut reader = BufReader::new(stream);
+    let head: Vec<_> = (&mut reader).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+    let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    let mut sent = vec![0; length.unwrap_or(0)];
+    reader.read_exact(&mut sent)?;
+    let is_list = head.first().context("no request")?.contains("labelSelector");
+    let mut state = state.lock().expect("the test does not panic");
+    state.asked.push(Instant::now());
+    if let Ok(mut lease) = serde_json::from_slice::<Value>(&sent) {
+        lease["metadata"]["uid"] = json!("7a");
+        lease["metadata"]["resourceVersion"] = json!(state.asked.len().to_string());
+        state.lease = Some(lease);
+    }
+    // Priority and fairness names the time only in the header.
+    let (status, header, body) = match (std::mem::take(&mut state.refuses_next), &state.lease) {
+        (true, _) => (429, format!("retry-after: {}\r\n", RETRY_AFTER.as_secs()), json!("Too many requests")),
+        _ if is_list => (200, String::new(), json!({"metadata": {}, "items": []})),
+        (false, Some(lease)) => (200, String::new(), lease.clone()),
+        (false, None) => (404, String::new(), json!({"status": "Failure", "reason": "NotFound", "code": 404})),
+    };
+    let body = body.to_string();
+    Ok(write!(
+        stream,
+        "HTTP/1.1 {status} -\r\n{header}connection: close\r\ncontent-length: {}\r\n\r\n{body}",
+        body.len()
+    )?)
+}
