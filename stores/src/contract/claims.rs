@@ -8,7 +8,6 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 
-use super::StoreError;
 use crate::locks::{Answer, Call, Capabilities, Failure, Subject, WatchReport};
 
 /// The claims and sessions of one election. They have connections of their own, so that they never delay the election.
@@ -63,13 +62,4 @@ pub enum ClaimsUser {
     Command,
     /// `bellwether status`. It only reads, and creates no table and no folder.
     Reader,
-}
-
-impl From<StoreError> for Failure {
-    fn from(error: StoreError) -> Self {
-        match error {
-            StoreError::Unavailable(why) | StoreError::Bug(why) => Self::Unavailable(why.into()),
-            StoreError::Refused(why) | StoreError::OtherLock(why) => Self::Refused(why.into()),
-        }
-    }
 }

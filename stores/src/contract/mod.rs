@@ -2,6 +2,7 @@
 
 mod claims;
 mod description;
+mod error;
 mod records;
 mod survey;
 
@@ -11,10 +12,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use thiserror::Error;
 
 pub use self::claims::{Answers, Claims, ClaimsUser, Releases, alone};
 pub use self::description::{ElectionName, LockAddress, StoreDescription};
+pub use self::error::StoreError;
 pub use self::records::{NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, WritePurpose};
 pub use self::survey::{ELECTIONS_LISTED_MAX, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope};
 use crate::election::{Effect, Event, Identity, Nonce, Timings};
@@ -75,21 +76,4 @@ pub enum LockReport {
     Event(Event),
     /// The result of a call to the API server of Kubernetes, for the log and the metrics.
     ApiServer(Result<ApiOperation, ApiFault>),
-}
-
-/// Why a call to a store failed. Each text names the store, the cause and, if there is one, the fix.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum StoreError {
-    /// A later call may succeed. A write may have been done nevertheless.
-    #[error("{0}")]
-    Unavailable(String),
-    /// Calls fail until a person corrects a right, a file or a setting.
-    #[error("{0}")]
-    Refused(String),
-    /// A claim was not written, because others use the same name with another `--lock`.
-    #[error("{0}")]
-    OtherLock(String),
-    /// A task of the adapter has panicked. That must end the process.
-    #[error("{0}")]
-    Bug(String),
 }

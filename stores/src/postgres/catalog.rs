@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::database::Database;
-use super::failure::{Failure, NOT_PRIMARY};
+use super::failure::{NOT_PRIMARY, PostgresError};
 use super::session::Session;
 
 /// The oldest version with `gen_random_uuid()`.
@@ -114,13 +114,13 @@ impl CatalogTable {
 }
 
 /// Fails unless the server is a primary that Bellwether supports.
-pub(super) async fn inspect(session: &mut Session, database: &Database) -> Result<Catalog, Failure> {
+pub(super) async fn inspect(session: &mut Session, database: &Database) -> Result<Catalog, PostgresError> {
     let version = session.parameter("server_version").unwrap_or_default();
     // These servers may not understand the first statement.
     check_product(if session.parameter("crdb_version").is_some() { "CockroachDB" } else { version })?;
     let major = version.split(|it: char| !it.is_ascii_digit()).next().and_then(|major| major.parse::<u32>().ok());
     if major.is_some_and(|major| major < VERSION_MIN) {
-        return Err(Failure::refused(format!("it has version {version}; use PostgreSQL {VERSION_MIN} or later")));
+        return Err(PostgresError::refused(format!("it has version {version}; use PostgreSQL {VERSION_MIN} or later")));
     }
     let sql = INSPECT
         .replace(
@@ -134,17 +134,17 @@ pub(super) async fn inspect(session: &mut Session, database: &Database) -> Resul
     let (settings, used) = (&database.settings, database.known().table.clone());
     let rows = session.run(&sql, &[settings.schema.as_deref(), used.as_deref()], settings.connect_timeout).await?;
     let catalog: Catalog = serde_json::from_str(&rows.concat())
-        .map_err(|error| Failure::refused(format!("it does not answer like PostgreSQL: {error}")))?;
+        .map_err(|error| PostgresError::refused(format!("it does not answer like PostgreSQL: {error}")))?;
     check_product(&catalog.product)?;
-    if catalog.is_primary { Ok(catalog) } else { Err(Failure::passing(NOT_PRIMARY)) }
+    if catalog.is_primary { Ok(catalog) } else { Err(PostgresError::passing(NOT_PRIMARY)) }
 }
 
 /// Refuses servers that speak the protocol, but have no timelines.
-fn check_product(version: &str) -> Result<(), Failure> {
+fn check_product(version: &str) -> Result<(), PostgresError> {
     let known =
         [("Aurora", "Aurora"), ("CockroachDB", "CockroachDB"), ("-YB-", "YugabyteDB"), ("Redshift", "Redshift")];
     let Some((_, name)) = known.iter().find(|(mark, _)| version.contains(mark)) else { return Ok(()) };
-    Err(Failure::refused(format!(
+    Err(PostgresError::refused(format!(
         "it is {name}, which has no timelines, so a failover could not be noticed; use PostgreSQL, or another --lock"
     )))
 }

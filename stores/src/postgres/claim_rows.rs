@@ -8,7 +8,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::rows::{Row, server};
+use super::rows::Row;
+use super::statement::{server, unreadable};
 use crate::claim_access::WithFailovers;
 use crate::election::{Epoch, Revision, Server};
 use crate::formats::claim::{Unreadable, read, read_claim, read_session, slot_of};
@@ -114,9 +115,9 @@ pub(super) fn read_payload(payload: &str) -> WatchReport {
 
 /// What the rows of an operation's statement mean.
 pub(super) fn answer(operation: &WithFailovers, server: Server, found: &[Value]) -> Result<Answer, Failure> {
-    let mut rows = found.iter().map(|row| {
-        Row::deserialize(row).map_err(|error| Failure::Refused(super::rows::unreadable(&error).message.into()))
-    });
+    let mut rows = found
+        .iter()
+        .map(|row| Row::deserialize(row).map_err(|error| Failure::Refused(unreadable(&error).message.into())));
     Ok(match (operation, found.first()) {
         (Operation::Read { .. }, _) => Answer::Claims(rows.map(|row| claim(&row?)).collect::<Result<_, _>>()?),
         // A row that cannot be read blocks only its own name.

@@ -1,7 +1,6 @@
 //! The statement of each operation on locks by name.
 //!
-//! `$1` to `$3` are the key of a row, and `$4` and `$5` the server. A statement that locks the server row and a claim
-//! locks the server row first, so there is no deadlock.
+//! A statement that locks the server row and a claim locks the server row first, so there is no deadlock.
 
 use std::ops::Range;
 
@@ -9,7 +8,7 @@ use serde_json::json;
 
 use super::claim_rows::{EPOCH, LOCKS, SERVER_JOB, SESSIONS, job_prefix, server_json, session_job, slot_job};
 use super::failure::TABLE;
-use super::rows::{IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING};
+use super::statement::{IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING, Statement};
 use crate::claim_access::WithFailovers;
 use crate::election::Epoch;
 use crate::formats::claim::{claim_json, session_json};
@@ -36,29 +35,7 @@ const WAITS_BRIEFLY: &str = "set_config('lock_timeout', '50ms', true) <> ''";
 /// the claim is one of an earlier server, and the commit of any later claim would have saved the release too.
 const COMMITS_AT_ONCE: &str = "set_config('synchronous_commit', 'off', true) <> ''";
 
-pub(super) struct Statement {
-    /// What follows the election's name in `$2`.
-    pub(super) part: &'static str,
-    pub(super) job: String,
-    /// Queries for `WITH`. The last one is `found`, with the column `row`.
-    pub(super) queries: String,
-    /// The parameters from `$6` on.
-    pub(super) values: Vec<String>,
-}
-
 impl Statement {
-    fn new(part: &'static str, job: String, found: &str, values: Vec<String>) -> Self {
-        Self { part, job, queries: format!("found AS ({found})"), values }
-    }
-
-    fn after(self, queries: &str) -> Self {
-        Self { queries: format!("{queries}, {}", self.queries), ..self }
-    }
-
-    pub(super) fn read_row(part: &'static str, job: String) -> Self {
-        Self::new(part, job, &format!("SELECT to_json(r) AS row FROM {TABLE} r WHERE {IS_ROW}"), Vec::new())
-    }
-
     pub(super) fn of(operation: &WithFailovers) -> Self {
         match operation {
             Operation::Claim(slot, by) => claim(slot, by),

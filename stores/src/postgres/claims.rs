@@ -11,16 +11,15 @@ use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
 use super::claim_rows::{LOCKS, answer, join_payload, read_payload, release_payload, slot_job};
-use super::claim_statements::{LIMITS, Statement};
+use super::claim_statements::LIMITS;
 use super::database::Database;
-use super::link::{IDLE_MAX, Link, Purpose};
+use super::link::{IDLE_MAX, Link, LinkUse};
 use super::listener::{Listener, channel};
-use super::rows::{ANSWER, IS_DROPPED, SERVER, rest, texts};
 use super::session::{NOTIFICATIONS_MAX, Session};
+use super::statement::{Expected, Statement, rest};
 use crate::claim_access::{ClaimAccess, WithFailovers};
 use crate::clock;
-use crate::contract::{Answers, ClaimsUser, Releases, StoreError};
-use crate::election::Server;
+use crate::contract::{Answers, ClaimsUser, Releases};
 use crate::input::HumanDuration;
 use crate::locks::FailoverOperation::{ReadServer, WriteServer};
 use crate::locks::{Answer, Call, Failure, Limits, Operation, Slot, Space, Subject, WatchReport};
@@ -48,8 +47,8 @@ pub(super) struct PostgresClaims {
 impl PostgresClaims {
     pub(super) fn new(database: &Arc<Database>, user: ClaimsUser) -> Self {
         Self {
-            session: Link::new(database, Purpose::Session),
-            pool: std::array::from_fn(|_| (Mutex::new(()), Link::new(database, Purpose::Locks))),
+            session: Link::new(database, LinkUse::Session),
+            pool: std::array::from_fn(|_| (Mutex::new(()), Link::new(database, LinkUse::Locks))),
             uses_pool: user != ClaimsUser::Command,
             listener: Listener::new(&random().to_string()),
             channel: channel(&format!("{}{LOCKS}", database.election)),
@@ -108,7 +107,7 @@ impl PostgresClaims {
         limit: Duration,
     ) -> Result<Vec<Answer>, Failure> {
         let began = clock::now().boot;
-        let (server, found) = run(link, &Statement::of_shards(calls), calls[0].server, limit).await?;
+        let (server, found) = Statement::of_shards(calls).run::<Value>(link, calls[0].server, limit).await?;
         if server != calls[0].server || found.first() == Some(&Value::Bool(false)) {
             return Err(Failure::OtherServer);
         }
@@ -140,7 +139,7 @@ impl PostgresClaims {
     async fn carry_out(&self, link: &Link, call: &Call<WithFailovers>, limit: Duration) -> Result<Answer, Failure> {
         let (began, operation) = (clock::now().boot, &call.operation);
         let statement = Statement::of(operation);
-        let (server, found) = match run(link, &statement, call.server, limit).await {
+        let (server, found) = match statement.run::<Value>(link, call.server, limit).await {
             // A reader creates no table, and nobody holds a lock without one.
             Err(_) if link.database.known().lacks_table => (call.server, Vec::new()),
             result => result?,
@@ -156,15 +155,12 @@ impl PostgresClaims {
             }
             // Each process begins with these two, and they rarely conflict. So only they look for the cause.
             (Operation::OpenSession(..) | Operation::Failover(WriteServer(..)), None) => {
-                let replaced =
-                    if let Operation::Failover(WriteServer(Some(it), _)) = operation { Some(&*it.uid.0) } else { None };
-                let now =
-                    run(link, &Statement::read_row(statement.part, statement.job), server, rest(limit, began)).await;
-                if now
-                    .is_ok_and(|(on, rows)| on == server && rows.first().and_then(|it| it["uid"].as_str()) == replaced)
-                {
-                    return Err(StoreError::from(link.refuse(IS_DROPPED).await).into());
-                }
+                let expected = if let Operation::Failover(WriteServer(Some(replaced), _)) = operation {
+                    Expected::Uid(&replaced.uid.0)
+                } else {
+                    Expected::Missing
+                };
+                statement.check_not_dropped(link, server, expected, rest(limit, began)).await?;
             }
             _ => {}
         }
@@ -186,24 +182,6 @@ fn are_alike(one: &Call<WithFailovers>, other: &Call<WithFailovers>) -> bool {
         Some((shard_of(&call.operation)?.name.clone(), session, call.server))
     };
     key(one).is_some_and(|its| Some(its) == key(other))
-}
-
-/// Returns the server that has answered, and the rows. Only `server` carries out a write.
-async fn run(
-    link: &Link,
-    statement: &Statement,
-    server: Server,
-    limit: Duration,
-) -> Result<(Server, Vec<Value>), StoreError> {
-    let Statement { part, job, queries, values } = statement;
-    let (election, [timeline, started]) = (&link.database.election, texts(server));
-    let name = format!("{}{part}", election.name);
-    let values = [&election.namespace, &name, job, &timeline, &started].into_iter().chain(values);
-    let values: Vec<_> = values.map(|value| Some(value.as_str())).collect();
-    let answers = link.run(&format!("{SERVER}, {queries} {ANSWER}"), &values, limit).await?;
-    let answered = answers.first().map(|answer| answer.server);
-    let answered = answered.ok_or_else(|| StoreError::Bug("PostgreSQL has not named its server".to_owned()))?;
-    Ok((answered, answers.into_iter().filter_map(|answer| answer.row).collect()))
 }
 
 fn reports(session: Session) -> Releases<'static> {

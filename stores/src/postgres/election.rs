@@ -8,7 +8,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
 use super::database::Database;
-use super::link::{Link, Purpose};
+use super::link::{Link, LinkUse};
 use super::listener::{Listener, channel};
 use super::record::{read_record, record_json};
 use super::rows::{Change, Rows};
@@ -29,7 +29,7 @@ impl ElectionRow {
     pub(super) fn new(database: &Arc<Database>, me: &Holder) -> Self {
         let election = &database.election;
         let rows = Rows {
-            link: Link::new(database, Purpose::Election),
+            link: Link::new(database, LinkUse::Election),
             channel: Some(channel(&format!("{}/{}", election.namespace, election.name))),
         };
         Self { rows, listener: Listener::new(me.as_str()), most_failovers: AtomicI64::new(0) }

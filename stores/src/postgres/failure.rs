@@ -7,7 +7,8 @@ use tokio_postgres::error::DbError;
 
 use super::tls;
 use crate::contract::StoreError;
-use crate::election::{RecordError, RecordErrorKind};
+use crate::election::RecordError;
+use crate::locks::Failure;
 
 /// The codes of PostgreSQL that are handled.
 pub(super) const NO_PRIVILEGE: &str = "42501";
@@ -21,7 +22,7 @@ pub(super) const WAITS_FOR_REPLICA: &str = "a commit waits for a synchronous rep
                                             that server, or remove it from synchronous_standby_names";
 
 #[derive(Clone, Debug)]
-pub(super) struct Failure {
+pub(super) struct PostgresError {
     /// Only a person can correct it.
     pub(super) is_refused: bool,
     pub(super) message: String,
@@ -29,7 +30,7 @@ pub(super) struct Failure {
     pub(super) code: String,
 }
 
-impl Failure {
+impl PostgresError {
     pub(super) fn refused(message: impl Into<String>) -> Self {
         Self { is_refused: true, ..Self::passing(message) }
     }
@@ -99,13 +100,13 @@ fn missing_right(text: &str) -> String {
     format!("let an administrator run: GRANT {right} TO {USER};")
 }
 
-impl From<io::Error> for Failure {
+impl From<io::Error> for PostgresError {
     fn from(error: io::Error) -> Self {
         tls::explain(&error).unwrap_or_else(|| Self::passing(error.to_string()))
     }
 }
 
-impl From<tokio_postgres::Error> for Failure {
+impl From<tokio_postgres::Error> for PostgresError {
     fn from(error: tokio_postgres::Error) -> Self {
         if let Some(error) = error.as_db_error() {
             return Self::of_server(error);
@@ -119,15 +120,28 @@ impl From<tokio_postgres::Error> for Failure {
     }
 }
 
-impl From<Failure> for RecordError {
-    fn from(failure: Failure) -> Self {
-        Self::new(if failure.is_refused { RecordErrorKind::Refused } else { RecordErrorKind::Unknown }, failure.message)
+impl PostgresError {
+    fn into_store_error(self, prefix: &str) -> StoreError {
+        let message = format!("{prefix}{}", self.message);
+        if self.is_refused { StoreError::Refused(message) } else { StoreError::Unavailable(message) }
     }
 }
 
-impl From<Failure> for StoreError {
-    fn from(failure: Failure) -> Self {
-        let message = format!("PostgreSQL at {}", failure.message);
-        if failure.is_refused { Self::Refused(message) } else { Self::Unavailable(message) }
+/// The election's messages name the store themselves.
+impl From<PostgresError> for RecordError {
+    fn from(error: PostgresError) -> Self {
+        error.into_store_error("").into()
+    }
+}
+
+impl From<PostgresError> for StoreError {
+    fn from(error: PostgresError) -> Self {
+        error.into_store_error("PostgreSQL at ")
+    }
+}
+
+impl From<PostgresError> for Failure {
+    fn from(error: PostgresError) -> Self {
+        StoreError::from(error).into()
     }
 }

@@ -4,17 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use strum::IntoStaticStr;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tracing::{info, warn};
 
 use super::database::Database;
-use super::failure::{Failure, LOCK_TIMEOUT, NOT_PRIMARY, TABLE, USER};
-use super::rows::{Answer, Row};
+use super::failure::{LOCK_TIMEOUT, NOT_PRIMARY, PostgresError, TABLE, USER};
 use super::search::{Primary, Search, connect};
 use super::session::{Session, Values};
+use super::statement::Answer;
 use crate::clock;
 use crate::election::Instant;
 use crate::input::{HumanDuration, printable};
@@ -27,7 +27,7 @@ const REFUSAL_PAUSE: Duration = Duration::from_secs(2);
 /// What a connection is for.
 #[derive(Clone, Copy, PartialEq, Eq, IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
-pub(super) enum Purpose {
+pub(super) enum LinkUse {
     Election,
     Jobs,
     /// The session of locks by name.
@@ -47,7 +47,7 @@ pub(super) struct Link {
     pub(super) database: Arc<Database>,
     /// The calls take turns.
     state: Mutex<State>,
-    purpose: Purpose,
+    purpose: LinkUse,
 }
 
 #[derive(Default)]
@@ -57,7 +57,7 @@ struct State {
     /// The position of the host of the last connection.
     host: usize,
     search: Search,
-    refusal: Option<(Failure, Instant)>,
+    refusal: Option<(PostgresError, Instant)>,
     /// The host and the table that the log has named last.
     logged: Option<(usize, String)>,
 }
@@ -68,7 +68,7 @@ struct Connected {
 }
 
 impl Link {
-    pub(super) fn new(database: &Arc<Database>, purpose: Purpose) -> Self {
+    pub(super) fn new(database: &Arc<Database>, purpose: LinkUse) -> Self {
         Self { database: Arc::clone(database), state: Mutex::default(), purpose }
     }
 
@@ -78,12 +78,17 @@ impl Link {
         sql: &str,
         values: Values<'_>,
         limit: Duration,
-    ) -> Result<Vec<Answer<R>>, Failure> {
+    ) -> Result<Vec<Answer<R>>, PostgresError> {
         self.call(Request::Run(sql, values), limit).await
     }
 
-    pub(super) async fn notify(&self, channel: &str, payloads: &[String], limit: Duration) -> Result<(), Failure> {
-        self.call::<Row>(Request::Notify(channel, payloads), limit).await.map(drop)
+    pub(super) async fn notify(
+        &self,
+        channel: &str,
+        payloads: &[String],
+        limit: Duration,
+    ) -> Result<(), PostgresError> {
+        self.call::<IgnoredAny>(Request::Notify(channel, payloads), limit).await.map(drop)
     }
 
     /// Closes the connection if no call has used it for so long.
@@ -104,18 +109,18 @@ impl Link {
     }
 
     /// Reports a fault that the caller has found in an answer. Calls fail with it for a while.
-    pub(super) async fn refuse(&self, why: &str) -> Failure {
+    pub(super) async fn refuse(&self, why: &str) -> PostgresError {
         let mut state = self.state.lock().await;
         let host = state.host;
         state.idle = None;
-        self.fail(&mut state, &[(host, Failure::refused(why))])
+        self.fail(&mut state, &[(host, PostgresError::refused(why))])
     }
 
     async fn call<R: DeserializeOwned + Send>(
         &self,
         request: Request<'_>,
         limit: Duration,
-    ) -> Result<Vec<Answer<R>>, Failure> {
+    ) -> Result<Vec<Answer<R>>, PostgresError> {
         // What the hosts have said so far, for the message after a timeout.
         let mut failures = Vec::new();
         let mut asked = None;
@@ -131,11 +136,11 @@ impl Link {
                 }
             };
             let result = rows.and_then(|rows| {
-                rows.iter().map(|row| Answer::parse(row)?.ok_or_else(|| Failure::passing(NOT_PRIMARY))).collect()
+                rows.iter().map(|row| Answer::parse(row)?.ok_or_else(|| PostgresError::passing(NOT_PRIMARY))).collect()
             });
             if result.as_ref().err().is_none_or(|failure| failure.code == LOCK_TIMEOUT) {
                 state.idle = Some((connected, clock::now().boot));
-                if self.purpose == Purpose::Session {
+                if self.purpose == LinkUse::Session {
                     self.database.known().session_host = Some(host);
                 }
             }
@@ -144,16 +149,17 @@ impl Link {
         if let Ok(result) = timeout(limit, call.boxed()).await {
             return result;
         }
-        let silent = Failure::passing(format!("no answer within {}", HumanDuration(limit)));
+        let silent = PostgresError::passing(format!("no answer within {}", HumanDuration(limit)));
         if let Some(host) = asked {
             return Err(self.summary(&[(host, silent)]));
         }
         // A pooler in session mode lets a client log in, and then wait for a free connection to the server.
         let silent = match self.purpose {
-            Purpose::Election | Purpose::Jobs => silent,
-            Purpose::Session | Purpose::Locks => {
-                Failure::passing(format!("{}; if this is a pooler, check that its pool is not full", silent.message))
-            }
+            LinkUse::Election | LinkUse::Jobs => silent,
+            LinkUse::Session | LinkUse::Locks => PostgresError::passing(format!(
+                "{}; if this is a pooler, check that its pool is not full",
+                silent.message
+            )),
         };
         for host in 0..self.database.settings.hosts.len() {
             if failures.iter().all(|(failed, _)| *failed != host) {
@@ -164,7 +170,7 @@ impl Link {
     }
 
     /// Another connection to the host that answered last.
-    pub(super) async fn second_session(&self) -> Result<Session, Failure> {
+    pub(super) async fn second_session(&self) -> Result<Session, PostgresError> {
         // The lock would wait for the open call.
         let host = match self.only_host() {
             Some(host) => host,
@@ -175,10 +181,14 @@ impl Link {
     }
 
     fn only_host(&self) -> Option<usize> {
-        self.database.known().session_host.filter(|_| self.purpose == Purpose::Locks)
+        self.database.known().session_host.filter(|_| self.purpose == LinkUse::Locks)
     }
 
-    async fn connection(&self, state: &mut State, failures: &mut Vec<(usize, Failure)>) -> Result<Connected, Failure> {
+    async fn connection(
+        &self,
+        state: &mut State,
+        failures: &mut Vec<(usize, PostgresError)>,
+    ) -> Result<Connected, PostgresError> {
         let (now, only) = (clock::now().boot, self.only_host());
         if let Some((mut connected, used)) = state.idle.take()
             && now.since(used) < IDLE_MAX
@@ -196,10 +206,10 @@ impl Link {
         self.log_change(state, &primary);
         let Primary { host, mut session, table, rival: _ } = primary;
         match self.purpose {
-            Purpose::Election => self.database.known().host = Some(host),
+            LinkUse::Election => self.database.known().host = Some(host),
             // Only a lost write of a job can make something happen twice.
-            Purpose::Jobs => session.insist_on_replica(),
-            Purpose::Session | Purpose::Locks => {
+            LinkUse::Jobs => session.insist_on_replica(),
+            LinkUse::Session | LinkUse::Locks => {
                 let ready = session.use_for_claims(self.database.settings.connect_timeout).await;
                 ready.map_err(|failure| self.fail(state, &[(host, failure)]))?;
             }
@@ -208,7 +218,7 @@ impl Link {
         Ok(Connected { session, table: table.name })
     }
 
-    fn fail(&self, state: &mut State, failures: &[(usize, Failure)]) -> Failure {
+    fn fail(&self, state: &mut State, failures: &[(usize, PostgresError)]) -> PostgresError {
         let summary = self.summary(failures);
         if summary.is_refused {
             state.refusal = Some((summary.clone(), clock::now().boot));
@@ -221,7 +231,7 @@ impl Link {
         let (host, name) = (primary.host, &primary.table.name);
         let hosts = &self.database.settings.hosts;
         let (table, purpose) = (printable(name), <&str>::from(self.purpose));
-        if self.purpose == Purpose::Locks || state.logged.replace((host, name.clone())) == state.logged {
+        if self.purpose == LinkUse::Locks || state.logged.replace((host, name.clone())) == state.logged {
             return;
         }
         info!(host = %hosts[host], %table, purpose, "connected to PostgreSQL");
@@ -238,9 +248,9 @@ impl Link {
     }
 
     /// One failure that names each host. Refusals come last, because they may end with SQL to copy.
-    fn summary(&self, failures: &[(usize, Failure)]) -> Failure {
+    fn summary(&self, failures: &[(usize, PostgresError)]) -> PostgresError {
         let with = |is_refused| failures.iter().filter(move |(_, failure)| failure.is_refused == is_refused);
-        let named = |(host, failure): &(usize, Failure)| {
+        let named = |(host, failure): &(usize, PostgresError)| {
             format!("{}: {}", self.database.settings.hosts[*host], failure.message)
         };
         let all: Vec<_> = with(false).chain(with(true)).map(named).collect();
@@ -252,6 +262,6 @@ impl Link {
         if user.contains([':', ';', '&', '#']) {
             message = message.replace(user, "…");
         }
-        Failure { is_refused: with(true).next().is_some(), ..Failure::passing(message) }
+        PostgresError { is_refused: with(true).next().is_some(), ..PostgresError::passing(message) }
     }
 }

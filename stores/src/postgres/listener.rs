@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::failure::Failure;
+use super::failure::PostgresError;
 use super::link::Link;
 use super::session::Session;
 use crate::clock;
@@ -41,10 +41,10 @@ impl Listener {
 
     /// Tests whether a notification from another connection arrives. A pooler in transaction mode accepts `LISTEN`, but
     /// then gives the notifications to whoever uses its connection next. So the test has a channel of its own.
-    pub(super) async fn listen(&self, link: &Link, channel: &str) -> Result<Session, Failure> {
+    pub(super) async fn listen(&self, link: &Link, channel: &str) -> Result<Session, PostgresError> {
         let now = clock::now().boot;
         let failed = match *self.failed_tests() {
-            Some((TESTS_MAX.., at)) if now.since(at) < TEST_PAUSE => return Err(Failure::passing(NOT_PASSED_ON)),
+            Some((TESTS_MAX.., at)) if now.since(at) < TEST_PAUSE => return Err(PostgresError::passing(NOT_PASSED_ON)),
             earlier => earlier.map_or(0, |(count, _)| count),
         };
         let mut session = link.second_session().await?;
@@ -55,7 +55,7 @@ impl Listener {
         *self.failed_tests() = Some((failed.saturating_add(1), now));
         let result = timeout(TEST_TIMEOUT, session.notified()).await;
         session.execute(&format!("UNLISTEN {test}")).await?;
-        result.map_err(|_elapsed| Failure::passing(NOT_PASSED_ON))??;
+        result.map_err(|_elapsed| PostgresError::passing(NOT_PASSED_ON))??;
         *self.failed_tests() = None;
         session.execute(&format!("LISTEN {channel}")).await?;
         Ok(session)

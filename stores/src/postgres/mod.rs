@@ -20,6 +20,7 @@ mod rows;
 mod search;
 mod session;
 mod settings;
+mod statement;
 mod survey;
 mod table;
 mod tls;

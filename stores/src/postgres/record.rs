@@ -5,8 +5,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::failure::Failure;
-use super::rows::{Row, unreadable};
+use super::failure::PostgresError;
+use super::rows::Row;
+use super::statement::unreadable;
 use crate::election::{
     Epoch, Holder, Identity, LeaseChange, NotedStandby, NotedTerm, PodRevision, RecordNote, RecordSpec, Revision,
     STANDBYS_MAX, SharedRecord, Uid,
@@ -77,10 +78,10 @@ pub(super) fn record_json(spec: &RecordSpec, note: &RecordNote) -> String {
 }
 
 /// A row that cannot be read is never overwritten: its holder may lead.
-pub(super) fn read_record(row: &Row) -> Result<SharedRecord, Failure> {
+pub(super) fn read_record(row: &Row) -> Result<SharedRecord, PostgresError> {
     if let Some(version) = row.record["version"].as_u64().filter(|version| *version > VERSION) {
         let why = format!("the election's row has the format {version} of a newer Bellwether; update this one");
-        return Err(Failure::refused(why));
+        return Err(PostgresError::refused(why));
     }
     let json: RecordJson = serde_json::from_str(&row.record.to_string()).map_err(|error| unreadable(&error))?;
     let term = json.term_holder.zip(row.epoch).zip(row.term).map(|((holder, epoch), term)| {
@@ -124,7 +125,7 @@ mod tests {
 
     use super::*;
 
-    fn read(record: &Value) -> Result<SharedRecord, Failure> {
+    fn read(record: &Value) -> Result<SharedRecord, PostgresError> {
         let row = json!({
             "namespace": "default", "election": "web", "job": "", "uid": "7a", "version": 9, "timeline": 2, "server_started": "2026-12-20T06:00:00.123456+01:00",
             "holder": "a_1", "epoch": 3, "term": 8, "record": record, "later": 1,

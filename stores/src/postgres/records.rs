@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::database::Database;
-use super::link::{Link, Purpose};
+use super::link::{Link, LinkUse};
 use super::rows::{Change, Row, Rows};
 use crate::contract::{NamedRecord, RecordWrite, Records, StoreCall};
 use crate::once::JobName;
@@ -18,7 +18,7 @@ pub(super) struct RecordRows(Rows);
 
 impl RecordRows {
     pub(super) fn new(database: &Arc<Database>) -> Self {
-        Self(Rows { link: Link::new(database, Purpose::Jobs), channel: None })
+        Self(Rows { link: Link::new(database, LinkUse::Jobs), channel: None })
     }
 }
 

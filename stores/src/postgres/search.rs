@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use tokio::time::timeout;
 
 use super::database::Database;
-use super::failure::Failure;
+use super::failure::PostgresError;
 use super::password;
 use super::session::{Login, Session};
 use super::table::{self, Table};
@@ -44,7 +44,7 @@ pub(super) struct Search {
 struct Attempt {
     host: usize,
     ends: Instant,
-    future: BoxFuture<'static, Result<Primary, Failure>>,
+    future: BoxFuture<'static, Result<Primary, PostgresError>>,
 }
 
 impl Search {
@@ -53,7 +53,7 @@ impl Search {
         &mut self,
         database: &Arc<Database>,
         only: Option<usize>,
-        failures: &mut Vec<(usize, Failure)>,
+        failures: &mut Vec<(usize, PostgresError)>,
     ) -> Option<Primary> {
         if self.best.as_mut().is_none_or(|(best, _)| only.is_some() || !best.session.is_open()) {
             self.best = None;
@@ -103,9 +103,10 @@ impl Search {
 }
 
 /// Connects to a host, and checks that it is a primary with the table.
-pub(super) fn connect(database: Arc<Database>, host: usize) -> BoxFuture<'static, Result<Primary, Failure>> {
+pub(super) fn connect(database: Arc<Database>, host: usize) -> BoxFuture<'static, Result<Primary, PostgresError>> {
     let limit = database.settings.connect_timeout;
-    let silent = move || Failure::passing(format!("no connection within connect_timeout, {}", HumanDuration(limit)));
+    let silent =
+        move || PostgresError::passing(format!("no connection within connect_timeout, {}", HumanDuration(limit)));
     let attempt = async move {
         let (settings, of_thread) = (&database.settings, Arc::clone(&database));
         let read = move || {
@@ -122,7 +123,7 @@ pub(super) fn connect(database: Arc<Database>, host: usize) -> BoxFuture<'static
             all.zip(0..ADDRESSES_MAX).map(|(address, _)| Some(address)).collect()
         };
         let share = limit / u32::try_from(addresses.len().max(1)).unwrap_or(ADDRESSES_MAX);
-        let mut worst: Option<Failure> = None;
+        let mut worst: Option<PostgresError> = None;
         for address in addresses {
             let open = async {
                 let mut session = login.open(address).await?;
@@ -134,7 +135,7 @@ pub(super) fn connect(database: Arc<Database>, host: usize) -> BoxFuture<'static
                 Err(failure) => worst = worst.filter(|worst| worst.is_refused).or(Some(failure)),
             }
         }
-        Err(worst.unwrap_or_else(|| Failure::passing("its name has no address")))
+        Err(worst.unwrap_or_else(|| PostgresError::passing("its name has no address")))
     };
     async move { timeout(limit, attempt.boxed()).await.unwrap_or_else(|_elapsed| Err(silent())) }.boxed()
 }

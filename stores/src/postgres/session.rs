@@ -20,7 +20,7 @@ use tokio_rustls::TlsConnector;
 use super::certificate::channel_binding;
 use super::direct::{self, Direct};
 use super::encoding::{Encoding, literal};
-use super::failure::{Failure, LOCK_TIMEOUT, NO_ENTRY_IN_HBA, UNTRANSLATABLE, WAITS_FOR_REPLICA};
+use super::failure::{LOCK_TIMEOUT, NO_ENTRY_IN_HBA, PostgresError, UNTRANSLATABLE, WAITS_FOR_REPLICA};
 use super::password::Found;
 use super::settings::{Host, Settings};
 use super::tls::{Outcome, SslMode};
@@ -75,7 +75,7 @@ pub(super) struct Login<'a> {
 
 impl Login<'_> {
     /// Connects to this address of the host, or else to its Unix socket. That never has TLS, as in psql.
-    pub(super) async fn open(&self, address: Option<SocketAddr>) -> Result<Session, Failure> {
+    pub(super) async fn open(&self, address: Option<SocketAddr>) -> Result<Session, PostgresError> {
         let mode = if address.is_some() { self.settings.tls.mode } else { SslMode::Disable };
         let mut has_tls = mode >= SslMode::Prefer;
         let first = match self.open_with(address, &mut has_tls).boxed().await {
@@ -95,7 +95,7 @@ impl Login<'_> {
         }
         let session = self.open_with(address, &mut !has_tls).boxed().await.map_err(|second| {
             let way = if has_tls { "without" } else { "with" };
-            Failure { message: format!("{}; and {way} TLS: {}", first.message, second.message), ..second }
+            PostgresError { message: format!("{}; and {way} TLS: {}", first.message, second.message), ..second }
         })?;
         if has_tls {
             self.settings.tls.report(self.host, Outcome::Failed(&first));
@@ -104,7 +104,7 @@ impl Login<'_> {
     }
 
     /// `has_tls` becomes false if the server offers no TLS, and the mode allows that.
-    async fn open_with(&self, address: Option<SocketAddr>, has_tls: &mut bool) -> Result<Session, Failure> {
+    async fn open_with(&self, address: Option<SocketAddr>, has_tls: &mut bool) -> Result<Session, PostgresError> {
         let wire = match address {
             Some(address) => self.dial(address, has_tls).await?,
             None => Wire::plain(UnixStream::connect(self.host.socket().unwrap_or_default()).await?),
@@ -123,15 +123,15 @@ impl Login<'_> {
             config.password(password);
         }
         let (client, connection) = config.connect_raw(wire, Established).await.map_err(|error| {
-            let failure = Failure::from(error);
+            let failure = PostgresError::from(error);
             match &self.password {
                 Err(why) if failure.message.ends_with("password missing") => {
-                    Failure::refused(format!("it asks for a password, but {why}"))
+                    PostgresError::refused(format!("it asks for a password, but {why}"))
                 }
                 Ok(password) if failure.message.ends_with("the password") && password.trim_ascii() != password => {
-                    Failure::refused(format!("{}: it begins or ends with white space", failure.message))
+                    PostgresError::refused(format!("{}: it begins or ends with white space", failure.message))
                 }
-                Ok(_) | Err(_) if failure.message.ends_with("channel binding") => Failure::refused(
+                Ok(_) | Err(_) if failure.message.ends_with("channel binding") => PostgresError::refused(
                     "channel_binding=require needs TLS and a SCRAM password; set both up, or leave it out",
                 ),
                 Ok(_) | Err(_) => failure,
@@ -149,7 +149,7 @@ impl Login<'_> {
         })
     }
 
-    async fn dial(&self, address: SocketAddr, has_tls: &mut bool) -> Result<Wire, Failure> {
+    async fn dial(&self, address: SocketAddr, has_tls: &mut bool) -> Result<Wire, PostgresError> {
         let mut tcp = TcpStream::connect(address).await?;
         tcp.set_nodelay(true)?;
         let port = Some(tcp.local_addr()?.port());
@@ -158,15 +158,21 @@ impl Login<'_> {
             match tcp.read_u8().await? {
                 b'S' => {}
                 b'N' if self.settings.tls.mode < SslMode::Require => *has_tls = false,
-                b'N' => return Err(Failure::refused("it offers no TLS, which sslmode demands; set ssl = on there")),
-                _ => return Err(Failure::passing("it does not answer like PostgreSQL; check the host and the port")),
+                b'N' => {
+                    return Err(PostgresError::refused("it offers no TLS, which sslmode demands; set ssl = on there"));
+                }
+                _ => {
+                    return Err(PostgresError::passing(
+                        "it does not answer like PostgreSQL; check the host and the port",
+                    ));
+                }
             }
         }
         if !*has_tls {
             return Ok(Wire { port, ..Wire::plain(tcp) });
         }
         let name = ServerName::try_from(self.host.name.clone()).map_err(|_why| {
-            Failure::refused("TLS cannot be used with this host name; use another name of the server")
+            PostgresError::refused("TLS cannot be used with this host name; use another name of the server")
         })?;
         let stream = TlsConnector::from(Arc::clone(&self.tls)).connect(name, tcp).await?;
         let binding = stream.get_ref().1.peer_certificates().and_then(|chain| channel_binding(chain.first()?));
@@ -202,7 +208,7 @@ impl Session {
 
     /// Makes the session fit for locks by name. A name must be the same key for all processes, whatever other text they
     /// have sent. And their statements take longer to plan than to run, so they are prepared unless there is a pooler.
-    pub(super) async fn use_for_claims(&mut self, limit: Duration) -> Result<(), Failure> {
+    pub(super) async fn use_for_claims(&mut self, limit: Duration) -> Result<(), PostgresError> {
         if self.encoding == Encoding::Other {
             self.encoding = Encoding::AsciiOnly;
         }
@@ -218,7 +224,12 @@ impl Session {
     }
 
     /// Runs one statement in a transaction of its own, and returns its first column after the commit.
-    pub(super) async fn run(&mut self, sql: &str, values: Values<'_>, limit: Duration) -> Result<Vec<String>, Failure> {
+    pub(super) async fn run(
+        &mut self,
+        sql: &str,
+        values: Values<'_>,
+        limit: Duration,
+    ) -> Result<Vec<String>, PostgresError> {
         let failure = match self.transaction(sql, values, limit).await {
             Ok(rows) => return Ok(rows),
             Err(failure) => failure,
@@ -230,7 +241,7 @@ impl Session {
         if failure.code == LOCK_TIMEOUT
             && self.transaction(WAITING_COMMITS, &[], limit).await.is_ok_and(|it| !it.is_empty())
         {
-            return Err(Failure::refused(WAITS_FOR_REPLICA));
+            return Err(PostgresError::refused(WAITS_FOR_REPLICA));
         }
         Err(failure)
     }
@@ -239,7 +250,12 @@ impl Session {
     /// end with the transaction, so a pooler can share the connection. `DEFAULT` is the setting of the role, not
     /// what another client of a pooler has set. The server gives up after `limit`: otherwise the statements of clients
     /// that have gone would pile up behind a lock.
-    async fn transaction(&mut self, sql: &str, values: Values<'_>, limit: Duration) -> Result<Vec<String>, Failure> {
+    async fn transaction(
+        &mut self,
+        sql: &str,
+        values: Values<'_>,
+        limit: Duration,
+    ) -> Result<Vec<String>, PostgresError> {
         let (millis, encoding) = (millis(limit), self.encoding);
         let values: Vec<_> = values.iter().map(|value| value.map(|text| encoding.encode(text))).collect();
         let client = self.client.as_ref().expect("the session is not being dropped");
@@ -265,7 +281,12 @@ impl Session {
 
     /// A transaction that notifies holds a lock of the whole cluster until its commit is answered. So this one writes
     /// nothing, and waits for no replica server.
-    pub(super) async fn notify(&mut self, channel: &str, payloads: &[String], limit: Duration) -> Result<(), Failure> {
+    pub(super) async fn notify(
+        &mut self,
+        channel: &str,
+        payloads: &[String],
+        limit: Duration,
+    ) -> Result<(), PostgresError> {
         let settings = format!("SET LOCAL lock_timeout = {}; SET LOCAL synchronous_commit = off", millis(limit) / 2);
         let notify = |payload: &String| format!("NOTIFY {channel}, {}", literal(&self.encoding.encode(payload)));
         let statements: Vec<_> = std::iter::once(settings).chain(payloads.iter().map(notify)).collect();
@@ -273,14 +294,14 @@ impl Session {
     }
 
     /// Runs statements without parameters. They are one transaction.
-    pub(super) async fn execute(&mut self, sql: &str) -> Result<(), Failure> {
+    pub(super) async fn execute(&mut self, sql: &str) -> Result<(), PostgresError> {
         let client = self.client.as_ref().expect("the session is not being dropped");
         self.io.drive(client.batch_execute(sql).map(|done| done.map(|()| Vec::new())).boxed()).await.map(drop)
     }
 
     /// Waits until at least one notification has arrived since the last call. Returns the payloads of the first
     /// [`NOTIFICATIONS_MAX`].
-    pub(super) async fn notified(&mut self) -> Result<Vec<String>, Failure> {
+    pub(super) async fn notified(&mut self) -> Result<Vec<String>, PostgresError> {
         poll_fn(|context| match self.io.poll(context) {
             Poll::Ready(failure) => Poll::Ready(Err(failure)),
             Poll::Pending if self.io.payloads.is_empty() => Poll::Pending,
@@ -312,7 +333,7 @@ impl Drop for Session {
 
 impl Io {
     /// Sends and receives what it can. It is ready when the connection has ended.
-    fn poll(&mut self, context: &mut Context<'_>) -> Poll<Failure> {
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<PostgresError> {
         loop {
             match std::task::ready!(self.connection.poll_message(context)) {
                 Some(Ok(AsyncMessage::Notification(it))) if self.payloads.len() < NOTIFICATIONS_MAX => {
@@ -320,7 +341,7 @@ impl Io {
                 }
                 Some(Ok(_)) => {}
                 Some(Err(error)) => return Poll::Ready(error.into()),
-                None => return Poll::Ready(Failure::passing("connection closed")),
+                None => return Poll::Ready(PostgresError::passing("connection closed")),
             }
         }
     }
@@ -328,12 +349,12 @@ impl Io {
     async fn drive(
         &mut self,
         mut work: BoxFuture<'_, Result<Vec<String>, tokio_postgres::Error>>,
-    ) -> Result<Vec<String>, Failure> {
+    ) -> Result<Vec<String>, PostgresError> {
         poll_fn(|context| {
             // The work comes second, so that it gets the server's last words.
             let end = self.poll(context);
             match work.poll_unpin(context) {
-                Poll::Ready(result) => Poll::Ready(result.map_err(Failure::from)),
+                Poll::Ready(result) => Poll::Ready(result.map_err(PostgresError::from)),
                 Poll::Pending => end.map(Err),
             }
         })

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::database::Database;
-use super::link::{Link, Purpose};
+use super::link::{Link, LinkUse};
 use super::record::read_record;
 use super::records::named;
 use super::rows::{Row, Rows};
@@ -16,7 +16,7 @@ const ROWS_MAX: usize = 10_000;
 
 pub(super) async fn survey(database: &Database, scope: SurveyScope, timeout: Duration) -> Result<Survey, StoreError> {
     let database = Arc::new(database.only_to_read());
-    let rows = Rows { link: Link::new(&database, Purpose::Election), channel: None };
+    let rows = Rows { link: Link::new(&database, LinkUse::Election), channel: None };
     // A silent host must not use up the time of one that has answered.
     let limit = if database.settings.hosts.len() > 1 { timeout.saturating_add(COMPARISON_TIMEOUT) } else { timeout };
     let rows = match rows.of_elections(scope, ROWS_MAX + 1, limit).await {

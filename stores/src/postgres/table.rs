@@ -4,9 +4,9 @@ use super::catalog::{Catalog, CatalogTable, IS_OURS, Right, inspect};
 use super::claim_rows::LOCKS;
 use super::database::Database;
 use super::encoding::literal;
-use super::failure::{Failure, NO_PRIVILEGE};
-use super::rows;
+use super::failure::{NO_PRIVILEGE, PostgresError};
 use super::session::Session;
+use super::statement;
 use crate::election::{FoundTable, Server, TableChoice};
 
 /// Each column with its type as PostgreSQL names it, and whether it can be NULL. The table may have more columns.
@@ -41,7 +41,7 @@ pub(super) struct Table {
     pub(super) warnings: Vec<String>,
 }
 
-pub(super) async fn prepare(session: &mut Session, database: &Database) -> Result<Table, Failure> {
+pub(super) async fn prepare(session: &mut Session, database: &Database) -> Result<Table, PostgresError> {
     if database.is_only_read {
         session.only_read();
     }
@@ -49,12 +49,12 @@ pub(super) async fn prepare(session: &mut Session, database: &Database) -> Resul
     if !database.is_only_read {
         session.insist_on_writing();
     }
-    let server = rows::server_of(session, database.settings.connect_timeout).await?;
+    let server = statement::server_of(session, database.settings.connect_timeout).await?;
     let mut choice = choose(session, database, &catalog).await?;
     let is_new = choice == TableChoice::Create;
     if is_new && database.is_only_read {
         database.known().lacks_table = true;
-        return Err(Failure::refused("there is no table bellwether"));
+        return Err(PostgresError::refused("there is no table bellwether"));
     }
     if is_new {
         create(session, database, &catalog).await?;
@@ -63,9 +63,9 @@ pub(super) async fn prepare(session: &mut Session, database: &Database) -> Resul
     }
     let table = match choice {
         TableChoice::Use(at) => &catalog.tables[at],
-        TableChoice::Create => return Err(Failure::passing("the table bellwether was dropped")),
+        TableChoice::Create => return Err(PostgresError::passing("the table bellwether was dropped")),
         TableChoice::Ambiguous => {
-            return Err(Failure::refused(format!(
+            return Err(PostgresError::refused(format!(
                 "the schemas {} each have a table bellwether, and other replicas may use another one than the \
                  search_path finds; choose one with ?schema= in the URL, the same for all replicas",
                 schemas(&catalog)
@@ -83,7 +83,7 @@ pub(super) async fn prepare(session: &mut Session, database: &Database) -> Resul
     Ok(Table { name: table.name(), server, warnings: warnings.into_iter().flatten().collect() })
 }
 
-async fn choose(session: &mut Session, database: &Database, catalog: &Catalog) -> Result<TableChoice, Failure> {
+async fn choose(session: &mut Session, database: &Database, catalog: &Catalog) -> Result<TableChoice, PostgresError> {
     let (tables, used) = (&catalog.tables, database.known().table.clone());
     let used = tables.iter().position(|table| Some(table.name()) == used);
     let mut with_election = Vec::new();
@@ -113,7 +113,7 @@ fn missing_column(table: &CatalogTable) -> Option<&'static str> {
     COLUMNS.iter().map(|(column, _)| *column).find(|column| !table.columns.iter().any(|has| has == column))
 }
 
-fn check(table: &CatalogTable, user: &str, is_only_read: bool) -> Result<(), Failure> {
+fn check(table: &CatalogTable, user: &str, is_only_read: bool) -> Result<(), PostgresError> {
     let name = table.name();
     let (grant, command) = if is_only_read {
         (format!("GRANT SELECT ON {name} TO {user};"), "FOR SELECT ")
@@ -144,7 +144,7 @@ fn check(table: &CatalogTable, user: &str, is_only_read: bool) -> Result<(), Fai
             ),
         }
     };
-    Err(Failure::refused(fault))
+    Err(PostgresError::refused(fault))
 }
 
 fn schemas(catalog: &Catalog) -> String {
@@ -198,10 +198,10 @@ async fn replica_warning(session: &mut Session, database: &Database) -> Option<S
 }
 
 /// Two processes may want to create a table in different schemas. They take turns, and the second finds the first's.
-async fn create(session: &mut Session, database: &Database, catalog: &Catalog) -> Result<(), Failure> {
+async fn create(session: &mut Session, database: &Database, catalog: &Catalog) -> Result<(), PostgresError> {
     let Catalog { user, public_roles, .. } = catalog;
     let Some(schema) = &catalog.schema else {
-        return Err(Failure::refused(
+        return Err(PostgresError::refused(
             "the user may use no schema of its search_path; grant it USAGE on one, or name one with ?schema= in the URL",
         ));
     };
@@ -214,10 +214,10 @@ async fn create(session: &mut Session, database: &Database, catalog: &Catalog) -
     let forbidden = || {
         let why = "the table bellwether is missing, and the user may not create it";
         let other = second_table_warning(catalog).map(|other| format!(". But {other}. Otherwise"));
-        Failure::refused(format!("{why}{} let an administrator run: {by_hand}", other.as_deref().unwrap_or(";")))
+        PostgresError::refused(format!("{why}{} let an administrator run: {by_hand}", other.as_deref().unwrap_or(";")))
     };
     if let Some(publication) = &catalog.publication {
-        return Err(Failure::refused(format!(
+        return Err(PostgresError::refused(format!(
             "the table bellwether is missing. It is not created, because the publication {publication} would include it, \
              and each subscriber that lacks it would stop. Use another database, or let an administrator create the table \
              on each subscriber first, and then here: {by_hand}"

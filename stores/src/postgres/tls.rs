@@ -12,7 +12,7 @@ use rustls::{CertificateError, ClientConfig};
 use tracing::{info, warn};
 
 use super::certificate::Verifier;
-use super::failure::Failure;
+use super::failure::PostgresError;
 use super::parameters::Parameters;
 use super::settings::Host;
 use crate::files::FileFault;
@@ -49,7 +49,7 @@ pub(super) enum Outcome<'a> {
     /// In plain text, because the server offers no TLS.
     NotOffered,
     /// In plain text, after this failure with TLS.
-    Failed(&'a Failure),
+    Failed(&'a PostgresError),
 }
 
 enum Authorities {
@@ -128,9 +128,9 @@ impl TlsSettings {
     }
 
     /// The configuration for one connection. It reads files, so it blocks.
-    pub(super) fn config(&self) -> Result<Arc<ClientConfig>, Failure> {
+    pub(super) fn config(&self) -> Result<Arc<ClientConfig>, PostgresError> {
         self.read().map_err(|(file, fault)| {
-            Failure::refused(format!("{}: {} {fault}", file.setting, redacted_path(&file.path)))
+            PostgresError::refused(format!("{}: {} {fault}", file.setting, redacted_path(&file.path)))
         })
     }
 
@@ -199,7 +199,7 @@ fn read_pair<'a>(certificate: &'a NamedFile, key: &'a NamedFile) -> Result<Arc<C
 
 /// The cause and the fix, if this is an error of TLS.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the library's enums, which grow")]
-pub(super) fn explain(error: &io::Error) -> Option<Failure> {
+pub(super) fn explain(error: &io::Error) -> Option<PostgresError> {
     let error = error.get_ref()?.downcast_ref::<rustls::Error>()?;
     let fix = match error {
         rustls::Error::InvalidCertificate(why) => match why {
@@ -220,5 +220,5 @@ pub(super) fn explain(error: &io::Error) -> Option<Failure> {
         }
         _ => "check host, port and sslnegotiation",
     };
-    Some(Failure::refused(format!("TLS failed: {error}; {fix}")))
+    Some(PostgresError::refused(format!("TLS failed: {error}; {fix}")))
 }

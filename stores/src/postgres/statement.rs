@@ -1,0 +1,161 @@
+//! How each statement is run. It names the server in its answer, and a write can have a condition on the server.
+//!
+//! `$1` to `$3` are the key of a row, and `$4` and `$5` the server.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+
+use super::failure::{NOT_PRIMARY, PostgresError, TABLE};
+use super::link::Link;
+use super::session::Session;
+use crate::clock;
+use crate::election::{Instant, Server, WallTime};
+use crate::timestamps::{timestamp, wall_time};
+
+/// The timeline is NULL on a server that accepts no writes. The name of the current WAL file shows a new timeline at
+/// once, but `pg_control_checkpoint()` only after the next checkpoint.
+const SERVER: &str = "WITH s AS MATERIALIZED (SELECT
+  CASE WHEN NOT pg_is_in_recovery() AND current_setting('default_transaction_read_only') = 'off'
+    THEN ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint END AS timeline,
+  pg_postmaster_start_time() AS started, floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint AS clock)";
+const ANSWER: &str = "SELECT json_build_object('timeline', s.timeline, 'started', s.started, 'row', found.row)::text
+  FROM s LEFT JOIN found ON true";
+pub(super) const IS_ROW: &str = "r.namespace = $1 AND r.election = $2 AND r.job = $3";
+pub(super) const IS_SERVER: &str = "s.timeline = $4::bigint AND s.started = $5::timestamptz";
+pub(super) const RETURNING: &str = "RETURNING to_json(r) AS row";
+const IS_DROPPED: &str = "the table has dropped a write without an error; remove what does that: a policy of row level \
+                          security, a trigger or a rule";
+/// The bits from 42 on count the failovers, and the others are the server's clock in milliseconds.
+pub(super) const NEXT_VERSION: &str = "greatest(r.version + 1,
+  (((r.version >> 42) + greatest(s.timeline - r.timeline, 0)) << 42) + s.clock)";
+
+/// What a primary has answered.
+pub(super) struct Answer<R> {
+    pub(super) server: Server,
+    /// `None`: it is missing, or the condition of a write did not hold.
+    pub(super) row: Option<R>,
+}
+
+pub(super) struct Statement {
+    /// What follows the election's name in `$2`.
+    part: &'static str,
+    job: String,
+    /// Queries for `WITH`. The last one is `found`, with the column `row`.
+    queries: String,
+    /// The parameters from `$6` on.
+    values: Vec<Option<String>>,
+}
+
+/// The row that the condition of a write names.
+#[derive(Clone, Copy)]
+pub(super) enum Expected<'a> {
+    Missing,
+    Uid(&'a str),
+    UidAndVersion(&'a str, i64),
+}
+
+impl Statement {
+    pub(super) fn new(part: &'static str, job: String, found: &str, values: Vec<String>) -> Self {
+        Self::with_nulls(part, job, found, values.into_iter().map(Some).collect())
+    }
+
+    pub(super) fn with_nulls(part: &'static str, job: String, found: &str, values: Vec<Option<String>>) -> Self {
+        Self { part, job, queries: format!("found AS ({found})"), values }
+    }
+
+    pub(super) fn after(self, queries: &str) -> Self {
+        Self { queries: format!("{queries}, {}", self.queries), ..self }
+    }
+
+    pub(super) fn read_row(part: &'static str, job: String) -> Self {
+        Self::new(part, job, &format!("SELECT to_json(r) AS row FROM {TABLE} r WHERE {IS_ROW}"), Vec::new())
+    }
+
+    /// Returns the server that has answered, and the rows. [`IS_SERVER`] holds only on `server`.
+    pub(super) async fn run<R: DeserializeOwned + Send>(
+        &self,
+        link: &Link,
+        server: Server,
+        limit: Duration,
+    ) -> Result<(Server, Vec<R>), PostgresError> {
+        let (election, [timeline, started]) = (&link.database.election, texts(server));
+        let name = format!("{}{}", election.name, self.part);
+        let key = [&election.namespace, &name, &self.job, &timeline, &started].map(|value| Some(value.as_str()));
+        let values: Vec<_> = key.into_iter().chain(self.values.iter().map(Option::as_deref)).collect();
+        let answers = link.run(&format!("{SERVER}, {} {ANSWER}", self.queries), &values, limit).await?;
+        let answered = answers.first().map(|answer| answer.server);
+        let answered = answered.ok_or_else(|| PostgresError::passing("the answer does not name its server"))?;
+        Ok((answered, answers.into_iter().filter_map(|answer| answer.row).collect()))
+    }
+
+    /// For a write that has changed nothing. If a read shows that its condition holds, no retry would succeed. If that read
+    /// fails, the write counts as a conflict.
+    pub(super) async fn check_not_dropped(
+        &self,
+        link: &Link,
+        server: Server,
+        expected: Expected<'_>,
+        limit: Duration,
+    ) -> Result<(), PostgresError> {
+        #[derive(Deserialize)]
+        struct Found {
+            uid: String,
+            version: i64,
+        }
+        let read = Self::read_row(self.part, self.job.clone()).run::<Found>(link, server, limit).await;
+        let holds = |rows: &[Found]| match (expected, rows) {
+            (Expected::Missing, []) => true,
+            (Expected::Uid(uid), [row]) => row.uid == uid,
+            (Expected::UidAndVersion(uid, version), [row]) => row.uid == uid && row.version == version,
+            _ => false,
+        };
+        if read.is_ok_and(|(answered, rows)| answered == server && holds(&rows)) {
+            return Err(link.refuse(IS_DROPPED).await);
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn server(timeline: u32, started: Timestamp) -> Server {
+    Server { timeline, started: wall_time(started).unwrap_or(WallTime::from_unix_nanos(0)) }
+}
+
+impl<R: DeserializeOwned> Answer<R> {
+    /// `None`: the server is no primary.
+    pub(super) fn parse(text: &str) -> Result<Option<Self>, PostgresError> {
+        #[derive(Deserialize)]
+        struct Json<R> {
+            timeline: Option<u32>,
+            started: Timestamp,
+            row: Option<R>,
+        }
+        let Json { timeline, started, row } = serde_json::from_str(text).map_err(|error| unreadable(&error))?;
+        Ok(timeline.map(|timeline| Self { server: server(timeline, started), row }))
+    }
+}
+
+/// The primary at the other end of a session.
+pub(super) async fn server_of(session: &mut Session, limit: Duration) -> Result<Server, PostgresError> {
+    let rows = session.run(&format!("{SERVER}, found AS (SELECT NULL::json AS row) {ANSWER}"), &[], limit).await?;
+    Answer::<IgnoredAny>::parse(&rows.concat())?
+        .map(|answer| answer.server)
+        .ok_or_else(|| PostgresError::passing(NOT_PRIMARY))
+}
+
+pub(super) fn unreadable(error: &serde_json::Error) -> PostgresError {
+    PostgresError::refused(format!(
+        "a row of the table bellwether cannot be read ({error}); if it was edited, delete it"
+    ))
+}
+
+/// What is left of the time for a call.
+pub(super) fn rest(limit: Duration, began: Instant) -> Duration {
+    limit.saturating_sub(clock::now().boot.since(began))
+}
+
+pub(super) fn texts(server: Server) -> [String; 2] {
+    [server.timeline.to_string(), timestamp(server.started).to_string()]
+}
