@@ -48,7 +48,8 @@ pub fn init(config: LogConfig) {
 /// cron sends a mail for every line of output. So a job logs only what needs a person: errors, the warnings about the
 /// table and the encryption in PostgreSQL, and that about a missing permission for locks in etcd.
 pub fn init_for_job() {
-    let warnings = ["bellwether_stores::postgres", "bellwether_stores::etcd::claims::layouts"];
+    let warnings =
+        ["bellwether_stores::postgres", "bellwether_stores::etcd::claims::layouts", "bellwether_stores::etcd::version"];
     init_with(LogFormat::Text, filter(LogLevel::Error).with_targets(warnings.map(|it| (it, LevelFilter::WARN))));
 }
 

@@ -13,7 +13,7 @@ use support::process::{stat_of, tree_of};
 use support::sidecar::Lock;
 use support::{Proxy, figure, wait_for};
 
-use crate::fixture::{OnceFixture, TTL, WAIT_TIMEOUT, begin, finish, once, once_at};
+use crate::fixture::{OnceFixture, TTL, WAIT_TIMEOUT, begin, finish, once, once_at, without_advice_on_etcd};
 
 const DAILY: [&str; 5] = ["nightly", "--every", "24h", "--lease-ttl", TTL];
 const TAKE_OVER: [&str; 6] = ["nightly", "--every", "24h", "--lease-ttl", TTL, "--take-over"];
@@ -38,6 +38,7 @@ async fn with_every_lock_one_of_five_racing_starts_runs_the_command_and_the_othe
             starts.into_iter().map(|start| start.join().expect("the thread does not panic")).collect::<Result<Vec<_>>>()
         })?;
         outcomes.sort();
+        outcomes[4].2 = without_advice_on_etcd(&outcomes[4].2);
         let expected = ["", "", "", "", "nightly 1\n"].map(|output| (0, output.to_owned(), String::new()));
         assert_eq!(outcomes, expected, "{lock:?}");
         assert_eq!(start()?, expected[0], "{lock:?}: a start after the run");
@@ -134,7 +135,7 @@ async fn with_take_over_a_command_starts_again_after_an_outage() -> Result<()> {
     line.stdin(File::open(fixture.path("input"))?)
         .stderr(File::options().append(true).create(true).open(fixture.path("book"))?);
     let mut run = support::process::Process::spawn(line)?;
-    fixture.wait_for_lines(1)?;
+    fixture.wait_for_book("the command has not started", |book| book.iter().any(|line| line == "1 all of it"))?;
     proxy.black_hole();
     fixture.wait_for_book("the command was not stopped", |book| {
         book.iter().any(|line| line.contains("could not be renewed"))

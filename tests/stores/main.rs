@@ -7,6 +7,7 @@ mod emptied_holder;
 mod epochs;
 mod migration;
 mod model;
+mod old_etcd;
 mod records;
 mod status;
 

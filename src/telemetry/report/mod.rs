@@ -7,7 +7,6 @@ mod lasting_fault;
 mod locks;
 mod record;
 mod transition;
-mod version;
 
 use std::collections::HashMap;
 use std::io::{self, Write};
@@ -21,6 +20,7 @@ use crate::election::{
     RenewalFailure, Term,
 };
 use crate::pod::{KubernetesReport, PodLabelConfig};
+use crate::stores::etcd::advise_on_version;
 use crate::stores::input::printable;
 use crate::stores::lock_key::LockKeyName;
 use label::LabelReporter;
@@ -296,7 +296,7 @@ impl Reporter {
             return;
         }
         let url = self.url(endpoint);
-        version::advise(url, version);
+        advise_on_version(url, version);
     }
 
     fn url(&self, endpoint: EndpointId) -> &str {

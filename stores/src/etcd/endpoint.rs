@@ -1,5 +1,6 @@
 //! One endpoint: its connection, which is made when it is needed, and its authentication token. All calls share them.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -49,6 +50,7 @@ pub(super) struct Endpoint {
     dialler: Dialler,
     auth: Option<AuthConfig>,
     state: Mutex<ConnectionState>,
+    was_asked_for_version: AtomicBool,
 }
 
 /// How to make a connection.
@@ -147,6 +149,7 @@ impl Endpoint {
             dialler: Dialler { dial, address, tls, connect_timeout, listener },
             auth: config.auth.clone(),
             state: Mutex::default(),
+            was_asked_for_version: AtomicBool::new(false),
         })
     }
 
@@ -209,6 +212,11 @@ impl Endpoint {
     /// Reads one of the pages that etcd serves over HTTP. `None` if that fails.
     pub(super) async fn page(&self, path: &str) -> Option<(StatusCode, Vec<u8>)> {
         self.dialler.page(path).await
+    }
+
+    /// It is true only for the first caller.
+    pub(super) fn take_turn_to_ask_version(&self) -> bool {
+        !self.was_asked_for_version.swap(true, Ordering::Relaxed)
     }
 
     /// Whether a new token may fix this failure.

@@ -57,14 +57,30 @@ pub(super) fn call_error(kind: CallErrorKind, message: impl Into<String>) -> Cal
     CallError { kind, message: message.into() }
 }
 
-/// The error of a call about the keys that begin with `prefix`.
+/// What a failed call about the keys that begin with `prefix` means for jobs, for locks by name and for `bellwether status`.
 pub(super) fn store_error(CallError { kind, message }: &CallError, prefix: &str) -> StoreError {
-    if *kind == CallErrorKind::PermissionDenied {
-        return StoreError::Refused(format!(
+    match kind {
+        CallErrorKind::PermissionDenied => StoreError::Refused(format!(
             "etcd refuses: {message}; the user of --etcd-user needs to read and write keys that begin with {prefix}"
-        ));
+        )),
+        CallErrorKind::NoSpace => StoreError::Refused(format!(
+            "etcd is full, so it takes no new locks or runs, and keeps no locks when its leader changes: {message}; compact \
+             and defragment it, then run etcdctl alarm disarm. Each use of a lock adds two revisions, so set etcd's \
+             --auto-compaction-retention"
+        )),
+        // The call has already tried a new token, with the current password.
+        CallErrorKind::Unauthenticated | CallErrorKind::Unsupported(Unsupported::Kine | Unsupported::GrpcProxy) => {
+            StoreError::Refused(format!("etcd: {message}"))
+        }
+        CallErrorKind::Unavailable
+        | CallErrorKind::Timeout
+        | CallErrorKind::Tls
+        | CallErrorKind::LeaseNotFound
+        | CallErrorKind::Compacted
+        | CallErrorKind::Corrupt
+        | CallErrorKind::Unsupported(Unsupported::Learner)
+        | CallErrorKind::Other => StoreError::Unavailable(format!("etcd: {message}")),
     }
-    StoreError::Unavailable(format!("etcd: {message}"))
 }
 
 /// The error for an answer that lacks a field which etcd always sends.
@@ -236,5 +252,27 @@ fn tls_message(error: &rustls::Error) -> String {
         ) => format!("the server does not accept the client certificate in --etcd-cert-file: {error}"),
         Tls::InvalidMessage(_) => format!("the server does not speak TLS here: {error}"),
         _ => format!("TLS failed (see --etcd-ca-file, --etcd-cert-file and --etcd-server-name): {error}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_only_a_person_can_correct_is_final_and_has_its_fix() {
+        for (code, message, fix) in [
+            (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded", Some("etcdctl alarm disarm")),
+            (Code::PermissionDenied, "etcdserver: permission denied", Some("keys that begin with /web/")),
+            (Code::InvalidArgument, "etcdserver: user name is empty", Some("--etcd-user")),
+            (Code::Unavailable, "etcdserver: no leader", None),
+            (Code::DeadlineExceeded, "context deadline exceeded", None),
+        ] {
+            match (store_error(&from_status(&Status::new(code, message)), "/web/"), fix) {
+                (StoreError::Refused(said), Some(fix)) => assert!(said.contains(fix), "{said}"),
+                (StoreError::Unavailable(said), None) => assert!(said.contains(message), "{said}"),
+                (error, _) => panic!("{message}: {error:?}"),
+            }
+        }
     }
 }

@@ -18,6 +18,7 @@ mod probe;
 mod records;
 mod settings;
 mod survey;
+mod version;
 mod vetoes;
 mod watch;
 
@@ -30,6 +31,7 @@ pub use self::error::EtcdError;
 pub use self::lock::Etcd;
 use self::records::RecordKeys;
 pub use self::settings::EtcdFlags;
+pub use self::version::advise_on_version;
 use crate::contract::{
     Claims, ClaimsUser, ElectionName, Lock, LockAddress, Records, Store, StoreCall, StoreDescription, StoreError,
     Survey, SurveyScope,

@@ -7,6 +7,8 @@ use super::endpoint::{Endpoint, Session};
 use super::error::{call_error, from_client_error};
 use super::keep_alive;
 use super::keys::header;
+use super::pool::CALL_TIMEOUT;
+use super::version::advise_on_version;
 use crate::election::{Alarms, Answer, Body, CallError, CallErrorKind, Header, LeaseId, Unsupported};
 
 /// Requests the status. Some versions show it only to the root role (3.4.42 to 3.4.45, 3.5.28 to 3.5.31, 3.6.0 to
@@ -28,6 +30,22 @@ pub(super) async fn probe(endpoint: &Endpoint, session: &Session) -> Result<Answ
             Ok(Answer { header, body: pages(endpoint).await })
         }
         Err(error) => Err(error),
+    }
+}
+
+/// Logs the election's advice on the version, for a process without an election. It asks each endpoint only once, so an
+/// answer that takes long delays only one attempt. The other calls report an endpoint that fails.
+pub(super) async fn check_version(endpoint: &Endpoint) {
+    let ask = |session: Session| async move {
+        match session.client().await?.status().await.map_err(|it| from_client_error(&it)) {
+            Err(error) if error.kind == CallErrorKind::PermissionDenied => Ok(version_page(endpoint).await),
+            status => Ok(Some(status?.version().to_owned())),
+        }
+    };
+    if endpoint.take_turn_to_ask_version()
+        && let Ok(Some(version)) = endpoint.call(CALL_TIMEOUT, ask).await
+    {
+        advise_on_version(endpoint.url(), &version);
     }
 }
 
@@ -73,14 +91,16 @@ struct HealthPage {
 /// The version and the alarms from the pages that etcd serves over HTTP. Both stay unknown if etcd serves them at
 /// another address (`--listen-client-http-urls`).
 async fn pages(endpoint: &Endpoint) -> Body {
-    let version = match endpoint.page("/version").await {
-        Some((StatusCode::OK, page)) => serde_json::from_slice::<VersionPage>(&page).ok().map(|page| page.etcdserver),
-        Some(_) | None => None,
-    };
+    let version = version_page(endpoint).await;
     // Without `serializable`, the member would need an answer from the other members.
     let health = endpoint.page("/health?serializable=true").await;
     let reason = health.and_then(|(_, page)| serde_json::from_slice::<HealthPage>(&page).ok()).map(|page| page.reason);
     Body::Probed { version, alarms: reason.map(|reason| alarms(&reason)).unwrap_or_default() }
+}
+
+async fn version_page(endpoint: &Endpoint) -> Option<String> {
+    let (_, page) = endpoint.page("/version").await.filter(|(status, _)| *status == StatusCode::OK)?;
+    serde_json::from_slice::<VersionPage>(&page).ok().map(|page| page.etcdserver)
 }
 
 fn alarms(text: &str) -> Alarms {

@@ -24,7 +24,7 @@ use super::pool::{Endpoints, Pool};
 use crate::claim_access::{ClaimAccess, WithExpiry};
 use crate::clock;
 use crate::contract::{Answers, ClaimsUser, Releases};
-use crate::election::{CallError, CallErrorKind, RaftTerm, Unsupported};
+use crate::election::{CallError, CallErrorKind, RaftTerm};
 use crate::input::HumanDuration;
 use crate::lock_key::LockKeyName;
 use crate::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceSession};
@@ -155,7 +155,7 @@ impl EtcdClaims {
                 pool.handle_failure(&known, &error).await;
                 // Names follow the session, but not the reverse: a flood of them must not move it.
                 self.for_names.leave(&known);
-                Err(failure(&known.with_url(&error), &self.keys.prefix))
+                Err(store_error(&known.with_url(&error), &self.keys.prefix).into())
             }
         }
     }
@@ -228,32 +228,5 @@ impl EtcdClaims {
             Operation::Peer(never) | Operation::Failover(never) => match *never {},
         };
         Ok(outcome?.map(|answer| vec![answer]))
-    }
-}
-
-fn failure(error: &CallError, prefix: &str) -> Failure {
-    let message = &error.message;
-    match error.kind {
-        CallErrorKind::NoSpace => Failure::Refused(
-            format!(
-                "etcd is full, so it takes no new locks, and keeps none when its leader changes: {message}; compact and \
-                 defragment it, then run etcdctl alarm disarm. Each use of a lock adds two revisions, so \
-                 set etcd's --auto-compaction-retention"
-            )
-            .into(),
-        ),
-        // The call has already tried a new token, with the current password.
-        CallErrorKind::Unauthenticated | CallErrorKind::Unsupported(Unsupported::Kine | Unsupported::GrpcProxy) => {
-            Failure::Refused(format!("etcd: {message}").into())
-        }
-        CallErrorKind::PermissionDenied
-        | CallErrorKind::Unavailable
-        | CallErrorKind::Timeout
-        | CallErrorKind::Tls
-        | CallErrorKind::LeaseNotFound
-        | CallErrorKind::Compacted
-        | CallErrorKind::Corrupt
-        | CallErrorKind::Unsupported(Unsupported::Learner)
-        | CallErrorKind::Other => store_error(error, prefix).into(),
     }
 }

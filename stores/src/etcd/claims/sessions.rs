@@ -3,6 +3,7 @@
 use std::sync::OnceLock;
 
 use etcd_client::{Compare, CompareOp, GetOptions, LeaseGrantOptions, PutOptions, Txn, TxnOp};
+use futures_util::future::OptionFuture;
 
 use super::Outcome;
 use super::keys::{ClaimKeys, version};
@@ -13,7 +14,7 @@ use crate::etcd::keep_alive::renew_once;
 use crate::etcd::keys::header;
 use crate::etcd::one_store::{foreign_endpoint, two_stores};
 use crate::etcd::pool::Endpoints;
-use crate::etcd::probe::{check_can_hold_locks, unsupported};
+use crate::etcd::probe::{check_can_hold_locks, check_version, unsupported};
 use crate::etcd::vetoes::sees_other_candidates;
 use crate::formats::claim::session_json;
 use crate::lock_key::LockKeyName;
@@ -27,7 +28,7 @@ pub(super) struct Opening<'a> {
     pub(super) record: &'a SessionRecord,
     /// The session of an earlier raft term that it replaces.
     pub(super) former: Option<SessionId>,
-    /// The lock key, if no election checks its layout.
+    /// The lock key, if no election checks its layout and etcd's version.
     pub(super) unchecked: Option<&'a LockKeyName>,
     /// It is set by the grant. The steps run again if etcd refuses a token between them.
     pub(super) granted_in: &'a OnceLock<RaftTerm>,
@@ -48,7 +49,8 @@ impl Opening<'_> {
     /// a key of the other layout for a candidate.
     async fn open_checked(&self, link: &Session, known: &Endpoints) -> Result<Outcome, CallError> {
         let grant = async { self.grant(link, read_key(link, self.keys, self.id).await?.0).await };
-        let (server, layout, granted_in) = tokio::join!(check_server(link), self.wrong_layout(link), grant);
+        let version = OptionFuture::from(self.unchecked.map(|_| check_version(known.in_use())));
+        let (server, layout, granted_in, _) = tokio::join!(check_server(link), self.wrong_layout(link), grant, version);
         server?;
         if let Some(why) = layout? {
             return Ok(Err(Failure::Refused(why.into())));

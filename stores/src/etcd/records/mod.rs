@@ -10,6 +10,7 @@ use super::error::store_error;
 use super::keys::header;
 use super::one_store::{foreign_endpoint, two_stores, write_mark};
 use super::pool::{Endpoints, Pool, call_at};
+use super::probe::check_version;
 use crate::contract::{NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, StoreCall, StoreError, WritePurpose};
 use crate::election::{CallError, Revision};
 use crate::lock_key::LockKeyName;
@@ -55,7 +56,12 @@ impl Records for RecordKeys {
             if write.purpose != WritePurpose::Update && !Protection::NoStoreCheck.is_off() {
                 self.check_one_store(&known).await?;
             }
-            self.change(&known, conditions, TxnOp::put(key, write.content.as_str(), None)).await
+            let written = self.change(&known, conditions, TxnOp::put(key, write.content.as_str(), None)).await?;
+            // cron mails each warning, so only the start that has got the run checks this.
+            if written.is_some() && write.purpose == WritePurpose::ClaimOutsideElection {
+                Box::pin(check_version(known.in_use())).await;
+            }
+            Ok(written)
         })
     }
 

@@ -6,7 +6,7 @@ use tracing::{debug, info, warn};
 const RECOMMENDED: &str = "3.5.32, 3.6.12 or later";
 
 /// Logs the known problem of this version.
-pub(super) fn advise(endpoint: &str, version: &str) {
+pub fn advise_on_version(endpoint: &str, version: &str) {
     match Advice::on(version) {
         Advice::Fine => debug!(endpoint, version, "etcd's version"),
         Advice::StatusNeedsRoot => {
@@ -19,7 +19,7 @@ pub(super) fn advise(endpoint: &str, version: &str) {
             endpoint,
             version,
             "this etcd can answer a read with old data while its members elect a leader (etcd issue 20418), and a \
-             sidecar can then believe that it still holds a lock that it has lost; upgrade to {RECOMMENDED}"
+             process can then believe that it still holds a lock that it has lost; upgrade to {RECOMMENDED}"
         ),
         Advice::Unknown => info!(endpoint, version, "etcd's version is not known to this program"),
     }

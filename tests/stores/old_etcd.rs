@@ -1,0 +1,32 @@
+//! Commands without a sidecar judge etcd's version as the election does.
+
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use support::etcd::EtcdOptions;
+use support::sidecar::{Lock, LockStore};
+use support::{Sidecar, wait_for};
+
+use crate::PATIENCE;
+
+const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
+const WARNING: &str = "can answer a read with old data";
+
+#[tokio::test]
+async fn lock_and_once_warn_of_an_old_etcd_if_the_election_does() -> Result<()> {
+    let store = LockStore::start(Lock::Etcd, EtcdOptions::fast()).await?;
+    let version = store.etcd()?.version().await?;
+    let sidecar = Sidecar::start(&store.sidecar(BINARY, "a").with(&["--log-level", "debug"]))?;
+    let advice = || sidecar.log().into_iter().filter(|line| line.contains(&version)).collect::<String>();
+    wait_for("the election's advice", PATIENCE, || Ok(!advice().is_empty()))?;
+    let expected = usize::from(advice().contains(WARNING));
+    for words in [&["lock", "migrate", "--lease-ttl", "60s"][..], &["once", "nightly", "--every", "24h"]] {
+        let mut command = Command::new(BINARY);
+        command.env_clear().args(words).args(["--election", "versions"]).args(store.arguments());
+        let output = command.args(["--", "/bin/true"]).output()?;
+        let said = String::from_utf8(output.stderr)?;
+        let warnings = said.lines().filter(|line| line.contains(WARNING) && line.contains(&version)).count();
+        ensure!(output.status.success() && warnings == expected, "{words:?} on etcd {version}: {said}");
+    }
+    Ok(())
+}
