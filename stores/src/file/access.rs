@@ -12,7 +12,8 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use tracing::warn;
 
-use super::folder::{Folder, FolderFault};
+use super::fault::{FolderFault, no_answer};
+use super::folder::Folder;
 use super::location::Location;
 use super::replace::{Survives, replace};
 use super::threads::Threads;
@@ -62,7 +63,7 @@ impl RecordAccess for FileAccess {
         let file = Arc::clone(&self.file);
         Box::pin(async move {
             let ended = tokio::time::timeout(timeout, self.threads.run(move || file.carry_out(&call))).await;
-            let (answer, gone) = ended.map_err(|_elapsed| RecordError::no_answer(timeout))??;
+            let (answer, gone) = ended.map_err(|_elapsed| no_answer(&self.file.location.path, timeout))??;
             if let Some(holder) = gone {
                 reports.tell(RecordEvent::HolderGone(holder)).await;
             }
@@ -81,12 +82,6 @@ impl RecordAccess for FileAccess {
 
     fn sign_of_life(&self) -> Option<BorrowedFd<'_>> {
         Some(self.file.sign_of_life.as_fd())
-    }
-}
-
-impl From<FolderFault> for RecordError {
-    fn from(fault: FolderFault) -> Self {
-        Self::new(RecordErrorKind::Refused, fault.0)
     }
 }
 

@@ -10,64 +10,15 @@ use std::path::Path;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, openat, renameat};
 use nix::sys::stat::{Mode, mkdirat};
-use nix::unistd::{UnlinkatFlags, fsync, geteuid, unlinkat};
-use thiserror::Error;
+use nix::unistd::{UnlinkatFlags, fsync, unlinkat};
 
-use crate::contract::StoreError;
+use super::fault::FolderFault;
 
 /// The largest file that is read. A record with the longest names has a tenth of this size.
 const FILE_BYTES_MAX: u64 = 64 << 10;
 /// Whatever the umask is, the folder's permissions alone decide who takes part. No file is changed in place, so others
 /// only need to read it.
 const FILE_MODE: u32 = 0o644;
-
-/// A replica that moves to another folder alone leads there, next to the leader of the others.
-pub(super) const MOVE_ALL: &str = "stop all replicas, then give all of them the same new --lock-dir";
-
-/// Why the folder cannot be used: a sentence with the setting, the cause and the fix.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("{0}")]
-pub(super) struct FolderFault(pub(super) String);
-
-impl FolderFault {
-    pub(super) fn new(path: &Path, why: &str) -> Self {
-        Self(format!("--lock-dir: {} {why}", path.display()))
-    }
-
-    pub(super) fn of_system(path: &Path, what: &str, error: &io::Error) -> Self {
-        let fix = match error.raw_os_error().map(Errno::from_raw) {
-            Some(Errno::EROFS) => {
-                &format!("{MOVE_ALL}: a writable folder; in a container, a volume that all replicas mount")
-            }
-            Some(Errno::EACCES) => &format!(
-                "if the folder is only for Bellwether, let user {} read and write it, for example through its group; \
-                 otherwise {MOVE_ALL}",
-                geteuid()
-            ),
-            Some(Errno::EPERM) => &format!(
-                "users cannot replace each other's files in a folder with the sticky bit, such as /run/lock; \
-                 {MOVE_ALL}: a folder of their common group (install -d -m 2770 -g GROUP DIR)"
-            ),
-            Some(Errno::ENOENT) => &format!(
-                "its parent is missing: write the path as the other replicas have it, or {MOVE_ALL}; in a container, a \
-                 volume that all replicas mount"
-            ),
-            Some(Errno::ENOTDIR | Errno::ENAMETOOLONG) => {
-                &format!("write the path as the other replicas have it, or {MOVE_ALL}")
-            }
-            Some(Errno::ENOSPC | Errno::EDQUOT) => "free some space on its file system",
-            Some(Errno::EMFILE) => "raise the limit of open files (ulimit -n)",
-            Some(_) | None => "check it and its file system",
-        };
-        Self::new(path, &format!("{what}: {error}; {fix}"))
-    }
-}
-
-impl From<FolderFault> for StoreError {
-    fn from(fault: FolderFault) -> Self {
-        Self::Refused(fault.0)
-    }
-}
 
 /// A folder that is open.
 #[derive(Debug)]
@@ -211,18 +162,5 @@ impl<'a> Folder<'a> {
     pub(super) fn sync_parent(&self) {
         let parent = openat(&self.folder, "..", OFlag::O_RDONLY | OFlag::O_CLOEXEC, Mode::empty());
         parent.and_then(fsync).ok();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn no_advice_moves_one_replica_alone_or_weakens_a_folder_of_the_system() {
-        for errno in [Errno::EPERM, Errno::EACCES, Errno::EROFS, Errno::ENOENT, Errno::ENOTDIR] {
-            let FolderFault(said) = FolderFault::of_system(Path::new("/run/lock"), "cannot be used", &errno.into());
-            assert!(said.contains("stop all replicas") && !said.contains("chmod"), "{said}");
-        }
     }
 }

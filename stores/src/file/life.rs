@@ -7,7 +7,8 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 
-use super::folder::{Folder, FolderFault};
+use super::fault::FolderFault;
+use super::folder::Folder;
 use super::names::Names;
 use super::record;
 use crate::clock;

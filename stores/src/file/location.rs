@@ -9,7 +9,8 @@ use nix::libc;
 use nix::sys::statfs::fstatfs;
 use nix::unistd::geteuid;
 
-use super::folder::{Folder, FolderFault, MOVE_ALL};
+use super::fault::{FolderFault, MOVE_ALL};
+use super::folder::Folder;
 use super::mounts::Mounts;
 use super::names::Names;
 

@@ -2,6 +2,7 @@
 
 mod access;
 mod claims;
+mod fault;
 mod folder;
 mod life;
 mod location;

@@ -10,6 +10,7 @@ use crate::election::{
     Server, SharedRecord, Uid,
 };
 use crate::formats::note::{LeaderJson, RankJson, SuccessorJson};
+use crate::formats::version::format_version;
 use crate::timestamps::{timestamp, wall_time};
 
 /// It is raised whenever an older program would misread what a newer one writes, or would write the file in another way.
@@ -51,11 +52,6 @@ struct StandbyJson {
     pod_revision: Option<String>,
     #[serde(flatten)]
     rank: RankJson,
-}
-
-#[derive(Deserialize)]
-struct VersionOnly {
-    version: u32,
 }
 
 pub(super) fn to_bytes(record: &SharedRecord) -> Vec<u8> {
@@ -110,7 +106,7 @@ pub(super) enum UnreadableRecord {
 
 pub(super) fn parse(content: &[u8]) -> Result<SharedRecord, UnreadableRecord> {
     let not_json = |error: serde_json::Error| UnreadableRecord::NotJson { line: error.line(), column: error.column() };
-    let VersionOnly { version } = serde_json::from_slice(content).map_err(not_json)?;
+    let version = format_version(content).map_err(not_json)?;
     if version > VERSION {
         return Err(UnreadableRecord::Newer(version));
     }

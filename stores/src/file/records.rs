@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 
-use super::folder::{Folder, FolderFault};
+use super::fault::FolderFault;
+use super::folder::Folder;
 use super::location::Location;
 use super::names::Names;
 use super::replace::{Survives, remove, replace};

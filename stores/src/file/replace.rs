@@ -16,7 +16,8 @@
 use std::io::{ErrorKind, Write as _};
 use std::time::Duration;
 
-use super::folder::{Folder, FolderFault};
+use super::fault::FolderFault;
+use super::folder::Folder;
 use super::names::{bin_of, draft_of, is_bin_of, is_draft_of};
 
 /// Two writers can remove each other's drafts. That is rare, so a few tries are enough.

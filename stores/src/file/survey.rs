@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use nix::unistd::geteuid;
 
-use super::folder::{Folder, FolderFault};
+use super::fault::{FolderFault, no_answer};
+use super::folder::Folder;
 use super::location::Location;
 use super::names::Names;
 use super::threads::Threads;
 use super::{life, record, records};
 use crate::contract::{ELECTIONS_LISTED_MAX, ElectionName, ElectionState, LockState, StoreError, Survey, SurveyScope};
-use crate::input::HumanDuration;
 
 pub(super) async fn survey(
     location: Arc<Location>,
@@ -21,11 +21,7 @@ pub(super) async fn survey(
     scope: SurveyScope,
     timeout: Duration,
 ) -> Result<Survey, StoreError> {
-    let late = StoreError::Unavailable(format!(
-        "--lock-dir: {} was not read within {}",
-        location.path.display(),
-        HumanDuration(timeout)
-    ));
+    let late = no_answer(&location.path, timeout);
     let threads = Threads::new();
     let read = threads.run(move || read_folder(&location, |found| scope.includes(&own, found)));
     Ok(tokio::time::timeout(timeout, read).await.map_err(|_elapsed| late)??)

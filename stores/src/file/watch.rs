@@ -13,7 +13,7 @@ use tokio::io::unix::AsyncFd;
 use tokio::sync::OnceCell;
 use tokio::time::sleep;
 
-use super::folder::FolderFault;
+use super::fault::FolderFault;
 use super::location::Location;
 use super::threads::Threads;
 use crate::election::{RecordEvent, WatchId};

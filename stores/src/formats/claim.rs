@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::version::format_version;
 use crate::election::{Epoch, Identity, LEASE_TTL_MAX, LEASE_TTL_MIN};
 use crate::locks::{Claimant, LockName, Purpose, SHARDS_MAX, SLOTS_MAX, SessionId, SessionRecord, Slot, Space};
 use crate::timestamps::{millis, timestamp, wall_time};
@@ -124,15 +125,9 @@ pub(crate) fn read<Json: DeserializeOwned, T>(
     text: &[u8],
     convert: impl FnOnce(Json) -> Option<T>,
 ) -> Result<T, Unreadable> {
-    #[derive(Deserialize)]
-    struct VersionOnly {
-        version: u32,
-    }
-    match serde_json::from_slice(text) {
-        Ok(VersionOnly { version: VERSION }) => {
-            serde_json::from_slice(text).ok().and_then(convert).ok_or(Unreadable::Foreign)
-        }
-        Ok(VersionOnly { version }) if version > VERSION => Err(Unreadable::Newer(version)),
+    match format_version(text) {
+        Ok(VERSION) => serde_json::from_slice(text).ok().and_then(convert).ok_or(Unreadable::Foreign),
+        Ok(version) if version > VERSION => Err(Unreadable::Newer(version)),
         Ok(_) | Err(_) => Err(Unreadable::Foreign),
     }
 }

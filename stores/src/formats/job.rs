@@ -5,6 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::version::format_version;
 use crate::election::Identity;
 use crate::once::{JobInterval, JobRecord, KeepAlive, Neighbours, Report, RunId, RunState, Trouble};
 use crate::timestamps::{millis, timestamp, wall_time};
@@ -78,11 +79,6 @@ enum StateJson {
     Lost { take_over: bool, ended_at: Timestamp },
 }
 
-#[derive(Deserialize)]
-struct VersionOnly {
-    version: u32,
-}
-
 /// The JSON of a record.
 pub fn record_json(record: &JobRecord) -> String {
     let json = RecordJson {
@@ -126,8 +122,7 @@ pub fn record_json(record: &JobRecord) -> String {
 /// # Errors
 /// When it has another format.
 pub fn read_record(text: &[u8]) -> Result<JobRecord, UnreadableJob> {
-    let version = serde_json::from_slice::<VersionOnly>(text).ok().map(|json| json.version);
-    if let Some(version) = version.filter(|version| *version > VERSION) {
+    if let Some(version) = format_version(text).ok().filter(|version| *version > VERSION) {
         return Err(UnreadableJob::Newer(version));
     }
     serde_json::from_slice::<RecordJson>(text).ok().and_then(|json| from_json(&json)).ok_or(UnreadableJob::Foreign)

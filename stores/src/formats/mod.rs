@@ -4,3 +4,4 @@ pub(crate) mod claim;
 pub(crate) mod epoch;
 pub mod job;
 pub(crate) mod note;
+pub(crate) mod version;

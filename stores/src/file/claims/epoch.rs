@@ -1,7 +1,8 @@
 //! The highest epoch of the election. It is in a file beside the election's record.
 
 use crate::election::Epoch;
-use crate::file::folder::{Folder, FolderFault};
+use crate::file::fault::FolderFault;
+use crate::file::folder::Folder;
 use crate::file::names::Names;
 use crate::file::record;
 use crate::file::replace::{Survives, replace};

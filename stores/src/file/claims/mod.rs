@@ -20,7 +20,8 @@ use futures_util::future::BoxFuture;
 use self::names::Claimed;
 use self::record_folders::{Fault, RecordFolders};
 use self::releases::Wanted;
-use super::folder::{Folder, FolderFault};
+use super::fault::{FolderFault, disturbed, no_answer};
+use super::folder::Folder;
 use super::life;
 use super::location::Location;
 use super::names::{is_bin_of, is_draft_of};
@@ -29,7 +30,6 @@ use super::watch::Watcher;
 use crate::claim_access::{ClaimAccess, WithPeers};
 use crate::contract::{ClaimsUser, Releases};
 use crate::formats::claim::Unreadable;
-use crate::input::HumanDuration;
 use crate::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
 use crate::locks::{Answer, Call, Failure, Limits, Operation, Space, Subject, WatchReport};
 use crate::random::random;
@@ -92,17 +92,16 @@ impl ClaimAccess for FileClaims {
             }
         }
         let files = Arc::clone(&self.files);
-        let unavailable = |why: &str| Failure::Unavailable(FolderFault::new(&self.files.location.path, why).0.into());
+        let folder = &self.files.location.path;
         Box::pin(async move {
-            match tokio::time::timeout(timeout, threads.run(move || files.carry_out_for_session(&call.operation))).await
-            {
-                Ok(Ok(answer)) => Ok(answer),
-                Ok(Err(Fault::System(fault) | Fault::Foreign(fault))) => Err(Failure::Refused(fault.0.into())),
-                Ok(Err(Fault::Disturbed)) => Err(unavailable("was changed or removed while it was in use")),
-                Err(_elapsed) => {
-                    Err(unavailable(&format!("gave no answer within {}; check its disk", HumanDuration(timeout))))
-                }
-            }
+            let ended = threads.run(move || files.carry_out_for_session(&call.operation));
+            let error = match tokio::time::timeout(timeout, ended).await {
+                Ok(Ok(answer)) => return Ok(answer),
+                Ok(Err(Fault::System(fault) | Fault::Foreign(fault))) => fault.into(),
+                Ok(Err(Fault::Disturbed)) => disturbed(folder),
+                Err(_elapsed) => no_answer(folder, timeout),
+            };
+            Err(error.into())
         })
     }
 

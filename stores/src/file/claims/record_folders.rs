@@ -16,7 +16,8 @@ use nix::fcntl::{AtFlags, renameat};
 use nix::sys::stat::fstatat;
 use nix::unistd::{UnlinkatFlags, unlinkat};
 
-use crate::file::folder::{Folder, FolderFault};
+use crate::file::fault::FolderFault;
+use crate::file::folder::Folder;
 use crate::file::life::is_past_creation;
 use crate::file::names::draft_of;
 
