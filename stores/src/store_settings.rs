@@ -25,6 +25,12 @@ pub(crate) trait StoreSettings: Flags {
         None
     }
 
+    /// The variables of this process that can contain a secret, each with the value that its children get instead. `None`:
+    /// they do not get it. This counts also while another store is chosen.
+    fn variables_for_children(&self) -> Vec<(String, Option<String>)> {
+        Vec::new()
+    }
+
     /// Why these flags are refused with another kind of lock; `None`: they are ignored.
     fn refusal(&self, chosen: &str) -> Option<String> {
         Some(is_for(self.kinds()[0].word, chosen))

@@ -38,9 +38,9 @@ impl Driver {
 
 /// The parameters of a connection string.
 pub(super) fn split(text: &str) -> Result<Pairs, &'static str> {
-    let pairs = match text.split_once("://").filter(|(scheme, _)| !scheme.contains('=')) {
+    let pairs = match scheme_and_rest(text) {
         Some((scheme, rest)) => split_url(&scheme.to_ascii_lowercase(), rest)?,
-        None => split_keywords(text)?,
+        None => split_keywords(text)?.into_iter().map(|it| (it.name.to_owned(), it.value)).collect(),
     };
     if pairs.iter().any(|(_, value)| value.contains('\0')) {
         return Err("has a zero byte, which PostgreSQL does not accept; remove it");
@@ -48,21 +48,71 @@ pub(super) fn split(text: &str) -> Result<Pairs, &'static str> {
     Ok(pairs)
 }
 
+/// The connection string with all other parts as they were written. `None`: it is malformed, so any part may be secret.
+/// Its values need not be valid: nothing has checked a variable that a flag has overridden.
+pub(super) fn without_password(text: &str) -> Option<String> {
+    let kept = if let Some((scheme, rest)) = scheme_and_rest(text) {
+        let UrlParts { user, after_credentials, query, .. } = UrlParts::of(rest).ok()?;
+        let mut kept = format!("{scheme}://{user}{after_credentials}");
+        let mut separator = '?';
+        for pair in query {
+            if !ends_with_password(&decode(pair.split_once('=')?.0).ok()?) {
+                kept.extend([std::mem::replace(&mut separator, '&')].into_iter().chain(pair.chars()));
+            }
+        }
+        kept
+    } else {
+        let others = split_keywords(text).ok()?.into_iter().filter(|it| !ends_with_password(it.name));
+        others.map(|it| it.written).collect::<Vec<_>>().join(" ")
+    };
+    // A wrong separator hides a password in another value.
+    let has_password = kept.match_indices('=').any(|(at, _)| ends_with_password(&kept[..at]));
+    (!has_password).then_some(kept)
+}
+
+fn ends_with_password(text: &str) -> bool {
+    let text = text.trim_end().to_ascii_lowercase();
+    text.ends_with("password") || text.ends_with("pwd")
+}
+
+/// `None`: it is no URL.
+fn scheme_and_rest(text: &str) -> Option<(&str, &str)> {
+    text.split_once("://").filter(|(scheme, _)| !scheme.contains('='))
+}
+
+/// The parts of a URL after its scheme, as they were written.
+struct UrlParts<'a> {
+    user: &'a str,
+    password: &'a str,
+    hosts: &'a str,
+    database: &'a str,
+    /// The hosts and the database, with the `@` before them if there is one.
+    after_credentials: &'a str,
+    query: Vec<&'a str>,
+}
+
+impl<'a> UrlParts<'a> {
+    fn of(rest: &'a str) -> Result<Self, &'static str> {
+        let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
+        let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
+        let (credentials, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
+        let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));
+        let query: Vec<_> = query.split('&').filter(|pair| !pair.is_empty()).collect();
+        // A password with a / or a ? ends the host too early, and its parts would be shown as host and database.
+        let may_have_at = |pair: &str| ["user=", "username=", "password="].iter().any(|name| pair.starts_with(name));
+        if database.contains('@') || query.iter().any(|pair| pair.contains('@') && !may_have_at(pair)) {
+            return Err(STRAY_AT);
+        }
+        if [user, database].iter().any(|part| has_parameter_after(part, |separator| !is_in_name(separator))) {
+            return Err(WRONG_SEPARATOR);
+        }
+        Ok(Self { user, password, hosts, database, after_credentials: &rest[credentials.len()..], query })
+    }
+}
+
 fn split_url(scheme: &str, rest: &str) -> Result<Pairs, &'static str> {
     let driver = Driver::of_scheme(scheme).ok_or("is a URL of another kind; it must begin with postgresql://")?;
-    let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
-    let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
-    let (credentials, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
-    let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));
-    let query: Vec<_> = query.split('&').filter(|pair| !pair.is_empty()).collect();
-    // A password with a / or a ? ends the host too early, and its parts would be shown as host and database.
-    let may_have_at = |pair: &str| ["user=", "username=", "password="].iter().any(|name| pair.starts_with(name));
-    if database.contains('@') || query.iter().any(|pair| pair.contains('@') && !may_have_at(pair)) {
-        return Err(STRAY_AT);
-    }
-    if [user, database].iter().any(|part| has_parameter_after(part, |separator| !is_in_name(separator))) {
-        return Err(WRONG_SEPARATOR);
-    }
+    let UrlParts { user, password, hosts, database, query, .. } = UrlParts::of(rest)?;
     if hosts.is_empty() && database.starts_with('/') {
         return Err("has a folder in the place of the database; write postgresql://user@/database?host=/folder");
     }
@@ -178,8 +228,16 @@ fn decode(text: &str) -> Result<String, &'static str> {
     String::from_utf8(bytes).map_err(|_why| ESCAPE)
 }
 
-fn split_keywords(text: &str) -> Result<Pairs, &'static str> {
-    let mut pairs = Pairs::new();
+/// One `name=value` of a string that is no URL.
+struct Keyword<'a> {
+    name: &'a str,
+    value: String,
+    /// Both, as they were written.
+    written: &'a str,
+}
+
+fn split_keywords(text: &str) -> Result<Vec<Keyword<'_>>, &'static str> {
+    let mut pairs = Vec::new();
     let mut rest = text.trim_start();
     while !rest.is_empty() {
         let (name, after) = rest.split_once('=').ok_or(FORM)?;
@@ -205,7 +263,7 @@ fn split_keywords(text: &str) -> Result<Pairs, &'static str> {
         if has_more && name != "password" && quoted.is_none() {
             return Err(FORM);
         }
-        pairs.push((name.to_owned(), value));
+        pairs.push(Keyword { name, value, written: rest[..rest.len() - characters.as_str().len()].trim_end() });
         rest = characters.as_str().trim_start();
     }
     Ok(pairs)
@@ -228,6 +286,42 @@ mod tests {
             let pairs = split(text).expect("the string is valid");
             let pairs: Vec<_> = pairs.iter().map(|(name, value)| format!("{name}={value}")).collect();
             assert_eq!(pairs.join("|"), expected);
+        }
+    }
+
+    #[test]
+    fn only_the_password_is_removed() {
+        for (given, inherited) in [
+            (
+                "postgresql://app:s%2F:@s@a:1,[::1]/shop?sslmode=require",
+                "postgresql://app@a:1,[::1]/shop?sslmode=require",
+            ),
+            ("jdbc:postgresql://db/shop?password=s@s&user=a@b&ssl=true", "jdbc:postgresql://db/shop?user=a@b&ssl=true"),
+            ("postgres://db?p%61ssword=s&sslpassword=s", "postgres://db"),
+            ("postgres://db?username=a@b&password=s", "postgres://db?username=a@b"),
+            ("postgres://app:s%s@db?unknown=1", "postgres://app@db?unknown=1"),
+            ("postgres://app@db:1/passwords", "postgres://app@db:1/passwords"),
+            (r"host = db password = 's \' ://' user='a b'", "host = db user='a b'"),
+            (r"password=s\ s host=db", "host=db"),
+        ] {
+            assert_eq!(without_password(given).as_deref(), Some(inherited));
+        }
+    }
+
+    #[test]
+    fn a_malformed_string_is_removed_as_a_whole() {
+        for given in [
+            "postgresql://app@db/shop&password=s",
+            "postgresql://db/shop?user=app;Password=s",
+            "postgresql://db/shop?password=s&s",
+            "postgresql://app:s/s@db/shop",
+            "postgresql://app:s?s=s@db/shop",
+            "app:s@db/shop?sslmode=require",
+            "host=db password=s s",
+            "Host=db;Pwd=s",
+            "host=db user='a s",
+        ] {
+            assert_eq!(without_password(given), None, "{given}");
         }
     }
 }

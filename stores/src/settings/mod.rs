@@ -91,6 +91,11 @@ fn lock_help() -> String {
     )
 }
 
+/// The variables that commands, hooks and probes must not inherit as they are. `None`: it must be removed.
+pub fn variables_for_children() -> Vec<(String, Option<String>)> {
+    Stores::default().all().into_iter().flat_map(StoreSettings::variables_for_children).collect()
+}
+
 /// The store that these flags name, for a program other than `bellwether`. It also reads their variables.
 ///
 /// # Errors

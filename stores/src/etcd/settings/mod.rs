@@ -11,7 +11,7 @@ use self::endpoints::{Endpoints, parse_endpoints};
 use super::{EtcdConfig, EtcdStore};
 use crate::contract::{ElectionName, Store};
 use crate::election::Layout;
-use crate::input::{Faults, Flag, Setting, Takes, check_lock_key, flags};
+use crate::input::{Faults, Flag, PASSWORD_VARIABLE, Setting, Takes, check_lock_key, flags};
 use crate::lock_key::LockKeyName;
 use crate::store_settings::{LockChoice, LockName, StoreRequest, StoreSettings};
 
@@ -78,6 +78,10 @@ impl StoreSettings for EtcdFlags {
     fn lock_name(&mut self) -> Option<LockName<'_>> {
         let default = |election: &ElectionName| default_key(election).as_str().to_owned();
         Some(LockName { flag: &mut self.lock_key, default, spans_namespaces: true })
+    }
+
+    fn variables_for_children(&self) -> Vec<(String, Option<String>)> {
+        vec![(PASSWORD_VARIABLE.to_owned(), None)]
     }
 
     /// Most likely the user has not decided which lock to use.

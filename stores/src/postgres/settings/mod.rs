@@ -13,8 +13,9 @@ use super::PostgresStore;
 use super::parameters::{Parameters, Variables};
 use super::password::Password;
 use super::tls::TlsSettings;
+use super::url::without_password;
 use crate::contract::Store;
-use crate::input::{Faults, Flag, Setting, Takes, flags};
+use crate::input::{Faults, Flag, Setting, Takes, clean, flags, variable};
 use crate::store_settings::{LockChoice, StoreRequest, StoreSettings};
 
 const PORT_DEFAULT: u16 = 5432;
@@ -53,6 +54,14 @@ impl StoreSettings for PostgresFlags {
 
     fn address(&self) -> Option<&Setting> {
         Some(&self.postgres_url)
+    }
+
+    /// Only the password goes. Without the URL, a nested `bellwether once` would use the application's `PGHOST`, and could
+    /// repeat a job in another database. `PGPASSWORD` stays, because the application's own driver reads it too.
+    fn variables_for_children(&self) -> Vec<(String, Option<String>)> {
+        let name = variable(self.postgres_url.name());
+        let url = std::env::var(&name).ok().and_then(|url| without_password(clean(&url)));
+        vec![(name, url)]
     }
 }
 
