@@ -24,7 +24,7 @@ use bellwether::jobs::Jobs;
 use bellwether::locks::{self, LockSettings};
 use bellwether::stores::clock;
 use bellwether::stores::contract::{ClaimsUser, ElectionName, Store as _};
-use bellwether::stores::etcd::{EtcdConfig, EtcdStore};
+use bellwether::stores::etcd::{ConfiguredEtcd, EtcdConfig};
 use bellwether::telemetry::metrics::{ApiServerUse, Metrics};
 use bellwether_core::model::StoreKind;
 use tokio::io::AsyncReadExt;
@@ -110,7 +110,7 @@ fn serve() -> Result<()> {
         let metrics = Arc::new(Metrics::new("web", &about.timings, ApiServerUse::Nothing)?);
         let election = ElectionName { name: "web".into(), namespace: "default".into() };
         let etcd = EtcdConfig { endpoints: Vec::new(), tls: None, auth: None };
-        let lock = EtcdStore::new(election, "/bellwether/default/web".parse().map_err(anyhow::Error::msg)?, etcd);
+        let lock = ConfiguredEtcd::new(election, "/bellwether/default/web".parse().map_err(anyhow::Error::msg)?, etcd);
         let jobs = Jobs::of_sidecar(&lock, &about.identity);
         let (identity, timings) = (about.identity.clone(), about.timings);
         let settings =

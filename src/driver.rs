@@ -19,7 +19,7 @@ use crate::election::{
     Candidate, ClockReading, Effect, Epoch, Event, Identity, Participation, PodRevision, Settings, Timings, View,
 };
 use crate::stores::clock;
-use crate::stores::contract::{ElectionName, Lock, LockReport, Store, StoreDescription, StoreError};
+use crate::stores::contract::{ElectionName, LockAdapter, LockReport, Store, StoreDescription, StoreError};
 
 /// The loop turns at least this often. Timers do not run while the machine sleeps, so a deadline can pass before its
 /// timer fires. `/livez` also needs a recent turn.
@@ -78,14 +78,14 @@ pub enum Turn {
 /// A candidate with its lock.
 pub struct Election {
     candidate: Candidate,
-    lock: Box<dyn Lock>,
+    lock: Box<dyn LockAdapter>,
     view: watch::Sender<Arc<View>>,
 }
 
 impl Election {
     /// `lock` must have been opened with the identity and the nonce of `settings`.
     #[must_use]
-    pub fn new(lock: Box<dyn Lock>, settings: Settings) -> Self {
+    pub fn new(lock: Box<dyn LockAdapter>, settings: Settings) -> Self {
         let candidate = Candidate::new(settings, clock::now());
         Self { view: watch::Sender::new(Arc::new(candidate.view().clone())), candidate, lock }
     }
@@ -126,7 +126,7 @@ impl Election {
         std::iter::from_fn(|| self.candidate.poll_effect()).find_map(|effect| self.lock.carry_out(effect))
     }
 
-    /// See [`Lock::reload`].
+    /// See [`LockAdapter::reload`].
     ///
     /// # Errors
     /// When the files cannot be read: the old ones stay in use.

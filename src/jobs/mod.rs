@@ -19,7 +19,7 @@ use crate::once::{
 };
 use crate::records::{Lookup, Stored};
 use crate::stores::clock;
-use crate::stores::contract::{NamedRecord, RecordWrite, Records, Store, StoreError, WritePurpose};
+use crate::stores::contract::{ConditionalWrite, NamedRecord, Records, Store, StoreError, WritePurpose};
 use crate::stores::formats::job::{UnreadableJob, read_record, record_json};
 
 /// The time limit for all calls to the store for one request. By default, a renewal of the lock gets no more time
@@ -212,7 +212,7 @@ impl Jobs {
                     let JobWrite { unchanged, record, begins_run } = *write;
                     let purpose = if begins_run { self.claim } else { WritePurpose::Update };
                     let write =
-                        RecordWrite { unchanged, content: record_json(&record), shown: shown(&record), purpose };
+                        ConditionalWrite { unchanged, content: record_json(&record), shown: shown(&record), purpose };
                     let version = self.records.replace(job, &write).await?;
                     request.on_written(&mut self.memory(), version, clock::now())
                 }

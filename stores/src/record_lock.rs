@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::contract::{Lock, LockReport, StoreCall, StoreError};
+use crate::contract::{LockAdapter, LockReport, StoreCall, StoreError};
 use crate::election::{
     Effect, Event, RecordAnswer, RecordCall, RecordEffect, RecordError, RecordEvent, RecordRequest, Revision, WatchId,
 };
@@ -35,7 +35,7 @@ pub(crate) trait RecordAccess: Send + Sync + 'static {
         reports: &'a Reports,
     ) -> BoxFuture<'a, Result<(), RecordError>>;
 
-    /// See [`Lock::sign_of_life`].
+    /// See [`LockAdapter::sign_of_life`].
     fn sign_of_life(&self) -> Option<BorrowedFd<'_>> {
         None
     }
@@ -57,7 +57,7 @@ impl Reports {
     }
 }
 
-pub(crate) struct RecordLock {
+pub(crate) struct RecordLockAdapter {
     access: Arc<dyn RecordAccess>,
     tasks: JoinSet<()>,
     watch: Option<(WatchId, AbortHandle)>,
@@ -65,8 +65,8 @@ pub(crate) struct RecordLock {
     inbox: mpsc::Receiver<LockReport>,
 }
 
-impl RecordLock {
-    pub(crate) fn boxed(access: impl RecordAccess) -> Box<dyn Lock> {
+impl RecordLockAdapter {
+    pub(crate) fn boxed(access: impl RecordAccess) -> Box<dyn LockAdapter> {
         let (reports, inbox) = mpsc::channel(REPORTS_MAX);
         Box::new(Self {
             access: Arc::new(access),
@@ -101,7 +101,7 @@ impl RecordLock {
     }
 }
 
-impl Lock for RecordLock {
+impl LockAdapter for RecordLockAdapter {
     fn carry_out(&mut self, effect: Effect) -> Option<Effect> {
         let Effect::Record(effect) = effect else { return Some(effect) };
         match effect {

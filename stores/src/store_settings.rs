@@ -21,7 +21,7 @@ pub(crate) trait StoreSettings: Flags {
     }
 
     /// The flag that names the lock, if the lock can have another name than its election.
-    fn lock_name(&mut self) -> Option<LockName<'_>> {
+    fn lock_name(&mut self) -> Option<LockNameFlag<'_>> {
         None
     }
 
@@ -63,7 +63,7 @@ pub(crate) struct StoreRequest<'a> {
 }
 
 /// The flag that names a lock.
-pub(crate) struct LockName<'a> {
+pub(crate) struct LockNameFlag<'a> {
     pub(crate) flag: &'a mut Setting,
     pub(crate) default: fn(&ElectionName) -> String,
     /// Whether the name means the same lock in every namespace.

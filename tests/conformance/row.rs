@@ -10,7 +10,7 @@ use bellwether::election::{
     RecordEffect, RecordErrorKind, RecordEvent, RecordRequest, RecordWrite, Revision, Server, SharedRecord, Timings,
     TimingsRequest, Uid, WallTime,
 };
-use bellwether::stores::contract::{Lock, LockReport};
+use bellwether::stores::contract::{LockAdapter, LockReport};
 use bellwether::stores::settings::parse_store;
 use bellwether_core::model::RowStore;
 use support::Random;
@@ -24,7 +24,7 @@ const CALLS: usize = 60;
 const CLOCK: i64 = (1 << 42) - 1;
 
 struct Comparison {
-    real: Box<dyn Lock>,
+    real: Box<dyn LockAdapter>,
     model: RowStore,
     /// The model's uid for each real one.
     uids: HashMap<Uid, Uid>,
@@ -38,7 +38,7 @@ fn millis_now() -> Result<i64> {
     Ok(SystemTime::UNIX_EPOCH.elapsed()?.as_millis().try_into()?)
 }
 
-async fn ask(store: &mut dyn Lock, call: RecordCall) -> Result<Result<RecordAnswer, RecordErrorKind>> {
+async fn ask(store: &mut dyn LockAdapter, call: RecordCall) -> Result<Result<RecordAnswer, RecordErrorKind>> {
     store.carry_out(Effect::Record(RecordEffect::Request(RecordRequest {
         id: OpId(1),
         timeout: ANSWER_TIMEOUT,
@@ -54,7 +54,7 @@ async fn ask(store: &mut dyn Lock, call: RecordCall) -> Result<Result<RecordAnsw
     }
 }
 
-async fn server_of(store: &mut dyn Lock) -> Result<Server> {
+async fn server_of(store: &mut dyn LockAdapter) -> Result<Server> {
     // The first call after a fault may use the connection to the old server.
     ask(store, RecordCall::Read).await.ok();
     let Ok(RecordAnswer::Read { server, .. }) = ask(store, RecordCall::Read).await? else { bail!("no read") };

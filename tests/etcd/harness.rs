@@ -10,7 +10,7 @@ use bellwether::election::{
     WallTime, WatchId, WatchTarget,
 };
 use bellwether::stores::contract::{ElectionName, ElectionSnapshot, LockState, Store as _, SurveyScope};
-use bellwether::stores::etcd::{Etcd, EtcdConfig, EtcdStore};
+use bellwether::stores::etcd::{ConfiguredEtcd, Etcd, EtcdConfig};
 use bellwether::stores::lock_key::LockKeyName;
 use support::etcd::{EtcdCluster, EtcdOptions, EtcdServer};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -252,7 +252,8 @@ pub async fn eventually<F: AsyncFnMut() -> Result<bool>>(what: &str, mut holds: 
 /// The keys of an election, as `bellwether status` reads them.
 pub async fn read_election(config: &EtcdConfig, key: &LockKeyName, timeout: Duration) -> Result<ElectionSnapshot> {
     let name = ElectionName { namespace: "default".into(), name: "web".into() };
-    let mut survey = EtcdStore::new(name, key.clone(), config.clone()).survey(SurveyScope::Election, timeout).await?;
+    let mut survey =
+        ConfiguredEtcd::new(name, key.clone(), config.clone()).survey(SurveyScope::Election, timeout).await?;
     match survey.elections.remove(0).lock? {
         LockState::Keys(keys) => Ok(keys),
         other => bail!("{other:?}"),

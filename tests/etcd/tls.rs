@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use bellwether::election::{Call, CallError, CallErrorKind, EtcdEvent};
-use bellwether::stores::contract::Lock as _;
+use bellwether::stores::contract::LockAdapter as _;
 use bellwether::stores::etcd::{ClientCertificate, EtcdConfig, TlsConfig};
 use support::certificates::Authority;
 use support::etcd::{ClientTls, EtcdOptions, EtcdServer};

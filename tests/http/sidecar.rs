@@ -16,7 +16,7 @@ use bellwether::election::{
 use bellwether::jobs::Jobs;
 use bellwether::locks::{self, LockClient, LockDriver, LockSettings};
 use bellwether::stores::contract::{ClaimsUser, ElectionName, Store as _};
-use bellwether::stores::etcd::{EtcdConfig, EtcdStore};
+use bellwether::stores::etcd::{ConfiguredEtcd, EtcdConfig};
 use bellwether::stores::settings::parse_store;
 use bellwether::telemetry::metrics::{ApiServerUse, Metrics, PushKind};
 use futures_util::FutureExt;
@@ -173,7 +173,7 @@ impl Sidecar {
         let metrics = Arc::new(Metrics::new("web", &about.timings, ApiServerUse::Label)?);
         let election = ElectionName { name: "web".into(), namespace: "default".into() };
         let etcd = EtcdConfig { endpoints: vec![options.etcd], tls: None, auth: None };
-        let lock = EtcdStore::new(election, "/bellwether/default/web".parse().map_err(Error::msg)?, etcd);
+        let lock = ConfiguredEtcd::new(election, "/bellwether/default/web".parse().map_err(Error::msg)?, etcd);
         let jobs = Jobs::of_sidecar(&lock, &about.identity);
         let (locks, lock_driver) = start_locks(options.locks, &lock, &about)?;
         let shared = Shared::new(about, clock, seen, sender, Arc::clone(&metrics), jobs, locks.clone());
@@ -233,7 +233,11 @@ impl Sidecar {
     }
 }
 
-fn start_locks(store: Option<&LockStore>, etcd: &EtcdStore, about: &SidecarInfo) -> Result<(LockClient, LockDriver)> {
+fn start_locks(
+    store: Option<&LockStore>,
+    etcd: &ConfiguredEtcd,
+    about: &SidecarInfo,
+) -> Result<(LockClient, LockDriver)> {
     let claims = match store {
         Some(store) => parse_store(&[&["--election", "web"], &store.arguments()[..]].concat())
             .map_err(|faults| anyhow::anyhow!("{faults:?}"))?

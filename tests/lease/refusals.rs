@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use bellwether::election::{Holder, RecordSpec, Server};
-use bellwether::stores::contract::{RecordWrite, WritePurpose};
+use bellwether::stores::contract::{ConditionalWrite, WritePurpose};
 use bellwether::stores::settings::parse_store;
 use bellwether_core::once::JobName;
 use bellwether_core::records::Unchanged;
@@ -122,8 +122,8 @@ fn job(name: &str) -> JobName {
     JobName::parse(name).expect("the name is valid")
 }
 
-fn first_write() -> RecordWrite {
-    RecordWrite {
+fn first_write() -> ConditionalWrite {
+    ConditionalWrite {
         unchanged: Unchanged { server: Server::ONLY, version: None },
         content: r#"{"version":1}"#.into(),
         shown: RecordSpec { holder: Some(Holder::new("web-0")), ..RecordSpec::default() },

@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use bellwether::election::{RecordSpec, WallTime};
 use bellwether::once::JobName;
 use bellwether::records::{Unchanged, Version};
-use bellwether::stores::contract::{RecordWrite, Records, StoreCall, StoreError, WritePurpose};
+use bellwether::stores::contract::{ConditionalWrite, Records, StoreCall, StoreError, WritePurpose};
 use bellwether::stores::settings::parse_store;
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
@@ -50,7 +50,7 @@ impl Client {
     /// No two writes of a record may have the same value. So a read shows what has become of one without an answer.
     async fn replace(&self, record: &str, unchanged: &Unchanged, value: u64) -> Result<Option<Version>> {
         let at = Some(WallTime::from_unix_nanos(0));
-        let write = RecordWrite {
+        let write = ConditionalWrite {
             unchanged: unchanged.clone(),
             content: json!({ "value": value }).to_string(),
             shown: RecordSpec { acquired: at, renewed: at, ..RecordSpec::default() },

@@ -20,8 +20,8 @@ use crate::jobs::Jobs;
 use crate::locks::{self, LockClient, LockSettings};
 use crate::stores::clock;
 use crate::stores::contract::{ClaimsUser, ElectionName, Store as _};
+use crate::stores::etcd::ConfiguredEtcd;
 use crate::stores::etcd::EtcdConfig;
-use crate::stores::etcd::EtcdStore;
 use crate::telemetry::metrics::{ApiServerUse, Metrics};
 
 /// A stream whose socket has part of an event that says "I lead", and no room for the rest.
@@ -49,7 +49,7 @@ fn unused(info: &SidecarInfo) -> (Jobs, LockClient) {
     let election = ElectionName { name: "web".into(), namespace: "default".into() };
     let etcd = EtcdConfig { endpoints: Vec::new(), tls: None, auth: None };
     let key = "/bellwether/default/web".parse().expect("the key is valid");
-    let (store, identity) = (EtcdStore::new(election, key, etcd), info.identity.clone());
+    let (store, identity) = (ConfiguredEtcd::new(election, key, etcd), info.identity.clone());
     let settings = LockSettings {
         identity,
         epoch: Epoch(0),

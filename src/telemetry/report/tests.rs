@@ -6,7 +6,7 @@ use crate::election::{
 };
 use crate::pod::LabelOffReason;
 use crate::stores::contract::ElectionName;
-use crate::stores::etcd::{EtcdConfig, EtcdStore};
+use crate::stores::etcd::{ConfiguredEtcd, EtcdConfig};
 use crate::stores::input::shell_word;
 use crate::telemetry::logs::tests::Written;
 
@@ -15,7 +15,7 @@ fn election() -> ElectionConfig {
     let etcd =
         EtcdConfig { endpoints: ["http://a:2379", "http://b:2379"].map(Into::into).into(), tls: None, auth: None };
     ElectionConfig {
-        store: Arc::new(EtcdStore::new(name, "/it's/mine".parse().expect("the key is valid"), etcd)),
+        store: Arc::new(ConfiguredEtcd::new(name, "/it's/mine".parse().expect("the key is valid"), etcd)),
         identity: Identity::new("web-1"),
         epoch: Epoch(4),
         pod_revision: None,

@@ -16,7 +16,7 @@ use futures_util::future::BoxFuture;
 pub use self::claims::{Answers, Claims, ClaimsUser, Releases, alone};
 pub use self::description::{ElectionName, LockAddress, StoreDescription};
 pub use self::error::StoreError;
-pub use self::records::{NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, WritePurpose};
+pub use self::records::{ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Records, WritePurpose};
 pub use self::survey::{ELECTIONS_LISTED_MAX, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope};
 use crate::election::{Effect, Event, Identity, Nonce, Timings};
 use crate::kubernetes::{ApiFault, ApiOperation};
@@ -30,7 +30,7 @@ pub trait Store: Debug + Send + Sync {
     ///
     /// # Errors
     /// When this process can never use the store.
-    fn lock(&self, identity: &Identity, nonce: Nonce, timings: &Timings) -> Result<Box<dyn Lock>, StoreError>;
+    fn lock(&self, identity: &Identity, nonce: Nonce, timings: &Timings) -> Result<Box<dyn LockAdapter>, StoreError>;
 
     /// The records of the election. They have connections of their own, so that they never delay a renewal of the lock.
     fn records(&self) -> Box<dyn Records>;
@@ -46,7 +46,7 @@ pub trait Store: Debug + Send + Sync {
 pub type StoreCall<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
 
 /// The adapter of a lock. It sends each request once and reports the result: the core decides on retries.
-pub trait Lock: Send {
+pub trait LockAdapter: Send {
     /// Carries out an effect that is for the store. Returns every other effect.
     fn carry_out(&mut self, effect: Effect) -> Option<Effect>;
 

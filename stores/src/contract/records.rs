@@ -20,7 +20,7 @@ pub trait Records: Debug + Send + Sync {
     fn list(&self) -> StoreCall<'_, Vec<NamedRecord>>;
 
     /// Writes the record, and returns its new version. `None`: the condition did not hold, and nothing has changed.
-    fn replace<'a>(&'a self, name: &'a JobName, write: &'a RecordWrite) -> StoreCall<'a, Option<Version>>;
+    fn replace<'a>(&'a self, name: &'a JobName, write: &'a ConditionalWrite) -> StoreCall<'a, Option<Version>>;
 
     /// Deletes exactly this version. `false`: the name has another version or none, and nothing has changed.
     fn delete<'a>(&'a self, name: &'a JobName, version: &'a Version) -> StoreCall<'a, bool>;
@@ -36,7 +36,7 @@ pub type NamedRecord = (JobName, Stored<Vec<u8>>);
 
 /// A conditional write.
 #[derive(Clone, Debug)]
-pub struct RecordWrite {
+pub struct ConditionalWrite {
     /// The write must fail unless this holds.
     pub unchanged: Unchanged,
     /// A JSON object with at least one field.

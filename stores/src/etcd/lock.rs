@@ -15,7 +15,7 @@ use super::error::{EtcdError, call_error};
 use super::keep_alive::KeepAliveRequest;
 use super::keys::ElectionKeys;
 use super::{EtcdConfig, calls, credentials, keep_alive, watch};
-use crate::contract::{Lock, LockReport, StoreCall, StoreError};
+use crate::contract::{LockAdapter, LockReport, StoreCall, StoreError};
 use crate::election::{
     CallError, CallErrorKind, Effect, EndpointId, EtcdEffect, EtcdEvent, Event, Identity, LeaseId, Request, Revision,
     StreamId, Timings, WatchId, WatchTarget,
@@ -259,7 +259,7 @@ impl Etcd {
     }
 }
 
-impl Lock for Etcd {
+impl LockAdapter for Etcd {
     fn carry_out(&mut self, effect: Effect) -> Option<Effect> {
         let Effect::Etcd(effect) = effect else { return Some(effect) };
         self.execute(effect);

@@ -33,21 +33,21 @@ use self::records::RecordKeys;
 pub use self::settings::EtcdFlags;
 pub use self::version::advise_on_version;
 use crate::contract::{
-    Claims, ClaimsUser, ElectionName, Lock, LockAddress, Records, Store, StoreCall, StoreDescription, StoreError,
-    Survey, SurveyScope,
+    Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreCall, StoreDescription,
+    StoreError, Survey, SurveyScope,
 };
 use crate::election::{Identity, Nonce, Timings};
 use crate::lock_key::LockKeyName;
 
 /// An election in etcd.
 #[derive(Debug)]
-pub struct EtcdStore {
+pub struct ConfiguredEtcd {
     description: StoreDescription,
     key: LockKeyName,
     config: EtcdConfig,
 }
 
-impl EtcdStore {
+impl ConfiguredEtcd {
     /// Reads no file, and connects to nothing.
     #[must_use]
     pub fn new(election: ElectionName, key: LockKeyName, config: EtcdConfig) -> Self {
@@ -56,12 +56,12 @@ impl EtcdStore {
     }
 }
 
-impl Store for EtcdStore {
+impl Store for ConfiguredEtcd {
     fn description(&self) -> &StoreDescription {
         &self.description
     }
 
-    fn lock(&self, identity: &Identity, _: Nonce, timings: &Timings) -> Result<Box<dyn Lock>, StoreError> {
+    fn lock(&self, identity: &Identity, _: Nonce, timings: &Timings) -> Result<Box<dyn LockAdapter>, StoreError> {
         Ok(Box::new(Etcd::new(&self.config, &self.key, identity, timings)?))
     }
 

@@ -25,19 +25,19 @@ use self::location::Location;
 use self::records::RecordFiles;
 pub use self::settings::FileFlags;
 use crate::contract::{
-    Claims, ClaimsUser, ElectionName, Lock, LockAddress, Records, Store, StoreCall, StoreDescription, StoreError,
-    Survey, SurveyScope,
+    Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreCall, StoreDescription,
+    StoreError, Survey, SurveyScope,
 };
 use crate::election::{Holder, Identity, Nonce, RecordKind, Timings};
-use crate::record_lock::RecordLock;
+use crate::record_lock::RecordLockAdapter;
 
 #[derive(Debug)]
-struct FileStore {
+struct ConfiguredFiles {
     location: Arc<Location>,
     description: StoreDescription,
 }
 
-impl FileStore {
+impl ConfiguredFiles {
     fn new(election: ElectionName, location: Location) -> Self {
         let address = LockAddress::Record {
             kind: RecordKind::Plain,
@@ -50,13 +50,13 @@ impl FileStore {
     }
 }
 
-impl Store for FileStore {
+impl Store for ConfiguredFiles {
     fn description(&self) -> &StoreDescription {
         &self.description
     }
 
-    fn lock(&self, identity: &Identity, nonce: Nonce, _: &Timings) -> Result<Box<dyn Lock>, StoreError> {
-        Ok(RecordLock::boxed(FileAccess::open(Arc::clone(&self.location), &Holder::of(identity, nonce))?))
+    fn lock(&self, identity: &Identity, nonce: Nonce, _: &Timings) -> Result<Box<dyn LockAdapter>, StoreError> {
+        Ok(RecordLockAdapter::boxed(FileAccess::open(Arc::clone(&self.location), &Holder::of(identity, nonce))?))
     }
 
     fn records(&self) -> Box<dyn Records> {

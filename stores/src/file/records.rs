@@ -10,7 +10,7 @@ use super::location::Location;
 use super::names::Names;
 use super::replace::{Survives, remove, replace};
 use super::threads::Threads;
-use crate::contract::{NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, StoreCall};
+use crate::contract::{ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Records, StoreCall};
 use crate::election::Revision;
 use crate::once::JobName;
 use crate::random::random;
@@ -56,7 +56,7 @@ impl Records for RecordFiles {
         self.in_folder(|folder, names| Ok(read_all(folder, names, &folder.list(|file| names.job_in(file).is_some())?)))
     }
 
-    fn replace<'a>(&'a self, name: &'a JobName, write: &'a RecordWrite) -> StoreCall<'a, Option<Version>> {
+    fn replace<'a>(&'a self, name: &'a JobName, write: &'a ConditionalWrite) -> StoreCall<'a, Option<Version>> {
         let (file, last) = (self.location.names.job(name), write.unchanged.version.clone());
         let new = content_of(&write.content, random()).into_bytes();
         self.in_folder(move |folder, _| {

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::FileStore;
+use super::ConfiguredFiles;
 use super::location::Location;
 use super::mounts::Mounts;
 use super::names::Names;
@@ -36,7 +36,7 @@ impl StoreSettings for FileFlags {
             None => Location::default_for(Names::of(election)),
         };
         self.warn_of_container(&location.path, faults);
-        Some(Arc::new(FileStore::new(election.clone(), location)))
+        Some(Arc::new(ConfiguredFiles::new(election.clone(), location)))
     }
 
     fn address(&self) -> Option<&Setting> {

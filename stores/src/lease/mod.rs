@@ -21,18 +21,18 @@ use self::lock::ElectionLease;
 use self::records::RecordLeases;
 pub use self::settings::{KubeconfigFlags, LeaseByKubeconfig, LeaseFlags, NoApiServer, find_api_server};
 use crate::contract::{
-    Claims, ClaimsUser, ElectionName, Lock, LockAddress, Records, Store, StoreCall, StoreDescription, StoreError,
-    Survey, SurveyScope,
+    Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreCall, StoreDescription,
+    StoreError, Survey, SurveyScope,
 };
 use crate::election::{Identity, Nonce, Timings};
 use crate::kubernetes::{ApiOperation, ApiServerAccess};
-use crate::record_lock::RecordLock;
+use crate::record_lock::RecordLockAdapter;
 
 const OPERATION: ApiOperation = ApiOperation::Lease;
 
 /// An election on a Lease.
 #[derive(Debug)]
-pub struct LeaseStore {
+pub struct ConfiguredLeases {
     description: StoreDescription,
     config: LeaseConfig,
 }
@@ -55,7 +55,7 @@ fn lease_resource() -> ApiResource {
     ApiResource::erase::<ApiLease>(&())
 }
 
-impl LeaseStore {
+impl ConfiguredLeases {
     /// The Lease `name` is in the namespace of the election.
     #[must_use]
     pub fn new(election: ElectionName, name: String, api_server: ApiServerAccess) -> Self {
@@ -65,13 +65,13 @@ impl LeaseStore {
     }
 }
 
-impl Store for LeaseStore {
+impl Store for ConfiguredLeases {
     fn description(&self) -> &StoreDescription {
         &self.description
     }
 
-    fn lock(&self, _: &Identity, _: Nonce, _: &Timings) -> Result<Box<dyn Lock>, StoreError> {
-        Ok(RecordLock::boxed(ElectionLease::new(&self.config)))
+    fn lock(&self, _: &Identity, _: Nonce, _: &Timings) -> Result<Box<dyn LockAdapter>, StoreError> {
+        Ok(RecordLockAdapter::boxed(ElectionLease::new(&self.config)))
     }
 
     fn records(&self) -> Box<dyn Records> {

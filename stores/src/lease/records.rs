@@ -13,7 +13,7 @@ use serde_json::json;
 use super::api::Leases;
 use super::error::{LeaseError, LeaseUser};
 use super::{LeaseConfig, lease_resource};
-use crate::contract::{NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, StoreCall, StoreError};
+use crate::contract::{ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Records, StoreCall, StoreError};
 use crate::election::{Holder, RecordSpec, Revision, Uid};
 use crate::once::JobName;
 use crate::protections::Protection;
@@ -57,7 +57,7 @@ impl Records for RecordLeases {
         self.call(None, list(&self.leases))
     }
 
-    fn replace<'a>(&'a self, name: &'a JobName, write: &'a RecordWrite) -> StoreCall<'a, Option<Version>> {
+    fn replace<'a>(&'a self, name: &'a JobName, write: &'a ConditionalWrite) -> StoreCall<'a, Option<Version>> {
         self.call(Some(name), async move {
             let (config, wanted) = (&self.leases.config, write.unchanged.version.as_ref());
             let mut object = match self.object_with(name, wanted).await? {

@@ -35,18 +35,18 @@ use self::database::Database;
 pub use self::settings::PostgresFlags;
 use self::settings::Settings;
 use crate::contract::{
-    Claims, ClaimsUser, ElectionName, Lock, LockAddress, Records, Store, StoreCall, StoreDescription, StoreError,
-    Survey, SurveyScope,
+    Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreCall, StoreDescription,
+    StoreError, Survey, SurveyScope,
 };
 use crate::election::{Holder, Identity, Nonce, RecordKind, Timings};
-use crate::record_lock::RecordLock;
+use crate::record_lock::RecordLockAdapter;
 
-struct PostgresStore {
+struct ConfiguredPostgres {
     description: StoreDescription,
     database: Arc<Database>,
 }
 
-impl PostgresStore {
+impl ConfiguredPostgres {
     fn new(election: ElectionName, settings: Settings) -> Self {
         let (place, scope) = (settings.place(), settings.scope());
         let address = LockAddress::Record { kind: RecordKind::Replicated, place, scope, folder: None };
@@ -55,19 +55,19 @@ impl PostgresStore {
     }
 }
 
-impl fmt::Debug for PostgresStore {
+impl fmt::Debug for ConfiguredPostgres {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.description.name())
     }
 }
 
-impl Store for PostgresStore {
+impl Store for ConfiguredPostgres {
     fn description(&self) -> &StoreDescription {
         &self.description
     }
 
-    fn lock(&self, identity: &Identity, nonce: Nonce, _: &Timings) -> Result<Box<dyn Lock>, StoreError> {
-        Ok(RecordLock::boxed(election::ElectionRow::new(&self.database, &Holder::of(identity, nonce))))
+    fn lock(&self, identity: &Identity, nonce: Nonce, _: &Timings) -> Result<Box<dyn LockAdapter>, StoreError> {
+        Ok(RecordLockAdapter::boxed(election::ElectionRow::new(&self.database, &Holder::of(identity, nonce))))
     }
 
     fn records(&self) -> Box<dyn Records> {

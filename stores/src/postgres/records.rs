@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::database::Database;
 use super::link::{Link, LinkUse};
 use super::rows::{Change, Row, Rows};
-use crate::contract::{NamedRecord, RecordWrite, Records, StoreCall};
+use crate::contract::{ConditionalWrite, NamedRecord, Records, StoreCall};
 use crate::once::JobName;
 use crate::records::{Lookup, Stored, Unchanged, Version};
 
@@ -40,7 +40,7 @@ impl Records for RecordRows {
         Box::pin(async move { Ok(self.0.jobs(CALL_TIMEOUT).await?.iter().filter_map(named).collect()) })
     }
 
-    fn replace<'a>(&'a self, name: &'a JobName, write: &'a RecordWrite) -> StoreCall<'a, Option<Version>> {
+    fn replace<'a>(&'a self, name: &'a JobName, write: &'a ConditionalWrite) -> StoreCall<'a, Option<Version>> {
         Box::pin(async move {
             let (Unchanged { server, version }, record) = (write.unchanged.clone(), write.content.clone());
             let written = if let Some(Version { uid, number: version, .. }) = version {

@@ -4,12 +4,12 @@
 use super::LockFlags;
 use crate::contract::ElectionName;
 use crate::input::{ElectionVariables, Faults, Setting, clean};
-use crate::store_settings::LockName;
+use crate::store_settings::LockNameFlag;
 
 /// A default that a leader has passed on is dropped. Any other value is refused: a person has chosen it, and other
 /// replicas may contend for that lock.
 pub(super) fn drop_lock_of_other_election(
-    LockName { flag, default, spans_namespaces }: LockName<'_>,
+    LockNameFlag { flag, default, spans_namespaces }: LockNameFlag<'_>,
     flags: &LockFlags,
     variables: &ElectionVariables,
     faults: &mut Faults,

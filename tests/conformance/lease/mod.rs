@@ -8,9 +8,9 @@ use anyhow::{Context as _, Result, ensure};
 use bellwether::election::{
     Effect, Event, Holder, Identity, Nonce, RecordEffect, RecordEvent, Revision, Timings, TimingsRequest, WatchId,
 };
-use bellwether::stores::contract::{ElectionName, Lock, LockReport, Store as _};
+use bellwether::stores::contract::{ElectionName, LockAdapter, LockReport, Store as _};
 use bellwether::stores::kubernetes::ApiServerAccess;
-use bellwether::stores::lease::LeaseStore;
+use bellwether::stores::lease::ConfiguredLeases;
 use simulation::Control;
 use steps::{StoreHistory, StoreStep, steps};
 use support::kubernetes::ApiServer;
@@ -114,10 +114,10 @@ fn change(store: &mut impl TestedLeaseStore, memory: &mut StoreHistory, steps: &
 }
 
 /// Watches with the product's own adapter.
-fn watch(server: &ApiServer, real: &RealLeaseStore, from: Revision) -> Box<dyn Lock> {
+fn watch(server: &ApiServer, real: &RealLeaseStore, from: Revision) -> Box<dyn LockAdapter> {
     let file = bellwether::stores::kubernetes::KubeconfigFile::open(&server.admin_kubeconfig());
     let api_server = ApiServerAccess::Kubeconfig(file.expect("the server's own kubeconfig is valid"));
-    let store = LeaseStore::new(
+    let store = ConfiguredLeases::new(
         ElectionName { namespace: real.namespace.clone(), name: LEASE.into() },
         LEASE.into(),
         api_server,
@@ -129,7 +129,7 @@ fn watch(server: &ApiServer, real: &RealLeaseStore, from: Revision) -> Box<dyn L
 }
 
 /// All events of the watch, up to this version.
-async fn heard(watch: &mut Box<dyn Lock>, last: Revision) -> Result<Vec<RecordEvent>> {
+async fn heard(watch: &mut Box<dyn LockAdapter>, last: Revision) -> Result<Vec<RecordEvent>> {
     let mut heard = Vec::new();
     while !matches!(heard.last(), Some(RecordEvent::Changed { record: object, .. }) if object.version >= last) {
         let report = timeout(ANSWER_TIMEOUT, watch.next_report())

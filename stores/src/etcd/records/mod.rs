@@ -11,7 +11,9 @@ use super::keys::header;
 use super::one_store::{foreign_endpoint, two_stores, write_mark};
 use super::pool::{Endpoints, Pool, call_at};
 use super::probe::check_version;
-use crate::contract::{NamedRecord, RECORDS_LISTED_MAX, RecordWrite, Records, StoreCall, StoreError, WritePurpose};
+use crate::contract::{
+    ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Records, StoreCall, StoreError, WritePurpose,
+};
 use crate::election::{CallError, Revision};
 use crate::lock_key::LockKeyName;
 use crate::once::JobName;
@@ -43,7 +45,7 @@ impl Records for RecordKeys {
         Box::pin(self.call(|client| list(client, &self.prefix)))
     }
 
-    fn replace<'a>(&'a self, name: &'a JobName, write: &'a RecordWrite) -> StoreCall<'a, Option<Version>> {
+    fn replace<'a>(&'a self, name: &'a JobName, write: &'a ConditionalWrite) -> StoreCall<'a, Option<Version>> {
         Box::pin(async move {
             // A claim is written at the endpoint that was checked, even if another request changes the order meanwhile.
             let known = self.pool.endpoints().await?;

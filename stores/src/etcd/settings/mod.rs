@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use self::credentials::{parse_auth, parse_tls};
 use self::endpoints::{Endpoints, parse_endpoints};
-use super::{EtcdConfig, EtcdStore};
+use super::{ConfiguredEtcd, EtcdConfig};
 use crate::contract::{ElectionName, Store};
 use crate::election::Layout;
 use crate::input::{Faults, Flag, PASSWORD_VARIABLE, Setting, Takes, check_lock_key, flags};
 use crate::lock_key::LockKeyName;
-use crate::store_settings::{LockChoice, LockName, StoreRequest, StoreSettings};
+use crate::store_settings::{LockChoice, LockNameFlag, StoreRequest, StoreSettings};
 
 flags! {
     /// The key of the lock, and how to reach etcd.
@@ -68,16 +68,16 @@ impl StoreSettings for EtcdFlags {
         let name = request.name?;
         let layout = if request.kind == Self::QUEUE { Layout::Queue } else { Layout::Key };
         let key = key.ok()?.map_or_else(|| default_key(name), LockKeyName::new).with(layout);
-        Some(Arc::new(EtcdStore::new(name.clone(), key, EtcdConfig { endpoints: endpoints?.urls, tls, auth })))
+        Some(Arc::new(ConfiguredEtcd::new(name.clone(), key, EtcdConfig { endpoints: endpoints?.urls, tls, auth })))
     }
 
     fn address(&self) -> Option<&Setting> {
         Some(&self.etcd_endpoints)
     }
 
-    fn lock_name(&mut self) -> Option<LockName<'_>> {
+    fn lock_name(&mut self) -> Option<LockNameFlag<'_>> {
         let default = |election: &ElectionName| default_key(election).as_str().to_owned();
-        Some(LockName { flag: &mut self.lock_key, default, spans_namespaces: true })
+        Some(LockNameFlag { flag: &mut self.lock_key, default, spans_namespaces: true })
     }
 
     fn variables_for_children(&self) -> Vec<(String, Option<String>)> {

@@ -5,10 +5,10 @@ mod kubeconfig;
 use std::sync::Arc;
 
 pub use self::kubeconfig::{KubeconfigFlags, LeaseByKubeconfig, NoApiServer, find_api_server};
-use super::LeaseStore;
+use super::ConfiguredLeases;
 use crate::contract::Store;
 use crate::input::{Faults, Flag, Takes, check_lease_name, flags, redacted_path};
-use crate::store_settings::{LockChoice, LockName, StoreRequest, StoreSettings};
+use crate::store_settings::{LockChoice, LockNameFlag, StoreRequest, StoreSettings};
 
 flags! {
     /// Which Lease. `--kubeconfig` is not here, because the pod's label uses it with every store.
@@ -35,15 +35,15 @@ impl StoreSettings for LeaseFlags {
             faults.refuse(&[request.lock], &why);
             return None;
         };
-        let store = LeaseStore::new(request.name?.clone(), lease?, api_server);
+        let store = ConfiguredLeases::new(request.name?.clone(), lease?, api_server);
         if let Some(lease) = LeaseByKubeconfig::of(store.description()) {
             lease.warn(request, faults);
         }
         Some(Arc::new(store))
     }
 
-    fn lock_name(&mut self) -> Option<LockName<'_>> {
-        Some(LockName {
+    fn lock_name(&mut self) -> Option<LockNameFlag<'_>> {
+        Some(LockNameFlag {
             flag: &mut self.lease_name,
             default: |election| election.name.clone(),
             spans_namespaces: false,

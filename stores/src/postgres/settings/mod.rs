@@ -9,7 +9,7 @@ use std::time::Duration;
 use nix::unistd::{Uid, User};
 use tokio_postgres::config::ChannelBinding;
 
-use super::PostgresStore;
+use super::ConfiguredPostgres;
 use super::parameters::{Parameters, Variables};
 use super::password::Password;
 use super::tls::TlsSettings;
@@ -49,7 +49,7 @@ impl StoreSettings for PostgresFlags {
 
     fn parse(&self, request: &StoreRequest<'_>, faults: &mut Faults) -> Option<Arc<dyn Store>> {
         let settings = Settings::parse(self, &|name| std::env::var_os(name), faults)?;
-        Some(Arc::new(PostgresStore::new(request.name?.clone(), settings)))
+        Some(Arc::new(ConfiguredPostgres::new(request.name?.clone(), settings)))
     }
 
     fn address(&self) -> Option<&Setting> {
