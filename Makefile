@@ -16,7 +16,7 @@ KUBERNETES ?= kubernetes
 # The PostgreSQL to test against: `postgres` is the machine's own or Debian's, `postgres-13` to `postgres-17` come from conda-forge.
 POSTGRES ?= postgres
 # The lock of `make demo`, `make simulate` and `make faults`: file, postgres, lease, etcd, queue. Empty: a file for the demo, etcd for
-# the others.
+# the others. The simulation of locks and shards then plays each store.
 LOCK ?=
 # More arguments for the tests: `make test ARGS='--lib election'`.
 ARGS ?=
@@ -34,6 +34,8 @@ ONLY ?=
 # The simulation. SEEDS: how many seeds (10000) or which ones (100..200). SEED: play this one seed and print its events. LEAVE_OUT:
 # the numbers of faults to leave out of that seed (3,7-9). FAULT_PROFILE: what goes wrong. CONTROL: the protection to turn off.
 SEEDS ?= 1000
+# What it plays: election, once, locks or shards.
+WHAT ?= election
 # WEATHER is another name for it.
 FAULT_PROFILE ?= $(WEATHER)
 LEAVE_OUT ?=
@@ -71,7 +73,7 @@ help: ## Show this help
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@printf '\nVariables: SCENARIO=kill|pause|resign|term|etcd-restart|shards (demo)  ETCD=etcd|etcd-3.6 (demo, test, faults)  KUBERNETES=kubernetes|kubernetes-newest (demo, test, faults)  DURATION=… SEED=… ONLY=… (faults, soak)\n'
 	@printf '           LOCK=file|postgres|lease|etcd|queue (demo, simulate, faults)  POSTGRES=postgres|postgres-13…17 (demo, test, soak, faults)\n'
-	@printf '           SEEDS=… SEED=… FAULT_PROFILE=storm|operators|old-revokes|fading|handovers|restarts|copies|long-lines|updates|overload|failovers|successors LEAVE_OUT=… CONTROL=… (simulate)\n'
+	@printf '           WHAT=election|once|locks|shards SEEDS=… SEED=… FAULT_PROFILE=storm|operators|old-revokes|fading|handovers|restarts|copies|long-lines|updates|overload|failovers|successors|year LEAVE_OUT=… CONTROL=… (simulate)\n'
 	@printf '           ARGS=… (demo, check, test, bench, bench-locks, bench-push, bench-once, simulate, mutants)  SHARD=0/40 (mutants)  IMAGE=name:tag ARCH=amd64|arm64 (image, image-archive)\n'
 	@printf '\nMissing tools are fetched, and kept in ~/.cache/bellwether.\n'
 
@@ -108,21 +110,11 @@ soak: ## Repeat the long tests with many trials and new seeds for DURATION (10m)
 	@$(SERVERS) scripts/soak.sh '$(DURATION)' $(ONLY)
 
 .PHONY: simulate
-simulate: ## Simulate elections on all cores, for example SEEDS=10000 (SEED=17 FAULT_PROFILE=storm: one, with its events; ARGS=--help)
-	@$(WITH) protoc -- cargo run --quiet --locked --profile simulate --package simulation --bin simulate \
-	  $(if $(CONTROL),--features sabotage) -- $(if $(SEED),--seed '$(SEED)',--seeds '$(SEEDS)') \
+simulate: ## Simulate elections on all cores, or WHAT=once|locks|shards (SEEDS=10000; SEED=17 FAULT_PROFILE=storm: one, with its events; ARGS=--help)
+	@cargo run --quiet --locked --profile simulate --package simulation --bin simulate \
+	  $(if $(CONTROL),--features sabotage) -- '$(WHAT)' $(if $(SEED),--seed '$(SEED)',--seeds '$(SEEDS)') \
 	  $(if $(LOCK),--lock '$(LOCK)') $(if $(FAULT_PROFILE),--profile '$(FAULT_PROFILE)') $(if $(LEAVE_OUT),--leave-out '$(LEAVE_OUT)') \
 	  $(if $(CONTROL),--control '$(CONTROL)') $(ARGS)
-
-.PHONY: simulate-once
-simulate-once: ## Simulate crontabs, for example SEEDS=10000 (ARGS=--help; CONTROL=no-run-wait: without that rule)
-	@$(WITH) protoc -- cargo run --quiet --locked --profile simulate --package simulation --bin simulate-once \
-	  $(if $(CONTROL),--features sabotage) -- --seeds '$(SEEDS)' $(if $(CONTROL),--control '$(CONTROL)') $(ARGS)
-
-.PHONY: simulate-locks
-simulate-locks: ## Simulate locks by name on each store, for example SEEDS=1000 (SEED=17 LOCK=etcd: one, with its events; CONTROL=no-rewrite)
-	@cargo run --quiet --locked --profile simulate --package lock-proof --bin simulate-locks $(if $(CONTROL),--features sabotage) -- \
-	  $(if $(SEED),--seed '$(SEED)',--seeds '$(SEEDS)') $(if $(LOCK),--lock '$(LOCK)') $(if $(CONTROL),--control '$(CONTROL)') $(ARGS)
 
 .PHONY: search-locks
 search-locks: ## Search all states of two processes and one lock, within bounds (ONLY=failover: one bound; CONTROL=no-rewrite)

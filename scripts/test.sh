@@ -46,10 +46,6 @@ programs() {
 }
 
 quick='test(/(^|::)quick::/)' slow='test(/(^|::)slow::/)' soak='test(/(^|::)soak::/)' trials='test(/(^|::)trials::/)'
-# The programs `seeds` and `proof` have no such modules.
-quick="($quick | binary(seeds) & test(/^profiles::no_/))"
-slow="($slow | binary(seeds) & test(/^controls::|^profiles::the_same_seed_/))"
-trials="($trials | binary(seeds) & test(/^profiles::no_/) | binary(proof) & test(/^no_/))"
 
 main="($(programs part main) - $slow - $soak)"
 release="($(programs part release) - $slow - $soak)"

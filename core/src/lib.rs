@@ -64,6 +64,7 @@
 pub mod command;
 pub mod election;
 pub mod locks;
+#[cfg(feature = "model")]
 pub mod model;
 pub mod once;
 pub mod owners;

@@ -11,6 +11,7 @@ mod model;
 mod real;
 mod row;
 mod scenarios;
+mod schedules;
 mod tested_etcd;
 mod trace;
 

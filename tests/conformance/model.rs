@@ -110,6 +110,9 @@ impl ModelEtcd {
                 return;
             }
             ClusterOutput::WatchEnded { ticket, error } => (ticket, WatchReport::Ended(error)),
+            ClusterOutput::ClaimsAnswered { .. } | ClusterOutput::ClaimsChanged { .. } => {
+                unreachable!("no scenario uses locks by name")
+            }
         };
         self.heard.entry(heard.0).or_default().push_back(heard.1);
     }

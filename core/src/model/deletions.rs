@@ -2,11 +2,13 @@
 
 use super::{EtcdStore, StoreRefusal};
 use crate::election::{Body, HeldKey, Identity, LeaseId, Revision, WatchTarget, WatchedChange};
+use crate::locks::SessionId;
 
 impl EtcdStore {
     /// All attached keys are deleted in one revision, in the order of their names. The lock key has the shorter name.
     pub(super) fn revoke(&mut self, lease: LeaseId) -> Result<(), StoreRefusal> {
         self.leases.remove(&lease).ok_or(StoreRefusal::LeaseNotFound)?;
+        self.claims.delete_session(SessionId(lease.0));
         let holds_lock = !self.is_queue && self.lock.as_ref().is_some_and(|lock| lock.lease == Some(lease));
         let attached = self.candidates.values().filter(|key| key.lease == Some(lease));
         let candidates: Vec<Identity> = attached.map(|key| key.identity.clone()).collect();

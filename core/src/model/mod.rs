@@ -1,5 +1,5 @@
 //! Models of the stores, for tests. The core's scenarios and the simulation both use them, and `tests/conformance`
-//! compares them with real servers. The program does not use them.
+//! compares them with real servers. Only the feature `model` builds them.
 //!
 //! etcd's has keys with their revisions, leases, the history of changes, and alarms. It has no clock: its user decides
 //! when a lease expires, and revokes it.
@@ -8,6 +8,7 @@ mod claims;
 mod deletions;
 mod kind;
 mod lease;
+mod locks_by_name;
 mod moves;
 mod queue;
 mod row;
@@ -16,7 +17,7 @@ mod store;
 pub use claims::ClaimStore;
 pub use kind::StoreKind;
 pub use lease::{LeaseStore, StoredChange};
-pub use row::{RowStore, VersionPart};
+pub use row::{RowStore, VersionPart, next_row_version};
 pub use store::EtcdStore;
 
 use crate::election::{Call, Identity, LeaseId, Revision};

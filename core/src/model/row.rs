@@ -15,6 +15,12 @@ pub enum VersionPart {
     Term,
 }
 
+/// The version that a write gives to the row of an election or of a job. It is higher than `above`. It is also higher than
+/// the versions of lost writes: by the failovers that it counts, or on the same timeline by the server's clock.
+pub fn next_row_version(above: Revision, failovers: i64, millis: i64) -> Revision {
+    Revision((above.0 + 1).max((failovers << Server::CLOCK_BITS) + millis))
+}
+
 /// One row on the primary server.
 #[derive(Clone, Debug)]
 pub struct RowStore {
@@ -70,14 +76,12 @@ impl RowStore {
         Ok(RecordAnswer::Written(written))
     }
 
-    /// It is higher than the versions of lost writes: by the timeline, or on the same timeline by the clock.
-    ///
     /// A leader whose claim was lost writes it again. The clock may be behind its term then, and the next term must
     /// still be higher.
     fn version_after(&self, old: &SharedRecord, write: &RecordWrite, millis: i64) -> Revision {
         let failovers = self.part(VersionPart::Failovers, self.server.failovers(Some(old)));
         let term = self.part(VersionPart::Term, write.note.term.as_ref().map_or(0, |term| term.token.0));
-        Revision((old.version.0.max(term) + 1).max((failovers << Server::CLOCK_BITS) + millis))
+        next_row_version(Revision(old.version.0.max(term)), failovers, millis)
     }
 
     fn part(&self, part: VersionPart, value: i64) -> i64 {

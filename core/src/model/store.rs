@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::queue::queue_key;
-use super::{Behaviour, CandidateCall, OperatorAction, StoreRefusal};
+use super::{Behaviour, CandidateCall, ClaimStore, OperatorAction, StoreKind, StoreRefusal};
 use crate::election::{
     Alarms, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, CandidateKey, CandidateRecord, ClaimGuard,
     FRONT_SIZE, HeldKey, Identity, Layout, LeaseId, LockKey, Place, Revision, Vetoes, WatchTarget, WatchedChange,
@@ -37,6 +37,8 @@ pub struct EtcdStore {
     pub candidates: BTreeMap<Identity, CandidateKey>,
     /// The keys that forbid leading.
     pub vetoes: Vetoes,
+    /// The keys of locks by name. They have revisions of their own, and their leases are those above.
+    pub claims: ClaimStore,
     behaviour: Behaviour,
     lease_ttl_min: Duration,
     /// The announcement, while it exists: the lock key that it describes, and the successor.
@@ -56,6 +58,7 @@ impl EtcdStore {
             lock: None,
             candidates: BTreeMap::new(),
             vetoes: Vetoes::default(),
+            claims: ClaimStore::new(StoreKind::Etcd),
             behaviour,
             lease_ttl_min,
             announcement: None,

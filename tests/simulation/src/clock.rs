@@ -7,13 +7,14 @@ use bellwether_core::election::{ClockReading, Instant, WallTime};
 const MILLION: i128 = 1_000_000;
 const SECOND: u64 = 1_000_000_000;
 
-pub(crate) fn nanos(duration: Duration) -> u64 {
+/// A true time or a span, in the unit of the agenda.
+pub fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).expect("a run lasts only minutes")
 }
 
 /// A boot clock with a rate of its own, which stops together with the guest, and a wall clock that can be set.
 #[derive(Clone, Debug)]
-pub(crate) struct MachineClock {
+pub struct MachineClock {
     /// By how many parts in a million the boot clock runs faster than the true clock.
     drift: i64,
     boot_at_start: i128,
@@ -24,7 +25,8 @@ pub(crate) struct MachineClock {
 }
 
 impl MachineClock {
-    pub(crate) fn new(drift: i64) -> Self {
+    /// `drift` is in parts of a million.
+    pub fn new(drift: i64) -> Self {
         Self {
             drift,
             // Booted an hour ago.
@@ -43,7 +45,8 @@ impl MachineClock {
         self.boot_at_start + self.run(self.stopped_at.unwrap_or(now)) - self.stood_still
     }
 
-    pub(crate) fn reading(&self, now: u64) -> ClockReading {
+    /// What both clocks show at this true time.
+    pub fn reading(&self, now: u64) -> ClockReading {
         let boot = self.boot(now);
         ClockReading {
             boot: Instant::from_nanos(u64::try_from(boot).expect("boot clocks start at 0")),
@@ -51,11 +54,22 @@ impl MachineClock {
         }
     }
 
-    /// The true time at which the boot clock shows `boot`, unless the clock is stopped before.
-    pub(crate) fn true_time(&self, boot: Instant) -> u64 {
+    /// The first true time at which the boot clock shows `boot`, unless the clock is stopped before.
+    pub fn reaches(&self, boot: Instant) -> Duration {
         let run = i128::from(boot.nanos()) - self.boot_at_start + self.stood_still;
         let speed = MILLION + i128::from(self.drift);
-        u64::try_from((run * MILLION + speed - 1).div_euclid(speed).max(0)).expect("the time is within the run") + 1
+        let at = (run * MILLION + speed - 1).div_euclid(speed).max(0);
+        Duration::from_nanos(u64::try_from(at).expect("the time is within the run"))
+    }
+
+    /// When a timer for `boot` rings: just after that time.
+    pub(crate) fn true_time(&self, boot: Instant) -> u64 {
+        nanos(self.reaches(boot)) + 1
+    }
+
+    /// The true time at which the boot clock has counted `span` since `start`. The clock must not stop after `start`.
+    pub fn after(&self, start: Duration, span: Duration) -> Duration {
+        self.reaches(self.reading(nanos(start)).boot.after(span))
     }
 
     /// How much true time passes while the boot clock counts `span`.
@@ -67,6 +81,10 @@ impl MachineClock {
     /// The hypervisor stops the guest.
     pub(crate) fn stop(&mut self, now: u64) {
         self.stopped_at.get_or_insert(now);
+    }
+
+    pub(crate) const fn is_stopped(&self) -> bool {
+        self.stopped_at.is_some()
     }
 
     /// The guest runs again. The hypervisor corrects the wall clock, but not the boot clock.

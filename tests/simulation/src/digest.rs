@@ -2,6 +2,7 @@
 //! this number.
 
 use std::fmt::{self, Write as _};
+use std::hash::{Hash, Hasher};
 
 use bellwether_core::election::Effect;
 
@@ -19,8 +20,20 @@ impl EffectsDigest {
         if let Effect::Tell(_) = effect {
             self.log_lines = self.log_lines.wrapping_add(Fnv::of(0, effect));
         } else {
-            self.sum = Fnv::of(self.sum, effect);
+            self.note_in_order(effect);
         }
+    }
+
+    /// Notes an effect of any of the state machines.
+    pub(crate) fn note_in_order(&mut self, effect: &impl fmt::Debug) {
+        self.sum = Fnv::of(self.sum, effect);
+    }
+
+    /// The same for an effect that can be hashed, which is much faster than to print it.
+    pub(crate) fn note_hashed(&mut self, effect: &impl Hash) {
+        let mut hash = Fnv(Fnv::BASIS ^ self.sum);
+        effect.hash(&mut hash);
+        self.sum = hash.finish();
     }
 
     pub(crate) fn end_turn(&mut self) {
@@ -46,18 +59,28 @@ impl Fnv {
     const BASIS: u64 = 0xcbf2_9ce4_8422_2325;
     const PRIME: u64 = 0x0100_0000_01b3;
 
-    fn of(before: u64, effect: &Effect) -> u64 {
+    fn of(before: u64, effect: &impl fmt::Debug) -> u64 {
         let mut hash = Self(Self::BASIS ^ before);
         write!(hash, "{effect:?}").expect("writing to the hash cannot fail");
         hash.0
     }
 }
 
+impl Hasher for Fnv {
+    fn write(&mut self, bytes: &[u8]) {
+        for byte in bytes {
+            self.0 = (self.0 ^ u64::from(*byte)).wrapping_mul(Self::PRIME);
+        }
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
+
 impl fmt::Write for Fnv {
     fn write_str(&mut self, text: &str) -> fmt::Result {
-        for byte in text.bytes() {
-            self.0 = (self.0 ^ u64::from(byte)).wrapping_mul(Self::PRIME);
-        }
+        self.write(text.as_bytes());
         Ok(())
     }
 }

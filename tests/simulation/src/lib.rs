@@ -1,11 +1,15 @@
-//! The simulation runs the shipped candidate code, unchanged, with modelled stores, networks, clocks and operators.
+//! The simulation runs the shipped state machines, unchanged, with modelled stores, networks, clocks and operators.
 //!
 //! One seed decides the whole run. [`run`] plays a [`Scenario`]. If an invariant does not hold, the outcome has a
-//! [`Violation`] and the trace of the run. [`runner`] plays many.
+//! [`Violation`] and the trace of the run. [`runner`] plays many, and shrinks one that fails.
 //!
-//! `world` has the machines and the judge, which are the same for every lock. `etcd_lock`, [`lease`] and `row` each add
-//! a store, with its network, its faults and its invariants. `record` has what the last two share. [`etcd`] is the
-//! cluster of `etcd_lock`. [`once`] simulates scheduled jobs.
+//! There are three worlds, each with its faults and invariants. They share `agenda`, `clock`, `random`, `digest` and
+//! `trace`, and [`etcd`], the modelled cluster.
+//!
+//! * The election: `world` has the machines and the judge, which are the same for every lock. `etcd_lock`, [`lease`] and
+//!   `row` each add a store, with its network, its faults and its invariants. `record` has what the last two share.
+//! * [`once`]: scheduled jobs.
+//! * [`locks`]: locks by name, and shards.
 #![expect(clippy::unchecked_time_subtraction, reason = "a world that subtracts too much should panic")]
 
 mod agenda;
@@ -14,6 +18,7 @@ mod digest;
 pub mod etcd;
 mod etcd_lock;
 pub mod lease;
+pub mod locks;
 pub mod once;
 mod panics;
 mod play;
@@ -22,8 +27,10 @@ mod record;
 mod row;
 pub mod runner;
 mod scenario;
+mod trace;
 mod world;
 
+pub use clock::{MachineClock, nanos};
 pub use digest::EffectsDigest;
 pub use play::{run, turn_off};
-pub use scenario::{Control, FaultProfile, Lock, RunOutcome, RunTally, Scenario, Violation};
+pub use scenario::{Control, FaultProfile, Lock, RunOutcome, RunTally, Scenario, Simulated, Violation};

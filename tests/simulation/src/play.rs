@@ -1,4 +1,4 @@
-//! Plays a scenario with the store of its lock.
+//! Plays a scenario in its world.
 
 use bellwether_core::protections::Protection;
 
@@ -6,17 +6,20 @@ use crate::etcd_lock::Etcd;
 use crate::lease::Kubernetes;
 use crate::random::SeededRandom;
 use crate::row::Rows;
-use crate::scenario::{Control, FaultProfile, Lock, RunOutcome, Scenario, name_of};
+use crate::scenario::{Control, FaultProfile, Lock, RunOutcome, Scenario, Simulated, name_of};
 use crate::world::Store;
+use crate::{locks, once};
 
 /// Plays a scenario.
 #[must_use]
 pub fn run(scenario: &Scenario) -> RunOutcome {
-    turn_off(if let Some(Control::Candidate(protection)) = scenario.control { Some(protection) } else { None });
-    let outcome = match scenario.lock {
-        Lock::Etcd | Lock::Queue => play::<Etcd>(scenario),
-        Lock::Lease => play::<Kubernetes>(scenario),
-        Lock::Postgres | Lock::File => play::<Rows>(scenario),
+    turn_off(if let Some(Control::Core(protection)) = scenario.control { Some(protection) } else { None });
+    let outcome = match (scenario.what, scenario.lock) {
+        (Simulated::Election, Lock::Etcd | Lock::Queue) => play::<Etcd>(scenario),
+        (Simulated::Election, Lock::Lease) => play::<Kubernetes>(scenario),
+        (Simulated::Election, Lock::Postgres | Lock::File) => play::<Rows>(scenario),
+        (Simulated::Once, _) => once::play(scenario),
+        (Simulated::Locks | Simulated::Shards, _) => locks::play(scenario),
     };
     turn_off(None);
     outcome

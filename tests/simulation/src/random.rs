@@ -40,6 +40,24 @@ impl SeededRandom {
         self.once_in(2)
     }
 
+    /// True in `percent` of a hundred times.
+    pub(crate) fn chance(&mut self, percent: u64) -> bool {
+        self.next_u64() % 100 < percent
+    }
+
+    pub(crate) fn pick<T: Clone>(&mut self, all: &[T]) -> T {
+        all[self.below(all.len())].clone()
+    }
+
+    /// One of these numbers of milliseconds.
+    pub(crate) fn millis(&mut self, all: &[u64]) -> Duration {
+        Duration::from_millis(self.pick(all))
+    }
+
+    pub(crate) fn up_to(&mut self, most: Duration) -> Duration {
+        self.between(Duration::ZERO, most)
+    }
+
     /// A number from `low` to `high` − 1.
     pub(crate) fn number(&mut self, low: u64, high: u64) -> u64 {
         assert!(low < high, "the range is empty");

@@ -11,6 +11,41 @@ use clap::ValueEnum;
 
 use crate::digest::EffectsDigest;
 
+/// Which part of the product a run plays.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Simulated {
+    /// Candidates elect a leader.
+    Election,
+    /// Machines start one scheduled job.
+    Once,
+    /// Owners take locks by name.
+    Locks,
+    /// The same, and workers share the shards of a group.
+    Shards,
+}
+
+impl Simulated {
+    /// The locks with which it is played.
+    pub const fn locks(self) -> &'static [Lock] {
+        match self {
+            Self::Election => &[Lock::Etcd, Lock::Queue, Lock::Lease, Lock::Postgres, Lock::File],
+            // Until a failover, that row does what the record of a job does in every store.
+            Self::Once => &[Lock::Postgres],
+            // In a queue only the names of their keys differ.
+            Self::Locks | Self::Shards => &[Lock::File, Lock::Postgres, Lock::Lease, Lock::Etcd],
+        }
+    }
+
+    /// The fault profiles in which it is played with this lock.
+    pub fn profiles(self, lock: Lock) -> Vec<FaultProfile> {
+        match self {
+            Self::Election => lock.profiles(),
+            Self::Once => vec![FaultProfile::Storm, FaultProfile::Failovers, FaultProfile::Year],
+            Self::Locks | Self::Shards => vec![FaultProfile::Storm, FaultProfile::Operators],
+        }
+    }
+}
+
 /// The lock of an election, and its store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Lock {
@@ -32,16 +67,17 @@ impl Lock {
         matches!(self, Self::Etcd | Self::Queue)
     }
 
-    /// The fault profiles in which this lock is played.
+    /// The fault profiles in which an election with this lock is played.
     pub fn profiles(self) -> Vec<FaultProfile> {
-        use FaultProfile::{Copies, Fading, Failovers, LongLines, OldRevokes, Overload, Updates};
+        use FaultProfile::{Copies, Fading, Failovers, LongLines, OldRevokes, Overload, Updates, Year};
         let of_others: &[FaultProfile] = match self {
             Self::Etcd | Self::Queue => &[Overload, Failovers],
             Self::Lease => &[OldRevokes, LongLines, Updates, Failovers],
             Self::Postgres => &[OldRevokes, LongLines, Updates, Overload],
             Self::File => &[OldRevokes, LongLines, Updates, Copies, Overload, Failovers, Fading],
         };
-        FaultProfile::value_variants().iter().copied().filter(|profile| !of_others.contains(profile)).collect()
+        let is_played = |profile: &FaultProfile| *profile != Year && !of_others.contains(profile);
+        FaultProfile::value_variants().iter().copied().filter(is_played).collect()
     }
 }
 
@@ -56,7 +92,7 @@ pub enum FaultProfile {
     /// Faults of networks, processes, machines, clocks and the store. The promises must hold at every instant.
     Storm,
     /// The same, and operators who delete, overwrite and revoke the lock. Two leaders may overlap by the delay of a
-    /// watch event.
+    /// watch event. For locks by name and shards: only operators, who delete some records or all.
     Operators,
     /// Only with etcd: a server that revokes live leases on its own. The same limit holds for overlaps.
     OldRevokes,
@@ -78,14 +114,19 @@ pub enum FaultProfile {
     /// Only with a Lease: the API server has one lasting fault. The election must go on.
     Overload,
     /// Only with PostgreSQL: failovers in quick succession, also to a second replica server with the same timeline.
+    /// For jobs: a storm, and failovers that lose writes.
     Failovers,
     /// The faults of another profile, and candidates with priorities and addresses that hand over to a named successor.
     Successors,
+    /// Only for jobs: a year of one crontab, with two changes of the clock.
+    Year,
 }
 
 /// One whole run: the same scenario gives the same outcome.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Scenario {
+    /// The world.
+    pub what: Simulated,
     /// The lock, and with it the store.
     pub lock: Lock,
     /// Everything else follows from it, including the random numbers of the network.
@@ -97,22 +138,33 @@ pub struct Scenario {
     /// Candidates have nothing besides their election, whatever the seed decides: no work, no saved state, no
     /// application.
     pub bare: bool,
-    /// The protection that is removed. Only builds with the feature `sabotage` can remove one of the candidate.
+    /// The protection that is removed. Only builds with the feature `sabotage` can remove one of the core.
     pub control: Option<Control>,
+    /// With locks by name and shards, the trace also has each event and effect of each process. That is much slower.
+    pub traces_turns: bool,
 }
 
 impl Scenario {
-    /// A scenario with the whole plan of a seed.
+    /// An election with the whole plan of a seed.
     pub const fn of_seed(lock: Lock, seed: u64, profile: FaultProfile) -> Self {
-        Self { lock, seed, profile, left_out: Vec::new(), bare: false, control: None }
+        Self {
+            what: Simulated::Election,
+            lock,
+            seed,
+            profile,
+            left_out: Vec::new(),
+            bare: false,
+            control: None,
+            traces_turns: false,
+        }
     }
 }
 
 /// What a control changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Control {
-    /// One of the candidate's own protections is removed.
-    Candidate(Protection),
+    /// One of the core's own protections is removed.
+    Core(Protection),
     /// The driver publishes the view only after it has carried out the effects.
     ViewAfterEffects,
     /// `until` is not earlier by the time that work may take to stop.
@@ -133,13 +185,15 @@ pub enum Control {
     GuardianHoldsNoSign,
     /// File: the adapter never reports that a holder is gone.
     NoSignOfLife,
+    /// Locks by name and shards: the wall clock of a guest does not jump ahead after a stop.
+    NoJumpAfterStop,
 }
 
 impl Control {
     /// Its name on the command line.
     pub fn name(self) -> &'static str {
         match self {
-            Self::Candidate(protection) => protection.name(),
+            Self::Core(protection) => protection.name(),
             Self::ViewAfterEffects => "view-after-effects",
             Self::StopTimeKept => "stop-time-kept",
             Self::ConfirmBeside => "confirm-beside",
@@ -152,21 +206,22 @@ impl Control {
             Self::VersionWithout(VersionPart::Term) => "version-without-term",
             Self::GuardianHoldsNoSign => "guardian-holds-no-sign",
             Self::NoSignOfLife => "no-sign-of-life",
+            Self::NoJumpAfterStop => "no-jump-after-stop",
         }
     }
 
     /// Whether this build can remove the protection.
     pub const fn is_possible(self) -> bool {
-        cfg!(feature = "sabotage") || !matches!(self, Self::Candidate(_))
+        cfg!(feature = "sabotage") || !matches!(self, Self::Core(_))
     }
 }
 
 /// What broke.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Violation {
-    /// The name of the function that checks the invariant, or `panic`.
+    /// The name of the invariant, or `panic`.
     pub invariant: &'static str,
-    /// What happened, and to which candidate.
+    /// What happened, and to whom.
     pub what: String,
 }
 
@@ -192,12 +247,14 @@ pub struct RunOutcome {
 pub struct RunTally {
     /// How much time has passed in the simulated world.
     pub simulated: Duration,
-    /// How many inputs candidates have handled.
+    /// How many inputs the state machines have handled.
     pub turns: u64,
     /// How many faults there were in the plan: the range of [`Scenario::left_out`].
     pub faults_planned: usize,
     /// How often each kind of fault happened.
     pub faults: BTreeMap<&'static str, u64>,
+    /// How often other things happened. They show that the runs reach what they are meant to test.
+    pub counts: BTreeMap<&'static str, u64>,
     /// How often each edge of the state machine was taken.
     pub transitions: BTreeMap<(PublicState, PublicState, Reason), u64>,
     /// How many terms were led.
@@ -207,6 +264,18 @@ pub struct RunTally {
     /// The longest time for which two candidates answered 200, where a limited overlap is allowed. With a Lease: a
     /// candidate and a program that uses client-go.
     pub overlap: Duration,
-    /// A digest of all effects of the candidates.
+    /// A digest of all effects of the state machines.
     pub effects: EffectsDigest,
+}
+
+impl RunTally {
+    pub(crate) fn count(&mut self, what: &'static str, number: u64) {
+        if number > 0 {
+            *self.counts.entry(what).or_default() += number;
+        }
+    }
+
+    pub(crate) fn count_fault(&mut self, kind: &'static str) {
+        *self.faults.entry(kind).or_default() += 1;
+    }
 }

@@ -44,9 +44,14 @@ impl Server {
     /// counts only for a missing record, because `pg_upgrade` sets it back to 1.
     #[must_use]
     pub fn failovers(self, record: Option<&SharedRecord>) -> i64 {
-        let (counted, timeline) =
-            record.map_or((0, 1), |it| (it.version.0 >> Self::CLOCK_BITS, it.written_on.timeline));
-        counted + i64::from(self.timeline.saturating_sub(timeline))
+        let (version, written_on) = record.map_or((Revision(0), Self::ONLY), |it| (it.version, it.written_on));
+        self.failovers_after(version, written_on)
+    }
+
+    /// The same for any row, by its version and the server that wrote it.
+    #[must_use]
+    pub fn failovers_after(self, version: Revision, written_on: Self) -> i64 {
+        (version.0 >> Self::CLOCK_BITS) + i64::from(self.timeline.saturating_sub(written_on.timeline))
     }
 
     /// What `written_on` is in a record that this server creates. After a promotion an earlier record may have been

@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
+use bellwether_core::election::ClockReading;
 use bellwether_core::locks::{LockEffect, LockEvent};
+use simulation::Violation;
+use simulation::locks::Process;
 
 use super::shared::Shared;
-use crate::Violation;
-use crate::process::Process;
 
 /// The process after an event, and its effects.
 type Reaction = (Shared<Process>, Arc<[LockEffect]>);
@@ -23,7 +23,7 @@ impl Memo {
     pub fn step(
         &self,
         process: &Shared<Process>,
-        now: Duration,
+        now: ClockReading,
         event: Option<LockEvent>,
     ) -> Result<Reaction, Violation> {
         let input = self.0.hash_one((process, now, &event));

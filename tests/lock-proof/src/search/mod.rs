@@ -8,12 +8,12 @@ mod state;
 use std::fmt;
 
 use bellwether_core::protections::Protection;
+use simulation::{Violation, turn_off};
 use stateright::{Checker, HasDiscoveries, Model, Path, Property};
 
 pub use self::bounds::{Bound, LARGE, SMALL};
 use self::bounds::{Order, Sight};
 use self::state::{State, Step};
-use crate::{Violation, turn_off};
 
 const PROMISES: &str = "all promises are kept";
 

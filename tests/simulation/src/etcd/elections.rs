@@ -173,6 +173,27 @@ impl ModelledCluster {
         }
     }
 
+    /// `etcdctl move-leader`: a follower begins the next raft term at once. If none is healthy and has all
+    /// committed entries, the leader does so itself, as after a quick restart. Returns whether one of them could.
+    pub fn move_leader(&mut self, now: u64) -> bool {
+        self.advance(now);
+        let (Some(leader), members) = (self.leader(), self.members.len()) else { return false };
+        let is_ready = |member: &usize| {
+            let me = &self.members[*member];
+            let voters = (0..members).filter(|voter| self.in_contact(*member, *voter));
+            let is_healthy = me.disk == DiskState::Works && me.term == self.term && me.lag == 0;
+            is_healthy
+                && me.stored >= self.log.commit
+                && self.in_contact(leader, *member)
+                && self.is_majority(voters.count())
+        };
+        let Some(next) = (1..=members).map(|step| (leader + step) % members).find(is_ready) else { return false };
+        self.step_down(leader);
+        self.become_leader(next, self.term + 1);
+        self.update_timers();
+        true
+    }
+
     /// Whether `voter` considers a vote request of `member`.
     fn votes_for(&self, member: usize, voter: usize) -> bool {
         if voter == member {

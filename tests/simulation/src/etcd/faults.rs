@@ -132,6 +132,12 @@ impl ModelledCluster {
         self.propose_at_leader(LogCommand::Operator(operation))
     }
 
+    /// An operator deletes all keys of locks by name, and leaves the leases. Returns whether there was a leader to do it.
+    pub fn delete_claims(&mut self, now: u64) -> bool {
+        self.advance(now);
+        self.propose_at_leader(LogCommand::DeleteClaims)
+    }
+
     fn propose_at_leader(&mut self, command: LogCommand) -> bool {
         let leader = (0..self.members.len()).find(|member| self.leads_a_majority(*member));
         if let Some(leader) = leader {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::{Answer, Call, CallError, Header, Identity, Layout, LeaseId, WatchedChange};
+use bellwether_core::locks::{self, WatchReport};
 use bellwether_core::model::Behaviour;
 
 /// Identifies a request. The caller chooses the number, and the outputs for the request carry it.
@@ -53,6 +54,10 @@ pub enum ClientRequest {
         /// The lease to renew.
         lease: LeaseId,
     },
+    /// One read or transaction of locks by name.
+    Claims(locks::Call),
+    /// A watch of the claims, from now on. It is created and ended like any other.
+    WatchClaims,
 }
 
 /// An output of a member, at the moment when it leaves.
@@ -65,6 +70,22 @@ pub enum ClusterOutput {
         ticket: Ticket,
         /// The answer or the error.
         result: Result<Answer, CallError>,
+    },
+    /// The answer to [`ClientRequest::Claims`]. An error comes as [`Self::Answered`].
+    ClaimsAnswered {
+        /// The ticket of the call.
+        ticket: Ticket,
+        /// The header of the answer.
+        header: Header,
+        /// What the keys have given.
+        answer: locks::Answer,
+    },
+    /// A change of the claims, as this member has applied it.
+    ClaimsChanged {
+        /// The ticket of the watch.
+        ticket: Ticket,
+        /// What has changed.
+        report: WatchReport,
     },
     /// The answer to [`ClientRequest::KeepAlive`].
     KeptAlive {
@@ -113,6 +134,8 @@ impl ClusterOutput {
     pub const fn ticket(&self) -> Ticket {
         match self {
             Self::Answered { ticket, .. }
+            | Self::ClaimsAnswered { ticket, .. }
+            | Self::ClaimsChanged { ticket, .. }
             | Self::KeptAlive { ticket, .. }
             | Self::StreamEnded { ticket, .. }
             | Self::WatchCreated { ticket, .. }

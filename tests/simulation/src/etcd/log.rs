@@ -7,7 +7,10 @@
 use std::collections::VecDeque;
 
 use bellwether_core::election::{Body, LeaseId};
+use bellwether_core::locks::{self, Operation};
 use bellwether_core::model::{CandidateCall, EtcdStore, OperatorAction, StoreRefusal};
+
+use super::Ticket;
 
 /// More entries than a lagging member is behind in any run. A member that is further behind gets the leader's store
 /// instead.
@@ -19,6 +22,10 @@ pub(super) enum LogCommand {
     /// The first entry of a new etcd leader.
     Noop,
     Call(CandidateCall),
+    /// A transaction of locks by name, with the ticket of its request.
+    Claims(Ticket, locks::Call),
+    /// An operator deletes all keys of locks by name.
+    DeleteClaims,
     Operator(OperatorAction),
     /// The revoke of a client or of the server. `stale`: queued by a server that did not lead any more when it sent it.
     Revoke {
@@ -31,23 +38,38 @@ pub(super) enum LogCommand {
     },
 }
 
+/// The result of a command or of a read.
+#[derive(Clone, Debug)]
+pub(super) enum Applied {
+    Election(Body),
+    Claims(locks::Answer),
+}
+
 impl LogCommand {
     pub(super) const fn revoked_lease(&self) -> Option<LeaseId> {
         match self {
             Self::Revoke { lease, .. } | Self::Operator(OperatorAction::Revoke(lease)) => Some(*lease),
-            Self::Noop | Self::Call(_) | Self::Operator(_) | Self::Alarm { .. } => None,
+            Self::Claims(_, locks::Call { operation: Operation::EndSession(id, _), .. }) => Some(LeaseId(id.0)),
+            Self::Noop
+            | Self::Call(_)
+            | Self::Claims(..)
+            | Self::DeleteClaims
+            | Self::Operator(_)
+            | Self::Alarm { .. } => None,
         }
     }
 
-    pub(super) fn apply(&self, store: &mut EtcdStore) -> Result<Body, StoreRefusal> {
+    pub(super) fn apply(&self, store: &mut EtcdStore) -> Result<Applied, StoreRefusal> {
         match self {
             Self::Noop => {}
-            Self::Call(call) => return store.call(call),
+            Self::Call(call) => return store.call(call).map(Applied::Election),
+            Self::Claims(_, call) => return store.call_for_locks(call).map(Applied::Claims),
+            Self::DeleteClaims => store.claims.wipe(),
             Self::Operator(action) => store.operate(action)?,
             Self::Revoke { lease, .. } => store.operate(&OperatorAction::Revoke(*lease))?,
             Self::Alarm { raised } => store.alarms.no_space = *raised,
         }
-        Ok(Body::Gone)
+        Ok(Applied::Election(Body::Gone))
     }
 }
 

@@ -1,8 +1,9 @@
 //! One server: its process, its disk, the leader that it knows, and the requests that wait at it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bellwether_core::election::{Header, LeaseId, MemberId, Revision, WatchTarget};
+use bellwether_core::locks;
 use bellwether_core::model::{CandidateCall, EtcdStore};
 
 use super::Ticket;
@@ -68,6 +69,7 @@ pub(super) struct PendingRead {
 #[derive(Clone, Debug)]
 pub(super) enum ReadTarget {
     Call(CandidateCall),
+    Claims(locks::Call),
     /// After the grant of a lease that exists already.
     Lifetime(LeaseId),
     /// After the revoke of a lease that does not exist.
@@ -129,6 +131,7 @@ pub(super) struct MemberState {
     /// For each lease one is in progress. The others wait, because they come on one stream.
     pub(super) renewals: BTreeMap<LeaseId, VecDeque<Renewal>>,
     pub(super) watches: BTreeMap<Ticket, MemberWatch>,
+    pub(super) claim_watches: BTreeSet<Ticket>,
     /// What arrived while it was stopped.
     pub(super) held: Vec<ClusterStep>,
     /// Revokes that an old server sends when its disk works again, to the leader of that moment.
@@ -162,6 +165,7 @@ impl MemberState {
             reads: BTreeMap::new(),
             renewals: BTreeMap::new(),
             watches: BTreeMap::new(),
+            claim_watches: BTreeSet::new(),
             held: Vec::new(),
             queued_revokes: Vec::new(),
         }
@@ -213,6 +217,7 @@ impl MemberState {
         self.reads.clear();
         self.renewals.clear();
         self.watches.clear();
+        self.claim_watches.clear();
         self.held.clear();
         self.queued_revokes.clear();
     }
@@ -222,6 +227,7 @@ impl MemberState {
         self.waiting.retain(|_, waiting| *waiting != ticket);
         self.reads.retain(|_, read| read.ticket != ticket);
         self.watches.remove(&ticket);
+        self.claim_watches.remove(&ticket);
         self.held.retain(|step| step.ticket() != Some(ticket));
     }
 }

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bellwether_core::election::{
     CallError, CallErrorKind, ClusterId, LeaseId, LockKey, MemberId, Revision, WatchTarget,
 };
+use bellwether_core::locks;
 use bellwether_core::model::EtcdStore;
 
 mod agenda;
@@ -70,6 +71,17 @@ pub struct LockChange {
     pub is_of_prefix: bool,
 }
 
+/// A committed transaction of locks by name. Its client may never learn of it.
+#[derive(Clone, Debug)]
+pub struct ClaimsWrite {
+    /// The ticket of its request.
+    pub ticket: Ticket,
+    /// What was asked.
+    pub call: locks::Call,
+    /// What the keys have given.
+    pub answer: locks::Answer,
+}
+
 /// The content of a backup.
 #[derive(Clone, Debug)]
 pub struct Snapshot(EtcdStore);
@@ -104,6 +116,7 @@ pub struct ModelledCluster {
     held_again: BTreeMap<Revision, Revision>,
     /// Those that were not polled yet.
     lock_changes: VecDeque<LockChange>,
+    claims_writes: VecDeque<ClaimsWrite>,
     /// The store is over its quota.
     is_full: bool,
     agenda: Agenda<ClusterStep>,
@@ -136,6 +149,7 @@ impl ModelledCluster {
             granted_in: BTreeMap::new(),
             held_again: BTreeMap::new(),
             lock_changes: VecDeque::new(),
+            claims_writes: VecDeque::new(),
             is_full: false,
             agenda: Agenda::new(),
             outputs: VecDeque::new(),

@@ -190,7 +190,8 @@ impl ModelledCluster {
     /// The member has had no leader for too long: its streams and watches end.
     pub(super) fn end_streams(&mut self, member: usize) {
         let no_leader = error(CallErrorKind::Unavailable, "etcdserver: no leader");
-        for ticket in std::mem::take(&mut self.members[member].watches).into_keys() {
+        let me = &mut self.members[member];
+        for ticket in std::mem::take(&mut me.watches).into_keys().chain(std::mem::take(&mut me.claim_watches)) {
             self.outputs.push_back(ClusterOutput::WatchEnded { ticket, error: no_leader.clone() });
         }
         let leases: Vec<LeaseId> = self.members[member].renewals.keys().copied().collect();

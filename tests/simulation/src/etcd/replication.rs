@@ -1,13 +1,14 @@
 //! The way of a proposal until every member has applied it.
 
-use bellwether_core::election::{Body, Call, LeaseId, Revision};
+use bellwether_core::election::{Call, LeaseId, Revision};
+use bellwether_core::locks::WatchReport;
 use bellwether_core::model::{CandidateCall, OperatorAction, StoreRefusal};
 
 use super::agenda::ClusterStep;
 use super::elections::MESSAGE_DELAY;
-use super::log::{LogCommand, LogEntry, Proposal};
+use super::log::{Applied, LogCommand, LogEntry, Proposal};
 use super::members::{RaftRole, Timer};
-use super::{LockChange, ModelledCluster, StaleRevoke, nanos};
+use super::{ClaimsWrite, LockChange, ModelledCluster, StaleRevoke, nanos};
 
 /// How long a write to a disk takes, in nanoseconds.
 const WRITE: (u64, u64) = (300_000, 3_000_000);
@@ -119,6 +120,11 @@ impl ModelledCluster {
         let (command, before) = (&entry.proposal.command, self.truth.lock.clone());
         let tokens_before = self.tokens();
         let done = command.apply(&mut self.truth);
+        // Only members have watches.
+        self.truth.claims.take_reports();
+        if let (LogCommand::Claims(ticket, call), Ok(Applied::Claims(answer))) = (command, &done) {
+            self.claims_writes.push_back(ClaimsWrite { ticket: *ticket, call: call.clone(), answer: answer.clone() });
+        }
         if let (Some(lease), Ok(_)) = (command.revoked_lease(), done) {
             self.checkpoints.remove(&lease);
             if let LogCommand::Revoke { stale: true, .. } = command {
@@ -214,6 +220,9 @@ impl ModelledCluster {
         if self.members[member].store.revision != before {
             self.notify_watches(member, before);
         }
+        for report in self.members[member].store.claims.take_reports() {
+            self.notify_claim_watches(member, &report);
+        }
         self.answer_client(member, proposal, result);
         if let Some(lease) = proposal.command.revoked_lease() {
             self.answer_waiting_renewal(member, lease);
@@ -230,7 +239,7 @@ impl ModelledCluster {
     }
 
     /// Answers the client that waits for this entry, if it waits at this member.
-    fn answer_client(&mut self, member: usize, proposal: &Proposal, result: Result<Body, StoreRefusal>) {
+    fn answer_client(&mut self, member: usize, proposal: &Proposal, result: Result<Applied, StoreRefusal>) {
         let Some(origin) = proposal.origin.filter(|origin| origin.member == member) else { return };
         if let Some(ticket) = self.members[member].waiting.remove(&origin.id) {
             self.answer_applied(member, ticket, &proposal.command, result);
@@ -248,6 +257,7 @@ impl ModelledCluster {
             *synced = false;
             self.agenda.add(self.now + MESSAGE_DELAY.1, ClusterStep::WatchSynced { member, ticket });
         }
+        self.notify_claim_watches(member, &WatchReport::Began);
     }
 
     /// Proposes what has waited for a leader.

@@ -1,10 +1,12 @@
 //! Unary calls: writes, which go through the log, reads, and calls that a member answers at once.
 
 use bellwether_core::election::{Answer, Body, Call, CallError, CallErrorKind, Header, RaftTerm};
+use bellwether_core::locks::ExpiryOperation::Confirm;
+use bellwether_core::locks::Operation;
 use bellwether_core::model::{CandidateCall, StoreRefusal};
 
 use super::agenda::ClusterStep;
-use super::log::{LogCommand, Origin, Proposal};
+use super::log::{Applied, LogCommand, Origin, Proposal};
 use super::members::{PendingRead, RaftRole, ReadTarget};
 use super::{ClientRequest, ClusterOutput, ModelledCluster, SECOND, Ticket, error, nanos};
 
@@ -16,14 +18,18 @@ impl ModelledCluster {
     pub(super) fn handle_request(&mut self, member: usize, ticket: Ticket, asked: ClientRequest) {
         match asked {
             ClientRequest::KeepAlive { lease } => self.handle_keep_alive(member, ticket, lease),
-            ClientRequest::Call { identity, queued, call } => {
-                if self.members[member].lead.is_none() {
-                    // Every request says that it requires a leader.
-                    self.answer(ticket, Err(error(CallErrorKind::Unavailable, "etcdserver: no leader")));
-                } else {
-                    self.handle_call(member, ticket, CandidateCall { identity, queued, call });
-                }
+            ClientRequest::WatchClaims => self.watch_claims(member, ticket),
+            // Every request says that it requires a leader.
+            ClientRequest::Call { .. } | ClientRequest::Claims(_) if self.members[member].lead.is_none() => {
+                self.answer(ticket, Err(error(CallErrorKind::Unavailable, "etcdserver: no leader")));
             }
+            ClientRequest::Call { identity, queued, call } => {
+                self.handle_call(member, ticket, CandidateCall { identity, queued, call });
+            }
+            ClientRequest::Claims(call) if only_reads(&call.operation) => {
+                self.read(member, ticket, ReadTarget::Claims(call));
+            }
+            ClientRequest::Claims(call) => self.write(member, ticket, LogCommand::Claims(ticket, call)),
         }
     }
 
@@ -46,9 +52,12 @@ impl ModelledCluster {
         self.outputs.push_back(ClusterOutput::Answered { ticket, result });
     }
 
-    fn answer_body(&mut self, member: usize, ticket: Ticket, body: Body) {
+    fn answer_with(&mut self, member: usize, ticket: Ticket, applied: Applied) {
         let header = self.header(member);
-        self.answer(ticket, Ok(Answer { header, body }));
+        match applied {
+            Applied::Election(body) => self.answer(ticket, Ok(Answer { header, body })),
+            Applied::Claims(answer) => self.outputs.push_back(ClusterOutput::ClaimsAnswered { ticket, header, answer }),
+        }
     }
 
     /// How long a server waits for the others before it gives up.
@@ -84,10 +93,10 @@ impl ModelledCluster {
         member: usize,
         ticket: Ticket,
         command: &LogCommand,
-        result: Result<Body, StoreRefusal>,
+        result: Result<Applied, StoreRefusal>,
     ) {
         match (result, command) {
-            (Ok(body), _) => self.answer_body(member, ticket, body),
+            (Ok(applied), _) => self.answer_with(member, ticket, applied),
             (
                 Err(StoreRefusal::LeaseExists),
                 LogCommand::Call(CandidateCall { call: Call::Grant { lease, .. }, .. }),
@@ -199,19 +208,33 @@ impl ModelledCluster {
 
     fn answer_read(&mut self, member: usize, ticket: Ticket, what: &ReadTarget) {
         let store = &mut self.members[member].store;
-        let body = match what {
-            ReadTarget::Call(call) => Ok(store.call(call).expect("the store refuses no read")),
-            ReadTarget::Nothing => Ok(Body::Gone),
+        let found = match what {
+            ReadTarget::Call(call) => Ok(Applied::Election(store.call(call).expect("the store refuses no read"))),
+            ReadTarget::Claims(call) => {
+                Ok(Applied::Claims(store.call_for_locks(call).expect("the store refuses no read")))
+            }
+            ReadTarget::Nothing => Ok(Applied::Election(Body::Gone)),
             ReadTarget::Lifetime(lease) => match store.leases.get(lease) {
-                Some(ttl) => Ok(Body::Granted { ttl: *ttl }),
+                Some(ttl) => Ok(Applied::Election(Body::Granted { ttl: *ttl })),
                 None => Err(error(CallErrorKind::LeaseNotFound, "the lease expired while it was granted again")),
             },
         };
-        match body {
-            Ok(body) => self.answer_body(member, ticket, body),
+        match found {
+            Ok(found) => self.answer_with(member, ticket, found),
             Err(error) => self.answer(ticket, Err(error)),
         }
     }
+}
+
+const fn only_reads(operation: &Operation) -> bool {
+    matches!(
+        operation,
+        Operation::Read { .. }
+            | Operation::ListOwn(_)
+            | Operation::ListClaims(_)
+            | Operation::ListSpace(_)
+            | Operation::Expiry(Confirm(_))
+    )
 }
 
 fn no_space() -> CallError {

@@ -311,3 +311,16 @@ fn a_member_that_answers_a_read_knows_every_claim_answered_before() {
         assert!(newest > Revision(5), "nothing was written: {newest}");
     });
 }
+
+#[test]
+fn a_moved_leader_begins_a_new_raft_term_at_once_and_keeps_the_leases() {
+    with_every_cluster(|scene, _, _| {
+        scene.claim_lock();
+        let (leader, raft_term) = (scene.leader(), scene.cluster.raft_term());
+        assert!(scene.cluster.move_leader(scene.now));
+        scene.wait(0.05);
+        assert!(scene.leader() != leader && scene.cluster.raft_term() > raft_term);
+        assert_eq!(scene.keep_alive(leader), Ok(15));
+        assert!(scene.cluster.lock().is_some());
+    });
+}

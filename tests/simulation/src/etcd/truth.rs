@@ -1,9 +1,10 @@
 //! The true state of the cluster, which no client sees. The judge needs it.
 
-use bellwether_core::election::{CandidateKey, Identity, LeaseId, LockKey, Revision, Vetoes};
+use bellwether_core::election::{CandidateKey, Identity, LeaseId, LockKey, RaftTerm, Revision, Vetoes};
+use bellwether_core::model::ClaimStore;
 
 use super::members::ProcessState;
-use super::{LockChange, ModelledCluster, Snapshot, StaleRevoke};
+use super::{ClaimsWrite, LockChange, ModelledCluster, Snapshot, StaleRevoke};
 
 impl Snapshot {
     /// The lock key in it.
@@ -23,6 +24,23 @@ impl ModelledCluster {
     /// The next change of that key. Several entries can be committed at once, so the key alone does not show them all.
     pub fn poll_lock_change(&mut self) -> Option<LockChange> {
         self.lock_changes.pop_front()
+    }
+
+    /// The keys of locks by name as the majority has them.
+    #[must_use]
+    pub const fn claims(&self) -> &ClaimStore {
+        &self.truth.claims
+    }
+
+    /// The next committed transaction on those keys.
+    pub fn poll_claims_write(&mut self) -> Option<ClaimsWrite> {
+        self.claims_writes.pop_front()
+    }
+
+    /// The raft term of the leader elected last.
+    #[must_use]
+    pub const fn raft_term(&self) -> RaftTerm {
+        RaftTerm(self.term)
     }
 
     /// The vetoes as the majority has them.

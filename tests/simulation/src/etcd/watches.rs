@@ -1,6 +1,7 @@
 //! Watches report the changes that a member has applied, in order.
 
 use bellwether_core::election::{CallErrorKind, Revision, WatchTarget};
+use bellwether_core::locks::WatchReport;
 
 use super::agenda::ClusterStep;
 use super::members::MemberWatch;
@@ -12,19 +13,37 @@ const SYNC_INTERVAL: u64 = 100 * MILLISECOND;
 impl ModelledCluster {
     /// A watch reaches a running process.
     pub(super) fn open_watch(&mut self, member: usize, ticket: Ticket, target: WatchTarget, from: Revision) {
-        let header = self.header(member);
-        if self.members[member].lead.is_none() {
-            let error = error(CallErrorKind::Unavailable, "etcdserver: no leader");
-            self.outputs.push_back(ClusterOutput::WatchEnded { ticket, error });
+        if !self.accept_watch(member, ticket) {
             return;
         }
-        self.outputs.push_back(ClusterOutput::WatchCreated { ticket, header });
-        let synced = from > header.revision;
+        let synced = from > self.members[member].store.revision;
         self.members[member].watches.insert(ticket, MemberWatch { target, from, synced });
         if !synced {
             let at = self.now + self.random.number(1, SYNC_INTERVAL);
             self.agenda.add(at, ClusterStep::WatchSynced { member, ticket });
         }
+    }
+
+    pub(super) fn watch_claims(&mut self, member: usize, ticket: Ticket) {
+        if self.accept_watch(member, ticket) {
+            self.members[member].claim_watches.insert(ticket);
+        }
+    }
+
+    /// Returns whether the watch was created.
+    fn accept_watch(&mut self, member: usize, ticket: Ticket) -> bool {
+        let has_leader = self.members[member].lead.is_some();
+        self.outputs.push_back(if has_leader {
+            ClusterOutput::WatchCreated { ticket, header: self.header(member) }
+        } else {
+            ClusterOutput::WatchEnded { ticket, error: error(CallErrorKind::Unavailable, "etcdserver: no leader") }
+        });
+        has_leader
+    }
+
+    pub(super) fn notify_claim_watches(&mut self, member: usize, report: &WatchReport) {
+        let tickets = self.members[member].claim_watches.iter();
+        self.outputs.extend(tickets.map(|&ticket| ClusterOutput::ClaimsChanged { ticket, report: report.clone() }));
     }
 
     /// Sends the missed changes to a watch that began at an old revision.

@@ -6,57 +6,10 @@ use bellwether_core::election::WallTime;
 use bellwether_core::once::{Report, Trouble};
 
 use super::lost_writes::LostWrites;
-use super::plan::{JobPlan, true_wall};
+use super::plan::JobPlan;
+use super::timetable::true_wall;
 use crate::clock::nanos;
-
-/// An invariant that did not hold.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct JobViolation {
-    /// Its name.
-    pub invariant: &'static str,
-    /// What happened.
-    pub what: String,
-}
-
-/// The figures of one run, or of many.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct JobTally {
-    /// Scheduled times whose command ended well.
-    pub succeeded: u64,
-    /// Other scheduled times, for which there was a message.
-    pub told: u64,
-    /// Other scheduled times, whose report went to a process that died or gave up before it got the answer.
-    pub report_lost: u64,
-    /// The remaining ones: with `--every`, before the first run, or from the last run on.
-    pub not_judged: u64,
-    /// Second starts, after a run was lost.
-    pub taken_over: u64,
-    /// Runs with `--again`.
-    pub repeated: u64,
-    /// Failovers of the store.
-    pub failovers: u64,
-    /// Writes that went on from a lost one.
-    pub restored: u64,
-    /// Starts beyond what `--again` and `--take-over` allow, because a failover has lost an earlier one.
-    pub excused_starts: u64,
-    /// Commands that ran beside another one for the same reason.
-    pub excused_overlaps: u64,
-}
-
-impl std::ops::AddAssign for JobTally {
-    fn add_assign(&mut self, other: Self) {
-        self.succeeded += other.succeeded;
-        self.told += other.told;
-        self.report_lost += other.report_lost;
-        self.not_judged += other.not_judged;
-        self.taken_over += other.taken_over;
-        self.repeated += other.repeated;
-        self.failovers += other.failovers;
-        self.restored += other.restored;
-        self.excused_starts += other.excused_starts;
-        self.excused_overlaps += other.excused_overlaps;
-    }
-}
+use crate::{RunTally, Violation};
 
 /// What has happened for one scheduled time.
 #[derive(Clone, Copy, Debug, Default)]
@@ -91,8 +44,8 @@ pub(super) struct JobJudge {
     /// The store has forgotten the whole record at this scheduled time, so no start can report an earlier one.
     first_on_record: usize,
     pub(super) lost_writes: LostWrites,
-    pub(super) tally: JobTally,
-    pub(super) broken: Option<JobViolation>,
+    pub(super) tally: RunTally,
+    pub(super) broken: Option<Violation>,
 }
 
 impl JobJudge {
@@ -107,7 +60,7 @@ impl JobJudge {
             forgotten_runs: Vec::new(),
             first_on_record: 0,
             lost_writes: LostWrites::new(plan.lease_ttl),
-            tally: JobTally::default(),
+            tally: RunTally::default(),
             broken: None,
         }
     }
@@ -124,7 +77,7 @@ impl JobJudge {
         if let Some(other) = self.running.iter().find(|other| is_on_record(other) && is_on_record(&run)) {
             self.fail("commands_of_a_job_never_overlap", format!("run {run} at {now}, while {other} runs"));
         }
-        self.tally.excused_overlaps += u64::from(!self.running.is_empty());
+        self.tally.count("overlaps that a lost write excuses", u64::from(!self.running.is_empty()));
         self.running.push(run);
     }
 
@@ -227,29 +180,30 @@ impl JobJudge {
     }
 
     pub(super) fn fail(&mut self, invariant: &'static str, what: String) {
-        self.broken.get_or_insert(JobViolation { invariant, what });
+        self.broken.get_or_insert(Violation { invariant, what });
     }
 
     /// Only a later start can report a scheduled time, and only if there is a record from before.
-    pub(super) fn finish(mut self) -> Result<JobTally, JobViolation> {
+    pub(super) fn finish(&mut self) {
         let times = std::mem::take(&mut self.times);
         let has_run = |time: &ScheduledTime| time.starts > 0;
         let first = times.iter().position(has_run).unwrap_or(0).max(self.first_on_record);
         let judged = first..times.iter().rposition(has_run).unwrap_or(0);
-        let mut tally = self.tally;
         for (number, time) in times.iter().enumerate() {
-            tally.repeated += time.repeated;
+            self.tally.count("runs repeated with --again", time.repeated);
             let excused = time.starts.saturating_sub(self.starts_allowed(time.repeated));
-            tally.excused_starts += excused;
-            tally.taken_over += (time.starts - excused).saturating_sub(1 + time.repeated);
+            self.tally.count("starts that a lost write excuses", excused);
+            self.tally.count("takeovers", (time.starts - excused).saturating_sub(1 + time.repeated));
             match time {
-                ScheduledTime { succeeded: 1.., .. } => tally.succeeded += 1,
-                ScheduledTime { is_told: true, .. } => tally.told += 1,
-                ScheduledTime { is_report_lost: true, .. } => tally.report_lost += 1,
-                _ if !self.has_schedule || !judged.contains(&number) => tally.not_judged += 1,
+                ScheduledTime { succeeded: 1.., .. } => self.tally.count("times that ended well", 1),
+                ScheduledTime { is_told: true, .. } => self.tally.count("times that did not, with a message", 1),
+                // It went to a process that died or gave up before it got the answer.
+                ScheduledTime { is_report_lost: true, .. } => self.tally.count("times whose report was lost", 1),
+                _ if !self.has_schedule || !judged.contains(&number) => {
+                    self.tally.count("times that no start could report", 1);
+                }
                 _ => self.fail("a_scheduled_time_has_a_success_or_a_message", format!("time {number}: {time:?}")),
             }
         }
-        self.broken.map_or(Ok(tally), Err)
     }
 }

@@ -96,7 +96,6 @@ impl LostWrites {
 impl JobJudge {
     /// Another server is the primary, and lacks these writes.
     pub(super) fn failed_over(&mut self, lost: Vec<Written>) {
-        self.tally.failovers += 1;
         for write in lost {
             self.lost_writes.open.extend(self.lost_writes.restored.remove(&write.number).unwrap_or_default());
             self.lost_writes.open.push(write);
@@ -112,7 +111,7 @@ impl JobJudge {
             self.record_forgotten(write.time);
         }
         let mut kept = restored;
-        self.tally.restored += u64::from(!kept.is_empty());
+        self.tally.count("writes that went on from a lost one", u64::from(!kept.is_empty()));
         for lost in forgotten {
             if let Some(report) = &lost.report {
                 self.report_forgotten(report);

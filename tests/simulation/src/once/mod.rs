@@ -1,30 +1,30 @@
 //! The simulation of one scheduled job on several machines, with the shipped rules and runner of `bellwether once`. The
 //! store, the networks, the clocks and the machines fail.
 //!
-//! [`play`] plays a plan. `plan` draws what the seed decides, `world` plays the events, and `judge` checks the
-//! invariants. `lost_writes` has those of failovers.
+//! `plan` draws what the seed decides, `world` plays the events, and `judge` checks the invariants. `lost_writes` has
+//! those of failovers.
 
 mod judge;
 mod lost_writes;
 mod plan;
+mod timetable;
 mod world;
 
-pub use judge::{JobTally, JobViolation};
-pub use plan::JobPlan;
-pub use world::play;
+pub use timetable::Timetable;
 
-use bellwether_core::protections::Protection;
+use crate::{FaultProfile, RunOutcome, Scenario};
+use plan::JobPlan;
 
-/// Draws one kind of plan from a seed.
-pub type DrawJobPlan = fn(u64) -> JobPlan;
+pub(crate) fn play(scenario: &Scenario) -> RunOutcome {
+    let plan = match scenario.profile {
+        FaultProfile::Failovers => JobPlan::failovers(scenario.seed),
+        FaultProfile::Year => JobPlan::year(scenario.seed, Timetable::rare(scenario.seed)),
+        _ => JobPlan::short(scenario.seed),
+    };
+    world::play(plan, &scenario.left_out)
+}
 
-/// The rules that can be removed, each with the plans and the number of seeds within which the simulation must detect
-/// this. `make test` plays at least as many seeds with all rules.
-pub const ONCE_TRIALS: [(Protection, DrawJobPlan, u64); 6] = [
-    (Protection::NoRunCompare, JobPlan::short, 400),
-    (Protection::NoRunWait, JobPlan::short, 400),
-    (Protection::NoRunReport, JobPlan::short, 400),
-    (Protection::NoSchedule, JobPlan::short, 400),
-    (Protection::NoLostWrites, JobPlan::failovers, 200),
-    (Protection::NoFailoverWait, JobPlan::failovers, 200),
-];
+/// Plays the profile `year` with these scheduled times.
+pub fn play_year(seed: u64, timetable: Timetable) -> RunOutcome {
+    world::play(JobPlan::year(seed, timetable), &[])
+}

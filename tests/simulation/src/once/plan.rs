@@ -2,21 +2,16 @@
 
 use std::time::Duration;
 
+use super::timetable::{Timetable, true_wall};
 use crate::clock::{MachineClock, nanos};
 use crate::random::SeededRandom;
-use bellwether::jobs::schedule::{Schedule, Zone};
-use bellwether_core::election::WallTime;
 
 /// Like three replicas of an application, or three hosts.
 pub(super) const MACHINES: usize = 3;
 /// Scheduled times in a short plan.
 const TIMES: usize = 12;
-/// Schedules for short plans, each with its shortest gap in seconds.
-const FREQUENT: [(&str, u64); 3] = [("* * * * *", 60), ("*/5 * * * *", 300), ("*/45 * * * *", 900)];
-/// Schedules for a year: in the hour of the clock changes, with uneven gaps, and rare ones.
-const RARE: [&str; 6] =
-    ["30 2 * * *", "0 8,13 * * *", "0 2 * * mon-fri", "@daily", "*/45 1-3 * * sun", "0 3 1,15 * fri"];
-const ZONES: [&str; 5] = ["Europe/Berlin", "America/New_York", "UTC", "Australia/Lord_Howe", "America/Santiago"];
+/// Schedules for short plans: the step of their minutes, and their shortest gap in seconds.
+const FREQUENT: [(i64, u64); 3] = [(1, 60), (5, 300), (45, 900)];
 /// A late start keeps this distance from the scheduled times, so that all clocks agree which one it is for.
 const LATE_MARGIN: Duration = Duration::from_secs(20);
 /// By how much the clocks of the machines may be wrong, in each direction. Half of the shortest interval is more than
@@ -41,6 +36,20 @@ pub(super) enum JobFault {
     Failover { lasts: Duration, lost: usize },
 }
 
+impl JobFault {
+    /// The name of its kind, in the tally.
+    pub(super) const fn kind(self) -> &'static str {
+        match self {
+            Self::Kill => "process killed",
+            Self::Freeze { stops_the_clock: false, .. } => "machine stopped",
+            Self::Freeze { stops_the_clock: true, .. } => "guest stopped with its clock",
+            Self::Cut { .. } => "machine cut off",
+            Self::Outage { .. } => "outage of the store",
+            Self::Failover { .. } => "failover",
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PlannedJobFault {
     pub(super) at: u64,
@@ -59,10 +68,10 @@ pub(super) struct PlannedStart {
 }
 
 /// The crontab, the machines and their faults.
-pub struct JobPlan {
+pub(super) struct JobPlan {
     pub(super) seed: u64,
     /// `None`: the crontab has `--every`.
-    pub(super) schedule: Option<Schedule>,
+    pub(super) schedule: Option<Timetable>,
     /// The usual gap.
     pub(super) every: Duration,
     pub(super) lease_ttl: Duration,
@@ -82,21 +91,19 @@ pub struct JobPlan {
 
 impl JobPlan {
     /// Twelve scheduled times with many faults.
-    #[must_use]
-    pub fn short(seed: u64) -> Self {
+    pub(super) fn short(seed: u64) -> Self {
         let mut random = SeededRandom::of(seed, "once");
-        let (text, every) = FREQUENT[random.below(FREQUENT.len())];
-        let (schedule, every) = (random.coin().then(|| schedule(text, "UTC")), Duration::from_secs(every));
+        let (step, every) = FREQUENT[random.below(FREQUENT.len())];
+        let (schedule, every) = (random.coin().then(|| Timetable::every(step)), Duration::from_secs(every));
         let times = match &schedule {
-            Some(schedule) => times_of(schedule).take(TIMES + 1).collect(),
+            Some(schedule) => schedule.true_times().map(nanos).take(TIMES + 1).collect(),
             None => (1..).take(TIMES + 1).map(|number| nanos(every) * number).collect(),
         };
         Self::draw(seed, &mut random, schedule, every, times, 200)
     }
 
     /// The short plan of this seed on PostgreSQL, with failovers that lose writes.
-    #[must_use]
-    pub fn failovers(seed: u64) -> Self {
+    pub(super) fn failovers(seed: u64) -> Self {
         let mut random = SeededRandom::of(seed, "once failovers");
         let mut plan = Self { has_sidecars: random.coin(), ..Self::short(seed) };
         for _ in 0..=random.below(FAILOVERS_MAX) {
@@ -128,13 +135,10 @@ impl JobPlan {
     }
 
     /// A year of one crontab. A time service keeps the clocks from drifting.
-    #[must_use]
-    pub fn year(seed: u64) -> Self {
+    pub(super) fn year(seed: u64, schedule: Timetable) -> Self {
         let mut random = SeededRandom::of(seed, "year");
-        let number = usize::try_from(seed).expect("a seed fits");
-        let schedule = schedule(RARE[number % RARE.len()], ZONES[number % ZONES.len()]);
         let day = Duration::from_hours(24);
-        let times = times_of(&schedule).take_while(|at| *at < nanos(day * 367)).collect();
+        let times = schedule.true_times().take_while(|at| *at < day * 367).map(nanos).collect();
         let plan = Self::draw(seed, &mut random, Some(schedule), day, times, 0);
         // This lease is longer than `--wait`.
         Self { lease_ttl: Duration::from_mins(2), loses_one_in: 1000, hangs_one_in: 50, ..plan }
@@ -143,7 +147,7 @@ impl JobPlan {
     fn draw(
         seed: u64,
         random: &mut SeededRandom,
-        schedule: Option<Schedule>,
+        schedule: Option<Timetable>,
         every: Duration,
         times: Vec<u64>,
         drift_max: u8,
@@ -168,20 +172,6 @@ impl JobPlan {
             has_sidecars: false,
         }
     }
-}
-
-/// What a correct wall clock shows at this true time.
-pub(super) fn true_wall(at: u64) -> WallTime {
-    MachineClock::new(0).reading(at).wall
-}
-
-fn schedule(text: &str, zone: &str) -> Schedule {
-    Schedule::parse(text, Zone::parse(zone).expect("the zone exists")).expect("the schedule is valid")
-}
-
-fn times_of(schedule: &Schedule) -> impl Iterator<Item = u64> {
-    let next = |time: &WallTime| schedule.around(*time).map(|[_, _, next]| next);
-    std::iter::successors(next(&true_wall(0)), next).map(|time| nanos(time.since(true_wall(0))))
 }
 
 fn clock(random: &mut SeededRandom, drift_max: u8) -> MachineClock {

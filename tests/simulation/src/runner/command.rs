@@ -14,28 +14,31 @@ use super::numbers::{grouped, parse_seeds};
 use super::report::{self, Progress, say};
 use super::{Batch, ControlTrial, Summary, TRIALS, parse_left_out, shrink};
 use crate::scenario::name_of;
-use crate::{FaultProfile, Lock, Scenario, run};
+use crate::{FaultProfile, Lock, Scenario, Simulated, run};
 
 /// The exit code that a shell reports for a program ended by Ctrl-C.
 const EXIT_INTERRUPTED: u8 = 130;
 
-/// Plays simulated elections: the shipped candidate code with a modelled store, and with networks, clocks and operators
-/// that fail. One number, the seed, decides each run. Every invariant is checked at every instant of every run.
+/// Plays the shipped state machines with a modelled store, and with networks, clocks, machines and operators that fail.
+/// One number, the seed, decides each run. Every invariant is checked at every instant of every run.
 ///
 /// Exit code 0: no invariant broke. 1: one did, or an edge of the state machine was never taken; the output says which.
 /// With --control it is the other way round: 0 when the missing protection was detected.
 #[derive(Debug, Parser)]
 #[command(name = "simulate", group = ArgGroup::new("which").required(true).args(["seeds", "seed"]))]
 struct SimulateArguments {
+    /// What to play.
+    #[arg(default_value = "election")]
+    what: Simulated,
     /// How many seeds, from 0 on (10000), or which ones (100..200). Each is played once in each fault profile.
     #[arg(long, value_name = "NUMBER|FROM..TO", value_parser = parse_seeds)]
     seeds: Option<Range<u64>>,
     /// Play one seed and print its trace.
     #[arg(long, value_name = "NUMBER")]
     seed: Option<u64>,
-    /// The lock of the elections.
-    #[arg(long, value_name = "KIND", default_value = "etcd")]
-    lock: Lock,
+    /// The lock, and with it the store. Default: etcd for an election. For locks and shards each store, or that of the control.
+    #[arg(long, value_name = "KIND")]
+    lock: Option<Lock>,
     /// The fault profile. Default: all profiles of the lock, or that of the control.
     #[arg(long, alias = "weather", value_name = "NAME")]
     profile: Option<FaultProfile>,
@@ -48,7 +51,7 @@ struct SimulateArguments {
     /// Remove a protection, and check that the simulation detects it. A wrong name prints the list.
     #[arg(long, value_name = "NAME")]
     control: Option<String>,
-    /// Show the whole trace of a run, not only its end.
+    /// Show the whole trace of a run, not only its end. For locks and shards it then has each turn of each process.
     #[arg(long, alias = "whole-story")]
     whole_trace: bool,
     /// Do not search for the fewest faults that break the same invariant.
@@ -60,38 +63,91 @@ struct SimulateArguments {
 }
 
 impl SimulateArguments {
-    fn batch(&self) -> Result<Batch, String> {
-        let trial = self.control.as_deref().map(|name| trial_named(name, self.lock)).transpose()?;
-        let lock = if trial.as_ref().is_some_and(|trial| trial.lock == Lock::Queue) { Lock::Queue } else { self.lock };
-        let profiles = match self.profile.or(trial.as_ref().map(|trial| trial.profile)) {
-            Some(profile) if lock.profiles().contains(&profile) => vec![profile],
+    /// One for each lock.
+    fn batches(&self) -> Result<Vec<Batch>, String> {
+        let (what, all) = (self.what, self.what.locks());
+        if let Some(lock) = self.lock.filter(|lock| !all.contains(lock)) {
+            let names: Vec<String> = all.iter().map(name_of).collect();
+            return Err(format!(
+                "{} has no --lock {}: choose one of {}",
+                name_of(&what),
+                name_of(&lock),
+                names.join(", ")
+            ));
+        }
+        if self.bare && what != Simulated::Election {
+            return Err(format!("only an election can be --bare: leave it out for {}", name_of(&what)));
+        }
+        let asked = self.lock.or((what == Simulated::Election).then_some(Lock::Etcd));
+        let trial = self.control.as_deref().map(|name| trial_named(name, what, asked)).transpose()?;
+        let of_trial = trial.as_ref().map(|trial| trial.lock);
+        let lock = of_trial.filter(|lock| *lock == Lock::Queue).or(asked).or(of_trial);
+        all.iter().filter(|it| lock.is_none_or(|lock| lock == **it)).map(|it| self.batch(*it, trial.as_ref())).collect()
+    }
+
+    fn batch(&self, lock: Lock, trial: Option<&ControlTrial>) -> Result<Batch, String> {
+        let (what, all) = (self.what, self.what.profiles(lock));
+        let profiles = match self.profile.or(trial.map(|trial| trial.profile)) {
+            Some(profile) if all.contains(&profile) => vec![profile],
             Some(profile) => {
-                return Err(format!("--lock {} has no fault profile '{}'", name_of(&lock), name_of(&profile)));
+                let who =
+                    if what == Simulated::Election { format!("--lock {}", name_of(&lock)) } else { name_of(&what) };
+                let names: Vec<String> = all.iter().map(name_of).collect();
+                return Err(format!(
+                    "{who} has no fault profile '{}': choose one of {}",
+                    name_of(&profile),
+                    names.join(", ")
+                ));
             }
-            None => lock.profiles(),
+            None => all,
         };
         let one = |seed: u64| Some(seed..seed.checked_add(1)?);
         let seeds = self.seeds.clone().or(self.seed.and_then(one)).ok_or("--seed is too large")?;
         let scenario = Scenario {
+            what,
             left_out: self.leave_out.as_deref().map(parse_left_out).transpose()?.unwrap_or_default(),
             bare: self.bare,
             control: trial.map(|trial| trial.control),
+            traces_turns: self.whole_trace,
             ..Scenario::of_seed(lock, 0, profiles[0])
         };
         let batch = Batch::of(scenario, seeds);
         Ok(Batch { profiles, jobs: self.jobs.unwrap_or(batch.jobs), ..batch })
     }
+
+    /// Plays a batch and prints its results. Returns whether it has passed.
+    fn judge(&self, batch: &Batch, stop: &AtomicBool) -> bool {
+        let summary = if self.seed.is_some() { replay(batch, self.whole_trace) } else { play(batch, stop) };
+        if let Some(failure) = &summary.failure {
+            report::failure(failure, self.whole_trace);
+            if !self.no_shrink {
+                report::shrunk(&shrink(&run, failure, stop), self.whole_trace);
+            }
+        }
+        if let Some(control) = batch.first.control {
+            return report::detection(control, &summary);
+        }
+        let is_covered = self.seed.is_some() || report::coverage(batch, &summary);
+        say(format!("\nviolations: {} in {} runs", u8::from(summary.failure.is_some()), grouped(summary.runs())));
+        is_covered && summary.failure.is_none()
+    }
 }
 
-/// The two locks in etcd share their controls.
-fn trial_named(name: &str, lock: Lock) -> Result<ControlTrial, String> {
+/// The two locks in etcd share their controls. Locks by name can try each of theirs on each store.
+fn trial_named(name: &str, what: Simulated, lock: Option<Lock>) -> Result<ControlTrial, String> {
+    let is_of_store = |trial: &ControlTrial| {
+        lock.is_some_and(|lock| trial.lock == lock || (trial.lock.is_in_etcd() && lock.is_in_etcd()))
+    };
     let trials =
-        || TRIALS.into_iter().filter(|trial| trial.lock == lock || (trial.lock.is_in_etcd() && lock.is_in_etcd()));
-    let names: Vec<&str> = trials().map(|trial| trial.control.name()).collect();
-    match trials().find(|trial| trial.control.name() == name) {
-        Some(trial) if trial.control.is_possible() => Ok(trial),
+        || TRIALS.iter().filter(|trial| trial.what == what && (what != Simulated::Election || is_of_store(trial)));
+    match trials().filter(|trial| trial.control.name() == name).min_by_key(|trial| !is_of_store(trial)) {
+        Some(trial) if trial.control.is_possible() => Ok(trial.clone()),
         Some(_) => Err("this build cannot turn it off: use `make simulate CONTROL=…` (feature sabotage)".into()),
-        None => Err(format!("'{name}' is not a control: choose one of {}", names.join(", "))),
+        None => {
+            let mut names: Vec<&str> = trials().map(|trial| trial.control.name()).collect();
+            names.dedup();
+            Err(format!("'{name}' is not a control: choose one of {}", names.join(", ")))
+        }
     }
 }
 
@@ -100,24 +156,20 @@ fn trial_named(name: &str, lock: Lock) -> Result<ControlTrial, String> {
 pub fn command() -> ExitCode {
     let arguments = SimulateArguments::parse();
     let refuse = |why: String| SimulateArguments::command().error(ErrorKind::ValueValidation, why).exit();
-    let batch = arguments.batch().unwrap_or_else(refuse);
+    let batches = arguments.batches().unwrap_or_else(refuse);
     let stop = stopped_by_signals();
-    let summary = if arguments.seed.is_some() { replay(&batch, arguments.whole_trace) } else { play(&batch, &stop) };
-    let interrupted = stop.load(Ordering::Relaxed);
-    if let Some(failure) = &summary.failure {
-        report::failure(failure, arguments.whole_trace);
-        if !arguments.no_shrink {
-            report::shrunk(&shrink(&run, failure, &stop), arguments.whole_trace);
+    for (place, batch) in batches.iter().enumerate() {
+        if batches.len() > 1 {
+            say(format!("{}LOCK={}", if place == 0 { "" } else { "\n" }, name_of(&batch.first.lock)));
+        }
+        if !arguments.judge(batch, &stop) {
+            return ExitCode::FAILURE;
+        }
+        if stop.load(Ordering::Relaxed) {
+            return ExitCode::from(EXIT_INTERRUPTED);
         }
     }
-    let passed = if let Some(control) = batch.first.control {
-        report::detection(control, &summary)
-    } else {
-        let is_covered = arguments.seed.is_some() || report::coverage(&batch, &summary);
-        say(format!("\nviolations: {} in {} runs", u8::from(summary.failure.is_some()), grouped(summary.runs())));
-        is_covered && summary.failure.is_none()
-    };
-    ExitCode::from(if interrupted && passed { EXIT_INTERRUPTED } else { u8::from(!passed) })
+    ExitCode::SUCCESS
 }
 
 /// The first signal ends the batch and prints the figures so far. A second one ends the program at once.

@@ -6,16 +6,20 @@ use bellwether_core::model::VersionPart;
 use bellwether_core::protections::Protection;
 
 use super::{Batch, FailedRun};
-use crate::Control::{self, Candidate, VersionWithout};
+use crate::Control::{self, Core, VersionWithout};
 use crate::FaultProfile::{
     self, Copies, Fading, Failovers, Handovers, OldRevokes, Operators, Overload, Restarts, Storm, Successors, Updates,
 };
 use crate::Lock::{self, Etcd, File, Lease, Postgres, Queue};
-use crate::Scenario;
+use crate::Simulated::{self, Election, Locks, Once, Shards};
+use crate::locks::Promise;
+use crate::{Scenario, Violation};
 
 /// A control, and when it must be detected.
 #[derive(Clone, Debug)]
 pub struct ControlTrial {
+    /// The world in which it must be detected.
+    pub what: Simulated,
     /// The lock with which it must be detected.
     pub lock: Lock,
     /// The protection that is removed.
@@ -23,88 +27,88 @@ pub struct ControlTrial {
     /// The fault profile in which it must be detected.
     pub profile: FaultProfile,
     /// The seeds within which it must be detected: several times what is needed now, because every change of the
-    /// simulation changes all runs. Where most runs find nothing, they begin shortly before the first that does.
+    /// simulation changes all runs. Where most runs find nothing, they begin at the first that does, or shortly before.
     pub seeds: Range<u64>,
 }
 
-/// Every protection that an election depends on.
-pub const TRIALS: [ControlTrial; 93] = [
-    trial(Etcd, Candidate(Protection::NoRequestCheck), Storm, 0..200),
-    trial(Etcd, Candidate(Protection::NoMargin), Fading, 0..200),
-    trial(Etcd, Candidate(Protection::NoConfirm), Storm, 0..200),
-    trial(Etcd, Candidate(Protection::LatestSend), Fading, 0..200),
-    trial(Etcd, Candidate(Protection::NoRaftTermCheck), OldRevokes, 0..200),
-    trial(Etcd, Candidate(Protection::NoLeaseMove), OldRevokes, 0..200),
-    trial(Queue, Candidate(Protection::NoLeaseMove), OldRevokes, 0..200),
-    trial(Etcd, Candidate(Protection::NoHeldKey), Operators, 0..200),
-    trial(Etcd, Candidate(Protection::HeldDeletedAtOnce), Operators, 0..200),
-    trial(Etcd, Candidate(Protection::NoHeldWait), Operators, 0..200),
-    trial(Etcd, Candidate(Protection::NoOwnKeyWait), Operators, 0..200),
-    trial(Etcd, Candidate(Protection::NoReleaseFloor), Handovers, 0..200),
+/// Every protection that the simulated parts depend on.
+pub const TRIALS: &[ControlTrial] = &[
+    trial(Etcd, Core(Protection::NoRequestCheck), Storm, 0..200),
+    trial(Etcd, Core(Protection::NoMargin), Fading, 0..200),
+    trial(Etcd, Core(Protection::NoConfirm), Storm, 0..200),
+    trial(Etcd, Core(Protection::LatestSend), Fading, 0..200),
+    trial(Etcd, Core(Protection::NoRaftTermCheck), OldRevokes, 0..200),
+    trial(Etcd, Core(Protection::NoLeaseMove), OldRevokes, 0..200),
+    trial(Queue, Core(Protection::NoLeaseMove), OldRevokes, 0..200),
+    trial(Etcd, Core(Protection::NoHeldKey), Operators, 0..200),
+    trial(Etcd, Core(Protection::HeldDeletedAtOnce), Operators, 0..200),
+    trial(Etcd, Core(Protection::NoHeldWait), Operators, 0..200),
+    trial(Etcd, Core(Protection::NoOwnKeyWait), Operators, 0..200),
+    trial(Etcd, Core(Protection::NoReleaseFloor), Handovers, 0..200),
     trial(Etcd, Control::ViewAfterEffects, Storm, 0..200),
     trial(Etcd, Control::ConfirmBeside, Fading, 0..200),
-    trial(Etcd, Candidate(Protection::NoWorkWait), Storm, 0..200),
+    trial(Etcd, Core(Protection::NoWorkWait), Storm, 0..200),
     trial(Etcd, Control::StopTimeKept, Fading, 130..400),
-    trial(Etcd, Candidate(Protection::NoNonceCheck), Copies, 0..200),
-    trial(Etcd, Candidate(Protection::NoLayoutCheck), Operators, 0..200),
-    trial(Etcd, Candidate(Protection::NoResetMark), Operators, 0..200),
-    trial(Etcd, Candidate(Protection::NoRevisionOrder), Updates, 0..50),
-    trial(Etcd, Candidate(Protection::HandoverToEqual), Successors, 0..200),
-    trial(Etcd, Candidate(Protection::NoPreferenceWait), Successors, 0..200),
-    trial(Etcd, Candidate(Protection::NoSuccessorWait), Successors, 0..200),
-    trial(Etcd, Candidate(Protection::NoAcceptance), Successors, 0..200),
-    trial(Etcd, Candidate(Protection::AddressOfEarlierLeader), Successors, 0..200),
-    trial(Etcd, Candidate(Protection::NoReadyOrder), Successors, 0..200),
-    trial(Etcd, Candidate(Protection::HandoverToUnready), Successors, 0..200),
-    trial(Etcd, Candidate(Protection::NoDeletionCheck), Successors, 0..200),
-    trial(Etcd, Candidate(Protection::NoLockCheck), Successors, 0..200),
-    trial(Queue, Candidate(Protection::NoPlaceCheck), Storm, 140..1000),
+    trial(Etcd, Core(Protection::NoNonceCheck), Copies, 0..200),
+    trial(Etcd, Core(Protection::NoLayoutCheck), Operators, 0..200),
+    trial(Etcd, Core(Protection::NoResetMark), Operators, 0..200),
+    trial(Etcd, Core(Protection::NoRevisionOrder), Updates, 0..50),
+    trial(Etcd, Core(Protection::HandoverToEqual), Successors, 0..200),
+    trial(Etcd, Core(Protection::NoPreferenceWait), Successors, 0..200),
+    trial(Etcd, Core(Protection::NoSuccessorWait), Successors, 0..200),
+    trial(Etcd, Core(Protection::NoAcceptance), Successors, 0..200),
+    trial(Etcd, Core(Protection::AddressOfEarlierLeader), Successors, 0..200),
+    trial(Etcd, Core(Protection::NoReadyOrder), Successors, 0..200),
+    trial(Etcd, Core(Protection::HandoverToUnready), Successors, 0..200),
+    trial(Etcd, Core(Protection::NoDeletionCheck), Successors, 0..200),
+    trial(Etcd, Core(Protection::NoLockCheck), Successors, 0..200),
+    trial(Queue, Core(Protection::NoPlaceCheck), Storm, 140..1000),
     trial(Lease, Control::NoVersionGuard, Storm, 0..200),
     trial(Lease, Control::ViewAfterEffects, Handovers, 0..400),
     trial(Lease, Control::StopTimeKept, Fading, 0..400),
-    trial(Lease, Candidate(Protection::NoRequestCheck), Storm, 0..200),
-    trial(Lease, Candidate(Protection::NoMargin), Storm, 0..400),
-    trial(Lease, Candidate(Protection::LatestSend), Fading, 0..400),
-    trial(Lease, Candidate(Protection::NoWorkWait), Handovers, 0..200),
-    trial(Lease, Candidate(Protection::HoldByRenewTime), Storm, 0..200),
-    trial(Lease, Candidate(Protection::NoWaitAfterDeletion), Operators, 0..400),
-    trial(Lease, Candidate(Protection::EmptiedHolderIsFree), Operators, 0..400),
-    trial(Lease, Candidate(Protection::OwnNameCounts), Operators, 0..400),
-    trial(Lease, Candidate(Protection::ReleaseInUse), Operators, 0..400),
-    trial(Lease, Candidate(Protection::NoReadFloor), Operators, 0..400),
-    trial(Lease, Candidate(Protection::NoObjectFloor), Copies, 0..200),
-    trial(Lease, Candidate(Protection::NoNotedTermCheck), Copies, 0..200),
-    trial(Lease, Candidate(Protection::NoInheritedDuration), Restarts, 0..200),
-    trial(Lease, Candidate(Protection::NoLateWrites), Overload, 0..200),
-    trial(Lease, Candidate(Protection::NoGivingUp), Overload, 0..200),
-    trial(Lease, Candidate(Protection::NoRetryLimit), Overload, 0..200),
-    trial(Lease, Candidate(Protection::NoWatchPause), Overload, 0..200),
-    trial(Lease, Candidate(Protection::NoWatchCheck), Overload, 0..200),
-    trial(Lease, Candidate(Protection::NoSuccessorWait), Successors, 0..200),
-    trial(Lease, Candidate(Protection::NoReadyOrder), Successors, 0..200),
-    trial(Lease, Candidate(Protection::NoKubeletCheck), Successors, 0..200),
-    trial(Lease, Candidate(Protection::HandoverToUnready), Successors, 0..200),
-    trial(Postgres, Candidate(Protection::NoOldRecords), Handovers, 0..400),
-    trial(Postgres, Candidate(Protection::OwnOldRecordCounts), Handovers, 0..400),
-    trial(Postgres, Candidate(Protection::OneWaitForAllServers), Failovers, 0..400),
-    trial(Postgres, Candidate(Protection::StandbysInOldRecord), Handovers, 0..400),
-    trial(Postgres, Candidate(Protection::MissingRecordIsFree), Handovers, 0..400),
-    trial(Postgres, Candidate(Protection::RewriteWithoutRight), Fading, 0..400),
-    trial(Postgres, Candidate(Protection::SecondRelease), Handovers, 0..400),
-    trial(Postgres, Candidate(Protection::ResumeOverOldRecord), Restarts, 0..400),
-    trial(Postgres, Candidate(Protection::InheritedReleaseOfOldRecord), Restarts, 0..400),
-    trial(Postgres, Candidate(Protection::NoShortestLease), Handovers, 0..400),
-    trial(Postgres, Candidate(Protection::TermOfReplacedVersion), Handovers, 0..400),
-    trial(Postgres, Candidate(Protection::NoStopWithoutClaim), Operators, 0..400),
-    trial(Postgres, Candidate(Protection::RewriteOverLaterTerm), Operators, 0..400),
-    trial(Postgres, Candidate(Protection::NoWaitAfterDeletion), Operators, 0..400),
-    trial(Postgres, Candidate(Protection::EmptiedHolderIsFree), Operators, 0..400),
-    trial(Postgres, Candidate(Protection::OwnNameCounts), Operators, 0..400),
-    trial(Postgres, Candidate(Protection::ReleaseInUse), Operators, 0..400),
-    trial(Postgres, Candidate(Protection::NoWaitForUnseenHolder), Operators, 0..1000),
-    trial(Postgres, Candidate(Protection::NoFailoverFloor), Copies, 0..200),
-    trial(Postgres, Candidate(Protection::NoTermFloor), Copies, 0..200),
-    trial(Postgres, Candidate(Protection::TableBySearchPath), Copies, 0..200),
+    trial(Lease, Core(Protection::NoRequestCheck), Storm, 0..200),
+    trial(Lease, Core(Protection::NoMargin), Storm, 0..400),
+    trial(Lease, Core(Protection::LatestSend), Fading, 0..400),
+    trial(Lease, Core(Protection::NoWorkWait), Handovers, 0..200),
+    trial(Lease, Core(Protection::HoldByRenewTime), Storm, 0..200),
+    trial(Lease, Core(Protection::NoWaitAfterDeletion), Operators, 0..400),
+    trial(Lease, Core(Protection::EmptiedHolderIsFree), Operators, 0..400),
+    trial(Lease, Core(Protection::OwnNameCounts), Operators, 0..400),
+    trial(Lease, Core(Protection::ReleaseInUse), Operators, 0..400),
+    trial(Lease, Core(Protection::NoReadFloor), Operators, 0..400),
+    trial(Lease, Core(Protection::NoObjectFloor), Copies, 0..200),
+    trial(Lease, Core(Protection::NoNotedTermCheck), Copies, 0..200),
+    trial(Lease, Core(Protection::NoInheritedDuration), Restarts, 0..200),
+    trial(Lease, Core(Protection::NoLateWrites), Overload, 0..200),
+    trial(Lease, Core(Protection::NoGivingUp), Overload, 0..200),
+    trial(Lease, Core(Protection::NoRetryLimit), Overload, 0..200),
+    trial(Lease, Core(Protection::NoWatchPause), Overload, 0..200),
+    trial(Lease, Core(Protection::NoWatchCheck), Overload, 0..200),
+    trial(Lease, Core(Protection::NoSuccessorWait), Successors, 0..200),
+    trial(Lease, Core(Protection::NoReadyOrder), Successors, 0..200),
+    trial(Lease, Core(Protection::NoKubeletCheck), Successors, 0..200),
+    trial(Lease, Core(Protection::HandoverToUnready), Successors, 0..200),
+    trial(Postgres, Core(Protection::NoOldRecords), Handovers, 0..400),
+    trial(Postgres, Core(Protection::OwnOldRecordCounts), Handovers, 0..400),
+    trial(Postgres, Core(Protection::OneWaitForAllServers), Failovers, 0..400),
+    trial(Postgres, Core(Protection::StandbysInOldRecord), Handovers, 0..400),
+    trial(Postgres, Core(Protection::MissingRecordIsFree), Handovers, 0..400),
+    trial(Postgres, Core(Protection::RewriteWithoutRight), Fading, 0..400),
+    trial(Postgres, Core(Protection::SecondRelease), Handovers, 0..400),
+    trial(Postgres, Core(Protection::ResumeOverOldRecord), Restarts, 0..400),
+    trial(Postgres, Core(Protection::InheritedReleaseOfOldRecord), Restarts, 0..400),
+    trial(Postgres, Core(Protection::NoShortestLease), Handovers, 0..400),
+    trial(Postgres, Core(Protection::TermOfReplacedVersion), Handovers, 0..400),
+    trial(Postgres, Core(Protection::NoStopWithoutClaim), Operators, 0..400),
+    trial(Postgres, Core(Protection::RewriteOverLaterTerm), Operators, 0..400),
+    trial(Postgres, Core(Protection::NoWaitAfterDeletion), Operators, 0..400),
+    trial(Postgres, Core(Protection::EmptiedHolderIsFree), Operators, 0..400),
+    trial(Postgres, Core(Protection::OwnNameCounts), Operators, 0..400),
+    trial(Postgres, Core(Protection::ReleaseInUse), Operators, 0..400),
+    trial(Postgres, Core(Protection::NoWaitForUnseenHolder), Operators, 0..1000),
+    trial(Postgres, Core(Protection::NoFailoverFloor), Copies, 0..200),
+    trial(Postgres, Core(Protection::NoTermFloor), Copies, 0..200),
+    trial(Postgres, Core(Protection::TableBySearchPath), Copies, 0..200),
     trial(Postgres, Control::NoVersionGuard, Storm, 0..400),
     trial(Postgres, Control::NoServerGuard, Handovers, 0..400),
     trial(Postgres, Control::TimelineAlone, Failovers, 0..400),
@@ -112,20 +116,62 @@ pub const TRIALS: [ControlTrial; 93] = [
     trial(Postgres, VersionWithout(VersionPart::Clock), Failovers, 0..400),
     trial(Postgres, VersionWithout(VersionPart::Failovers), Handovers, 0..400),
     trial(Postgres, VersionWithout(VersionPart::Term), Failovers, 0..400),
-    trial(File, Candidate(Protection::NoWaitAfterDeath), Restarts, 0..400),
-    trial(File, Candidate(Protection::NoWaitAfterDeletion), Operators, 0..400),
-    trial(File, Candidate(Protection::EmptiedHolderIsFree), Operators, 0..400),
-    trial(File, Candidate(Protection::OwnNameCounts), Operators, 0..400),
-    trial(File, Candidate(Protection::ReleaseInUse), Operators, 0..400),
-    trial(File, Candidate(Protection::NoWaitForUnseenHolder), Operators, 0..1000),
+    trial(File, Core(Protection::NoWaitAfterDeath), Restarts, 0..400),
+    trial(File, Core(Protection::NoWaitAfterDeletion), Operators, 0..400),
+    trial(File, Core(Protection::EmptiedHolderIsFree), Operators, 0..400),
+    trial(File, Core(Protection::OwnNameCounts), Operators, 0..400),
+    trial(File, Core(Protection::ReleaseInUse), Operators, 0..400),
+    trial(File, Core(Protection::NoWaitForUnseenHolder), Operators, 0..1000),
     trial(File, Control::NoVersionGuard, Storm, 0..400),
     trial(File, VersionWithout(VersionPart::Clock), Operators, 0..400),
     trial(File, Control::GuardianHoldsNoSign, Restarts, 0..400),
     trial(File, Control::NoSignOfLife, Restarts, 0..400),
+    trial(Postgres, Core(Protection::NoRunCompare), Storm, 0..400).of(Once),
+    trial(Postgres, Core(Protection::NoRunWait), Storm, 0..400).of(Once),
+    trial(Postgres, Core(Protection::NoRunReport), Storm, 0..400).of(Once),
+    trial(Postgres, Core(Protection::NoSchedule), Storm, 0..400).of(Once),
+    trial(Postgres, Core(Protection::NoLostWrites), Failovers, 0..200).of(Once),
+    trial(Postgres, Core(Protection::NoFailoverWait), Failovers, 0..200).of(Once),
+    trial(Lease, Core(Protection::NoSessionEnd), Storm, 40..2000).of(Locks),
+    trial(File, Core(Protection::NoSessionWait), Storm, 0..2000).of(Locks),
+    trial(Lease, Core(Protection::SessionReadFirst), Storm, 17..2000).of(Locks),
+    trial(Postgres, Core(Protection::NoServerWait), Storm, 2..2000).of(Locks),
+    trial(Postgres, Core(Protection::NoLongestLease), Storm, 624..3000).of(Locks),
+    trial(Postgres, Core(Protection::NoRewrite), Storm, 23..2000).of(Locks),
+    trial(Postgres, Core(Protection::RewriteOnOpenServer), Storm, 389..3000).of(Locks),
+    trial(Etcd, Core(Protection::LocksOutliveSession), Storm, 3..2000).of(Locks),
+    trial(File, Core(Protection::NoAnswerWait), Storm, 3..2000).of(Locks),
+    trial(Etcd, Core(Protection::NoAudit), Operators, 0..2000).of(Locks),
+    trial(Etcd, Core(Protection::NoMargin), Storm, 4..2000).of(Locks),
+    trial(Etcd, Core(Protection::LatestSend), Storm, 16..2000).of(Locks),
+    trial(Etcd, Core(Protection::NoRaftTermCheck), Storm, 7..2000).of(Locks),
+    trial(Etcd, Core(Protection::NoConfirm), Storm, 22..2000).of(Locks),
+    trial(Etcd, Core(Protection::NoSessionMove), Storm, 0..2000).of(Locks),
+    trial(Etcd, Core(Protection::RightBeforeMove), Storm, 69..2000).of(Locks),
+    trial(Etcd, Core(Protection::RevokeBeforeMove), Storm, 0..2000).of(Locks),
+    trial(Postgres, Core(Protection::NoShortestLease), Storm, 25..2000).of(Locks),
+    trial(Postgres, Core(Protection::NoDeletionWait), Operators, 0..2000).of(Locks),
+    trial(File, Core(Protection::NoDeletionWait), Operators, 0..2000).of(Locks),
+    trial(Etcd, Core(Protection::NoDeletionWait), Operators, 0..2000).of(Locks),
+    trial(Etcd, Core(Protection::OwnLeaseAfterDeletion), Operators, 10..2000).of(Locks),
+    trial(File, Core(Protection::ClaimWithoutSession), Operators, 0..2000).of(Locks),
+    trial(Etcd, Control::NoJumpAfterStop, Storm, 39..2000).of(Locks),
+    trial(Etcd, Core(Protection::NoShardWait), Storm, 2..2000).of(Shards),
+    trial(Etcd, Core(Protection::NoStoppedVersion), Storm, 3..2000).of(Shards),
+    trial(Lease, Core(Protection::NoSecondMemberRead), Storm, 6..2000).of(Shards),
+    trial(File, Core(Protection::NoRestartDelay), Storm, 1..2000).of(Shards),
+    trial(File, Core(Protection::NoAnswerWait), Storm, 10..2000).of(Shards),
+    trial(Postgres, Core(Protection::NoRewrite), Storm, 2..2000).of(Shards),
+    trial(Etcd, Core(Protection::NoSessionMove), Storm, 8..2000).of(Shards),
+    trial(Etcd, Core(Protection::RightBeforeMove), Storm, 348..3000).of(Shards),
+    trial(Etcd, Core(Protection::RevokeBeforeMove), Storm, 0..2000).of(Shards),
+    trial(Postgres, Core(Protection::NoShortestLease), Storm, 29..2000).of(Shards),
+    trial(Postgres, Core(Protection::NoDeletionWait), Operators, 0..2000).of(Shards),
+    trial(Lease, Control::NoJumpAfterStop, Storm, 39..2000).of(Shards),
 ];
 
 const fn trial(lock: Lock, control: Control, profile: FaultProfile, seeds: Range<u64>) -> ControlTrial {
-    ControlTrial { lock, control, profile, seeds }
+    ControlTrial { what: Election, lock, control, profile, seeds }
 }
 
 /// The invariants that say that a lock was taken too early, or that applications relied on two leaders or on a wrong
@@ -146,43 +192,64 @@ const SAFETY: [&str; 12] = [
     "work_runs_on_one_machine",
     "a_client_overlaps_for_a_bounded_time",
 ];
+/// The same for locks by name and shards.
+const SAFETY_OF_LOCKS: [Promise; 5] =
+    [Promise::OneHolder, Promise::OneOf, Promise::TermsGrow, Promise::NoOldTermWritten, Promise::DeletionNoticed];
+
+impl Violation {
+    /// Whether it breaks a promise of safety, and not one of progress.
+    pub fn is_unsafe(&self) -> bool {
+        SAFETY.contains(&self.invariant) || SAFETY_OF_LOCKS.map(Promise::name).contains(&self.invariant)
+    }
+}
 
 impl ControlTrial {
+    const fn of(self, what: Simulated) -> Self {
+        Self { what, ..self }
+    }
+
     /// The runs without the protection.
     pub fn batch(&self) -> Batch {
-        let scenario = Scenario { control: Some(self.control), ..Scenario::of_seed(self.lock, 0, self.profile) };
-        Batch::of(scenario, self.seeds.clone())
+        let Self { what, lock, control, profile, .. } = *self;
+        Batch::of(Scenario { what, control: Some(control), ..Scenario::of_seed(lock, 0, profile) }, self.seeds.clone())
     }
 }
 
 impl FailedRun {
     /// Whether this failure shows that the protection that was removed is needed.
     pub fn is_proof(&self) -> bool {
+        if self.scenario.what == Once {
+            // Each invariant of jobs is a promise to the user.
+            return self.violation.invariant != "panic";
+        }
         let proofs: &[&str] = match (self.scenario.profile, self.scenario.control) {
             // These protections are there for progress. They do not prevent two leaders.
             (Overload, _) => &["the_election_goes_on", "requests_are_paced"],
             (Updates, _) => &["an_update_hands_over_twice_at_most"],
-            (_, Some(Candidate(Protection::HandoverToEqual))) => &["priority_hands_over_only_upwards"],
-            (_, Some(Candidate(Protection::NoPreferenceWait))) => &["priority_ends_no_term_early"],
-            (_, Some(Candidate(Protection::NoSuccessorWait))) => &["the_successor_leads_next"],
-            (_, Some(Candidate(Protection::NoAcceptance))) => &["a_wrong_name_ends_no_term"],
-            (_, Some(Candidate(Protection::AddressOfEarlierLeader))) => &["an_address_is_that_of_the_leader"],
-            (_, Some(Candidate(Protection::NoReadyOrder))) => &["a_ready_pod_leads_next"],
-            (_, Some(Candidate(Protection::NoKubeletCheck | Protection::HandoverToUnready))) => {
+            (_, Some(Core(Protection::HandoverToEqual))) => &["priority_hands_over_only_upwards"],
+            (_, Some(Core(Protection::NoPreferenceWait))) => &["priority_ends_no_term_early"],
+            (_, Some(Core(Protection::NoSuccessorWait))) => &["the_successor_leads_next"],
+            (_, Some(Core(Protection::NoAcceptance))) => &["a_wrong_name_ends_no_term"],
+            (_, Some(Core(Protection::AddressOfEarlierLeader))) => &["an_address_is_that_of_the_leader"],
+            (_, Some(Core(Protection::NoReadyOrder))) => &["a_ready_pod_leads_next"],
+            (_, Some(Core(Protection::NoKubeletCheck | Protection::HandoverToUnready))) => {
                 &["a_silent_kubelet_costs_a_term_only_for_a_ready_pod"]
             }
-            (_, Some(Candidate(Protection::NoDeletionCheck | Protection::NoLockCheck))) => {
+            (_, Some(Core(Protection::NoDeletionCheck | Protection::NoLockCheck))) => {
                 &["a_deleted_pod_begins_no_term", "no_pod_leads_when_it_must_not"]
             }
             (_, Some(Control::ReplicaIsUsed)) => &["somebody_leads_after_the_heal"],
             (_, Some(Control::NoSignOfLife)) => &["a_dead_holder_is_replaced_soon"],
-            _ => &SAFETY,
+            (_, Some(Core(Protection::NoRestartDelay))) => &[Promise::FewMoves.name()],
+            _ => return self.violation.is_unsafe(),
         };
         proofs.contains(&self.violation.invariant)
     }
 
-    /// Without one of its rules, the lock on a record often breaks another invariant first. The search goes on then.
+    /// Without one of its rules, a run often breaks another invariant first. The search goes on then, except for an
+    /// election in etcd.
     pub(super) fn is_side_effect(&self) -> bool {
-        !self.scenario.lock.is_in_etcd() && self.scenario.control.is_some() && !self.is_proof()
+        let must_prove = self.scenario.what == Election && self.scenario.lock.is_in_etcd();
+        !must_prove && self.scenario.control.is_some() && !self.is_proof()
     }
 }

@@ -10,7 +10,7 @@
 use bellwether_core::election::{Named as _, PublicState, Reason};
 
 use super::Summary;
-use crate::{FaultProfile, Lock};
+use crate::{FaultProfile, Lock, Scenario, Simulated};
 
 use FaultProfile::{Copies, Fading, Handovers, LongLines, OldRevokes, Operators, Restarts, Storm, Successors};
 use PublicState::{Jeopardy, Leading, Standby, StandingDown, Starting, Stopped};
@@ -128,8 +128,8 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    /// The coverage of these runs. `None` for other stores: the list is that of the locks in etcd.
-    pub fn of(summary: &Summary, lock: Lock) -> Option<Self> {
+    /// The coverage of these runs. `None` unless they are elections in etcd: the list is theirs.
+    pub fn of(summary: &Summary, &Scenario { what, lock, .. }: &Scenario) -> Option<Self> {
         let (mut unseen, mut unlisted) = (Vec::new(), Vec::new());
         for (profile, runs) in &summary.profiles {
             let required = || EDGES.iter().filter(|edge| edge.profiles.contains(profile) && edge.is_in(lock));
@@ -139,7 +139,7 @@ impl Coverage {
             let unknown = runs.first.iter().filter(|(key, _)| EDGES.iter().all(|edge| edge.key != **key));
             unlisted.extend(unknown.map(|(key, seed)| (*profile, *key, *seed)));
         }
-        lock.is_in_etcd().then_some(Self { unseen, unlisted })
+        (what == Simulated::Election && lock.is_in_etcd()).then_some(Self { unseen, unlisted })
     }
 }
 

@@ -8,7 +8,7 @@ use super::edges::{SEEDS_FOR_ALL, edge_name};
 use super::numbers::{grouped, left_out_list};
 use super::{Batch, Coverage, FailedRun, Shrunk, Summary};
 use crate::scenario::name_of;
-use crate::{Control, Lock, Scenario};
+use crate::{Control, Lock, Scenario, Simulated};
 
 /// How many lines of the end of a trace are shown.
 const TRACE_LINES: usize = 40;
@@ -54,33 +54,53 @@ impl Progress {
     }
 }
 
+fn figure(name: &str, value: impl Display) {
+    say(format!("  {name:<44} {value:>16}"));
+}
+
 pub(super) fn figures(batch: &Batch, summary: &Summary) {
-    let total = summary.total();
-    let line = |name: &str, value: String| say(format!("  {name:<44} {value:>16}"));
+    let (total, is_election) = (summary.total(), batch.first.what == Simulated::Election);
     let rest = if summary.runs() == batch.runs() { "" } else { ", not all played" };
     say(format!("{} seeds in {} fault profiles{rest}", grouped(batch.seeds), batch.profiles.len()));
-    line("runs", grouped(summary.runs()));
-    line("duration", format!("{:.1} s", summary.took.as_secs_f64()));
-    line("simulated time", format!("{} h", grouped(total.simulated.as_secs() / 3600)));
-    line("turns of candidates", grouped(total.turns));
-    line("transitions", grouped(total.transitions.values().sum()));
-    line("terms led", grouped(total.terms));
+    figure("runs", grouped(summary.runs()));
+    figure("duration", format!("{:.1} s", summary.took.as_secs_f64()));
+    figure("simulated time", format!("{} h", grouped(total.simulated.as_secs() / 3600)));
+    figure(if is_election { "turns of candidates" } else { "turns of processes" }, grouped(total.turns));
+    if is_election {
+        leaders(batch.first.lock, summary);
+    }
+    figure("digest of all effects", total.effects.to_string());
+    for (heading, numbers) in [("Faults by kind", &total.faults), ("Events", &total.counts)] {
+        if !numbers.is_empty() {
+            say(format!("\n{heading}"));
+        }
+        for (name, number) in numbers {
+            figure(name, grouped(*number));
+        }
+    }
+    if is_election {
+        transitions(summary);
+    }
+}
+
+fn leaders(lock: Lock, summary: &Summary) {
+    let total = summary.total();
+    figure("transitions", grouped(total.transitions.values().sum()));
+    figure("terms led", grouped(total.terms));
     if !total.leaderless_after_heal.is_zero() {
-        line("longest leaderless after repair", format!("{:.3} s", total.leaderless_after_heal.as_secs_f64()));
+        figure("longest leaderless after repair", format!("{:.3} s", total.leaderless_after_heal.as_secs_f64()));
     }
-    let overlap = if batch.first.lock == Lock::Lease { "longest overlap with client-go" } else { "longest overlap" };
-    let is_measured = !matches!(batch.first.lock, Lock::Postgres | Lock::File);
+    let overlap = if lock == Lock::Lease { "longest overlap with client-go" } else { "longest overlap" };
+    let is_measured = !matches!(lock, Lock::Postgres | Lock::File);
     for (profile, runs) in summary.profiles.iter().filter(|_| is_measured) {
-        line(&format!("{overlap}, {}", name_of(profile)), format!("{:.6} s", runs.tally.overlap.as_secs_f64()));
+        figure(&format!("{overlap}, {}", name_of(profile)), format!("{:.6} s", runs.tally.overlap.as_secs_f64()));
     }
-    line("digest of all effects", total.effects.to_string());
-    say("\nFaults by kind");
-    for (kind, number) in &total.faults {
-        line(kind, grouped(*number));
-    }
+}
+
+fn transitions(summary: &Summary) {
     let names: Vec<String> = summary.profiles.keys().map(|profile| format!("{:>12}", name_of(profile))).collect();
     say(format!("\n{:<46} {}", "Transitions", names.join(" ")));
-    for edge in total.transitions.keys() {
+    for edge in summary.total().transitions.keys() {
         let numbers = summary.profiles.values().map(|runs| runs.tally.transitions.get(edge).copied().unwrap_or(0));
         let numbers: Vec<String> = numbers.map(|number| format!("{:>12}", grouped(number))).collect();
         say(format!("  {:<44} {}", edge_name(*edge), numbers.join(" ")));
@@ -90,7 +110,7 @@ pub(super) fn figures(batch: &Batch, summary: &Summary) {
 /// Prints the edges that differ from the list. Returns whether that is no failure. Edges that were never taken are one
 /// only after enough runs.
 pub(super) fn coverage(batch: &Batch, summary: &Summary) -> bool {
-    let Some(Coverage { unseen, unlisted }) = Coverage::of(summary, batch.first.lock) else { return true };
+    let Some(Coverage { unseen, unlisted }) = Coverage::of(summary, &batch.first) else { return true };
     say("\nEdges");
     for (profile, key, seed) in &unlisted {
         let (name, profile) = (edge_name(*key), name_of(profile));
@@ -151,7 +171,10 @@ impl Scenario {
     /// The command that plays it, and shrinks it if it fails.
     pub fn command(&self) -> String {
         let (lock, profile) = (name_of(&self.lock), name_of(&self.profile));
-        let mut words = vec![format!("make simulate LOCK={lock} SEED={} FAULT_PROFILE={profile}", self.seed)];
+        let mut words = vec!["make simulate".to_owned()];
+        words.extend((self.what != Simulated::Election).then(|| format!("WHAT={}", name_of(&self.what))));
+        words.extend((self.what.locks().len() > 1).then(|| format!("LOCK={lock}")));
+        words.push(format!("SEED={} FAULT_PROFILE={profile}", self.seed));
         words.extend((!self.left_out.is_empty()).then(|| format!("LEAVE_OUT={}", left_out_list(&self.left_out))));
         words.extend(self.control.map(|control| format!("CONTROL={}", control.name())));
         words.extend(self.bare.then(|| "ARGS=--bare".to_owned()));

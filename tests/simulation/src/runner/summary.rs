@@ -81,6 +81,9 @@ fn add(sum: &mut RunTally, one: &RunTally) {
     for (kind, number) in &one.faults {
         *sum.faults.entry(kind).or_default() += number;
     }
+    for (what, number) in &one.counts {
+        sum.count(what, *number);
+    }
     for (edge, number) in &one.transitions {
         *sum.transitions.entry(*edge).or_default() += number;
     }

@@ -28,7 +28,7 @@ pub(crate) use store::Store;
 
 use crate::agenda::Agenda;
 use crate::random::SeededRandom;
-use crate::{Control, RunOutcome, RunTally, Scenario, Violation, panics};
+use crate::{Control, RunOutcome, RunTally, Scenario, Violation, panics, trace};
 use succession::{HandoverFault, PodFault, Succession};
 
 /// On a record, no sidecar has a shorter lease.
@@ -207,8 +207,7 @@ impl<S: Store> World<S> {
     }
 
     pub(crate) fn note(&mut self, what: impl AsRef<str>) {
-        let seconds = Duration::from_nanos(self.now).as_secs_f64();
-        self.trace.push(format!("{seconds:>10.4}s  {}", what.as_ref()));
+        self.trace.push(trace::line(self.now, what.as_ref()));
     }
 
     /// Records the first violation, which ends the run.
@@ -271,7 +270,7 @@ impl<S: Store> World<S> {
         let fault = self.plan[number].fault;
         if let Some(kind) = S::inject_fault(self, fault) {
             self.note(format!("fault {number}: {fault:?}"));
-            *self.tally.faults.entry(kind).or_default() += 1;
+            self.tally.count_fault(kind);
         }
     }
 }

@@ -24,6 +24,11 @@ fn bad_input_to_simulate_is_reported_with_a_hint() {
         ("--seeds 1 --control no-luck", "'no-luck' is not a control: choose one of no-request-check, no-margin"),
         ("--seed 1 --leave-out 3", "--profile <NAME>"),
         ("--seed 1 --profile storm --leave-out a", "'a' is not the number of a fault: write 3 or 3,7-9"),
+        ("votes --seeds 1", "possible values: election, once, locks, shards"),
+        ("locks --seeds 1 --lock queue", "locks has no --lock queue: choose one of file, postgres, lease, etcd"),
+        ("shards --seeds 1 --profile fading", "shards has no fault profile 'fading': choose one of storm, operators"),
+        ("once --seeds 1 --bare", "only an election can be --bare"),
+        ("once --seeds 1 --control no-margin", "'no-margin' is not a control: choose one of no-run-compare, "),
         ("--seeds 1 --seed 1", "cannot be used with"),
         ("", "<--seeds <NUMBER|FROM..TO>|--seed <NUMBER>>"),
     ] {
@@ -40,6 +45,10 @@ fn a_batch_prints_its_figures_and_a_single_seed_its_trace() {
         ("--seeds 1", ["1 seeds in 10 fault profiles", "Edges", "violations: 0 in 10 runs"]),
         ("--seeds 1 --lock lease", ["digest of all effects", "Faults by kind", "violations: 0 in 8 runs"]),
         ("--seed 3 --profile storm --whole-trace", ["Seed 3 in storm:\n    ", "0 starts", "violations: 0 in 1 runs"]),
+        ("once --seeds 2", ["digest of all effects", "times that ended well", "violations: 0 in 6 runs"]),
+        ("locks --seeds 1", ["LOCK=file\n1 seeds in 2 fault profiles", "LOCK=etcd\n", "locks taken"]),
+        ("shards --seed 0 --lock file --profile storm", ["Seed 0 in storm:\n    ", "PHASE Over", "0 in 1 runs"]),
+        ("locks --seed 0 --lock etcd --profile storm --whole-trace", ["p0 starts", "p0 > Call(", "0 in 1 runs"]),
         ("--seed 3 --weather storm --whole-story", ["Seed 3 in storm:\n    ", "0 starts", "violations: 0 in 1 runs"]),
     ] {
         let output = simulate(arguments);
@@ -68,7 +77,22 @@ fn an_interrupted_batch_prints_its_figures_so_far() {
 
 #[test]
 fn a_failing_seed_is_shrunk_and_fails_again_with_the_printed_command() {
-    let output = simulate("--seeds 200 --lock lease --control no-version-guard");
+    assert_shrunk("--seeds 200 --lock lease", "no-version-guard");
+}
+
+#[test]
+fn a_failing_seed_of_locks_is_shrunk_too() {
+    assert_shrunk("locks --seeds 39..2000", "no-jump-after-stop");
+}
+
+#[cfg(feature = "sabotage")]
+#[test]
+fn a_failing_seed_of_jobs_is_shrunk_too() {
+    assert_shrunk("once --seeds 200", "no-lost-writes");
+}
+
+fn assert_shrunk(arguments: &str, control: &str) {
+    let output = simulate(&format!("{arguments} --control {control}"));
     let told = text(&output.stdout);
     assert!(output.status.success() && told.contains("Shrunk in "), "{told}");
     let commands: Vec<&str> = told.lines().filter_map(|line| line.strip_prefix("To repeat: make simulate ")).collect();
@@ -77,10 +101,11 @@ fn a_failing_seed_is_shrunk_and_fails_again_with_the_printed_command() {
     for command in commands {
         // `make simulate` passes its variables on as flags.
         let variables = command.replace("FAULT_PROFILE", "PROFILE");
-        let flags = format!("--{}", variables.to_lowercase().replace('_', "-").replace(' ', " --"));
+        let flags =
+            format!("--{}", variables.to_lowercase().replace('_', "-").replace(' ', " --")).replace("--what=", "");
         let again = text(&simulate(&format!("{flags} --no-shrink")).stdout);
         assert!(again.contains(" broke ") && again.contains(command), "{command}\n{again}");
-        let held = simulate(&flags.replace("--control=no-version-guard", ""));
+        let held = simulate(&flags.replace(&format!("--control={control}"), ""));
         assert!(held.status.success(), "the run also fails with the protection: {}", text(&held.stdout));
     }
 }

@@ -2,18 +2,19 @@
 
 use clap::ValueEnum as _;
 use simulation::runner::parse_left_out;
-use simulation::{FaultProfile, Lock, Scenario, run};
+use simulation::{FaultProfile, Lock, Scenario, Simulated, run};
 
-/// `profile seed [faults left out] [bare] [lock]`
+/// `profile seed [faults left out] [bare] [lock] [world]`
 fn parse(plan: &str) -> Option<Scenario> {
     let mut words = plan.split_whitespace();
     let (profile, seed) = (FaultProfile::from_str(words.next()?, false).ok()?, words.next()?.parse().ok()?);
     let mut scenario = Scenario::of_seed(Lock::Etcd, seed, profile);
     for word in words {
-        match Lock::from_str(word, false) {
-            Ok(lock) => scenario.lock = lock,
-            Err(_) if word == "bare" => scenario.bare = true,
-            Err(_) => scenario.left_out = parse_left_out(word).ok()?,
+        match (Lock::from_str(word, false), Simulated::from_str(word, false)) {
+            (Ok(lock), _) => scenario.lock = lock,
+            (_, Ok(what)) => scenario.what = what,
+            _ if word == "bare" => scenario.bare = true,
+            _ => scenario.left_out = parse_left_out(word).ok()?,
         }
     }
     Some(scenario)

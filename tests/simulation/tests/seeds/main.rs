@@ -4,6 +4,6 @@ mod command;
 #[cfg(feature = "sabotage")]
 mod controls;
 mod kept;
-mod once;
 mod profiles;
 mod runner;
+mod trials;

@@ -48,7 +48,7 @@ fn edges_that_are_never_taken_or_not_in_the_list_are_reported() {
     let missing = std::mem::replace(&mut taken[0], odd);
     let tally = RunTally { transitions: taken.iter().map(|edge| (*edge, 1)).collect(), ..RunTally::default() };
     let summary = Batch::of(OPERATORS, 0..1).play(&|_| RunOutcome { tally: tally.clone(), ..outcome(None) });
-    let coverage = Coverage::of(&summary, Lock::Etcd).unwrap();
+    let coverage = Coverage::of(&summary, &OPERATORS).unwrap();
     assert_eq!(coverage.unseen.iter().map(|(_, edge)| edge.key).collect::<Vec<_>>(), [missing]);
     assert_eq!(coverage.unlisted, [(FaultProfile::Operators, odd, 0)]);
 }

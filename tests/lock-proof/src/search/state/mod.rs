@@ -15,15 +15,14 @@ use bellwether_core::locks::{
 };
 use bellwether_core::model::{ClaimStore, StoreKind};
 use bellwether_core::records::Stored;
+use simulation::locks::{Outcome, Process, Promise, Right, Rights, Verdict};
+use simulation::{MachineClock, Violation, nanos};
 
 use self::races::only_reads;
 pub(super) use self::steps::Step;
 use super::bounds::{Bound, Left, Sight};
 use super::memo::Memo;
 use super::shared::{Shared, Unhashed};
-use crate::process::{Clock, Process};
-use crate::rights::{Right, Rights};
-use crate::{Outcome, Promise, Verdict, Violation};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct OpenCall {
@@ -82,6 +81,11 @@ pub(super) struct State {
 const WAITING: Ticket = Ticket(0);
 const AT_ONCE: Ticket = Ticket(1);
 
+/// Only the margin protects the first process from its slow clock.
+fn clock(at: usize) -> MachineClock {
+    MachineClock::new([-100_000, 0][at])
+}
+
 impl Side {
     fn new(bound: &Bound, at: usize) -> Self {
         let lease = Duration::from_secs(bound.leases[at]);
@@ -100,8 +104,7 @@ impl Side {
             seed: (at as u64 + 1) << 8,
         };
         Self {
-            // Only the margin protects the first process from its slow clock.
-            process: Shared::new(Process::new(settings, Clock { rate: [900, 1000][at], ..Clock::TRUE })),
+            process: Shared::new(Process::new(settings, clock(at).reading(0))),
             calls: Vec::new(),
             lease,
             is_frozen: false,
@@ -196,7 +199,7 @@ impl State {
     }
 
     fn store_time(&self) -> Instant {
-        Clock::TRUE.read(self.now).boot
+        Instant::from_nanos(nanos(self.now))
     }
 
     fn tick(&mut self) -> Verdict {
@@ -301,7 +304,8 @@ impl State {
 
     fn wake(&mut self, at: usize) -> Verdict {
         let side = &self.sides[at];
-        let is_due = !side.is_frozen && side.process.wakes_at().is_some_and(|time| time <= self.now);
+        let is_due =
+            !side.is_frozen && side.process.locks.poll_timeout().is_some_and(|due| clock(at).reaches(due) <= self.now);
         if is_due { self.hand_in(at, None) } else { Ok(()) }
     }
 
@@ -327,7 +331,8 @@ impl State {
 
     fn hand_in(&mut self, at: usize, event: Option<LockEvent>) -> Verdict {
         let mut watch_begins = false;
-        let (process, effects) = self.memo.0.step(&self.sides[at].process, self.now, event)?;
+        let (process, effects) =
+            self.memo.0.step(&self.sides[at].process, clock(at).reading(nanos(self.now)), event)?;
         self.sides[at].edit().process = process;
         for effect in effects.iter().cloned() {
             let side = self.sides[at].edit();
@@ -362,11 +367,11 @@ impl State {
         };
         side.client = Client::Holds(grant.term.token);
         if let Some((_, deleted)) = self.deleted.filter(|(term, _)| *term == grant.term) {
-            let is_in_time = self.now <= side.process.clock.after(deleted, side.lease);
+            let is_in_time = self.now <= clock(at).after(deleted, side.lease);
             return Promise::DeletionNoticed.unless(is_in_time, || format!("the claim was deleted at {deleted:?}"));
         }
         let (slot, owner) = (Slot { name: side.name.clone(), index: grant.index }, side.owner.clone());
-        let until = side.process.clock.after(sent, grant.waited + grant.valid_for);
+        let until = clock(at).after(sent, grant.waited + grant.valid_for);
         if let Some(last) = self.rights.last(&slot).filter(|last| last.owner != owner) {
             self.see(if last.until.is_zero() { Sight::Handover } else { Sight::Takeover });
         }

@@ -29,7 +29,8 @@ pub(super) fn plan_feature_faults(scenario: &Scenario, setup: &Setup) -> Vec<Pla
         | FaultProfile::Updates
         | FaultProfile::Overload
         | FaultProfile::Failovers
-        | FaultProfile::Successors => {
+        | FaultProfile::Successors
+        | FaultProfile::Year => {
             return Vec::new();
         }
     };

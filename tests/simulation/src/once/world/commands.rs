@@ -15,6 +15,7 @@ impl JobWorld {
         let most =
             if self.random.once_in(self.plan.hangs_one_in) { every * 2 } else { every.min(Duration::from_secs(60)) };
         let left = self.random.nanos(Duration::from_millis(10), most);
+        self.note(format_args!("run {run} starts its command"));
         self.judge.started(self.runs[run].start.time);
         self.judge.runs(run, self.now);
         self.runs[run].command =
@@ -73,7 +74,8 @@ impl JobWorld {
             self.judge.ended(it.start.time, exit_code);
             CommandOutcome::Exited(exit_code)
         };
-        if it.is_alive {
+        self.note(format_args!("the command of run {run} ends: {outcome:?}"));
+        if self.runs[run].is_alive {
             let now = self.reading(self.runs[run].machine);
             self.runs[run].runner.handle_end(now, outcome);
             self.acts(run);

@@ -4,12 +4,15 @@ use std::time::Duration;
 
 use super::{JobWorld, JobWorldEvent};
 use crate::clock::nanos;
-use crate::once::plan::{JobFault, true_wall};
+use crate::once::plan::JobFault;
+use crate::once::timetable::true_wall;
 
 impl JobWorld {
     pub(super) fn breaks(&mut self, fault: usize) {
         let planned = self.plan.faults[fault];
         let (machine, now) = (planned.machine, self.now);
+        self.note(format_args!("fault {fault}: {:?}, machine {machine}", planned.fault));
+        self.judge.tally.count_fault(planned.fault.kind());
         let lasts = match planned.fault {
             JobFault::Kill => Duration::ZERO,
             JobFault::Freeze { lasts, .. } | JobFault::Cut { lasts } | JobFault::Outage { lasts } => lasts,

@@ -5,6 +5,7 @@ mod faults;
 mod primary;
 mod store;
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use bellwether_core::command::CommandMachine as _;
@@ -15,11 +16,12 @@ use bellwether_core::once::{
 };
 
 use self::primary::Primary;
-use super::judge::{JobJudge, JobTally, JobViolation};
+use super::judge::JobJudge;
 use super::lost_writes::Shown;
 use super::plan::{JobPlan, PlannedStart};
 use crate::agenda::Agenda;
 use crate::random::SeededRandom;
+use crate::{RunOutcome, panics, trace};
 
 /// How long a run waits for the answer to one request, with all its calls.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -144,13 +146,11 @@ struct JobWorld {
     calm_since: u64,
     timings: Timings,
     judge: JobJudge,
+    trace: Vec<String>,
 }
 
-/// Plays a plan to its end.
-///
-/// # Errors
-/// The first invariant that did not hold.
-pub fn play(plan: JobPlan) -> Result<JobTally, JobViolation> {
+/// Plays a plan to its end, without the faults with these numbers.
+pub(super) fn play(plan: JobPlan, left_out: &[usize]) -> RunOutcome {
     let machines = plan.clocks.len();
     let timings = Timings::new(TimingsRequest {
         lease_ttl: Some(plan.lease_ttl),
@@ -172,28 +172,43 @@ pub fn play(plan: JobPlan) -> Result<JobTally, JobViolation> {
         down_until: 0,
         calm_since: 0,
         timings: timings.expect("the default timings are valid"),
+        trace: Vec::new(),
     };
-    world.schedule();
-    while world.judge.broken.is_none()
-        && let Some((at, event)) = world.agenda.take_first()
-    {
-        world.now = at;
-        world.handle_event(event);
+    world.schedule(left_out);
+    if let Err(violation) = panics::catch(|| world.play()) {
+        world.judge.broken.get_or_insert(violation);
     }
-    for report in world.runs.iter().filter(|run| !run.has_finished).flat_map(|run| &run.unread) {
-        world.judge.report_lost(report);
-    }
-    world.judge.finish()
+    let JobWorld { judge: JobJudge { broken, mut tally, .. }, mut trace, now, plan, .. } = world;
+    trace.extend(broken.iter().map(|violation| trace::line(now, format_args!("BROKEN {violation}"))));
+    (tally.simulated, tally.faults_planned) = (Duration::from_nanos(now), plan.faults.len());
+    RunOutcome { verdict: broken.map_or(Ok(()), Err), trace, tally }
 }
 
 impl JobWorld {
-    fn schedule(&mut self) {
+    fn schedule(&mut self, left_out: &[usize]) {
         for start in std::mem::take(&mut self.plan.starts) {
             self.at(start.at, JobWorldEvent::Begins(start));
         }
-        for fault in 0..self.plan.faults.len() {
+        for fault in (0..self.plan.faults.len()).filter(|fault| !left_out.contains(fault)) {
             self.at(self.plan.faults[fault].at, JobWorldEvent::Breaks { fault });
         }
+    }
+
+    fn play(&mut self) {
+        while self.judge.broken.is_none()
+            && let Some((at, event)) = self.agenda.take_first()
+        {
+            self.now = at;
+            self.handle_event(event);
+        }
+        for report in self.runs.iter().filter(|run| !run.has_finished).flat_map(|run| &run.unread) {
+            self.judge.report_lost(report);
+        }
+        self.judge.finish();
+    }
+
+    fn note(&mut self, what: impl Display) {
+        self.trace.push(trace::line(self.now, what));
     }
 
     fn at(&mut self, at: u64, event: JobWorldEvent) {
@@ -276,13 +291,12 @@ impl JobWorld {
         let bits = u128::from(self.random.next_u64()) << 64 | u128::from(self.random.next_u64());
         let every = JobInterval::new(self.plan.every).expect("the interval is at least a minute");
         let ask = match &self.plan.schedule {
-            Some(schedule) => {
-                StartRequest::scheduled(RunId::random(bits), schedule.around(now.wall).expect("this century"))
-            }
+            Some(schedule) => StartRequest::scheduled(RunId::random(bits), schedule.around(now.wall)),
             None => StartRequest::every(RunId::random(bits), every),
         };
         let limits = RunLimits { keep_alive, timings: self.timings, wait: WAIT, max_run: None };
-        let process = self.process_for_a_start(machine);
+        let (run, process) = (self.runs.len(), self.process_for_a_start(machine));
+        self.note(format_args!("run {run} begins on machine {machine}, in process {process}, for time {}", start.time));
         self.runs.push(JobRun {
             machine,
             start,
@@ -297,7 +311,7 @@ impl JobWorld {
             is_alive: true,
             command: None,
         });
-        self.acts(self.runs.len() - 1);
+        self.acts(run);
     }
 
     fn process_for_a_start(&mut self, machine: usize) -> usize {
@@ -312,7 +326,9 @@ impl JobWorld {
 
     /// Carries out what the runner requests.
     fn acts(&mut self, run: usize) {
+        self.judge.tally.turns += 1;
         while let Some(act) = self.runs[run].runner.poll_action() {
+            self.judge.tally.effects.note_in_order(&act);
             match act {
                 RunnerAction::Ask(RunnerRequest::Start) => {
                     let ask = self.runs[run].runner.ask().clone();
@@ -334,6 +350,7 @@ impl JobWorld {
                 RunnerAction::Stop | RunnerAction::StopWithin(_) => self.stops(run),
                 RunnerAction::Signal(_) => {}
                 RunnerAction::Exit(how) => {
+                    self.note(format_args!("run {run} exits: {how:?}"));
                     self.runs[run].is_alive = false;
                     let PlannedStart { time, at, .. } = self.runs[run].start;
                     self.runs[run].has_finished = matches!(how, OnceResult::Elsewhere | OnceResult::Ended(_));

@@ -1,8 +1,9 @@
-//! The server that has the job's record. Its versions follow `core/src/model/row.rs`.
+//! The server that has the job's record. It keeps what the judge must know of each write.
 
 use std::collections::VecDeque;
 
 use bellwether_core::election::{Revision, Server, Uid, WallTime};
+use bellwether_core::model::next_row_version;
 use bellwether_core::once::JobRecord;
 use bellwether_core::protections::Protection;
 use bellwether_core::records::{Lookup, Unchanged, Version};
@@ -41,15 +42,14 @@ impl Primary {
         let is_unchanged = unchanged.version.as_ref() == last || Protection::NoRunCompare.is_off();
         let (number, millis) = (self.writes + 1, clock.unix_nanos() / 1_000_000);
         let (uid, version) = last.map_or_else(
-            || (Uid(format!("uid-{number}").into()), millis),
+            || (Uid(format!("uid-{number}").into()), Revision(millis)),
             |last| {
-                let since = i64::from(self.server.timeline - last.written_on.timeline);
-                let failovers = (last.number.0 >> Server::CLOCK_BITS) + since;
-                (last.uid.clone(), (last.number.0 + 1).max((failovers << Server::CLOCK_BITS) + millis))
+                let failovers = self.server.failovers_after(last.number, last.written_on);
+                (last.uid.clone(), next_row_version(last.number, failovers, millis))
             },
         );
         (is_unchanged && unchanged.server == self.server)
-            .then_some((number, Version { uid, number: Revision(version), written_on: self.server }))
+            .then_some((number, Version { uid, number: version, written_on: self.server }))
     }
 
     pub(super) fn append(&mut self, write: Written) {

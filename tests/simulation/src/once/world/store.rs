@@ -15,7 +15,7 @@ use super::{
 };
 use crate::clock::nanos;
 use crate::once::lost_writes::Written;
-use crate::once::plan::true_wall;
+use crate::once::timetable::true_wall;
 
 impl JobWorld {
     pub(super) fn asks(&mut self, run: usize, task: JobTask) {
@@ -101,6 +101,9 @@ impl JobWorld {
         let stored = Stored { version, content: record };
         let written = Written { number, stored, run, time: it.start.time, begins_run, gives_time, report };
         self.judge.written(&written, lost_number, last.is_none());
+        if begins_run {
+            self.note(format_args!("store: run {run} gets time {}, with write {number}", written.time));
+        }
         self.primary.append(written);
         self.sends_answer(run, call, StoreAnswer::Written(Some(Box::new(self.primary.read()))));
     }

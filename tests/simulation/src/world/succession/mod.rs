@@ -199,7 +199,7 @@ impl<S: Store> World<S> {
     pub(super) fn hands_over(&mut self, number: usize, fault: HandoverFault) {
         let Some(leader) = self.leader() else { return };
         self.note(format!("fault {number}: {fault:?}"));
-        *self.tally.faults.entry("handover to a name").or_default() += 1;
+        self.tally.count_fault("handover to a name");
         self.ask_to_hand_over(leader, fault.to, fault.cooldown);
         if let Some((victim, after, then)) = fault.then.filter(|_| fault.to < self.nodes.len()) {
             let node = if let Victim::Leader = victim { leader } else { fault.to };

@@ -59,7 +59,7 @@ impl<S: Store> World<S> {
 
     pub(in crate::world) fn pod_fails(&mut self, number: usize, node: usize, fault: PodFault, lasts: Duration) {
         self.note(format!("fault {number}: the pod of {node}: {fault:?} for {lasts:?}"));
-        *self.tally.faults.entry("fault of a pod").or_default() += 1;
+        self.tally.count_fault("fault of a pod");
         let life = self.nodes[node].life;
         let (event, end) = match fault {
             PodFault::Condition(condition) => {

@@ -6,12 +6,12 @@ use std::time::Duration;
 use bellwether_core::locks::ExpiryOperation::Move;
 use bellwether_core::locks::FailoverOperation::Rewrite;
 use bellwether_core::locks::{Call, Operation, Space};
-use bellwether_core::model::StoreKind;
 
-use super::phases::{FAULTS_LAST, Phase};
+use super::phases::Phase;
+use super::plan::FAULTS_LAST;
 use super::world::World;
-use crate::process::Clock;
-use crate::{Promise, Verdict, Violation};
+use super::{Promise, Verdict};
+use crate::Violation;
 
 /// A new member can be delayed for 30 seconds, and the answers of others last for up to ten.
 const BALANCE_TIME: Duration = Duration::from_mins(1);
@@ -48,7 +48,7 @@ impl World<'_> {
         let valid = lives.iter().filter(|life| self.now < life.until).flat_map(|life| &life.works);
         let owned: BTreeSet<_> = valid.map(|(index, _)| index).collect();
         let counts: Vec<_> = lives.iter().map(|life| life.works.len()).collect();
-        let stored = |space| self.store.claims().keys().filter(|slot| slot.name.space() == space).count();
+        let stored = |space| self.store.records().claims().keys().filter(|slot| slot.name.space() == space).count();
         let is_even = counts.iter().max()? - counts.iter().min()? <= 1 && counts.iter().sum::<usize>() == of;
         let is_stored = stored(Space::Members) == lives.len() && stored(Space::Shards) == of;
         (is_even && is_stored && owned.len() == of).then_some(counts)
@@ -58,7 +58,7 @@ impl World<'_> {
         let (of, lease) = (usize::from(self.plan.shards.expect("the run has shards")[0]), self.plan.longest_lease);
         let (counts, moves) = (self.balanced_counts(of), self.workers.moves);
         let is_overdue = counts.is_none() && lasted > BALANCE_TIME + lease * 6;
-        Promise::Balance.unless(!is_overdue, || format!("in {phase:?}: {:?}", self.store.claims()))?;
+        Promise::Balance.unless(!is_overdue, || format!("in {phase:?}: {:?}", self.store.records().claims()))?;
         if let ShardPhase::Elects(most)
         | ShardPhase::Leaves(most)
         | ShardPhase::Joins(most)
@@ -72,13 +72,14 @@ impl World<'_> {
                 ShardPhase::Calm
             }
             (ShardPhase::Calm | ShardPhase::Elects(_), counts) if lasted > lease => {
-                let processes = self.machines.iter().filter_map(|machine| machine.process.as_ref());
+                let processes =
+                    self.machines.iter().enumerate().filter_map(|(at, it)| Some((at, it.process.as_ref()?)));
                 let groups: Vec<_> =
-                    processes.flat_map(|it| it.locks.group_counts(it.clock.read(self.now).boot)).collect();
+                    processes.flat_map(|(at, it)| it.locks.group_counts(self.reading(at).boot)).collect();
                 let is_shown = groups.iter().all(|it| it.unowned == Some(0) && usize::from(it.of) == of);
                 Promise::Calm.unless(is_shown && counts.is_some(), || format!("{groups:?}, {counts:?}"))?;
-                if phase == ShardPhase::Calm && self.plan.kind == StoreKind::Etcd {
-                    self.store.elect(Clock::TRUE.read(self.now).boot);
+                if phase == ShardPhase::Calm && self.plan.lock.is_in_etcd() {
+                    assert!(self.move_leader(), "all members are repaired");
                     ShardPhase::Elects(moves)
                 } else {
                     ShardPhase::Leaves(moves + counts.unwrap_or_default()[self.leaver()])

@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use bellwether_core::election::{Epoch, Identity};
 use bellwether_core::locks::{LockEffect, LockEvent, LockNotice, LockSettings, SessionId};
-use bellwether_core::model::StoreKind;
 
 use super::network::Watch;
 use super::phases::Phase;
-use super::plan::Draw as _;
-use super::world::{Event, World};
-use crate::process::Process;
-use crate::{Promise, Verdict};
+use super::world::{Event, Store, World};
+use super::{Process, Promise, Verdict};
+use crate::clock::nanos;
+use crate::{Control, Lock};
 
 #[derive(Default)]
 pub(super) struct Machine {
@@ -22,8 +21,12 @@ pub(super) struct Machine {
     pub frozen_until: Option<Duration>,
     /// It cannot reach the store until then.
     pub cut_until: Duration,
-    /// It reaches only etcd's previous leader with its keep-alives until then.
+    /// The member of etcd that its process uses.
+    pub member: usize,
+    /// Its keep-alives go to a former leader of etcd until then.
     pub misled_until: Duration,
+    /// Its moves of claims are lost until then.
+    pub moves_lost_until: Duration,
     pub stopping_since: Option<Duration>,
     /// The numbers of the calls that have not ended.
     pub calls: BTreeSet<u64>,
@@ -46,16 +49,18 @@ impl Machine {
 impl World<'_> {
     pub fn start(&mut self, at: usize) {
         let (plan, life) = (self.plan.machines[at], self.number());
-        let (identity, seed) = (Identity::new(&format!("p{at}")), self.random.number());
+        let (identity, seed) = (Identity::new(&format!("p{at}")), self.random.next_u64());
         let settings = LockSettings {
             identity,
             epoch: Epoch(0),
             timings: plan.timings,
-            store: self.plan.kind.capabilities(),
+            store: self.plan.kind().capabilities(),
             seed,
         };
-        self.machines[at] = Machine { process: Some(Process::new(settings, plan.clock)), life, ..Machine::default() };
-        self.log(format_args!("p{at} starts"));
+        let member = if let Store::Cluster(it) = &self.store { self.random.below(it.options.members) } else { 0 };
+        let process = Some(Process::new(settings, self.reading(at)));
+        self.machines[at] = Machine { process, life, member, ..Machine::default() };
+        self.note(format_args!("p{at} starts"));
         self.begin_clients(at);
         self.connect_workers(at);
     }
@@ -64,8 +69,8 @@ impl World<'_> {
         let ended = std::mem::take(&mut self.machines[at]);
         if self.plan.machines[at].is_command {
             self.end_clients(at);
-            if self.plan.kind == StoreKind::File {
-                ended.sessions.iter().for_each(|id| self.store.mark_gone(*id));
+            if self.plan.lock == Lock::File {
+                ended.sessions.iter().for_each(|id| self.store.server().records.mark_gone(*id));
             }
         }
         if self.phase != Phase::Stops {
@@ -84,7 +89,7 @@ impl World<'_> {
 
     pub fn freeze(&mut self, at: usize, until: Duration) {
         if self.machines[at].frozen_until.is_none() {
-            self.log(format_args!("p{at} is frozen until {until:?}"));
+            self.note(format_args!("p{at} is frozen until {until:.4?}"));
             self.machines[at].frozen_until = Some(until);
             self.schedule(until, Event::Thaws(at));
         }
@@ -96,11 +101,28 @@ impl World<'_> {
             return Ok(());
         }
         let inbox = std::mem::take(&mut machine.inbox);
+        let stood_still = self.clocks[at].resume(nanos(self.now));
+        if self.scenario.control == Some(Control::NoJumpAfterStop) {
+            self.clocks[at].wall_jumps(-stood_still.cast_signed());
+        }
+        self.set_timer(at);
         // A driver may see the timeout or the events first.
-        if machine.timeout.is_some_and(|time| time <= self.now) && self.random.chance(50) {
+        if self.machines[at].timeout.is_some_and(|time| time <= self.now) && self.random.chance(50) {
             self.hand_in(at, None)?;
         }
         inbox.into_iter().try_for_each(|event| self.hand_in(at, Some(event)))
+    }
+
+    fn set_timer(&mut self, at: usize) {
+        let machine = &mut self.machines[at];
+        let due = machine.process.as_ref().and_then(|process| process.locks.poll_timeout());
+        machine.timeout = due.map(|due| self.clocks[at].reaches(due));
+    }
+
+    /// Puts an event of an application off while its machine stands still. Returns whether it has done so.
+    pub fn waits_for_guest(&mut self, at: usize, event: Event) -> bool {
+        let resumes = self.machines[at].frozen_until.filter(|_| self.clocks[at].is_stopped());
+        resumes.map(|time| self.schedule(time, event)).is_some()
     }
 
     /// Gives a process an event, or else its timeout, and carries out the effects.
@@ -110,15 +132,17 @@ impl World<'_> {
             return Ok(());
         }
         match &event {
-            Some(event) => self.log(format_args!("p{at} < {event:?}")),
-            None => self.log(format_args!("p{at} < Timeout")),
+            Some(event) => self.note_turn(format_args!("p{at} < {event:?}")),
+            None => self.note_turn(format_args!("p{at} < Timeout")),
         }
-        let machine = &mut self.machines[at];
-        let Some(process) = &mut machine.process else { return Ok(()) };
-        let effects = process.step(self.now, event)?;
-        machine.timeout = process.wakes_at();
+        let reading = self.reading(at);
+        let Some(process) = &mut self.machines[at].process else { return Ok(()) };
+        let effects = process.step(reading, event)?;
+        self.tally.turns += 1;
+        self.set_timer(at);
         for effect in effects {
-            self.log(format_args!("p{at} > {effect:?}"));
+            self.tally.effects.note_hashed(&effect);
+            self.note_turn(format_args!("p{at} > {effect:?}"));
             match effect {
                 LockEffect::Call(call) => self.send(at, call),
                 LockEffect::Reply(ticket, reply) => self.receive(ticket, &reply)?,
@@ -128,7 +152,10 @@ impl World<'_> {
                     self.machines[at].watch = None;
                     self.machines[at].inbox.retain(|event| !matches!(event, LockEvent::Watch(_)));
                 }
-                LockEffect::Tell(notice) => self.count(name_of(&notice)),
+                LockEffect::Tell(notice) => {
+                    self.count(name_of(&notice));
+                    self.note(format_args!("p{at}: {notice:?}"));
+                }
                 LockEffect::Exit => return self.exit(at),
             }
         }

@@ -5,12 +5,11 @@ use std::time::Duration;
 use bellwether_core::locks::SessionId;
 
 use super::clients::{Client, VALID_FOR_LONGEST, WAIT_LONGEST};
+use super::plan::FAULTS_LAST;
 use super::shard_phases::ShardPhase;
 use super::world::{Event, World};
-use crate::{Promise, Verdict};
+use super::{Promise, Verdict};
 
-/// Twenty of the shortest leases.
-pub(super) const FAULTS_LAST: Duration = Duration::from_secs(40);
 const REVIEW_INTERVAL: Duration = Duration::from_millis(250);
 /// A process looks for the records of dead processes only now and then.
 const SWEEP_TIME: Duration = Duration::from_mins(5);
@@ -49,8 +48,10 @@ impl World<'_> {
             }
             Phase::Rest => {
                 let is_live = |id: &SessionId| self.machines.iter().any(|it| it.sessions.last() == Some(id));
-                let is_clean = self.store.claims().is_empty() && self.store.sessions().keys().all(is_live);
-                Promise::NothingLeft.unless(is_clean || lasted < SWEEP_TIME, || format!("{:?}", self.store))?;
+                let is_clean =
+                    self.store.records().claims().is_empty() && self.store.records().sessions().keys().all(is_live);
+                Promise::NothingLeft
+                    .unless(is_clean || lasted < SWEEP_TIME, || format!("{:?}", self.store.records()))?;
                 // Until then a call from the time of the faults can still land.
                 let is_quiet = self.now > FAULTS_LAST + lease * 4 && self.clients.iter().all(Client::is_idle);
                 let all_run = self.machines.iter().all(|it| it.process.is_some() && it.stopping_since.is_none());
@@ -72,13 +73,13 @@ impl World<'_> {
     }
 
     fn begin(&mut self, phase: Phase) -> Verdict {
-        self.log(format_args!("PHASE {phase:?}"));
+        self.note(format_args!("PHASE {phase:?}"));
         (self.phase, self.phase_began) = (phase, self.now);
         match phase {
             Phase::Stops => (0..self.machines.len()).try_for_each(|at| self.stop(at)),
             Phase::Over => {
-                let is_empty = self.store.claims().is_empty() && self.store.sessions().is_empty();
-                Promise::NothingLeft.unless(is_empty, || format!("after all exits: {:?}", self.store))
+                let is_empty = self.store.records().claims().is_empty() && self.store.records().sessions().is_empty();
+                Promise::NothingLeft.unless(is_empty, || format!("after all exits: {:?}", self.store.records()))
             }
             Phase::Faults | Phase::Turns(_) | Phase::Shards(_) | Phase::Rest => Ok(()),
         }

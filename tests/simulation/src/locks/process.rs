@@ -1,52 +1,25 @@
-//! One process with its clock, and the promises that it must keep by itself.
+//! One process, and the promises that it must keep by itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bellwether_core::election::{ClockReading, Instant, WallTime};
+use bellwether_core::election::{ClockReading, Instant};
 use bellwether_core::locks::{
     Limits, LockEffect, LockEvent, LockSettings, Locks, Operation, REPLY_TIMEOUT, Reply, ShardReply, ShardWish, Space,
     Subject, Ticket, Wish,
 };
 
-use crate::{Promise, Verdict, Violation};
+use super::{Promise, Verdict};
+use crate::Violation;
 
-/// The clock of a machine. The sidecar and its clients share it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Clock {
-    /// How many of its milliseconds pass in a true second.
-    pub rate: u64,
-    /// How far its wall clock is ahead at first.
-    pub ahead: Duration,
-}
-
-impl Clock {
-    pub const TRUE: Self = Self { rate: 1000, ahead: Duration::ZERO };
-    /// The boot clock at the beginning. Earlier instants must exist, because the core subtracts.
-    const UPTIME: u64 = 10_000_000_000_000;
-
-    pub fn read(self, now: Duration) -> ClockReading {
-        let passed = u64::try_from(now.as_nanos()).expect("a run is short") * self.rate / 1000;
-        let wall = WallTime::from_unix_nanos(1 << 60).after(self.ahead + Duration::from_nanos(passed));
-        ClockReading { boot: Instant::from_nanos(Self::UPTIME + passed), wall }
-    }
-
-    /// The first true time at which it shows this instant.
-    pub fn reaches(self, instant: Instant) -> Duration {
-        Duration::from_nanos(instant.nanos().saturating_sub(Self::UPTIME).saturating_mul(1000).div_ceil(self.rate))
-    }
-
-    /// The true time at which `time` has passed on this clock since `start`.
-    pub fn after(self, start: Duration, time: Duration) -> Duration {
-        self.reaches(self.read(start).boot.after(time))
-    }
-}
-
+/// The shipped state machine, and what its driver knows.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Process {
+pub struct Process {
+    /// For its counts and its next timeout. Only [`Self::step`] may change it.
     pub locks: Locks,
-    pub clock: Clock,
     limits: Limits,
+    /// The [`ClockReading::wall_lead`] at its last step.
+    wall_lead: i128,
     calls: BTreeSet<Subject>,
     /// The open requests, and when their replies are due.
     requests: BTreeMap<Ticket, (Asked, Instant)>,
@@ -59,19 +32,18 @@ enum Asked {
 }
 
 impl Process {
-    pub fn new(settings: LockSettings, clock: Clock) -> Self {
-        let limits = settings.store.limits;
-        Self { locks: Locks::new(settings), clock, limits, calls: BTreeSet::new(), requests: BTreeMap::new() }
+    /// A process that starts now.
+    pub fn new(settings: LockSettings, now: ClockReading) -> Self {
+        let (limits, wall_lead) = (settings.store.limits, now.wall_lead());
+        Self { locks: Locks::new(settings), limits, wall_lead, calls: BTreeSet::new(), requests: BTreeMap::new() }
     }
 
-    /// The true time of its next timeout.
-    pub fn wakes_at(&self) -> Option<Duration> {
-        self.locks.poll_timeout().map(|instant| self.clock.reaches(instant))
-    }
-
-    /// Hands in an event, or else the timeout.
-    pub fn step(&mut self, now: Duration, event: Option<LockEvent>) -> Result<Vec<LockEffect>, Violation> {
-        let reading = self.clock.read(now);
+    /// Hands in an event, or else the timeout, and returns the effects.
+    ///
+    /// # Errors
+    /// The promise that this step has broken.
+    pub fn step(&mut self, reading: ClockReading, event: Option<LockEvent>) -> Result<Vec<LockEffect>, Violation> {
+        let has_jumped = std::mem::replace(&mut self.wall_lead, reading.wall_lead()) < reading.wall_lead();
         let is_due = |locks: &Locks| locks.poll_timeout().is_some_and(|at| at <= reading.boot);
         let mut is_only_keep = false;
         if let Some(event) = event {
@@ -91,7 +63,10 @@ impl Process {
                     // Any event can make a process look at the holders and claims that its waiters depend on.
                     let is_for_waiter = matches!(call.operation, Operation::Read { waits: true, .. })
                         || matches!(call.subject, Subject::Peer(_)) && self.locks.counts().waiting > 0;
-                    Promise::KeepIsLocal.unless(!is_only_keep || is_for_waiter, || format!("{call:?}"))?;
+                    // It can also be the first to show a jump of the wall clock, which ends the session's right.
+                    let is_for_jump = has_jumped && call.subject == Subject::Session;
+                    Promise::KeepIsLocal
+                        .unless(!is_only_keep || is_for_waiter || is_for_jump, || format!("{call:?}"))?;
                     Promise::FewCalls.unless(self.calls.insert(call.subject.clone()), || format!("second {call:?}"))?;
                 }
                 LockEffect::Reply(ticket, reply) => self.judge_reply(*ticket, reply)?,

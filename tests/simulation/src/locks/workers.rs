@@ -3,17 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bellwether_core::election::{Random, Term};
+use bellwether_core::election::{Instant, Term};
 use bellwether_core::locks::{
-    GroupName, ListVersion, ListWish, LockEvent, Owner, ShardList, ShardReply, ShardRequest, ShardWish, Ticket,
+    GroupName, ListVersion, ListWish, LockEvent, Owner, ShardList, ShardReply, ShardRequest, ShardWish, Slot, Ticket,
 };
 
 use super::phases::Phase;
-use super::plan::{Draw as _, Plan};
+use super::plan::Plan;
 use super::shard_phases::ShardPhase;
 use super::world::{Event, World};
-use crate::rights::Right;
-use crate::{Promise, Verdict};
+use super::{Promise, Right, Verdict};
+use crate::Violation;
+use crate::random::SeededRandom;
 
 /// A worker asks again at once. This much time passes, so that the run goes on.
 const AT_ONCE: Duration = Duration::from_millis(1);
@@ -42,8 +43,8 @@ pub(super) struct Life {
     owner: Owner,
     of: u16,
     began: Duration,
-    /// The open request, and when it was sent.
-    asked: Option<(Ticket, Duration)>,
+    /// The open request, and when it was sent by the machine's clock.
+    asked: Option<(Ticket, Instant)>,
     seen: Option<ListVersion>,
     stopped: Option<ListVersion>,
     /// The terms of the last answer.
@@ -56,7 +57,7 @@ pub(super) struct Life {
 }
 
 impl Workers {
-    pub fn draw(plan: &Plan, random: &mut Random) -> Self {
+    pub fn draw(plan: &Plan, random: &mut SeededRandom) -> Self {
         let mut all = Vec::new();
         for machine in (0..plan.machines.len()).filter(|_| plan.shards.is_some()) {
             for _ in 0..random.pick(&[1, 1, 2, 3]) {
@@ -98,10 +99,11 @@ impl World<'_> {
         let (Some([of, other_of]), at, is_rough) = (self.plan.shards, *at, self.phase == Phase::Faults) else {
             return Ok(());
         };
-        if *current != plan || self.machines[at].process.is_none() {
+        let (is_current, life) = (*current == plan, life.as_ref().map(|life| (life.asked, life.of, life.began)));
+        if !is_current || self.machines[at].process.is_none() || self.waits_for_guest(at, Event::Works(worker, plan)) {
             return Ok(());
         }
-        let Some((asked, its_of, began)) = life.as_ref().map(|life| (life.asked, life.of, life.began)) else {
+        let Some((asked, its_of, began)) = life else {
             if self.is_wanted(worker) {
                 let of = if is_rough && self.random.chance(40) { other_of } else { of };
                 self.begin_life(worker, of);
@@ -165,7 +167,7 @@ impl World<'_> {
     /// Nobody reads its answer.
     fn repeat_old_request(&mut self, worker: usize) -> Verdict {
         let (ticket, Worker { machine, sent, .. }) = (Ticket(self.number()), &self.workers.all[worker]);
-        let Some(old) = sent.iter().rev().nth(self.random.index(8)).cloned() else { return Ok(()) };
+        let Some(old) = sent.iter().rev().nth(self.random.below(8)).cloned() else { return Ok(()) };
         self.hand_in(*machine, Some(LockEvent::ShardRequest(ticket, old)))
     }
 
@@ -174,6 +176,7 @@ impl World<'_> {
         let (ticket, says_stopped) = (Ticket(self.number()), self.workers.all[worker].says_stopped);
         let valid_for = self.random.millis(if is_rough { &[1000, 5000, 10_000] } else { &[5000] });
         let wait = if self.flaps(worker) { Duration::from_millis(500) } else { valid_for };
+        let sent = self.reading(self.workers.all[worker].machine).boot;
         let life = self.workers.all[worker].life.as_mut().expect("it lives");
         for ((index, term), _) in life.stopping.extract_if(.., |_, stops| *stops <= now) {
             self.rights.excuse(&group.shards().slot(index), term);
@@ -184,7 +187,7 @@ impl World<'_> {
         let wait = if life.stopping.is_empty() { wait } else { Duration::ZERO };
         let wish = ListWish { of: life.of, valid_for, wait, seen: life.seen, stopped: life.stopped };
         let request = ShardRequest { group, owner: life.owner.clone(), wish: ShardWish::List(wish) };
-        life.asked = Some((ticket, now));
+        life.asked = Some((ticket, sent));
         if is_rough && self.random.chance(5) {
             let patience = self.random.up_to(wait / 4 + self.plan.latency * 3);
             self.work_in(worker, patience);
@@ -216,10 +219,9 @@ impl World<'_> {
     }
 
     /// Returns the time until its next request.
-    fn accept_shards(&mut self, worker: usize, sent: Duration, list: &ShardList) -> Result<Duration, crate::Violation> {
+    fn accept_shards(&mut self, worker: usize, sent: Instant, list: &ShardList) -> Result<Duration, Violation> {
         let (now, is_rough) = (self.now, self.phase == Phase::Faults);
-        let until =
-            self.plan.machines[self.workers.all[worker].machine].clock.after(sent, list.waited + list.valid_for);
+        let until = self.clocks[self.workers.all[worker].machine].reaches(sent.after(list.waited + list.valid_for));
         let time_to_stop = self.random.millis(if is_rough { &[0, 50, 700, 20_000] } else { &[0, 50] });
         let is_calm = matches!(self.phase, Phase::Shards(phase) if phase != ShardPhase::Heals);
         let works: BTreeSet<_> =
@@ -233,12 +235,16 @@ impl World<'_> {
             life.stopping.insert(*left_out, (now + time_to_stop).min(life.until));
             life.ended.insert(*left_out);
         }
-        let moves = works.difference(&life.works).count();
+        let new = &works - &life.works;
         (life.works, life.until, life.seen) = (works.clone(), until, Some(list.version));
         let (owner, stops) = (life.owner.clone(), life.stopping.values().min().copied());
-        self.workers.moves += moves;
+        self.workers.moves += new.len();
         for (index, term) in works {
-            self.judge_shard(worker, index, Right { owner: owner.clone(), term, until })?;
+            let (slot, right) = (self.workers.group.shards().slot(index), Right { owner: owner.clone(), term, until });
+            if new.contains(&(index, term)) {
+                self.note_right(&slot, &right);
+            }
+            self.judge_shard(worker, slot, right)?;
         }
         Ok(if is_rough && self.random.chance(5) {
             self.count("frozen workers");
@@ -248,16 +254,11 @@ impl World<'_> {
         })
     }
 
-    fn judge_shard(&mut self, worker: usize, index: u16, right: Right) -> Verdict {
-        let (slot, ofs) = (self.workers.group.shards().slot(index), &self.workers.ofs);
-        if let Some(deleted) = self.deleted.get(&(slot.clone(), right.term)) {
-            let plan = self.plan.machines[self.workers.all[worker].machine];
-            let is_in_time = self.now <= plan.clock.after(*deleted, plan.timings.lease_ttl());
-            return Promise::DeletionNoticed.unless(is_in_time, || format!("{slot:?} was deleted at {deleted:?}"));
-        }
-        if right.until <= self.now {
+    fn judge_shard(&mut self, worker: usize, slot: Slot, right: Right) -> Verdict {
+        if !self.counts_as_right(self.workers.all[worker].machine, &slot, &right)? {
             return Ok(());
         }
+        let ofs = &self.workers.ofs;
         let other =
             self.rights.valid(self.now).find(|it| ofs.get(&it.owner).is_some_and(|of| *of != ofs[&right.owner]));
         Promise::OneOf.unless(other.is_none(), || format!("{slot:?} goes to {right:?} beside {other:?}"))?;

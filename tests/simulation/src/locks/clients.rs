@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::Revision;
+use bellwether_core::election::{Instant, Revision};
 use bellwether_core::locks::{Grant, LockEvent, Owner, Reply, Request, Slot, Ticket, Wish};
 
 use super::phases::Phase;
-use super::plan::Draw as _;
 use super::world::{Event, World};
-use crate::rights::Right;
-use crate::{Promise, Verdict};
+use super::{Promise, Right, Verdict};
+use crate::Violation;
 
 /// The longest `valid_for` that a client asks for.
 pub(super) const VALID_FOR_LONGEST: Duration = Duration::from_secs(10);
@@ -30,8 +29,8 @@ struct Task {
     owner: Owner,
     /// An index of the plan's names.
     name: usize,
-    /// The open request, and when it was sent.
-    asked: Option<(Ticket, Duration)>,
+    /// The open request, and when it was sent by the machine's clock.
+    asked: Option<(Ticket, Instant)>,
     held: Option<Held>,
 }
 
@@ -89,7 +88,10 @@ impl World<'_> {
 
     pub fn act(&mut self, client: usize, plan: u64) -> Verdict {
         let at = self.clients[client].machine;
-        if self.clients[client].plan != plan || self.machines[at].process.is_none() {
+        if self.clients[client].plan != plan
+            || self.machines[at].process.is_none()
+            || self.waits_for_guest(at, Event::Acts(client, plan))
+        {
             return Ok(());
         }
         let Some(task) = &mut self.clients[client].task else { return self.begin_task(client) };
@@ -117,7 +119,7 @@ impl World<'_> {
 
     fn begin_task(&mut self, client: usize) -> Verdict {
         let name = match self.phase {
-            Phase::Faults => self.random.index(self.plan.names.len()),
+            Phase::Faults => self.random.below(self.plan.names.len()),
             Phase::Turns(name) => name,
             Phase::Shards(_) | Phase::Rest | Phase::Stops | Phase::Over => return Ok(()),
         };
@@ -144,10 +146,10 @@ impl World<'_> {
     }
 
     fn ask(&mut self, client: usize, wish: Wish) -> Verdict {
-        let ticket = Ticket(self.number());
-        let Client { machine, task, .. } = &mut self.clients[client];
-        let (at, task) = (*machine, task.as_mut().expect("it has a task"));
-        task.asked = Some((ticket, self.now));
+        let (ticket, at) = (Ticket(self.number()), self.clients[client].machine);
+        let now = self.reading(at).boot;
+        let task = self.clients[client].task.as_mut().expect("it has a task");
+        task.asked = Some((ticket, now));
         let request = Request { name: self.plan.names[task.name].0.clone(), owner: task.owner.clone(), wish };
         self.hand_in(at, Some(LockEvent::Request(ticket, request)))
     }
@@ -158,7 +160,7 @@ impl World<'_> {
             Some((client, task.asked.take_if(|(open, _)| *open == ticket)?.1, task.held))
         });
         let Some((client, sent, held)) = asker else { return Ok(()) };
-        if let Some(held) = held.filter(|held| self.plan.has_no_faults() && self.now < held.until) {
+        if let Some(held) = held.filter(|held| !self.has_faults && self.now < held.until) {
             let is_kept = matches!(reply, Reply::Granted(grant) if grant.term.token == held.token);
             Promise::HolderKeeps.unless(is_kept, || format!("{ticket:?} gets {reply:?}"))?;
         }
@@ -173,10 +175,10 @@ impl World<'_> {
         Ok(())
     }
 
-    fn accept(&mut self, client: usize, sent: Duration, grant: Grant) -> Verdict {
+    fn accept(&mut self, client: usize, sent: Instant, grant: Grant) -> Verdict {
         let Client { machine, task, had_turn, .. } = &mut self.clients[client];
-        let (plan, task) = (self.plan.machines[*machine], task.as_mut().expect("it has asked"));
-        let until = plan.clock.after(sent, grant.waited + grant.valid_for);
+        let (at, task) = (*machine, task.as_mut().expect("it has asked"));
+        let until = self.clocks[at].reaches(sent.after(grant.waited + grant.valid_for));
         let slot = Slot { name: self.plan.names[task.name].0.clone(), index: grant.index };
         let is_new = task.held.is_none_or(|held| held.token != grant.term.token);
         let work_ends = task.held.map_or_else(|| self.now + self.random.up_to(self.plan.work), |held| held.work_ends);
@@ -184,11 +186,12 @@ impl World<'_> {
         if self.phase == Phase::Turns(task.name) {
             *had_turn = Some(task.name);
         }
-        if let Some(deleted) = self.deleted.get(&(slot.clone(), grant.term)) {
-            let is_in_time = self.now <= plan.clock.after(*deleted, plan.timings.lease_ttl());
-            Promise::DeletionNoticed.unless(is_in_time, || format!("{slot:?} was deleted at {deleted:?}"))?;
-        } else if self.now < until {
-            self.rights.grant(self.now, slot, Right { owner: task.owner.clone(), term: grant.term, until })?;
+        let right = Right { owner: task.owner.clone(), term: grant.term, until };
+        if is_new {
+            self.note_right(&slot, &right);
+        }
+        if self.counts_as_right(at, &slot, &right)? {
+            self.rights.grant(self.now, slot, right)?;
         }
         self.count(if is_new { "locks taken" } else { "locks kept" });
         let pause = if self.phase == Phase::Faults {
@@ -200,5 +203,17 @@ impl World<'_> {
         };
         self.act_in(client, pause);
         Ok(())
+    }
+
+    pub fn note_right(&mut self, slot: &Slot, Right { owner, term, until }: &Right) {
+        self.note(format_args!("{} has {slot:?}, token {}, until {until:.4?}", owner.as_str(), term.token));
+    }
+
+    /// Whether an answer on this machine must exclude other owners. One for a deleted claim need not, but must end soon.
+    pub fn counts_as_right(&self, at: usize, slot: &Slot, right: &Right) -> Result<bool, Violation> {
+        let Some(deleted) = self.deleted.get(&(slot.clone(), right.term)) else { return Ok(self.now < right.until) };
+        let is_in_time = self.now <= self.clocks[at].after(*deleted, self.plan.machines[at].timings.lease_ttl());
+        Promise::DeletionNoticed.unless(is_in_time, || format!("{slot:?} was deleted at {deleted:?}"))?;
+        Ok(false)
     }
 }

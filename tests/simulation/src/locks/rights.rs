@@ -7,22 +7,28 @@ use bellwether_core::election::Term;
 use bellwether_core::locks::FailoverOperation::Rewrite;
 use bellwether_core::locks::{Answer, Operation, Owner, Slot};
 
-use crate::{Outcome, Promise, Verdict};
+use super::{Outcome, Promise, Verdict};
 
 /// The last owner of a slot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Right {
+pub struct Right {
+    /// Who has had the answer.
     pub owner: Owner,
+    /// The term that the answer names.
     pub term: Term,
     /// The end of its longest answer.
     pub until: Duration,
 }
 
+/// The last right of each slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Rights(BTreeMap<Slot, Right>);
+pub struct Rights(BTreeMap<Slot, Right>);
 
 impl Rights {
     /// An owner has an answer that is valid from `now`.
+    ///
+    /// # Errors
+    /// Another owner still has one, or the term is too low.
     pub fn grant(&mut self, now: Duration, slot: Slot, mut new: Right) -> Verdict {
         if let Some(last) = self.0.get(&slot) {
             let what = || format!("{slot:?} goes to {new:?} after {last:?}");
@@ -39,6 +45,9 @@ impl Rights {
     }
 
     /// The store has carried out a call, whether or not its process learns of that.
+    ///
+    /// # Errors
+    /// It has written a lower term than the slot has had.
     pub fn judge_write(&self, operation: &Operation, outcome: &Outcome) -> Verdict {
         let (slot, epoch, token) = match (operation, outcome) {
             (Operation::Claim(slot, by), Ok(Answer::Claimed(_, token))) => (slot, by.epoch, *token),
@@ -66,11 +75,12 @@ impl Rights {
         }
     }
 
+    /// The last right of this slot, valid or not.
     pub fn last(&self, slot: &Slot) -> Option<&Right> {
         self.0.get(slot)
     }
 
-    pub fn valid(&self, now: Duration) -> impl Iterator<Item = &Right> {
+    pub(super) fn valid(&self, now: Duration) -> impl Iterator<Item = &Right> {
         self.0.values().filter(move |right| now < right.until)
     }
 }
