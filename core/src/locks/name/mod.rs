@@ -44,6 +44,8 @@ pub(super) struct Name {
     must_read: bool,
     /// When the last successful read was sent.
     last_read: Option<Instant>,
+    /// A jump of the wall clock has ended a hold early. Its answers can be valid until then, so the process must not exit.
+    answers_until: Instant,
     line: Line,
 }
 
@@ -124,6 +126,7 @@ impl Name {
             pause_until: now,
             must_read: false,
             last_read: None,
+            answers_until: Instant::from_nanos(0),
             line: Line::new(now),
         }
     }
@@ -153,6 +156,11 @@ impl Name {
             SlotState::Held(_) | SlotState::Foreign { .. } | SlotState::Unused { .. } => None,
         };
         for (index, notice) in self.slots.iter().filter_map(notice).collect::<Vec<_>>() {
+            if let Some(SlotState::Held(Hold { record: HeldRecord::Old { until, .. }, .. })) = self.get(index)
+                && until.clock_jumped(now)
+            {
+                self.answers_until = self.answers_until.max(until.boot());
+            }
             self.end_hold(index);
             if cx.is_running() {
                 cx.tell(notice);
@@ -183,7 +191,8 @@ impl Name {
         let awaits_peer = self.follow_holders(now, cx);
         let subject = Subject::Name(self.key.clone());
         let call_at = cx.queue_if_due(now.boot, &subject, self.next_call(now, cx).map(|(at, _)| at));
-        let has_work = self.slots.iter().any(|(_, state)| !matches!(state, SlotState::Foreign { .. }));
+        let has_work = now.boot < self.answers_until
+            || self.slots.iter().any(|(_, state)| !matches!(state, SlotState::Foreign { .. }));
         let is_busy = has_work || awaits_peer || self.must_read || self.call.is_some() || self.is_wanted();
         let forget_at = Some(self.line.keep_until).filter(|at| !is_busy && cx.is_running() && now.boot < *at);
         cx.schedule.wake(subject, self.deadlines().filter(|at| *at > now.boot).chain(call_at).chain(forget_at).min());
@@ -199,7 +208,7 @@ impl Name {
             SlotState::Foreign { .. } | SlotState::Unused { .. } => [None, None],
         });
         let waiters = self.waiters.iter().flat_map(|waiter| [waiter.deadline, waiter.deadline.after(REPLY_TIMEOUT)]);
-        holds.flatten().chain(waiters).chain(self.releases.iter().map(|(_, _, at)| *at))
+        holds.flatten().chain(waiters).chain(self.releases.iter().map(|(_, _, at)| *at)).chain([self.answers_until])
     }
 
     /// Finds out when other processes release or die. Returns whether it awaits the read of a session.

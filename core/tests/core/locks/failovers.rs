@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::locks::FailoverOperation::Rewrite;
-use bellwether_core::locks::{Call, Doubt, Grant, LockNotice, Operation, Reply, Wish};
+use bellwether_core::locks::{Call, Doubt, Grant, LockEvent, LockNotice, Operation, Reply, Wish};
 use bellwether_core::model::StoreKind;
 
 use super::stage::{LEASE, Life, RIGHT, Route, SECOND, Stage, lock, rule, take_within, write_server};
@@ -97,4 +97,14 @@ fn a_holder_sends_few_calls_and_loses_its_lock_if_the_server_allows_claims_too_e
     assert!(stage[0].notices.contains(&LockNotice::NotRewritten(lock("n").slot(0))));
     // Five in the second until it reads the server record again.
     assert!((1..=5).contains(&stage.count(|it| matches!(it, Operation::Failover(Rewrite(..))))));
+}
+
+#[test]
+fn a_process_that_stops_outlasts_its_answer_although_a_jump_of_the_clock_has_ended_the_hold_on_a_new_server() {
+    let (mut stage, grant) = Stage::held(StoreKind::Postgres, 1);
+    stage.store.restart();
+    stage[0].wall_ahead = LEASE;
+    stage.tell(0, LockEvent::Stop);
+    let took = stage.play_until(|stage| stage[0].life == Life::Exited);
+    assert!((grant.valid_for..grant.valid_for + SECOND).contains(&took), "{took:?}");
 }
