@@ -95,8 +95,11 @@ impl World<'_> {
     }
 
     pub fn judge_calm(&self, call: &Call) -> Verdict {
-        let writes =
-            matches!(call.operation, Operation::Claim(..) | Operation::Release(..) | Operation::Failover(Rewrite(..)));
+        let writes = match &call.operation {
+            // The sweep can delete the lock of a dead process at any time. That is no write of the group.
+            Operation::Release(slot, _) => slot.name.space() != Space::Locks,
+            operation => matches!(operation, Operation::Claim(..) | Operation::Failover(Rewrite(..))),
+        };
         let is_allowed = match self.phase {
             Phase::Shards(ShardPhase::Calm) => !writes && !matches!(call.operation, Operation::Expiry(Move(..))),
             Phase::Shards(ShardPhase::Elects(_)) => !writes,
