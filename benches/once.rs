@@ -79,11 +79,7 @@ fn print_row(name: &str, cells: &[&str]) {
 
 /// The median times of a granted request, a refused request and an end. The sidecars have ended when it returns.
 fn medians(options: impl Fn(usize) -> SidecarOptions, runs: u32) -> Result<[f64; 3]> {
-    let start = |number| {
-        let sidecar = Sidecar::start(&options(number))?;
-        sidecar.wait_for(WAIT_TIMEOUT, |_, body| body["state"] != "starting")?;
-        Ok(sidecar)
-    };
+    let start = |number| Sidecar::start_in_line(&options(number));
     let sidecars = (0..REPLICAS).map(start).collect::<Result<Vec<_>>>()?;
     let mut clients: Vec<_> = sidecars.iter().map(|sidecar| HttpClient::new(sidecar.http(), WAIT_TIMEOUT)).collect();
     let first = Timestamp::now() - DAY * i32::try_from(runs)?;

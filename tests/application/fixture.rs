@@ -4,11 +4,10 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
+use support::group::{NEVER_EXPIRES, SidecarGroup};
 use support::sidecar::LockStore;
 use support::wait_for;
 use tempfile::TempDir;
-
-use crate::group::{NEVER_EXPIRES, PATIENCE, SidecarGroup};
 
 /// An application is unhealthy after two seconds of failures, which a pause of a busy machine does not cause.
 const PROBES: [&str; 6] =
@@ -28,7 +27,11 @@ pub struct HealthFixture {
 impl HealthFixture {
     pub fn new() -> Result<Self> {
         let store = LockStore::file()?;
-        let group = SidecarGroup::new(Vec::new(), &[&store.arguments(), &NEVER_EXPIRES, &SHORT_VALIDITY]);
+        let group = SidecarGroup::new(
+            env!("CARGO_BIN_EXE_bellwether"),
+            Vec::new(),
+            &[&store.arguments(), &NEVER_EXPIRES, &SHORT_VALIDITY],
+        );
         Ok(Self { store, group, folder: TempDir::new()? })
     }
 
@@ -60,6 +63,6 @@ impl HealthFixture {
     pub fn wait_for_reason(&mut self, name: &str, why: &str) -> Result<()> {
         let sidecar = self.group.sidecar(name)?;
         let says_it = || Ok(sidecar.status()?["not_leading"].as_str().is_some_and(|reason| reason.contains(why)));
-        wait_for(why, PATIENCE, says_it).with_context(|| format!("{:?}", sidecar.status()))
+        wait_for(why, says_it).with_context(|| format!("{:?}", sidecar.status()))
     }
 }

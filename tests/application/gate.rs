@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use support::Moment;
+use support::{Moment, wait_until};
 
 use crate::fixture::HealthFixture;
-use crate::group::wait_until;
 
 const UNHEALTHY: &str = "its application is not healthy";
 /// Ten times as long as a candidate leaves a free lock to others.

@@ -9,16 +9,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
+use support::group::NEVER_EXPIRES;
 use support::ports::free_loopback_address;
 use support::sidecar::LockStore;
-use support::{Moment, Process, Sidecar, skip, wait_for, wait_until};
+use support::{Moment, PATIENCE, Process, Sidecar, Wait, skip, wait_for, wait_until};
 use tempfile::{NamedTempFile, TempDir};
 
-use crate::group::NEVER_EXPIRES;
-
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples");
-/// The time limit for conditions that must come true. The machine may be busy.
-const PATIENCE: Duration = Duration::from_secs(120);
 /// Of an answer. The tests wait for longer than this, and the work survives a stall of half of it.
 const VALIDITY: Duration = Duration::from_secs(8);
 /// A program that ends soon needs no optimized code, and one without TLS no certificates. This halves its cost.
@@ -175,7 +172,7 @@ fn check(language: &Language) -> Result<()> {
         Sidecar::start(&options.with(&["--answer-validity", &format!("{}s", VALIDITY.as_secs())]))
     };
     let mut sidecar = start("web-0")?;
-    sidecar.wait_until_leading(PATIENCE)?;
+    sidecar.wait_until_leading()?;
     let standby = start("web-1")?;
     let mut caller = language.start("Caller", &url(sidecar.http()))?;
 
@@ -198,7 +195,7 @@ fn a_call_starts_nothing_else_and_gives_back(caller: &mut Program, sidecar: &Sid
     ensure!(!is_free(sidecar)?, "the work runs without being the owner");
     caller.order("end brief", "brief returned")?;
     // The last answer alone would last for longer.
-    wait_for("the leadership is given back", VALIDITY / 2, || is_free(sidecar))?;
+    Wait::OFTEN.within(VALIDITY / 2).until("the leadership is given back", || is_free(sidecar))?;
     ensure!(job(sidecar, "nightly-report")?.is_null(), "the example's own job has run");
     ensure!(caller.count("the work starts")? == 0, "the example's own work has run");
     Ok(())
@@ -233,7 +230,7 @@ fn long_work_keeps_other_processes_out(
 }
 
 fn a_long_job_is_renewed_and_reports_its_failure(caller: &mut Program, other: &Sidecar) -> Result<()> {
-    wait_for("the run is renewed", PATIENCE, || {
+    wait_for("the run is renewed", || {
         let run = job(other, "export")?;
         ensure!(run["state"] == "running", "{run}");
         Ok(run["renewed_at"].as_str() > run["taken_at"].as_str())
@@ -264,7 +261,7 @@ fn work_is_told_when_the_sidecar_hangs(caller: &mut Program, example: &Program, 
 
 fn work_stops_for_a_handover(example: &Program, sidecar: &Sidecar, standby: &Sidecar) -> Result<()> {
     ensure!(sidecar.resign("10m")? == 202, "web-0 does not resign");
-    standby.wait_until_leading(PATIENCE)?;
+    standby.wait_until_leading()?;
     ensure!(example.count("the work stops")? == example.count("the work starts")?, "the work outlasts the term");
     Ok(())
 }
@@ -275,7 +272,7 @@ fn an_old_sidecar_is_an_error(language: &Language) -> Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     listener.set_nonblocking(true)?;
     let caller = language.call_both(&url(listener.local_addr()?))?;
-    wait_for("both calls end", PATIENCE, || {
+    wait_for("both calls end", || {
         if let Ok((mut stream, _)) = listener.accept() {
             stream.set_read_timeout(Some(PATIENCE))?;
             let lines = BufReader::new(&stream).lines().map_while(Result::ok);
@@ -370,7 +367,7 @@ impl Program {
     }
 
     fn wait_for(&self, text: &str, times: usize) -> Result<()> {
-        wait_for(&format!("{text:?} is printed {times} times"), PATIENCE, || Ok(self.count(text)? >= times))
+        wait_for(&format!("{text:?} is printed {times} times"), || Ok(self.count(text)? >= times))
             .with_context(|| self.printed().unwrap_or_default())
     }
 
@@ -394,7 +391,7 @@ impl Program {
     /// A thread that a call has left behind would keep Java running.
     fn ends(&mut self) -> Result<()> {
         drop(self.process.child_mut().stdin.take());
-        ensure!(self.process.wait_exit(PATIENCE)?.success(), "{}", self.printed()?);
+        ensure!(self.process.wait_exit()?.success(), "{}", self.printed()?);
         Ok(())
     }
 }

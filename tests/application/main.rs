@@ -4,9 +4,6 @@
 mod exec;
 mod fixture;
 mod gate;
-#[path = "../faults/group.rs"]
-#[expect(dead_code, reason = "the faults need more of it than the applications")]
-mod group;
 mod languages;
 mod never_lead;
 mod stop;

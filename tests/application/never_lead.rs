@@ -5,15 +5,16 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use etcd_client::{Permission, PermissionType};
 use nix::sys::signal::Signal;
-
-use crate::group::{LOCK_KEY, NEVER_EXPIRES, PATIENCE, SidecarGroup, one_member};
+use support::etcd::security::LOCK_KEY;
+use support::etcd::{EtcdOptions, EtcdServer};
+use support::group::{NEVER_EXPIRES, SidecarGroup};
 
 /// The sidecar reads the lock again only after the TTL of a lease, which this test does not outlive. So it is the watch
 /// that reports each change.
 #[tokio::test]
 async fn an_observer_names_the_leader_with_only_read_permission_and_without_a_lease() -> Result<()> {
-    let mut etcd = one_member().await?;
-    let mut group = SidecarGroup::new(etcd.endpoints(), &[&NEVER_EXPIRES]);
+    let mut etcd = EtcdServer::start_with(EtcdOptions::fast()).await?;
+    let mut group = SidecarGroup::new(env!("CARGO_BIN_EXE_bellwether"), etcd.endpoints(), &[&NEVER_EXPIRES]);
     etcd.add_user("leader", "secret", LOCK_KEY).await?;
     let mut client = etcd.any_client().await?;
     client.user_add("watcher", "secret", None).await?;
@@ -30,12 +31,12 @@ async fn an_observer_names_the_leader_with_only_read_permission_and_without_a_le
     for (name, more) in [("watcher", &["--never-lead"][..]), ("leader", &[])] {
         let options = group.options(name).with(&["--etcd-user", name]).with(more);
         group.join_as(name, &options.with_env("BELLWETHER_ETCD_PASSWORD", "secret"))?;
-        group.wait_for(name, |_, body| body["state"] != "starting")?;
+        group.sidecar(name)?.wait_until_in_line()?;
     }
     group.wait_for("watcher", |status, body| status == 503 && body["name"] == "leader")?;
     ensure!(etcd.any_client().await?.leases().await?.leases().len() == 1, "only the leader has a lease");
 
-    group.sidecar("watcher")?.wait_for_stdout(&["leader is the leader"], PATIENCE)?;
+    group.sidecar("watcher")?.wait_for_stdout(&["leader is the leader"])?;
 
     group.sidecar("leader")?.signal(Signal::SIGTERM)?;
     group.wait_for("watcher", |status, body| status == 503 && body["name"] == "")?;

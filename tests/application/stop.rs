@@ -4,16 +4,15 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
-use support::{Moment, wait_for};
+use support::{Moment, figure, wait_for, wait_until};
 
 use crate::fixture::HealthFixture;
-use crate::group::{PATIENCE, figure, wait_until};
 
 /// How long the application takes to end: ten times as long as answers are valid.
 const STOP_DURATION: Duration = Duration::from_secs(1);
 
 fn wait_for_release(fixture: &HealthFixture) -> Result<()> {
-    wait_for("the release", PATIENCE, || fixture.store.is_held().map(|is_held| !is_held))
+    wait_for("the release", || fixture.store.is_held().map(|is_held| !is_held))
 }
 
 /// Stops a leader whose application continues for a while after SIGTERM. Returns whether the lock was held until the
@@ -43,7 +42,7 @@ fn is_lock_held_until_application_ends(sabotage: Option<&str>) -> Result<bool> {
     if !released_early {
         figure("the application's end to the release", format_args!("{:?}", Moment::now().since(app_may_be_gone)));
     }
-    let exit = fixture.group.sidecar("old")?.wait_exit(PATIENCE)?;
+    let exit = fixture.group.sidecar("old")?.wait_exit()?;
     ensure!(exit.code() == Some(0), "{exit}");
     let audit = fixture.group.end()?;
     ensure!(audit.terms.len() == 1 && audit.terms[0].end_latest > old.sample.sent, "{audit}");

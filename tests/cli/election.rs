@@ -1,16 +1,11 @@
 //! `bellwether status` in an election on a real etcd.
 
-use std::time::Duration;
-
 use anyhow::Result;
 use serde_json::Value;
 use support::etcd::EtcdServer;
 use support::{Sidecar, SidecarOptions};
 
 use crate::program::{CommandOutput, say};
-
-/// A first election takes milliseconds. This is for a machine that is busy with other tests.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn sidecar(identity: &str, etcd: &EtcdServer) -> Result<Sidecar> {
     let binary = env!("CARGO_BIN_EXE_bellwether");
@@ -27,9 +22,9 @@ fn status(arguments: &[&str]) -> Result<Value> {
 async fn sidecar_and_etcd_report_the_same_status() -> Result<()> {
     let etcd = EtcdServer::start().await?;
     let leader = sidecar("web-0", &etcd)?;
-    let term = leader.wait_until_leading(WAIT_TIMEOUT)?;
+    let term = leader.wait_until_leading()?;
     let standby = sidecar("web-1", &etcd)?;
-    standby.wait_for(WAIT_TIMEOUT, |_, body| body["state"] == "standby" && body["name"] == "web-0")?;
+    standby.wait_for(|_, body| body["state"] == "standby" && body["name"] == "web-0")?;
 
     let endpoint = etcd.endpoint();
     let of_etcd = status(&["--etcd-endpoints", &endpoint, "--election", "test", "--namespace", "default"])?;

@@ -4,7 +4,6 @@ use std::fs::{self, OpenOptions};
 use std::net::TcpListener;
 use std::os::unix::fs::OpenOptionsExt;
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::Result;
 use nix::sys::signal::Signal;
@@ -17,8 +16,6 @@ use tempfile::TempDir;
 use crate::program::{CommandOutput, say};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
-/// Everything here takes milliseconds. A process that needs longer than this has failed.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A sidecar without an etcd: no process listens at its endpoint.
 fn options() -> Result<SidecarOptions> {
@@ -35,7 +32,7 @@ fn start_in_shell(words: &str) -> Result<Sidecar> {
 
 fn assert_stops_gracefully(sidecar: &mut Sidecar, signal: Signal) -> Result<()> {
     sidecar.signal(signal)?;
-    assert_eq!(sidecar.wait_exit(WAIT_TIMEOUT)?.code(), Some(0), "{signal}");
+    assert_eq!(sidecar.wait_exit()?.code(), Some(0), "{signal}");
     Ok(())
 }
 
@@ -70,7 +67,7 @@ fn a_blocked_system_call_does_not_delay_the_exit_after_the_release() -> Result<(
     fs::rename(&pipe, &password)?;
     // A pipe can be opened like this only after a process has opened it for reading. Nothing is ever written.
     let mut silent = None;
-    wait_for("the password is read again", WAIT_TIMEOUT, || {
+    wait_for("the password is read again", || {
         silent = OpenOptions::new().write(true).custom_flags(nix::libc::O_NONBLOCK).open(&password).ok();
         Ok(silent.is_some())
     })?;
@@ -86,7 +83,7 @@ fn a_file_for_etcd_may_come_from_a_pipe() -> Result<()> {
 fn the_first_log_line_names_the_candidate_and_its_election() -> Result<()> {
     let options = options()?;
     let sidecar = Sidecar::start_at(options.clone(), free_loopback_address()?, "127.0.0.1:0".parse()?)?;
-    let first: Value = serde_json::from_str(&sidecar.wait_for_log("", WAIT_TIMEOUT)?)?;
+    let first: Value = serde_json::from_str(&sidecar.wait_for_log("")?)?;
     assert_eq!(first["message"], "campaigning", "{first}");
     assert_eq!((&first["version"], &first["epoch"]), (&env!("CARGO_PKG_VERSION").into(), &0.into()));
     assert_eq!((&first["identity"], &first["lease_ttl"]), (&"web-0".into(), &"15s".into()));
@@ -110,7 +107,7 @@ fn client_commands_understand_the_real_sidecar() -> Result<()> {
     assert_eq!(code, Some(1), "{err}");
     assert!(err.starts_with("web-0 does not lead"), "{err}");
     let telemetry = sidecar.telemetry().to_string();
-    wait_for("it is ready", WAIT_TIMEOUT, || Ok(say(&["probe", "readyz", "--telemetry", &telemetry]).code == Some(0)))
+    wait_for("it is ready", || Ok(say(&["probe", "readyz", "--telemetry", &telemetry]).code == Some(0)))
 }
 
 #[test]

@@ -1,7 +1,5 @@
 //! The unit of the Debian package.
 
-use std::time::Duration;
-
 use anyhow::Result;
 use support::{Sidecar, SidecarOptions};
 use tempfile::TempDir;
@@ -17,7 +15,7 @@ fn a_queue_starts_in_the_environment_of_the_unit_and_saves_no_state() -> Result<
         options = options.with_env(name, &value.replace("%t", &folder).replace("%S", &folder));
     }
     let sidecar = Sidecar::start(&options.with_env("BELLWETHER_LOCK", "queue"))?;
-    sidecar.wait_for_log("has no effect with --lock queue", Duration::from_secs(60))?;
+    sidecar.wait_for_log("has no effect with --lock queue")?;
     assert_eq!(runtime.path().read_dir()?.count(), 0);
     Ok(())
 }

@@ -6,9 +6,8 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
 
-use crate::PATIENCE;
 use crate::application::Application;
-use crate::program::wait_for;
+use crate::program::RARELY;
 use crate::runner::{Runner, build_go, in_parallel, with_installed};
 use crate::step::Timing;
 use crate::step::Worker::{A, B};
@@ -36,11 +35,11 @@ fn command(runner: Runner, example: &str) -> Result<Command> {
 fn the_leader_examples_work_until_their_replica_resigns() -> Result<()> {
     in_each_language("leader", |application, runner| {
         application.start(A, command(runner, "leader")?)?;
-        wait_for("two pieces", || Ok(application.stdout.text().starts_with(&"one piece of work\n".repeat(2))))?;
-        application.replicas.sidecar(B)?.wait_for(PATIENCE, |_, body| body["name"] == "a")?;
+        RARELY.until("two pieces", || Ok(application.stdout.text().starts_with(&"one piece of work\n".repeat(2))))?;
+        application.replicas.sidecar(B)?.wait_for(|_, body| body["name"] == "a")?;
         ensure!(application.replicas.sidecar(A)?.resign("10m")? == 202, "a does not lead");
         // No answer expires. So b leads only after the work has returned, and the package has given back.
-        application.replicas.sidecar(B)?.wait_until_leading(PATIENCE)?;
+        application.replicas.sidecar(B)?.wait_until_leading()?;
         ensure!(application.programs[0].process.exited()?.is_none(), "it does not wait for the next hold");
         Ok(())
     })
@@ -50,7 +49,7 @@ fn the_leader_examples_work_until_their_replica_resigns() -> Result<()> {
 fn the_once_examples_run_on_one_of_two_replicas() -> Result<()> {
     in_each_language("once", |application, runner| {
         for worker in [A, B] {
-            let exit = application.start(worker, command(runner, "once")?)?.process.wait_exit(PATIENCE)?;
+            let exit = application.start(worker, command(runner, "once")?)?.process.wait_exit()?;
             ensure!(exit.success(), "{worker:?} has ended with {exit}");
         }
         ensure!(application.stdout.text() == "the report runs here\n", "not one report");
@@ -75,7 +74,7 @@ fn the_shard_examples_of_all_languages_share_the_tenants_and_hand_them_over() ->
     with_installed(&[Runner::Threads, Runner::Node, Runner::Go], |runners| {
         Application::test("shards", Timing::Long, |application| {
             let wait_for_all = |application: &Application, running: &BTreeSet<u32>| {
-                wait_for("all processes serve tenants, and each tenant is served", || {
+                RARELY.until("all processes serve tenants, and each tenant is served", || {
                     let servers = servers(application)?;
                     Ok(servers.len() == 8 && servers.into_values().collect::<BTreeSet<_>>() == *running)
                 })
@@ -89,7 +88,7 @@ fn the_shard_examples_of_all_languages_share_the_tenants_and_hand_them_over() ->
                 let program = &mut application.programs[at];
                 running.remove(&program.process.pid());
                 program.signal(Signal::SIGTERM)?;
-                ensure!(program.process.wait_exit(PATIENCE)?.success(), "{runner} has failed");
+                ensure!(program.process.wait_exit()?.success(), "{runner} has failed");
                 if !running.is_empty() {
                     wait_for_all(application, &running)?;
                 }

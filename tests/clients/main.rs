@@ -17,9 +17,5 @@ mod soak {
     mod handover;
 }
 
-use std::time::Duration;
-
 const REPOSITORY: &str = env!("CARGO_MANIFEST_DIR");
 const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
-/// The time limit for conditions that must come true. Only failing tests reach it.
-const PATIENCE: Duration = Duration::from_secs(60);

@@ -3,19 +3,18 @@
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
-use std::thread;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
-use support::{Moment, Process};
+use support::{Process, Wait};
 use tempfile::NamedTempFile;
-
-use crate::PATIENCE;
 
 /// Hundreds of programs are watched, and no test takes a time from when it reads a line.
 pub const READ_INTERVAL: Duration = Duration::from_millis(50);
+/// The waits for examples and recipes last for seconds.
+pub const RARELY: Wait = Wait::OFTEN.every(Duration::from_millis(200));
 
 /// The stdout of one program, or of several in the order of their writes.
 pub struct Output {
@@ -73,14 +72,4 @@ impl Drop for Program {
             killpg(Pid::from_raw(self.process.pid().cast_signed()), Signal::SIGKILL).ok();
         }
     }
-}
-
-/// As [`support::wait_for`], with few checks, because these waits last for seconds.
-pub fn wait_for(what: &str, mut is_so: impl FnMut() -> Result<bool>) -> Result<()> {
-    let deadline = Moment::now().after(PATIENCE);
-    while !is_so()? {
-        ensure!(!deadline.passed(), "not within {PATIENCE:?}: {what}");
-        thread::sleep(4 * READ_INTERVAL);
-    }
-    Ok(())
 }

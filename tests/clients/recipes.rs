@@ -10,9 +10,8 @@ use support::judged::{Trial, until_judged_blocking};
 use support::process::children_of;
 use support::{skip, tools};
 
-use crate::PATIENCE;
 use crate::application::Application;
-use crate::program::wait_for;
+use crate::program::RARELY;
 use crate::runner::{Runner, build_go, with_installed, with_python_package};
 use crate::step::Timing;
 use crate::step::Worker::{A, A2, B};
@@ -50,8 +49,8 @@ fn printed(application: &Application, word: &str) -> Vec<(i32, u64)> {
 
 /// Waits for two ticks, and until each other process could have been refused both. A run's term is its time in seconds.
 fn each_tick_runs_once(application: &mut Application, processes: u32) -> Result<()> {
-    wait_for("two ticks", || Ok(printed(application, "tick").len() >= 2))?;
-    wait_for("the other processes are refused", || {
+    RARELY.until("two ticks", || Ok(printed(application, "tick").len() >= 2))?;
+    RARELY.until("the other processes are refused", || {
         let mut refused = 0.0;
         for worker in [A, B] {
             let series = r#"bellwether_http_requests_total{code="409",path="/once/{job}"}"#;
@@ -84,7 +83,7 @@ fn six_gunicorn_workers(application: &mut Application) -> Result<Trial> {
         leaders
     };
     // A worker that dies in a run would block the job for its `ttl`.
-    wait_for("a worker leads, and a tick has ended", || {
+    RARELY.until("a worker leads, and a tick has ended", || {
         let jobs = application.replicas.sidecar(A)?.request("GET", "/once", &[])?.json();
         Ok(jobs["jobs"][0]["state"] == "ended" && !leaders(application).is_empty())
     })?;
@@ -93,7 +92,7 @@ fn six_gunicorn_workers(application: &mut Application) -> Result<Trial> {
     let workers: Vec<_> = application.programs.iter().flat_map(|it| children_of(it.process.pid())).collect();
     ensure!(workers.len() == 6 && workers.contains(&Pid::from_raw(first)), "{first} leads, of {workers:?}");
     kill(Pid::from_raw(first), Signal::SIGKILL)?;
-    wait_for("another worker leads", || Ok(leaders(application).len() > 1))?;
+    RARELY.until("another worker leads", || Ok(leaders(application).len() > 1))?;
     each_tick_runs_once(application, 6)?;
     let after = leaders(application);
     let &[_, (_, next_term)] = &*after else { return Ok(Trial::Undecided(format!("several have led: {after:?}"))) };
@@ -110,7 +109,7 @@ fn two_celery_beats_send_each_tick_once() -> Result<()> {
         let (mut broker, socket) = (Command::new(redis), application.path("redis"));
         broker.args(["--port", "0", "--save", "", "--loglevel", "warning", "--unixsocket"]).arg(&socket);
         application.start(A, broker)?;
-        wait_for("Redis listens", || Ok(socket.exists()))?;
+        RARELY.until("Redis listens", || Ok(socket.exists()))?;
         let celery = |arguments: &str| {
             let mut celery = python(&format!("-m celery --quiet -A tasks {arguments}"));
             celery.env("CELERY_BROKER_URL", format!("redis+socket://{}", socket.display()));
@@ -170,12 +169,12 @@ fn three_migrations(application: &mut Application) -> Result<Trial> {
     }
     for (worker, waiting) in [(A, 2.0), (B, 1.0)] {
         let sidecar = application.replicas.sidecar(worker)?;
-        wait_for("all wait for the lock", || Ok(sidecar.metric("bellwether_locks_waiting")? >= Some(waiting)))?;
+        RARELY.until("all wait for the lock", || Ok(sidecar.metric("bellwether_locks_waiting")? >= Some(waiting)))?;
     }
     ensure!(application.stdout.text().is_empty(), "a process has not waited for the lock");
     ensure!(application.replicas.sidecar(A)?.request("DELETE", LOCK, &[])?.status == 204, "the release has failed");
     for program in &mut application.programs {
-        let exit = program.process.wait_exit(PATIENCE)?;
+        let exit = program.process.wait_exit()?;
         if program.stderr().contains("Lost") {
             return Ok(Trial::Undecided(program.stderr()));
         }

@@ -1,18 +1,18 @@
 //! The sidecars of one trial, their store, and the ways to reach both.
 
-use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context as _, Result, ensure};
+use support::group::{Member, SidecarGroup};
 use support::ports::free_loopback_address;
 use support::sidecar::LockStore;
 use support::{Proxy, Sidecar, SidecarOptions, released};
 use tempfile::TempDir;
 
+use crate::BINARY;
 use crate::step::{Timing, Worker};
-use crate::{BINARY, PATIENCE};
 
 /// The trials of a test share one etcd, so each needs an election of its own.
 static ELECTIONS: AtomicUsize = AtomicUsize::new(0);
@@ -24,18 +24,13 @@ pub enum Address {
     Unused,
 }
 
-struct Replica {
-    sidecar: Sidecar,
-    way_to_etcd: Option<Proxy>,
-}
-
 /// The public fields apply to what starts later.
 pub struct Replicas {
     pub election: String,
     pub flags: Vec<String>,
     pub address: Address,
     binary: PathBuf,
-    running: BTreeMap<&'static str, Replica>,
+    group: SidecarGroup,
     /// Without it, the store is the file.
     etcd: Option<SocketAddr>,
     file: LockStore,
@@ -57,7 +52,7 @@ impl Replicas {
             flags,
             address: Address::Port,
             binary: BINARY.into(),
-            running: BTreeMap::new(),
+            group: SidecarGroup::new(BINARY, Vec::new(), &[&["--log-format=text"]]).polled(None),
             etcd,
             file: LockStore::file()?,
             sockets: TempDir::new()?,
@@ -105,38 +100,38 @@ impl Replicas {
     }
 
     pub fn restart(&mut self, worker: Worker) -> Result<()> {
-        let sidecar = self.sidecar(worker)?;
-        ensure!(sidecar.wait_exit(PATIENCE)?.success(), "the sidecar has failed");
-        sidecar.restart()
+        let replica = self.replica(worker)?;
+        ensure!(replica.sidecar.wait_exit()?.success(), "the sidecar has failed");
+        replica.restart()
     }
 
     pub fn cut_off_store(&mut self, worker: Worker) -> Result<()> {
-        self.replica(worker)?.way_to_etcd.as_ref().context("the store is a file")?.black_hole();
+        self.replica(worker)?.proxies.first().context("the store is a file")?.black_hole();
         Ok(())
     }
 
     pub fn logs(&self) -> String {
-        let log = |(name, replica): (_, &Replica)| format!("--- sidecar {name}\n{}", replica.sidecar.log_tail());
-        self.running.iter().map(log).collect::<Vec<_>>().join("\n")
+        self.group.logs()
     }
 
     fn socket(&self, worker: Worker) -> String {
         format!("unix:{}", self.sockets.path().join(worker.replica()).display())
     }
 
-    fn replica(&mut self, worker: Worker) -> Result<&mut Replica> {
+    fn replica(&mut self, worker: Worker) -> Result<&mut Member> {
         let name = worker.replica();
-        if !self.running.contains_key(name) {
+        if self.group.member(name).is_err() {
+            let (binary, election) = (self.binary.clone(), self.election.clone());
+            let mut options = SidecarOptions { binary, election, ..self.group.options(name) };
             let way_to_etcd = self.etcd.map(Proxy::start).transpose()?;
-            let mut options = match &way_to_etcd {
-                Some(way) => SidecarOptions::new(&self.binary, name, &[format!("http://{}", way.address())]),
-                None => self.file.sidecar(&self.binary, name),
-            };
-            options = options.with(&["--log-format=text", "--http", &self.socket(worker)]);
-            options.election.clone_from(&self.election);
+            match &way_to_etcd {
+                Some(way) => options.etcd_endpoints.push(format!("http://{}", way.address())),
+                None => options = options.with(&self.file.arguments()),
+            }
+            options = options.with(&["--http", &self.socket(worker)]);
             options.arguments.extend_from_slice(&self.flags);
-            self.running.insert(name, Replica { sidecar: Sidecar::start(&options)?, way_to_etcd });
+            self.group.join_behind(name, &options, way_to_etcd.into_iter().collect())?;
         }
-        self.running.get_mut(name).context("the sidecar has just been started")
+        self.group.member_mut(name)
     }
 }

@@ -25,11 +25,11 @@ pub enum Timing {
 }
 
 impl Timing {
-    /// Of an answer. The short one is the shortest `ttl` of a job. A quarter of the long one exceeds [`crate::PATIENCE`],
+    /// Of an answer. The short one is the shortest `ttl` of a job. A quarter of the long one exceeds [`support::PATIENCE`],
     /// so a worker cannot learn of a change from its next renewal.
     pub const fn validity(self) -> Duration {
         Duration::from_secs(match self {
-            Self::Long => 300,
+            Self::Long => 400,
             Self::Short => 2,
             Self::Default => 1,
         })

@@ -10,9 +10,8 @@ use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use support::etcd::{EtcdOptions, EtcdServer};
 use support::judged::{self, until_judged_blocking};
-use support::{Moment, released, skip, wait_for};
+use support::{Moment, PATIENCE, released, skip, wait_for};
 
-use crate::PATIENCE;
 use crate::actor::{Actor, Event, VALID, now};
 use crate::audit::audit;
 use crate::replicas::{Address, Replicas};
@@ -176,7 +175,7 @@ impl Trial {
             Step::Told(worker) => drop(self.expect(worker, "told")?),
             Step::Warned(worker) => {
                 let actor = self.actor(worker)?;
-                wait_for("a warning", PATIENCE, || Ok(!actor.program.stderr().is_empty()))?;
+                wait_for("a warning", || Ok(!actor.program.stderr().is_empty()))?;
             }
             Step::Returns(worker) => self.exits_after(worker, "returned", "")?,
             Step::Skips(worker) => self.exits_after(worker, "skipped", "")?,
@@ -228,7 +227,7 @@ impl Trial {
     fn exits_after(&mut self, worker: Worker, beginning: &str, text: &str) -> Result<()> {
         let event = self.expect(worker, beginning)?;
         ensure!(event.text.contains(text), Unexpected(event.text));
-        let exit = self.actor(worker)?.program.process.wait_exit(PATIENCE)?;
+        let exit = self.actor(worker)?.program.process.wait_exit()?;
         ensure!(exit.success(), "the actor has ended with {exit}");
         Ok(())
     }

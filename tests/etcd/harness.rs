@@ -12,12 +12,11 @@ use bellwether::election::{
 use bellwether::stores::contract::{ElectionName, ElectionSnapshot, LockState, Store as _, SurveyScope};
 use bellwether::stores::etcd::{ConfiguredEtcd, Etcd, EtcdConfig};
 use bellwether::stores::lock_key::LockKeyName;
+use support::PATIENCE;
 use support::etcd::{EtcdCluster, EtcdOptions, EtcdServer};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-/// Longer than anything here takes on a busy machine; reaching it is a failure.
-pub const DEADLINE: Duration = Duration::from_secs(90);
 /// The adapter notices a silent connection by a ping: it is sent after 6 s, and its answer awaited for 2 s. What takes
 /// less time than that needed no ping.
 pub const UNTIL_PING: Duration = Duration::from_secs(6);
@@ -92,7 +91,7 @@ impl Adapter {
 
     async fn arrival(&mut self) -> Result<EtcdEvent> {
         loop {
-            let event = tokio::time::timeout(DEADLINE, self.etcd.next_event()).await.context("no event in time")??;
+            let event = tokio::time::timeout(PATIENCE, self.etcd.next_event()).await.context("no event in time")??;
             // Each new connection is reported, but no test here needs that.
             if !matches!(event, EtcdEvent::Connected(_)) {
                 return Ok(event);
@@ -235,18 +234,6 @@ pub async fn metric(server: &EtcdServer, name: &str, method: &str) -> Result<u64
     counts
         .map(|line| line.rsplit(' ').next().unwrap_or_default().parse::<u64>().context("the count is not a number"))
         .sum()
-}
-
-/// Waits until `holds` returns true, and fails at the deadline. It polls, because etcd does not announce what it counts
-/// or logs.
-pub async fn eventually<F: AsyncFnMut() -> Result<bool>>(what: &str, mut holds: F) -> Result<()> {
-    let wait = async {
-        while !holds().await? {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        anyhow::Ok(())
-    };
-    tokio::time::timeout(DEADLINE, wait).await.with_context(|| format!("timed out: {what}"))?
 }
 
 /// The keys of an election, as `bellwether status` reads them.

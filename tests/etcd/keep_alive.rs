@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use bellwether::election::{CallErrorKind, LeaseId, StreamId};
+use support::Wait;
 use tokio::time::Instant;
 
-use crate::harness::{Adapter, LEASE, TTL, UNTIL_PING, eventually, metric, plain, server};
+use crate::harness::{Adapter, LEASE, TTL, UNTIL_PING, metric, plain, server};
 
 const QUIET: Duration = Duration::from_millis(300);
 
@@ -73,10 +74,11 @@ async fn a_closed_stream_reports_nothing_and_ends_at_the_server() -> Result<()> 
     adapter.keep_alive(1, LEASE);
     adapter.etcd.close_stream(StreamId(1));
     adapter.silence(QUIET).await?;
-    eventually("the stream ends at the server", async || {
-        Ok(metric(&server, "grpc_server_handled_total", "LeaseKeepAlive").await? == 1)
-    })
-    .await
+    Wait::SELDOM
+        .until_async("the stream ends at the server", async || {
+            Ok(metric(&server, "grpc_server_handled_total", "LeaseKeepAlive").await? == 1)
+        })
+        .await
 }
 
 #[tokio::test]

@@ -6,8 +6,9 @@ use anyhow::{Result, bail, ensure};
 use bellwether::election::{
     Body, Call, CallErrorKind, EtcdEvent, Identity, Revision, WatchId, WatchTarget, WatchedChange,
 };
+use support::Wait;
 
-use crate::harness::{Adapter, LEASE, LOCK, TTL, eventually, metric, record, server};
+use crate::harness::{Adapter, LEASE, LOCK, TTL, metric, record, server};
 
 const QUIET: Duration = Duration::from_millis(300);
 
@@ -169,8 +170,9 @@ async fn a_dropped_watch_reports_nothing_and_ends_at_the_server() -> Result<()> 
     adapter.etcd.unwatch(WatchId(1));
     server.put(LOCK, "web-1", 0).await?;
     adapter.silence(QUIET).await?;
-    eventually("the watch ends at the server", async || {
-        Ok(metric(&server, "grpc_server_handled_total", "Watch").await? == 1)
-    })
-    .await
+    Wait::SELDOM
+        .until_async("the watch ends at the server", async || {
+            Ok(metric(&server, "grpc_server_handled_total", "Watch").await? == 1)
+        })
+        .await
 }

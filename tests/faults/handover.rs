@@ -6,8 +6,10 @@ use anyhow::{Context as _, Result, ensure};
 use bellwether::election::FRONT_SIZE;
 use nix::sys::signal::Signal;
 use support::Moment;
+use support::etcd::security::LOCK_KEY;
+use support::group::{NEVER_EXPIRES, SidecarGroup};
 
-use crate::group::{LOCK_KEY, NEVER_EXPIRES, PATIENCE, SidecarGroup, VALID_UNTIL_LEASE_END, one_member};
+use crate::fixture::{BINARY, VALID_UNTIL_LEASE_END, one_member};
 
 /// The polling interval of a test with many sidecars. That test measures nothing to the millisecond.
 const RARELY: Duration = Duration::from_millis(20);
@@ -17,8 +19,8 @@ const RARELY: Duration = Duration::from_millis(20);
 #[tokio::test]
 async fn the_last_of_a_long_line_names_each_new_leader_and_leads_when_everybody_before_it_has_gone() -> Result<()> {
     let etcd = one_member().await?;
-    let mut group =
-        SidecarGroup::new(etcd.endpoints(), &[&NEVER_EXPIRES, &["--answer-validity", "0s"]]).polled_every(RARELY);
+    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&NEVER_EXPIRES, &["--answer-validity", "0s"]])
+        .polled_every(RARELY);
     let before: Vec<String> = (0..=FRONT_SIZE).map(|place| format!("web-{place}")).collect();
     for name in &before {
         group.join(name)?;
@@ -50,7 +52,7 @@ mod quick {
     #[tokio::test]
     async fn on_sigterm_the_leader_exits_0_and_the_heir_leads_when_the_last_answer_has_expired() -> Result<()> {
         let etcd = one_member().await?;
-        let mut group = SidecarGroup::new(etcd.endpoints(), &[&NEVER_EXPIRES]);
+        let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&NEVER_EXPIRES]);
         for name in ["old", "heir", "last"] {
             group.join(name)?;
         }
@@ -58,12 +60,12 @@ mod quick {
         let told = group.wait_for("heir", |status, body| status == 503 && body["name"] == "old")?;
         ensure!(told["state"] == "standby" && told["term"] == old.term.1, "{told} and {old:?}");
         for name in ["old", "heir"] {
-            group.sidecar(name)?.wait_for_stdout(&["old is the leader"], PATIENCE)?;
+            group.sidecar(name)?.wait_for_stdout(&["old is the leader"])?;
         }
         group.sidecar("old")?.signal(Signal::SIGTERM)?;
         let new = group.wait_for_next_term(&old)?;
         ensure!(new.name == "heir", "{} took over, but was not the first in line", new.name);
-        let status = group.sidecar("old")?.wait_exit(PATIENCE)?;
+        let status = group.sidecar("old")?.wait_exit()?;
         ensure!(status.code() == Some(0), "{status}");
         // The judgement checks that the last 200 of the old leader came, and expired, before the first 200 of the new one.
         let audit = group.end()?;
@@ -74,7 +76,7 @@ mod quick {
     #[tokio::test]
     async fn after_kill_9_another_leads_once_the_lease_has_expired_and_not_before_the_last_answer_has() -> Result<()> {
         let etcd = one_member().await?;
-        let mut group = SidecarGroup::new(etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
+        let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
         group.join("old")?;
         group.join("heir")?;
         let old = group.elect("old")?;

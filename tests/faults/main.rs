@@ -6,7 +6,7 @@
 
 mod bounds;
 mod etcd_gone;
-mod group;
+mod fixture;
 mod handover;
 mod load;
 mod locks;

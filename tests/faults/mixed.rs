@@ -3,15 +3,15 @@
 //! `make faults LOCK=lease DURATION=10m` is the long run. It writes its report to `target/faults`. `SEED=…` repeats an
 //! order of faults, and `ONLY='sidecar killed,no space'` runs only these faults.
 
-const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
-
 mod soak {
     use anyhow::Result;
     use support::rig::Plan;
 
+    use crate::fixture::BINARY;
+
     #[test]
     fn whatever_breaks_alone_or_together_at_most_one_leads_and_somebody_leads_again() -> Result<()> {
-        crate::load::play(&Plan::of_make_faults(super::BINARY, env!("CARGO_MANIFEST_DIR"))?)
+        crate::load::play(&Plan::of_make_faults(BINARY, env!("CARGO_MANIFEST_DIR"))?)
     }
 }
 
@@ -28,11 +28,11 @@ mod slow {
     use support::etcd::security::{LOCK_KEY, Security};
     use support::lab::{BlockAction, inside};
     use support::rig::stores::etcd::{Etcd, Hosts};
-    use support::rig::{PATIENCE, Plan, Rig, block_on};
+    use support::rig::{Plan, Rig, block_on};
     use support::sidecar::Lock;
-    use support::{DiskStall, figure, skip};
+    use support::{DiskStall, PATIENCE, figure, skip};
 
-    use crate::group::in_parallel;
+    use crate::fixture::{BINARY, in_parallel};
 
     /// The member whose disk stalls. Sidecars with proxies reach only this member, and the others reach all members
     /// except this one.
@@ -57,11 +57,11 @@ mod slow {
             return skip("this etcd renews no lease on a stalled leader: ETCD=etcd is Debian's, which may");
         }
         // No bound is judged here. With bounds, the rig waits until the cluster is calm.
-        let plan = Plan { sabotage: Some("no-confirm"), has_bounds: true, ..Plan::new(super::BINARY, Lock::Etcd)? };
+        let plan = Plan { sabotage: Some("no-confirm"), has_bounds: true, ..Plan::new(BINARY, Lock::Etcd)? };
         let mut rig = Rig::start(&plan, 0, etcd)?;
         let stalled = rig.scenario.cluster.host(STALLED).context("every member has a host")?;
-        for candidate in &rig.candidates {
-            if let Some(host) = candidate.options.host.as_ref().filter(|_| candidate.proxies.is_empty()) {
+        for candidate in rig.candidates.iter() {
+            if let Some(host) = candidate.sidecar.options().host.as_ref().filter(|_| candidate.proxies.is_empty()) {
                 host.cut_off_from(stalled, BlockAction::Reset)?;
             }
             let others = candidate.proxies.iter().enumerate().filter(|(member, _)| *member != STALLED);

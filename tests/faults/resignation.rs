@@ -6,10 +6,12 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use support::group::{NEVER_EXPIRES, SidecarGroup};
 use support::sidecar::LockStore;
-use support::{Moment, PollerOptions, wait_for};
+use support::{Moment, PATIENCE, PollerOptions, wait_for};
 
-use crate::group::{NEVER_EXPIRES, PATIENCE, SidecarGroup};
+use crate::bounds::scene::circumstances;
+use crate::fixture::BINARY;
 
 pub const SHORT: &str = "/leader?valid_for=100ms";
 pub const PLAIN: &str = "/leader";
@@ -32,7 +34,7 @@ pub struct Resignation {
 pub fn resign(store: &LockStore, flags: &[&str], target: &'static str, count: u32) -> Result<Vec<Resignation>> {
     let trial = |number| {
         // Each trial has an election of its own: a candidate that has led takes up to a lease to be in line again.
-        let group = SidecarGroup::new(Vec::new(), &[&store.arguments(), &NEVER_EXPIRES, flags]);
+        let group = SidecarGroup::new(BINARY, Vec::new(), &[&store.arguments(), &NEVER_EXPIRES, flags]);
         // The wait depends on the age of the last answer. So the trials resign at different times of the interval.
         resign_once(group.in_election(&format!("trial-{number}")), target, INTERVAL * number / count)
     };
@@ -50,12 +52,12 @@ fn resign_once(group: SidecarGroup, target: &'static str, delay: Duration) -> Re
     group.join("heir")?;
     let heir = group.sidecar("heir")?;
     let next_application = heir.poll(polling)?;
-    wait_for("the heir is in line", PATIENCE, || Ok(heir.status()?["candidates"].to_string().contains("heir")))?;
+    wait_for("the heir is in line", || Ok(heir.status()?["candidates"].to_string().contains("heir")))?;
 
     old_application.catch_up(Moment::now())?;
     thread::sleep(delay);
     let (asked, api) = (Moment::now(), group.sidecar("old")?.http().to_string());
-    let mut command = Command::new(env!("CARGO_BIN_EXE_bellwether"));
+    let mut command = Command::new(BINARY);
     let resigned = command.args(["resign", "--timeout", "90s", "--api", &api]).output()?;
     ensure!(resigned.status.success(), "{resigned:?}");
     let next = group.wait_for_next_term(&old)?;
@@ -66,7 +68,7 @@ fn resign_once(group: SidecarGroup, target: &'static str, delay: Duration) -> Re
     let resignation = Resignation {
         without_leader: next.sample.received.since(group.last_of_term(&old)?.received),
         since_last_answer: next.sample.received.since(last.sent),
-        circumstances: group.circumstances(asked, &[&old, &next])?,
+        circumstances: circumstances(&mut group, asked, &[&old, &next])?,
     };
     group.add_samples("old", answers);
     group.add_samples("heir", next_application.stop());

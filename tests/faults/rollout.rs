@@ -3,9 +3,10 @@
 
 use anyhow::Result;
 use nix::sys::signal::Signal;
+use support::group::{NEVER_EXPIRES, SidecarGroup};
 use support::{Audit, Moment, SidecarOptions};
 
-use crate::group::{NEVER_EXPIRES, PATIENCE, SidecarGroup, one_member};
+use crate::fixture::{BINARY, one_member};
 
 /// The order in which the pods are replaced, and in which they have registered. So the next leader is the next pod to
 /// be replaced.
@@ -15,7 +16,7 @@ const PODS: [&str; 3] = ["web-2", "web-1", "web-0"];
 /// `after`.
 async fn update(before: impl Fn(SidecarOptions) -> SidecarOptions, after: &[&str]) -> Result<Audit> {
     let etcd = one_member().await?;
-    let mut group = SidecarGroup::new(etcd.endpoints(), &[&NEVER_EXPIRES, &["--answer-validity", "100ms"]]);
+    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&NEVER_EXPIRES, &["--answer-validity", "100ms"]]);
     let in_line = |group: &SidecarGroup, name: &str| {
         group.wait_for(name, |_, body| body["state"] == "standby" || body["state"] == "leading").map(drop)
     };
@@ -27,7 +28,7 @@ async fn update(before: impl Fn(SidecarOptions) -> SidecarOptions, after: &[&str
     group.wait_for_lead_of(PODS[0], Moment::now())?;
     for name in PODS {
         group.sidecar(name)?.signal(Signal::SIGTERM)?;
-        group.sidecar(name)?.wait_exit(PATIENCE)?;
+        group.sidecar(name)?.wait_exit()?;
         let new = format!("{name}, new");
         let options = group.options(name).with(after);
         group.join_as(&new, &options)?;

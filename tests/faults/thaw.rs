@@ -9,11 +9,10 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use support::amount::trials;
 use support::etcd::EtcdServer;
-use support::{Moment, Poller, PollerOptions, Sample};
+use support::group::{LeadingAnswer, SidecarGroup};
+use support::{Moment, PATIENCE, Poller, PollerOptions, Sample, figure, wait_until};
 
-use crate::group::{
-    LeadingAnswer, PATIENCE, SidecarGroup, VALID_UNTIL_LEASE_END, figure, in_parallel, one_member, wait_until,
-};
+use crate::fixture::{BINARY, VALID_UNTIL_LEASE_END, in_parallel, one_member};
 
 /// The shortest lease that is allowed.
 const TTL: Duration = Duration::from_secs(2);
@@ -116,7 +115,7 @@ fn one_election(
     sabotage: Option<&'static str>,
     enough: &AtomicBool,
 ) -> Result<FreezeResults> {
-    let mut group = SidecarGroup::new(etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
+    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&["--lease-ttl", "2s"], &VALID_UNTIL_LEASE_END]);
     group = group.in_election(&format!("thaw-{number}")).without(sabotage);
     for name in ["one", "two"] {
         group.join_as(name, &group.options(name))?;

@@ -2,14 +2,12 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::Result;
-use support::{Sidecar, SidecarOptions};
+use support::SidecarOptions;
 use tempfile::TempDir;
 
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
-pub const PATIENCE: Duration = Duration::from_secs(90);
 /// A lease that no test waits for.
 pub const LONG_LEASE: [&str; 2] = ["--lease-ttl", "1h"];
 
@@ -42,20 +40,6 @@ impl Election {
 /// The namespace is given, because the tests may run in a pod.
 pub fn sidecar(program: impl AsRef<Path>, identity: &str) -> SidecarOptions {
     SidecarOptions::new(program, identity, &[]).with(&["--lock", "file", "--namespace", "default"])
-}
-
-/// Starts a leader, and returns it with its term.
-pub fn leader(options: &SidecarOptions) -> Result<(Sidecar, u64)> {
-    let sidecar = Sidecar::start(options)?;
-    let term = sidecar.wait_until_leading(PATIENCE)?;
-    Ok((sidecar, term))
-}
-
-/// Starts a sidecar, and waits until it knows that `leader` leads.
-pub fn standby(options: &SidecarOptions, leader: &str) -> Result<Sidecar> {
-    let sidecar = Sidecar::start(options)?;
-    sidecar.wait_for(PATIENCE, |status, body| status == 503 && body["name"] == leader)?;
-    Ok(sidecar)
 }
 
 /// Runs a command with an empty environment, as cron does. Returns its exit code and all its output.

@@ -7,13 +7,13 @@ use anyhow::Result;
 use serde_json::Value;
 use support::{Moment, Sidecar, wait_for};
 
-use crate::fixture::{Election, LONG_LEASE, PATIENCE, PROGRAM, leader, run, standby};
+use crate::fixture::{Election, LONG_LEASE, PROGRAM, run};
 
 #[test]
 fn the_election_goes_on_with_higher_terms_when_its_folder_is_removed() -> Result<()> {
     let election = Election::new()?;
-    let (one, mut term) = leader(&election.candidate("one").with(&LONG_LEASE))?;
-    let two = standby(&election.candidate("two").with(&LONG_LEASE), "one")?;
+    let (one, mut term) = Sidecar::start_leader(&election.candidate("one").with(&LONG_LEASE))?;
+    let two = Sidecar::start_standby(&election.candidate("two").with(&LONG_LEASE), "one")?;
     for round in 0..2 {
         if round == 0 {
             fs::rename(election.path("locks"), election.path("moved"))?;
@@ -22,11 +22,11 @@ fn the_election_goes_on_with_higher_terms_when_its_folder_is_removed() -> Result
             // The leader may be faster, and create its record before the folder is gone.
             fs::remove_dir_all(election.path("locks")).ok();
         }
-        let body = one.wait_for(PATIENCE, |status, body| status == 200 && body["term"].as_u64() > Some(term))?;
+        let body = one.wait_for(|status, body| status == 200 && body["term"].as_u64() > Some(term))?;
         term = body["term"].as_u64().unwrap_or_default();
-        two.wait_for(PATIENCE, |status, body| status == 503 && body["name"] == "one" && body["term"] == term)?;
+        two.wait_for(|status, body| status == 503 && body["name"] == "one" && body["term"] == term)?;
     }
-    one.wait_for_log("the others wait for its lease", PATIENCE)?;
+    one.wait_for_log("the others wait for its lease")?;
     assert!(!two.stdout().contains(&"two is the leader".to_owned()));
     Ok(())
 }
@@ -35,16 +35,16 @@ fn the_election_goes_on_with_higher_terms_when_its_folder_is_removed() -> Result
 #[test]
 fn a_term_grows_although_the_file_is_lost_and_the_clock_is_behind() -> Result<()> {
     let election = Election::new()?;
-    let (mut one, term) = leader(&election.candidate("one"))?;
+    let (mut one, term) = Sidecar::start_leader(&election.candidate("one"))?;
     one.kill9()?;
     let ahead = term + 86_400_000;
     let mut record: Value = serde_json::from_slice(&fs::read(election.record())?)?;
     (record["revision"], record["term"]["term"]) = (ahead.into(), ahead.into());
     fs::write(election.record(), record.to_string())?;
-    let (two, before) = leader(&election.candidate("two"))?;
+    let (two, before) = Sidecar::start_leader(&election.candidate("two"))?;
     assert!(before > ahead);
     fs::remove_file(election.record())?;
-    let next = two.wait_for(PATIENCE, |status, body| status == 200 && body["term"] != before)?;
+    let next = two.wait_for(|status, body| status == 200 && body["term"] != before)?;
     assert!(next["term"].as_u64() > Some(before), "{next} after {before}");
     Ok(())
 }
@@ -56,14 +56,14 @@ fn a_newer_record_stays_and_an_empty_one_is_replaced_after_one_lease() -> Result
     fs::write(election.record(), r#"{"version":2}"#)?;
     let one = Sidecar::start(&election.candidate("one").with(&["--lease-ttl", "3s"]))?;
     let advice = "has the format 2 of a newer Bellwether; update this one";
-    one.wait_for_log(advice, PATIENCE)?;
+    one.wait_for_log(advice)?;
     let says_why = || Ok(one.status()?["not_leading"].as_str().is_some_and(|why| why.ends_with(advice)));
-    wait_for("/status says why", PATIENCE, says_why)?;
+    wait_for("/status says why", says_why)?;
     assert_eq!(fs::read_to_string(election.record())?, r#"{"version":2}"#);
 
     let emptied = Moment::now();
     fs::write(election.record(), "")?;
-    one.wait_until_leading(PATIENCE)?;
+    one.wait_until_leading()?;
     assert!(emptied.after(Duration::from_secs(3)).passed());
     Ok(())
 }

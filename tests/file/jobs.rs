@@ -3,13 +3,14 @@
 use std::{fs, thread};
 
 use anyhow::Result;
+use support::Sidecar;
 
-use crate::fixture::{Election, LONG_LEASE, PROGRAM, leader, run};
+use crate::fixture::{Election, LONG_LEASE, PROGRAM, run};
 
 #[test]
 fn one_of_many_racing_starts_runs_the_job() -> Result<()> {
     let election = Election::new()?;
-    let (sidecar, _) = leader(&election.candidate("one").with(&LONG_LEASE))?;
+    let (sidecar, _) = Sidecar::start_leader(&election.candidate("one").with(&LONG_LEASE))?;
     let (locks, runs, api) = (election.path("locks"), election.path("runs"), format!("http://{}", sidecar.http()));
     let direct = ["--lock", "file", "--lock-dir", &locks, "--namespace", "default", "--election", "test"];
     let job = ["once", "report", "--every", "1d", "--lease-ttl", "5m"];

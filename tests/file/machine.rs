@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use anyhow::Result;
 use support::{Sidecar, SidecarOptions};
 
-use crate::fixture::{Election, LONG_LEASE, PATIENCE, PROGRAM, leader, run, sidecar, standby};
+use crate::fixture::{Election, LONG_LEASE, PROGRAM, run, sidecar};
 
 const UNIT: &str = include_str!("../../packaging/systemd/bellwether.service");
 /// The name that systemd gives to the folder of `PrivateTmp=`.
@@ -37,7 +37,7 @@ fn write_script(script: &str, inside: &str) -> Result<()> {
 fn refusal(options: &SidecarOptions) -> Result<String> {
     match Sidecar::start(options) {
         // It listens for a moment before it opens the folder.
-        Ok(mut sidecar) => sidecar.wait_exit(PATIENCE).map(|_| sidecar.log_tail()),
+        Ok(mut sidecar) => sidecar.wait_exit().map(|_| sidecar.log_tail()),
         Err(error) => Ok(error.to_string()),
     }
 }
@@ -46,9 +46,9 @@ fn refusal(options: &SidecarOptions) -> Result<String> {
 fn the_default_folder_ignores_the_environment_and_is_refused_in_a_private_tmp() -> Result<()> {
     let election = Election::new()?;
     let shell = program(&election, "shell", "tmp", "export TMPDIR=/var/lib XDG_RUNTIME_DIR=/var/lib")?;
-    let (one, _) = leader(&sidecar(shell, "shell").with(&LONG_LEASE))?;
-    one.wait_for_log("/tmp/bellwether-0/default.test.json", PATIENCE)?;
-    standby(&sidecar(program(&election, "cron", "tmp", "unset TMPDIR")?, "cron"), "shell")?;
+    let (one, _) = Sidecar::start_leader(&sidecar(shell, "shell").with(&LONG_LEASE))?;
+    one.wait_for_log("/tmp/bellwether-0/default.test.json")?;
+    Sidecar::start_standby(&sidecar(program(&election, "cron", "tmp", "unset TMPDIR")?, "cron"), "shell")?;
     let said = refusal(&sidecar(program(&election, "service", PRIVATE_TMP, "")?, "service"))?;
     assert!(said.contains("is visible only to this service"), "{said}");
     Ok(())
@@ -61,7 +61,7 @@ fn a_shell_and_cron_join_the_packaged_service_or_are_refused() -> Result<()> {
     for (name, value) in UNIT.lines().filter_map(|line| line.strip_prefix("Environment=")?.split_once('=')) {
         service = service.with_env(name, &value.replace("%t", "/tmp").replace("%S", "/var/lib"));
     }
-    let (mut service, _) = leader(&service)?;
+    let (mut service, _) = Sidecar::start_leader(&service)?;
     for file in fs::read_dir(election.path("lib/bellwether"))? {
         let mode = file?.metadata().map_or(0o644, |about| about.permissions().mode());
         assert_eq!(mode & 0o777, 0o644, "other users can read it");
@@ -77,9 +77,9 @@ fn a_shell_and_cron_join_the_packaged_service_or_are_refused() -> Result<()> {
     let folder = ["--lock-dir", "/var/lib/bellwether"];
     assert_eq!(cron(&folder)?, (Some(0), String::new()));
     assert_eq!(service.request("GET", "/once", &[])?.json()["jobs"][0]["job"], "report");
-    let two = standby(&sidecar(&shell, "shell").with(&folder), "service")?;
+    let two = Sidecar::start_standby(&sidecar(&shell, "shell").with(&folder), "service")?;
     service.kill9()?;
-    two.wait_until_leading(PATIENCE)?;
+    two.wait_until_leading()?;
     Ok(())
 }
 
@@ -88,11 +88,11 @@ fn without_inotify_a_standby_says_why_it_polls_and_still_notices_a_death() -> Re
     let election = Election::new()?;
     // This limit belongs to the user namespace of the process.
     let limited = program(&election, "limited", "tmp", "echo 0 >/proc/sys/user/max_inotify_instances")?;
-    let (mut one, _) = leader(&sidecar(&limited, "one").with(&LONG_LEASE))?;
-    let two = standby(&sidecar(&limited, "two").with(&LONG_LEASE), "one")?;
-    assert!(two.wait_for_log("read the lock every second", PATIENCE)?.contains("fs.inotify.max_user_instances"));
+    let (mut one, _) = Sidecar::start_leader(&sidecar(&limited, "one").with(&LONG_LEASE))?;
+    let two = Sidecar::start_standby(&sidecar(&limited, "two").with(&LONG_LEASE), "one")?;
+    assert!(two.wait_for_log("read the lock every second")?.contains("fs.inotify.max_user_instances"));
     one.kill9()?;
-    two.wait_until_leading(PATIENCE)?;
+    two.wait_until_leading()?;
     Ok(())
 }
 
@@ -166,8 +166,8 @@ fn in_a_container_a_folder_that_is_on_no_volume_gets_a_warning() -> Result<()> {
             let (code, said) = run(&container, &[&job, flags, &["--", "/bin/true"]].concat())?;
             assert_eq!((code, said.contains(WARNING)), (Some(0), is_warned), "{flags:?}: {said}");
         }
-        let (one, _) = leader(&sidecar(&container, "one").with(flags))?;
-        one.wait_for_log("/leader answers 200", PATIENCE)?;
+        let (one, _) = Sidecar::start_leader(&sidecar(&container, "one").with(flags))?;
+        one.wait_for_log("/leader answers 200")?;
         assert_eq!(one.log_tail().contains(WARNING), warnings[0], "{flags:?}: {}", one.log_tail());
     }
     Ok(())

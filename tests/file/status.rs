@@ -1,15 +1,16 @@
 //! `bellwether status`.
 
 use anyhow::Result;
+use support::Sidecar;
 
-use crate::fixture::{Election, LONG_LEASE, PATIENCE, PROGRAM, leader, run};
+use crate::fixture::{Election, LONG_LEASE, PROGRAM, run};
 
 #[test]
 fn status_shows_the_record_and_refuses_a_sidecar_of_another_election() -> Result<()> {
     let election = Election::new()?;
-    let (one, _) = leader(&election.candidate("one").with(&LONG_LEASE))?;
+    let (one, _) = Sidecar::start_leader(&election.candidate("one").with(&LONG_LEASE))?;
     let (record, api) = (election.record().display().to_string(), format!("http://{}", one.http()));
-    assert!(one.wait_for_log("campaigning", PATIENCE)?.contains(&record));
+    assert!(one.wait_for_log("campaigning")?.contains(&record));
     let status = |flags: &[&str]| run(PROGRAM, &[&["status", "--timeout", "1m", "--api", &api], flags].concat());
     let (code, table) = status(&["--lock", "file", "--election", "test"])?;
     assert!(code == Some(0) && table.contains(&format!("Record    {record}\n")), "{table}");
@@ -47,7 +48,7 @@ fn status_says_what_it_cannot_read_and_lists_no_file_of_another_program() -> Res
 #[test]
 fn a_list_that_is_cut_does_not_show_that_all_elections_have_leaders() -> Result<()> {
     let election = Election::new()?;
-    let _leader = leader(&election.candidate("one").with(&LONG_LEASE))?;
+    let _leader = Sidecar::start_leader(&election.candidate("one").with(&LONG_LEASE))?;
     let (record, copies) = (std::fs::read(election.record())?, tempfile::tempdir()?);
     let path = copies.path().to_str().expect("the path is text");
     for (names, code) in [(0..1000, 0), (1000..1001, 1)] {
@@ -62,7 +63,7 @@ fn a_list_that_is_cut_does_not_show_that_all_elections_have_leaders() -> Result<
 #[test]
 fn with_only_the_kind_of_lock_the_store_answers_if_no_sidecar_does() -> Result<()> {
     let election = Election::new()?;
-    let _leader = leader(&election.candidate("one").with(&LONG_LEASE))?;
+    let _leader = Sidecar::start_leader(&election.candidate("one").with(&LONG_LEASE))?;
     let folder = format!("BELLWETHER_LOCK_DIR={}", election.record().parent().expect("it is a file").display());
     let status = ["BELLWETHER_API=unix:/nonexistent", &folder, PROGRAM, "status", "--timeout", "1m", "--lock", "file"];
     for (name, code, text) in [("test", 0, "Leader    one"), ("typo", 2, "default/typo is missing")] {

@@ -6,8 +6,9 @@ use anyhow::Result;
 use bellwether::api::{Limits, LocalApi, REQUEST_HEAD_BYTES_MAX};
 use bellwether::election::Instant;
 use bellwether::stores::clock;
+use support::PATIENCE;
 
-use crate::client::{Client, WAIT_TIMEOUT, get, request};
+use crate::client::{Client, get, request};
 use crate::sidecar::{Options, Sidecar, leading};
 
 fn elapsed(since: Instant) -> Duration {
@@ -146,7 +147,7 @@ async fn a_client_that_does_not_read_is_disconnected_and_stops_delaying_a_releas
     let at_once = tokio::time::timeout(Duration::from_millis(100), promises.settled()).await;
     assert!(at_once.is_err(), "some answers have not been sent yet");
     polling.assert_answered(200).await?;
-    tokio::time::timeout(WAIT_TIMEOUT, promises.settled()).await?;
+    tokio::time::timeout(PATIENCE, promises.settled()).await?;
     assert!(elapsed(asked) >= limits.request, "released after {:?}, before the request timeout", elapsed(asked));
     polling.assert_answered(200).await
 }

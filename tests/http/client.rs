@@ -6,12 +6,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use support::PATIENCE;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
-
-/// Longer than any answer may take. Only failing tests reach it.
-pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
@@ -80,13 +78,13 @@ impl Client {
     }
 
     pub async fn send(&mut self, bytes: &[u8]) -> Result<()> {
-        timeout(WAIT_TIMEOUT, self.socket.write_all(bytes)).await.context("sending took too long")??;
+        timeout(PATIENCE, self.socket.write_all(bytes)).await.context("sending took too long")??;
         Ok(())
     }
 
     /// Reads one answer. The answer to a HEAD has no body, whatever its Content-Length says.
     pub async fn answer(&mut self, to_head: bool) -> Result<Answer> {
-        timeout(WAIT_TIMEOUT, self.read_answer(to_head)).await.context("no answer in time")?
+        timeout(PATIENCE, self.read_answer(to_head)).await.context("no answer in time")?
     }
 
     async fn read_answer(&mut self, to_head: bool) -> Result<Answer> {
@@ -129,7 +127,7 @@ impl Client {
     /// Waits until something has arrived. Returns that and everything that arrives until nothing more comes for 300 ms.
     pub async fn until_quiet(&mut self) -> Result<String> {
         if self.received.is_empty() {
-            timeout(WAIT_TIMEOUT, self.read_more()).await.context("nothing arrives")??;
+            timeout(PATIENCE, self.read_more()).await.context("nothing arrives")??;
         }
         while let Ok(read) = timeout(Duration::from_millis(300), self.read_more()).await {
             if read? == 0 {
@@ -145,7 +143,7 @@ impl Client {
             // A reset closes the connection, too.
             while self.read_more().await.unwrap_or(0) > 0 {}
         };
-        timeout(WAIT_TIMEOUT, reading).await.context("the connection stays open")?;
+        timeout(PATIENCE, reading).await.context("the connection stays open")?;
         Ok(std::mem::take(&mut self.received))
     }
 }
@@ -197,7 +195,7 @@ impl Events {
 
     /// The next event or comment.
     pub async fn next(&mut self) -> Result<Event> {
-        let block = timeout(WAIT_TIMEOUT, self.client.read_to(b"\n\n")).await.context("no event in time")??;
+        let block = timeout(PATIENCE, self.client.read_to(b"\n\n")).await.context("no event in time")??;
         self.told.push_str(&block);
         let mut event = Event::default();
         for line in block.lines() {

@@ -9,12 +9,13 @@ use bellwether::api::{Limits, LocalApi};
 use bellwether::election::{StoreContact, View};
 
 use crate::client::{Client, Event, Events, get, sent_so_far};
-use crate::sidecar::{LEAD, Sidecar, advance, eventually, jeopardy, leading, pause_after_readings, standby};
+use crate::sidecar::{LEAD, Sidecar, advance, jeopardy, leading, pause_after_readings, standby};
 
 #[cfg(feature = "sabotage")]
 use bellwether::protections::Protection;
 use bellwether::stores::clock;
 use bellwether::telemetry::metrics::PushKind;
+use support::eventually;
 
 #[tokio::test]
 async fn a_stream_begins_with_the_current_state_and_reports_each_change() -> Result<()> {
@@ -116,9 +117,9 @@ async fn a_client_that_goes_away_frees_its_place_at_once() -> Result<()> {
         }
         open.push(client);
     }
-    eventually("both streams are open", || sidecar.open(PushKind::Events) == 2).await?;
+    eventually("both streams are open", async || Ok(sidecar.open(PushKind::Events) == 2)).await?;
     drop(open);
-    eventually("the places are free", || sidecar.open(PushKind::Events) == 0).await
+    eventually("the places are free", async || Ok(sidecar.open(PushKind::Events) == 0)).await
 }
 
 /// A stream whose client does not read. On a Unix socket, the only buffer is the one that the sidecar fills. What is in
@@ -142,7 +143,7 @@ impl UnreadStream {
         socket.set_nonblocking(true)?;
         let mut client = Client::unix_of(socket.try_clone()?)?;
         client.send(get("/events").as_bytes()).await?;
-        eventually("it is open", || sidecar.open(PushKind::Events) == 1).await?;
+        eventually("it is open", async || Ok(sidecar.open(PushKind::Events) == 1)).await?;
         let unread = Self { sidecar, socket };
         for n in 1..200 {
             unread.publish(nth(n)).await?;
@@ -261,7 +262,7 @@ async fn a_client_that_never_reads_is_closed() -> Result<()> {
     let limits = Limits { stall: Duration::from_millis(300), ..LocalApi::LIMITS };
     let began = clock::now().boot;
     let unread = UnreadStream::start(limits).await?;
-    eventually("it is closed", || unread.sidecar.open(PushKind::Events) == 0).await?;
+    eventually("it is closed", async || Ok(unread.sidecar.open(PushKind::Events) == 0)).await?;
     let lasted = clock::now().boot.since(began);
     assert!(lasted >= limits.stall, "closed after {lasted:?}, before the stall timeout");
     // Whatever is published now, the client receives only what had already left the sidecar.

@@ -6,9 +6,10 @@ use anyhow::Result;
 use bellwether::api::{Limits, LocalApi};
 use bellwether::stores::clock;
 use bellwether::telemetry::metrics::PushKind;
+use support::eventually;
 
 use crate::client::{Client, get};
-use crate::sidecar::{LEAD, Sidecar, advance, eventually, jeopardy, leading, standby};
+use crate::sidecar::{LEAD, Sidecar, advance, jeopardy, leading, standby};
 
 /// The query of a long poll that waits for the next change.
 async fn next_change_query(sidecar: &Sidecar) -> Result<String> {
@@ -168,7 +169,7 @@ async fn a_client_that_goes_away_frees_its_place_at_once() -> Result<()> {
     with_more_to_say.wait(&sidecar, "GET", &query).await?;
     with_more_to_say.send(get("/status").as_bytes()).await?;
     drop((alone, with_more_to_say));
-    eventually("the places are free", || sidecar.open(PushKind::Polls) == 0).await
+    eventually("the places are free", async || Ok(sidecar.open(PushKind::Polls) == 0)).await
 }
 
 #[tokio::test]
@@ -179,7 +180,7 @@ async fn requests_sent_during_a_wait_are_answered_after_it_in_order() -> Result<
     let requests = ["/", &wait, "/status", "/nothing"].map(get).concat();
     client.send(requests.as_bytes()).await?;
     assert_eq!(client.answer(false).await?.json()["name"], "web-0");
-    eventually("the poll waits", || sidecar.open(PushKind::Polls) == 1).await?;
+    eventually("the poll waits", async || Ok(sidecar.open(PushKind::Polls) == 1)).await?;
     client.send(get("/check?term=48300").as_bytes()).await?;
     sidecar.publish(leading());
     assert_eq!(client.answer(false).await?.status, 200);
@@ -209,7 +210,7 @@ async fn a_connection_with_close_is_closed_after_its_wait() -> Result<()> {
         sidecar.publish(standby());
         let mut client = sidecar.client().await?;
         client.send(format!("GET /leader?{} {head}\r\n\r\n", next_change_query(&sidecar).await?).as_bytes()).await?;
-        eventually("the poll waits", || sidecar.open(PushKind::Polls) == 1).await?;
+        eventually("the poll waits", async || Ok(sidecar.open(PushKind::Polls) == 1)).await?;
         sidecar.publish(leading());
         assert_eq!(client.answer(false).await?.status, 200);
         assert!(client.until_closed().await?.is_empty());

@@ -9,9 +9,10 @@ use bellwether::api::PUSH_SLOTS_MAX;
 use bellwether::election::{HandoverAnswer, HandoverRefusal, Named as _, View};
 use bellwether::telemetry::metrics::RequestPath;
 use serde_json::{Value, json};
+use support::eventually;
 
 use crate::client::{Answer, Client, Events};
-use crate::sidecar::{LEAD, Options, Sidecar, advance, eventually, jeopardy, leading, standby, starting, term};
+use crate::sidecar::{LEAD, Options, Sidecar, advance, jeopardy, leading, standby, starting, term};
 
 struct Document {
     root: Value,
@@ -258,7 +259,7 @@ impl DocumentedAnswers {
         }
         self.ask_about_shards().await?;
         self.sidecar.locks.stop();
-        eventually("the locks have stopped", || self.sidecar.locks.counts().is_none()).await?;
+        eventually("the locks have stopped", async || Ok(self.sidecar.locks.counts().is_none())).await?;
         self.ask("POST", "/locks/import?owner=a", 503).await?;
         self.ask("POST", "/shards/tenants?owner=c&of=2", 503).await?;
         self.ask("DELETE", "/locks/import?owner=a", 503).await

@@ -20,6 +20,7 @@ use bellwether::stores::etcd::{ConfiguredEtcd, EtcdConfig};
 use bellwether::stores::settings::parse_store;
 use bellwether::telemetry::metrics::{ApiServerUse, Metrics, PushKind};
 use futures_util::FutureExt;
+use support::eventually;
 use support::sidecar::LockStore;
 use tempfile::TempDir;
 use tokio::sync::{mpsc, watch};
@@ -69,17 +70,6 @@ pub fn pause_after_readings(readings: u32, by: Duration) {
     PAUSE.set((readings, by));
 }
 
-/// Waits until the condition holds, for a minute at most. Another task must make it true.
-pub async fn eventually(what: &str, mut holds: impl FnMut() -> bool) -> Result<()> {
-    for _ in 0..6000 {
-        if holds() {
-            return Ok(());
-        }
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-    anyhow::bail!("timed out: {what}")
-}
-
 /// The options that a test can set.
 pub struct Options<'a> {
     pub limits: Limits,
@@ -124,7 +114,7 @@ impl Client {
     pub async fn wait(&mut self, sidecar: &Sidecar, method: &str, query: &str) -> Result<()> {
         let waiting = sidecar.open(PushKind::Polls);
         self.send(request(method, &format!("/leader?{query}"), &["Host: localhost"]).as_bytes()).await?;
-        eventually("the poll waits", || sidecar.open(PushKind::Polls) == waiting + 1).await
+        eventually("the poll waits", async || Ok(sidecar.open(PushKind::Polls) == waiting + 1)).await
     }
 }
 

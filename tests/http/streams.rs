@@ -5,9 +5,10 @@ use std::time::Duration;
 use anyhow::Result;
 use bellwether::api::{Limits, LocalApi, PUSH_SLOTS_MAX};
 use bellwether::telemetry::metrics::PushKind;
+use support::eventually;
 
 use crate::client::{Client, Events, get};
-use crate::sidecar::{Sidecar, advance, eventually, leading, standby};
+use crate::sidecar::{Sidecar, advance, leading, standby};
 
 /// Few connections, and none is closed because it is slow. So a poll that has to wait for other clients gets no answer.
 const FEW_CONNECTIONS: Limits =
@@ -15,7 +16,7 @@ const FEW_CONNECTIONS: Limits =
 const HOUR: Duration = Duration::from_hours(1);
 
 async fn wait_for_streams(sidecar: &Sidecar, count: usize) -> Result<()> {
-    eventually("the number of streams", || usize::try_from(sidecar.open(PushKind::Events)) == Ok(count)).await
+    eventually("the number of streams", async || Ok(usize::try_from(sidecar.open(PushKind::Events)) == Ok(count))).await
 }
 
 /// Opens as many streams as are allowed. Returns a hundred clients that never read, and the streams of the others.
@@ -97,5 +98,5 @@ async fn polls_that_are_answered_at_the_same_time_do_not_delay_others() -> Resul
     for client in &mut ordinary {
         client.assert_answered(200).await?;
     }
-    eventually("their places are free", || sidecar.open(PushKind::Polls) == 0).await
+    eventually("their places are free", async || Ok(sidecar.open(PushKind::Polls) == 0)).await
 }

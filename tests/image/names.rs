@@ -2,16 +2,12 @@
 //! for this.
 
 use std::net::Ipv4Addr;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use support::etcd::{ClientTls, EtcdOptions, EtcdServer};
 use support::{NameServer, Sidecar, SidecarOptions};
 
 use crate::empty_root::{EmptyRoot, PodFiles, in_own_network};
-
-/// The longest time until it leads. etcd runs already.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn sidecar(root: &EmptyRoot, endpoint: &str, arguments: &[&str]) -> Result<Sidecar> {
     Sidecar::start(&SidecarOptions::new(root.entrypoint()?, "web-0", &[endpoint.to_owned()]).with(arguments))
@@ -34,7 +30,7 @@ fn it_reaches_etcd_by_a_name_that_only_the_hosts_file_knows() -> Result<()> {
         // This server does not know the name, like the name server of a cluster. So the file must be read first.
         let name_server = NameServer::start(Ipv4Addr::LOCALHOST, |_| None)?;
         let root = EmptyRoot::with(&PodFiles { hosts: "127.0.0.1\tetcd.hosts".to_owned(), ..PodFiles::default() })?;
-        sidecar(&root, &url("http", "etcd.hosts", &etcd), &[])?.wait_until_leading(WAIT_TIMEOUT)?;
+        sidecar(&root, &url("http", "etcd.hosts", &etcd), &[])?.wait_until_leading()?;
         ensure!(name_server.asked().is_empty(), "{:?}", name_server.asked());
         Ok(())
     })
@@ -46,7 +42,7 @@ fn it_reaches_etcd_by_the_short_name_of_a_service() -> Result<()> {
         let etcd = EtcdServer::start().await?;
         let name_server = NameServer::start(Ipv4Addr::LOCALHOST, etcd_is_here)?;
         let root = EmptyRoot::with(&PodFiles::default())?;
-        sidecar(&root, &url("http", "etcd", &etcd), &[])?.wait_until_leading(WAIT_TIMEOUT)?;
+        sidecar(&root, &url("http", "etcd", &etcd), &[])?.wait_until_leading()?;
         ensure!(
             name_server.asked().contains(&"etcd.default.svc.cluster.local".to_owned()),
             "{:?}",
@@ -63,7 +59,7 @@ fn an_unknown_host_name_is_reported_and_nobody_leads() -> Result<()> {
         let name_server = NameServer::start(Ipv4Addr::LOCALHOST, etcd_is_here)?;
         let root = EmptyRoot::with(&PodFiles { hosts: "127.0.0.1\tetcd.hosts".to_owned(), ..PodFiles::default() })?;
         let sidecar = sidecar(&root, &url("http", "nobody", &etcd), &[])?;
-        sidecar.wait_for_log("Name or service not known", WAIT_TIMEOUT)?;
+        sidecar.wait_for_log("Name or service not known")?;
         ensure!(sidecar.leader()?.0 == 503);
         // The sidecar sent the same kind of request as in the two tests above. So those tests would fail if their names
         // were not resolved.
@@ -83,9 +79,9 @@ fn it_checks_etcd_s_certificate_against_the_name() -> Result<()> {
         })?;
         let ca = ["--etcd-ca-file", "/etc/bellwether/ca.crt"];
         // The certificate is for localhost.
-        sidecar(&root, &url("https", "localhost", &etcd), &ca)?.wait_until_leading(WAIT_TIMEOUT)?;
+        sidecar(&root, &url("https", "localhost", &etcd), &ca)?.wait_until_leading()?;
         let sidecar = sidecar(&root, &url("https", "etcd.hosts", &etcd), &ca)?;
-        sidecar.wait_for_log("--etcd-server-name", WAIT_TIMEOUT)?;
+        sidecar.wait_for_log("--etcd-server-name")?;
         ensure!(sidecar.leader()?.0 == 503);
         Ok(())
     })

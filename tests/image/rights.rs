@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
@@ -13,9 +12,6 @@ use tempfile::TempDir;
 
 use crate::dockerfile::Dockerfile;
 use crate::empty_root::{EmptyRoot, PodFiles, in_own_network, run};
-
-/// How long things may take on a busy machine.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// One line of /proc/<pid>/status.
 fn status(sidecar: &Sidecar, field: &str) -> Result<String> {
@@ -29,8 +25,8 @@ fn it_leads_and_hands_over_without_any_rights() -> Result<()> {
     in_own_network(async || {
         let etcd = EtcdServer::start().await?;
         let root = EmptyRoot::with(&PodFiles::default())?;
-        let mut sidecar = Sidecar::start(&SidecarOptions::new(root.entrypoint()?, "web-0", &etcd.endpoints()))?;
-        sidecar.wait_until_leading(WAIT_TIMEOUT)?;
+        let (mut sidecar, _) =
+            Sidecar::start_leader(&SidecarOptions::new(root.entrypoint()?, "web-0", &etcd.endpoints()))?;
 
         // Without these conditions, the rest of the test would prove nothing.
         let users = fs::read_to_string(format!("/proc/{}/uid_map", sidecar.pid()))?;
@@ -44,7 +40,7 @@ fn it_leads_and_hands_over_without_any_rights() -> Result<()> {
 
         ensure!(sidecar.metric("bellwether_leading")? == Some(1.0), "{}", sidecar.metrics()?);
         sidecar.signal(Signal::SIGTERM)?;
-        let exit = sidecar.wait_exit(WAIT_TIMEOUT)?;
+        let exit = sidecar.wait_exit()?;
         ensure!(exit.success(), "{exit}: {}", sidecar.log_tail());
         ensure!(etcd.get("/bellwether/default/test").await?.is_none(), "the lock was not released");
         Ok(())
@@ -63,11 +59,11 @@ fn containers_elect_a_leader_in_a_shared_volume_and_none_leads_without_it() -> R
         let pod = PodFiles { volumes: vec![("locks", volume.path().to_owned())], ..PodFiles::default() };
         let roots = [EmptyRoot::with(&pod)?, EmptyRoot::with(&pod)?, EmptyRoot::with(&PodFiles::default())?];
         let mut one = start(&roots[0], "web-1")?;
-        let term = one.wait_until_leading(WAIT_TIMEOUT)?;
+        let term = one.wait_until_leading()?;
         let two = start(&roots[1], "web-2")?;
-        two.wait_for(WAIT_TIMEOUT, |status, body| status == 503 && body["name"] == "web-1")?;
+        two.wait_for(|status, body| status == 503 && body["name"] == "web-1")?;
         one.kill9()?;
-        ensure!(two.wait_until_leading(WAIT_TIMEOUT)? > term);
+        ensure!(two.wait_until_leading()? > term);
 
         let alone =
             run(roots[2].entrypoint()?, &["run", "--election", "test", "--lock", "file", "--lock-dir", "/locks"])?;
@@ -95,8 +91,7 @@ fn the_image_s_program_can_be_asked_where_there_is_no_shell() -> Result<()> {
     in_own_network(async || {
         let etcd = EtcdServer::start().await?;
         let root = EmptyRoot::with(&PodFiles::default())?;
-        let sidecar = Sidecar::start(&SidecarOptions::new(root.entrypoint()?, "web-0", &etcd.endpoints()))?;
-        sidecar.wait_until_leading(WAIT_TIMEOUT)?;
+        let (sidecar, _) = Sidecar::start_leader(&SidecarOptions::new(root.entrypoint()?, "web-0", &etcd.endpoints()))?;
         let ask = |address: String| run(root.entrypoint()?, &["probe", "leader", "--api", &address]);
         let yes = ask(format!("http://{}", sidecar.http()))?;
         ensure!(yes.status.code() == Some(0), "{yes:?}");

@@ -3,9 +3,9 @@
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use support::kubernetes::{ApiAnswer, ApiClient, ApiServer, Content};
+use support::wait_for_value;
 
 use crate::helm::Helm;
-use crate::wait::wait_until;
 
 /// The status of a refusal by the policy. Missing rights are a 403.
 pub const REFUSED: u16 = 422;
@@ -41,7 +41,7 @@ pub fn each_rule_alone(admin: &ApiClient, name: &str, try_all: impl Fn(&str) -> 
     switched.insert(0, json!({"expression": format!("{MANAGER} != 'sign'"), "message": SIGN}));
     admin.patch(&path, Content::MergePatch, &json!({"spec": {"validations": switched}}))?.ok()?;
 
-    wait_until(SIGN, || Ok(try_all("sign")?.swap_remove(0)), |answer| answer.message().contains(SIGN))?;
+    wait_for_value(SIGN, || Ok(try_all("sign")?.swap_remove(0)), |answer| answer.message().contains(SIGN))?;
     for (index, rule) in rules.iter().enumerate() {
         let answers = try_all(&format!("without-{index}"))?;
         let let_through = answers.iter().filter(|answer| answer.status != REFUSED).count();

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
-use support::Moment;
 use support::amount::time;
+use support::{Moment, PATIENCE, figure, wait_for, wait_until};
 
-use crate::fixture::{LONG_LEASE, PodFixture, SHORT_VALIDITY, WAIT_TIMEOUT, figure, pod_options, wait_for, wait_until};
+use crate::fixture::{LONG_LEASE, PodFixture, SHORT_VALIDITY, pod_options};
 use crate::rights::rule_in;
 
 const POD: [&str; 2] = ["--app-health", "pod"];
@@ -37,7 +37,7 @@ fn join(fixture: &mut PodFixture, pod: &str, container: &Value) -> Result<()> {
 /// Waits until `/status` of a sidecar says in these words why it does not lead.
 pub fn wait_for_reason(fixture: &mut PodFixture, pod: &str, reason: &str, words: &str) -> Result<()> {
     let sidecar = fixture.sidecar(pod)?;
-    wait_for(&format!("{pod} reports {words}"), WAIT_TIMEOUT, || {
+    wait_for(&format!("{pod} reports {words}"), || {
         let status = sidecar.status()?;
         let told = status["not_leading"].as_str().is_some_and(|sentence| sentence.contains(words));
         Ok(told && status["not_leading_reason"] == reason)
@@ -61,7 +61,7 @@ async fn a_pod_leads_only_once_its_container_runs_even_without_the_api_server() 
     nobody_has_led(&fixture).await?;
     let connections = proxy.accepted();
     proxy.heal();
-    wait_for("the sidecar connects again", WAIT_TIMEOUT, || Ok(proxy.accepted() > connections))?;
+    wait_for("the sidecar connects again", || Ok(proxy.accepted() > connections))?;
     nobody_has_led(&fixture).await?;
     let begin = Moment::now();
     fixture.admin().write_container_state(&fixture.namespace, "web-0", &running(), 0)?;
@@ -114,9 +114,9 @@ async fn without_the_label_rights_for_its_own_pod_are_enough() -> Result<()> {
     // No kubelet updates the status, so in the API server the container still runs. The sidecar must not wait for its end.
     let begin = Moment::now();
     fixture.terminate("web-0")?;
-    fixture.lock.wait_for(WAIT_TIMEOUT, |change| change.seen > begin && change.value.is_none())?;
+    fixture.lock.wait_for(PATIENCE, |change| change.seen > begin && change.value.is_none())?;
     figure("SIGTERM to the release of the lock", format_args!("{:?}", Moment::now().since(begin)));
-    ensure!(fixture.sidecar("web-0")?.wait_exit(WAIT_TIMEOUT)?.code() == Some(0));
+    ensure!(fixture.sidecar("web-0")?.wait_exit()?.code() == Some(0));
     Ok(())
 }
 
@@ -125,7 +125,7 @@ async fn a_missing_right_is_reported_with_the_rule_that_grants_it() -> Result<()
     let mut fixture = PodFixture::shared(&[&LONG_LEASE, &POD, &NO_LABEL]).await?;
     fixture.grant("[]")?;
     join(&mut fixture, "web-0", &running())?;
-    let line = fixture.sidecar("web-0")?.wait_for_log("a right is missing", WAIT_TIMEOUT)?;
+    let line = fixture.sidecar("web-0")?.wait_for_log("a right is missing")?;
     ensure!(line.contains(r#"verbs: [\"get\", \"list\", \"watch\"]"#) && line.contains("--app-health pod"), "{line}");
     ensure!(fixture.errors("web-0", "status", "forbidden")? >= 1.0);
     let line: Value = serde_json::from_str(&line)?;

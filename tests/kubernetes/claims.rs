@@ -10,13 +10,11 @@ use bellwether_core::locks::{
 };
 use bellwether_core::model::StoreKind;
 use serde_json::{Value, json};
-use support::Proxy;
 use support::kubernetes::{ApiServer, Content, PodOptions};
+use support::{PATIENCE, Proxy, wait_for_value};
 
 use crate::admission::{ACCOUNT_FILE, POLICY_FILE, ROLE_FILE, apply_templates};
-use crate::fixture::WAIT_TIMEOUT;
 use crate::lease::{LeaseFixture, NAME};
-use crate::wait::wait_until;
 
 const ID: SessionId = SessionId(1);
 const NOW: WallTime = WallTime::from_unix_nanos(1 << 60);
@@ -28,7 +26,7 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
         LeaseFixture::with_values(server, &[ACCOUNT_FILE, ROLE_FILE, POLICY_FILE], &["--set", "rbac.jobs=true"])?;
     let (admin, namespace) = (server.admin(), &fixture.namespace);
     let wait_for_right =
-        |verb| wait_until(verb, || admin.may(namespace, NAME, verb, "coordination.k8s.io", "leases"), |may| *may);
+        |verb| wait_for_value(verb, || admin.may(namespace, NAME, verb, "coordination.k8s.io", "leases"), |may| *may);
     admin.create_pod(namespace, &PodOptions::new("web-0", NAME))?;
     let token = server.mount_token(namespace, "web-0")?;
     let proxy = Proxy::start(server.address())?;
@@ -37,7 +35,7 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
     let claims = parse_store(&arguments).map_err(|faults| anyhow!("{faults:?}"))?.claims(ClaimsUser::Sidecar);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let try_call = |operation| {
-        runtime.block_on(claims.call(Call { subject: Subject::Session, server: Server::ONLY, operation }, WAIT_TIMEOUT))
+        runtime.block_on(claims.call(Call { subject: Subject::Session, server: Server::ONLY, operation }, PATIENCE))
     };
     let call = |operation| try_call(operation).map_err(|failure| anyhow!("{failure:?}"));
     let leases =
@@ -49,7 +47,7 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
         })
     };
     let identity = Identity::new("web-0");
-    let session = SessionRecord { identity: identity.clone(), lease: WAIT_TIMEOUT, renewed: NOW, has_gone: false };
+    let session = SessionRecord { identity: identity.clone(), lease: PATIENCE, renewed: NOW, has_gone: false };
     let slot = Slot { name: LockName::parse("import").map_err(|why| anyhow!(why))?, index: 0 };
 
     // With the rights for jobs, a process could take locks and never release them.
@@ -64,7 +62,7 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
     proxy.heal();
     let doubted = open();
     ensure!(matches!(doubted, Err(Failure::Unavailable(_))), "{doubted:?}");
-    wait_until("the refusal is final", || Ok(open().err()), |it| it.as_ref() == refused.as_ref().err())?;
+    wait_for_value("the refusal is final", || Ok(open().err()), |it| it.as_ref() == refused.as_ref().err())?;
     ensure!(leases()?.is_empty());
 
     apply_templates(server, namespace, &[ROLE_FILE], &["--set", "lock.kind=lease,rbac.locks=true"])?;

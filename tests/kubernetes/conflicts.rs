@@ -8,12 +8,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
-use support::Moment;
 use support::amount::soak_round;
+use support::{Moment, PATIENCE, figure, wait_for};
 
-use crate::fixture::{
-    LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, SHORT_VALIDITY, TERM, WAIT_TIMEOUT, figure, pod_options, wait_for,
-};
+use crate::fixture::{LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, SHORT_VALIDITY, TERM, pod_options};
 use crate::gate::{Gate, GateAction, GateRequest, leader_behind_a_gate};
 
 /// The pauses after the first repairs, if another writer undoes each of them. All later ones are as long as the last.
@@ -40,7 +38,7 @@ async fn repeated_relabelling_of_another_pod_causes_backoff_and_one_log_line() -
     fixture.admin().create_pod(&fixture.namespace, &pod_options("impostor"))?;
     let begin = Moment::now();
     let other_writer = keep_labelling(&fixture, "impostor", "leader")?;
-    fixture.sidecar("web-0")?.wait_for_log(CONFLICT_MESSAGE, WAIT_TIMEOUT)?;
+    fixture.sidecar("web-0")?.wait_for_log(CONFLICT_MESSAGE)?;
     let removals = || {
         let changes = fixture.timeline.label_changes(ROLE);
         changes.iter().filter(|it| it.pod == "impostor" && it.to.is_none()).count()
@@ -55,7 +53,7 @@ async fn repeated_relabelling_of_another_pod_causes_backoff_and_one_log_line() -
     ensure!(seen as u64 <= 6 + more, "the label was removed {seen} times in {took:?}");
     if soak_round()?.is_some() {
         // The next repair, 4 s later, is not logged.
-        wait_for("another repair", WAIT_TIMEOUT, || Ok(removals() > seen))?;
+        wait_for("another repair", || Ok(removals() > seen))?;
     }
     // The last repair was just before this, so the labels may have been right for a moment.
     fixture.wait_until_synced("web-0", false)?;
@@ -76,11 +74,11 @@ async fn another_pod_with_the_label_and_a_higher_term_is_logged_while_it_exists(
     let high = pod_options("impostor").labelled(ROLE, "leader").annotated(TERM, "0/9000000000000000000");
     let before = fixture.admin().create_pod(&fixture.namespace, &high)?;
     fixture.wait_until_synced("web-0", false)?;
-    fixture.sidecar("web-0")?.wait_for_log("has seen a higher term", WAIT_TIMEOUT)?;
+    fixture.sidecar("web-0")?.wait_for_log("has seen a higher term")?;
     // The metric stays 0, also when another change makes the sidecar look again.
     fixture.annotate("web-0", "test/poke", Some("one"))?;
     let edited = fixture.label("web-0", ROLE, None)?.revision;
-    fixture.wait_for_pod("web-0", WAIT_TIMEOUT, |pod| pod.revision > edited && pod.label(ROLE) == Some("leader"))?;
+    fixture.wait_for_pod("web-0", PATIENCE, |pod| pod.revision > edited && pod.label(ROLE) == Some("leader"))?;
     fixture.wait_until_synced("web-0", false)?;
     ensure!(fixture.pod("impostor")? == before, "the sidecar changed a pod that it must not change");
     fixture.label("impostor", ROLE, None)?;
@@ -103,7 +101,7 @@ async fn a_server_that_refuses_patches_gets_few_requests_on_few_connections() ->
         let begin = Moment::now();
         fixture.label("web-0", ROLE, None)?;
         let patches = || gate.asked_since(begin).iter().filter(|asked| asked.patches("web-0")).count();
-        wait_for(&format!("{REFUSED_PATCHES} patches"), WAIT_TIMEOUT, || Ok(patches() >= REFUSED_PATCHES))?;
+        wait_for(&format!("{REFUSED_PATCHES} patches"), || Ok(patches() >= REFUSED_PATCHES))?;
         let took = Moment::now().since(begin);
         figure(&format!("{code}: {REFUSED_PATCHES} patches in"), format_args!("{took:?}"));
         ensure!(took >= Duration::from_millis(pauses), "{code}: {REFUSED_PATCHES} patches in {took:?}");
@@ -129,11 +127,11 @@ async fn an_endless_conflict_is_logged_but_two_conflicts_are_not() -> Result<()>
         if conflicts { GateAction::Refuse(409) } else { GateAction::Pass }
     });
     fixture.label("web-0", ROLE, None)?;
-    fixture.sidecar("web-0")?.wait_for_log("the label is restored", WAIT_TIMEOUT)?;
+    fixture.sidecar("web-0")?.wait_for_log("the label is restored")?;
     ensure!(fixture.errors("web-0", "patch", "conflict")? < 1.0);
     gate.set_rule(|asked| if asked.patches("web-0") { GateAction::Refuse(409) } else { GateAction::Pass });
     fixture.label("web-0", ROLE, None)?;
-    fixture.sidecar("web-0")?.wait_for_log("another client keeps changing this pod", WAIT_TIMEOUT)?;
+    fixture.sidecar("web-0")?.wait_for_log("another client keeps changing this pod")?;
     fixture.wait_until_synced("web-0", false)?;
     gate.pass_everything();
     fixture.wait_until_settled_within(REPAIR_TIMEOUT).map(drop)
@@ -147,7 +145,7 @@ async fn a_refused_event_does_not_delay_the_next() -> Result<()> {
     let gate = Gate::join(&mut fixture, "web-0", "", rule)?;
     fixture.wait_until_settled()?;
     fixture.resign("web-0")?;
-    wait_for("the next event is there", WAIT_TIMEOUT, || {
+    wait_for("the next event is there", || {
         let events = fixture.admin().events(&fixture.namespace)?;
         Ok(events.iter().any(|event| event.to_string().contains("stopped leading")))
     })?;
@@ -188,7 +186,7 @@ mod soak {
     async fn repeated_edits_of_its_own_pod_are_logged_while_they_last() -> Result<()> {
         let mut fixture = PodFixture::settled_with(&["web-0"]).await?;
         let other_writer = keep_labelling(&fixture, "web-0", "wrong")?;
-        fixture.sidecar("web-0")?.wait_for_log(CONFLICT_MESSAGE, WAIT_TIMEOUT)?;
+        fixture.sidecar("web-0")?.wait_for_log(CONFLICT_MESSAGE)?;
         fixture.wait_until_synced("web-0", false)?;
         // The label is right for only 20 ms in 4 s.
         let looks = (0..20).map(|_| {

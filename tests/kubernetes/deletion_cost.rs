@@ -5,13 +5,11 @@ use std::fs;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::json;
 use support::kubernetes::{Content, LoggedRequest, PodView, manifests};
+use support::{PATIENCE, wait_for, wait_for_value};
 
 use crate::admission::REFUSED;
-use crate::fixture::{
-    ACCOUNT, COST, COST_RECEIPT, ELECTION, LONG_LEASE, PodFixture, ROLE, SHORT_VALIDITY, WAIT_TIMEOUT, wait_for,
-};
+use crate::fixture::{ACCOUNT, COST, COST_RECEIPT, ELECTION, LONG_LEASE, PodFixture, ROLE, SHORT_VALIDITY};
 use crate::gate::{Gate, GateAction, GateRequest};
-use crate::wait::wait_until;
 
 const PODS: [&str; 3] = ["web-0", "web-1", "web-2"];
 /// Without this text, the rule for annotations is that of version 0.2.0.
@@ -52,7 +50,7 @@ fn restrict(fixture: &PodFixture, policies: &str) -> Result<()> {
     let client = fixture.server().client(&admin.unbound_token(namespace, ACCOUNT)?)?;
     let path = format!("/api/v1/namespaces/{namespace}/pods/web-0?dryRun=All");
     let probe = || Ok(client.patch(&path, Content::MergePatch, &json!({"metadata": {"labels": {"a": "b"}}}))?.status);
-    wait_until("the policy is in force", probe, |status| *status == REFUSED).map(drop)
+    wait_for_value("the policy is in force", probe, |status| *status == REFUSED).map(drop)
 }
 
 /// Three pods of a `ReplicaSet` under these policies. `web-0` leads. Its container has restarted, so without a cost the
@@ -71,7 +69,7 @@ fn survivor(fixture: &PodFixture) -> Result<&'static str> {
     fixture.label("web-2", SIGN, Some("set"))?;
     let path = format!("/apis/apps/v1/namespaces/{}/replicasets/web", fixture.namespace);
     let set = || fixture.admin().get(&path)?.ok();
-    wait_until("the controller has caught up", set, |set| set["status"]["fullyLabeledReplicas"] == 1)?;
+    wait_for_value("the controller has caught up", set, |set| set["status"]["fullyLabeledReplicas"] == 1)?;
     scale(fixture, 1)?;
     let staying = || {
         let mut staying = Vec::new();
@@ -82,17 +80,17 @@ fn survivor(fixture: &PodFixture) -> Result<&'static str> {
         }
         Ok(staying)
     };
-    Ok(wait_until("one pod stays", staying, |staying| staying.len() == 1)?[0])
+    Ok(wait_for_value("one pod stays", staying, |staying| staying.len() == 1)?[0])
 }
 
 fn wait_for_cost(fixture: &PodFixture, pod: &str) -> Result<i32> {
     let has_own = |pod: &PodView| pod.annotation(COST).is_some() && pod.annotation(COST_RECEIPT).is_some();
-    let pod = fixture.wait_for_pod(pod, WAIT_TIMEOUT, has_own)?;
+    let pod = fixture.wait_for_pod(pod, PATIENCE, has_own)?;
     Ok(pod.annotation(COST).context("it was there before")?.parse()?)
 }
 
 fn wait_for_no_cost(fixture: &PodFixture, pod: &str) -> Result<()> {
-    fixture.wait_for_pod(pod, WAIT_TIMEOUT, |pod| pod.annotation(COST).or(pod.annotation(COST_RECEIPT)).is_none())?;
+    fixture.wait_for_pod(pod, PATIENCE, |pod| pod.annotation(COST).or(pod.annotation(COST_RECEIPT)).is_none())?;
     Ok(())
 }
 
@@ -127,7 +125,7 @@ async fn a_replica_set_that_shrinks_keeps_the_leader_also_beside_a_former_leader
 async fn a_released_policy_refuses_the_cost_once_and_the_label_works_as_before() -> Result<()> {
     let policies = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/manifests/policy.yaml"))?;
     let mut fixture = replica_set_under(&policies.replace(ALLOWS_COST, "")).await?;
-    fixture.sidecar("web-0")?.wait_for_log(REFUSAL, WAIT_TIMEOUT)?;
+    fixture.sidecar("web-0")?.wait_for_log(REFUSAL)?;
     // Each repair gives the pod new versions, and the second one waits for half a second.
     for _ in 0..2 {
         fixture.label("web-0", ROLE, None)?;
@@ -151,7 +149,7 @@ async fn a_sidecar_removes_its_own_cost_also_after_a_restart_and_never_a_users()
     wait_for_cost(&fixture, "web-0")?;
     fixture.sidecar("web-0")?.kill9()?;
     fixture.expire_lease().await?;
-    fixture.sidecar("web-1")?.wait_for_log("keeps the deletion cost", WAIT_TIMEOUT)?;
+    fixture.sidecar("web-1")?.wait_for_log("keeps the deletion cost")?;
     fixture.sidecar("web-0")?.restart()?;
     wait_for_no_cost(&fixture, "web-0")?;
     ensure!(cost_patches(&fixture, "web-1")?.is_empty(), "the user's cost was changed");
@@ -176,16 +174,16 @@ async fn a_failed_patch_of_the_cost_is_repeated_and_a_late_one_is_refused() -> R
     fixture.wait_for("web-0", |status, _| status == 200)?;
     fixture.join("web-1")?;
     scale(&fixture, 2)?;
-    wait_for("the patch is repeated", WAIT_TIMEOUT, || Ok(sent() >= 2))?;
+    wait_for("the patch is repeated", || Ok(sent() >= 2))?;
     gate.set_rule(rule(GateAction::Hold));
     // The gate may just have chosen the old rule for one more.
     let refused = sent() + 1;
-    wait_for("a patch is held", WAIT_TIMEOUT, || Ok(sent() > refused))?;
+    wait_for("a patch is held", || Ok(sent() > refused))?;
     fixture.resign("web-0")?;
-    fixture.wait_for_pod("web-0", WAIT_TIMEOUT, |pod| pod.label(ROLE) != Some("leader"))?;
+    fixture.wait_for_pod("web-0", PATIENCE, |pod| pod.label(ROLE) != Some("leader"))?;
     gate.open();
     let is_late = |it: &LoggedRequest| it.code == 409 && it.body.to_string().contains(COST);
-    wait_for("the late patch is refused", WAIT_TIMEOUT, || Ok(fixture.requests()?.iter().any(is_late)))?;
+    wait_for("the late patch is refused", || Ok(fixture.requests()?.iter().any(is_late)))?;
     ensure!(fixture.pod("web-0")?.annotation(COST).is_none());
     Ok(())
 }

@@ -6,10 +6,10 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
-use support::Proxy;
 use support::kubernetes::kubernetes_binary;
+use support::{Proxy, wait_for};
 
-use crate::fixture::{LONG_LEASE, NO_VALIDITY, PodFixture, WAIT_TIMEOUT, wait_for};
+use crate::fixture::{LONG_LEASE, NO_VALIDITY, PodFixture};
 
 /// The maximum number of events of one sidecar that wait for the API server.
 const WAITING_MAX: usize = 8;
@@ -23,7 +23,7 @@ fn notes(fixture: &PodFixture, pod: &str) -> Result<Vec<String>> {
 
 fn wait_for_notes(fixture: &PodFixture, pod: &str, expected: &[&str]) -> Result<()> {
     let mut seen = Vec::new();
-    let all = wait_for("the events", WAIT_TIMEOUT, || {
+    let all = wait_for("the events", || {
         seen = notes(fixture, pod)?;
         Ok(seen.len() >= expected.len())
     });
@@ -93,7 +93,7 @@ async fn events_of_an_outage_are_limited_and_sent_once_afterwards_with_their_ori
     for pod in pods {
         let before = usize::from(pod == "web-0");
         let told = || notes(&fixture, pod).map(|notes| notes.len() - before);
-        wait_for("the waiting events have arrived", WAIT_TIMEOUT, || Ok(told()? >= WAITING_MAX))?;
+        wait_for("the waiting events have arrived", || Ok(told()? >= WAITING_MAX))?;
     }
     for event in fixture.admin().events(&fixture.namespace)? {
         ensure!(time(&event)? < healed, "the event has the time of its delivery: {event}");
@@ -103,7 +103,7 @@ async fn events_of_an_outage_are_limited_and_sent_once_afterwards_with_their_ori
     for (pod, last, before) in [("web-0", "web-0 stopped leading", 1), ("web-1", "web-1 became leader", 0)] {
         let is_last =
             |notes: &[String]| notes.len() > before + WAITING_MAX && notes.last().is_some_and(|it| it == last);
-        wait_for("the latest event has arrived", WAIT_TIMEOUT, || Ok(is_last(&notes(&fixture, pod)?)))?;
+        wait_for("the latest event has arrived", || Ok(is_last(&notes(&fixture, pod)?)))?;
         let notes = notes(&fixture, pod)?;
         ensure!(notes.len() == before + WAITING_MAX + 1, "{notes:#?}");
     }

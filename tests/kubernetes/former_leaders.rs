@@ -3,11 +3,9 @@
 
 use anyhow::{Result, ensure};
 use support::kubernetes::LoggedRequest;
+use support::{PATIENCE, wait_for};
 
-use crate::fixture::{
-    LONG_LEASE, NO_VALIDITY, PodFixture, REPAIR_TIMEOUT, ROLE, SHORT_VALIDITY, TERM, WAIT_TIMEOUT, pod_options,
-    wait_for,
-};
+use crate::fixture::{LONG_LEASE, NO_VALIDITY, PodFixture, REPAIR_TIMEOUT, ROLE, SHORT_VALIDITY, TERM, pod_options};
 use crate::gate::{Gate, hold_the_label};
 
 /// `old` wins the lock, and is frozen while the patch that labels it is held. Its lease expires, and `new` leads and is
@@ -20,7 +18,7 @@ async fn replace_leader_with_held_patch(sabotage: &str) -> Result<(PodFixture, G
     fixture.join("new")?;
     fixture.expire_lease().await?;
     fixture.wait_for_role("new", Some("leader"))?;
-    fixture.wait_for_pod("old", WAIT_TIMEOUT, |pod| pod.annotation(TERM).is_some())?;
+    fixture.wait_for_pod("old", PATIENCE, |pod| pod.annotation(TERM).is_some())?;
     Ok((fixture, gate))
 }
 
@@ -49,7 +47,7 @@ async fn a_patch_of_an_old_leader_that_arrives_late_is_refused_with_409() -> Res
     ensure!(late.iter().all(|code| *code == 409), "{late:?}");
     fixture.sidecar("old")?.thaw()?;
     fixture.wait_for("old", |_, body| body["state"] == "standby")?;
-    fixture.timeline.catch_up(WAIT_TIMEOUT)?;
+    fixture.timeline.catch_up()?;
     ensure!(carriers(&fixture) == [["new"]], "{:?}", carriers(&fixture));
     Ok(())
 }
@@ -59,7 +57,7 @@ async fn control_without_resource_version_the_late_patch_of_an_old_leader_is_acc
     let (fixture, gate) = replace_leader_with_held_patch("no-resource-version").await?;
     let late = gate.deliver_the_label()?;
     ensure!(late.contains(&200), "the late patch was refused, although it had no resource version: {late:?}");
-    fixture.timeline.catch_up(WAIT_TIMEOUT)?;
+    fixture.timeline.catch_up()?;
     ensure!(carriers(&fixture).iter().any(|pods| *pods == ["new", "old"]), "{:?}", carriers(&fixture));
     // The current leader watches for other pods with the leader's label.
     fixture.wait_for_pod("old", REPAIR_TIMEOUT, |pod| pod.label(ROLE) != Some("leader")).map(drop)
@@ -85,7 +83,7 @@ async fn a_former_leader_with_a_lower_term_never_gets_its_label_back() -> Result
     fixture.wait_for_role("new", Some("leader"))?;
     let stripped = fixture.wait_for_role("old", None)?;
     ensure!(stripped.annotation(TERM) == fixture.pod("new")?.annotation(TERM), "{stripped:?}");
-    fixture.sidecar("old")?.wait_for_log("has seen a higher term", WAIT_TIMEOUT)?;
+    fixture.sidecar("old")?.wait_for_log("has seen a higher term")?;
     ensure!(fixture.sidecar("old")?.leader()?.0 == 200, "the old leader no longer answers 200");
     fixture.wait_until_synced("old", false)?;
     // Each change of its pod makes `old` look again. It must not set the label, whatever has changed.
@@ -112,7 +110,7 @@ async fn control_without_the_term_check_a_former_leader_labels_itself_again() ->
         let changes = fixture.timeline.label_changes(ROLE).into_iter();
         changes.filter(|it| it.pod == "old" && it.to.as_deref() == Some("leader")).count() > 1
     };
-    wait_for("the old leader sets its label, because the check of terms is off", WAIT_TIMEOUT, || Ok(again()))
+    wait_for("the old leader sets its label, because the check of terms is off", || Ok(again()))
 }
 
 #[tokio::test]
@@ -121,7 +119,7 @@ async fn a_higher_term_written_by_hand_prevents_the_label_but_not_the_lead() -> 
     fixture.create(&pod_options("web-0").annotated(TERM, "0/9000000000000000000"))?;
     fixture.start("web-0", |options| options)?;
     fixture.wait_for("web-0", |status, _| status == 200)?;
-    let line = fixture.sidecar("web-0")?.wait_for_log("has seen a higher term", WAIT_TIMEOUT)?;
+    let line = fixture.sidecar("web-0")?.wait_for_log("has seen a higher term")?;
     ensure!(line.contains("kubectl annotate pod web-0 bellwether.dev/term-"), "{line}");
     ensure!(fixture.pod("web-0")?.label(ROLE) != Some("leader"));
     fixture.wait_until_synced("web-0", false)?;

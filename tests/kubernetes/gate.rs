@@ -20,12 +20,12 @@ use hyper_util::rt::TokioIo;
 use kube::client::Body;
 use kube::{Client, Config};
 use serde_json::{Value, json};
-use support::Moment;
+use support::{Moment, wait_for};
 use tempfile::TempDir;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
-use crate::fixture::{LONG_LEASE, PodFixture, ROLE, SHORT_VALIDITY, WAIT_TIMEOUT, pod_options, wait_for};
+use crate::fixture::{LONG_LEASE, PodFixture, ROLE, SHORT_VALIDITY, pod_options};
 
 /// A request of the sidecar.
 #[derive(Clone, Debug)]
@@ -89,7 +89,7 @@ pub async fn leader_behind_a_gate() -> Result<(PodFixture, Gate)> {
     let gate = Gate::join(&mut fixture, "web-0", "", |_| GateAction::Pass)?;
     fixture.wait_until_settled()?;
     for selector in ["fieldSelector", "labelSelector"] {
-        wait_for(selector, WAIT_TIMEOUT, || Ok(gate.asked().iter().any(|asked| asked.watches_by(selector))))?;
+        wait_for(selector, || Ok(gate.asked().iter().any(|asked| asked.watches_by(selector))))?;
     }
     Ok((fixture, gate))
 }
@@ -126,8 +126,8 @@ impl Gate {
         let kubeconfig = gate.kubeconfig().display().to_string();
         let place = ["--kubeconfig", &kubeconfig, "--namespace", &fixture.namespace, "--pod-name", pod];
         let options = fixture.options_for_etcd(pod)?.with(&place).with_env("BELLWETHER_SABOTAGE", sabotage);
-        fixture.run(&options)?;
-        fixture.wait_for(pod, |_, body| body["state"] != "starting")?;
+        fixture.join_as(&options.identity, &options)?;
+        fixture.sidecar(pod)?.wait_until_in_line()?;
         Ok(gate)
     }
 
@@ -190,7 +190,7 @@ impl Gate {
 
     /// Waits until the sidecar has sent a patch that sets the leader's label.
     pub fn wait_for_the_label(&self) -> Result<()> {
-        wait_for("the patch is sent", WAIT_TIMEOUT, || Ok(self.asked().iter().any(GateRequest::sets_the_label)))
+        wait_for("the patch is sent", || Ok(self.asked().iter().any(GateRequest::sets_the_label)))
     }
 
     /// Passes on all held requests, and all later ones that the rule would hold.
@@ -202,7 +202,7 @@ impl Gate {
     pub fn deliver_the_label(&self) -> Result<Vec<u16>> {
         let held = self.asked().iter().filter(|asked| asked.sets_the_label()).count();
         self.open();
-        wait_for("the patches arrive", WAIT_TIMEOUT, || Ok(lock(&self.shared.late_statuses).len() >= held))?;
+        wait_for("the patches arrive", || Ok(lock(&self.shared.late_statuses).len() >= held))?;
         Ok(lock(&self.shared.late_statuses).clone())
     }
 

@@ -5,11 +5,10 @@ use std::collections::BTreeMap;
 use anyhow::{Result, ensure};
 use support::judged::{Trial, until_judged};
 use support::kubernetes::{PodOptions, PodView};
-use support::{Moment, Sidecar, SidecarOptions};
+use support::{Moment, PATIENCE, Sidecar, SidecarOptions, figure};
 
 use crate::fixture::{
-    ACCOUNT, ELECTION, LOCK, LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, STRIP_FIRST, TERM, WAIT_TIMEOUT, figure,
-    judge_repair, pod_options,
+    ACCOUNT, ELECTION, LOCK, LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, STRIP_FIRST, TERM, judge_repair, pod_options,
 };
 
 #[tokio::test]
@@ -19,8 +18,8 @@ async fn in_the_cluster_the_service_account_and_the_environment_suffice() -> Res
         fixture.create(&pod_options(pod))?;
         let options = fixture.options_for_etcd(pod)?.with_env("BELLWETHER_POD_NAME", pod);
         let binary = fixture.mount(pod)?.in_cluster(&options.binary, fixture.proxy(pod)?.address())?;
-        fixture.run(&SidecarOptions { binary, ..options })?;
-        fixture.wait_for(pod, |_, body| body["state"] != "starting")?;
+        fixture.join_as(pod, &SidecarOptions { binary, ..options })?;
+        fixture.sidecar(pod)?.wait_until_in_line()?;
     }
     let rest = fixture.wait_until_settled()?;
     ensure!(rest.leader == "web-0", "{rest:?}");
@@ -56,7 +55,7 @@ async fn manual_changes_are_repaired_on_leader_and_follower() -> Result<()> {
         let is_repaired = |pod: &PodView| pod.revision > edit.revision && pod.label(ELECTION) == Some("test");
         fixture.wait_for_pod(pod, REPAIR_TIMEOUT, is_repaired)?;
         ensure!(fixture.wait_until_settled_within(REPAIR_TIMEOUT)? == rest, "{key}={value:?} on {pod}");
-        fixture.sidecar(pod)?.wait_for_log("another client had changed this pod's label", WAIT_TIMEOUT)?;
+        fixture.sidecar(pod)?.wait_for_log("another client had changed this pod's label")?;
     }
     Ok(())
 }
@@ -80,9 +79,9 @@ async fn the_label_is_removed_from_false_leaders_of_this_election_only() -> Resu
     }
     let labelled = Moment::now();
     // The pods had no role before they were labelled, either. So the timeline must first have seen the labels.
-    fixture.timeline.catch_up(WAIT_TIMEOUT)?;
+    fixture.timeline.catch_up()?;
     for name in &impostors {
-        let stripped = fixture.wait_for_pod(name, WAIT_TIMEOUT, |pod| pod.label(ROLE).is_none())?;
+        let stripped = fixture.wait_for_pod(name, PATIENCE, |pod| pod.label(ROLE).is_none())?;
         ensure!(stripped.annotation(TERM) == Some(&format!("{}/{}", rest.term.0, rest.term.1)), "{stripped:?}");
     }
     let took = Moment::now().since(labelled);
@@ -108,7 +107,7 @@ async fn false_leaders_lose_their_label_first() -> Result<Trial> {
     let begin = Moment::now();
     fixture.join("web-0")?;
     ensure!(fixture.wait_until_settled()?.leader == "web-0");
-    fixture.timeline.catch_up(WAIT_TIMEOUT)?;
+    fixture.timeline.catch_up()?;
     let mut carriers = fixture.timeline.carriers(ROLE, "leader").into_iter();
     match carriers.find(|(_, pods)| pods.len() > 1 && pods.contains(&"web-0".to_owned())) {
         None => Ok(Trial::Shown),
@@ -137,7 +136,7 @@ async fn the_label_of_another_election_is_kept_and_reported_once() -> Result<()>
     fixture.start("web-0", |options| options)?;
     fixture.wait_for("web-0", |status, _| status == 200)?;
     let said = "has the label bellwether.dev/election of another election";
-    fixture.sidecar("web-0")?.wait_for_log(said, WAIT_TIMEOUT)?;
+    fixture.sidecar("web-0")?.wait_for_log(said)?;
     ensure!(fixture.pod("web-0")? == before, "the sidecar changed the pod of another election");
     fixture.wait_until_synced("web-0", false)?;
     // Each change makes the sidecar look again.
@@ -184,8 +183,8 @@ fn become_labelled(
     }
     let [leader, follower] = labels;
     Ok([
-        fixture.wait_for_pod(&names[0], WAIT_TIMEOUT, |pod| has_labels(pod, &leader))?,
-        fixture.wait_for_pod(&names[1], WAIT_TIMEOUT, |pod| has_labels(pod, &follower))?,
+        fixture.wait_for_pod(&names[0], PATIENCE, |pod| has_labels(pod, &leader))?,
+        fixture.wait_for_pod(&names[1], PATIENCE, |pod| has_labels(pod, &follower))?,
     ])
 }
 
@@ -220,7 +219,7 @@ async fn every_key_and_value_can_be_chosen_and_followers_can_go_without_a_label(
     ensure!(keys == ["shop.example/term"] && follower.annotations.is_empty(), "{leader:?} {follower:?}");
     fixture.stop("shop-0")?;
     let labels = pairs([of, ("shop.example/role", "boss")]);
-    fixture.wait_for_pod("shop-1", WAIT_TIMEOUT, |pod| has_labels(pod, &labels))?;
+    fixture.wait_for_pod("shop-1", PATIENCE, |pod| has_labels(pod, &labels))?;
     ensure!(has_labels(&fixture.pod("shop-0")?, &pairs([of])));
     Ok(())
 }
@@ -232,11 +231,10 @@ async fn two_sidecars_of_two_elections_share_a_pod_when_each_has_keys_of_its_own
     let mut options = fixture.options("web-0")?;
     "db".clone_into(&mut options.election);
     let keys = ["--label-key=db.example/role", "--election-label-key=db.example/of"];
-    let second = Sidecar::start(&options.with(&keys).with(&["--term-annotation-key=db.example/term"]))?;
-    second.wait_until_leading(WAIT_TIMEOUT)?;
+    let _second = Sidecar::start_leader(&options.with(&keys).with(&["--term-annotation-key=db.example/term"]))?;
     let ours = [(ELECTION, "test"), (ROLE, "leader"), ("db.example/of", "db"), ("db.example/role", "leader")];
     let labels = pairs(ours);
-    fixture.wait_for_pod("web-0", WAIT_TIMEOUT, |pod| has_labels(pod, &labels))?;
+    fixture.wait_for_pod("web-0", PATIENCE, |pod| has_labels(pod, &labels))?;
     // Each sidecar repairs its own label.
     for key in [ROLE, "db.example/role"] {
         let edit = fixture.label("web-0", key, None)?.revision;

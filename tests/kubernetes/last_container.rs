@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde_json::json;
-use support::Moment;
+use support::{Moment, PATIENCE, figure};
 
-use crate::fixture::{LONG_LEASE, PodFixture, WAIT_TIMEOUT, figure, pod_options};
+use crate::fixture::{LONG_LEASE, PodFixture, pod_options};
 
 /// How long answers are valid in tests in which the release must wait for that.
 const ANSWER_VALIDITY: Duration = Duration::from_secs(2);
@@ -35,7 +35,7 @@ fn held_after_sigterm(fixture: &mut PodFixture) -> Result<Duration> {
     let asked = Moment::now();
     ensure!(fixture.sidecar("web-0")?.leader()?.0 == 200);
     fixture.terminate("web-0")?;
-    let free = fixture.lock.wait_for(WAIT_TIMEOUT, |change| change.seen > asked && change.value.is_none())?;
+    let free = fixture.lock.wait_for(PATIENCE, |change| change.seen > asked && change.value.is_none())?;
     Ok(free.seen.since(asked))
 }
 
@@ -54,7 +54,7 @@ async fn in_a_pod_that_ends_in_time_the_lock_is_released_at_once() -> Result<()>
     let held = held_after_sigterm(&mut fixture)?;
     figure("SIGTERM to the last container of a pod: to the release of the lock", format_args!("{held:?}"));
     ensure!(held < LONG_VALIDITY / 2, "the last container of the pod held the lock for {held:?}");
-    ensure!(fixture.sidecar("web-0")?.wait_exit(WAIT_TIMEOUT)?.code() == Some(0));
+    ensure!(fixture.sidecar("web-0")?.wait_exit()?.code() == Some(0));
     Ok(())
 }
 

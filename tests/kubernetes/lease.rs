@@ -7,12 +7,11 @@ use hyper::Method;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use support::kubernetes::{ApiAnswer, ApiClient, ApiServer, Content, PodOptions, PodSecurity, TokenMount};
-use support::{Sidecar, SidecarOptions};
+use support::{Sidecar, SidecarOptions, wait_for, wait_for_value};
 
 use crate::admission::{ACCOUNT_FILE, POLICY_FILE, REFUSED, ROLE_FILE, apply_templates, each_rule_alone};
-use crate::fixture::{SHORT_VALIDITY, WAIT_TIMEOUT, wait_for};
+use crate::fixture::SHORT_VALIDITY;
 use crate::rights::{complaints, rule_in};
-use crate::wait::wait_until;
 
 /// The account, the election and the Lease have the same name.
 pub const NAME: &str = "demo-bellwether";
@@ -106,7 +105,7 @@ impl<'a> LeaseFixture<'a> {
         let rules = "[{apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create, update, patch, delete]}]";
         admin.grant(&self.namespace, NAME, rules)?;
         let look = || Ok(self.try_all("test")?.swap_remove(0).status);
-        wait_until("the policy is in force", look, |status| (*status == REFUSED) == in_force)?;
+        wait_for_value("the policy is in force", look, |status| (*status == REFUSED) == in_force)?;
         Ok(())
     }
 
@@ -139,18 +138,18 @@ fn with_the_rights_and_the_policy_of_the_chart_sidecars_lead_and_hand_over() -> 
     let fixture = LeaseFixture::with(ApiServer::shared()?, &[ACCOUNT_FILE, ROLE_FILE, POLICY_FILE])?;
     let admin = fixture.server.admin();
     let may_create = || admin.may(&fixture.namespace, NAME, "create", "coordination.k8s.io", "leases");
-    wait_until("the role is in force", may_create, |may| *may)?;
+    wait_for_value("the role is in force", may_create, |may| *may)?;
     let (mut first, _token) = fixture.sidecar("web-0", &[])?;
-    first.wait_for(WAIT_TIMEOUT, |status, _| status == 200)?;
+    first.wait_for(|status, _| status == 200)?;
     let (second, _its_token) = fixture.sidecar("web-1", &[])?;
-    second.wait_for(WAIT_TIMEOUT, |_, body| body["name"] == "web-0")?;
+    second.wait_for(|_, body| body["name"] == "web-0")?;
     first.signal(Signal::SIGTERM)?;
-    ensure!(first.wait_exit(WAIT_TIMEOUT)?.code() == Some(0), "{}", first.log_tail());
-    second.wait_for(WAIT_TIMEOUT, |status, _| status == 200)?;
+    ensure!(first.wait_exit()?.code() == Some(0), "{}", first.log_tail());
+    second.wait_for(|status, _| status == 200)?;
 
     // The pod of `helm test` does the same.
     let (observer, _a_third_token) = fixture.sidecar("observer", &["--never-lead"])?;
-    observer.wait_for(WAIT_TIMEOUT, |_, body| body["name"] == "web-1")?;
+    observer.wait_for(|_, body| body["name"] == "web-1")?;
     let mut status = Command::new(env!("CARGO_BIN_EXE_bellwether"));
     let status =
         status.args(["status", "--require-leader", "--api", &format!("http://{}", observer.http())]).output()?;
@@ -175,11 +174,11 @@ fn with_rbac_jobs_a_scheduled_run_starts_once_under_the_policy() -> Result<()> {
         &["--set", "rbac.jobs=true"],
     )?;
     let may_list = || fixture.server.admin().may(&fixture.namespace, NAME, "list", "coordination.k8s.io", "leases");
-    wait_until("the role is in force", may_list, |may| *may)?;
+    wait_for_value("the role is in force", may_list, |may| *may)?;
     let (first, _token) = fixture.sidecar("web-0", &[])?;
     let (second, _its_token) = fixture.sidecar("web-1", &[])?;
     for sidecar in [&first, &second] {
-        sidecar.wait_for(WAIT_TIMEOUT, |_, body| body["state"] != "starting")?;
+        sidecar.wait_until_in_line()?;
     }
     let run = |digit: u8| format!("/once/nightly?every=24h&run=0b0b6f0e-1111-4111-8111-00000000000{digit}");
     let given = first.request("POST", &run(1), &[])?;
@@ -193,12 +192,12 @@ fn with_rbac_jobs_a_scheduled_run_starts_once_under_the_policy() -> Result<()> {
 fn without_the_rights_on_the_lease_nobody_leads_and_the_log_names_the_rule() -> Result<()> {
     let fixture = LeaseFixture::with(ApiServer::shared()?, &[ACCOUNT_FILE])?;
     let (mut sidecar, _token) = fixture.sidecar("web-0", &["--pod-label", "off"])?;
-    wait_for("the missing right is logged", WAIT_TIMEOUT, || Ok(!complaints(&mut sidecar, "lease")?.is_empty()))?;
+    wait_for("the missing right is logged", || Ok(!complaints(&mut sidecar, "lease")?.is_empty()))?;
     ensure!(sidecar.status()?["not_leading_reason"] == "api_server_refuses", "{}", sidecar.status()?);
     let complaints = complaints(&mut sidecar, "lease")?;
     let [complaint] = complaints.as_slice() else { anyhow::bail!("{complaints:#?}") };
     fixture.server.admin().grant(&fixture.namespace, NAME, &format!("[{}]", rule_in(complaint)?))?;
-    sidecar.wait_for(WAIT_TIMEOUT, |status, _| status == 200)?;
+    sidecar.wait_for(|status, _| status == 200)?;
     Ok(())
 }
 

@@ -18,7 +18,6 @@ mod pods;
 mod readiness;
 mod rights;
 mod starts_and_stops;
-mod wait;
 mod watches;
 
 mod slow {

@@ -9,11 +9,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use support::judged::{Trial, until_judged};
 use support::kubernetes::{LabelChange, PodView};
-use support::{Direction, Flow, Moment};
+use support::{Direction, Flow, Moment, PATIENCE, wait_for};
 
 use crate::fixture::{
     LONG_LEASE, NO_VALIDITY, PodFixture, RELEASE_WAITS, ROLE, SHORT_VALIDITY, STOPS, STRIP_FIRST, Stop, TERM,
-    WAIT_TIMEOUT,
 };
 use crate::gate::{Gate, GateAction};
 
@@ -37,15 +36,15 @@ async fn stand_down(sabotage: &str, stop: Stop) -> Result<ReleasedLeader> {
     fixture.join_without("web-0", sabotage)?;
     fixture.wait_until_settled()?;
     // All changes that are seen from here on belong to the stop.
-    fixture.timeline.catch_up(WAIT_TIMEOUT)?;
+    fixture.timeline.catch_up()?;
     fixture.poll("web-0", Duration::from_millis(2))?;
     fixture.proxy("web-0")?.set(Direction::ToServer, Flow::Delay(PATCH_DELAY));
     fixture.proxy("web-0")?.set(Direction::ToClient, Flow::Delay(ANSWER_DELAY));
     let begin = Moment::now();
     stop(&mut fixture, "web-0")?;
-    let no = fixture.poller("web-0")?.wait_for(begin, begin.after(WAIT_TIMEOUT), |sample| sample.leading().is_none());
+    let no = fixture.poller("web-0")?.wait_for(begin, begin.after(PATIENCE), |sample| sample.leading().is_none());
     let no = no.with_context(|| fixture.describe_answers())?;
-    let lock_gone = fixture.lock.wait_for(WAIT_TIMEOUT, |change| change.value.is_none())?.seen;
+    let lock_gone = fixture.lock.wait_for(PATIENCE, |change| change.value.is_none())?.seen;
     let is_still_labelled = fixture.pod("web-0")?.label(ROLE) == Some("leader");
     let late =
         fixture.poller("web-0")?.samples_since(no.received).into_iter().find(|sample| sample.leading().is_some());
@@ -59,7 +58,7 @@ fn role_change(fixture: &PodFixture, pod: &str, since: Moment, to: Option<&str>)
         let changes = fixture.timeline.label_changes(ROLE);
         changes.into_iter().find(|it| it.pod == pod && it.seen >= since && it.to.as_deref() == to)
     };
-    crate::fixture::wait_for(&format!("{pod} becomes {to:?}"), WAIT_TIMEOUT, || Ok(find().is_some()))?;
+    wait_for(&format!("{pod} becomes {to:?}"), || Ok(find().is_some()))?;
     find().context("the change was found before")
 }
 
@@ -119,7 +118,7 @@ async fn take_over(sabotage: &str, stop: impl AsyncFn(&mut PodFixture) -> Result
     stop(&mut fixture).await?;
     let body = fixture.wait_for("web-1", |status, _| status == 200)?;
     fixture.wait_for_role("web-1", Some("leader"))?;
-    fixture.timeline.catch_up(WAIT_TIMEOUT)?;
+    fixture.timeline.catch_up()?;
     let term = format!("{}/{}", body["epoch"], body["term"]);
     Ok(ExpectedTakeover { fixture, term, begin })
 }

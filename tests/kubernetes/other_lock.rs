@@ -5,9 +5,10 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use serde_json::json;
 use support::kubernetes::Content;
+use support::wait_for;
 
 use crate::application::wait_for_reason;
-use crate::fixture::{LONG_LEASE, PodFixture, SHORT_VALIDITY, TERM, WAIT_TIMEOUT, pod_options, wait_for};
+use crate::fixture::{LONG_LEASE, PodFixture, SHORT_VALIDITY, TERM, pod_options};
 
 const OTHER_LOCK: [&str; 2] = ["--lock-key", "/other"];
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -40,7 +41,7 @@ async fn a_pod_with_another_lock_leads_only_when_the_older_pod_is_beyond_its_dea
     // No kubelet removes the pod, as on a lost node.
     fixture.admin().delete_pod_within(&fixture.namespace, "web-0", 1)?;
     fixture.wait_for("web-1", |status, _| status == 200)?;
-    fixture.sidecar("web-1")?.wait_for_log("give all pods --epoch 1", WAIT_TIMEOUT)?;
+    fixture.sidecar("web-1")?.wait_for_log("give all pods --epoch 1")?;
     let audit = fixture.audit();
     ensure!(audit.overlaps.is_empty(), "{audit}");
     Ok(())
@@ -78,7 +79,7 @@ async fn an_older_pod_that_starts_late_waits_for_the_leader_until_that_pod_has_e
     let status = format!("/api/v1/namespaces/{}/pods/web-1/status", fixture.namespace);
     fixture.admin().patch(&status, Content::MergePatch, &json!({"status": {"phase": "Failed"}}))?.ok()?;
     fixture.wait_for("web-0", |status, _| status == 200)?;
-    wait_for("only web-0 has the leader's label", WAIT_TIMEOUT, || {
+    wait_for("only web-0 has the leader's label", || {
         let leaders = fixture.admin().pods(&fixture.namespace, "bellwether.dev/role=leader")?;
         Ok(leaders.iter().map(|pod| pod.name.as_str()).eq(["web-0"]))
     })

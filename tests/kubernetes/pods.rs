@@ -3,8 +3,7 @@
 use anyhow::{Result, ensure};
 use serde_json::Value;
 use support::kubernetes::ApiClient;
-
-use crate::wait::wait_until;
+use support::wait_for_value;
 
 /// Where the service account's token is mounted in a container.
 const TOKEN_MOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -12,7 +11,7 @@ const TOKEN_MOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// Waits until controllers have created this number of pods that match a selector. Returns their names.
 pub fn wait_for_pods(admin: &ApiClient, namespace: &str, selector: &str, count: usize) -> Result<Vec<String>> {
     let look = || admin.pods(namespace, selector);
-    let pods = wait_until(&format!("{count} pods of {selector:?}"), look, |pods| pods.len() == count)?;
+    let pods = wait_for_value(&format!("{count} pods of {selector:?}"), look, |pods| pods.len() == count)?;
     Ok(pods.into_iter().map(|pod| pod.name).collect())
 }
 

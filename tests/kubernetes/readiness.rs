@@ -3,9 +3,10 @@
 
 use anyhow::{Result, ensure};
 use serde_json::json;
+use support::wait_for;
 
 use crate::application::{running, wait_for_reason};
-use crate::fixture::{LONG_LEASE, PodFixture, RULES, SHORT_VALIDITY, WAIT_TIMEOUT, pod_options, wait_for};
+use crate::fixture::{LONG_LEASE, PodFixture, RULES, SHORT_VALIDITY, pod_options};
 
 const LEASE_RULE: &str =
     "{apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, list, watch, create, update]}";
@@ -23,7 +24,7 @@ async fn election(lock: &str, health: &str, pods: &[&str]) -> Result<PodFixture>
             options
         })?;
         // A pod that is deleted before its sidecar has read it is never a candidate.
-        fixture.sidecar(pod)?.wait_for_log("the application is healthy", WAIT_TIMEOUT)?;
+        fixture.sidecar(pod)?.wait_for_log("the application is healthy")?;
         fixture.wait_for(pod, |_, body| body["name"] == pods[0])?;
     }
     Ok(fixture)
@@ -43,7 +44,7 @@ async fn hands_over_to_the_ready_pod(lock: &str) -> Result<()> {
     let mut fixture = election(lock, "pod", &["web-0", "web-1", "web-2"]).await?;
     fixture.admin().write_conditions(&fixture.namespace, "web-0", true, false)?;
     fixture.admin().write_conditions(&fixture.namespace, "web-2", true, true)?;
-    fixture.sidecar("web-0")?.wait_for_log("because its kubelet is silent", WAIT_TIMEOUT)?;
+    fixture.sidecar("web-0")?.wait_for_log("because its kubelet is silent")?;
     ensure!(fixture.times_logged("web-0", "handing over to web-2")? == 1, "it has named another pod");
     // The others leave the lock to web-2 only for a second, which a busy machine can miss.
     fixture.wait_for("web-2", |_, body| body["name"] == "web-2" || body["name"] == "web-1")?;
@@ -51,7 +52,7 @@ async fn hands_over_to_the_ready_pod(lock: &str) -> Result<()> {
         ensure!(fixture.sidecar(pod)?.metric("bellwether_pod_ready")? == Some(ready), "{pod}");
     }
     let sidecar = fixture.sidecar("web-2")?;
-    wait_for("/status shows the pod that is not ready", WAIT_TIMEOUT, || {
+    wait_for("/status shows the pod that is not ready", || {
         let candidates = sidecar.status()?["candidates"].as_array().cloned().unwrap_or_default();
         Ok(candidates.iter().any(|it| it["identity"] == "web-1" && it["ready"] == json!(false)))
     })
@@ -74,7 +75,7 @@ async fn control_with_prefer_ready_off_a_deleted_standby_leads() -> Result<()> {
     fixture.admin().delete_pod_within(&fixture.namespace, "web-1", 3600)?;
     // The sidecar gets this change after the deletion.
     fixture.admin().write_conditions(&fixture.namespace, "web-1", true, true)?;
-    fixture.sidecar("web-1")?.wait_for_log("the pod is ready", WAIT_TIMEOUT)?;
+    fixture.sidecar("web-1")?.wait_for_log("the pod is ready")?;
     fixture.terminate("web-0")?;
     fixture.wait_for("web-1", |status, _| status == 200).map(drop)
 }

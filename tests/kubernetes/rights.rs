@@ -2,9 +2,9 @@
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
-use support::Sidecar;
+use support::{Sidecar, wait_for};
 
-use crate::fixture::{LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, SHORT_VALIDITY, WAIT_TIMEOUT, wait_for};
+use crate::fixture::{LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, SHORT_VALIDITY};
 
 const PODS: &str = "{apiGroups: [''], resources: [pods], verbs: [get, list, watch, patch]}";
 const EVENTS: &str = "{apiGroups: [events.k8s.io], resources: [events], verbs: [create]}";
@@ -56,9 +56,7 @@ impl MissingRight {
     fn wait_for_complaint(&mut self, times: usize) -> Result<String> {
         let (fixture, operation) = (&mut self.fixture, self.operation);
         let before = fixture.errors("web-1", operation, "forbidden")?;
-        wait_for("the sidecar tries again", WAIT_TIMEOUT, || {
-            Ok(fixture.errors("web-1", operation, "forbidden")? >= before + 2.0)
-        })?;
+        wait_for("the sidecar tries again", || Ok(fixture.errors("web-1", operation, "forbidden")? >= before + 2.0))?;
         fixture.wait_until_synced("web-1", false)?;
         let complaints = complaints(fixture.sidecar("web-1")?, operation)?;
         ensure!(complaints.len() == times, "logged {} times: {complaints:#?}", complaints.len());
@@ -120,7 +118,7 @@ async fn without_the_right_to_create_events_the_label_is_right_and_the_events_co
     fixture.grant(&format!("[{PODS}]"))?;
     fixture.join("web-0")?;
     fixture.wait_until_settled()?;
-    wait_for("the sidecar tries again", WAIT_TIMEOUT, || Ok(fixture.errors("web-0", "event", "forbidden")? >= 3.0))?;
+    wait_for("the sidecar tries again", || Ok(fixture.errors("web-0", "event", "forbidden")? >= 3.0))?;
     fixture.wait_until_synced("web-0", true)?;
     let complaints = complaints(fixture.sidecar("web-0")?, "event")?;
     let [complaint] = complaints.as_slice() else { anyhow::bail!("{complaints:#?}") };
@@ -128,7 +126,7 @@ async fn without_the_right_to_create_events_the_label_is_right_and_the_events_co
     ensure!(fixture.admin().events(&fixture.namespace)?.is_empty());
     let rules = format!("[{PODS}, {}]", rule_in(complaint)?);
     fixture.grant(&rules)?;
-    wait_for("the event", WAIT_TIMEOUT, || Ok(fixture.admin().events(&fixture.namespace)?.len() == 1))
+    wait_for("the event", || Ok(fixture.admin().events(&fixture.namespace)?.len() == 1))
 }
 
 #[tokio::test]

@@ -8,11 +8,11 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::json;
 use support::judged::{Trial, until_judged};
-use support::{Direction, Flow, Moment};
+use support::{Direction, Flow, Moment, PATIENCE, figure, wait_for};
 
 use crate::fixture::{
     ACCOUNT, LOCK, LONG_LEASE, NO_VALIDITY, OFTEN_RENEWED, PodFixture, RELEASE_WAITS, ROLE, SHORT_VALIDITY, STOPS,
-    TERM, WAIT_TIMEOUT, figure, pod_options, wait_for,
+    TERM, pod_options,
 };
 use crate::gate::{Gate, GateAction, GateRequest, hold_the_label};
 
@@ -38,13 +38,12 @@ async fn a_leaders_delayed_patch_is_invalidated_before_the_lock_is_released() ->
             let (mut fixture, gate) = label_on_its_way().await?;
             let begin = Moment::now();
             stop(&mut fixture, "web-0")?;
-            let lock_gone =
-                fixture.lock.wait_for(WAIT_TIMEOUT, |change| change.value.as_deref() != Some("web-0"))?.seen;
+            let lock_gone = fixture.lock.wait_for(PATIENCE, |change| change.value.as_deref() != Some("web-0"))?.seen;
             if fixture.pod("web-0")?.annotation(TERM).is_none() {
                 let what = "the lock was gone before the pod was stamped";
                 return Trial::out_of_order(what, lock_gone.since(begin), RELEASE_WAITS);
             }
-            let changes = fixture.timeline.catch_up(WAIT_TIMEOUT)?;
+            let changes = fixture.timeline.catch_up()?;
             let stamped = changes.iter().find(|it| it.pod.name == "web-0" && it.pod.annotation(TERM).is_some());
             let late = gate.deliver_the_label()?;
             ensure!(late.iter().all(|code| *code == 409), "{late:?}");
@@ -103,7 +102,7 @@ async fn the_next_pod_of_the_same_name_is_not_changed_and_that_is_logged_once() 
     let mut fixture = leader_that_outlives_its_pod().await?;
     fixture.admin().delete_pod(&fixture.namespace, "web-0")?;
     let heir = fixture.admin().create_pod(&fixture.namespace, &pod_options("web-0"))?;
-    fixture.sidecar("web-0")?.wait_for_log(REPLACED, WAIT_TIMEOUT)?;
+    fixture.sidecar("web-0")?.wait_for_log(REPLACED)?;
     for poke in ["one", "two", "three"] {
         fixture.annotate("web-0", "test/poke", Some(poke))?;
     }
@@ -129,11 +128,11 @@ async fn the_next_pod_of_the_same_name_does_not_get_the_label_of_the_lock() -> R
     fixture.admin().create_pod(&fixture.namespace, &pod_options("older"))?;
     fixture.admin().delete_pod(&fixture.namespace, "web-0")?;
     fixture.admin().create_pod(&fixture.namespace, &pod_options("web-0"))?;
-    fixture.sidecar("web-0")?.wait_for_log(REPLACED, WAIT_TIMEOUT)?;
+    fixture.sidecar("web-0")?.wait_for_log(REPLACED)?;
     // A leader with another lock makes the sidecar check the locks again.
     fixture.label("older", LOCK, Some("other"))?;
     fixture.label("older", ROLE, Some("leader"))?;
-    fixture.sidecar("web-0")?.wait_for(WAIT_TIMEOUT, |status, _| status != 200)?;
+    fixture.sidecar("web-0")?.wait_for(|status, _| status != 200)?;
     ensure!(fixture.pod("web-0")?.label(LOCK).is_none());
     Ok(())
 }
@@ -144,15 +143,13 @@ async fn a_missing_pod_is_logged_once_each_time_it_happens() -> Result<()> {
     for time in 1..=2 {
         let again = fixture.errors("web-0", "list", "not_found")? + 4.0;
         fixture.admin().delete_pod(&fixture.namespace, "web-0")?;
-        wait_for("the sidecar tries again", WAIT_TIMEOUT, || {
-            Ok(fixture.errors("web-0", "list", "not_found")? >= again)
-        })?;
+        wait_for("the sidecar tries again", || Ok(fixture.errors("web-0", "list", "not_found")? >= again))?;
         let told = fixture.times_logged("web-0", "there is no pod web-0")?;
         ensure!(told == time, "logged {told} times, happened {time} times");
         fixture.admin().create_pod(&fixture.namespace, &pod_options("web-0"))?;
         // The sidecar finds the new pod, and sees that it is another one.
         if time == 1 {
-            fixture.sidecar("web-0")?.wait_for_log(REPLACED, WAIT_TIMEOUT)?;
+            fixture.sidecar("web-0")?.wait_for_log(REPLACED)?;
         }
     }
     Ok(())
@@ -186,7 +183,7 @@ async fn after_a_401_the_kubeconfig_and_the_token_are_read_again_and_no_mistake_
         // Each mistake is logged, although the mistake before it already prevented a new client.
         fs::write(gate.kubeconfig(), bad)?;
         lose_the_client(&gate);
-        fixture.sidecar("web-0")?.wait_for_log(said, WAIT_TIMEOUT)?;
+        fixture.sidecar("web-0")?.wait_for_log(said)?;
     }
     ensure!(!trace.exists(), "the program was run");
     // The token comes first: a client that is made in between would keep the old one for a minute.
@@ -194,16 +191,16 @@ async fn after_a_401_the_kubeconfig_and_the_token_are_read_again_and_no_mistake_
     fixture.mount("web-0")?.replace_token(&token)?;
     fs::write(gate.kubeconfig(), &good)?;
     // Events have a client of their own, which may have logged the mistakes.
-    wait_for("the labeller gets 401", WAIT_TIMEOUT, || Ok(fixture.errors("web-0", "list", "unauthorized")? > 0.0))?;
+    wait_for("the labeller gets 401", || Ok(fixture.errors("web-0", "list", "unauthorized")? > 0.0))?;
     let mended = Moment::now();
     gate.pass_everything();
     let has_the_token = |asked: &GateRequest| is_watch(asked) && asked.authorization.ends_with(&token);
-    wait_for("it watches with the new token", WAIT_TIMEOUT, || Ok(gate.asked_since(mended).iter().any(has_the_token)))?;
+    wait_for("it watches with the new token", || Ok(gate.asked_since(mended).iter().any(has_the_token)))?;
     // A named pipe: a read of it blocks.
     fs::remove_file(gate.kubeconfig())?;
     ensure!(Command::new("mkfifo").arg(gate.kubeconfig()).status()?.success());
     lose_the_client(&gate);
-    fixture.sidecar("web-0")?.wait_for_log("were not read within", WAIT_TIMEOUT)?;
+    fixture.sidecar("web-0")?.wait_for_log("were not read within")?;
     // The read never ends. The sidecar must continue, and stop when it is told to.
     fixture.wait_for_renewal("web-0")?;
     let samples = fixture.poller("web-0")?.samples_since(begin);

@@ -4,9 +4,9 @@
 use std::sync::Mutex;
 
 use anyhow::{Result, ensure};
-use support::Moment;
+use support::{Moment, wait_for};
 
-use crate::fixture::{LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, RULES, SHORT_VALIDITY, WAIT_TIMEOUT, wait_for};
+use crate::fixture::{LONG_LEASE, PodFixture, REPAIR_TIMEOUT, ROLE, RULES, SHORT_VALIDITY};
 use crate::gate::{Gate, GateAction, GateRequest, leader_behind_a_gate};
 use crate::rights::complaints;
 
@@ -32,7 +32,7 @@ async fn without_the_right_to_watch_manual_edits_and_other_leaders_are_found_by_
     fixture.grant(&RULES.replace("[get, list, watch, patch]", "[get, list, patch]"))?;
     fixture.join("web-0")?;
     fixture.wait_for_role("web-0", Some("leader"))?;
-    fixture.sidecar("web-0")?.wait_for_log("a right is missing", WAIT_TIMEOUT)?;
+    fixture.sidecar("web-0")?.wait_for_log("a right is missing")?;
     repaired(&fixture, None)?;
     fixture.false_leader_is_corrected("false-leader")?;
     ensure!(complaints(fixture.sidecar("web-0")?, "watch")?.len() == 1);
@@ -66,7 +66,7 @@ async fn a_version_too_old_to_watch_from_is_not_tried_again() -> Result<()> {
         });
         let begin = Moment::now();
         ensure!(gate.end(which) > 0);
-        wait_for("the server refuses the old version", WAIT_TIMEOUT, || Ok(gate.asked_since(begin).iter().any(which)))?;
+        wait_for("the server refuses the old version", || Ok(gate.asked_since(begin).iter().any(which)))?;
         repaired(&fixture, Some("follower"))?;
         fixture.false_leader_is_corrected(impostor_name)?;
         gate.pass_everything();
@@ -83,9 +83,7 @@ async fn a_pod_that_cannot_be_changed_does_not_block_changes_of_others() -> Resu
         let rule = move |asked: &GateRequest| if asked.patches("a-stuck") { verdict.clone() } else { GateAction::Pass };
         let gate = Gate::join(&mut fixture, "web-0", "", rule)?;
         fixture.wait_for_role("web-0", Some("leader"))?;
-        wait_for("the sidecar patches the pod", WAIT_TIMEOUT, || {
-            Ok(gate.asked().iter().any(|asked| asked.patches("a-stuck")))
-        })?;
+        wait_for("the sidecar patches the pod", || Ok(gate.asked().iter().any(|asked| asked.patches("a-stuck"))))?;
         fixture.wait_until_synced("web-0", false)?;
         for other in ["b-other", "c-other"] {
             fixture.false_leader_is_corrected(other)?;

@@ -9,7 +9,7 @@ use support::sidecar::LockStore;
 use support::{Moment, wait_for};
 use tempfile::NamedTempFile;
 
-use crate::fixture::{BINARY, HTTP, PATIENCE, Replica, TCP, WAIT_TIMEOUT};
+use crate::fixture::{BINARY, CONNECTION_WAITS, HTTP, Replica, TCP};
 use crate::script::{Application, End, GET, OK};
 
 #[test]
@@ -48,7 +48,7 @@ fn an_upload_that_begins_in_a_handover_lives_with_the_next_leader(protocol: [&st
         leader.sidecar.kill9()?;
     }
     // Longer than a former leader may be silent.
-    let until = Moment::now().after(WAIT_TIMEOUT * 2 + Duration::from_secs(1));
+    let until = Moment::now().after(CONNECTION_WAITS * 2 + Duration::from_secs(1));
     while !until.passed() {
         client.send("a")?;
         ensure!(end.text(1)? == "a");
@@ -64,7 +64,7 @@ fn requests_wait_for_a_handover_that_takes_longer_than_their_limit(protocol: [&s
     let (mut leader, standby) = Replica::bare_pair(|name| store.sidecar(BINARY, name).with(&protocol).with(&flags))?;
     let application = Application::of(&standby)?;
     leader.sidecar.signal(Signal::SIGTERM)?;
-    wait_for("it stands down", PATIENCE, || leader.is("standing_down"))?;
+    wait_for("it stands down", || leader.is("standing_down"))?;
     let clients = [End::sending(leader.port, GET)?, End::sending(standby.port, GET)?];
     for _ in &clients {
         application.request()?.0.send(OK)?;

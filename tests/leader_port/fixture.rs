@@ -8,12 +8,11 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use support::ports::free_loopback_address;
 use support::sidecar::LockStore;
-use support::{Moment, Sidecar, SidecarOptions, wait_for};
+use support::{Moment, PATIENCE, Sidecar, SidecarOptions, wait_for, wait_for_some};
 
 pub const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
-pub const PATIENCE: Duration = Duration::from_secs(90);
 /// How long the leader port lets a connection wait.
-pub const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
+pub const CONNECTION_WAITS: Duration = Duration::from_secs(5);
 pub const TCP: [&str; 2] = ["--forward-protocol", "tcp"];
 pub const HTTP: [&str; 2] = ["--forward-protocol", "http"];
 /// How long the application works on each line.
@@ -59,7 +58,7 @@ impl Replica {
         }
         let sidecar = Sidecar::start(&options)?;
         // The first line of the log comes when all its listeners are open.
-        sidecar.wait_for_log("\"leader_port\":", PATIENCE)?;
+        sidecar.wait_for_log("\"leader_port\":")?;
         Ok(Self { sidecar, port, application })
     }
 
@@ -78,14 +77,14 @@ impl Replica {
         let leader = Self::without_application(options("web-0"))?;
         leader.wait_until("leading")?;
         let standby = Self::without_application(options("web-1"))?;
-        standby.sidecar.wait_for(PATIENCE, |_, answer| answer["name"] == "web-0")?;
+        standby.sidecar.wait_for(|_, answer| answer["name"] == "web-0")?;
         Ok((leader, standby))
     }
 
     /// Returns when it has begun to stand down.
     pub fn resign(&self) -> Result<()> {
         self.sidecar.resign("1h")?;
-        wait_for("the resignation", PATIENCE, || Ok(!self.is("leading")?))
+        wait_for("the resignation", || Ok(!self.is("leading")?))
     }
 
     /// Reads the metrics, because an answer of `/leader` would delay the next release.
@@ -94,26 +93,26 @@ impl Replica {
     }
 
     pub fn wait_until(&self, state: &str) -> Result<()> {
-        wait_for(state, PATIENCE, || self.is(state)).with_context(|| self.sidecar.log_tail())
+        wait_for(state, || self.is(state)).with_context(|| self.sidecar.log_tail())
     }
 
     /// Waits until `bellwether_leader_port_<series>` has this value.
     pub fn wait_for_metric(&self, series: &str, value: u16) -> Result<()> {
         let series = format!("bellwether_leader_port_{series}");
-        wait_for(&series, PATIENCE, || Ok(self.sidecar.metric(&series)? == Some(value.into())))
+        wait_for(&series, || Ok(self.sidecar.metric(&series)? == Some(value.into())))
     }
 
     /// A connection that an application has answered, and that application's name. On a busy machine a connection may
     /// wait in vain, so that is tried again. Any earlier failure is an error.
     pub fn open(&self) -> Result<(Client, String)> {
-        let deadline = Moment::now().after(PATIENCE);
-        loop {
+        wait_for_some("the application answers", || {
             let (began, mut client) = (Moment::now(), Client::connect(self.port)?);
             match client.ask() {
-                Err(_) if began.after(WAIT_TIMEOUT).passed() && !deadline.passed() => {}
-                answer => return Ok((client, answer.with_context(|| self.sidecar.log_tail())?)),
+                Err(_) if began.after(CONNECTION_WAITS).passed() => Ok(None),
+                answer => Ok(Some((client, answer?))),
             }
-        }
+        })
+        .with_context(|| self.sidecar.log_tail())
     }
 
     pub fn ask(&self) -> Result<String> {
@@ -124,19 +123,14 @@ impl Replica {
     pub fn closes_after_the_wait(&self, warning: &str) -> Result<()> {
         let began = Moment::now();
         ensure!(Client::connect(self.port)?.is_closed());
-        ensure!(began.after(WAIT_TIMEOUT).passed(), "it did not wait");
-        self.sidecar.wait_for_log(warning, PATIENCE).map(drop)
+        ensure!(began.after(CONNECTION_WAITS).passed(), "it did not wait");
+        self.sidecar.wait_for_log(warning).map(drop)
     }
 }
 
 /// The position of the leader, when there is one.
 pub fn leader_among(replicas: &[Replica]) -> Result<usize> {
-    let mut leader = None;
-    wait_for("a leader", PATIENCE, || {
-        leader = replicas.iter().position(|replica| replica.is("leading").unwrap_or(false));
-        Ok(leader.is_some())
-    })?;
-    Ok(leader.expect("it was waited for"))
+    wait_for_some("a leader", || Ok(replicas.iter().position(|replica| replica.is("leading").unwrap_or(false))))
 }
 
 /// One connection to a leader port.

@@ -12,7 +12,7 @@ use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
 use support::{Moment, Sidecar, amount, figure, skip, wait_for, wait_until};
 
-use crate::fixture::{BINARY, Client, PATIENCE, Replica, leader_among, start_application};
+use crate::fixture::{BINARY, Client, Replica, leader_among, start_application};
 
 /// 50 requests a second.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(20);
@@ -38,24 +38,24 @@ fn requests_during_handovers(flags: &[&str], is_enough: impl Fn(usize, &Outcomes
     let next_port = |n: usize| Some(locked(&ports)).and_then(|ports| Some(ports[n.checked_rem(ports.len())?]));
     let more_requests = || {
         let wanted = locked(&outcomes).len() + 10;
-        wait_for("more requests", PATIENCE, || Ok(locked(&outcomes).len() >= wanted))
+        wait_for("more requests", || Ok(locked(&outcomes).len() >= wanted))
     };
     let mut hand_over = || {
         for round in (0..).take_while(|round| !is_enough(*round, &locked(&outcomes))) {
             more_requests()?;
             let resigned = leader_among(&replicas)?;
             replicas[resigned].sidecar.resign("0s")?;
-            wait_for("the release", PATIENCE, || Ok(!replicas[resigned].is("standing_down")?))?;
+            wait_for("the release", || Ok(!replicas[resigned].is("standing_down")?))?;
             more_requests()?;
             let mut stopping = replicas.swap_remove(leader_among(&replicas)?);
             stopping.sidecar.signal(Signal::SIGTERM)?;
-            stopping.sidecar.wait_for_log(STAYS_OPEN, PATIENCE)?;
+            stopping.sidecar.wait_for_log(STAYS_OPEN)?;
             thread::sleep(REQUEST_INTERVAL * 10);
             locked(&ports).retain(|port| *port != stopping.port);
             let new = Replica::start(&store, &format!("new-{round}"), flags)?;
             locked(&ports).push(new.port);
             replicas.push(new);
-            ensure!(stopping.sidecar.wait_exit(PATIENCE)?.success());
+            ensure!(stopping.sidecar.wait_exit()?.success());
         }
         Ok(())
     };
@@ -97,7 +97,7 @@ fn an_open_connection_ends_with_the_release_and_a_new_one_stays_with_the_next_le
     let (mut old, _) = standby.open()?;
     let resigned = Moment::now();
     leader.sidecar.resign("1m")?;
-    wait_for("the resignation", PATIENCE, || Ok(!leader.is("leading")?))?;
+    wait_for("the resignation", || Ok(!leader.is("leading")?))?;
     // The standby still sends it to the old leader, which passes it back.
     let (mut new, name) = standby.open()?;
     ensure!(name == "web-1");
@@ -142,19 +142,19 @@ async fn a_stopping_sidecar_learns_who_leads_next(lock: Lock) -> Result<()> {
         stopping.wait_until("leading")?;
         let signalled = Moment::now();
         stopping.sidecar.signal(Signal::SIGTERM)?;
-        stopping.sidecar.wait_for_log(STAYS_OPEN, PATIENCE)?;
+        stopping.sidecar.wait_for_log(STAYS_OPEN)?;
         let client = Client::connect(stopping.port);
         let mut next = Replica::start(&store, &format!("new-{attempt}"), &[])?;
         let answer = client.and_then(|mut client| client.ask());
         ensure!(answer.is_ok() || signalled.after(Duration::from_secs(3)).passed(), "it failed early: {answer:?}");
-        ensure!(stopping.sidecar.wait_exit(PATIENCE)?.success());
+        ensure!(stopping.sidecar.wait_exit()?.success());
         ensure!(signalled.after(Duration::from_secs(3)).passed(), "it did not stay open");
         if let Ok(name) = answer {
             ensure!(name == next.sidecar.identity());
             return Ok(());
         }
         next.sidecar.signal(Signal::SIGTERM)?;
-        next.sidecar.wait_exit(PATIENCE)?;
+        next.sidecar.wait_exit()?;
     }
     anyhow::bail!("no connection reached the next leader")
 }
@@ -176,13 +176,13 @@ fn a_stopping_standby_still_routes_until_a_second_signal() -> Result<()> {
     let (mut client, _) = standby.open()?;
     let signalled = Moment::now();
     standby.sidecar.signal(Signal::SIGTERM)?;
-    standby.sidecar.wait_for_log(STAYS_OPEN, PATIENCE)?;
+    standby.sidecar.wait_for_log(STAYS_OPEN)?;
     let is_second_stop = Moment::now().after(ONE_STOP_WITHIN);
     let answers = (client.ask().ok(), standby.ask().ok());
     wait_until(is_second_stop);
     standby.sidecar.signal(Signal::SIGTERM).ok();
     let was_in_time = !signalled.after(Duration::from_secs(3)).passed();
-    let code = standby.sidecar.wait_exit(PATIENCE)?.code();
+    let code = standby.sidecar.wait_exit()?.code();
     if !was_in_time {
         return skip("the machine is too busy: the sidecar had ended before the second signal");
     }
@@ -200,7 +200,7 @@ fn connections_do_not_go_to_the_last_leader_if_the_next_has_no_leader_port() -> 
     ensure!(observer.ask()? == "first");
     let _plain = Sidecar::start(&store.sidecar(BINARY, "plain"))?;
     drop(first);
-    observer.sidecar.wait_for(PATIENCE, |_, answer| answer["name"] == "plain")?;
+    observer.sidecar.wait_for(|_, answer| answer["name"] == "plain")?;
     observer.closes_after_the_wait("the leader plain has no leader port")
 }
 

@@ -8,7 +8,7 @@ use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
 use support::{Moment, Sidecar, SidecarOptions};
 
-use crate::fixture::{BINARY, HTTP, PATIENCE, Replica, WAIT_TIMEOUT};
+use crate::fixture::{BINARY, CONNECTION_WAITS, HTTP, Replica};
 use crate::script::{Application, End, GET, OK, header};
 
 const UPLOAD_BYTES: usize = 1 << 20;
@@ -36,7 +36,7 @@ fn the_release_waits_for_a_request_but_not_for_its_connection_which_then_reaches
         application.send(OK)?;
         terms.push(header(&head, "bellwether-term").unwrap_or_default().parse::<u64>()?);
     }
-    let term = second.sidecar.wait_until_leading(PATIENCE)?;
+    let term = second.sidecar.wait_until_leading()?;
     for client in &mut clients {
         client.expect(200)?;
         client.send(GET)?;
@@ -51,7 +51,7 @@ fn the_release_waits_for_a_request_but_not_for_its_connection_which_then_reaches
 fn neither_a_client_nor_the_application_can_imitate_a_sidecar() -> Result<()> {
     let store = LockStore::file()?;
     let (leader, standby) = pair(&store, &[])?;
-    let (application, term) = (Application::of(&leader)?, leader.sidecar.wait_until_leading(PATIENCE)?);
+    let (application, term) = (Application::of(&leader)?, leader.sidecar.wait_until_leading()?);
     for replica in [&leader, &standby] {
         let request = "POST /a?b HTTP/1.1\r\nHost: web\r\nBellwether-Term: 1\r\nBellwether_Epoch: 9\r\nBellwether-Step: ask\r\n\
                        X-Forwarded-For: 192.0.2.1\r\nConnection: bellwether-term, x-hop, upgrade\r\nX-Hop: 1\r\n\
@@ -89,7 +89,7 @@ fn a_request_that_the_application_has_seen_is_never_sent_again() -> Result<()> {
     client.expect(502)?;
     standby.wait_until("leading")?;
     ensure!(first.try_accept().or(second.try_accept()).is_none());
-    standby.sidecar.wait_for_log("the leader's sidecar has died", PATIENCE)?;
+    standby.sidecar.wait_for_log("the leader's sidecar has died")?;
     standby.wait_for_metric("requests_total{result=\"unanswered\"}", 1)
 }
 
@@ -148,12 +148,11 @@ async fn no_other_server_at_the_address_of_a_dead_leader_gets_a_request() -> Res
     let (port, forward) = (dead.port.to_string(), dead.application.port().to_string());
     let flags = ["--leader-port", &port, "--forward", &forward, "--advertise", "127.0.0.1"];
     let other = SidecarOptions { election: "other".into(), ..store.sidecar(BINARY, "web-0") };
-    let other = Sidecar::start(&other.with(&flags).with(&HTTP))?;
-    other.wait_until_leading(PATIENCE)?;
+    let (other, _) = Sidecar::start_leader(&other.with(&flags).with(&HTTP))?;
     let began = Moment::now();
     ensure!(header(&End::sending(standby.port, GET)?.expect(503)?, "retry-after") == Some("1"));
-    ensure!(began.after(WAIT_TIMEOUT).passed() && application.try_accept().is_none());
-    standby.sidecar.wait_for_log("a sidecar of another election", PATIENCE)?;
+    ensure!(began.after(CONNECTION_WAITS).passed() && application.try_accept().is_none());
+    standby.sidecar.wait_for_log("a sidecar of another election")?;
 
     drop(other);
     let stranger = Application::of(&Replica { application: dead.port, ..dead })?;
@@ -221,8 +220,8 @@ fn a_stopping_sidecar_tells_its_clients_to_close_their_connections() -> Result<(
     let mut client = End::sending(standby.port, GET)?;
     let (mut end, _) = application.request()?;
     standby.sidecar.signal(Signal::SIGTERM)?;
-    standby.sidecar.wait_for_log("the leader port stays open", PATIENCE)?;
-    thread::sleep(WAIT_TIMEOUT / 10);
+    standby.sidecar.wait_for_log("the leader port stays open")?;
+    thread::sleep(CONNECTION_WAITS / 10);
     end.send(OK)?;
     ensure!(header(&client.expect(200)?, "connection") == Some("close") && !client.is_reset());
     Ok(())

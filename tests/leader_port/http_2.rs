@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
-use crate::fixture::{BINARY, HTTP, PATIENCE, Replica};
+use crate::fixture::{BINARY, HTTP, Replica};
 use crate::limits::with_16_places;
 use crate::web::{self, Seen};
 
@@ -50,7 +50,7 @@ async fn one_connection_carries_bodies_and_trailers_to_each_leader() -> Result<(
     let clients = [connect(first.port).await?, connect(second.port).await?];
     let large = b"0123456".repeat(100_000);
     for leader in [&first, &second] {
-        let term = leader.sidecar.wait_until_leading(PATIENCE)?;
+        let term = leader.sidecar.wait_until_leading()?;
         for client in &clients {
             let _stalled = begin(client).await?;
             ensure!(finish(begin(client).await?, &large).await? == term);

@@ -15,7 +15,7 @@ use support::sidecar::LockStore;
 use support::{Moment, Sidecar, figure, skip, wait_for};
 use tempfile::TempDir;
 
-use crate::fixture::{BINARY, Client, HTTP, PATIENCE, Replica, TCP, start_application};
+use crate::fixture::{BINARY, Client, HTTP, Replica, TCP, start_application};
 use crate::script::{Application, End, GET, OK, header};
 
 const CONNECTIONS_MAX: usize = 1024;
@@ -35,14 +35,14 @@ fn connections_over_the_limit_wait_and_are_closed_if_no_place_becomes_free() -> 
     let (store, folder) = (LockStore::file()?, TempDir::new()?);
     let leader = Replica::without_application(store.sidecar(with_16_places(&folder)?, "web-0"))?;
     start_application("web-0", leader.application)?;
-    leader.sidecar.wait_for_log("takes only 16 connections", PATIENCE)?;
+    leader.sidecar.wait_for_log("takes only 16 connections")?;
     leader.wait_until("leading")?;
     let mut admitted = (0..16).map(|_| Ok(leader.open()?.0)).collect::<Result<Vec<_>>>()?;
     for mut client in (0..200).map(|_| Client::connect(leader.port)).collect::<Vec<_>>() {
         ensure!(client.as_mut().map_or(true, Client::is_closed));
     }
     leader.wait_for_metric("connections_total{result=\"over_limit\"}", 200)?;
-    leader.sidecar.wait_for_log("the limit of 16 connections", PATIENCE)?;
+    leader.sidecar.wait_for_log("the limit of 16 connections")?;
     ensure!(leader.sidecar.log().iter().filter(|line| line.contains("the limit of 16")).count() == 1);
     ensure!(leader.sidecar.leader()?.0 == 200 && admitted[0].ask()? == "web-0");
     admitted.pop();
@@ -124,7 +124,7 @@ fn stalled_connections_fit(protocol: [&str; 2], chart_limit: u64) -> Result<()> 
     }
     // Both sides write, and neither reads.
     let mut last_write = Moment::now();
-    wait_for("all buffers are full", PATIENCE, || {
+    wait_for("all buffers are full", || {
         if ends.iter_mut().filter_map(|end| end.write(&[0; 16_000]).ok()).count() > 0 {
             last_write = Moment::now();
         }
@@ -150,7 +150,7 @@ fn a_sidecar_does_not_connect_to_itself_if_the_leader_advertises_its_address() -
     let (port, forward) = (free_loopback_address()?.to_string(), free_loopback_address()?.port().to_string());
     let flags = ["--leader-port", &port, "--forward", &forward, "--advertise", &observer.port.to_string()];
     let _leader = Sidecar::start(&store.sidecar(BINARY, "web-0").with(&flags))?;
-    wait_for("a known leader", PATIENCE, || Ok(observer.sidecar.leader()?.1["name"] == "web-0"))?;
+    wait_for("a known leader", || Ok(observer.sidecar.leader()?.1["name"] == "web-0"))?;
     observer.closes_after_the_wait("which leads to this sidecar")?;
     observer.wait_for_metric("connections_total{result=\"timeout\"}", 1)?;
     observer.wait_for_metric("connections_total{result=\"leader\"}", 0)

@@ -4,9 +4,9 @@ use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 
 use anyhow::{Context as _, Result, ensure};
-use support::wait_for;
+use support::{PATIENCE, wait_for};
 
-use crate::fixture::{PATIENCE, Replica};
+use crate::fixture::Replica;
 
 pub const GET: &str = "GET / HTTP/1.1\r\nhost: web\r\n\r\n";
 pub const OK: &str = "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n";
@@ -34,7 +34,7 @@ impl Application {
     pub fn request(&self) -> Result<(End, String)> {
         loop {
             let mut end = self.try_accept();
-            wait_for("a connection to the application", PATIENCE, || {
+            wait_for("a connection to the application", || {
                 end = end.take().or_else(|| self.try_accept());
                 Ok(end.is_some())
             })?;

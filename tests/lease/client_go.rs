@@ -4,17 +4,17 @@ use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use support::kubernetes::Elector;
 
-use crate::fixture::{Election, LEASE, LONG, WAIT_TIMEOUT};
+use crate::fixture::{Election, LEASE, LONG};
 
 #[test]
 fn the_lock_changes_hands_with_a_go_program_in_both_directions() -> Result<()> {
     let mut election = Election::shared(&LONG)?;
     let mut go = Elector::start(election.server(), &election.namespace, LEASE)?;
-    go.wait_until_leading(WAIT_TIMEOUT)?;
+    go.wait_until_leading()?;
     for name in ["web-0", "web-1"] {
         election.join(name, &[])?;
     }
-    let body = election.sidecar("web-0")?.wait_for(WAIT_TIMEOUT, |_, body| body["name"] != "")?;
+    let body = election.sidecar("web-0")?.wait_for(|_, body| body["name"] != "")?;
     ensure!(body["term"] == 0 && !body["name"].as_str().unwrap_or_default().contains('_'), "{body}");
     go.kill()?;
     let leader = election.next_leader(None)?;
@@ -23,9 +23,9 @@ fn the_lock_changes_hands_with_a_go_program_in_both_directions() -> Result<()> {
     for name in ["web-0", "web-1"] {
         ensure!(!go.leads()?, "{leader} leads, and so does the Go program");
         election.sidecar(name)?.signal(Signal::SIGTERM)?;
-        ensure!(election.sidecar(name)?.wait_exit(WAIT_TIMEOUT)?.code() == Some(0));
+        ensure!(election.sidecar(name)?.wait_exit()?.code() == Some(0));
     }
-    go.wait_until_leading(WAIT_TIMEOUT)?;
+    go.wait_until_leading()?;
     election.judge().map(drop)
 }
 
@@ -40,9 +40,9 @@ fn a_release_by_a_go_program_rewrites_the_time_of_acquisition() -> Result<()> {
         return support::skip("no kube-scheduler");
     };
     election.sidecar("web-0")?.signal(Signal::SIGTERM)?;
-    go.wait_until_leading(WAIT_TIMEOUT)?;
+    go.wait_until_leading()?;
     let of_go = election.object()?["spec"].take();
-    go.stop(WAIT_TIMEOUT)?;
+    go.stop()?;
     let released = election.object()?["spec"].take();
     let is_rewritten = [of_sidecar, of_go].iter().all(|held| held["acquireTime"] != released["acquireTime"]);
     ensure!(released["holderIdentity"] == "" && is_rewritten, "{released}");

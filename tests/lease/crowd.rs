@@ -9,9 +9,9 @@ use anyhow::{Result, bail, ensure};
 use nix::sys::signal::Signal;
 use support::amount::{number, time};
 use support::kubernetes::LoggedRequest;
-use support::wait_for;
+use support::{figure, wait_for};
 
-use crate::fixture::{Election, WAIT_TIMEOUT, figure};
+use crate::fixture::Election;
 
 /// More than may write at once.
 const STANDBYS: u64 = 16;
@@ -30,15 +30,14 @@ const EXPENSIVE_FAILOVERS_MAX: usize = 2;
 
 #[test]
 fn a_failover_among_many_standbys_causes_few_writes_and_an_idle_time_none() -> Result<()> {
-    let mut election = Election::shared(&["--answer-validity", "0s"])?;
-    election.ask_every = Duration::from_millis(100);
+    let mut election = Election::polled_every(Duration::from_millis(100), &["--answer-validity", "0s"])?;
     let crowd = number("BELLWETHER_LEASE_CROWD")?.unwrap_or(STANDBYS);
     for member in 0..crowd {
         election.join(&format!("web-{member}"), &[])?;
     }
     wait_until_listed(&election)?;
     let watches = || anyhow::Ok(election.requests()?.iter().filter(|request| request.verb == "watch").count() as u64);
-    wait_for("all sidecars watch", WAIT_TIMEOUT, || Ok(watches()? >= crowd))?;
+    wait_for("all sidecars watch", || Ok(watches()? >= crowd))?;
     let leader = election.next_leader(None)?;
     let before = election.requests()?.len();
     thread::sleep(time(QUIET, SOAK_QUIET)?);
@@ -76,7 +75,7 @@ fn fail_over(election: &mut Election) -> Result<Vec<LoggedRequest>> {
 }
 
 fn wait_until_listed(election: &Election) -> Result<()> {
-    wait_for("standbys are listed", WAIT_TIMEOUT, || Ok(election.listed_standbys()?.len() == LISTED))
+    wait_for("standbys are listed", || Ok(election.listed_standbys()?.len() == LISTED))
 }
 
 /// Whether the holder renews the Lease with this request.

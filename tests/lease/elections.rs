@@ -7,12 +7,12 @@ use support::kubernetes::{Content, LoggedRequest};
 use support::state_dir::backdate;
 use support::wait_for;
 
-use crate::fixture::{Election, LONG, RULES, WAIT_TIMEOUT};
+use crate::fixture::{Election, LONG, RULES};
 
-/// With these, a leader that cannot renew its lock stops leading after 4 s, but holds the lock for a minute. So it keeps
+/// With these, a leader that cannot renew its lock stops leading after 4 s, but holds the lock for 90 s. So it keeps
 /// its term, even if the machine is busy.
 const SOON_IN_JEOPARDY: [&str; 8] =
-    ["--lease-ttl", "60s", "--safety-margin", "56s", "--keepalive-interval", "1s", "--attempt-timeout", "1s"];
+    ["--lease-ttl", "90s", "--safety-margin", "86s", "--keepalive-interval", "1s", "--attempt-timeout", "1s"];
 
 #[test]
 fn a_leader_without_answers_is_in_jeopardy_and_then_resumes_its_term() -> Result<()> {
@@ -37,7 +37,7 @@ fn the_lease_names_the_leader_its_term_and_the_next_candidate() -> Result<()> {
     let term = election.wait_for("web-1", |_, body| body["name"] == "web-0")?["term"].clone();
     let status = election.wait_for("web-0", |_, body| body["leading"] == true)?;
     ensure!(term == status["term"] && leader == "web-0");
-    wait_for("web-1 is listed", WAIT_TIMEOUT, || Ok(election.listed_standbys()? == ["web-1"]))?;
+    wait_for("web-1 is listed", || Ok(election.listed_standbys()? == ["web-1"]))?;
     let object = election.object()?;
     let note = object["metadata"]["annotations"]["bellwether.dev/election"].as_str().unwrap_or_default();
     let note: Value = serde_json::from_str(note)?;
@@ -53,10 +53,10 @@ fn a_leader_whose_lease_is_taken_or_deleted_stops_and_leads_only_in_a_new_term()
     // The test would time out if the sidecar waited for its own lease after the deletion.
     let mut election = Election::shared(&["--lease-ttl", "10m"])?;
     election.join("web-0", &[])?;
-    let first = election.sidecar("web-0")?.wait_until_leading(WAIT_TIMEOUT)?;
+    let first = election.sidecar("web-0")?.wait_until_leading()?;
     let taken = json!({"spec": {"holderIdentity": "somebody", "leaseDurationSeconds": 1}});
     election.admin().patch(&election.path(), Content::MergePatch, &taken)?.ok()?;
-    election.sidecar("web-0")?.wait_for_log("another client has overwritten the lock", WAIT_TIMEOUT)?;
+    election.sidecar("web-0")?.wait_for_log("another client has overwritten the lock")?;
     let again = |before: u64| move |status, body: &Value| status == 200 && body["term"].as_u64() > Some(before);
     let second = election.wait_for("web-0", again(first))?["term"].as_u64().unwrap_or_default();
     election.admin().delete(&election.path())?.ok()?;
@@ -101,13 +101,11 @@ fn without_the_right_to_watch_the_lock_changes_hands_and_the_log_says_so_once() 
     election.next_leader(None)?;
     election.join("web-1", &[])?;
     let is_watch = |request: &&LoggedRequest| request.verb == "watch" && request.pod.as_deref() == Some("web-1");
-    wait_for("three watches are refused", WAIT_TIMEOUT, || {
-        Ok(election.requests()?.iter().filter(is_watch).count() >= 3)
-    })?;
+    wait_for("three watches are refused", || Ok(election.requests()?.iter().filter(is_watch).count() >= 3))?;
     election.sidecar("web-0")?.signal(Signal::SIGTERM)?;
     election.next_leader(Some("web-0"))?;
     let complaint = "noticed late, because a right is missing";
-    election.sidecar("web-1")?.wait_for_log(complaint, WAIT_TIMEOUT)?;
+    election.sidecar("web-1")?.wait_for_log(complaint)?;
     ensure!(election.times_logged("web-1", complaint)? == 1);
     election.judge()?;
     Ok(())

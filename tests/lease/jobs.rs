@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use serde_json::Value;
 use support::wait_for;
 
-use crate::fixture::{Election, WAIT_TIMEOUT};
+use crate::fixture::Election;
 
 /// The rights that docs/once.md lists for jobs, in addition to those for the lock.
 const RULES: &str =
@@ -28,7 +28,7 @@ fn a_run_starts_once_and_a_missing_right_is_named() -> Result<()> {
         "{body}"
     );
     election.grant(RULES)?;
-    wait_for("the job is allowed", WAIT_TIMEOUT, || Ok(ask(&mut election, "web-0", "POST", &one)?.0 == 200))?;
+    wait_for("the job is allowed", || Ok(ask(&mut election, "web-0", "POST", &one)?.0 == 200))?;
     ensure!(ask(&mut election, "web-0", "POST", &one)?.0 == 200, "a repeated request for the same run was refused");
     let (status, body) = ask(&mut election, "web-1", "POST", &other)?;
     ensure!(status == 409 && body["by"] == "web-0", "{status} {body}");

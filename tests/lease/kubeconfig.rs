@@ -10,7 +10,7 @@ use support::process::write_program;
 use support::{Proxy, Sidecar, SidecarOptions, wait_for};
 use tempfile::TempDir;
 
-use crate::fixture::{LONG, WAIT_TIMEOUT};
+use crate::fixture::LONG;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 
@@ -74,18 +74,17 @@ impl Machine {
         let accepted = || self.ours.accepted() + self.other.accepted();
         let before = accepted();
         self.ours.cut_and_refuse();
-        wait_for("the sidecar connects again", WAIT_TIMEOUT, || Ok(accepted() > before))?;
+        wait_for("the sidecar connects again", || Ok(accepted() > before))?;
         let path = format!("/apis/coordination.k8s.io/v1/namespaces/{}/leases/test", self.namespace);
         let renewed = || anyhow::Ok(self.server.admin().get(&path)?.ok()?["spec"]["renewTime"].clone());
         let before = renewed()?;
         self.ours.heal();
-        wait_for("the sidecar renews the Lease", WAIT_TIMEOUT, || Ok(renewed()? != before))
+        wait_for("the sidecar renews the Lease", || Ok(renewed()? != before))
     }
 }
 
 fn lead(options: &SidecarOptions) -> Result<Sidecar> {
-    let sidecar = Sidecar::start(options)?;
-    sidecar.wait_until_leading(WAIT_TIMEOUT)?;
+    let (sidecar, _) = Sidecar::start_leader(options)?;
     Ok(sidecar)
 }
 
@@ -96,7 +95,7 @@ fn a_sidecar_stays_with_its_cluster_when_the_current_context_changes() -> Result
     machine.kubeconfig["current-context"] = json!("other");
     machine.reconnect()?;
     ensure!(machine.other.accepted() == 0, "the sidecar has moved to the other cluster");
-    sidecar.wait_for_log("has several clusters", WAIT_TIMEOUT).map(drop)
+    sidecar.wait_for_log("has several clusters").map(drop)
 }
 
 #[test]
@@ -106,7 +105,7 @@ fn a_context_that_gets_another_server_is_refused_until_the_server_is_back() -> R
     machine.kubeconfig["contexts"][0]["context"]["cluster"] = json!("other");
     machine.save()?;
     machine.ours.cut_and_refuse();
-    wait_for("the sidecar says why it refuses", WAIT_TIMEOUT, || {
+    wait_for("the sidecar says why it refuses", || {
         ensure!(machine.other.accepted() == 0, "the sidecar has moved to the other cluster");
         Ok(sidecar.log().iter().any(|line| line.contains("names another API server")))
     })?;
@@ -142,7 +141,7 @@ fn the_context_does_not_choose_the_namespace_of_the_lease() -> Result<()> {
     machine.kubeconfig["contexts"][0]["context"]["namespace"] = json!(name);
     let sidecar = lead(&machine.options()?.with_env("BELLWETHER_NAMESPACE", "").with(&["--lease-name", &name]))?;
     machine.server.admin().get(&format!("/apis/coordination.k8s.io/v1/namespaces/default/leases/{name}"))?.ok()?;
-    sidecar.wait_for_log("--namespace: is missing, so the Lease is in", WAIT_TIMEOUT).map(drop)
+    sidecar.wait_for_log("--namespace: is missing, so the Lease is in").map(drop)
 }
 
 #[test]
@@ -152,7 +151,7 @@ fn the_pod_is_in_the_namespace_of_the_lease() -> Result<()> {
     admin.create_service_account(&machine.namespace, "web")?;
     admin.create_pod(&machine.namespace, &PodOptions::new("web-1", "web"))?;
     let sidecar = lead(&machine.options()?.with(&["--pod-name", "web-1"]))?;
-    wait_for("the pod has the label", WAIT_TIMEOUT, || {
+    wait_for("the pod has the label", || {
         ensure!(!sidecar.log_tail().contains("there is no pod"), "{}", sidecar.log_tail());
         let pod = admin.get(&format!("/api/v1/namespaces/{}/pods/web-1", machine.namespace))?.ok()?;
         Ok(pod["metadata"]["labels"]["bellwether.dev/role"] == "leader")
@@ -163,7 +162,7 @@ fn the_pod_is_in_the_namespace_of_the_lease() -> Result<()> {
 fn a_machine_outside_the_cluster_looks_for_no_pod() -> Result<()> {
     let machine = Machine::new()?;
     let sidecar = lead(&machine.options()?.with_env("KUBERNETES_SERVICE_HOST", "").with(&["--log-level", "debug"]))?;
-    wait_for("the label is off", WAIT_TIMEOUT, || {
+    wait_for("the label is off", || {
         let log = sidecar.log().join("\n");
         ensure!(!log.contains("there is no pod"), "the sidecar has looked for a pod");
         Ok(log.contains("no pod is labelled"))

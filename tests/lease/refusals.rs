@@ -15,10 +15,10 @@ use bellwether_core::once::JobName;
 use bellwether_core::records::Unchanged;
 use serde_json::{Value, json};
 use support::kubernetes::Content;
-use support::wait_for;
+use support::{PATIENCE, wait_for};
 use tempfile::TempDir;
 
-use crate::fixture::{Election, LONG, WAIT_TIMEOUT};
+use crate::fixture::{Election, LONG};
 
 const ALL_RIGHTS: &str =
     "[{apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, list, watch, create, update, delete]}]";
@@ -35,7 +35,7 @@ fn a_full_quota_gets_one_advice_and_nobody_gives_up() -> Result<()> {
     let wait_for_refusal = |words: &str| {
         let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases?dryRun=All");
         let lease = json!({"metadata": {"name": "trial"}});
-        wait_for(words, WAIT_TIMEOUT, || Ok(election.admin().post(&path, &lease)?.message().contains(words)))
+        wait_for(words, || Ok(election.admin().post(&path, &lease)?.message().contains(words)))
     };
     let quotas = format!("/api/v1/namespaces/{namespace}/resourcequotas");
     let none = json!({"count/leases.coordination.k8s.io": "0"});
@@ -53,7 +53,7 @@ fn a_full_quota_gets_one_advice_and_nobody_gives_up() -> Result<()> {
     let sidecar = election.sidecar("web-0")?;
     let refusal_of = |target| {
         let mut said = String::new();
-        wait_for(target, WAIT_TIMEOUT, || {
+        wait_for(target, || {
             let answer = sidecar.request("POST", target, &[])?;
             said = answer.json().to_string();
             ensure!(answer.status == 503, "{target}: {} {said}", answer.status);
@@ -64,7 +64,7 @@ fn a_full_quota_gets_one_advice_and_nobody_gives_up() -> Result<()> {
     let said = [
         ("a job", refusal_of(JOB)?),
         ("a lock", refusal_of(LOCK)?),
-        ("the election", sidecar.wait_for_log("the lock cannot be read, renewed or claimed", WAIT_TIMEOUT)?),
+        ("the election", sidecar.wait_for_log("the lock cannot be read, renewed or claimed")?),
     ];
     let advice = format!("raise the quota on Leases in the namespace {namespace}");
     let is_right = |said: &str| said.contains(&advice) && !said.contains("rbac") && !said.contains("right is missing");
@@ -74,7 +74,7 @@ fn a_full_quota_gets_one_advice_and_nobody_gives_up() -> Result<()> {
     election.admin().delete(&format!("{quotas}/full"))?.ok()?;
     election.next_leader(None)?;
     for target in [JOB, LOCK] {
-        wait_for(target, WAIT_TIMEOUT, || Ok(election.sidecar("web-0")?.request("POST", target, &[])?.status == 200))?;
+        wait_for(target, || Ok(election.sidecar("web-0")?.request("POST", target, &[])?.status == 200))?;
     }
     Ok(())
 }
@@ -85,7 +85,7 @@ fn a_job_in_a_missing_namespace_is_told_so() -> Result<()> {
     let flags = ["--lock=lease", "--election=test", "--namespace=missing", "--kubeconfig", &kubeconfig];
     let records = parse_store(&flags).map_err(|faults| anyhow!("{faults:?}"))?.records();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    wait_for("the advice", WAIT_TIMEOUT, || {
+    wait_for("the advice", || {
         let written = runtime.block_on(records.replace(&job("nightly"), &first_write()));
         ensure!(written.is_err(), "it counts as a conflict: {written:?}");
         Ok(written.is_err_and(|error| error.to_string().contains("create the namespace")))
@@ -189,7 +189,7 @@ impl Drop for BusyServer {
 }
 
 fn answer(mut stream: &TcpStream, state: &Mutex<ServerState>) -> Result<()> {
-    stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
+    stream.set_read_timeout(Some(PATIENCE))?;
     let mut reader = BufReader::new(stream);
     let head: Vec<_> = (&mut reader).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
     let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());

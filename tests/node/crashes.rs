@@ -5,12 +5,12 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use serde_json::Value;
+use support::Wait;
 use support::cluster::RunningProcess;
 use support::state_dir::is_resumable;
-use support::wait_for;
 
 use crate::rollouts::replace_all_pods;
-use crate::scenario::{POLL_INTERVAL, Scenario, WAIT_TIMEOUT};
+use crate::scenario::{NODE_PATIENCE, POLL_INTERVAL, Scenario};
 
 /// The restart must be complete before the lease expires, and a busy kubelet can need 20 s for it. A second kill would
 /// not help: the kubelet pauses for longer before each further restart.
@@ -48,7 +48,9 @@ fn a_killed_sidecar_comes_back_as_the_leader(scenario: &Scenario) -> Result<()> 
     let sidecar = RunningProcess::of_container(&leader, "bellwether")?;
     // The next process resumes the term only if this one has renewed its lock for at least the TTL of the lease.
     let folder = sidecar.path(STATE_DIR);
-    wait_for("the leader has run for longer than its lease", LEASE + WAIT_TIMEOUT, || Ok(is_resumable(&folder)))?;
+    Wait::OFTEN
+        .within(LEASE + NODE_PATIENCE)
+        .until("the leader has run for longer than its lease", || Ok(is_resumable(&folder)))?;
     let watching = scenario.watch(POLL_INTERVAL)?;
     sidecar.signal(Signal::SIGKILL)?;
     let name = &leader["metadata"]["name"];

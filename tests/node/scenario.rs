@@ -3,7 +3,6 @@
 use std::fs::OpenOptions;
 use std::io::Write as _;
 use std::process::Command;
-use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -12,13 +11,14 @@ use support::audit::ObservedTerm;
 use support::cluster::Cluster;
 use support::kubernetes::helm::{Helm, HelmOutput, chart};
 use support::kubernetes::{ApiClient, ApiServer, PodSecurity, kubernetes_binary};
-use support::{Audit, Moment, PollerOptions};
+use support::{Audit, PollerOptions, Wait};
 
 use crate::watching::{PodWatcher, leader, name_of, pods_with_a_sidecar};
 
-/// The longest time for anything. Containers start within seconds, but they share two processors with other scenarios.
-pub const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
-const PATIENCE_TEXT: &str = "120s";
+/// Longer than the usual patience: containers start within seconds, but they share two processors with other scenarios.
+pub const NODE_PATIENCE: Duration = Duration::from_secs(120);
+/// The same for Helm.
+const HELM_TIMEOUT: &str = "120s";
 /// The pod of `helm test` starts two containers in turn, and the kubelet waits before it repeats a failed one. On a busy
 /// machine, that can take longer than the chart's default.
 const PATIENT_TEST: [&str; 2] = ["--set", "test.timeoutSeconds=240"];
@@ -71,7 +71,7 @@ impl Scenario {
     }
 
     pub fn install_chart(&self, chart: &str, arguments: &[&str]) -> Result<HelmOutput> {
-        self.helm(&[&["install", self.release, chart, "--wait", "--timeout", PATIENCE_TEXT], arguments].concat())
+        self.helm(&[&["install", self.release, chart, "--wait", "--timeout", HELM_TIMEOUT], arguments].concat())
     }
 
     /// `helm upgrade`; returns when every pod is a new one and ready.
@@ -79,7 +79,7 @@ impl Scenario {
         let chart = chart();
         let chart = chart.to_str().context("the path is text")?;
         self.helm(
-            &[&["upgrade", self.release, chart, "--wait", "--timeout", PATIENCE_TEXT], arguments, self.lock].concat(),
+            &[&["upgrade", self.release, chart, "--wait", "--timeout", HELM_TIMEOUT], arguments, self.lock].concat(),
         )
     }
 
@@ -131,15 +131,9 @@ impl Scenario {
     }
 
     /// Calls `look` until it finds something.
-    pub fn wait_for<T>(&self, what: &str, mut look: impl FnMut() -> Result<Option<T>>) -> Result<T> {
-        let deadline = Moment::now().after(WAIT_TIMEOUT);
-        loop {
-            if let Some(found) = look()? {
-                return Ok(found);
-            }
-            ensure!(!deadline.passed(), "{what}: not within {WAIT_TIMEOUT:?}\n{}", self.describe()?);
-            thread::sleep(CHECK_INTERVAL);
-        }
+    pub fn wait_for<T>(&self, what: &str, look: impl FnMut() -> Result<Option<T>>) -> Result<T> {
+        let found = Wait::OFTEN.within(NODE_PATIENCE).every(CHECK_INTERVAL).some(what, look);
+        found.with_context(|| self.describe().unwrap_or_else(|error| format!("{error:#}")))
     }
 
     /// The pods, warnings and logs, for error messages.

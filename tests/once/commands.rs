@@ -16,7 +16,7 @@ use support::process::{children_of, spawn_bound_in_same_group, stat_of};
 use support::sidecar::Lock;
 use support::{WallClock, wait_for};
 
-use crate::fixture::{BINARY, OnceFixture, WAIT_TIMEOUT, begin, finish, once};
+use crate::fixture::{BINARY, OnceFixture, begin, finish, once};
 
 /// Starts two daemons, one in the command's group and one in its own session. Each writes its id to the book, and ends
 /// when the book is deleted.
@@ -78,10 +78,10 @@ fn on_a_terminal_the_command_reads_what_is_typed_and_ctrl_c_ends_it() -> Result<
     let mut once = spawn_bound_in_same_group(command)?;
     let mut keyboard = File::from(terminal.master);
     keyboard.write_all(b"yes\n")?;
-    wait_for("the typed line", WAIT_TIMEOUT, || Ok(fixture.book() == ["yes"] || once.try_wait()?.is_some()))?;
+    wait_for("the typed line", || Ok(fixture.book() == ["yes"] || once.try_wait()?.is_some()))?;
     ensure!(fixture.book() == ["yes"]);
     keyboard.write_all(b"\x03")?;
-    wait_for("the end after Ctrl-C", WAIT_TIMEOUT, || Ok(once.try_wait()?.is_some()))?;
+    wait_for("the end after Ctrl-C", || Ok(once.try_wait()?.is_some()))?;
     ensure!(once.wait()?.code() == Some(130));
     Ok(())
 }
@@ -91,7 +91,7 @@ fn daemons_outlive_a_command_that_exits_by_itself() -> Result<()> {
     for code in [0, 7] {
         let fixture = OnceFixture::new()?;
         let script = format!(r#"{DAEMONS} until [ $(wc -l <"$BOOK") = 2 ]; do sleep 0.01; done; exit {code}"#);
-        ensure!(begin(job(&fixture, "restart", &script))?.wait_exit(WAIT_TIMEOUT)?.code() == Some(code));
+        ensure!(begin(job(&fixture, "restart", &script))?.wait_exit()?.code() == Some(code));
         ensure!(wait_for_pids(&fixture, 2)?.into_iter().all(is_alive), "a daemon is dead after exit code {code}");
     }
     Ok(())
@@ -127,7 +127,7 @@ fn daemons_end_with_a_command_that_is_stopped_or_killed() -> Result<()> {
         }
         kill(target, signal)?;
         let are_dead = || Ok(!daemons.iter().copied().any(is_alive));
-        wait_for(&format!("the end of the daemons of {name}"), WAIT_TIMEOUT, are_dead)?;
+        wait_for(&format!("the end of the daemons of {name}"), are_dead)?;
         fs::remove_file(fixture.path("book"))?;
     }
     Ok(())
@@ -152,7 +152,7 @@ async fn a_wall_clock_set_forward_ends_the_command_only_if_the_step_uses_up_the_
         ensure!(is_alive(shell), "the command was stopped with minutes of its lease left");
     }
     clock.set_ahead_by(10 * MINUTE)?;
-    wait_for("the end of the command", WAIT_TIMEOUT, || Ok(!is_alive(shell)))
+    wait_for("the end of the command", || Ok(!is_alive(shell)))
 }
 
 #[test]
@@ -174,7 +174,7 @@ fn a_signal_that_is_ignored_at_the_start_stays_ignored() -> Result<()> {
     }
     // This one is passed on last.
     once.signal(Signal::SIGWINCH)?;
-    let exit = once.wait_exit(WAIT_TIMEOUT)?;
+    let exit = once.wait_exit()?;
     ensure!(exit.success(), "{exit}");
     ensure!([SIGHUP, SIGINT, SIGQUIT, SIGUSR1].into_iter().all(is_ignored), "{ignored:x}");
     ensure!(!is_ignored(SIGTERM) && !is_ignored(Signal::SIGPIPE), "{ignored:x}");
@@ -191,11 +191,11 @@ fn one_stop_that_arrives_as_two_signals_lets_the_command_clean_up() -> Result<()
     // A stopped process gets both together when it continues, however busy the machine is.
     once.signal(Signal::SIGSTOP)?;
     let pid = Pid::from_raw(once.pid().try_into()?);
-    wait_for("it is stopped", WAIT_TIMEOUT, || Ok(stat_of(pid).is_some_and(|(state, _)| state == 'T')))?;
+    wait_for("it is stopped", || Ok(stat_of(pid).is_some_and(|(state, _)| state == 'T')))?;
     for signal in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGCONT] {
         once.signal(signal)?;
     }
-    let exit = once.wait_exit(WAIT_TIMEOUT)?;
+    let exit = once.wait_exit()?;
     ensure!(exit.success() && fixture.book().contains(&"clean".to_owned()), "{exit}: {:?}", fixture.book());
     Ok(())
 }
@@ -219,7 +219,7 @@ fn below_exec_a_job_gets_its_sigterm_only_from_its_own_bellwether() -> Result<()
     fixture.wait_for_book("the guardian has sent nothing", |book| book.iter().any(|line| line == "continued"))?;
     // A shell runs the traps of signals that arrive together in the order of their numbers.
     kill(job, Signal::SIGWINCH)?;
-    exec.wait_exit(WAIT_TIMEOUT)?;
+    exec.wait_exit()?;
     ensure!(fixture.book()[1..] == ["continued", "end"], "{:?}", fixture.book());
     Ok(())
 }

@@ -13,7 +13,7 @@ use support::process::{stat_of, tree_of};
 use support::sidecar::Lock;
 use support::{Proxy, figure, wait_for};
 
-use crate::fixture::{OnceFixture, TTL, WAIT_TIMEOUT, begin, finish, once, once_at, without_advice_on_etcd};
+use crate::fixture::{OnceFixture, TTL, begin, finish, once, once_at, without_advice_on_etcd};
 
 const DAILY: [&str; 5] = ["nightly", "--every", "24h", "--lease-ttl", TTL];
 const TAKE_OVER: [&str; 6] = ["nightly", "--every", "24h", "--lease-ttl", TTL, "--take-over"];
@@ -89,7 +89,7 @@ async fn a_command_cut_off_from_the_store_is_killed_before_another_starts() -> R
     proxy.black_hole();
     wait_for_takeover(&fixture)?;
     proxy.heal();
-    ensure!(first.wait_exit(WAIT_TIMEOUT)?.code() == Some(75), "its command was stopped");
+    ensure!(first.wait_exit()?.code() == Some(75), "its command was stopped");
     Ok(())
 }
 
@@ -117,10 +117,10 @@ async fn a_machine_that_resumes_after_a_takeover_kills_its_command() -> Result<(
         kill(*pid, Signal::SIGCONT).ok();
     }
     let is_alive = |pid: &Pid| stat_of(*pid).is_some_and(|(state, _)| !"ZX".contains(state));
-    wait_for("the guardian and its command are gone", WAIT_TIMEOUT, || Ok(!tree[1..].iter().any(is_alive)))?;
+    wait_for("the guardian and its command are gone", || Ok(!tree[1..].iter().any(is_alive)))?;
     figure("lines that a thawed command wrote before it was killed, one each 20 ms", lines_of_the_first() - before);
     second.signal(Signal::SIGTERM)?;
-    ensure!(second.wait_exit(WAIT_TIMEOUT)?.code() == Some(143));
+    ensure!(second.wait_exit()?.code() == Some(143));
     Ok(())
 }
 
@@ -141,7 +141,7 @@ async fn with_take_over_a_command_starts_again_after_an_outage() -> Result<()> {
         book.iter().any(|line| line.contains("could not be renewed"))
     })?;
     proxy.heal();
-    ensure!(run.wait_exit(WAIT_TIMEOUT)?.success(), "{:?}", fixture.book());
+    ensure!(run.wait_exit()?.success(), "{:?}", fixture.book());
     ensure!(fixture.book().last().is_some_and(|line| line == "2 all of it"), "{:?}", fixture.book());
     Ok(())
 }

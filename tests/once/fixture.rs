@@ -13,9 +13,6 @@ use support::{Sidecar, wait_for};
 use tempfile::TempDir;
 
 pub const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
-/// How long to wait for a condition that must become true. This is far more than a loaded machine needs: only failing
-/// tests reach it.
-pub const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 /// The pause between two checks of a condition.
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 /// The shortest lease that a busy machine can renew in time.
@@ -47,9 +44,7 @@ impl OnceFixture {
 
     /// A sidecar that leads or stands by.
     pub fn sidecar(&self, name: &str, more: &[&str]) -> Result<Sidecar> {
-        let sidecar = Sidecar::start(&self.store.sidecar(BINARY, name).with(more))?;
-        sidecar.wait_for(WAIT_TIMEOUT, |_, body| body["state"] != "starting")?;
-        Ok(sidecar)
+        Sidecar::start_in_line(&self.store.sidecar(BINARY, name).with(more))
     }
 
     /// `bellwether once JOB …` on a machine that sends its requests directly to the store.
@@ -77,7 +72,7 @@ impl OnceFixture {
 
     /// Waits until `is_it` accepts the book.
     pub fn wait_for_book(&self, what_if_not: &str, is_it: impl Fn(&[String]) -> bool) -> Result<Vec<String>> {
-        wait_for("the expected lines in the book", WAIT_TIMEOUT, || Ok(is_it(&self.book())))
+        wait_for("the expected lines in the book", || Ok(is_it(&self.book())))
             .with_context(|| format!("{what_if_not}: {:?}", self.book()))?;
         Ok(self.book())
     }

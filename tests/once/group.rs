@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
+use support::group::Member;
 use support::process::Process;
-use support::rig::Candidate;
 use support::{Direction, Flow, Moment, Proxy, Random};
 use tempfile::NamedTempFile;
 
@@ -126,7 +126,7 @@ impl ScheduledTime {
     }
 
     /// Returns when every process has ended.
-    pub fn play(&mut self, machines: &[Candidate]) -> Result<()> {
+    pub fn play(&mut self, machines: &[Member]) -> Result<()> {
         let begun = Moment::now();
         loop {
             let lasts = Moment::now().since(begun);
@@ -149,7 +149,7 @@ impl ScheduledTime {
     }
 
     /// Starts the processes that are due.
-    fn fire(&mut self, machines: &[Candidate], lasts: Duration) -> Result<()> {
+    fn fire(&mut self, machines: &[Member], lasts: Duration) -> Result<()> {
         for (number, machine) in machines.iter().enumerate() {
             let crontab = &self.crontabs[number];
             if crontab.once.is_some() || crontab.misses || lasts < crontab.fires_at {
@@ -165,7 +165,8 @@ impl ScheduledTime {
         Ok(())
     }
 
-    fn crontab_line(&self, Candidate { sidecar, options, .. }: &Candidate) -> Command {
+    fn crontab_line(&self, Member { sidecar, .. }: &Member) -> Command {
+        let options = sidecar.options();
         let mut line = once(&["job", "--every", &format!("{}s", EVERY.as_secs()), "--lease-ttl", TTL]);
         if self.rules.by_sidecar {
             line.args(["--api", &format!("http://{}", sidecar.http())]);
@@ -180,7 +181,7 @@ impl ScheduledTime {
     }
 
     /// Applies the faults that are due.
-    fn strike(&mut self, machines: &[Candidate], lasts: Duration) -> Result<()> {
+    fn strike(&mut self, machines: &[Member], lasts: Duration) -> Result<()> {
         for (when, fault) in std::mem::take(&mut self.planned) {
             let due = match when {
                 FaultTime::Asking(machine, delay) => Some((machine, self.crontabs[machine].fires_at + delay)),
@@ -196,7 +197,7 @@ impl ScheduledTime {
         Ok(())
     }
 
-    fn mend(&mut self, machines: &[Candidate]) -> Result<()> {
+    fn mend(&mut self, machines: &[Member]) -> Result<()> {
         machines.iter().flat_map(|machine| &machine.proxies).for_each(Proxy::heal);
         self.crontabs.iter_mut().try_for_each(|crontab| crontab.signal(Signal::SIGCONT))
     }
@@ -247,7 +248,7 @@ impl Crontab {
     }
 
     /// Applies a fault. Returns `false` if the process had ended already.
-    fn suffer(&mut self, fault: MachineFault, machine: &Candidate) -> Result<bool> {
+    fn suffer(&mut self, fault: MachineFault, machine: &Member) -> Result<bool> {
         if self.has_ended()? {
             return Ok(false);
         }

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 use support::sidecar::Lock;
 
-use crate::fixture::{BINARY, OnceFixture, WAIT_TIMEOUT, expect, finish, once_at};
+use crate::fixture::{BINARY, OnceFixture, expect, finish, once_at};
 
 fn line(fixture: &OnceFixture, job: &str, lock: &str, more: &[&str]) -> Result<Command> {
     let mut line = once_at("cron", &fixture.store.etcd()?.endpoint(), &[job, "--lock", lock, "--every", "24h"]);
@@ -28,7 +28,7 @@ async fn a_job_with_another_lock_than_the_candidates_is_refused_and_writes_nothi
         let fixture = OnceFixture::on(lock).await?;
         let start = |lock: &str| line(&fixture, "report", lock, &["--", "true"]);
         let sidecar = fixture.sidecar("web-0", &["--namespace", "default"])?;
-        sidecar.wait_until_leading(WAIT_TIMEOUT)?;
+        sidecar.wait_until_leading()?;
         expect(start(wrong)?, 64, &format!("has candidates with --lock {lock}"))?;
         assert_eq!(fixture.store.etcd()?.get(&format!("/bellwether/default/{key}")).await?, None);
         expect(start(&lock.to_string())?, 0, "")?;
@@ -44,11 +44,11 @@ async fn a_queue_that_the_record_of_a_job_blocks_names_that_job() -> Result<()> 
     expect(line(&fixture, "report", "etcd", &["--", "true"])?, 0, "")?;
     let sidecar = fixture.sidecar("web-0", &["--namespace", "default"])?;
     let cause = "the job report has run without --lock queue";
-    sidecar.wait_for_log(cause, WAIT_TIMEOUT)?;
+    sidecar.wait_for_log(cause)?;
     let (code, table, _) = finish(status(&fixture, "queue")?)?;
     ensure!(code == 1 && table.contains(cause) && !table.contains("taken_at"), "{code}: {table}");
     expect(line(&fixture, "report", "etcd", &["--forget"])?, 0, "")?;
-    sidecar.wait_until_leading(WAIT_TIMEOUT).map(drop)
+    sidecar.wait_until_leading().map(drop)
 }
 
 #[tokio::test]
@@ -64,7 +64,7 @@ async fn without_candidates_the_last_run_of_a_job_decides_which_lock_is_right() 
     }
     // The candidates have changed their lock, and the job follows them.
     let sidecar = fixture.sidecar("web-0", &["--namespace", "default"])?;
-    sidecar.wait_until_leading(WAIT_TIMEOUT)?;
+    sidecar.wait_until_leading()?;
     expect(line(&fixture, "two", "etcd", &["--", "true"])?, 64, "has just run with --lock queue")?;
     let (etcd, key) = (fixture.store.etcd()?, "/bellwether/default/test:once/two");
     let mut record: Value = serde_json::from_str(&etcd.get(key).await?.context("the job has run")?)?;

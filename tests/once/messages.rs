@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 use support::sidecar::Lock;
 use support::wait_for;
 
-use crate::fixture::{BINARY, OnceFixture, TTL, WAIT_TIMEOUT, begin, expect, finish, once};
+use crate::fixture::{BINARY, OnceFixture, TTL, begin, expect, finish, once};
 
 /// A start of a daily job that was last due this many hours ago. Fewer hours make a later scheduled time.
 fn due(fixture: &OnceFixture, hours: i64) -> impl Fn(&str, &[&str], &str) -> Command {
@@ -60,10 +60,10 @@ async fn a_run_that_hangs_and_then_dies_is_reported_each_time_once() -> Result<(
     let mut first = begin(night("a", &["--lease-ttl", TTL], "echo begun >>$BOOK; sleep 600"))?;
     fixture.wait_for_lines(1)?;
     expect(next("b", &[], "false"), 75, "on a is still running, so the run for")?;
-    wait_for("status shows that it hangs", WAIT_TIMEOUT, || Ok(status(&fixture)?.contains("hangs")))?;
+    wait_for("status shows that it hangs", || Ok(status(&fixture)?.contains("hangs")))?;
     expect(night("c", &["--again"], "false"), 75, "was not started again")?;
     first.signal(Signal::SIGKILL)?;
-    wait_for("status shows the loss", WAIT_TIMEOUT, || Ok(status(&fixture)?.contains("lost: not renewed since")))?;
+    wait_for("status shows the loss", || Ok(status(&fixture)?.contains("lost: not renewed since")))?;
     expect(night("b", &[], "false"), 75, "on a was lost")?;
     expect(night("c", &[], "false"), 0, "")?;
     expect(night("c", &["--again"], "false"), 75, "use bellwether once --forget first")

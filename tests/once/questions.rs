@@ -10,7 +10,7 @@ use support::process::Process;
 use support::sidecar::Lock;
 use support::{Direction, Flow, Proxy, Sidecar, SidecarOptions, wait_for};
 
-use crate::fixture::{BINARY, IDS, OnceFixture, WAIT_TIMEOUT};
+use crate::fixture::{BINARY, IDS, OnceFixture};
 
 fn ask(sidecar: &Sidecar, target: &str) -> Result<(u16, Value)> {
     let answer = sidecar.request("POST", target, &[])?;
@@ -108,9 +108,7 @@ fn a_replica_that_must_not_lead_starts_no_run() -> Result<()> {
     // Nothing listens on this port, so the application has not been healthy yet.
     let options = fixture.store.sidecar(BINARY, "sick");
     let sick = Sidecar::start(&options.with(&["--app-health", "http://127.0.0.1:1/healthz"]))?;
-    sick.wait_for(WAIT_TIMEOUT, |_, _| {
-        sick.status().is_ok_and(|status| status["not_leading_reason"] == "app_starting")
-    })?;
+    sick.wait_for(|_, _| sick.status().is_ok_and(|status| status["not_leading_reason"] == "app_starting"))?;
     let (status, body) = ask(&sick, &target)?;
     ensure!(
         status == 503 && body["error"].as_str().is_some_and(|why| why.contains("has not been healthy yet")),
@@ -125,14 +123,13 @@ async fn during_an_outage_nobody_starts_and_the_same_id_gets_the_run_afterwards(
     let proxy = Proxy::start(fixture.store.etcd()?.client_address(0).parse()?)?;
     let endpoint = format!("http://{}", proxy.address());
     let options = SidecarOptions::new(BINARY, "web-0", &[endpoint]);
-    let sidecar = Sidecar::start(&options)?;
-    sidecar.wait_for(WAIT_TIMEOUT, |_, body| body["state"] != "starting")?;
+    let sidecar = Sidecar::start_in_line(&options)?;
     let target = format!("/once/nightly?every=24h&run={}", IDS[0]);
     proxy.black_hole();
     let answer = sidecar.request("POST", &target, &[])?;
     ensure!(answer.status == 503 && answer.header("retry-after").is_some(), "{}", answer.text());
     proxy.heal();
-    wait_for("the run is granted", WAIT_TIMEOUT, || Ok(ask(&sidecar, &target)?.0 == 200))
+    wait_for("the run is granted", || Ok(ask(&sidecar, &target)?.0 == 200))
 }
 
 /// The `curl` line of docs/once.md, with another address and id.
@@ -155,9 +152,9 @@ fn curl_repeats_a_request_after_a_lost_answer_and_gets_the_same_yes() -> Result<
     let mut curl = Command::new("sh");
     curl.args(["-c", &curl_line(&proxy.address().to_string(), IDS[0])?]).stdout(Stdio::piped());
     let mut curl = Process::spawn(curl)?;
-    wait_for("curl retries", WAIT_TIMEOUT, || Ok(proxy.accepted() >= 2))?;
+    wait_for("curl retries", || Ok(proxy.accepted() >= 2))?;
     proxy.heal();
-    ensure!(curl.wait_exit(WAIT_TIMEOUT)?.success());
+    ensure!(curl.wait_exit()?.success());
     let mut said = String::new();
     curl.child_mut().stdout.take().context("stdout is not a pipe")?.read_to_string(&mut said)?;
     let body: Value = serde_json::from_str(&said)?;

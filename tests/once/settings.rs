@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use support::sidecar::Lock;
 use support::{Sidecar, SidecarOptions};
 
-use crate::fixture::{BINARY, IDS, OnceFixture, WAIT_TIMEOUT, expect, finish, once};
+use crate::fixture::{BINARY, IDS, OnceFixture, expect, finish, once};
 
 /// A daily job that does nothing.
 fn line(flags: &str, variables: &[(&str, &str)]) -> Command {
@@ -126,8 +126,7 @@ fn a_job_above_the_maximum_is_refused_for_good() -> Result<()> {
 
     let options = SidecarOptions::new(BINARY, "web-0", &[]);
     let options = options.with(&["--lock", "file", "--lock-dir", &folder, "--namespace", "default"]);
-    let sidecar = Sidecar::start(&options)?;
-    sidecar.wait_until_leading(WAIT_TIMEOUT)?;
+    let (sidecar, _) = Sidecar::start_leader(&options)?;
     let answer = sidecar.request("POST", &format!("/once/1000?every=24h&run={}", IDS[0]), &[])?;
     ensure!(answer.status == 403 && !answer.text().contains("ask again"), "{}", answer.text());
     Ok(())

@@ -7,7 +7,7 @@ use support::etcd::{EtcdCluster, EtcdOptions, EtcdServer};
 use support::proxy::Proxy;
 use support::{Sidecar, SidecarOptions, wait_for};
 
-use crate::fixture::{BINARY, IDS, WAIT_TIMEOUT, finish, once_at};
+use crate::fixture::{BINARY, IDS, finish, once_at};
 
 const LIST_IS_WRONG: &str = "--etcd-endpoints names more than one etcd cluster";
 /// An endpoint that needs this long counts as down. So on a busy machine a slow start can get the run.
@@ -49,11 +49,11 @@ fn runs(job: &str, endpoints: &[&str]) -> Result<()> {
 /// Returns the message. A start on a busy machine can end with a timeout instead, and is repeated.
 fn refusal(job: &str, endpoints: &[&str]) -> Result<String> {
     let mut message = String::new();
-    wait_for("the refusal", WAIT_TIMEOUT, || {
+    wait_for("the refusal", || {
         let began = Instant::now();
         let (code, stdout, stderr) = start(job, endpoints, "0s")?;
         if !stderr.contains(LIST_IS_WRONG) && began.elapsed() >= CALL_TIMEOUT {
-            wait_for("the run is forgotten", WAIT_TIMEOUT, || Ok(once(job, endpoints, &["--forget"])?.0 <= 1))?;
+            wait_for("the run is forgotten", || Ok(once(job, endpoints, &["--forget"])?.0 <= 1))?;
             return Ok(false);
         }
         ensure!(code == 75 && stdout.is_empty(), "{endpoints:?}: {code} {stdout}{stderr}");
@@ -99,10 +99,9 @@ async fn a_sidecar_checks_each_new_run_but_no_renewal_also_after_its_tokens_have
     let second = Proxy::start(one.client_address(0).parse()?)?;
     let options = SidecarOptions::new(BINARY, "a", &[one.endpoint(), format!("http://{}", second.address())]);
     let options = options.with(&["--lock-key", "/lock", "--etcd-user", USER]);
-    let sidecar = Sidecar::start(&options.with_env("BELLWETHER_ETCD_PASSWORD", PASSWORD))?;
-    sidecar.wait_until_leading(WAIT_TIMEOUT)?;
+    let (sidecar, _) = Sidecar::start_leader(&options.with_env("BELLWETHER_ETCD_PASSWORD", PASSWORD))?;
     let ask = |job: &str| sidecar.request("POST", &format!("/once/{job}?every=24h&ttl=1m&run={}", IDS[0]), &[]);
-    wait_for("the run", WAIT_TIMEOUT, || Ok(ask("first")?.status == 200))?;
+    wait_for("the run", || Ok(ask("first")?.status == 200))?;
 
     // The other etcd does not know the token. It would wait for the raft index in it, so it must be ahead.
     let index = one.any_client().await?.status().await?.raft_index();
@@ -110,9 +109,9 @@ async fn a_sidecar_checks_each_new_run_but_no_renewal_also_after_its_tokens_have
         other.put("/filler", "", 0).await?;
     }
     second.retarget(other.client_address(0).parse()?);
-    wait_for("the renewal", WAIT_TIMEOUT, || Ok(ask("first")?.status == 200))?;
+    wait_for("the renewal", || Ok(ask("first")?.status == 200))?;
     let mut jobs = 0;
-    wait_for("the refusal", WAIT_TIMEOUT, || {
+    wait_for("the refusal", || {
         jobs += 1;
         let (began, answer) = (Instant::now(), ask(&format!("job-{jobs}"))?);
         ensure!(answer.status == 503 || began.elapsed() >= CALL_TIMEOUT, "{}", answer.text());

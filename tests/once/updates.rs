@@ -10,7 +10,7 @@ use serde_json::json;
 use support::sidecar::Lock;
 use support::wait_for;
 
-use crate::fixture::{IDS, OnceFixture, WAIT_TIMEOUT, begin, expect, once};
+use crate::fixture::{IDS, OnceFixture, begin, expect, once};
 
 #[tokio::test]
 async fn a_late_start_is_told_who_had_the_run_in_an_old_record() -> Result<()> {
@@ -78,8 +78,8 @@ fn a_command_outlives_a_sidecar_that_comes_back_under_another_identity() -> Resu
     let second = fixture.sidecar("web-1", &["--http", &socket])?;
     let job = || anyhow::Ok(second.request("GET", "/once", &[])?.json()["jobs"][0].take());
     let before = job()?;
-    wait_for("a renewal", WAIT_TIMEOUT, || Ok(job()?["renewed_at"] != before["renewed_at"]))?;
+    wait_for("a renewal", || Ok(job()?["renewed_at"] != before["renewed_at"]))?;
     fs::remove_file(fixture.path("book"))?;
-    ensure!(run.wait_exit(WAIT_TIMEOUT)?.success() && job()?["exit_code"] == 0, "{}", job()?);
+    ensure!(run.wait_exit()?.success() && job()?["exit_code"] == 0, "{}", job()?);
     Ok(())
 }

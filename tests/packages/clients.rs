@@ -4,7 +4,6 @@
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use support::sidecar::LockStore;
@@ -16,8 +15,6 @@ use crate::wheel::{Environment, PYTHON, wheel};
 use crate::{VERSION, files_below, path_of, run, unpacked_archive};
 
 const LICENCE: &str = include_str!("../../LICENSE");
-/// Long enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// What the examples print under a lock, as the leader, and in a scheduled job.
 const LOCKED: &str = "importing in term";
@@ -62,7 +59,7 @@ fn prints(mut example: Command, program: &Path, texts: &[&str]) -> Result<()> {
     let file = File::create(&output)?;
     example.env("BELLWETHER_API", format!("http://{}", sidecar.http())).stderr(file.try_clone()?).stdout(file);
     let mut example = Process::spawn(example)?;
-    wait_for(&format!("the example prints {texts:?}"), PATIENCE, || {
+    wait_for(&format!("the example prints {texts:?}"), || {
         let (exited, printed) = (example.exited()?, fs::read_to_string(&output)?);
         // A traceback can quote the source, so only the start of a line counts.
         let has_all = texts.iter().all(|text| printed.lines().any(|line| line.starts_with(text)));

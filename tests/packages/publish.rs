@@ -4,7 +4,6 @@ use std::fs;
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use support::{Process, ports, wait_for};
@@ -15,8 +14,6 @@ use crate::{VERSION, architecture, file, release, run};
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 /// Each architecture builds a file of this name.
 const NPM_TARBALL: &str = concat!("bellwether-client-", env!("CARGO_PKG_VERSION"), ".tgz");
-/// Long enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 struct Registry {
     host: String,
@@ -30,7 +27,7 @@ impl Registry {
         let mut command = Command::new("crane");
         command.args(["registry", "serve", "--address", &address.to_string()]);
         let server = Process::spawn(command)?;
-        wait_for("the registry listens", PATIENCE, || Ok(TcpStream::connect(address).is_ok()))?;
+        wait_for("the registry listens", || Ok(TcpStream::connect(address).is_ok()))?;
         Ok(Self { host: format!("localhost:{}", address.port()), output: TempDir::new()?, _server: server })
     }
 

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use support::Sidecar;
@@ -13,8 +12,6 @@ use crate::{VERSION, files_below, path_of, run, unpacked_archive};
 
 /// A Python with pip and twine, from scripts/tools.sh.
 pub const PYTHON: &str = "wheel-python";
-/// Long enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 pub fn wheel() -> Result<String> {
     path_of(&format!("{}.whl", std::env::consts::ARCH))
@@ -66,12 +63,10 @@ fn pip_installs_a_program_that_elects_a_leader_and_removes_all_of_it() -> Result
     }
 
     let (store, program) = (LockStore::file()?, root.join("bin/bellwether"));
-    let mut one = Sidecar::start(&store.sidecar(&program, "one"))?;
-    let term = one.wait_until_leading(PATIENCE)?;
-    let two = Sidecar::start(&store.sidecar(&program, "two"))?;
-    two.wait_for(PATIENCE, |status, body| status == 503 && body["name"] == "one")?;
+    let (mut one, term) = Sidecar::start_leader(&store.sidecar(&program, "one"))?;
+    let two = Sidecar::start_standby(&store.sidecar(&program, "two"), "one")?;
     one.kill9()?;
-    ensure!(two.wait_until_leading(PATIENCE)? > term);
+    ensure!(two.wait_until_leading()? > term);
     drop(two);
 
     environment.pip(&["uninstall", "--yes", "bellwether-sidecar"])?;

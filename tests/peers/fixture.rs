@@ -4,8 +4,6 @@ use anyhow::Result;
 use support::etcd::EtcdServer;
 use support::{Sidecar, SidecarOptions};
 
-use crate::script::WAIT_TIMEOUT;
-
 /// The lock key in these tests.
 pub const LOCK: &str = "/bellwether/default/web";
 
@@ -27,17 +25,15 @@ fn options(identity: &str, etcd: &EtcdServer) -> SidecarOptions {
 impl LeaderAndStandby {
     pub async fn start() -> Result<Self> {
         let etcd = EtcdServer::start().await?;
-        let old = Sidecar::start(&options("web-0", &etcd))?;
-        old.wait_until_leading(WAIT_TIMEOUT)?;
-        let new = Sidecar::start(&options("web-1", &etcd))?;
-        new.wait_for(WAIT_TIMEOUT, |_, body| body["state"] == "standby" && body["name"] == "web-0")?;
+        let (old, _) = Sidecar::start_leader(&options("web-0", &etcd))?;
+        let new = Sidecar::start_standby(&options("web-1", &etcd), "web-0")?;
         Ok(Self { etcd, old, new })
     }
 
     /// Freezes the pod of the old leader, and waits until the other sidecar leads.
     pub fn fail_over(&mut self) -> Result<()> {
         self.old.freeze()?;
-        self.new.wait_until_leading(WAIT_TIMEOUT)?;
+        self.new.wait_until_leading()?;
         Ok(())
     }
 

@@ -2,7 +2,6 @@
 
 use std::fs::{self, File};
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
@@ -10,9 +9,6 @@ use nix::unistd::Pid;
 use support::process::stat_of;
 use support::{Process, wait_for};
 use tempfile::TempDir;
-
-/// The deadline for things that take milliseconds, on a machine that is busy with other tests.
-pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The line with which a script pauses itself until [`Script::resume`].
 pub const PAUSE: &str = "kill -STOP $$";
@@ -54,7 +50,7 @@ impl Script {
     /// Waits until it has paused itself.
     pub fn wait_until_paused(&mut self) -> Result<()> {
         let pid = Pid::from_raw(self.process.pid().cast_signed());
-        wait_for("the script pauses", WAIT_TIMEOUT, || {
+        wait_for("the script pauses", || {
             ensure!(self.process.exited()?.is_none(), "it has ended: {}{}", self.read("out")?, self.read("err")?);
             Ok(stat_of(pid).is_some_and(|(state, _)| state == 'T'))
         })
@@ -67,7 +63,7 @@ impl Script {
     }
 
     pub fn wait(mut self) -> Result<ScriptResult> {
-        let status = self.process.wait_exit(WAIT_TIMEOUT)?;
+        let status = self.process.wait_exit()?;
         Ok(ScriptResult { code: status.code(), out: self.read("out")?, err: self.read("err")? })
     }
 

@@ -8,10 +8,8 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 use support::etcd::EtcdServer;
 use support::ports::free_loopback_address;
-use support::{HttpClient, HttpResponse, Process, wait_for};
+use support::{HttpClient, HttpResponse, PATIENCE, Process, wait_for};
 use tempfile::TempDir;
-
-use crate::script::WAIT_TIMEOUT;
 
 /// The exit code for a configuration that is refused.
 pub const REFUSED: i32 = 64;
@@ -70,9 +68,9 @@ impl CompatSidecar {
         command.stdout(file("out")?).stderr(file("log")?);
         let process = Process::spawn(command)?;
         let mut peer = Self { http, telemetry, process, folder };
-        wait_for("it listens", WAIT_TIMEOUT, || {
+        wait_for("it listens", || {
             ensure!(peer.process.exited()?.is_none(), "it exited at its start:\n{}", peer.log()?);
-            Ok(HttpClient::new(http, WAIT_TIMEOUT).connect().is_ok())
+            Ok(HttpClient::new(http, PATIENCE).connect().is_ok())
         })?;
         Ok(peer)
     }
@@ -86,12 +84,12 @@ impl CompatSidecar {
     }
 
     pub fn get(&self, path: &str) -> Result<HttpResponse> {
-        HttpClient::new(self.http, WAIT_TIMEOUT).get(path).with_context(|| format!("GET {path}"))
+        HttpClient::new(self.http, PATIENCE).get(path).with_context(|| format!("GET {path}"))
     }
 
     /// Waits until `/` names this candidate.
     pub fn wait_for_name(&self, name: &str) -> Result<()> {
         let is_named = || Ok(self.get("/").is_ok_and(|answer| answer.json()["name"] == name));
-        wait_for(&format!("{name} is named"), WAIT_TIMEOUT, is_named).with_context(|| self.log().unwrap_or_default())
+        wait_for(&format!("{name} is named"), is_named).with_context(|| self.log().unwrap_or_default())
     }
 }

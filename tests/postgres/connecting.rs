@@ -10,7 +10,7 @@ use support::certificates::Authority;
 use support::postgres::{DATABASE, PASSWORD, PgBouncer, PoolMode, Postgres, PostgresOptions, USER, url_of};
 use support::{Sidecar, SidecarOptions};
 
-use crate::harness::{WAIT_TIMEOUT, bare_sidecar, leading, refused, run_logged_sql, sidecar};
+use crate::harness::{bare_sidecar, leading, refused, run_logged_sql, sidecar};
 
 /// Writes a file with the permissions of a Secret in Kubernetes, and returns its path.
 fn write(folder: &Path, name: &str, text: &str) -> Result<String> {
@@ -97,7 +97,7 @@ fn a_fall_back_to_plain_text_is_logged_once_with_its_cause() -> Result<()> {
         let listens = format!("application_name = '{name}' AND query ^@ 'LISTEN'");
         server.wait_until(&format!("SELECT count(*) > 0 FROM pg_stat_activity WHERE {listens}"))?;
         sidecar.signal(Signal::SIGTERM)?;
-        sidecar.wait_exit(WAIT_TIMEOUT)?;
+        sidecar.wait_exit()?;
         let lines: Vec<_> = sidecar.log().into_iter().filter(|line| line.contains("is not encrypted")).collect();
         let is_right = |line: &str| line.contains(cause) && line.to_lowercase().contains(level);
         assert!(matches!(&lines[..], [line] if is_right(line)), "{name}: {lines:?}");
@@ -122,7 +122,7 @@ fn a_password_comes_from_any_source_and_is_never_shown() -> Result<()> {
     let file = write(folder.path(), "password", "wrong\n")?;
     let rotated = refused(&without("a").with(&["--postgres-password-file", &file]), "check the user and the password")?;
     write(folder.path(), "password", &format!("{PASSWORD}\n"))?;
-    rotated.wait_until_leading(WAIT_TIMEOUT)?;
+    rotated.wait_until_leading()?;
 
     let file = write(folder.path(), ".pgpass", &format!("*:1:*:*:wrong\n*:{port}:{DATABASE}:{USER}:{PASSWORD}\n"))?;
     refused(&without("b").with_env("HOME", &folder.path().to_string_lossy()), "chmod 600")?;
@@ -163,10 +163,10 @@ fn handovers_work_through_a_pooler_and_only_transaction_mode_loses_notifications
             PoolMode::Session => {
                 server.wait_until("SELECT count(*) = 2 FROM pg_stat_activity WHERE query ^@ 'LISTEN bellwether_'")?;
             }
-            PoolMode::Transaction => drop(second.wait_for_log("notifications do not arrive", WAIT_TIMEOUT)?),
+            PoolMode::Transaction => drop(second.wait_for_log("notifications do not arrive")?),
         }
         first.signal(Signal::SIGTERM)?;
-        second.wait_until_leading(WAIT_TIMEOUT)?;
+        second.wait_until_leading()?;
         refused(&sidecar("a", &format!("{url}&options=-cjit=off")), "leave out options")?;
     }
     assert_eq!(server.sql("SELECT schemaname FROM pg_tables WHERE tablename = 'bellwether'")?, "shop");
@@ -188,7 +188,7 @@ fn each_fault_of_the_table_is_logged_with_the_sql_that_corrects_it() -> Result<(
         server.sql(&format!("TRUNCATE bellwether; {fault}"))?;
         let sidecar = start(before)?;
         run_logged_sql(&server, &sidecar, before)?;
-        sidecar.wait_until_leading(WAIT_TIMEOUT)?;
+        sidecar.wait_until_leading()?;
     }
     Ok(())
 }
@@ -214,12 +214,10 @@ fn writes_are_durable_and_the_table_may_be_locked_or_dropped() -> Result<()> {
     let mut psql = server.psql(DATABASE);
     psql.args(["-c", "LOCK bellwether; SELECT pg_sleep(600)"]).env("PGAPPNAME", "locker");
     let _locker = support::Process::spawn(psql)?;
-    support::wait_for("the server gives up a blocked statement", WAIT_TIMEOUT, || {
-        Ok(server.log().contains("lock timeout"))
-    })?;
+    support::wait_for("the server gives up a blocked statement", || Ok(server.log().contains("lock timeout")))?;
     server.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'locker'")?;
 
-    let before = sidecar.wait_until_leading(WAIT_TIMEOUT)?;
+    let before = sidecar.wait_until_leading()?;
     server.sql("DROP TABLE bellwether")?;
-    sidecar.wait_for(WAIT_TIMEOUT, |status, body| status == 200 && body["term"].as_u64() > Some(before)).map(drop)
+    sidecar.wait_for(|status, body| status == 200 && body["term"].as_u64() > Some(before)).map(drop)
 }

@@ -1,7 +1,6 @@
 //! The real binary with `--lock postgres`.
 
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use support::postgres::{PASSWORD, Postgres, forget_pg_variables};
@@ -9,8 +8,6 @@ use support::{Sidecar, SidecarOptions};
 
 /// The program under test.
 pub const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
-/// Long enough for a loaded machine; only failing tests take it.
-pub const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 /// A home folder without `.pgpass` and without certificates.
 const NO_HOME: &str = "/nonexistent";
 
@@ -45,22 +42,21 @@ pub fn once(url: &str, identity: &str, more: &[&str]) -> Command {
 
 /// The sidecar is its own election, so it waits for no earlier one.
 pub(crate) fn leading(options: SidecarOptions) -> Result<Sidecar> {
-    let sidecar = Sidecar::start(&SidecarOptions { election: options.identity.clone(), ..options })?;
-    sidecar.wait_until_leading(WAIT_TIMEOUT)?;
+    let (sidecar, _) = Sidecar::start_leader(&SidecarOptions { election: options.identity.clone(), ..options })?;
     Ok(sidecar)
 }
 
 /// The sidecar logs this reason, and does not lead.
 pub(crate) fn refused(options: &SidecarOptions, why: &str) -> Result<Sidecar> {
     let sidecar = Sidecar::start(options)?;
-    sidecar.wait_for_log(why, WAIT_TIMEOUT)?;
+    sidecar.wait_for_log(why)?;
     assert_ne!(sidecar.leader()?.0, 200);
     Ok(sidecar)
 }
 
 /// Runs the SQL that the sidecar has logged after `before`.
 pub(crate) fn run_logged_sql(server: &Postgres, sidecar: &Sidecar, before: &str) -> Result<()> {
-    let line = sidecar.wait_for_log(before, WAIT_TIMEOUT)?;
+    let line = sidecar.wait_for_log(before)?;
     let sql = line.split_once(before).and_then(|(_, rest)| rest.rsplit_once(';')).context("the line has no SQL")?.0;
     // The line is JSON.
     server.sql(&sql.replace("\\\"", "\"")).map(drop)

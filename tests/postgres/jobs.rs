@@ -6,7 +6,7 @@ use anyhow::Result;
 use support::postgres::{Postgres, USER, url_of};
 use support::{Sidecar, wait_for};
 
-use crate::harness::{WAIT_TIMEOUT, once, sidecar};
+use crate::harness::{once, sidecar};
 
 #[test]
 fn one_of_many_starts_runs_the_job_although_all_must_create_the_table() -> Result<()> {
@@ -37,7 +37,7 @@ fn a_sidecar_that_has_seen_a_run_does_not_give_it_out_again_after_a_failover_has
         let path =
             format!("/once/report?every=24h&slot={slot}T02:00:00Z&run=00000000-0000-0000-0000-{:012x}", sidecar.pid());
         let mut status = 0;
-        wait_for("the store answers", WAIT_TIMEOUT, || {
+        wait_for("the store answers", || {
             status = sidecar.request("POST", &path, &[])?.status;
             Ok(status != 503)
         })?;
@@ -70,9 +70,8 @@ fn text_that_the_database_cannot_encode_is_stored_and_read_back() -> Result<()> 
         let ran = once(&url, identity, &["--every", "24h", "--"]).arg(&program).args(["-c", "echo ran"]).output()?;
         assert_eq!((ran.status.code(), ran.stdout.as_slice()), (Some(0), b"ran\n".as_slice()), "{ran:?}");
 
-        let leader = Sidecar::start(&sidecar(identity, &url))?;
-        leader.wait_until_leading(WAIT_TIMEOUT)?;
-        Sidecar::start(&sidecar("standby", &url))?.wait_for(WAIT_TIMEOUT, |_, body| body["name"] == identity)?;
+        let _leader = Sidecar::start_leader(&sidecar(identity, &url))?;
+        Sidecar::start(&sidecar("standby", &url))?.wait_for(|_, body| body["name"] == identity)?;
         let holder =
             server.sql_in("shop", "SET client_encoding = UTF8; SELECT holder FROM bellwether WHERE job = ''")?;
         assert!(holder.starts_with(stored), "{holder}");

@@ -4,7 +4,7 @@ use anyhow::Result;
 use support::postgres::{Postgres, PostgresOptions, USER};
 use support::{Sidecar, wait_for};
 
-use crate::harness::{WAIT_TIMEOUT, leading, once, refused, run_logged_sql, sidecar};
+use crate::harness::{leading, once, refused, run_logged_sql, sidecar};
 
 const WAITS_FOR_REPLICA: &str = "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
 
@@ -20,7 +20,7 @@ fn no_table_is_created_that_a_subscriber_would_lack() -> Result<()> {
         let sidecar = refused(&sidecar("a", &server.url()), "the publication everything")?;
         assert_eq!(server.sql("SELECT to_regclass('bellwether') IS NULL")?, "t");
         run_logged_sql(&server, &sidecar, "and then here: ")?;
-        sidecar.wait_until_leading(WAIT_TIMEOUT)?;
+        sidecar.wait_until_leading()?;
         server.sql("DROP PUBLICATION everything")?;
     }
     Ok(())
@@ -35,7 +35,7 @@ fn a_sidecar_on_a_subscriber_warns_that_its_table_is_a_copy() -> Result<()> {
     publisher.sql("CREATE PUBLICATION everything FOR ALL TABLES")?;
     let source = format!("host={} port={}", publisher.socket_folder().display(), publisher.address().port());
     subscriber.sql(&format!("CREATE SUBSCRIPTION copy CONNECTION '{source} user=postgres' PUBLICATION everything"))?;
-    leading(sidecar("c", &subscriber.url()))?.wait_for_log("a subscription writes", WAIT_TIMEOUT).map(drop)
+    leading(sidecar("c", &subscriber.url()))?.wait_for_log("a subscription writes").map(drop)
 }
 
 fn server_without_its_replica() -> Result<Postgres> {
@@ -47,7 +47,7 @@ fn server_without_its_replica() -> Result<Postgres> {
 fn an_election_waits_for_no_replica_server_if_the_application_does_not_and_a_job_names_it() -> Result<()> {
     let server = server_without_its_replica()?;
     let sidecar = leading(sidecar("a", &server.url()))?;
-    sidecar.wait_for_log("no synchronous replica server is connected", WAIT_TIMEOUT)?;
+    sidecar.wait_for_log("no synchronous replica server is connected")?;
     assert_eq!(server.sql(WAITS_FOR_REPLICA)?, "f");
 
     let job = once(&server.url(), "a", &["--every", "24h", "--wait", "8s", "--", "echo", "ran"]).output()?;
@@ -68,10 +68,10 @@ fn a_commit_that_waits_for_a_replica_server_blocks_no_notify_and_is_named() -> R
     server.wait_until("SELECT current_setting('synchronous_standby_names') = 'gone'")?;
 
     let sidecar = Sidecar::start(&sidecar("a", &server.url()))?;
-    wait_for("a commit waits", WAIT_TIMEOUT, || Ok(server.sql(WAITS_FOR_REPLICA)? == "t"))?;
+    wait_for("a commit waits", || Ok(server.sql(WAITS_FOR_REPLICA)? == "t"))?;
     server.sql_in("template1", "SET lock_timeout = '20s'; NOTIFY orders")?;
-    sidecar.wait_for_log("waits for a synchronous replica server", WAIT_TIMEOUT)?;
+    sidecar.wait_for_log("waits for a synchronous replica server")?;
     assert!(!sidecar.log().concat().contains("FOR KEY SHARE"));
     server.sql("ALTER SYSTEM SET synchronous_standby_names = ''; SELECT pg_reload_conf()")?;
-    sidecar.wait_until_leading(WAIT_TIMEOUT).map(drop)
+    sidecar.wait_until_leading().map(drop)
 }

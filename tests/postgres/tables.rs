@@ -5,7 +5,7 @@ use support::postgres::{DATABASE, PASSWORD, PgBouncer, PoolMode, Postgres, USER}
 use support::tools::run_command;
 use support::{Sidecar, wait_for};
 
-use crate::harness::{WAIT_TIMEOUT, bellwether, leading, once, refused, run_logged_sql, sidecar};
+use crate::harness::{bellwether, leading, once, refused, run_logged_sql, sidecar};
 
 const SCHEMAS: &str = "SELECT string_agg(schemaname, ' ' ORDER BY schemaname) FROM pg_tables WHERE tablename = 'bellwether' AND schemaname !~ '^pg_'";
 const JOB: [&str; 5] = ["--every", "24h", "--", "echo", "ran"];
@@ -25,7 +25,7 @@ fn runs_job(url: &str) -> Result<bool> {
 /// Starts a sidecar, and returns the leader that it names first.
 fn leader_for_newcomer(url: &str) -> Result<String> {
     let newcomer = Sidecar::start(&sidecar("newcomer", url))?;
-    newcomer.wait_for(WAIT_TIMEOUT, |_, body| body["name"].as_str().is_some_and(|name| !name.is_empty()))?;
+    newcomer.wait_for(|_, body| body["name"].as_str().is_some_and(|name| !name.is_empty()))?;
     Ok(newcomer.leader()?.1["name"].as_str().unwrap_or_default().to_owned())
 }
 
@@ -74,7 +74,7 @@ fn a_role_with_another_search_path_keeps_its_table() -> Result<()> {
     server.sql(&format!("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '{USER}'"))?;
     let version = server.sql("SELECT version FROM public.bellwether WHERE job = ''")?;
     server.wait_until(&format!("SELECT version > {version} FROM public.bellwether WHERE job = ''"))?;
-    leader.wait_until_leading(WAIT_TIMEOUT)?;
+    leader.wait_until_leading()?;
     assert_eq!(server.sql("SELECT election FROM tenant.bellwether")?, "other");
     Ok(())
 }
@@ -112,7 +112,7 @@ fn roles_for_everybody_get_no_right_to_a_new_table_and_are_named_on_an_old_one()
     let may_delete = |role| server.sql(&format!("SELECT has_table_privilege('{role}', 'bellwether', 'DELETE')"));
     let first = leading(sidecar("first", &server.url()))?;
     assert_eq!((may_delete("anon")?.as_str(), may_delete("reports")?.as_str()), ("f", "t"));
-    first.wait_for_log("REVOKE ALL ON public.bellwether FROM reports;", WAIT_TIMEOUT)?;
+    first.wait_for_log("REVOKE ALL ON public.bellwether FROM reports;")?;
 
     server.sql("GRANT ALL ON bellwether TO anon, PUBLIC")?;
     run_logged_sql(&server, &leading(sidecar("second", &server.url()))?, "otherwise run: ")?;
@@ -138,7 +138,7 @@ fn each_missing_right_is_logged_with_the_sql_that_grants_it() -> Result<()> {
         server.sql(&format!("TRUNCATE bellwether; {fault}"))?;
         let sidecar = refused(&sidecar("a", &server.url()), before)?;
         run_logged_sql(&server, &sidecar, before)?;
-        sidecar.wait_until_leading(WAIT_TIMEOUT)?;
+        sidecar.wait_until_leading()?;
     }
     Ok(())
 }
@@ -154,11 +154,11 @@ fn a_write_that_is_dropped_without_an_error_is_named_and_followed_by_a_pause() -
          CREATE TRIGGER skip BEFORE UPDATE ON bellwether FOR EACH ROW EXECUTE FUNCTION skip()",
     )?;
     let sidecar = refused(&sidecar("a", &server.url()), "a policy of row level security, a trigger or a rule")?;
-    wait_for("three tries", WAIT_TIMEOUT, || Ok(server.sql("SELECT count(*) >= 3 FROM tries")? == "t"))?;
+    wait_for("three tries", || Ok(server.sql("SELECT count(*) >= 3 FROM tries")? == "t"))?;
     let pauses = "SELECT min(pause) > '1.9 s' FROM (SELECT at - lag(at) OVER (ORDER BY at) AS pause FROM tries) pauses";
     assert_eq!(server.sql(pauses)?, "t");
     server.sql("DROP TRIGGER skip ON bellwether")?;
-    sidecar.wait_until_leading(WAIT_TIMEOUT).map(drop)
+    sidecar.wait_until_leading().map(drop)
 }
 
 #[test]

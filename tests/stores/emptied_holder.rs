@@ -4,8 +4,6 @@ use anyhow::{Result, ensure};
 use support::sidecar::LockStore;
 use support::{Sidecar, SidecarOptions, wait_for};
 
-use crate::PATIENCE;
-
 /// No lease ends during the test.
 fn options(store: &LockStore, election: &str, name: &str) -> SidecarOptions {
     let options = store.sidecar(env!("CARGO_BIN_EXE_bellwether"), name).with(&["--lease-ttl", "1h"]);
@@ -14,8 +12,7 @@ fn options(store: &LockStore, election: &str, name: &str) -> SidecarOptions {
 
 /// A leader that cannot learn of the edit, and its term.
 fn frozen_leader(store: &LockStore, election: &str) -> Result<(Sidecar, u64)> {
-    let mut leader = Sidecar::start(&options(store, election, "one"))?;
-    let term = leader.wait_until_leading(PATIENCE)?;
+    let (mut leader, term) = Sidecar::start_leader(&options(store, election, "one"))?;
     leader.freeze()?;
     store.empty_holder(election)?;
     Ok((leader, term))
@@ -25,18 +22,18 @@ pub fn check(store: &LockStore) -> Result<()> {
     let (mut leader, term) = frozen_leader(store, "emptied")?;
     let next = Sidecar::start(&options(store, "emptied", "two"))?;
     // Its entry is its first write. With a free lock, that would have been a claim.
-    wait_for("two is listed", PATIENCE, || {
+    wait_for("two is listed", || {
         let (status, answer) = next.leader()?;
         ensure!(status == 503, "{answer}");
         Ok(answer["name"] == "one" && next.status()?["candidates"][1]["identity"] == "two")
     })?;
     leader.thaw()?;
-    next.wait_for(PATIENCE, |_, answer| answer["term"].as_u64() > Some(term))?;
+    next.wait_for(|_, answer| answer["term"].as_u64() > Some(term))?;
 
     if cfg!(feature = "sabotage") {
         let _leader = frozen_leader(store, "control")?;
         let careless = options(store, "control", "two").with_env("BELLWETHER_SABOTAGE", "emptied-holder-is-free");
-        Sidecar::start(&careless)?.wait_until_leading(PATIENCE)?;
+        Sidecar::start(&careless)?.wait_until_leading()?;
     }
     Ok(())
 }

@@ -7,9 +7,8 @@ use anyhow::{Result, ensure};
 use etcd_client::Permission;
 use support::etcd::{EtcdOptions, EtcdServer};
 use support::sidecar::{Lock, LockStore};
-use support::{Sidecar, SidecarOptions, wait_for};
+use support::{PATIENCE, Sidecar, SidecarOptions, wait_for};
 
-use crate::PATIENCE;
 use crate::status::status;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
@@ -35,13 +34,12 @@ fn lock_with<'a>(
 }
 
 fn take(sidecar: &Sidecar, name: &str) -> Result<()> {
-    wait_for("a lock", PATIENCE, || Ok(sidecar.request("POST", &format!("/locks/{name}?owner=a"), &[])?.status == 200))
+    wait_for("a lock", || Ok(sidecar.request("POST", &format!("/locks/{name}?owner=a"), &[])?.status == 200))
 }
 
 pub async fn check(store: &LockStore, kind: Lock) -> Result<()> {
     let options = store.sidecar(BINARY, "a").with(&["--epoch", "1", "--lease-ttl", "60s"]);
-    let mut sidecar = Sidecar::start(&SidecarOptions { election: "epochs".into(), ..options })?;
-    sidecar.wait_until_leading(PATIENCE)?;
+    let (mut sidecar, _) = Sidecar::start_leader(&SidecarOptions { election: "epochs".into(), ..options })?;
     if let Ok(etcd) = store.etcd() {
         let is_noted = async {
             while etcd.get(KEY).await?.is_none() {
@@ -65,7 +63,7 @@ pub async fn check(store: &LockStore, kind: Lock) -> Result<()> {
     take(&sidecar, "first")?;
     assert_eq!(lock(store, &["--epoch", "2"], None)?.1, "2");
     take(&sidecar, "second")?;
-    sidecar.wait_for_log("set --epoch 2", PATIENCE)?;
+    sidecar.wait_for_log("set --epoch 2")?;
     sidecar.kill9()?;
     assert_eq!(lock(store, &[], None)?.1, "2");
     if let Ok(etcd) = store.etcd() {
@@ -100,14 +98,14 @@ async fn a_sidecar_names_the_grants_that_it_lacks_beside_the_lock_key() -> Resul
     for name in ["a", "b", "c"] {
         take(&sidecar, name)?;
     }
-    sidecar.wait_for_log("read on the prefix /bellwether/default/epochs:locks/", PATIENCE)?;
-    sidecar.wait_for_log(&format!("read and write on {KEY}"), PATIENCE)?;
+    sidecar.wait_for_log("read on the prefix /bellwether/default/epochs:locks/")?;
+    sidecar.wait_for_log(&format!("read and write on {KEY}"))?;
 
     // That warning must not hide a later one.
     let beside = Permission::read_write("/bellwether/default/epochs:locks/").with_prefix();
     etcd.any_client().await?.role_grant_permission("web", beside).await?;
     etcd.put(KEY, r#"{"version":1,"epoch":2}"#, 0).await?;
     take(&sidecar, "d")?;
-    sidecar.wait_for_log("set --epoch 2", PATIENCE)?;
+    sidecar.wait_for_log("set --epoch 2")?;
     Ok(())
 }

@@ -11,14 +11,9 @@ mod old_etcd;
 mod records;
 mod status;
 
-use std::time::Duration;
-
 use anyhow::Result;
 use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
-
-/// Only a failing test waits this long.
-const PATIENCE: Duration = Duration::from_secs(90);
 
 async fn keeps_the_contract(lock: Lock) -> Result<()> {
     let store = LockStore::start(lock, EtcdOptions::fast()).await?;

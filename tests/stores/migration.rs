@@ -9,8 +9,6 @@ use support::sidecar::LockStore;
 use support::{Sidecar, wait_for};
 use tempfile::TempDir;
 
-use crate::PATIENCE;
-
 const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 const NAME: &str = "db/\"é\" 1+1";
 /// It ends when the file `go` exists.
@@ -32,19 +30,18 @@ pub fn check(store: &LockStore) -> Result<()> {
     for (way, code) in [(&direct[..], "0"), (&through, "3"), (&direct, "4")] {
         machines.push(lock(way, &["--", "/bin/sh", "-c", MIGRATION, code])?);
     }
-    wait_for("the first migration", PATIENCE, || Ok(folder.path().join("book").exists()))?;
+    wait_for("the first migration", || Ok(folder.path().join("book").exists()))?;
     for way in [&direct[..], &through] {
         // On a busy machine the store may not answer in time, which is 75.
-        wait_for("a refusal", PATIENCE, || {
-            let code =
-                lock(way, &["--wait", "0s", "--conflict-exit-code", "9", "--", "true"])?.wait_exit(PATIENCE)?.code();
+        wait_for("a refusal", || {
+            let code = lock(way, &["--wait", "0s", "--conflict-exit-code", "9", "--", "true"])?.wait_exit()?.code();
             ensure!(matches!(code, Some(9 | 75)), "{way:?}: {code:?}");
             Ok(code == Some(9))
         })?;
     }
     fs::write(folder.path().join("go"), "")?;
     for (machine, code) in machines.iter_mut().zip([0, 3, 4]) {
-        ensure!(machine.wait_exit(PATIENCE)?.code() == Some(code));
+        ensure!(machine.wait_exit()?.code() == Some(code));
     }
     let book = fs::read_to_string(folder.path().join("book"))?;
     let terms: Vec<i64> = book.lines().filter_map(|line| line.strip_prefix("begin ")?.parse().ok()).collect();

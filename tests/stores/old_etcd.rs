@@ -7,8 +7,6 @@ use support::etcd::EtcdOptions;
 use support::sidecar::{Lock, LockStore};
 use support::{Sidecar, wait_for};
 
-use crate::PATIENCE;
-
 const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 const WARNING: &str = "can answer a read with old data";
 
@@ -18,7 +16,7 @@ async fn lock_and_once_warn_of_an_old_etcd_if_the_election_does() -> Result<()> 
     let version = store.etcd()?.version().await?;
     let sidecar = Sidecar::start(&store.sidecar(BINARY, "a").with(&["--log-level", "debug"]))?;
     let advice = || sidecar.log().into_iter().filter(|line| line.contains(&version)).collect::<String>();
-    wait_for("the election's advice", PATIENCE, || Ok(!advice().is_empty()))?;
+    wait_for("the election's advice", || Ok(!advice().is_empty()))?;
     let expected = usize::from(advice().contains(WARNING));
     for words in [&["lock", "migrate", "--lease-ttl", "60s"][..], &["once", "nightly", "--every", "24h"]] {
         let mut command = Command::new(BINARY);

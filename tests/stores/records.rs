@@ -8,10 +8,9 @@ use bellwether::stores::contract::{ConditionalWrite, Records, StoreCall, StoreEr
 use bellwether::stores::settings::parse_store;
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
+use support::PATIENCE;
 use support::sidecar::LockStore;
 use tokio::time::timeout;
-
-use crate::PATIENCE;
 
 /// The records of one election, as one process has them.
 struct Client(Box<dyn Records>);

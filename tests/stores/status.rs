@@ -7,8 +7,6 @@ use serde_json::{Value, json};
 use support::sidecar::{Lock, LockStore};
 use support::{Sidecar, wait_for};
 
-use crate::PATIENCE;
-
 const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
 
 /// The exit code and stdout.
@@ -43,12 +41,12 @@ pub fn check(store: &LockStore, lock: Lock) -> Result<()> {
     an_election_that_does_not_exist_is_missing(store).context("missing")?;
     let start = |name| Sidecar::start(&store.sidecar(PROGRAM, name).with(&["--lease-ttl", "1h"]));
     let leader = start("one")?;
-    leader.wait_until_leading(PATIENCE)?;
+    leader.wait_until_leading()?;
     let since = the_store_names_the_leader(store, &leader, lock).context("leader")?;
     // A standby that begins in a later second shows whether it tells when it has first seen the leader.
-    wait_for("the next second", PATIENCE, || Ok(!table(store, &["--election", "test"])?.1.contains("(0s ago)")))?;
+    wait_for("the next second", || Ok(!table(store, &["--election", "test"])?.1.contains("(0s ago)")))?;
     let standby = start("two")?;
-    standby.wait_for(PATIENCE, |_, body| body["name"] == "one")?;
+    standby.wait_for(|_, body| body["name"] == "one")?;
     assert_eq!(status_of(&standby)?["since"], since);
     assert!(lock == Lock::Queue || status_of(&leader)?["since"] == since);
     all_lists_the_elections_with_their_leaders_and_jobs(store).context("--all")

@@ -3,7 +3,6 @@
 use std::fs;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Command, ExitStatus, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal::{self, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1};
@@ -12,7 +11,6 @@ use support::sidecar::LockStore;
 use support::wait_for;
 use tempfile::TempDir;
 
-const PATIENCE: Duration = Duration::from_secs(120);
 /// With these flags each of them waits while another process runs the command.
 const COMMANDS: [&[&str]; 2] = [&["lock", "name"], &["once", "name", "--every", "24h", "--take-over"]];
 const RUNS: &str = "touch started; exec sleep 1000";
@@ -75,7 +73,7 @@ impl Scene {
 
     fn run(&self, script: &str) -> Result<Process> {
         let process = self.start(":", script)?;
-        wait_for("the command", PATIENCE, || Ok(self.folder.path().join("started").exists()))?;
+        wait_for("the command", || Ok(self.folder.path().join("started").exists()))?;
         Ok(process)
     }
 }
@@ -94,7 +92,7 @@ fn play(table: &[(&str, &[Signal], End)], begin: impl Fn(&Scene, &str) -> Result
             let scene = Scene { command, store: LockStore::file()?, folder: TempDir::new()? };
             let mut processes = begin(&scene, script)?;
             signals.iter().try_for_each(|signal| processes[0].signal(*signal))?;
-            let end = End::from(processes[0].wait_exit(PATIENCE).with_context(|| format!("{command:?}, {signals:?}"))?);
+            let end = End::from(processes[0].wait_exit().with_context(|| format!("{command:?}, {signals:?}"))?);
             if end != *expected || scene.folder.path().join("second").exists() {
                 wrong.push(format!("{}, {script:?}, {signals:?}: {end:?} instead of {expected:?}", command[0]));
             }
@@ -114,7 +112,7 @@ fn a_stop_or_a_hangup_ends_the_wait_and_the_command_never_starts() -> Result<()>
     play(&WHILE_IT_WAITS, |scene, caller| {
         let holder = scene.run(RUNS)?;
         let waiter = scene.start(caller, "touch second")?;
-        wait_for("its handlers", PATIENCE, || handles_signals(&waiter))?;
+        wait_for("its handlers", || handles_signals(&waiter))?;
         Ok(vec![waiter, holder])
     })
 }

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -11,17 +10,11 @@ use nix::unistd::Pid;
 use support::etcd::EtcdOptions;
 use support::process::{children_of, stat_of};
 use support::sidecar::{Lock, LockStore};
-use support::{Moment, Sidecar, SidecarOptions};
-pub use support::{figure, wait_until};
+use support::{Moment, Sidecar, SidecarOptions, wait_for_some};
 use tempfile::TempDir;
 
 use crate::witness::{SigtermBehaviour, WitnessLife, lives, overlaps, witness};
 
-/// How long to wait for a condition that must become true. This is far more than a loaded machine needs: only failing
-/// tests reach it.
-pub const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
-/// The pause between two checks of a condition.
-const CHECK_INTERVAL: Duration = Duration::from_millis(2);
 /// The lock key of the election `test`.
 pub const LOCK_KEY: &str = "/bellwether/default/test";
 /// The lease lasts longer than any of these tests. So nothing happens because it expired, and no pause of a busy machine
@@ -43,18 +36,6 @@ pub const EXPIRING: [&str; 10] = [
 ];
 /// The stop timeout, G.
 pub const STOP_TIME: Duration = Duration::from_millis(900);
-
-/// Waits until `look` finds something.
-pub fn wait_for<T>(what: &str, mut look: impl FnMut() -> Result<Option<T>>) -> Result<T> {
-    let deadline = Moment::now().after(WAIT_TIMEOUT);
-    loop {
-        if let Some(found) = look()? {
-            return Ok(found);
-        }
-        ensure!(!deadline.passed(), "timed out after {WAIT_TIMEOUT:?}: {what}");
-        thread::sleep(CHECK_INTERVAL);
-    }
-}
 
 pub struct WorkFixture {
     pub store: LockStore,
@@ -107,7 +88,7 @@ impl WorkFixture {
 
     /// Waits until the witness of this identity, its child and its orphan write in a later term. Returns the term.
     pub fn wait_for_witnesses(&self, identity: &str, after_term: u64) -> Result<u64> {
-        wait_for(&format!("the witnesses of {identity} after term {after_term}"), || {
+        wait_for_some(&format!("the witnesses of {identity} after term {after_term}"), || {
             let lives = lives(&self.book())?;
             let is_it = |life: &&WitnessLife| life.identity == identity && life.term > after_term;
             let Some(term) = lives.iter().filter(is_it).map(|life| life.term).max() else { return Ok(None) };
@@ -135,7 +116,7 @@ impl WorkFixture {
 
     /// Waits until no witness of this term exists any more, and returns their last sign of life.
     pub fn wait_for_the_end_of(&self, term: u64) -> Result<Moment> {
-        wait_for(&format!("the witnesses of term {term} are gone"), || {
+        wait_for_some(&format!("the witnesses of term {term} are gone"), || {
             Ok(self.lives_of(term)?.iter().all(|life| !is_there(life.pid)).then_some(()))
         })?;
         self.last_sign_of_life(term)
@@ -167,7 +148,7 @@ pub fn kill_guardian_of(sidecar: &Sidecar) -> Result<bool> {
         return Ok(false);
     }
     let stopped = || Ok(state_of(guardian).is_none_or(|state| "TZX".contains(state)).then_some(()));
-    wait_for("the guardian is stopped", stopped)?;
+    wait_for_some("the guardian is stopped", stopped)?;
     let guards = children_of(guardian.as_raw().unsigned_abs()).next().is_some();
     Ok(send(guardian, Signal::SIGKILL).is_ok() && guards)
 }

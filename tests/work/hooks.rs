@@ -4,9 +4,9 @@ use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use support::postgres::{PASSWORD, Postgres};
 use support::process::write_program;
-use support::{Sidecar, SidecarOptions};
+use support::{Sidecar, SidecarOptions, wait_for, wait_for_some};
 
-use crate::fixture::{LOCK_KEY, WAIT_TIMEOUT, WorkFixture, wait_for};
+use crate::fixture::{LOCK_KEY, WorkFixture};
 
 /// A command line that notes its beginning and its end in the file `order`, and takes a while.
 fn noting_command(fixture: &WorkFixture, what: &str, seconds: &str) -> String {
@@ -29,13 +29,13 @@ async fn on_lead_the_command_on_stand_down_and_the_release_never_overlap() -> Re
     let hooks = [noting_command(&fixture, "on-lead", "0.3"), noting_command(&fixture, "on-stand-down", "0.3")];
     let options = fixture.options("one", &["sh", "-c", &command]);
     let mut one = Sidecar::start(&options.with(&["--on-lead", &hooks[0], "--on-stand-down", &hooks[1]]))?;
-    wait_for("the command starts", || Ok(noted_words(&fixture).contains(&"begin command".to_owned()).then_some(())))?;
+    wait_for("the command starts", || Ok(noted_words(&fixture).contains(&"begin command".to_owned())))?;
     one.signal(Signal::SIGTERM)?;
-    wait_for("the on-stand-down hook starts", || {
+    wait_for_some("the on-stand-down hook starts", || {
         Ok(noted_words(&fixture).contains(&"begin on-stand-down".to_owned()).then_some(()))
     })?;
     ensure!(fixture.store.etcd()?.get(LOCK_KEY).await?.is_some(), "the lock is held as long as a hook runs");
-    ensure!(one.wait_exit(WAIT_TIMEOUT)?.code() == Some(0), "{}", one.log_tail());
+    ensure!(one.wait_exit()?.code() == Some(0), "{}", one.log_tail());
     ensure!(fixture.store.etcd()?.get(LOCK_KEY).await?.is_none());
     let expected =
         ["begin on-lead", "end on-lead", "begin command", "end command", "begin on-stand-down", "end on-stand-down"];
@@ -51,10 +51,9 @@ fn after_an_on_lead_that_hangs_the_lock_is_released_and_the_command_never_runs()
     let bad = Sidecar::start(&options.with(&["--on-stand-down", &noting_command(&fixture, "undo", "0")]))?;
     // On a busy machine the timeout can end this hook, too. The candidate then leads and stands down again.
     let is_undone = || noted_words(&fixture).ends_with(&["begin undo".into(), "end undo".into()]);
-    wait_for("the on-stand-down hook ends", || Ok(is_undone().then_some(())))?;
-    let good = Sidecar::start(&fixture.options("good", &["sleep", "60"]))?;
-    good.wait_until_leading(WAIT_TIMEOUT)?;
-    bad.wait_for(WAIT_TIMEOUT, |_, body| body["state"] == "standby")?;
+    wait_for("the on-stand-down hook ends", || Ok(is_undone()))?;
+    let _good = Sidecar::start_leader(&fixture.options("good", &["sleep", "60"]))?;
+    bad.wait_for(|_, body| body["state"] == "standby")?;
     ensure!(!fixture.path("ran").exists());
     Ok(())
 }
@@ -66,10 +65,10 @@ fn an_on_stand_down_that_fails_or_hangs_is_logged_and_does_not_block_the_release
         let fixture = WorkFixture::new()?;
         let hooks = ["--on-lead", "true", "--on-stand-down", on_stand_down, "--hook-timeout", "300ms"];
         let mut one = Sidecar::start(&fixture.options("one", &[]).with(&hooks))?;
-        one.wait_for_log("the on-lead hook has ended", WAIT_TIMEOUT)?;
+        one.wait_for_log("the on-lead hook has ended")?;
         one.signal(Signal::SIGTERM)?;
         // The test waits for less time than the hook would run.
-        ensure!(one.wait_exit(WAIT_TIMEOUT)?.code() == Some(0), "{}", one.log_tail());
+        ensure!(one.wait_exit()?.code() == Some(0), "{}", one.log_tail());
         ensure!(one.log_tail().contains(told), "{}", one.log_tail());
         ensure!(one.stdout().contains(&"one is the leader".into()), "without a command, bellwether writes to stdout");
         ensure!(!fixture.store.is_held()?);
@@ -95,7 +94,7 @@ fn below_nohup_the_command_a_hook_and_a_probe_ignore_sighup_and_get_no_password_
         .with_env("PGPASSWORD", "of-the-application");
     let mut one = Sidecar::start(&options)?;
     for name in ["probe", "hook", "command"] {
-        let found = wait_for(name, || Ok(Some(fixture.lines(name)).filter(|lines| !lines.is_empty())))?;
+        let found = wait_for_some(name, || Ok(Some(fixture.lines(name)).filter(|lines| !lines.is_empty())))?;
         ensure!(!found.iter().any(|line| line.contains(&format!(":{PASSWORD}@"))), "the {name} has the password");
         for line in
             [&format!("BELLWETHER_POSTGRES_URL={}", server.url()), "PGPASSWORD=of-the-application", "SIGHUP is ignored"]
@@ -104,5 +103,5 @@ fn below_nohup_the_command_a_hook_and_a_probe_ignore_sighup_and_get_no_password_
         }
     }
     one.signal(Signal::SIGHUP)?;
-    one.wait_for_log("certificates and password are being read again", WAIT_TIMEOUT).map(drop)
+    one.wait_for_log("certificates and password are being read again").map(drop)
 }

@@ -6,11 +6,9 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
 use support::state_dir::backdate;
-use support::{Moment, Sidecar};
+use support::{Moment, Sidecar, figure, wait_for, wait_for_some, wait_until};
 
-use crate::fixture::{
-    EXPIRING, TIMINGS, WAIT_TIMEOUT, WorkFixture, figure, guardian_of, is_there, send, wait_for, wait_until,
-};
+use crate::fixture::{EXPIRING, TIMINGS, WorkFixture, guardian_of, is_there, send};
 use crate::witness::{SigtermBehaviour, WitnessLife, lives, overlaps};
 
 /// A witness writes a line every 2 ms. In this time, one that is still alive has written some.
@@ -32,7 +30,7 @@ fn leader_and_standby(
     let one = join("one")?;
     let term = fixture.wait_for_witnesses("one", 0)?;
     let two = join("two")?;
-    two.wait_for(WAIT_TIMEOUT, |_, body| body["state"] == "standby")?;
+    two.wait_for(|_, body| body["state"] == "standby")?;
     Ok((one, two, term))
 }
 
@@ -63,7 +61,7 @@ async fn after_an_immediate_restart_bellwether_waits_for_the_previous_processes(
     let mut one = Sidecar::start(&options)?;
     let term = fixture.wait_for_witnesses("one", 0)?;
     // A renewal shows that the state is saved.
-    wait_for("a renewal", || {
+    wait_for_some("a renewal", || {
         let renewals = one.metric("bellwether_renewals_total{result=\"ok\"}")?;
         Ok(renewals.is_some_and(|renewals| renewals > 1.0).then_some(()))
     })?;
@@ -75,7 +73,7 @@ async fn after_an_immediate_restart_bellwether_waits_for_the_previous_processes(
         let lives = fixture.lives_of(term)?;
         Ok(lives.into_iter().filter(|life| life.role == "command").collect())
     };
-    wait_for("a second command in the same term", || Ok((commands()?.len() == 2).then_some(())))?;
+    wait_for("a second command in the same term", || Ok(commands()?.len() == 2))?;
     let [first, second] = &commands()?[..] else { anyhow::bail!("{:?}", commands()?) };
     figure(
         "bellwether killed and restarted: from one command to the next",
@@ -97,7 +95,7 @@ fn when_the_guardian_is_killed_bellwether_kills_the_command_and_ends_with_the_re
     let struck = Moment::now();
     send(guardian, Signal::SIGKILL)?;
     wait_until_dead(&fixture, term, struck, "guardian killed")?;
-    ensure!(one.wait_exit(WAIT_TIMEOUT)?.code() == Some(70), "{}", one.log_tail());
+    ensure!(one.wait_exit()?.code() == Some(70), "{}", one.log_tail());
     ensure!(one.log_tail().contains("the guardian of the command was killed"), "{}", one.log_tail());
     fixture.wait_for_witnesses("two", term)?;
     fixture.check_no_overlaps()
@@ -112,7 +110,7 @@ fn when_the_guardian_is_frozen_bellwether_still_kills() -> Result<()> {
     let struck = Moment::now();
     one.signal(Signal::SIGTERM)?;
     wait_until_dead(&fixture, term, struck, "guardian frozen")?;
-    ensure!(one.wait_exit(WAIT_TIMEOUT)?.code() == Some(70), "{}", one.log_tail());
+    ensure!(one.wait_exit()?.code() == Some(70), "{}", one.log_tail());
     ensure!(!is_there(guardian.as_raw().unsigned_abs()));
     fixture.wait_for_witnesses("two", term)?;
     fixture.check_no_overlaps()
@@ -130,11 +128,11 @@ async fn freeze_leader(sabotage: Option<&str>) -> Result<(WorkFixture, u64, Mome
     } else {
         let overlap =
             || anyhow::Ok(overlaps(&lives(&fixture.book())?).into_iter().find(|(early, _)| early.term == term));
-        wait_for("processes of different terms overlap", overlap)?;
+        wait_for_some("processes of different terms overlap", overlap)?;
     }
     let now = Moment::now();
     one.thaw()?;
-    one.wait_for(WAIT_TIMEOUT, |_, body| body["state"] == "standby")?;
+    one.wait_for(|_, body| body["state"] == "standby")?;
     figure("bellwether frozen for", format_args!("{:?}", now.since(struck)));
     Ok((fixture, term, struck))
 }

@@ -5,7 +5,6 @@ use std::fs;
 use std::io::Write as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::{Signal, kill};
@@ -17,8 +16,6 @@ use support::{Sidecar, wait_for};
 use tempfile::TempDir;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
-/// Only a failing test waits this long.
-const PATIENCE: Duration = Duration::from_secs(120);
 /// It writes its process id, and ends only when it is killed.
 const STUBBORN: &str = "trap '' TERM; echo $$ > pid.new; mv pid.new pid; while :; do sleep 0.05; done";
 /// It fails if the process in the file `pid` still runs.
@@ -54,7 +51,7 @@ impl Fixture {
     }
 
     fn wait_for_pid(&self) -> Result<Pid> {
-        wait_for("the command", PATIENCE, || Ok(!self.read("pid").is_empty()))?;
+        wait_for("the command", || Ok(!self.read("pid").is_empty()))?;
         Ok(Pid::from_raw(self.read("pid").trim().parse()?))
     }
 }
@@ -101,12 +98,12 @@ fn others_are_refused_get_another_index_or_give_up() -> Result<()> {
 
     let sidecar = fixture.sidecar("a")?;
     let mut waiter = Process::spawn(fixture.lock(Some(&sidecar), &[], "true"))?;
-    wait_for("the waiter", PATIENCE, || Ok(sidecar.metric("bellwether_locks_waiting")?.is_some_and(|it| it > 0.0)))?;
+    wait_for("the waiter", || Ok(sidecar.metric("bellwether_locks_waiting")?.is_some_and(|it| it > 0.0)))?;
     waiter.signal(Signal::SIGTERM)?;
-    ensure!(waiter.wait_exit(PATIENCE)?.code() == Some(143));
+    ensure!(waiter.wait_exit()?.code() == Some(143));
     // Otherwise a shell would go on with its script.
     holder.signal(Signal::SIGINT)?;
-    ensure!(holder.wait_exit(PATIENCE)?.signal() == Some(Signal::SIGINT as i32));
+    ensure!(holder.wait_exit()?.signal() == Some(Signal::SIGINT as i32));
     expect(fixture.lock(None, &["--wait", "0s"], "true"), 0, "")
 }
 
@@ -157,7 +154,7 @@ fn a_command_whose_sidecar_is_frozen_is_dead_before_the_next_one_starts() -> Res
     sidecar.freeze()?;
     expect(fixture.lock(None, &["--wait", "2m"], IS_ALONE), 0, "")?;
     sidecar.thaw()?;
-    ensure!(holder.wait_exit(PATIENCE)?.code() == Some(75) && kill(pid, None).is_err());
+    ensure!(holder.wait_exit()?.code() == Some(75) && kill(pid, None).is_err());
     Ok(())
 }
 
@@ -170,7 +167,7 @@ fn a_command_that_exits_with_0_after_its_lock_was_lost_has_not_succeeded() -> Re
     fixture.wait_for_pid()?;
     sidecar.kill9()?;
     sidecar.restart()?;
-    ensure!(holder.wait_exit(PATIENCE)?.code() == Some(75));
+    ensure!(holder.wait_exit()?.code() == Some(75));
     Ok(())
 }
 
@@ -182,7 +179,7 @@ async fn a_command_that_is_stopped_in_an_outage_of_the_store_names_the_cause() -
     command.args(["--", "/bin/sh", "-c", "touch started; exec sleep 1000"]).current_dir(&folder);
     std::thread::scope(|scope| {
         let holder = scope.spawn(|| expect(command, 75, "etcd: http://127.0.0.1:"));
-        wait_for("the command", PATIENCE, || Ok(folder.path().join("started").exists()))?;
+        wait_for("the command", || Ok(folder.path().join("started").exists()))?;
         store.kill()?;
         holder.join().expect("it does not panic")
     })
@@ -196,7 +193,7 @@ fn a_counter_loses_no_confirmed_step_while_sidecars_are_killed_and_frozen() -> R
     fs::write(fixture.folder.path().join("counter"), "0")?;
     let mut sidecars = [fixture.sidecar("a")?, fixture.sidecar("b")?, fixture.sidecar("c")?];
     let commands: Vec<_> = (0..20).map(|at| fixture.lock(sidecars.get(at % 4), &["--wait", "2m"], STEP)).collect();
-    let reaches = |count| wait_for("steps", PATIENCE, || Ok(fixture.read("counter").trim().parse::<u32>()? >= count));
+    let reaches = |count| wait_for("steps", || Ok(fixture.read("counter").trim().parse::<u32>()? >= count));
     let confirmed = std::thread::scope(|scope| {
         let two_steps = |mut command: Command| move || [command.output(), command.output()];
         let workers: Vec<_> = commands.into_iter().map(|command| scope.spawn(two_steps(command))).collect();

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use support::etcd::{EtcdOptions, EtcdServer};
@@ -11,8 +10,6 @@ use support::{Sidecar, SidecarOptions, wait_for};
 use tempfile::TempDir;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
-/// Only a failing test waits this long.
-const PATIENCE: Duration = Duration::from_secs(120);
 const LOCK: &str = "/locks/name?owner=a&valid_for=1h";
 const SHARDS: &str = "/shards/group?owner=a&of=2&valid_for=1h";
 
@@ -29,7 +26,7 @@ fn observer(etcd: &EtcdServer, lock: &str) -> SidecarOptions {
 }
 
 fn gets(sidecar: &Sidecar, path: &str) -> Result<()> {
-    wait_for(path, PATIENCE, || {
+    wait_for(path, || {
         let answer = sidecar.request("POST", path, &[])?;
         Ok(answer.status == 200 && answer.json()["shards"].as_array().is_none_or(|shards| !shards.is_empty()))
     })
@@ -38,7 +35,7 @@ fn gets(sidecar: &Sidecar, path: &str) -> Result<()> {
 /// `held_with` holds what this path asks for.
 fn is_refused(options: &SidecarOptions, path: &str, held_with: &str) -> Result<Sidecar> {
     let sidecar = Sidecar::start(options)?;
-    wait_for("the reason", PATIENCE, || {
+    wait_for("the reason", || {
         let answer = sidecar.request("POST", path, &[])?;
         ensure!(answer.status == 503 || answer.json()["shards"] == serde_json::json!([]), "{}", answer.text());
         Ok(answer.text().contains(&format!("held with --lock {held_with}")))
@@ -49,7 +46,7 @@ fn is_refused(options: &SidecarOptions, path: &str, held_with: &str) -> Result<S
 async fn a_sidecar_waits_for_a_command(first: &str, second: &str) -> Result<()> {
     let (etcd, folder) = (EtcdServer::start_with(EtcdOptions::fast()).await?, TempDir::new()?);
     let _holder = command(&etcd, first, &folder, "touch started; until [ -e go ]; do sleep 0.02; done")?;
-    wait_for("the command", PATIENCE, || Ok(folder.path().join("started").exists()))?;
+    wait_for("the command", || Ok(folder.path().join("started").exists()))?;
     let options = SidecarOptions::new(BINARY, "a", &[etcd.endpoint()]).with(&["--lock", second]);
     let sidecar = is_refused(&options, LOCK, first)?;
     fs::write(folder.path().join("go"), "")?;
@@ -94,7 +91,7 @@ async fn first_commands_that_race_with_both_locks_run_in_turn_or_are_refused() -
     let commands = ["etcd", "queue"].repeat(3).into_iter().map(|lock| command(&etcd, lock, &folder, ALONE));
     let mut codes = Vec::new();
     for mut command in commands.collect::<Result<Vec<_>>>()? {
-        codes.push(command.wait_exit(PATIENCE)?.code());
+        codes.push(command.wait_exit()?.code());
     }
     ensure!(codes.contains(&Some(0)) && codes.iter().all(|code| matches!(code, Some(0 | 64))), "{codes:?}");
     Ok(())

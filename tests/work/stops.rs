@@ -4,9 +4,9 @@ use anyhow::{Result, ensure};
 use bellwether::signals::ONE_STOP_WITHIN;
 use nix::libc::SIGRTMIN;
 use nix::sys::signal::Signal;
-use support::{Moment, Sidecar};
+use support::{Moment, Sidecar, figure, wait_for, wait_for_some, wait_until};
 
-use crate::fixture::{STOP_TIME, WAIT_TIMEOUT, WorkFixture, figure, is_there, wait_for, wait_until};
+use crate::fixture::{STOP_TIME, WorkFixture, is_there};
 use crate::witness::SigtermBehaviour;
 
 #[tokio::test]
@@ -15,12 +15,12 @@ async fn a_command_runs_only_while_its_candidate_leads_and_moves_with_the_lock()
     let mut one = Sidecar::start(&fixture.with_witness("one", SigtermBehaviour::Ends)?)?;
     let first = fixture.wait_for_witnesses("one", 0)?;
     let two = Sidecar::start(&fixture.with_witness("two", SigtermBehaviour::Ends)?)?;
-    two.wait_for(WAIT_TIMEOUT, |_, body| body["state"] == "standby")?;
+    two.wait_for(|_, body| body["state"] == "standby")?;
     ensure!(one.leader()?.1["term"] == first);
     ensure!(one.stdout().iter().all(|line| !line.contains("is the leader")), "only the command writes to stdout");
-    one.wait_for_log("one is the leader", WAIT_TIMEOUT)?;
+    one.wait_for_log("one is the leader")?;
     one.signal(Signal::SIGTERM)?;
-    ensure!(one.wait_exit(WAIT_TIMEOUT)?.code() == Some(0), "{}", one.log_tail());
+    ensure!(one.wait_exit()?.code() == Some(0), "{}", one.log_tail());
     let second = fixture.wait_for_witnesses("two", first)?;
     ensure!(two.resign("1s")? == 202);
     fixture.wait_for_the_end_of(second)?;
@@ -40,12 +40,12 @@ fn stop_slow_command(sabotage: Option<&str>) -> Result<(Moment, Moment)> {
     let term = fixture.wait_for_witnesses("one", 0)?;
     let begin = Moment::now();
     one.signal(Signal::SIGTERM)?;
-    let released = wait_for("the release", || Ok((!fixture.store.is_held()?).then(Moment::now)))?;
+    let released = wait_for_some("the release", || Ok((!fixture.store.is_held()?).then(Moment::now)))?;
     let last = fixture.wait_for_the_end_of(term)?;
     figure("SIGTERM to a command that ignores it: last sign of life", format_args!("{:?}", last.since(begin)));
     figure("SIGTERM to a command that ignores it: lock released", format_args!("{:?}", released.since(begin)));
     if sabotage.is_none() {
-        ensure!(one.wait_exit(WAIT_TIMEOUT)?.code() == Some(0), "{}", one.log_tail());
+        ensure!(one.wait_exit()?.code() == Some(0), "{}", one.log_tail());
         ensure!(last >= begin.after(STOP_TIME / 2), "the command had no time to stop");
     }
     Ok((released, last))
@@ -74,10 +74,10 @@ fn a_second_sigterm_ends_bellwether_at_once_and_the_guardian_ends_the_command() 
     let mut one = Sidecar::start(&fixture.with_timed_witness(&timings, "one", SigtermBehaviour::Ignores)?)?;
     let term = fixture.wait_for_witnesses("one", 0)?;
     one.signal(Signal::SIGTERM)?;
-    one.wait_for_log("standing down", WAIT_TIMEOUT)?;
+    one.wait_for_log("standing down")?;
     wait_until(Moment::now().after(ONE_STOP_WITHIN));
     one.signal(Signal::SIGTERM)?;
-    let code = wait_for("bellwether exits", || one.exited())?.code();
+    let code = wait_for_some("bellwether exits", || one.exited())?.code();
     ensure!(code == Some(143), "{code:?}");
     // The lease lasts for minutes, so its end is not the reason.
     fixture.wait_for_the_end_of(term).map(drop)
@@ -96,7 +96,7 @@ fn listener(fixture: &WorkFixture) -> String {
 fn every_signal_that_can_be_caught_reaches_the_command() -> Result<()> {
     let fixture = WorkFixture::new()?;
     let one = Sidecar::start(&fixture.options("one", &["bash", "-c", &listener(&fixture)]))?;
-    let heard = |what: &str| wait_for(what, || Ok(fixture.lines("heard").contains(&what.to_owned()).then_some(())));
+    let heard = |what: &str| wait_for(what, || Ok(fixture.lines("heard").contains(&what.to_owned())));
     heard("ready")?;
     let pid = one.pid().to_string();
     for name in ["HUP", "USR1", "USR2", "ALRM", "CONT", "WINCH", "IO", "34", "64"] {
@@ -105,7 +105,7 @@ fn every_signal_that_can_be_caught_reaches_the_command() -> Result<()> {
         heard(name)?;
     }
     ensure!(SIGRTMIN() == 34);
-    one.wait_for_log("certificates and password are being read again", WAIT_TIMEOUT)?;
+    one.wait_for_log("certificates and password are being read again")?;
     Ok(())
 }
 
@@ -114,9 +114,9 @@ fn the_command_is_stopped_with_the_signal_that_bellwether_got_and_then_with_sigt
     for (signal, name) in [(Signal::SIGINT, "INT"), (Signal::SIGQUIT, "QUIT"), (Signal::SIGTERM, "TERM")] {
         let fixture = WorkFixture::new()?;
         let mut one = Sidecar::start(&fixture.options("one", &["bash", "-c", &listener(&fixture)]))?;
-        wait_for("the command is ready", || Ok((!fixture.lines("heard").is_empty()).then_some(())))?;
+        wait_for("the command is ready", || Ok(!fixture.lines("heard").is_empty()))?;
         one.signal(signal)?;
-        ensure!(one.wait_exit(WAIT_TIMEOUT)?.code() == Some(0), "{}", one.log_tail());
+        ensure!(one.wait_exit()?.code() == Some(0), "{}", one.log_tail());
         let heard: Vec<String> = fixture.lines("heard").into_iter().filter(|line| line != "CONT").collect();
         let expected = if name == "TERM" { vec!["ready", "TERM"] } else { vec!["ready", name, "TERM"] };
         ensure!(heard == expected, "{heard:?}");
@@ -129,7 +129,7 @@ fn when_a_command_ends_bellwether_releases_the_lock_and_exits_with_its_code() ->
     let fixture = WorkFixture::new()?;
     for (script, code) in [("exit 0", 0), ("exit 7", 7), ("kill -KILL $$", 137), ("kill -34 $$", 162)] {
         let mut one = Sidecar::start(&fixture.options("one", &["sh", "-c", &format!("sleep 0.5; {script}")]))?;
-        let exit = one.wait_exit(WAIT_TIMEOUT)?.code();
+        let exit = one.wait_exit()?.code();
         ensure!(exit == Some(code), "{script}: {exit:?} {}", one.log_tail());
         ensure!(!fixture.store.is_held()?, "{script}");
     }
@@ -143,7 +143,7 @@ fn processes_that_a_command_leaves_behind_are_killed_before_the_release() -> Res
     let daemon = format!("(trap '' TERM; echo $BASHPID >> {pids}; exec sleep 300)");
     let script = format!("sleep 0.5; {daemon} & setsid bash -c \"{}\" & sleep 0.5; exit 3", daemon.replace('$', "\\$"));
     let mut one = Sidecar::start(&fixture.options("one", &["bash", "-c", &script]))?;
-    ensure!(one.wait_exit(WAIT_TIMEOUT)?.code() == Some(3), "{}", one.log_tail());
+    ensure!(one.wait_exit()?.code() == Some(3), "{}", one.log_tail());
     let left: Vec<u32> = fixture.lines("pids").iter().map(|pid| pid.parse()).collect::<Result<_, _>>()?;
     ensure!(left.len() == 2, "{left:?}");
     ensure!(left.iter().all(|pid| !is_there(*pid)));
@@ -158,7 +158,7 @@ fn a_failing_command_runs_again_in_the_same_term_as_the_policy_says() -> Result<
         format!("sleep 0.2; echo $BELLWETHER_TERM >> {runs}; [ $(wc -l < {runs}) -lt 4 ] && exit 9; exit 0");
     let options = fixture.options("one", &["sh", "-c", &fails_thrice]).with(&["--restart", "on-failure"]);
     let mut one = Sidecar::start(&options)?;
-    ensure!(one.wait_exit(WAIT_TIMEOUT)?.code() == Some(0), "{}", one.log_tail());
+    ensure!(one.wait_exit()?.code() == Some(0), "{}", one.log_tail());
     let terms = fixture.lines("runs");
     ensure!(terms.len() == 4 && terms.iter().all(|term| *term == terms[0]), "{terms:?}");
     Ok(())
@@ -173,7 +173,7 @@ async fn the_command_has_the_lock_in_its_environment_and_no_secret_default_signa
     let options = fixture.options("one", &["sh", "-c", &script]).with_env("BELLWETHER_ETCD_PASSWORD", "sesame");
     let user = options.with(&["--etcd-user", "nobody", "--epoch", "4"]);
     let mut one = Sidecar::start(&user)?;
-    ensure!(one.wait_exit(WAIT_TIMEOUT)?.code() == Some(0), "{}", one.log_tail());
+    ensure!(one.wait_exit()?.code() == Some(0), "{}", one.log_tail());
     let found = fixture.lines("found");
     let has = |line: &str| found.iter().any(|found| found == line);
     for line in [

@@ -7,9 +7,9 @@ use anyhow::{Context as _, Result, ensure};
 use nix::libc::{RLIMIT_NOFILE, prlimit, rlim_t, rlimit};
 use nix::unistd::Pid;
 use support::process::{stat_of, write_program};
-use support::{Moment, Sidecar};
+use support::{Moment, Sidecar, wait_for, wait_for_some, wait_until};
 
-use crate::fixture::{TIMINGS, WAIT_TIMEOUT, WorkFixture, guardian_of, is_there, wait_for, wait_until};
+use crate::fixture::{TIMINGS, WorkFixture, guardian_of, is_there};
 use crate::witness::SigtermBehaviour;
 
 #[test]
@@ -21,7 +21,7 @@ fn the_end_of_a_command_is_noticed_even_if_sigchld_was_ignored_at_the_start() ->
     let options = fixture.store.sidecar(&caller, "one").with(&TIMINGS);
     let pid = fixture.path("pid").display().to_string();
     let mut one = Sidecar::start(&options.executing(&["sh", "-c", &format!("echo $$ > {pid}; exit 7")]))?;
-    let ended = one.wait_exit(WAIT_TIMEOUT)?;
+    let ended = one.wait_exit()?;
     ensure!(ended.code() == Some(7), "{ended}\n{}", one.log_tail());
     let pid: u32 = fixture.lines("pid")[0].parse()?;
     ensure!(!is_there(pid));
@@ -50,7 +50,7 @@ fn a_guardian_without_a_process_list_kills_the_group_first_and_the_others_later(
         let lives = fixture.lives_of(term)?.into_iter();
         Ok(lives.filter(|life| is_there(life.pid)).map(|life| life.role).collect())
     };
-    wait_for("the group is dead", || Ok((alive()?.len() < 2).then_some(())))?;
+    wait_for("the group is dead", || Ok(alive()?.len() < 2))?;
     let alive = alive()?;
     ensure!(alive == ["orphan"], "only the orphan, which has left the group, is still alive: {alive:?}");
     limit_open_files(guardian, 64)?;
@@ -72,12 +72,12 @@ fn a_process_that_a_health_probe_leaves_in_another_session_is_reaped() -> Result
         fixture.options("one", &["sleep", "600"]).with(&["--app-health", probe, "--app-health-interval", "1s"]);
     let mut one = Sidecar::start(&options)?;
     // A process that stays dead for longer than bellwether's own children do.
-    let zombie = wait_for("a dead orphan", || {
+    let zombie = wait_for_some("a dead orphan", || {
         let Some(zombie) = zombie_of(one.pid())? else { return Ok(None) };
         wait_until(Moment::now().after(Duration::from_millis(100)));
         Ok(fs::exists(format!("/proc/{zombie}"))?.then_some(zombie))
     })?;
-    wait_for("the orphan is reaped", || Ok((!fs::exists(format!("/proc/{zombie}"))?).then_some(())))?;
+    wait_for("the orphan is reaped", || Ok(!fs::exists(format!("/proc/{zombie}"))?))?;
     ensure!(one.exited()?.is_none());
     Ok(())
 }

@@ -49,7 +49,7 @@ impl Member {
 
     /// Waits until it has ended, and starts it again with the same name.
     pub fn restart(&mut self, programs: &Programs, stores: &Stores) -> Result<()> {
-        self.process.wait_exit(WAIT_TIMEOUT).with_context(|| self.identity.clone())?;
+        self.process.wait_exit().with_context(|| self.identity.clone())?;
         *self = Self::start(self.elector, programs, stores, &self.election, &self.identity)?;
         Ok(())
     }
@@ -120,7 +120,7 @@ impl<'a> Group<'a> {
         for _ in 0..members {
             let started = self.next_member()?;
             let what = format!("{} answers; see target/bench/log", started.identity);
-            wait_for(&what, WAIT_TIMEOUT, || Ok(started.leads().is_some()))?;
+            wait_for(&what, || Ok(started.leads().is_some()))?;
             self.members.push(started);
         }
         self.wait_until_settled()?;

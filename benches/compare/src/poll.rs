@@ -175,7 +175,7 @@ impl RunningServer {
         };
         let running = Self { server, address, process: Process::spawn(pinned(SERVER_CORE, &command))? };
         let leads = || Ok(running.client().get("/leader").is_ok_and(|answer| answer.status == 200));
-        wait_for(&format!("{} answers 200", server.name()), WAIT_TIMEOUT, leads)?;
+        wait_for(&format!("{} answers 200", server.name()), leads)?;
         Ok(running)
     }
 

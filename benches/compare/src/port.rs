@@ -112,7 +112,7 @@ impl Proxy {
         let address = free_loopback_address()?;
         let process = Process::spawn(pinned(SERVER_CORE, &command(address)?))?;
         let answers = || Ok(HttpClient::new(address, WAIT_TIMEOUT).get("/").is_ok_and(|answer| answer.status == 200));
-        wait_for("the proxy passes a request on", WAIT_TIMEOUT, answers)?;
+        wait_for("the proxy passes a request on", answers)?;
         Ok(Self { address, process })
     }
 

@@ -12,8 +12,6 @@ use crate::cluster::{DemoCluster, Leader};
 use crate::invoices::NAMES;
 use crate::text::cost_of_a_crash;
 
-/// How long a sidecar may take to stop: its `--drain-timeout` and some reserve.
-const STOP_PATIENCE: Duration = Duration::from_secs(15);
 /// How long a resigned sidecar stays away: short, so that a series of trials does not run out of candidates.
 const COOLDOWN: &str = "1s";
 /// How long the server is down, in addition to its own start time. This is a restart, not an outage.
@@ -179,11 +177,11 @@ fn repair(cluster: &mut DemoCluster, scenario: Scenario, old: Leader, broken: Mo
     let name = NAMES[old.place];
     match scenario {
         Scenario::Kill => {
-            cluster.sidecar(old.place).wait_exit(STOP_PATIENCE)?;
+            cluster.sidecar(old.place).wait_exit()?;
             cluster.restart_replica(old.place)?;
         }
         Scenario::Term => {
-            let status = cluster.sidecar(old.place).wait_exit(STOP_PATIENCE)?;
+            let status = cluster.sidecar(old.place).wait_exit()?;
             ensure!(status.success(), "{name}'s sidecar ended with {status} after SIGTERM");
             cluster.restart_sidecar(old.place)?;
         }

@@ -74,7 +74,7 @@ impl Show {
                     self.log.add(&format!("{name} leaves (SIGTERM). It stops its work, and hands its shards over."));
                     let mut sidecar = sidecars.remove(&name).expect("it has joined");
                     sidecar.signal(Signal::SIGTERM)?;
-                    let status = sidecar.wait_exit(WAIT_TIMEOUT)?;
+                    let status = sidecar.wait_exit()?;
                     ensure!(status.success(), "{name}'s sidecar ended with {status} after SIGTERM");
                 }
                 Step::Crash => {

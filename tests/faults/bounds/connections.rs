@@ -5,11 +5,12 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use support::amount::trials;
 use support::etcd::EtcdCluster;
-use support::{Moment, Proxy, Sample};
+use support::group::{LeadingAnswer, SidecarGroup};
+use support::{Moment, PATIENCE, Proxy, Sample, wait_for};
 
 use super::figures::BoundedDurations;
-use super::scene::{five, proxies, three_members};
-use crate::group::{LeadingAnswer, PATIENCE, SidecarGroup, VALID_UNTIL_LEASE_END, wait_for};
+use super::scene::{circumstances, five, proxies, three_members};
+use crate::fixture::VALID_UNTIL_LEASE_END;
 
 /// TTL − margin of the default timings: for this long a renewal lets the leader lead, counted from its sending.
 const LEADS_ON: Duration = Duration::from_secs(15 - 3);
@@ -21,18 +22,16 @@ fn reset_all(proxies: &[Proxy]) -> usize {
     before
 }
 
-impl SidecarGroup {
-    /// Waits for an answer of the leader that stays valid up to this moment. The caller chooses a moment that no
-    /// renewal from before the reset can reach.
-    fn wait_until_promised(&self, lead: &LeadingAnswer, until: Moment) -> Result<()> {
-        let good = |sample: &Sample| {
-            let valid_for = sample.leading().map(|answer| answer.valid_for);
-            valid_for.is_some_and(|valid_for| sample.sent.after(valid_for) >= until)
-        };
-        let now = Moment::now();
-        let found = self.poller(&lead.name)?.wait_for(now, now.after(PATIENCE), good);
-        found.map(|_| ()).with_context(|| format!("{} has not renewed", lead.name))
-    }
+/// Waits for an answer of the leader that stays valid up to this moment. The caller chooses a moment that no
+/// renewal from before the reset can reach.
+fn wait_until_promised(group: &SidecarGroup, lead: &LeadingAnswer, until: Moment) -> Result<()> {
+    let good = |sample: &Sample| {
+        let valid_for = sample.leading().map(|answer| answer.valid_for);
+        valid_for.is_some_and(|valid_for| sample.sent.after(valid_for) >= until)
+    };
+    let now = Moment::now();
+    let found = group.poller(&lead.name)?.wait_for(now, now.after(PATIENCE), good);
+    found.map(|_| ()).with_context(|| format!("{} has not renewed", lead.name))
 }
 
 mod trials {
@@ -68,10 +67,10 @@ mod soak {
             let reset = Moment::now();
             let made = reset_all(&proxies);
             let enough = made + group.names().len();
-            wait_for("all connect again", || proxies.iter().map(Proxy::accepted).sum::<usize>() >= enough)?;
+            wait_for("all connect again", || Ok(proxies.iter().map(Proxy::accepted).sum::<usize>() >= enough))?;
             group.wait_until_all_renew(&renewals)?;
-            group.wait_until_promised(&lead, reset.after(LEADS_ON))?;
-            figures.add(Moment::now().since(reset), group.circumstances(reset, &[&lead])?);
+            wait_until_promised(&group, &lead, reset.after(LEADS_ON))?;
+            figures.add(Moment::now().since(reset), circumstances(&mut group, reset, &[&lead])?);
         }
         group.has_led_since(&lead)?;
         let episodes = group.jeopardy_episodes()?;

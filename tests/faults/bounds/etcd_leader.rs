@@ -5,12 +5,13 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use support::amount::trials;
 use support::etcd::EtcdCluster;
-use support::{Moment, Proxy};
+use support::group::{LeadingAnswer, SidecarGroup};
+use support::{Moment, Proxy, figure, wait_until};
 
 use super::SOAK_TRIALS;
 use super::figures::BoundedDurations;
-use super::scene::{five_with_the_leader_behind, proxies, three_members};
-use crate::group::{LeadingAnswer, SidecarGroup, VALID_UNTIL_LEASE_END, figure, wait_until};
+use super::scene::{circumstances, five_with_the_leader_behind, proxies, three_members};
+use crate::fixture::VALID_UNTIL_LEASE_END;
 
 /// TTL − margin of the default timings: without another renewal, the leader stops after this time.
 const LEADS_ON: Duration = Duration::from_secs(15 - 3);
@@ -114,7 +115,7 @@ mod soak {
             let killed = Moment::now();
             stage.etcd.kill(member);
             stage.group.wait_for_renewals(&lead.name, 1)?;
-            figures.add(Moment::now().since(killed), stage.group.circumstances(killed, &[&lead])?);
+            figures.add(Moment::now().since(killed), circumstances(&mut stage.group, killed, &[&lead])?);
             struck += usize::from(stage.streams_ended()? > streams);
             stage.bring_back(member).await?;
             stage.group.has_led_since(&lead)?;

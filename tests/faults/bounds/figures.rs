@@ -4,8 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-
-use crate::group::figure;
+use support::figure;
 
 /// The durations that the trials of one test measured.
 pub struct BoundedDurations {

@@ -5,7 +5,7 @@
 //! runs them; `make test` runs only the controls, which compare no times.
 
 mod figures;
-mod scene;
+pub mod scene;
 
 mod connections;
 mod etcd_leader;

@@ -2,11 +2,12 @@
 
 use std::fmt::Write as _;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use support::etcd::{EtcdCluster, EtcdOptions};
-use support::{Moment, Proxy, Sample};
+use support::group::{LeadingAnswer, SidecarGroup};
+use support::{Moment, Proxy};
 
-use crate::group::{LeadingAnswer, SidecarGroup};
+use crate::fixture::BINARY;
 
 /// In the order of joining, which is also their order in the line.
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
@@ -40,7 +41,7 @@ pub fn five_with_the_leader_behind(
     endpoints: Vec<String>,
     arguments: &[&[&str]],
 ) -> Result<(SidecarGroup, LeadingAnswer)> {
-    let mut group = SidecarGroup::new(endpoints, arguments);
+    let mut group = SidecarGroup::new(BINARY, endpoints, arguments);
     group.join_through(NAMES[0], its_endpoints)?;
     let lead = group.wait_for_lead_of(NAMES[0], Moment::now())?;
     for name in &NAMES[1..] {
@@ -49,36 +50,20 @@ pub fn five_with_the_leader_behind(
     Ok((group, lead))
 }
 
-impl SidecarGroup {
-    /// The last 200 of this term so far.
-    pub fn last_of_term(&self, lead: &LeadingAnswer) -> Result<Sample> {
-        let leads = self.leading_answers(&lead.name)?;
-        let last = leads.iter().filter(|later| later.term == lead.term).max_by_key(|later| later.sample.received);
-        Ok(last.context("the leader of this term has never answered 200")?.sample)
+/// Explains a missed bound. It gives the longest time since then in which each poller received no answer. If that
+/// is about as long as the missed bound, the machine stood still. It also gives the last log lines of these
+/// sidecars.
+pub fn circumstances(group: &mut SidecarGroup, since: Moment, actors: &[&LeadingAnswer]) -> Result<String> {
+    let mut text = "longest time between two answers of each:".to_owned();
+    for name in group.names() {
+        let samples = group.poller(&name)?.samples_since(since);
+        let apart = samples.windows(2).map(|pair| pair[1].received.since(pair[0].received)).max();
+        write!(text, " {name} {:.1?}", apart.unwrap_or_default())?;
     }
-
-    /// Starts a sidecar again that has exited or was killed, and waits until it is a standby.
-    pub fn come_back(&mut self, name: &str) -> Result<()> {
-        self.sidecar(name)?.restart()?;
-        self.wait_for(name, |_, body| body["state"] == "standby")?;
-        Ok(())
+    for actor in actors {
+        let log = group.sidecar(&actor.name)?.log();
+        let last = &log[log.len().saturating_sub(LAST_LINES)..];
+        write!(text, "\n{}:\n{}", actor.name, last.join("\n"))?;
     }
-
-    /// Explains a missed bound. It gives the longest time since then in which each poller received no answer. If that
-    /// is about as long as the missed bound, the machine stood still. It also gives the last log lines of these
-    /// sidecars.
-    pub fn circumstances(&mut self, since: Moment, actors: &[&LeadingAnswer]) -> Result<String> {
-        let mut text = "longest time between two answers of each:".to_owned();
-        for name in self.names() {
-            let samples = self.poller(&name)?.samples_since(since);
-            let apart = samples.windows(2).map(|pair| pair[1].received.since(pair[0].received)).max();
-            write!(text, " {name} {:.1?}", apart.unwrap_or_default())?;
-        }
-        for actor in actors {
-            let log = self.sidecar(&actor.name)?.log();
-            let last = &log[log.len().saturating_sub(LAST_LINES)..];
-            write!(text, "\n{}:\n{}", actor.name, last.join("\n"))?;
-        }
-        Ok(text)
-    }
+    Ok(text)
 }

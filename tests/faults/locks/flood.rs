@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bellwether::api::LocalApi;
-use support::rig::PATIENCE;
 use support::sidecar::Lock;
-use support::{Moment, PollOutcome, PollerOptions, Sidecar, audit, figure};
+use support::{Moment, PATIENCE, PollOutcome, PollerOptions, Sidecar, audit, figure};
 
-use super::{BINARY, client_of, release, start_store, take};
-use crate::group::in_parallel;
+use super::{client_of, release, start_store, take};
+use crate::fixture::{BINARY, in_parallel};
 
 const LEASE: [&str; 2] = ["--lease-ttl", "5s"];
 /// Four leases.
@@ -40,9 +39,9 @@ fn the_terms_survive(lock: Lock) -> Result<()> {
     let store = start_store(lock)?;
     let start = |name| Sidecar::start(&store.sidecar(BINARY, name).with(&LEASE));
     let leader = start("leader")?;
-    let term = leader.wait_until_leading(PATIENCE)?;
+    let term = leader.wait_until_leading()?;
     let standby = start("standby")?;
-    standby.wait_for(PATIENCE, |_, body| body["state"] == "standby")?;
+    standby.wait_for(|_, body| body["state"] == "standby")?;
     let term_of_name = take(&mut client_of(&leader), "kept")?;
     let poller = leader.poll(PollerOptions { timeout: PATIENCE, ..PollerOptions::default() })?;
 

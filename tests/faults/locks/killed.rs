@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use bellwether::locks::LISTED_MAX;
 use support::rig::block_on;
 use support::sidecar::Lock;
-use support::{Moment, figure, wait_for};
+use support::{Moment, Wait, figure};
 
 use super::{client_of, for_names, start_sidecar, start_store, take};
 
@@ -29,7 +29,7 @@ fn its_records_go(lock: Lock) -> Result<()> {
     ensure!(records()?.len() > before.len() + NAMES, "each name has a record, and so has the session");
     killed.kill9()?;
     let death = Moment::now();
-    wait_for("only the records of the other sidecar are left", SEVERAL_SWEEPS, || {
+    Wait::OFTEN.within(SEVERAL_SWEEPS).until("only the records of the other sidecar are left", || {
         thread::sleep(LIST_INTERVAL);
         Ok(records()? == before)
     })?;

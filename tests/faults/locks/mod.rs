@@ -2,11 +2,11 @@
 
 use anyhow::{Result, ensure};
 use support::etcd::EtcdOptions;
-use support::rig::{PATIENCE, block_on};
+use support::rig::block_on;
 use support::sidecar::{Lock, LockStore};
-use support::{HttpClient, Sidecar};
+use support::{HttpClient, PATIENCE, Sidecar};
 
-use crate::group::in_parallel;
+use crate::fixture::{BINARY, in_parallel};
 
 /// A test for each of these stores, in a module `soak`.
 macro_rules! soak_on {
@@ -26,7 +26,6 @@ mod random;
 mod released;
 mod used_once;
 
-const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 /// More than a sidecar has calls to a store, except to etcd.
 const CONNECTIONS: usize = 16;
 

@@ -5,10 +5,9 @@ use std::slice;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use support::rig::PATIENCE;
 use support::rig::shards::{Group, Owner, SharedLedger, counts_since};
 use support::sidecar::{Lock, LockStore};
-use support::{Moment, PollerOptions, Sidecar, audit, released, skip, wait_for};
+use support::{Moment, PATIENCE, PollerOptions, Sidecar, audit, released, skip, wait_for};
 
 use super::{client_of, for_names, release, start_sidecar, start_store, take};
 
@@ -25,14 +24,14 @@ fn both_versions_work_together(lock: Lock) -> Result<()> {
 
 fn the_election_notices_nothing(store: &LockStore, released: &Path) -> Result<()> {
     let start_old = |name| Sidecar::start(&store.sidecar(released, name));
-    let stands_by = |it: &Sidecar| it.wait_for(PATIENCE, |_, body| body["name"] == "old-leader").map(drop);
+    let stands_by = |it: &Sidecar| it.wait_for(|_, body| body["name"] == "old-leader").map(drop);
     let leader = start_old("old-leader")?;
-    let term = leader.wait_until_leading(PATIENCE)?;
+    let term = leader.wait_until_leading()?;
     let (standby, new) = (start_old("old-standby")?, start_sidecar(store, "new")?);
     [&standby, &new].into_iter().try_for_each(stands_by)?;
     // The leader's first renewal comes after all that a start causes.
     let renewals = || Ok::<_, anyhow::Error>(leader.metric("bellwether_renewals_total{result=\"ok\"}")?.unwrap_or(0.0));
-    let wait_for_renewal = || renewals().and_then(|old| wait_for("a renewal", PATIENCE, || Ok(renewals()? > old)));
+    let wait_for_renewal = || renewals().and_then(|old| wait_for("a renewal", || Ok(renewals()? > old)));
     wait_for_renewal()?;
     let seen = || (leader.log(), standby.log());
     let (before, poller) = (seen(), leader.poll(PollerOptions { timeout: PATIENCE, ..PollerOptions::default() })?);
@@ -51,7 +50,7 @@ fn the_election_notices_nothing(store: &LockStore, released: &Path) -> Result<()
     // This one starts while the records exist. They are older than its own, so in a queue they would be before it.
     let late = start_old("old-late")?;
     stands_by(&late)?;
-    wait_for("the lead goes to the last sidecar", PATIENCE, || {
+    wait_for("the lead goes to the last sidecar", || {
         for other in [&leader, &standby, &new] {
             if other.leader()?.0 == 200 {
                 other.resign("1h")?;
@@ -68,7 +67,7 @@ fn locks_and_shards_go_to_the_other_version_and_back(store: &LockStore, released
     let (ledger, mut term) = (SharedLedger::default(), 0);
     let balance = |owners: &[Owner]| {
         let since = Moment::now();
-        wait_for("the shards are balanced", PATIENCE, || Ok(GROUP.is_balanced(&counts_since(owners, since))))
+        wait_for("the shards are balanced", || Ok(GROUP.is_balanced(&counts_since(owners, since))))
     };
     let mut owner = Owner::start(old.http(), "first", GROUP, &ledger)?;
     for (from, to) in [(&old, &new), (&new, &old)] {

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use support::amount::trials;
-use support::rig::{PATIENCE, block_on};
+use support::rig::block_on;
 use support::sidecar::Lock;
 use support::{Moment, figure, wait_for};
 
@@ -18,14 +18,14 @@ fn nothing_is_left(lock: Lock) -> Result<()> {
     let used = Moment::now();
     let records = || block_on(store.records_of_locks());
     let at_first = records()?.len();
-    wait_for("only the session is left", PATIENCE, || Ok(records()?.len() <= 1))?;
+    wait_for("only the session is left", || Ok(records()?.len() <= 1))?;
     let (took, until_gone) = (used.since(begin), Moment::now().since(used));
     figure(
         &format!("{names} names in {}", lock.store()),
         format_args!("used in {took:.1?}; then {at_first} records, after {until_gone:.2?} only {:?}", records()?),
     );
     sidecar.signal(Signal::SIGTERM)?;
-    ensure!(sidecar.wait_exit(PATIENCE)?.success(), "{}", sidecar.log_tail());
+    ensure!(sidecar.wait_exit()?.success(), "{}", sidecar.log_tail());
     assert_eq!(records()?, [""; 0], "a sidecar that stops removes its session");
     Ok(())
 }

@@ -10,11 +10,12 @@ use anyhow::{Context as _, Result, ensure};
 use etcd_client::KeyValue;
 use nix::sys::signal::Signal;
 use support::Moment;
+use support::etcd::security::LOCK_KEY;
 use support::etcd::{EtcdCluster, EtcdOptions};
+use support::group::{LeadingAnswer, SidecarGroup};
 
-use crate::group::{LOCK_KEY, LeadingAnswer, STEADY, SidecarGroup, three_members};
+use crate::fixture::{BINARY, STEADY, three_members};
 
-const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 /// What a leader logs after a move.
 const MOVED: &str = "moved the lock to a new lease";
 
@@ -33,7 +34,8 @@ fn hand_over(group: &mut SidecarGroup, lead: &LeadingAnswer) -> Result<LeadingAn
 /// No lease expires here. So the heir leads only if the release removes all that the moves have written.
 async fn the_term_goes_on(lock: &str, etcd: EtcdOptions) -> Result<()> {
     let mut etcd = EtcdCluster::start(etcd).await?;
-    let mut group = SidecarGroup::new(etcd.endpoints(), &[&STEADY, &["--lock", lock, "--answer-validity", "100ms"]]);
+    let mut group =
+        SidecarGroup::new(BINARY, etcd.endpoints(), &[&STEADY, &["--lock", lock, "--answer-validity", "100ms"]]);
     group.join("first")?;
     let lead = group.wait_for_lead_of("first", Moment::now())?;
     group.join("heir")?;

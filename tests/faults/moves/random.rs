@@ -14,8 +14,8 @@ use support::rig::{Fault, Load, Plan, Results, Scenario, block_on, run};
 use support::sidecar::Lock;
 use support::{DiskStall, Lab, lab, released, skip};
 
-use super::{BINARY, MOVED};
-use crate::group::in_parallel;
+use super::MOVED;
+use crate::fixture::{BINARY, in_parallel};
 
 type Rig = support::rig::Rig<Cluster>;
 

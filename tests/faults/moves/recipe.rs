@@ -5,12 +5,14 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use etcd_client::{Compare, CompareOp, PutOptions, Txn, TxnOp};
 use nix::sys::signal::Signal;
-use support::Moment;
 use support::etcd::EtcdCluster;
-use tokio::time::{sleep, timeout};
+use support::etcd::security::LOCK_KEY;
+use support::group::SidecarGroup;
+use support::{Moment, Wait};
+use tokio::time::timeout;
 
 use super::{hand_over, key_of};
-use crate::group::{LOCK_KEY, PATIENCE, STEADY, SidecarGroup, three_members};
+use crate::fixture::{BINARY, STEADY, three_members};
 
 const NAME: &str = "by-recipe";
 /// In seconds. No test outlives it, so nothing has to keep it alive.
@@ -27,22 +29,19 @@ async fn claim(etcd: &EtcdCluster) -> Result<i64> {
     let is_missing = Compare::create_revision(LOCK_KEY, CompareOp::Equal, 0);
     let is_ours = Compare::lease(LOCK_KEY, CompareOp::Equal, lease);
     let put = TxnOp::put(LOCK_KEY, NAME, Some(PutOptions::new().with_lease(lease)));
-    let deadline = Moment::now().after(PATIENCE);
-    loop {
+    let has_claimed = async || {
         // etcd drops requests during its election. The second transaction shows whether the first one had an effect.
         timeout(CLAIM_TIMEOUT, client.txn(Txn::new().when([is_missing.clone()]).and_then([put.clone()]))).await.ok();
-        if client.txn(Txn::new().when([is_ours.clone()])).await.is_ok_and(|answer| answer.succeeded()) {
-            return Ok(lease);
-        }
-        ensure!(!deadline.passed(), "the lock key is never free");
-        sleep(CLAIM_INTERVAL).await;
-    }
+        Ok(client.txn(Txn::new().when([is_ours.clone()])).await.is_ok_and(|answer| answer.succeeded()))
+    };
+    Wait::OFTEN.every(CLAIM_INTERVAL).until_async("the lock key is free", has_claimed).await?;
+    Ok(lease)
 }
 
 /// The program claims all the time while the leader moves. It gets the lock only from a release, and gives it back.
 async fn it_shares_the_lock_with(standbys: usize, timings: &[&str]) -> Result<()> {
     let etcd = EtcdCluster::start(three_members()).await?;
-    let mut group = SidecarGroup::new(etcd.endpoints(), &[timings, &["--answer-validity", "300ms"]])
+    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[timings, &["--answer-validity", "300ms"]])
         .polled_every(Duration::from_millis(20));
     group.join("first")?;
     let lead = group.wait_for_lead_of("first", Moment::now())?;
@@ -63,7 +62,7 @@ async fn it_shares_the_lock_with(standbys: usize, timings: &[&str]) -> Result<()
         ensure!(answer.sample.sent.after(valid_for) <= won, "{NAME} has the lock while this is valid: {answer:?}");
     }
 
-    group.sidecar("first")?.wait_exit(PATIENCE)?;
+    group.sidecar("first")?.wait_exit()?;
     group.restart_with("first", &[])?;
     group.wait_for("first", |_, body| body["state"] == "standby")?;
     (0..standbys).try_for_each(|number| group.join(&format!("standby-{number}")))?;

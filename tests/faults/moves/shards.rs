@@ -7,12 +7,12 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use bellwether_core::locks::SHARDS_MAX;
 use serde_json::Value;
+use support::etcd::security::LOCK_KEY;
 use support::etcd::{EtcdCluster, EtcdOptions};
 use support::rig::shards::{Group, Owner, SharedLedger, counts_since};
-use support::{Moment, Sidecar, SidecarOptions, figure, released, skip, wait_for};
+use support::{Moment, Sidecar, SidecarOptions, Wait, figure, released, skip, wait_for};
 
-use super::BINARY;
-use crate::group::{LOCK_KEY, PATIENCE, STEADY, three_members};
+use crate::fixture::{BINARY, STEADY, three_members};
 
 /// What a sidecar logs when all its claims have moved.
 const MOVED: &str = "moved the locks by name and shards to a new session";
@@ -42,11 +42,8 @@ impl Holders {
     /// Each owner needs a new list for this.
     fn wait_for_balance(&self) -> Result<()> {
         let since = Moment::now();
-        let is_balanced = || {
-            thread::sleep(CHECK_INTERVAL);
-            Ok(self.group.is_balanced(&counts_since(&self.owners, since)))
-        };
-        wait_for("the shards are balanced", PATIENCE, is_balanced).with_context(|| self.sidecars[0].log_tail())
+        let is_balanced = || Ok(self.group.is_balanced(&counts_since(&self.owners, since)));
+        Wait::SELDOM.until("the shards are balanced", is_balanced).with_context(|| self.sidecars[0].log_tail())
     }
 
     /// The status and the term.
@@ -73,7 +70,7 @@ impl Holders {
             thread::sleep(CHECK_INTERVAL);
             Ok(moves().len() > before)
         };
-        wait_for("the session moves", PATIENCE, has_moved).with_context(|| self.sidecars[0].log_tail())?;
+        wait_for("the session moves", has_moved).with_context(|| self.sidecars[0].log_tail())?;
         let took = serde_json::from_str::<Value>(&moves()[before])?["took_ms"].take();
         etcd.wait_for_move(&claim).await?;
         self.wait_for_balance()?;

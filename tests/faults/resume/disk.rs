@@ -6,7 +6,7 @@ use support::Lab;
 use support::lab::inside;
 
 use super::{StateFolder, leader_in};
-use crate::group::VALID_UNTIL_LEASE_END;
+use crate::fixture::VALID_UNTIL_LEASE_END;
 
 /// The log line for a state that cannot be written.
 const LINE: &str = "the state cannot be written";

@@ -3,9 +3,10 @@
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
+use support::etcd::security::LOCK_KEY;
+use support::group::SidecarGroup;
 
 use super::{StateFolder, leader_and_standby};
-use crate::group::{LOCK_KEY, SidecarGroup};
 
 /// The text that all these log lines contain.
 const LINE: &str = "the saved state of an earlier process is not used";

@@ -12,6 +12,8 @@ use support::sidecar::{Lock, LockStore};
 use support::state_dir::is_resumable;
 use support::{Moment, Sidecar};
 
+use crate::fixture::BINARY;
+
 type Rig = support::rig::Rig<Restarts>;
 
 /// Before each trial, a leader must have run for a whole lease. So the lease is short.
@@ -71,7 +73,7 @@ impl Scenario for Restarts {
 fn strike(rig: &mut Rig, kill: Kill) -> Result<()> {
     let before = rig.wait_for("a leader whose term the next process would resume", |rig| {
         let (leader, term) = rig.leader_after(0)?;
-        let folder = rig.state_dir(&rig.candidates[leader].options.identity)?;
+        let folder = rig.state_dir(&rig.candidates[leader].name)?;
         Ok(is_resumable(folder.as_ref()).then_some((leader, term)))
     })?;
     rig.hit(before.0);
@@ -107,7 +109,7 @@ fn resuming(rig: &mut Rig, leader: usize) -> Result<Moment> {
 
 fn awaited(rig: &mut Rig, leader: usize) -> Result<Moment> {
     let former = &rig.candidates[leader];
-    let next = Sidecar::start_at(former.options.clone(), former.sidecar.http(), former.sidecar.telemetry())?;
+    let next = Sidecar::start_at(former.sidecar.options().clone(), former.sidecar.http(), former.sidecar.telemetry())?;
     // In most cases this is long enough for the new process to reach the folder.
     rig.pause(START);
     rig.sidecar(leader).kill9()?;
@@ -142,7 +144,7 @@ mod trials {
 
     #[test]
     fn whenever_a_leader_is_killed_and_started_again_never_two_lead_and_terms_only_grow() -> Result<()> {
-        let plan = Plan::new(env!("CARGO_BIN_EXE_bellwether"), Lock::Etcd)?.polled_fast();
+        let plan = Plan::new(BINARY, Lock::Etcd)?.polled_fast();
         let plan = Plan { flags: TIMINGS, trials: trials(TRIALS, SOAK_TRIALS)?, elections: ELECTIONS, ..plan };
         let store = Arc::new(plan.start_store()?);
         let start = |_| Ok(Restarts { store: Arc::clone(&store), has_resumed: false });

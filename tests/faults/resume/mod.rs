@@ -16,11 +16,12 @@ use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 use support::etcd::EtcdServer;
+use support::group::{LeadingAnswer, NEVER_EXPIRES, SidecarGroup};
 use support::state_dir::{backdate, state};
-use support::{Moment, Sidecar};
+use support::{Moment, Sidecar, wait_for};
 use tempfile::TempDir;
 
-use crate::group::{LeadingAnswer, NEVER_EXPIRES, PATIENCE, SidecarGroup, one_member, wait_for};
+use crate::fixture::{BINARY, one_member};
 
 /// A term can be resumed only before its lease expires. A busy machine needs less time than this to start a process. The
 /// killed process must have run for as long as that: see [`StateFolder::backdate`].
@@ -56,7 +57,7 @@ impl StateFolder {
 
     /// Waits until the leader has saved a renewal.
     fn wait_until_saved(&self) -> Result<()> {
-        wait_for("a renewal is saved", || self.state().is_some_and(|state| state["sent_ns"].is_u64()))
+        wait_for("a renewal is saved", || Ok(self.state().is_some_and(|state| state["sent_ns"].is_u64())))
     }
 
     /// The process has ended, or is stopped. Now the next one may resume its term, as if it had run for a whole lease.
@@ -76,7 +77,7 @@ async fn leader_in(
     more: &[&str],
 ) -> Result<(EtcdServer, SidecarGroup, StateFolder, LeadingAnswer)> {
     let etcd = one_member().await?;
-    let mut group = SidecarGroup::new(etcd.endpoints(), &[&RESUMABLE, more]);
+    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&RESUMABLE, more]);
     let options = group.options("leader").with(&folder.flags()?);
     group.join_as("leader", &options)?;
     let lead = group.wait_for_lead_of("leader", Moment::now())?;
@@ -100,7 +101,7 @@ async fn a_leader_that_is_killed_and_back_in_time_goes_on_with_its_term_and_leav
     }
     group.sidecar("leader")?.signal(Signal::SIGTERM)?;
     ensure!(group.wait_for_next_term(&before)?.name == "standby");
-    let status = group.sidecar("leader")?.wait_exit(PATIENCE)?;
+    let status = group.sidecar("leader")?.wait_exit()?;
     ensure!(status.code() == Some(0), "{status}");
     ensure!(!folder.file().exists(), "{:?}", folder.state());
     let audit = group.end()?;
@@ -111,17 +112,17 @@ async fn a_leader_that_is_killed_and_back_in_time_goes_on_with_its_term_and_leav
 /// The status that a second owner gets from a leader that was killed, and has resumed its term.
 async fn status_of_a_second_owner(sabotage: Option<&str>) -> Result<u16> {
     let (etcd, folder) = (one_member().await?, StateFolder::new()?);
-    let group = SidecarGroup::new(etcd.endpoints(), &[&RESUMABLE, &["--answer-validity=60s", "--drain-timeout=60s"]]);
+    let group =
+        SidecarGroup::new(BINARY, etcd.endpoints(), &[&RESUMABLE, &["--answer-validity=60s", "--drain-timeout=60s"]]);
     let options = group.options("leader").with(&folder.flags()?);
     let options = sabotage.into_iter().fold(options, |options, name| options.with_env("BELLWETHER_SABOTAGE", name));
-    let mut leader = Sidecar::start(&options)?;
-    let term = leader.wait_until_leading(PATIENCE)?;
+    let (mut leader, term) = Sidecar::start_leader(&options)?;
     ensure!(leader.request("GET", "/leader?owner=a", &[])?.status == 200);
     folder.wait_until_saved()?;
     leader.kill9()?;
     folder.backdate()?;
     leader.restart()?;
-    ensure!(leader.wait_until_leading(PATIENCE)? == term);
+    ensure!(leader.wait_until_leading()? == term);
     Ok(leader.request("GET", "/leader?owner=b", &[])?.status)
 }
 
@@ -142,13 +143,13 @@ async fn control_without_that_wait_two_owners_have_valid_answers() -> Result<()>
 /// expired.
 async fn a_former_leader_releases_the_lock_at_once(flags: &[&str], why: &str) -> Result<()> {
     let etcd = one_member().await?;
-    let mut group = SidecarGroup::new(etcd.endpoints(), &[&NEVER_EXPIRES, &["--answer-validity", "300ms"]]);
+    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&NEVER_EXPIRES, &["--answer-validity", "300ms"]]);
     let folder = StateFolder::new()?;
     let options = group.options("leader").with(&folder.flags()?);
     group.join_as("leader", &options)?;
     let before = group.wait_for_lead_of("leader", Moment::now())?;
     group.join("standby")?;
-    wait_for("the state is written", || folder.state().is_some())?;
+    wait_for("the state is written", || Ok(folder.state().is_some()))?;
     group.restart_with("leader", &[&folder.flags()?, flags].concat())?;
     let line = group.wait_for_log("leader", "releasing the lock of an earlier process")?;
     ensure!(line.contains(why), "{line}");

@@ -2,10 +2,9 @@
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
-use support::Moment;
+use support::{Moment, wait_for};
 
 use super::{StateFolder, leader_and_standby};
-use crate::group::wait_for;
 
 impl StateFolder {
     fn lease(&self) -> Result<Value> {
@@ -15,7 +14,7 @@ impl StateFolder {
     /// Waits until the leader has saved a renewal of another lease than this one.
     fn wait_for_move(&self, from: &Value) -> Result<()> {
         wait_for("a new lease is saved", || {
-            self.state().is_some_and(|it| it["lease"] != *from && it["sent_ns"].is_u64())
+            Ok(self.state().is_some_and(|it| it["lease"] != *from && it["sent_ns"].is_u64()))
         })
     }
 }
@@ -44,27 +43,27 @@ async fn a_term_is_resumed_after_a_move_and_after_an_election_in_etcd_that_no_pr
 }
 
 mod soak {
+    use support::group::SidecarGroup;
     use support::{Sidecar, SidecarOptions, released, skip};
 
     use super::{Result, StateFolder, ensure};
-    use crate::group::{PATIENCE, SidecarGroup, one_member};
+    use crate::fixture::{BINARY, one_member};
 
     /// The release cannot resume such a term, and may have to wait for the lease. So that is the default one.
     #[tokio::test]
     async fn the_latest_release_leads_with_the_folder_of_a_moved_term() -> Result<()> {
         let Some(binary) = released::program() else { return skip(released::MISSING) };
         let (mut etcd, folder) = (one_member().await?, StateFolder::new()?);
-        let group = SidecarGroup::new(etcd.endpoints(), &[&["--keepalive-interval", "500ms"], &folder.flags()?]);
-        let mut new = Sidecar::start(&group.options("leader"))?;
-        let term = new.wait_until_leading(PATIENCE)?;
+        let group =
+            SidecarGroup::new(BINARY, etcd.endpoints(), &[&["--keepalive-interval", "500ms"], &folder.flags()?]);
+        let (mut new, term) = Sidecar::start_leader(&group.options("leader"))?;
         folder.wait_until_saved()?;
         let lease = folder.lease()?;
         etcd.hold_election().await?;
         folder.wait_for_move(&lease)?;
         new.kill9()?;
         folder.backdate()?;
-        let old = Sidecar::start(&SidecarOptions { binary, ..group.options("leader") })?;
-        let next = old.wait_until_leading(PATIENCE)?;
+        let (_old, next) = Sidecar::start_leader(&SidecarOptions { binary, ..group.options("leader") })?;
         ensure!(next > term, "term {next} after {term}");
         Ok(())
     }

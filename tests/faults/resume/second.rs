@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use support::{Moment, Sidecar};
 
 use super::leader_and_standby;
-use crate::group::{PATIENCE, VALID_UNTIL_LEASE_END};
+use crate::fixture::VALID_UNTIL_LEASE_END;
 
 #[tokio::test]
 async fn a_second_process_on_the_folder_is_refused_with_75_and_the_leader_leads_on() -> Result<()> {
@@ -26,7 +26,7 @@ async fn a_life_that_is_started_while_the_former_still_lives_waits_for_its_end_a
     let options = group.options("leader").with(&folder.flags()?);
     let former = group.sidecar("leader")?;
     let next = Sidecar::start_at(options, former.http(), former.telemetry())?;
-    next.wait_for_log("a live process holds the folder", PATIENCE)?;
+    next.wait_for_log("a live process holds the folder")?;
     // The former process must not write while the file is changed.
     former.freeze()?;
     folder.backdate()?;

@@ -2,5 +2,3 @@
 
 mod random;
 mod restarts;
-
-const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");

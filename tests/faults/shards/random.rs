@@ -9,7 +9,7 @@ use support::rig::stores::postgres::SHORT_TIMINGS;
 use support::rig::{Load, Plan};
 use support::sidecar::Lock;
 
-use super::BINARY;
+use crate::fixture::BINARY;
 use crate::load::play;
 
 /// How long each store runs in a round of `make soak`.

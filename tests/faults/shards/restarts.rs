@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use support::rig::PATIENCE;
 use support::rig::shards::{Conduct, Group, Owner, SharedLedger, counts_since};
 use support::sidecar::LockStore;
 use support::{Moment, Sidecar, figure, wait_for, wait_until};
 
-use super::BINARY;
-use crate::group::in_parallel;
+use crate::fixture::{BINARY, in_parallel};
 
 /// The wait is short, because an owner can die only after an answer.
 const GROUP: Group = Group { name: "tenants", of: 120, validities: &["5s"], wait: Duration::from_millis(200) };
@@ -33,13 +31,10 @@ fn later_moves((how, end): Ending, control: Option<&str>) -> Result<u64> {
         steady.push(Owner::start(sidecar.http(), name, GROUP, &ledger)?);
         sidecars.push(sidecar);
     }
-    let balance =
-        || {
-            let since = Moment::now();
-            wait_for("the steady owners share all shards", PATIENCE, || {
-                Ok(GROUP.is_balanced(&counts_since(&steady, since)))
-            })
-        };
+    let balance = || {
+        let since = Moment::now();
+        wait_for("the steady owners share all shards", || Ok(GROUP.is_balanced(&counts_since(&steady, since))))
+    };
     balance()?;
     let mut moves_during = |lives| -> Result<u64> {
         let before = ledger.lock().moves;

@@ -16,10 +16,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use support::etcd::{EtcdCluster, EtcdOptions};
-use support::{DiskStall, Lab, Moment, Sample, lab, skip};
+use support::group::SidecarGroup;
+use support::{DiskStall, Lab, Moment, PATIENCE, Sample, figure, lab, skip, wait_for, wait_until};
 use tokio::time::timeout;
 
-use crate::group::{PATIENCE, SidecarGroup, VALID_UNTIL_LEASE_END, figure, wait_for, wait_until};
+use crate::fixture::{BINARY, VALID_UNTIL_LEASE_END};
 
 /// Longer than an election of these members takes.
 const TTL_FLAG: [&str; 2] = ["--lease-ttl", "6s"];
@@ -91,7 +92,8 @@ impl StalledElection {
         protection_taken: Option<&'static str>,
         places: [usize; 2],
     ) -> Result<Self> {
-        let mut group = SidecarGroup::new(Vec::new(), &[&TTL_FLAG, &VALID_UNTIL_LEASE_END]).polled_every(POLLED_EVERY);
+        let mut group =
+            SidecarGroup::new(BINARY, Vec::new(), &[&TTL_FLAG, &VALID_UNTIL_LEASE_END]).polled_every(POLLED_EVERY);
         let election = format!("{through:?}-{}", protection_taken.unwrap_or("protected")).to_lowercase();
         group = group.in_election(&election).without(protection_taken);
         for (name, member) in ["old", "heir"].into_iter().zip(places) {
@@ -110,7 +112,7 @@ impl StalledElection {
                 // A failed confirming read shows that a keep-alive was acknowledged. Without that read it would have
                 // counted.
                 let old = &*self.group.sidecar("old")?;
-                let has_failed = || matches!(old.metric(CONFIRMS_FAILED), Ok(Some(count)) if count > 0.0);
+                let has_failed = || Ok(matches!(old.metric(CONFIRMS_FAILED), Ok(Some(count)) if count > 0.0));
                 wait_for("a confirming read of the old leader fails", has_failed)?;
                 false
             }
@@ -179,7 +181,8 @@ async fn leases_are_renewed_elsewhere_while_the_etcd_leader_stalls() -> Result<O
     let followers: Vec<usize> = (0..3).filter(|member| *member != leader).collect();
     let mut groups = Vec::new();
     for taken in MOVES_TAKEN.iter().filter(|taken| revokes || taken.is_none()) {
-        let group = SidecarGroup::new(Vec::new(), &[&TTL_FLAG, &VALID_UNTIL_LEASE_END]).polled_every(POLLED_EVERY);
+        let group =
+            SidecarGroup::new(BINARY, Vec::new(), &[&TTL_FLAG, &VALID_UNTIL_LEASE_END]).polled_every(POLLED_EVERY);
         let mut group = group.in_election(taken.unwrap_or("protected")).without(*taken);
         group.join_through("old", &[etcd.endpoint(followers[0])])?;
         group.wait_for_lead_of("old", Moment::now())?;

@@ -6,9 +6,10 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use support::Moment;
 use support::etcd::EtcdOptions;
+use support::group::{LeadingAnswer, NEVER_EXPIRES, SidecarGroup};
 use support::sidecar::{Lock, LockStore};
 
-use crate::group::{LeadingAnswer, NEVER_EXPIRES, PATIENCE, SidecarGroup};
+use crate::fixture::BINARY;
 
 /// The time that the other candidates leave to the successor.
 const SECOND: Duration = Duration::from_secs(1);
@@ -17,7 +18,7 @@ const ATTEMPTS_MAX: usize = 5;
 
 /// `a` leads. `b` and `c` have joined in this order. The pollers delay no release.
 fn group(store: &LockStore, election: &str, flags: &[&str]) -> Result<(SidecarGroup, LeadingAnswer)> {
-    let mut group = SidecarGroup::new(Vec::new(), &[&store.arguments(), flags])
+    let mut group = SidecarGroup::new(BINARY, Vec::new(), &[&store.arguments(), flags])
         .in_election(election)
         .polled_at("/leader?valid_for=0s");
     group.join("a")?;
@@ -31,13 +32,13 @@ fn group(store: &LockStore, election: &str, flags: &[&str]) -> Result<(SidecarGr
 fn resign(group: &mut SidecarGroup, leader: &str, to: &str) -> Result<(Option<i32>, String)> {
     let api = group.sidecar(leader)?.http().to_string();
     let arguments = ["resign", "--timeout", "90s", "--api", &api, "--to", to];
-    let output = Command::new(env!("CARGO_BIN_EXE_bellwether")).args(arguments).output()?;
+    let output = Command::new(BINARY).args(arguments).output()?;
     Ok((output.status.code(), String::from_utf8([output.stdout, output.stderr].concat())?))
 }
 
 /// Asks until the leader agrees: on a busy machine the check may time out.
 fn hand_over(group: &mut SidecarGroup, leader: &str, to: &str) -> Result<()> {
-    support::wait_for(&format!("{leader} hands over to {to}"), PATIENCE, || Ok(resign(group, leader, to)?.0 == Some(0)))
+    support::wait_for(&format!("{leader} hands over to {to}"), || Ok(resign(group, leader, to)?.0 == Some(0)))
 }
 
 fn assert_refused(group: &mut SidecarGroup, lead: &LeadingAnswer, to: &str, why: &str) -> Result<()> {

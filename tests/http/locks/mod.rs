@@ -8,10 +8,11 @@ use anyhow::Result;
 use bellwether::api::{Limits, LocalApi};
 use bellwether::election::{NotLeading, View};
 use serde_json::{Value, json};
+use support::eventually;
 use support::sidecar::LockStore;
 
 use crate::client::Answer;
-use crate::sidecar::{ME, Options, Sidecar, eventually, leading, standby};
+use crate::sidecar::{ME, Options, Sidecar, leading, standby};
 
 async fn start_limited(store: &LockStore, limits: Limits) -> Result<Sidecar> {
     Sidecar::start_with(standby(), Options { limits, locks: Some(store), ..Options::default() }).await
@@ -216,7 +217,8 @@ async fn a_silent_owner_loses_its_lock() -> Result<()> {
     let store = LockStore::file()?;
     let sidecar = start(&store).await?;
     let term = sidecar.lock("POST", "a?owner=a&valid_for=10ms", 200).await?.json()["term"].take();
-    eventually("the lock ends without a request", || sidecar.locks.counts().is_some_and(|it| it.held == 0)).await?;
+    eventually("the lock ends without a request", async || Ok(sidecar.locks.counts().is_some_and(|it| it.held == 0)))
+        .await?;
     sidecar.lock("POST", &format!("a?owner=a&term={term}"), 412).await?;
     sidecar.take("a", "b").await.map(drop)
 }

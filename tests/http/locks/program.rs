@@ -5,10 +5,8 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use serde_json::Value;
-use support::HttpClient;
 use support::sidecar::{LockStore, Sidecar};
-
-use crate::client::WAIT_TIMEOUT;
+use support::{HttpClient, PATIENCE};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
 
@@ -33,16 +31,16 @@ pub(super) fn status(flags: &[&str]) -> Result<String> {
 fn a_sidecar_that_stops_keeps_a_lock_while_its_answer_is_valid_but_gives_up_the_lead() -> Result<()> {
     let store = LockStore::file()?;
     let mut first = start(&store, "first", &["--lease-ttl", "5m", "--drain-timeout", "2m"])?;
-    first.wait_until_leading(WAIT_TIMEOUT)?;
+    first.wait_until_leading()?;
     let second = start(&store, "second", &[])?;
     let term = lock(&first, "POST", "a?owner=a&valid_for=2m", 200)?["term"].take();
     first.signal(Signal::SIGTERM)?;
-    first.wait_for_log("for the owners of locks", WAIT_TIMEOUT)?;
-    second.wait_until_leading(WAIT_TIMEOUT)?;
+    first.wait_for_log("for the owners of locks")?;
+    second.wait_until_leading()?;
     assert_eq!(lock(&second, "POST", "a?owner=b", 409)?["holder"], "first");
     lock(&first, "POST", "other?owner=a", 503)?;
     lock(&first, "DELETE", "a?owner=a", 204)?;
-    assert!(first.wait_exit(WAIT_TIMEOUT)?.success());
+    assert!(first.wait_exit()?.success());
     assert!(lock(&second, "POST", "a?owner=b", 200)?["term"].as_i64() > term.as_i64());
     Ok(())
 }
@@ -54,8 +52,8 @@ fn an_owner_delays_a_stop_only_for_the_drain_timeout_and_its_lock_stays_held() -
     let (mut first, second) = (start(&store, "first", &flags)?, start(&store, "second", &["--never-lead"])?);
     lock(&first, "POST", "a?owner=a&valid_for=2m&wait=1m", 200)?;
     first.signal(Signal::SIGTERM)?;
-    assert!(first.wait_exit(WAIT_TIMEOUT)?.success());
-    first.wait_for_log("not released in time", WAIT_TIMEOUT)?;
+    assert!(first.wait_exit()?.success());
+    first.wait_for_log("not released in time")?;
     assert_ne!(second.request("POST", "/locks/a?owner=b", &[])?.status, 200);
     lock(&second, "POST", "other?owner=b", 200).map(drop)
 }
@@ -64,7 +62,7 @@ fn an_owner_delays_a_stop_only_for_the_drain_timeout_and_its_lock_stays_held() -
 fn status_metrics_and_log_show_locks_only_when_they_are_used() -> Result<()> {
     let store = LockStore::file()?;
     let sidecar = start(&store, "first", &[])?;
-    sidecar.wait_until_leading(WAIT_TIMEOUT)?;
+    sidecar.wait_until_leading()?;
     let api = format!("http://{}", sidecar.http());
     let sources = [vec!["--api", &api], [&["--election", "test"], &store.arguments()[..]].concat()];
     let both_formats = |source: &[&str]| {
@@ -79,7 +77,7 @@ fn status_metrics_and_log_show_locks_only_when_they_are_used() -> Result<()> {
     assert!(!sidecar.metrics()?.contains("bellwether_lock"));
 
     lock(&sidecar, "POST", "silent?owner=a&valid_for=10ms", 200)?;
-    assert!(sidecar.wait_for_log("neither kept nor released", WAIT_TIMEOUT)?.contains("silent"));
+    assert!(sidecar.wait_for_log("neither kept nor released")?.contains("silent"));
     // The reply to this release waits until the record is deleted.
     lock(&sidecar, "POST", "silent?owner=b&valid_for=1h&wait=1m", 200)?;
     lock(&sidecar, "DELETE", "silent?owner=b", 204)?;
@@ -105,7 +103,7 @@ fn status_metrics_and_log_show_locks_only_when_they_are_used() -> Result<()> {
 fn hundreds_of_owners_keep_their_connections() -> Result<()> {
     let store = LockStore::file()?;
     let sidecar = start(&store, "a", &[])?;
-    let mut owners: Vec<_> = (0..300).map(|_| HttpClient::new(sidecar.http(), WAIT_TIMEOUT)).collect();
+    let mut owners: Vec<_> = (0..300).map(|_| HttpClient::new(sidecar.http(), PATIENCE)).collect();
     owners.iter_mut().try_for_each(HttpClient::connect)?;
     for _round in 0..2 {
         for owner in &mut owners {

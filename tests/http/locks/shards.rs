@@ -5,15 +5,15 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use bellwether::locks::{GroupJson, ShardListJson};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
 use support::sidecar::{LockStore, Sidecar};
+use support::{PATIENCE, Wait, wait_for};
 
 use super::program::{start, status};
-use crate::client::WAIT_TIMEOUT;
 
 /// No session and no answer ends during a test, so only `stopped` and `DELETE` can move a shard.
 const LONG: [&str; 4] = ["--lease-ttl", "5m", "--drain-timeout", "2m"];
@@ -49,12 +49,13 @@ impl<'a> Member<'a> {
     }
 
     fn wait_for(&mut self, count: usize) -> Result<()> {
-        let began = Instant::now();
-        while self.shards.len() != count {
-            ensure!(began.elapsed() < WAIT_TIMEOUT, "{} has {:?}", self.query, self.shards);
-            self.ask(&format!("&wait=1s&seen={}", self.version))?;
-        }
-        Ok(())
+        wait_for(&format!("{} has {count} shards", self.query), || {
+            if self.shards.len() != count {
+                self.ask(&format!("&wait=1s&seen={}", self.version))?;
+            }
+            Ok(self.shards.len() == count)
+        })
+        .with_context(|| format!("it has {:?}", self.shards))
     }
 
     fn say_stopped(&mut self) -> Result<()> {
@@ -90,7 +91,7 @@ fn shards_move_when_their_owner_has_stopped_and_not_before() -> Result<()> {
     assert_eq!(b.shards.len(), 2);
     a.say_stopped()?;
     b.wait_for(5)?;
-    assert!(first.wait_exit(WAIT_TIMEOUT)?.success());
+    assert!(first.wait_exit()?.success());
     Ok(())
 }
 
@@ -108,10 +109,7 @@ fn one_shard_serves_many_members_and_another_of_waits_until_all_have_left() -> R
         assert_eq!(ask(&second, "POST", "g?owner=new&of=2", 409)?["of"], 1);
         ask(sidecar, "DELETE", &format!("g?owner={owner}"), 204)?;
     }
-    let began = Instant::now();
-    while second.request("POST", "/shards/g?owner=new&of=2", &[])?.status != 200 {
-        ensure!(began.elapsed() < WAIT_TIMEOUT, "the old value stays");
-    }
+    wait_for("the old value goes", || Ok(second.request("POST", "/shards/g?owner=new&of=2", &[])?.status == 200))?;
     Member::join(&second, "new", 2)?.wait_for(2)
 }
 
@@ -126,7 +124,7 @@ fn two_processes_with_one_owner_id_are_told_so() -> Result<()> {
     let process = || {
         while !is_over.load(Relaxed) {
             let answer = sidecar.request("POST", &path, &[])?;
-            ensure!(began.elapsed() < WAIT_TIMEOUT, "both go on with all shards");
+            ensure!(began.elapsed() < PATIENCE, "both go on with all shards");
             if answer.status != 200 {
                 is_over.store(true, Relaxed);
                 ensure!(answer.status == 403 && answer.text().contains("several processes"), "{}", answer.text());
@@ -137,7 +135,7 @@ fn two_processes_with_one_owner_id_are_told_so() -> Result<()> {
     std::thread::scope(|scope| [scope.spawn(process), scope.spawn(process)].map(|it| it.join().expect("no panic")))
         .into_iter()
         .collect::<Result<()>>()?;
-    sidecar.wait_for_log("several processes", WAIT_TIMEOUT)?;
+    sidecar.wait_for_log("several processes")?;
     member.ask("")?;
     assert_eq!(member.shards.len(), 2);
     Ok(())
@@ -160,12 +158,10 @@ fn status_metrics_and_log_show_a_group_whose_owners_have_gone() -> Result<()> {
 
     ask(&sidecar, "DELETE", "g?owner=secret-owner", 204)?;
     ask(&sidecar, "POST", "h?owner=a&of=3&valid_for=1s", 200)?;
-    sidecar.wait_for_log("neither asked nor left", WAIT_TIMEOUT)?;
-    let began = Instant::now();
-    while gauge("shards_unowned")? != Some(4.0) {
-        ensure!(began.elapsed() < WAIT_TIMEOUT, "{}", sidecar.metrics()?);
-        std::thread::sleep(std::time::Duration::from_millis(50));
-    }
+    sidecar.wait_for_log("neither asked nor left")?;
+    Wait::SELDOM
+        .until("four shards have no owner", || Ok(gauge("shards_unowned")? == Some(4.0)))
+        .with_context(|| sidecar.metrics().unwrap_or_default())?;
     let group: GroupJson = serde_json::from_value(ask(&sidecar, "GET", "g", 200)?)?;
     assert_eq!((group.members.len(), group.unowned), (0, vec![0, 1, 2, 3]));
     Ok(())

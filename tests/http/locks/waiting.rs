@@ -7,11 +7,12 @@ use bellwether::api::{Limits, LocalApi, PUSH_SLOTS_MAX};
 use bellwether::election::{NotLeading, View};
 use bellwether::locks::WAITERS_MAX;
 use bellwether::telemetry::metrics::PushKind;
+use support::eventually;
 use support::sidecar::LockStore;
 
 use super::{start, start_limited};
 use crate::client::{Client, Events, get, request};
-use crate::sidecar::{Sidecar, eventually, standby};
+use crate::sidecar::{Sidecar, standby};
 
 impl Sidecar {
     /// Sends a request for the lock `a` that waits, and then `more`.
@@ -23,7 +24,10 @@ impl Sidecar {
 
     async fn until_waiting(&self, requests: usize) -> Result<()> {
         let has_slots = || usize::try_from(self.open(PushKind::Locks)) == Ok(requests);
-        eventually("so many wait", || self.locks.counts().is_some_and(|it| it.waiting == requests) && has_slots()).await
+        eventually("so many wait", async || {
+            Ok(self.locks.counts().is_some_and(|it| it.waiting == requests) && has_slots())
+        })
+        .await
     }
 }
 

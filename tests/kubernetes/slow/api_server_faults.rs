@@ -12,12 +12,9 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 use support::amount::{soak_round, time};
-use support::{Direction, Flow, Moment, Proxy};
+use support::{Direction, Flow, Moment, PATIENCE, Proxy, figure, wait_for, wait_until};
 
-use crate::fixture::{
-    OFTEN_RENEWED, PodFixture, REPAIR_TIMEOUT, ROLE, SHORT_VALIDITY, WAIT_TIMEOUT, figure, judge_repair, wait_for,
-    wait_until,
-};
+use crate::fixture::{OFTEN_RENEWED, PodFixture, REPAIR_TIMEOUT, ROLE, SHORT_VALIDITY, judge_repair};
 
 /// The longest time for which a release waits until the label is removed.
 const LABEL_WAIT: Duration = Duration::from_millis(500);
@@ -50,7 +47,7 @@ fn hand_over(fixture: &mut PodFixture, soak: Duration) -> Result<Duration> {
     let stopped = Moment::now();
     fixture.stop("web-0")?;
     fixture.sidecar("web-0")?.restart()?;
-    let lead = fixture.poller("web-1")?.wait_for(stopped, stopped.after(WAIT_TIMEOUT), |it| it.leading().is_some());
+    let lead = fixture.poller("web-1")?.wait_for(stopped, stopped.after(PATIENCE), |it| it.leading().is_some());
     let lead = lead.with_context(|| format!("web-1 does not lead; {}", fixture.describe_answers()))?.received;
     wait_until(begun.after(lasts));
     fixture.wait_for_renewal("web-1")?;
@@ -87,7 +84,7 @@ fn recovers(mut fixture: PodFixture) -> Result<()> {
         let line: Value = serde_json::from_str(&line).with_context(|| line.clone())?;
         ensure!(line["target"].as_str().is_some_and(|target| target.starts_with("bellwether")), "{line}");
     }
-    wait_for("the event has arrived", WAIT_TIMEOUT, || {
+    wait_for("the event has arrived", || {
         let events = fixture.admin().events(&fixture.namespace)?;
         Ok(events.iter().filter(|event| event["note"] == "web-1 became leader").count() == 1)
     })

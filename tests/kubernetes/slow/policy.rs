@@ -10,11 +10,11 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use support::kubernetes::{ApiAnswer, ApiClient, ApiServer, Content, PodOptions, PodSecurity};
+use support::wait_for_value;
 
 use crate::admission::{ACCOUNT_FILE, POLICY_FILE, REFUSED, ROLE_FILE, apply_templates, each_rule_alone};
 use crate::fixture::{COST, COST_RECEIPT, ELECTION as ELECTION_KEY, ROLE, TERM};
 use crate::lease::the_policy_of_the_manifests_guards_leases;
-use crate::wait::wait_until;
 
 const ELECTION: &str = "demo-bellwether";
 const ACCOUNT: &str = "demo-bellwether";
@@ -94,7 +94,7 @@ impl<'a> PolicyFixture<'a> {
         let probe = label("probe", Some("x"));
         let web_0 = self.sidecar("web-0")?;
         let look = || Ok(self.patch(&web_0, "web-0", &probe)?.status);
-        wait_until("the role and the policy are in force", look, |it| *it == expected)?;
+        wait_for_value("the role and the policy are in force", look, |it| *it == expected)?;
         Ok(())
     }
 

@@ -16,11 +16,9 @@ use support::kubernetes::LoggedRequest;
 use support::rig::common::{freeze, kill, silence, terminate};
 use support::rig::{Fault, LockEnd, Plan, Scenario, block_on, run};
 use support::sidecar::Lock;
-use support::{Deck, Direction, Flow, Moment, Proxy};
+use support::{Deck, Direction, Flow, Moment, PATIENCE, Proxy, figure};
 
-use crate::fixture::{
-    ELECTION, LOCK, PodFixture, REPAIR_TIMEOUT, ROLE, TERM, WAIT_TIMEOUT, figure, judge_repair, pod_options,
-};
+use crate::fixture::{ELECTION, LOCK, PodFixture, REPAIR_TIMEOUT, ROLE, TERM, judge_repair, pod_options};
 
 type Rig = support::rig::Rig<Labels>;
 
@@ -114,7 +112,7 @@ impl Scenario for Labels {
             options.etcd_endpoints = vec![format!("http://{}", proxy.address())];
             rig.join(options, vec![proxy])?;
         }
-        rig.scenario.fixture.wait_until_settled_among(&rig.sidecars(), WAIT_TIMEOUT).map(drop)
+        rig.scenario.fixture.wait_until_settled_among(&rig.candidates.sidecars(), PATIENCE).map(drop)
     }
 
     fn lock_end(&self, seen: &ObservedTerm) -> Option<LockEnd> {
@@ -125,11 +123,11 @@ impl Scenario for Labels {
         // Only in `make soak`: on a busy machine, a leader can lose so short a lease without another cause.
         let rests = soak_round()?.is_some() && rig.random.below(RESTS_EVERY) == 0;
         let (fixture, settled) = (&rig.scenario.fixture, Moment::now());
-        let before = fixture.wait_until_settled_among(&rig.sidecars(), REPAIR_TIMEOUT)?;
+        let before = fixture.wait_until_settled_among(&rig.candidates.sidecars(), REPAIR_TIMEOUT)?;
         judge_repair(Moment::now().since(settled))?;
         if rests {
             thread::sleep(RESTS_FOR);
-            let after = fixture.look(&rig.sidecars())?;
+            let after = fixture.look(&rig.candidates.sidecars())?;
             ensure!(after == before, "{before:?} changed without a cause to {after:?}");
         }
         Ok(())
@@ -210,7 +208,7 @@ fn check_allowed_requests(fixture: &PodFixture) -> Result<()> {
 }
 
 fn two_pods_carried_the_label_at_most_for_a_moment(fixture: &PodFixture) -> Result<()> {
-    fixture.timeline.catch_up(WAIT_TIMEOUT)?;
+    fixture.timeline.catch_up()?;
     let carriers = fixture.timeline.carriers(ROLE, "leader");
     let together = carriers.windows(2).filter_map(|pair| match pair {
         [(begin, pods), (end, _)] if pods.len() > 1 => Some(end.since(*begin)),

@@ -11,7 +11,7 @@ use support::state_dir::{backdate, state};
 use support::{Sidecar, SidecarOptions, released, skip, wait_for};
 use tempfile::TempDir;
 
-use crate::fixture::{BINARY, HTTP, PATIENCE, Replica, start_application};
+use crate::fixture::{BINARY, HTTP, Replica, start_application};
 use crate::script::{Application, End, GET};
 
 async fn update(lock: Lock) -> Result<()> {
@@ -28,20 +28,20 @@ async fn update(lock: Lock) -> Result<()> {
 fn the_lead_and_the_connections_go_to_the_new_version_and_back(store: &LockStore, released: &Path) -> Result<()> {
     let old = Replica::without_application(store.sidecar(released, "old"))?;
     start_application("old", old.application)?;
-    let mut term = old.sidecar.wait_until_leading(PATIENCE)?;
+    let mut term = old.sidecar.wait_until_leading()?;
     let new = Replica::start(store, "new", &[])?;
     for (from, to) in [(&old, &new), (&new, &old)] {
         let leader = from.sidecar.identity();
-        to.sidecar.wait_for(PATIENCE, |status, answer| status == 503 && answer["name"] == leader)?;
+        to.sidecar.wait_for(|status, answer| status == 503 && answer["name"] == leader)?;
         ensure!(to.ask()? == leader);
         // On a busy machine the lock can be free for so long that the former leader takes it again.
-        wait_for(&format!("{leader} hands over"), PATIENCE, || {
+        wait_for(&format!("{leader} hands over"), || {
             if from.is("leading")? {
                 from.sidecar.resign("1h")?;
             }
             to.is("leading")
         })?;
-        let next = to.sidecar.wait_until_leading(PATIENCE)?;
+        let next = to.sidecar.wait_until_leading()?;
         ensure!(next > term, "term {next} after {term}");
         term = next;
     }
@@ -56,7 +56,7 @@ fn a_kept_connection_of_http_reaches_both_versions(store: &LockStore, released: 
     })?;
     let mut kept = End::sending(new.port, "")?;
     for (leader, other, has_term) in [(&old, &new, false), (&new, &old, true), (&old, &new, false)] {
-        wait_for("the handover", PATIENCE, || {
+        wait_for("the handover", || {
             if other.is("leading")? {
                 other.sidecar.resign("1h")?;
             }
@@ -87,9 +87,9 @@ fn the_second_version_resumes_the_term_of_the_first(
         let last = state(folder.path()).map(|state| state["sent_ns"].clone());
         let options = SidecarOptions { election: election.into(), ..store.sidecar(program, "one") };
         let mut sidecar = Sidecar::start(&options.with(&flags))?;
-        terms.push(sidecar.wait_until_leading(PATIENCE)?);
+        terms.push(sidecar.wait_until_leading()?);
         let is_new = |sent: &serde_json::Value| sent.is_u64() && Some(sent) != last.as_ref();
-        wait_for("the state is saved", PATIENCE, || Ok(state(folder.path()).is_some_and(|it| is_new(&it["sent_ns"]))))?;
+        wait_for("the state is saved", || Ok(state(folder.path()).is_some_and(|it| is_new(&it["sent_ns"]))))?;
         sidecar.kill9()?;
         backdate(folder.path())?;
     }

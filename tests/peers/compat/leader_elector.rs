@@ -5,7 +5,6 @@ use nix::sys::signal::Signal;
 use support::etcd::EtcdServer;
 
 use super::client::is_leader;
-use crate::script::WAIT_TIMEOUT;
 use crate::sidecar::{CompatSidecar, PodSettings};
 
 /// The arguments of the blog post that most users have copied, and those that forks and charts add.
@@ -32,7 +31,7 @@ async fn the_client_that_polls_and_compares_its_host_name_finds_one_leader_at_a_
     assert!(is_leader("web-0", &url(&first))?);
     assert!(!is_leader("web-1", &url(&second))?);
     first.process.signal(Signal::SIGTERM)?;
-    assert_eq!(first.process.wait_exit(WAIT_TIMEOUT)?.code(), Some(0));
+    assert_eq!(first.process.wait_exit()?.code(), Some(0));
     assert!(first.out()?.starts_with("web-0 is the leader\n"));
     second.wait_for_name("web-1")?;
     assert!(is_leader("web-1", &url(&second))?);

@@ -3,10 +3,10 @@
 use anyhow::Result;
 use nix::sys::signal::Signal;
 use support::etcd::EtcdServer;
-use support::{HttpClient, wait_for};
+use support::{HttpClient, PATIENCE, wait_for};
 
 use super::client::python;
-use crate::script::{Script, WAIT_TIMEOUT};
+use crate::script::Script;
 use crate::sidecar::{CompatSidecar, PodSettings};
 
 /// The arguments that naiserator gives each pod.
@@ -30,8 +30,8 @@ def leads(it):
         os._exit(0)
 follow(leads)";
     let client = python(host, "sse.py", text, &url)?;
-    wait_for("the stream is open", WAIT_TIMEOUT, || {
-        let metrics = HttpClient::new(peer.telemetry, WAIT_TIMEOUT).get("/metrics")?.text();
+    wait_for("the stream is open", || {
+        let metrics = HttpClient::new(peer.telemetry, PATIENCE).get("/metrics")?.text();
         Ok(metrics.contains("bellwether_http_open_streams{kind=\"events\",election=\"app\"} 1\n"))
     })?;
     Ok(client)
@@ -42,7 +42,7 @@ async fn the_probe_of_naiserator_succeeds_and_the_client_of_the_stream_gets_each
     let etcd = EtcdServer::start().await?;
     let mut first = start("app-0", &etcd)?;
     first.wait_for_name("app-0")?;
-    assert_eq!(HttpClient::new(first.telemetry, WAIT_TIMEOUT).get("/healthz")?.status, 200);
+    assert_eq!(HttpClient::new(first.telemetry, PATIENCE).get("/healthz")?.status, 200);
     let second = start("app-1", &etcd)?;
     second.wait_for_name("app-0")?;
     let (of_first, of_second) = (follow("app-0", &first)?, follow("app-1", &second)?);

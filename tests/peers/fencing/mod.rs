@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 
 use crate::document::Document;
 use crate::fixture::LeaderAndStandby;
-use crate::script::{PAUSE, Script, ScriptResult, WAIT_TIMEOUT};
+use crate::script::{PAUSE, Script, ScriptResult};
 
 /// The examples that the tests here run. Other examples in the document would not be tested, although it says that all
 /// are.
@@ -96,7 +96,7 @@ fn every_example_of_the_document_is_run() -> Result<()> {
 #[tokio::test]
 async fn a_standby_reads_no_term() -> Result<()> {
     let fixture = LeaderAndStandby::start().await?;
-    let term = fixture.old.wait_until_leading(WAIT_TIMEOUT)?;
+    let term = fixture.old.wait_until_leading()?;
     let text = format!("{}\nread_term && echo $epoch/$term", fencing()?.example("read-term")?);
     for (sidecar, out) in [(&fixture.old, format!("0/{term}\n")), (&fixture.new, String::new())] {
         let ended = Script::start(&text, &[], &fixture.environment(sidecar))?.wait()?;

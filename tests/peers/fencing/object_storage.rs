@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::{FencedWrite, fencing, run};
 use crate::fixture::LeaderAndStandby;
-use crate::script::{Script, WAIT_TIMEOUT};
+use crate::script::Script;
 
 const ACCESS_KEY: &str = "tester";
 const SECRET_KEY: &str = "not-a-secret";
@@ -44,7 +44,7 @@ impl Storage {
         let storage = Self { address, _process: process, _folder: folder };
         // MinIO's readiness route answers 200 while requests for objects still get 503.
         let takes_a_write = || Ok(storage.say("echo >first; s3 -f -T first $BUCKET/first").is_ok());
-        wait_for("the storage takes a write", WAIT_TIMEOUT, takes_a_write)?;
+        wait_for("the storage takes a write", takes_a_write)?;
         Ok(storage)
     }
 

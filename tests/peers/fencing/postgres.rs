@@ -6,7 +6,7 @@ use support::wait_for;
 
 use super::{FencedWrite, fencing, run};
 use crate::fixture::LeaderAndStandby;
-use crate::script::{Script, ScriptResult, WAIT_TIMEOUT};
+use crate::script::{Script, ScriptResult};
 
 /// The application's user in the document.
 const APPLICATION: &str = "reports";
@@ -38,7 +38,7 @@ fn database(postgres: &Postgres, name: &str, examples: &[&str]) -> Result<Vec<(S
 
 /// Waits until exactly one such row exists.
 fn wait_for_one(postgres: &Postgres, database: &str, rows: &str) -> Result<()> {
-    wait_for(rows, WAIT_TIMEOUT, || Ok(postgres.sql_in(database, &format!("SELECT count(*) {rows}"))? == "1"))
+    wait_for(rows, || Ok(postgres.sql_in(database, &format!("SELECT count(*) {rows}"))? == "1"))
 }
 
 fn total_in(postgres: &Postgres, database: &str) -> Result<String> {

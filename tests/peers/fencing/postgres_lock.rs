@@ -6,7 +6,7 @@ use support::{Sidecar, SidecarOptions, wait_for};
 
 use super::fencing;
 use super::postgres::{application, assert_refused, server};
-use crate::script::{Script, WAIT_TIMEOUT};
+use crate::script::Script;
 
 /// The line with which `psql` pauses itself.
 const PAUSE: &str = "\\! kill -STOP $PPID\n";
@@ -33,7 +33,7 @@ impl Election {
     fn start(example: &str) -> Result<Self> {
         let postgres = server()?;
         let old = join(&postgres, "web-0")?;
-        old.wait_until_leading(WAIT_TIMEOUT)?;
+        old.wait_until_leading()?;
         let document = fencing()?;
         postgres.sql(&[document.example("pg-table")?, document.example(example)?].concat())?;
         Ok(Self { old, postgres })
@@ -63,7 +63,7 @@ impl Election {
     }
 
     fn let_the_new_leader_write(&self, new: &Sidecar, sql: &str) -> Result<()> {
-        new.wait_until_leading(WAIT_TIMEOUT)?;
+        new.wait_until_leading()?;
         let ended = self.run(new, NEW, sql)?.wait()?;
         ensure!(ended.code == Some(0), "the new leader could not write: {ended:?}");
         Ok(())
@@ -90,7 +90,7 @@ fn a_leader_that_was_frozen_before_its_write_is_refused_after_the_next_claim() -
     let checked = election.pause_the_old_leader(&format!("{PAUSE}{sql}"))?;
     let unchecked = election.pause_the_old_leader(&format!("{PAUSE}{}", sql.replace("1 / count(*)", "count(*)")))?;
     let new = election.replace_the_old_leader()?;
-    new.wait_until_leading(WAIT_TIMEOUT)?;
+    new.wait_until_leading()?;
 
     let ended = checked.resume()?;
     assert!(ended.err.contains("division by zero"), "{ended:?}");
@@ -114,7 +114,7 @@ fn freeze_in_the_middle(setup: &str, sql: &str) -> Result<String> {
     }
     let new = election.replace_the_old_leader()?;
     let leads = || anyhow::Ok(new.leader()?.0 == 200);
-    wait_for("the next claim waits or succeeds", WAIT_TIMEOUT, || {
+    wait_for("the next claim waits or succeeds", || {
         Ok(leads()? || election.postgres.sql("SELECT count(*) > 0 FROM pg_locks WHERE NOT granted")? == "t")
     })?;
     let has_overtaken = leads()?;

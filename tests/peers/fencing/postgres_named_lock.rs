@@ -13,12 +13,13 @@ use bellwether_core::locks::{
     SessionRecord, Slot, Subject,
 };
 use futures_util::future::join_all;
+use support::PATIENCE;
 use support::postgres::{DATABASE, PASSWORD, Postgres};
 
 use super::fencing;
 use super::postgres::{application, server};
 use super::postgres_lock::{NO_TIME_LIMIT, paused_in_the_middle};
-use crate::script::{Script, WAIT_TIMEOUT};
+use crate::script::Script;
 
 /// The calls that a sidecar of the election `default/web` makes.
 struct Locks {
@@ -54,7 +55,7 @@ impl Locks {
         locks.server = found.server;
         locks.open_on(found.server).await?;
         let Claimant { session, identity, since, .. } = claimant();
-        let record = SessionRecord { identity, lease: WAIT_TIMEOUT, renewed: since, has_gone: false };
+        let record = SessionRecord { identity, lease: PATIENCE, renewed: since, has_gone: false };
         locks.call(Operation::OpenSession(session, record)).await.map_err(|failure| anyhow!("{failure:?}"))?;
         Ok(locks)
     }
@@ -63,13 +64,13 @@ impl Locks {
         let Ok(Answer::Server(found)) = self.call(Operation::Failover(ReadServer)).await else { bail!("no server") };
         let write = Operation::Failover(WriteServer(
             found.unchanged().version,
-            ServerRecord { open_on, longest_lease: WAIT_TIMEOUT, raise: None },
+            ServerRecord { open_on, longest_lease: PATIENCE, raise: None },
         ));
         self.call(write).await.map(drop).map_err(|failure| anyhow!("{failure:?}"))
     }
 
     async fn call(&self, operation: Operation) -> Result<Answer, Failure> {
-        self.claims.call(Call { subject: Subject::Upkeep, server: self.server, operation }, WAIT_TIMEOUT).await
+        self.claims.call(Call { subject: Subject::Upkeep, server: self.server, operation }, PATIENCE).await
     }
 
     async fn claim(&self, name: &str) -> Result<(Version, Revision)> {
@@ -101,7 +102,7 @@ async fn an_open_write_delays_only_its_own_shard() -> Result<()> {
         Script::start(&psql, &[("sql", &format!("{NO_TIME_LIMIT}{sql}"))], &application(&postgres, DATABASE))?;
     open.wait_until_paused()?;
 
-    let results = join_all(locks.claims.call_all(releases, WAIT_TIMEOUT)).await.concat();
+    let results = join_all(locks.claims.call_all(releases, PATIENCE)).await.concat();
     assert!(results.iter().map(|(_, result)| result.is_ok()).eq([true, false, true]), "{results:?}");
     assert_eq!(postgres.sql("SELECT job FROM bellwether WHERE job LIKE 'g/%'")?, "g/shard-1");
     assert_eq!(open.resume()?.code, Some(0));

@@ -10,11 +10,10 @@ use support::etcd::{EtcdOptions, EtcdServer};
 use support::lab::inside;
 use support::process::{tree_of, write_program};
 use support::sidecar::LockStore;
-use support::{Host, Lab, Proxy, Sidecar, SidecarOptions, tools, wait_for};
+use support::{Host, Lab, PATIENCE, Proxy, Sidecar, SidecarOptions, Wait, tools, wait_for};
 use tempfile::TempDir;
 
 use super::{APPLICATION_PORT, BINARY, SILENCE, connect, machine, recipe};
-use crate::script::WAIT_TIMEOUT;
 
 /// An address in the lab's network that no host has.
 fn floating() -> Ipv4Addr {
@@ -27,7 +26,7 @@ fn has_address(host: &Host) -> Result<bool> {
 }
 
 fn wait_for_address(host: &Host) -> Result<()> {
-    wait_for(&format!("{} has the address", host.name()), WAIT_TIMEOUT, || has_address(host))
+    wait_for(&format!("{} has the address", host.name()), || has_address(host))
 }
 
 /// The hardware address in the client's ARP cache.
@@ -80,11 +79,11 @@ impl Machines {
     /// Waits until the client, which sends nothing, knows that `new` has the address.
     fn wait_for_announcement(&self, within: Duration) -> Result<()> {
         let new = cached(self.new.address())?.context("the client has talked to this machine")?;
-        wait_for("the announcement", within, || Ok(cached(floating())?.as_ref() == Some(&new)))
+        Wait::OFTEN.within(within).until("the announcement", || Ok(cached(floating())?.as_ref() == Some(&new)))
     }
 
     fn wait_for_removal(&self) -> Result<()> {
-        wait_for("the old leader loses the address", WAIT_TIMEOUT, || Ok(!has_address(&self.old)?))
+        wait_for("the old leader loses the address", || Ok(!has_address(&self.old)?))
     }
 }
 
@@ -96,11 +95,11 @@ fn after_kill_9_the_address_is_removed_before_it_moves() -> Result<()> {
         machines.leader.kill9()?;
         wait_for_address(&machines.new)?;
         assert!(!has_address(&machines.old)?);
-        machines.wait_for_announcement(WAIT_TIMEOUT)?;
+        machines.wait_for_announcement(PATIENCE)?;
         assert_eq!(connect(floating(), APPLICATION_PORT)?.0, "new");
 
         machines.standby.signal(Signal::SIGTERM)?;
-        wait_for("the lock is released", WAIT_TIMEOUT, || Ok(!store.is_held()?))?;
+        wait_for("the lock is released", || Ok(!store.is_held()?))?;
         assert!(!has_address(&machines.new)?);
         Ok(())
     })
@@ -121,7 +120,7 @@ fn a_leader_that_is_cut_off_from_its_lock_gives_up_the_address() -> Result<()> {
         of_old.black_hole();
         machines.wait_for_removal()?;
         // On a busy machine the script can miss the short stop time of this lease. So the order is not checked here.
-        wait_for("clients reach the new leader", WAIT_TIMEOUT, || Ok(connect(floating(), APPLICATION_PORT)?.0 == "new"))
+        wait_for("clients reach the new leader", || Ok(connect(floating(), APPLICATION_PORT)?.0 == "new"))
     })
 }
 

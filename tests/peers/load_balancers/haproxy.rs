@@ -9,11 +9,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use support::lab::inside;
 use support::sidecar::LockStore;
-use support::{Lab, Process, Sidecar, tools, wait_for};
+use support::{Lab, PATIENCE, Process, Sidecar, tools, wait_for};
 use tempfile::NamedTempFile;
 
 use super::{BINARY, SILENCE, connect, machine, recipe};
-use crate::script::WAIT_TIMEOUT;
 
 const FRONTEND_PORT: u16 = 8000;
 /// Longer than the test waits. So a resignation ends in time only if the checks ask for a shorter validity.
@@ -38,7 +37,7 @@ impl Balanced {
             let options = store.sidecar(BINARY, host.name()).on(host).with(&LONG_ANSWERS);
             let sidecar = Sidecar::start(&options.with(&["--http", &format!("{}:4040", host.address())]))?;
             // A request to `/leader` would delay the release.
-            sidecar.wait_for_stdout(&["web-2 is the leader"], WAIT_TIMEOUT)?;
+            sidecar.wait_for_stdout(&["web-2 is the leader"])?;
             sidecars.push(sidecar);
         }
         assert!(!text.contains("192.0.2."), "the page names a server that the lab does not have: {text}");
@@ -54,7 +53,7 @@ impl Balanced {
     fn resign(&self) -> Result<TcpStream> {
         let (name, connection) = connect(Lab::address(), FRONTEND_PORT)?;
         assert_eq!(name, "web-2");
-        wait_for("new connections reach another replica", WAIT_TIMEOUT, || {
+        wait_for("new connections reach another replica", || {
             // Repeated, because it leads again if a busy machine delays the others.
             self.sidecars[0].resign("5m")?;
             Ok(connect(Lab::address(), FRONTEND_PORT)?.0 != name)
@@ -72,14 +71,14 @@ fn is_closed(mut connection: &TcpStream, within: Duration) -> Result<bool> {
 fn only_the_leader_gets_and_keeps_connections() -> Result<()> {
     inside(async || {
         let mut balanced = Balanced::start(&[])?;
-        assert!(is_closed(&balanced.resign()?, WAIT_TIMEOUT)?);
+        assert!(is_closed(&balanced.resign()?, PATIENCE)?);
 
         let (name, connection) = connect(Lab::address(), FRONTEND_PORT)?;
         let next = balanced.sidecars[1..].iter_mut().find(|sidecar| sidecar.identity() == name);
         let next = next.context("the old leader still gets connections")?;
-        next.wait_until_leading(WAIT_TIMEOUT)?;
+        next.wait_until_leading()?;
         next.kill9()?;
-        assert!(is_closed(&connection, WAIT_TIMEOUT)?);
+        assert!(is_closed(&connection, PATIENCE)?);
         Ok(())
     })
 }

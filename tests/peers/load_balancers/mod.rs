@@ -9,10 +9,9 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use support::{Host, Lab, wait_for};
+use support::{Host, Lab, PATIENCE, wait_for};
 
 use crate::document::Document;
-use crate::script::WAIT_TIMEOUT;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 const APPLICATION_PORT: u16 = 8080;
@@ -38,9 +37,9 @@ fn machine(lab: &mut Lab, name: &'static str) -> Result<Host> {
 /// Connects until an application greets, and returns its name and the connection.
 fn connect(address: Ipv4Addr, port: u16) -> Result<(String, TcpStream)> {
     let mut greeted = None;
-    wait_for(&format!("an application greets on {address}:{port}"), WAIT_TIMEOUT, || {
-        let Ok(stream) = TcpStream::connect_timeout(&(address, port).into(), WAIT_TIMEOUT) else { return Ok(false) };
-        stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
+    wait_for(&format!("an application greets on {address}:{port}"), || {
+        let Ok(stream) = TcpStream::connect_timeout(&(address, port).into(), PATIENCE) else { return Ok(false) };
+        stream.set_read_timeout(Some(PATIENCE))?;
         let name = BufReader::new(&stream).lines().next().and_then(Result::ok);
         greeted = name.map(|name| (name, stream));
         Ok(greeted.is_some())

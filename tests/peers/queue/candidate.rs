@@ -9,8 +9,6 @@ use nix::sys::signal::Signal;
 use support::{Moment, Process};
 use tempfile::TempDir;
 
-use crate::script::WAIT_TIMEOUT;
-
 /// The programs. `etcdctl` is a Go program on etcd's own client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CandidateKind {
@@ -98,14 +96,14 @@ impl Candidate {
 
     /// Waits until it knows that its lease has expired. Then it ends, and this returns the moment.
     pub fn wait_for_loss(&mut self) -> Result<Moment> {
-        self.process.wait_exit(WAIT_TIMEOUT)?;
+        self.process.wait_exit()?;
         Ok(Moment::now())
     }
 
     /// Lets it resign and end.
     pub fn stop(mut self) -> Result<()> {
         self.process.signal(Signal::SIGTERM)?;
-        let status = self.process.wait_exit(WAIT_TIMEOUT)?;
+        let status = self.process.wait_exit()?;
         let error = std::fs::read_to_string(self.folder.path().join("err"))?;
         ensure!(status.success() || self.kind == CandidateKind::EtcdctlLock, "{}: {status}: {error}", self.name());
         Ok(())

@@ -9,9 +9,10 @@ use bellwether_core::election::FRONT_SIZE;
 use nix::sys::signal::Signal;
 use support::amount::trials;
 use support::etcd::{EtcdCluster, EtcdOptions};
-use support::{Moment, Poller, PollerOptions, Proxy, Sample, Sidecar, SidecarOptions, audit, figure, wait_for};
+use support::{
+    Moment, PATIENCE, Poller, PollerOptions, Proxy, Sample, Sidecar, SidecarOptions, Wait, audit, figure, wait_for,
+};
 
-use crate::script::WAIT_TIMEOUT;
 use candidate::{Candidate, CandidateKind};
 
 const PREFIX: &str = "/jobs";
@@ -56,7 +57,7 @@ impl Queue {
     fn add_sidecar(&mut self, identity: &str) -> Result<()> {
         let sidecar = Sidecar::start(&options(identity, &self.etcd))?;
         let poller = sidecar.poll(PollerOptions::default())?;
-        sidecar.wait_for(WAIT_TIMEOUT, |_, body| body["state"] != "starting")?;
+        sidecar.wait_until_in_line()?;
         self.sidecars.push((sidecar, poller));
         Ok(())
     }
@@ -70,13 +71,11 @@ impl Queue {
 
     /// Waits until each program has its place in the queue.
     async fn wait_for_programs(&self) -> Result<()> {
-        let deadline = Moment::now().after(WAIT_TIMEOUT);
         for other in &self.others {
             let value = if other.kind().writes_its_name() { other.name() } else { "" };
-            while !self.etcd.keys_below(PREFIX).await?.iter().any(|key| key.value() == value.as_bytes()) {
-                ensure!(!deadline.passed(), "{} has no key", other.name());
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
+            let has_key =
+                async || Ok(self.etcd.keys_below(PREFIX).await?.iter().any(|key| key.value() == value.as_bytes()));
+            Wait::SELDOM.until_async(&format!("{} has a key", other.name()), has_key).await?;
         }
         Ok(())
     }
@@ -104,7 +103,7 @@ impl Queue {
     /// Waits until a candidate leads that did not lead before, and returns its name.
     fn next_leader(&mut self, since: Moment) -> Result<String> {
         let mut leader = None;
-        let found = wait_for("a new leader", WAIT_TIMEOUT, || {
+        let found = wait_for("a new leader", || {
             leader = self.leader_since(since);
             Ok(leader.is_some())
         });
@@ -128,7 +127,7 @@ impl Queue {
         let told = Moment::now();
         if let Some((sidecar, _)) = self.sidecars.iter_mut().find(|(sidecar, _)| sidecar.identity() == leader) {
             sidecar.signal(Signal::SIGTERM)?;
-            let status = sidecar.wait_exit(WAIT_TIMEOUT)?;
+            let status = sidecar.wait_exit()?;
             ensure!(status.code() == Some(0), "{leader}: {status}");
             let next = self.next_leader(Moment::now())?;
             let (sidecar, _) = self
@@ -137,7 +136,7 @@ impl Queue {
                 .find(|(sidecar, _)| sidecar.identity() == leader)
                 .expect("the leader is one of the sidecars");
             sidecar.restart()?;
-            sidecar.wait_for(WAIT_TIMEOUT, |_, body| body["state"] == "standby")?;
+            sidecar.wait_for(|_, body| body["state"] == "standby")?;
             return Ok(next);
         }
         let place = self
@@ -185,8 +184,7 @@ async fn the_lock_changes_hands_with_every_program_in_both_directions() -> Resul
         queue.join(kind)?;
         leader = queue.hand_over(&leader)?;
         ensure!(leader == kind.name(), "{leader} leads instead of {}", kind.name());
-        let known =
-            queue.sidecars[0].0.wait_for(WAIT_TIMEOUT, |_, body| body["state"] == "standby" && body["name"] != "")?;
+        let known = queue.sidecars[0].0.wait_for(|_, body| body["state"] == "standby" && body["name"] != "")?;
         ensure!(!kind.writes_its_name() || known["name"] == kind.name(), "{known}");
         leader = queue.hand_over(&leader)?;
         ensure!(leader == "web-0");
@@ -251,13 +249,13 @@ async fn a_go_program_that_is_cut_off_continues_for_a_second_at_most() -> Result
     let etcd = EtcdCluster::start(EtcdOptions::default()).await?;
     let proxy = Proxy::start(etcd.client_address(0).parse()?)?;
     let mut program = Candidate::start(CandidateKind::EtcdctlLock, &format!("http://{}", proxy.address()), PREFIX)?;
-    wait_for("the Go program leads", WAIT_TIMEOUT, || Ok(program.leads()))?;
+    wait_for("the Go program leads", || Ok(program.leads()))?;
     let queue = Queue::start_in(etcd, &["web-0"])?;
     let cut = Moment::now();
     proxy.black_hole();
     let noticed = program.wait_for_loss()?;
     let [(_, poller)] = queue.sidecars.as_slice() else { unreachable!("the queue has one sidecar") };
-    let first = poller.wait_for(cut, Moment::now().after(WAIT_TIMEOUT), |sample| sample.leading().is_some());
+    let first = poller.wait_for(cut, Moment::now().after(PATIENCE), |sample| sample.leading().is_some());
     let first = first.context("the sidecar never led")?;
     let both = if noticed > first.sent { noticed.since(first.sent) } else { Duration::ZERO };
     figure("both led for", format_args!("{both:?}"));

@@ -10,10 +10,8 @@ use support::etcd::EtcdOptions;
 use support::postgres::{PASSWORD, Postgres, url_of};
 use support::process::Process;
 use support::sidecar::{Lock, LockStore};
-use support::wait_for;
+use support::{PATIENCE, wait_for};
 use tempfile::TempDir;
-
-use crate::PATIENCE;
 
 /// It ends only when it is killed.
 const HOLDER: &str = "trap '' TERM; echo $$ > pid.new; mv pid.new pid; while :; do sleep 0.05; done";
@@ -47,7 +45,7 @@ impl Commands {
 
     fn start_holder(&self, lease: &str) -> Result<Process> {
         let holder = self.start(lease, HOLDER)?;
-        wait_for("the holder's command", PATIENCE, || Ok(self.folder.path().join("pid").exists()))?;
+        wait_for("the holder's command", || Ok(self.folder.path().join("pid").exists()))?;
         Ok(holder)
     }
 
@@ -55,9 +53,9 @@ impl Commands {
         let (mut command, log) = (self.command(lease, HOLDER), self.folder.path().join("log"));
         command.stderr(fs::File::create(&log)?);
         let mut holder = Process::spawn(command)?;
-        wait_for("the holder's command", PATIENCE, || Ok(self.folder.path().join("pid").exists()))?;
+        wait_for("the holder's command", || Ok(self.folder.path().join("pid").exists()))?;
         fault()?;
-        let (code, said) = (holder.wait_exit(PATIENCE)?.code(), fs::read_to_string(log)?);
+        let (code, said) = (holder.wait_exit()?.code(), fs::read_to_string(log)?);
         ensure!(code == Some(75) && said.contains(words), "{said}");
         Ok(said)
     }
@@ -65,7 +63,7 @@ impl Commands {
     /// The waiters must run after the holder. In a control, one must run beside it.
     fn judge(&self, waiters: impl IntoIterator<Item = Process>) -> Result<()> {
         for mut waiter in waiters {
-            ensure!(waiter.wait_exit(PATIENCE)?.success());
+            ensure!(waiter.wait_exit()?.success());
         }
         let has_overlap = self.folder.path().join("overlap").exists();
         ensure!(has_overlap == self.control.is_some(), "overlap: {has_overlap}, without {:?}", self.control);
@@ -113,7 +111,7 @@ fn lose_a_longer_lease(control: Option<&'static str>) -> Result<()> {
     let mut old = Postgres::start()?;
     let mut new = old.replica()?;
     let commands = Commands::new(&["--postgres-url", &url_of(&[old.address(), new.address()])], control)?;
-    ensure!(commands.start("4s", "true")?.wait_exit(PATIENCE)?.success());
+    ensure!(commands.start("4s", "true")?.wait_exit()?.success());
     new.catch_up_with(&old)?;
     new.cut_replication()?;
     let mut holder = commands.start_holder("2m")?;
@@ -142,7 +140,7 @@ async fn waiters_do_not_take_a_new_folder_for_free() -> Result<()> {
 fn a_command_that_loses_its_lock_names_the_limit_of_its_lease() -> Result<()> {
     let mut server = Postgres::start()?;
     let commands = Commands::new(&["--postgres-url", &server.url()], None)?;
-    ensure!(commands.start("6s", "true")?.wait_exit(PATIENCE)?.success());
+    ensure!(commands.start("6s", "true")?.wait_exit()?.success());
     commands.loses_its_lock("60s", || server.kill9(), "its lease was only 6s").map(drop)
 }
 

@@ -23,10 +23,9 @@ use bellwether_core::locks::{
 use bellwether_core::model::StoreKind;
 use futures_util::StreamExt as _;
 use futures_util::future::{join_all, try_join_all};
+use support::PATIENCE;
 use support::sidecar::LockStore;
 use tokio::time::timeout;
-
-use crate::PATIENCE;
 
 /// Nobody renews the sessions of this test.
 const LEASE: Duration = Duration::from_mins(10);

@@ -7,11 +7,11 @@ use bellwether::election::Server;
 use bellwether_core::locks::FailoverOperation::{ReadServer, Rewrite};
 use bellwether_core::locks::{Answer, Claim, Failure, GroupName, Operation, SLOTS_MAX, SessionId, WatchReport};
 use futures_util::StreamExt as _;
+use support::PATIENCE;
 use support::postgres::{PASSWORD, PgBouncer, PoolMode, Postgres, USER, url_of};
 use tokio::time::timeout;
 
 use super::{Client, session_record, slot};
-use crate::PATIENCE;
 
 /// A process of the election `web`. Its password is in the folder of `server`.
 async fn client(server: &Postgres, url: &str, id: i64) -> Result<Client> {

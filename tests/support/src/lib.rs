@@ -15,6 +15,7 @@ pub mod certificates;
 pub mod cluster;
 pub mod etcd;
 mod figure;
+pub mod group;
 pub mod http;
 pub mod judged;
 #[cfg(feature = "kubernetes")]
@@ -58,5 +59,5 @@ pub use sidecar::{Sidecar, SidecarOptions, without_election};
 pub use skip::skip;
 pub use stall::DiskStall;
 pub use starve::Starvation;
-pub use wait::{wait_for, wait_until};
+pub use wait::{PATIENCE, Wait, eventually, wait_for, wait_for_some, wait_for_value, wait_until};
 pub use wall_clock::WallClock;

@@ -11,12 +11,13 @@ use anyhow::{Context, Result};
 use bellwether_core::election::{Named as _, PublicState};
 use strum::VariantArray as _;
 
+use crate::PATIENCE;
 use crate::http::{HttpClient, HttpResponse};
 use crate::lab::NetworkNamespace;
 use crate::moment::Moment;
 
-/// The time limit for one more sample. Every request has a time limit of its own, so this one is for tests that hang.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
+/// The time limit for one more sample. It is longer than any request may take, so only a poller that hangs reaches it.
+const CATCH_UP_TIMEOUT: Duration = PATIENCE.saturating_add(Duration::from_secs(30));
 
 /// One request to `/leader`, and its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -338,7 +339,7 @@ mod tests {
             .unwrap();
         let begin = Moment::now();
         let poller = Poller::start(address, PollerOptions::default()).unwrap();
-        let deadline = begin.after(Duration::from_secs(90));
+        let deadline = begin.after(PATIENCE);
         let sample = poller.wait_for(begin, deadline, |sample| sample.leading().is_some()).unwrap();
         let valid_for = Duration::from_millis(900);
         let expected = LeaderAnswer { status: 200, epoch: 2, term: 48, valid_for, state: PublicState::Leading };

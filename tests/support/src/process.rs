@@ -18,7 +18,7 @@ use nix::sys::prctl;
 use nix::sys::signal::{SigHandler, Signal, kill, signal};
 use nix::unistd::{Pid, getppid};
 
-use crate::moment::Moment;
+use crate::{PATIENCE, Wait};
 
 /// How often a process is checked for its exit: often enough to measure with, and cheap.
 const EXIT_POLL: Duration = Duration::from_millis(1);
@@ -171,18 +171,18 @@ impl Process {
     /// Waits for the exit.
     ///
     /// # Errors
+    /// When it has not exited in time.
+    pub fn wait_exit(&mut self) -> Result<ExitStatus> {
+        self.wait_exit_within(PATIENCE)
+    }
+
+    /// The same with another time limit.
+    ///
+    /// # Errors
     /// When it has not exited `within` this time.
-    pub fn wait_exit(&mut self, within: Duration) -> Result<ExitStatus> {
-        let deadline = Moment::now().after(within);
-        loop {
-            if let Some(status) = self.exited()? {
-                return Ok(status);
-            }
-            if deadline.passed() {
-                bail!("process {} has not exited within {within:?}", self.pid());
-            }
-            thread::sleep(EXIT_POLL);
-        }
+    pub fn wait_exit_within(&mut self, within: Duration) -> Result<ExitStatus> {
+        let what = format!("process {} exits", self.pid());
+        Wait::OFTEN.within(within).every(EXIT_POLL).some(&what, || self.exited())
     }
 }
 
@@ -253,13 +253,13 @@ mod tests {
     #[test]
     fn a_child_outlives_the_thread_that_asked_for_it() {
         let mut process = thread::scope(|scope| scope.spawn(sleeper).join().unwrap());
-        process.wait_exit(Duration::from_millis(20)).unwrap_err();
+        process.wait_exit_within(Duration::from_millis(20)).unwrap_err();
     }
 
     #[test]
     fn a_process_that_has_exited_gets_no_signal() {
         let mut process = Process::spawn(Command::new("true")).unwrap();
-        assert!(process.wait_exit(Duration::from_secs(10)).unwrap().success());
+        assert!(process.wait_exit_within(Duration::from_secs(10)).unwrap().success());
         process.signal(Signal::SIGTERM).unwrap_err();
     }
 
@@ -282,6 +282,6 @@ mod tests {
 
     #[test]
     fn waiting_for_an_exit_ends_at_its_deadline() {
-        sleeper().wait_exit(Duration::from_millis(20)).unwrap_err();
+        sleeper().wait_exit_within(Duration::from_millis(20)).unwrap_err();
     }
 }

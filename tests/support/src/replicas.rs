@@ -3,44 +3,62 @@
 
 #![expect(clippy::missing_errors_doc, reason = "each method fails if the server refuses, or if there is no such pod")]
 
-use std::fmt::Write as _;
+use std::ops::{Deref, DerefMut};
 
-use anyhow::{Context as _, Result, bail};
-use serde_json::Value;
+use anyhow::{Context as _, Result};
 
-use crate::kubernetes::{ApiClient, ApiServer, LoggedRequest, PodOptions, PodSecurity, TokenMount, WAIT_TIMEOUT};
-use crate::{Audit, Poller, PollerOptions, Proxy, Sidecar, SidecarOptions, audit};
+use crate::Proxy;
+use crate::group::SidecarGroup;
+use crate::kubernetes::{ApiClient, ApiServer, LoggedRequest, PodOptions, PodSecurity, TokenMount};
 
 /// The service account of every replica.
 pub const ACCOUNT: &str = "sidecar";
 
-/// The pods and sidecars of one election.
+/// The pods and sidecars of one election. Each sidecar joins the group under the name of its pod.
 pub struct Replicas {
-    all: Vec<Replica>,
+    group: SidecarGroup,
+    pods: Vec<Pod>,
     /// The namespace of the pods.
     pub namespace: String,
     /// `None`: they use the server that all tests share.
     own_server: Option<ApiServer>,
 }
 
-struct Replica {
-    pod: String,
+struct Pod {
+    name: String,
     mount: TokenMount,
     proxy: Proxy,
-    poller: Option<Poller>,
-    sidecar: Option<Sidecar>,
+}
+
+impl Deref for Replicas {
+    type Target = SidecarGroup;
+
+    fn deref(&self) -> &SidecarGroup {
+        &self.group
+    }
+}
+
+impl DerefMut for Replicas {
+    fn deref_mut(&mut self) -> &mut SidecarGroup {
+        &mut self.group
+    }
 }
 
 impl Replicas {
     /// A namespace on the API server that all tests share. Its service account has a Role with these rules.
-    pub fn shared(rules: &str) -> Result<Self> {
-        Ok(Self { all: Vec::new(), namespace: prepare_namespace(ApiServer::shared()?, rules)?, own_server: None })
+    pub fn shared(group: SidecarGroup, rules: &str) -> Result<Self> {
+        Ok(Self {
+            group,
+            pods: Vec::new(),
+            namespace: prepare_namespace(ApiServer::shared()?, rules)?,
+            own_server: None,
+        })
     }
 
     /// The same on its own API server, which the test may break.
-    pub fn alone(rules: &str) -> Result<Self> {
+    pub fn alone(group: SidecarGroup, rules: &str) -> Result<Self> {
         let server = ApiServer::start()?;
-        Ok(Self { all: Vec::new(), namespace: prepare_namespace(&server, rules)?, own_server: Some(server) })
+        Ok(Self { group, pods: Vec::new(), namespace: prepare_namespace(&server, rules)?, own_server: Some(server) })
     }
 
     pub fn server(&self) -> &ApiServer {
@@ -72,7 +90,7 @@ impl Replicas {
         self.admin().create_pod(&self.namespace, pod)?;
         let mount = self.server().mount_token(&self.namespace, &pod.name)?;
         let proxy = Proxy::start(self.server().address())?;
-        self.all.push(Replica { pod: pod.name.clone(), mount, proxy, poller: None, sidecar: None });
+        self.pods.push(Pod { name: pod.name.clone(), mount, proxy });
         Ok(())
     }
 
@@ -81,82 +99,23 @@ impl Replicas {
         Ok(self.mount(pod)?.kubeconfig(self.proxy(pod)?.address())?.display().to_string())
     }
 
-    /// Starts the sidecar of the pod whose name is the identity in the options. Does not wait for anything.
-    pub fn run(&mut self, options: &SidecarOptions) -> Result<()> {
-        self.replica_mut(&options.identity)?.sidecar = Some(Sidecar::start(options)?);
-        Ok(())
-    }
-
-    /// The sidecar of a pod.
-    pub fn sidecar(&mut self, pod: &str) -> Result<&mut Sidecar> {
-        self.replica_mut(pod)?.sidecar.as_mut().with_context(|| format!("{pod} has no sidecar"))
-    }
-
-    /// All sidecars that were started, in the order of their pods.
-    pub fn sidecars(&self) -> impl Iterator<Item = &Sidecar> {
-        self.all.iter().filter_map(|replica| replica.sidecar.as_ref())
-    }
-
-    /// Waits until `/leader` of a pod's sidecar gives an answer that `is_it` accepts.
-    pub fn wait_for(&self, pod: &str, is_it: impl Fn(u16, &Value) -> bool) -> Result<Value> {
-        let Some(sidecar) = &self.replica(pod)?.sidecar else { bail!("{pod} has no sidecar") };
-        sidecar.wait_for(WAIT_TIMEOUT, is_it)
-    }
-
-    /// How many lines in the log of a pod's sidecar contain this text.
-    pub fn times_logged(&mut self, pod: &str, text: &str) -> Result<usize> {
-        Ok(self.sidecar(pod)?.log().iter().filter(|line| line.contains(text)).count())
-    }
-
     /// The proxy between the sidecar of a pod and the API server.
     pub fn proxy(&self, pod: &str) -> Result<&Proxy> {
-        Ok(&self.replica(pod)?.proxy)
+        Ok(&self.pod(pod)?.proxy)
     }
 
     /// Every proxy in front of the API server.
     pub fn proxies(&self) -> impl Iterator<Item = &Proxy> {
-        self.all.iter().map(|replica| &replica.proxy)
+        self.pods.iter().map(|pod| &pod.proxy)
     }
 
     /// What the kubelet mounts into the sidecar of a pod.
     pub fn mount(&self, pod: &str) -> Result<&TokenMount> {
-        Ok(&self.replica(pod)?.mount)
+        Ok(&self.pod(pod)?.mount)
     }
 
-    /// Starts to poll `/leader` of a pod's sidecar. The polling continues after a restart, which uses the same ports.
-    pub fn poll_with(&mut self, pod: &str, options: PollerOptions) -> Result<()> {
-        let poller = self.sidecar(pod)?.poll(options)?;
-        self.replica_mut(pod)?.poller = Some(poller);
-        Ok(())
-    }
-
-    /// The poller of a pod's sidecar.
-    pub fn poller(&self, pod: &str) -> Result<&Poller> {
-        self.replica(pod)?.poller.as_ref().with_context(|| format!("{pod} is not polled"))
-    }
-
-    /// What the pollers have seen since the last call.
-    pub fn audit(&self) -> Audit {
-        let polled = self.all.iter().filter_map(|it| Some((it.pod.as_str(), it.poller.as_ref()?.take())));
-        let polled: Vec<_> = polled.collect();
-        audit(polled.iter().map(|(pod, samples)| (*pod, samples.as_slice())))
-    }
-
-    /// The answers and logs of all sidecars, for error messages.
-    pub fn describe_answers(&self) -> String {
-        let mut text = String::new();
-        for sidecar in self.sidecars() {
-            write!(text, "\n{}: {:?}\n{}", sidecar.identity(), sidecar.leader(), sidecar.log_tail()).ok();
-        }
-        text
-    }
-
-    fn replica(&self, pod: &str) -> Result<&Replica> {
-        self.all.iter().find(|replica| replica.pod == pod).with_context(|| format!("there is no {pod}"))
-    }
-
-    fn replica_mut(&mut self, pod: &str) -> Result<&mut Replica> {
-        self.all.iter_mut().find(|replica| replica.pod == pod).with_context(|| format!("there is no {pod}"))
+    fn pod(&self, name: &str) -> Result<&Pod> {
+        self.pods.iter().find(|pod| pod.name == name).with_context(|| format!("there is no {name}"))
     }
 }
 

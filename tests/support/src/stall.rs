@@ -2,20 +2,13 @@
 
 use std::fs;
 use std::process::{Command, Stdio};
-use std::thread;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, bail};
 use nix::sys::signal::Signal;
 
-use crate::moment::Moment;
 use crate::process::Process;
-use crate::tools;
-
-/// How long attaching and detaching may take for a process of some dozen threads on a loaded machine.
-const PATIENCE: Duration = Duration::from_secs(90);
-/// The time between two checks of a condition.
-const CHECK_INTERVAL: Duration = Duration::from_millis(2);
+use crate::{tools, wait_for};
 
 /// A stall of one process's disk: `strace` delays each `fsync` and `fdatasync`. Dropping it lets the process continue
 /// at once, also with flushes that are being delayed.
@@ -38,14 +31,12 @@ impl DiskStall {
         command.args(["-p", &process.to_string()]);
         command.stdin(Stdio::null()).stdout(Stdio::null());
         let mut stall = Self { strace: Process::spawn(command)?, process };
-        let deadline = Moment::now().after(PATIENCE);
-        while !stall.holds_every_thread()? {
+        wait_for(&format!("strace attaches to process {process}"), || {
             if let Some(status) = stall.strace.exited()? {
                 bail!("strace cannot stall process {process}: {status}");
             }
-            ensure!(!deadline.passed(), "strace has not attached to process {process} within {PATIENCE:?}");
-            thread::sleep(CHECK_INTERVAL);
-        }
+            stall.holds_every_thread()
+        })?;
         Ok(stall)
     }
 
@@ -56,7 +47,7 @@ impl DiskStall {
     pub fn end(mut self) -> Result<()> {
         if self.strace.exited()?.is_none() {
             self.strace.signal(Signal::SIGTERM)?;
-            self.strace.wait_exit(PATIENCE)?;
+            self.strace.wait_exit()?;
         }
         Ok(())
     }

@@ -2,19 +2,15 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 
 use crate::moment::Moment;
+use crate::wait_for;
 
 /// The period in which CPU time is shared out: the kernel's default.
 const PERIOD: Duration = Duration::from_millis(100);
-/// How long a group may take to become empty after its processes were moved out or killed.
-const PATIENCE: Duration = Duration::from_secs(90);
-/// The time between two checks of a condition.
-const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A control group of its own with a small share of a CPU. Dropping it gives its processes their full share back, and
 /// removes the group.
@@ -87,21 +83,17 @@ impl Starvation {
     }
 
     fn release(&self) -> Result<()> {
-        let deadline = Moment::now().after(PATIENCE);
-        while self.group.exists() {
+        wait_for(&format!("{} can be removed", self.group.display()), || {
+            if !self.group.exists() {
+                return Ok(true);
+            }
             for process in fs::read_to_string(self.group.join("cgroup.procs"))?.lines() {
                 // This fails for a process that has just exited.
                 fs::write(self.home.join("cgroup.procs"), process).ok();
             }
             // The kernel refuses this while a process is exiting.
-            if let Err(error) = fs::remove_dir(&self.group)
-                && deadline.passed()
-            {
-                return Err(error).with_context(|| format!("cannot remove {}", self.group.display()));
-            }
-            thread::sleep(CHECK_INTERVAL);
-        }
-        Ok(())
+            Ok(fs::remove_dir(&self.group).is_ok())
+        })
     }
 }
 
@@ -194,9 +186,7 @@ mod tests {
         let process = Process::spawn(command)?;
         starvation.starve(process.pid())?;
         let (begin, before, throttled) = (Moment::now(), ticks(&process), starvation.times_throttled()?);
-        while starvation.times_throttled()? < throttled + 10 {
-            thread::sleep(CHECK_INTERVAL);
-        }
+        wait_for("ten periods are used up", || Ok(starvation.times_throttled()? >= throttled + 10))?;
         // One tick is 10 ms. The next period may use what one period has left over.
         let had = Duration::from_millis(10 * (ticks(&process) - before));
         let passed = Moment::now().since(begin);

@@ -12,7 +12,6 @@ use support::{Process, wait_for};
 
 use super::{Amount, Worker, new_etcd, sidecar_on, start_sidecar, timed};
 use crate::environment::{Programs, Storage, runtime};
-use crate::group::WAIT_TIMEOUT;
 use crate::postgres;
 use crate::stats::Times;
 
@@ -117,7 +116,7 @@ fn redis() -> Result<Cycle> {
     let (address, mut command) = (free_loopback_address()?, Command::new("redis-server"));
     command.args(["--bind", "127.0.0.1", "--port", &address.port().to_string(), "--save", ""]).stdout(Stdio::null());
     let server = Process::spawn(command)?;
-    wait_for("Redis listens", WAIT_TIMEOUT, || Ok(TcpStream::connect(address).is_ok()))?;
+    wait_for("Redis listens", || Ok(TcpStream::connect(address).is_ok()))?;
     let mut connection = BufReader::new(TcpStream::connect(address)?);
     Ok(Box::new(move || {
         for (command, expected) in SET_NX {

@@ -114,7 +114,7 @@ impl<'a> Replicas<'a> {
         let began = Moment::now();
         youngest.sidecar.signal(Signal::SIGTERM)?;
         let moved = self.wait_for_balance(began)?;
-        ensure!(youngest.sidecar.wait_exit(WAIT_TIMEOUT)?.success(), "{}", youngest.sidecar.log_tail());
+        ensure!(youngest.sidecar.wait_exit()?.success(), "{}", youngest.sidecar.log_tail());
         Ok(moved)
     }
 
@@ -147,8 +147,7 @@ impl<'a> Replicas<'a> {
         self.started += 1;
         let mut options = SidecarOptions::new(&self.programs.bellwether, &format!("web-{}", self.started), &[]);
         options.arguments = self.store.flags();
-        let sidecar = Sidecar::start(&options.with(self.flags))?;
-        sidecar.wait_for(WAIT_TIMEOUT, |_, body| body["state"] != "starting")?;
+        let sidecar = Sidecar::start_in_line(&options.with(self.flags))?;
         let idle_bytes = held(sidecar.pid())?.anonymous;
         self.live.push(Replica { number: self.started, sidecar, idle_bytes, owner: None, shards: Vec::new() });
         Ok(())

@@ -7,11 +7,12 @@ use nix::sys::signal::Signal;
 use support::Moment;
 use support::amount::trials;
 use support::etcd::EtcdCluster;
+use support::group::NEVER_EXPIRES;
 
 use crate::bounds::SOAK_TRIALS;
 use crate::bounds::figures::BoundedDurations;
-use crate::bounds::scene::{five, three_members};
-use crate::group::{NEVER_EXPIRES, PATIENCE, VALID_UNTIL_LEASE_END};
+use crate::bounds::scene::{circumstances, five, three_members};
+use crate::fixture::VALID_UNTIL_LEASE_END;
 
 /// How long a handover may take after the answers have expired. In this time the label is removed, the lease is
 /// revoked, and the heir claims. The rest of the half second is for a busy machine.
@@ -35,8 +36,8 @@ async fn leaders_are_told_to_stop(validity: Duration) -> Result<()> {
         group.sidecar(&lead.name)?.signal(Signal::SIGTERM)?;
         let next = group.wait_for_next_term(&lead)?;
         let without_leader = next.sample.received.since(group.last_of_term(&lead)?.received);
-        figures.add(without_leader, group.circumstances(told, &[&lead, &next])?);
-        let status = group.sidecar(&lead.name)?.wait_exit(PATIENCE)?;
+        figures.add(without_leader, circumstances(&mut group, told, &[&lead, &next])?);
+        let status = group.sidecar(&lead.name)?.wait_exit()?;
         ensure!(status.code() == Some(0), "{status}");
         group.come_back(&lead.name)?;
         lead = next;
@@ -68,7 +69,7 @@ async fn leaders_are_killed(ttl: u64, in_make_test: usize) -> Result<()> {
         let killed = Moment::now();
         group.sidecar(&lead.name)?.kill9()?;
         let next = group.wait_for_next_term(&lead)?;
-        figures.add(next.sample.received.since(killed), group.circumstances(killed, &[&next])?);
+        figures.add(next.sample.received.since(killed), circumstances(&mut group, killed, &[&next])?);
         group.come_back(&lead.name)?;
         lead = next;
     }

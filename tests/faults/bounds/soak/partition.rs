@@ -9,8 +9,8 @@ use support::{Direction, Flow, Moment, Proxy};
 
 use crate::bounds::SOAK_TRIALS;
 use crate::bounds::figures::BoundedDurations;
-use crate::bounds::scene::{five_with_the_leader_behind, proxies, three_members};
-use crate::group::VALID_UNTIL_LEASE_END;
+use crate::bounds::scene::{circumstances, five_with_the_leader_behind, proxies, three_members};
+use crate::fixture::VALID_UNTIL_LEASE_END;
 
 const TTL: Duration = Duration::from_secs(4);
 /// Attempts have the longest timeout that is allowed. So each one is hedged before it ends, as with the default lease.
@@ -36,8 +36,8 @@ async fn the_leader_is_cut_off(how: &str, bound: Duration, cut: impl Fn(&Proxy))
         let new = group.wait_for_next_term(&old)?;
         ensure!(new.name != old.name, "{} leads although it is cut off", new.name);
         ensure!(no.received < new.sample.sent, "the old leader had not answered 503 before {new:?}");
-        figures.add(new.sample.received.since(begin), group.circumstances(begin, &[&old, &new])?);
-        stopped.add(group.last_of_term(&old)?.sent.since(begin), group.circumstances(begin, &[&old, &new])?);
+        figures.add(new.sample.received.since(begin), circumstances(&mut group, begin, &[&old, &new])?);
+        stopped.add(group.last_of_term(&old)?.sent.since(begin), circumstances(&mut group, begin, &[&old, &new])?);
         proxies.iter().for_each(Proxy::heal);
         group.wait_for(&old.name, |_, body| body["state"] == "standby" && body["name"] == new.name.as_str())?;
         // What the proxies held back has arrived now. It must not end the term of the new leader.

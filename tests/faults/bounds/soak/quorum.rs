@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use support::Moment;
 use support::etcd::EtcdCluster;
+use support::{Moment, wait_until};
 
 use crate::bounds::figures::BoundedDurations;
-use crate::bounds::scene::{five, three_members};
-use crate::group::{VALID_UNTIL_LEASE_END, wait_until};
+use crate::bounds::scene::{circumstances, five, three_members};
+use crate::fixture::VALID_UNTIL_LEASE_END;
 
 /// The default lease.
 const TTL: Duration = Duration::from_secs(15);
@@ -50,7 +50,7 @@ async fn a_minute_without_a_majority(way: Outage) -> Result<()> {
     ensure!(again.term >= lead.term, "{again:?} after {lead:?}");
     let what = format!("majority away for {OUTAGE:?} ({way:?}): back to the next 200");
     let mut figures = BoundedDurations::new(&what, Duration::ZERO..=TTL + Duration::from_secs(2));
-    figures.add(again.sample.received.since(back), group.circumstances(back, &[&again])?);
+    figures.add(again.sample.received.since(back), circumstances(&mut group, back, &[&again])?);
     // This state must last. So all sidecars renew first: then the requests that thawed members had queued have been
     // processed.
     etcd.wait_until_ready().await?;

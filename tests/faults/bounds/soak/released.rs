@@ -8,12 +8,13 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, ensure};
 use support::amount::trials;
 use support::etcd::EtcdCluster;
+use support::group::SidecarGroup;
 use support::rig::shards::{Group, Owner, SharedLedger, counts_since};
-use support::{HttpClient, Moment, Sidecar, SidecarOptions, released, skip};
+use support::{HttpClient, Moment, PATIENCE, Sidecar, SidecarOptions, figure, released, skip, wait_for, wait_until};
 
 use crate::bounds::SOAK_TRIALS;
 use crate::bounds::scene::three_members;
-use crate::group::{PATIENCE, SidecarGroup, figure, one_member, wait_for, wait_until};
+use crate::fixture::{BINARY, one_member};
 
 const VERSIONS: [&str; 2] = ["released", "new"];
 const TIMINGS: [&str; 4] = ["--keepalive-interval", "1s", "--answer-validity", "0s"];
@@ -32,16 +33,17 @@ const EDGE: f64 = 1.05;
 const GROUP: Group = Group { name: "tenants", of: 120, validities: &["5s"], wait: Duration::from_secs(2) };
 
 fn programs(released: PathBuf) -> [PathBuf; 2] {
-    [released, env!("CARGO_BIN_EXE_bellwether").into()]
+    [released, BINARY.into()]
 }
 
 /// Two sidecars that hand over to each other. The pollers are slow, because they only serve the judgement.
 fn pair(etcd: &EtcdCluster, election: &str, program: &Path) -> Result<SidecarGroup> {
-    let mut group =
-        SidecarGroup::new(etcd.endpoints(), &[&TIMINGS]).in_election(election).polled_every(Duration::from_millis(100));
+    let mut group = SidecarGroup::new(BINARY, etcd.endpoints(), &[&TIMINGS])
+        .in_election(election)
+        .polled_every(Duration::from_millis(100));
     for name in ["a", "b"] {
         group.join_as(name, &SidecarOptions { binary: program.to_owned(), ..group.options(name) })?;
-        group.wait_for(name, |_, body| body["state"] != "starting")?;
+        group.sidecar(name)?.wait_until_in_line()?;
     }
     Ok(group)
 }
@@ -123,7 +125,7 @@ fn busy_sidecars(etcd: &EtcdCluster, program: &Path, lock: &str) -> Result<(Vec<
         sidecars.push(sidecar);
     }
     let since = Moment::now();
-    wait_for("the shards are balanced", || GROUP.is_balanced(&counts_since(&owners, since)))?;
+    wait_for("the shards are balanced", || Ok(GROUP.is_balanced(&counts_since(&owners, since))))?;
     Ok((sidecars, owners))
 }
 

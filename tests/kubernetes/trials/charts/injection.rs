@@ -3,9 +3,9 @@
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
 use support::kubernetes::{ApiAnswer, ApiServer, PodSecurity};
+use support::wait_for_value;
 
 use crate::helm::{Helm, chart};
-use crate::wait::wait_until;
 
 const VALUES: &str = "workload.kind=None,injection.enabled=true,lock.kind=lease,rbac.serviceAccounts={web}";
 
@@ -48,7 +48,7 @@ mod slow {
         }
         for election in ["web", "cron"] {
             let has_sidecar = |answer: &ApiAnswer| names(&answer.body["spec"]["initContainers"]) == ["bellwether"];
-            let pod = wait_until("the sidecar is added", || admit(election, json!({})), has_sidecar)?.ok()?;
+            let pod = wait_for_value("the sidecar is added", || admit(election, json!({})), has_sidecar)?.ok()?;
             let lease = &pod["spec"]["initContainers"][0]["args"][2];
             ensure!(*lease == format!("--lease-name={election}"), "{pod:#}");
         }
@@ -85,7 +85,7 @@ mod slow {
             (json!({"serviceAccountName": "other"}), "Add it to rbac.serviceAccounts of the release one"),
             (by_hand("cron"), "is the sidecar of another election"),
         ] {
-            wait_until(words, || admit("web", fields.clone()), |answer| answer.message().contains(words))?;
+            wait_for_value(words, || admit("web", fields.clone()), |answer| answer.message().contains(words))?;
         }
         Ok(())
     }

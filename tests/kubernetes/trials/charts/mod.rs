@@ -15,11 +15,11 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Value, json};
 use support::amount::soak_round;
 use support::kubernetes::{ApiClient, ApiServer, Content, Manifest, PodSecurity};
+use support::wait_for_value;
 use tempfile::TempDir;
 
 use crate::helm::{Helm, HelmOutput, chart, ci_values};
 use crate::pods::{nothing_was_refused, only_the_sidecar_has_the_token, wait_for_pods};
-use crate::wait::wait_until;
 
 mod injection;
 mod lock_changes;
@@ -93,7 +93,7 @@ impl Release {
     fn wait_for_new_trial_revision(&self) -> Result<Value> {
         let set = format!("/apis/apps/v1/namespaces/{}/statefulsets/demo-bellwether-etcd-trial", self.namespace);
         let status = || anyhow::Ok(self.admin.get(&set)?.ok()?["status"].clone());
-        wait_until("a new revision of the trial etcd", status, |it| it["updateRevision"] != it["currentRevision"])
+        wait_for_value("a new revision of the trial etcd", status, |it| it["updateRevision"] != it["currentRevision"])
     }
 }
 
@@ -130,7 +130,7 @@ fn a_bare_install(major: u8) -> Result<()> {
     release.put("upgrade", &[&["--set", "replicas=2", "--set", "timings.leaseTtl=20s"], &everywhere[..]].concat())?;
     // The Deployment creates one pod of the new template. The others stay until it is ready, which it never is here.
     let look = || release.admin.pods(&release.namespace, REPLICAS);
-    wait_until("a pod of the new template", look, |pods| pods.iter().any(|it| it.annotation("changed").is_some()))?;
+    wait_for_value("a pod of the new template", look, |pods| pods.iter().any(|it| it.annotation("changed").is_some()))?;
     // The StatefulSet's controller must not replace the pod, because the store would be lost with it.
     release.wait_for_new_trial_revision()?;
     ensure!(trial()? == member, "the upgrade has replaced the trial etcd");
@@ -141,7 +141,7 @@ fn a_bare_install(major: u8) -> Result<()> {
         let contents = release.admin.contents(&release.namespace, &VERSIONS)?;
         Ok(contents.into_iter().filter(|it| !it.starts_with("events/")).collect::<Vec<_>>())
     };
-    wait_until("nothing is left", leftover, Vec::is_empty)?;
+    wait_for_value("nothing is left", leftover, Vec::is_empty)?;
     let policies = release.admin.get("/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies")?.ok()?;
     ensure!(!policies.to_string().contains(&format!(".{}.", release.namespace)), "{policies}");
     Ok(())
@@ -273,7 +273,7 @@ fn a_violation_is_seen(major: u8) -> Result<()> {
     let denied = release.put("install", &violates).err().context("the installation gave no warning")?;
     ensure!(format!("{denied}").contains("would violate PodSecurity"), "{denied}");
     let look = || Ok(release.nothing_was_refused().map_err(|error| error.to_string()));
-    let refused = wait_until("pods are refused", look, Result::is_err)?;
+    let refused = wait_for_value("pods are refused", look, Result::is_err)?;
     ensure!(refused.is_err_and(|events| events.contains("violates PodSecurity")));
     ensure!(release.admin.pods(&release.namespace, REPLICAS)?.is_empty());
     Ok(())
@@ -284,7 +284,7 @@ fn the_server_finds_nothing_wrong_in_the_expressions_of_the_policies(release: &R
         let name = format!("{policy}.{}.bellwether.dev", release.namespace);
         let path = format!("/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies/{name}");
         let checked = |policy: &Value| policy["status"]["observedGeneration"] == policy["metadata"]["generation"];
-        let policy = wait_until("the types are checked", || release.admin.get(&path)?.ok(), checked)?;
+        let policy = wait_for_value("the types are checked", || release.admin.get(&path)?.ok(), checked)?;
         let warnings = &policy["status"]["typeChecking"]["expressionWarnings"];
         ensure!(warnings.is_null(), "{name}: {warnings:#}");
     }
@@ -394,7 +394,7 @@ mod slow {
         };
         let leads_to = |expected: &[&str]| {
             let look = || admin.service_addresses(namespace, "demo-bellwether-leader");
-            wait_until(&format!("the Service leads to {expected:?}"), look, |it| it == expected)
+            wait_for_value(&format!("the Service leads to {expected:?}"), look, |it| it == expected)
         };
         label(&pods[0], Some("leader"))?;
         label(&pods[1], Some("follower"))?;

@@ -14,7 +14,7 @@ use support::sidecar::{Lock, LockStore};
 use support::{Moment, Process, amount, figure, skip, wait_for, wait_until};
 use tempfile::TempDir;
 
-use crate::fixture::{BINARY, HTTP, PATIENCE, Replica, TCP, leader_among};
+use crate::fixture::{BINARY, HTTP, Replica, TCP, leader_among};
 use crate::web::{self, Seen};
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/leader_port/slow/clients");
@@ -51,7 +51,7 @@ fn start_nginx(upstreams: &[SocketAddr], folder: &Path) -> Result<(Process, Sock
     let location = "location / { proxy_pass http://web; proxy_http_version 1.1; proxy_set_header Connection ''; }";
     let http = format!("upstream web {{ {servers} keepalive 16; }} server {{ listen {port}; {location} }}");
     let nginx = Process::spawn(support::nginx::command(folder, &http)?)?;
-    wait_for("nginx listens", PATIENCE, || Ok(TcpStream::connect(port).is_ok()))?;
+    wait_for("nginx listens", || Ok(TcpStream::connect(port).is_ok()))?;
     Ok((nginx, port))
 }
 
@@ -85,7 +85,7 @@ async fn failures(protocol: [&str; 2], resignations: usize, stops: usize) -> Res
     let more_requests = || {
         let wanted: Vec<_> = clients.iter().map(|client| Ok(client.outcomes()?.0 + 20)).collect::<Result<_>>()?;
         clients.iter().zip(wanted).try_for_each(|(client, wanted)| {
-            wait_for(client.name, PATIENCE, || client.outcomes().map(|(ok, _)| ok >= wanted))
+            wait_for(client.name, || client.outcomes().map(|(ok, _)| ok >= wanted))
                 .with_context(|| format!("{:?}", client.outcomes().map(|(_, mut failed)| failed.pop())))
         })
     };
@@ -100,7 +100,7 @@ async fn failures(protocol: [&str; 2], resignations: usize, stops: usize) -> Res
         next_stop = Moment::now().after(COOLDOWN_IS_OVER);
         if round >= resignations {
             next_stop = began.after(STOP_INTERVAL);
-            ensure!(old.sidecar.wait_exit(PATIENCE)?.success());
+            ensure!(old.sidecar.wait_exit()?.success());
             old.sidecar.restart()?;
         }
         replicas.push(old);

@@ -5,8 +5,6 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use support::{Audit, Moment, Poller, PollerOptions, Sidecar, SidecarOptions, audit, wait_for};
 
-use crate::harness::WAIT_TIMEOUT;
-
 /// Each answer is valid for far longer, so the answers leave no gap in which another leader could hide.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -30,7 +28,7 @@ impl Election {
         let since = Moment::now();
         let term_of = |poller: &Poller| Some(poller.last().filter(|sample| sample.sent >= since)?.leading()?.term);
         let mut leader = None;
-        wait_for(&format!("a sidecar leads in a term after {term}"), WAIT_TIMEOUT, || {
+        wait_for(&format!("a sidecar leads in a term after {term}"), || {
             let terms = self.pollers.iter().enumerate().filter_map(|(place, poller)| Some((place, term_of(poller)?)));
             leader = terms.into_iter().find(|(_, its_term)| *its_term > term);
             Ok(leader.is_some())

@@ -7,7 +7,7 @@ use support::judged::{Trial, until_judged};
 use support::postgres::{Postgres, url_of};
 use support::{Proxy, Sidecar, wait_for};
 
-use crate::harness::{WAIT_TIMEOUT, once, sidecar};
+use crate::harness::{once, sidecar};
 
 const SHORT: [&str; 2] = ["--lease-ttl", "5s"];
 /// For how long a process waits for the other hosts after a primary has answered.
@@ -17,8 +17,7 @@ const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 fn leader_after_failover(first: &mut Postgres, second: &mut Postgres, url: &str) -> Result<(Sidecar, u64)> {
     first.kill9()?;
     second.promote()?;
-    let leader = Sidecar::start(&sidecar("a", url).with(&SHORT))?;
-    let term = leader.wait_until_leading(WAIT_TIMEOUT)?;
+    let (leader, term) = Sidecar::start_leader(&sidecar("a", url).with(&SHORT))?;
     Ok((leader, term))
 }
 
@@ -35,14 +34,14 @@ fn a_sidecar_does_not_lead_on_a_former_primary_or_a_new_cluster_and_goes_on_with
     first.restart()?;
     for behind in [first, Postgres::start()?] {
         go_to(&behind);
-        wait_for("it refuses", WAIT_TIMEOUT, || Ok(leader.status()?.to_string().contains("store_reset")))?;
+        wait_for("it refuses", || Ok(leader.status()?.to_string().contains("store_reset")))?;
         assert_eq!((leader.leader()?.0, behind.sql("SELECT count(*) FROM bellwether")?.as_str()), (503, "0"));
         go_to(&second);
-        let next = leader.wait_until_leading(WAIT_TIMEOUT)?;
+        let next = leader.wait_until_leading()?;
         assert!(next > term, "{next} after {term}");
         term = next;
     }
-    leader.wait_for_log("former primary", WAIT_TIMEOUT).map(drop)
+    leader.wait_for_log("former primary").map(drop)
 }
 
 #[tokio::test]
@@ -68,11 +67,10 @@ async fn with_several_hosts_the_latest_primary_is_used_and_a_former_one_is_left(
 
     // This one cannot know better.
     way.cut_and_refuse();
-    let newcomer = Sidecar::start(&sidecar("c", &url).with(&SHORT))?;
-    newcomer.wait_until_leading(WAIT_TIMEOUT)?;
-    leader.wait_for_log("fewer failovers", WAIT_TIMEOUT)?;
+    let _newcomer = Sidecar::start_leader(&sidecar("c", &url).with(&SHORT))?;
+    leader.wait_for_log("fewer failovers")?;
     way.heal();
-    leader.wait_until_leading(WAIT_TIMEOUT)?;
+    leader.wait_until_leading()?;
     assert_eq!(first.sql("SELECT job, holder ^@ 'c_' FROM bellwether")?, "|t");
     Ok(())
 }

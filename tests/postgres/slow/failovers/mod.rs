@@ -11,9 +11,9 @@ use election::Election;
 use nix::sys::signal::Signal;
 use support::postgres::{Postgres, url_of};
 use support::rig::stores::postgres::WRITTEN_HERE;
-use support::{Audit, Moment, Proxy};
+use support::{Audit, Moment, PATIENCE, Proxy};
 
-use crate::harness::{WAIT_TIMEOUT, sidecar};
+use crate::harness::sidecar;
 
 /// A lease that lasts longer than any test, and is renewed often.
 const LONG: [&str; 4] = ["--lease-ttl", "600s", "--keepalive-interval", "200ms"];
@@ -39,7 +39,7 @@ fn the_leader_keeps_its_term_through_a_restart_and_a_crash_of_the_server() -> Re
     assert_eq!(answers.find(|it| matches!(it, support::PollOutcome::Answered(it) if it.status != 200)), None);
 
     election.sidecars[0].resign("60s")?;
-    election.sidecars[1].wait_until_leading(WAIT_TIMEOUT)?;
+    election.sidecars[1].wait_until_leading()?;
     Ok(())
 }
 
@@ -66,7 +66,7 @@ fn lose_a_claim(protection_off: &str, time_to_claim: Duration) -> Result<Audit> 
     ensure!(second.sql("SELECT holder IS NULL FROM bellwether")? == "t", "the claim was not lost");
 
     election.join(&options("other", second.address()))?;
-    election.sidecars[2].wait_for(WAIT_TIMEOUT, |_, body| body["state"] != "starting")?;
+    election.sidecars[2].wait_until_in_line()?;
     election.pollers[2].wait_for(since, Moment::now().after(time_to_claim), |sample| sample.leading().is_some());
     election.pollers[1].catch_up(Moment::now())?;
 
@@ -89,7 +89,7 @@ fn a_leader_whose_claim_was_lost_stays_the_only_one_and_keeps_its_term() -> Resu
 #[cfg(feature = "sabotage")]
 #[test]
 fn control_if_the_row_of_another_server_counts_as_it_is_two_lead() -> Result<()> {
-    let audit = lose_a_claim("no-old-records", WAIT_TIMEOUT)?;
+    let audit = lose_a_claim("no-old-records", PATIENCE)?;
     assert!(!audit.overlaps.is_empty(), "{audit}");
     Ok(())
 }

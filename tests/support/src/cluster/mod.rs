@@ -10,15 +10,13 @@
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::thread;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 
 use crate::kubernetes::{ApiServer, ControllerManager};
 use crate::lab::{BRIDGE, Host, cover};
-use crate::moment::Moment;
-use crate::{Lab, NameServer, Process};
+use crate::{Lab, NameServer, Process, Wait};
 
 mod cgroups;
 mod control_plane;
@@ -40,9 +38,8 @@ const FOLDER: &str = "BELLWETHER_CLUSTER";
 const RESULTS: &str = "results";
 /// Folders of this machine to which a kubelet, a container runtime and their plugins write under fixed names.
 const COVERED: [&str; 3] = ["/var/lib/kubelet", "/var/lib/cni", "/var/log"];
-/// How long a node may take until pods can run on it: 10 s on an idle machine.
-const NODE_DEADLINE: Duration = Duration::from_secs(120);
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a node may take until pods can run on it: 10 s on an idle machine, but the nodes start beside all other tests.
+const NODE_STARTS: Wait = Wait::OFTEN.within(Duration::from_secs(120)).every(Duration::from_millis(100));
 /// Two, so that one can be drained or cut off while the other continues.
 const NODES: [&str; 2] = ["node-1", "node-2"];
 
@@ -82,11 +79,8 @@ impl Cluster {
             nodes.push(node);
         }
         node::connect(&nodes)?;
-        let deadline = Moment::now().after(NODE_DEADLINE);
-        while !control_plane::nodes_are_ready(server.admin(), nodes.len())? {
-            ensure!(!deadline.passed(), "the nodes are not ready: see the logs in {}", folder.display());
-            thread::sleep(CHECK_INTERVAL);
-        }
+        let what = format!("the nodes are ready; see the logs in {}", folder.display());
+        NODE_STARTS.until(&what, || control_plane::nodes_are_ready(server.admin(), nodes.len()))?;
         fs::write(folder.join("server"), server.path("").as_os_str().as_encoded_bytes())?;
         let folder = folder.to_owned();
         Ok(Self {

@@ -5,16 +5,15 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, DeleteOptions, MemberAddOptions};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
-use super::{EtcdCluster, MemberProcess, START_DEADLINE};
+use super::{EtcdCluster, MemberProcess};
+use crate::Wait;
 use crate::lab::Host;
 
 /// How long one member may take for a request before the next one gets it. If no member answers in time, all get more
 /// time: a machine that is busy for some seconds is no fault.
 const ASK_NEXT_AFTER: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(5), Duration::from_secs(25)];
-/// The time between two checks of a condition.
-const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// The prefix of the keys that fill a store.
 const STUFFING: &str = "/stuffing/";
 /// The size of one value: etcd accepts no request above 1.5 MiB.
@@ -248,16 +247,12 @@ impl EtcdCluster {
         for member in (0..self.members.len()).filter(|member| self.members[*member].process.is_some()) {
             self.defragment(member).await?;
         }
-        let deadline = Instant::now() + START_DEADLINE;
         // Another member may raise the alarm once more before it knows about the free space.
-        loop {
+        let accepts = async || {
             self.disarm().await?;
-            if self.ask(async |mut client| Ok(client.put(STUFFING, "", None).await?)).await.is_ok() {
-                return Ok(());
-            }
-            ensure!(Instant::now() < deadline, "the store refuses writes although there is space");
-            sleep(CHECK_INTERVAL).await;
-        }
+            Ok(self.ask(async |mut client| Ok(client.put(STUFFING, "", None).await?)).await.is_ok())
+        };
+        Wait::SELDOM.until_async("the store accepts writes when there is space", accepts).await
     }
 
     /// Disarms the alarms. Each member has one of its own.
@@ -277,14 +272,5 @@ impl EtcdCluster {
 
 /// Repeats a request until it is accepted.
 async fn until_accepted<T>(ask: impl AsyncFn() -> Result<T>) -> Result<T> {
-    let deadline = Instant::now() + START_DEADLINE;
-    loop {
-        match ask().await {
-            Ok(answer) => return Ok(answer),
-            Err(error) if Instant::now() >= deadline => {
-                return Err(error.context("etcd has not accepted the request in time"));
-            }
-            Err(_not_yet) => sleep(CHECK_INTERVAL).await,
-        }
-    }
+    Wait::SELDOM.ok_async("etcd accepts the request", ask).await
 }

@@ -10,12 +10,13 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 use crate::certificates::Authority;
 use crate::lab::Host;
 use crate::ports::free_loopback_address;
 use crate::process::Process;
+use crate::{Moment, Wait};
 
 mod key_timeline;
 mod membership;
@@ -28,11 +29,11 @@ pub use key_timeline::{KeyChange, KeyTimeline};
 pub use options::{ClientTls, EtcdOptions, etcd_binary};
 pub use single::EtcdServer;
 
-/// How long a member may take until it answers. Far more than an election and a cold disk need on a busy machine.
-const START_DEADLINE: Duration = Duration::from_secs(90);
 /// How long the first check whether a member answers may take. etcd drops some of the reads that arrive before its members
 /// have elected a leader, so they are repeated soon. On a busy machine the later checks get more time.
 const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
+/// Most tests start with these waits, and an etcd is ready after some dozen milliseconds.
+const ON_ETCD: Wait = Wait::OFTEN.every(Duration::from_millis(20));
 /// A start is tried again if another process has taken the port before etcd could bind it.
 const START_ATTEMPTS: usize = 5;
 /// etcd's own ports, for a member that has a host to itself.
@@ -265,19 +266,16 @@ impl EtcdCluster {
     /// # Errors
     /// When one does not in time or has exited, with the end of its log.
     pub async fn wait_until_ready(&mut self) -> Result<()> {
-        let (begun, deadline) = (Instant::now(), Instant::now() + START_DEADLINE);
+        let begun = Moment::now();
         for member in 0..self.members.len() {
-            while self.members[member].process.is_some() {
-                if let Some(process) = &mut self.members[member].process
-                    && let Some(status) = process.exited()?
-                {
+            while let Some(process) = &mut self.members[member].process {
+                if let Some(status) = process.exited()? {
                     bail!("etcd {member} ended with {status}:\n{}", self.log_tail(member));
                 }
-                if self.answers(member, FIRST_ANSWER_TIMEOUT.max(begun.elapsed() / 2)).await {
+                if self.answers(member, FIRST_ANSWER_TIMEOUT.max(Moment::now().since(begun) / 2)).await {
                     break;
                 }
-                ensure!(Instant::now() < deadline, "etcd {member} does not answer:\n{}", self.log_tail(member));
-                sleep(Duration::from_millis(20)).await;
+                ON_ETCD.pause(&format!("etcd {member} answers"), begun).await.with_context(|| self.log_tail(member))?;
             }
         }
         Ok(())

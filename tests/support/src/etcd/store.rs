@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use etcd_client::{Certificate, Client, ConnectOptions, Identity, Permission, PermissionType, TlsOptions};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
-use super::{EtcdCluster, START_DEADLINE};
+use super::{EtcdCluster, ON_ETCD};
 use crate::secrets;
 
 /// How long a connection to a member may take.
@@ -48,14 +48,7 @@ impl EtcdCluster {
     /// # Errors
     /// When they do not in time.
     pub async fn wait_for_leader(&self) -> Result<usize> {
-        let deadline = Instant::now() + START_DEADLINE;
-        loop {
-            if let Ok(Some(member)) = self.leader().await {
-                return Ok(member);
-            }
-            ensure!(Instant::now() < deadline, "the members do not agree on a leader");
-            sleep(Duration::from_millis(20)).await;
-        }
+        ON_ETCD.ok_async("the members agree on a leader", async || self.leader().await?.context("they do not")).await
     }
 
     /// # Errors
@@ -156,16 +149,13 @@ impl EtcdCluster {
     /// # Errors
     /// When it keeps its lease, or is deleted.
     pub async fn wait_for_move(&self, key: &etcd_client::KeyValue) -> Result<()> {
-        let (name, deadline) = (key.key_str()?, Instant::now() + START_DEADLINE);
-        loop {
+        let name = key.key_str()?;
+        let has_moved = async || {
             let now = self.ask(async |mut client| Ok(client.get(name, None).await?.take_kvs().pop())).await?;
             let same = now.filter(|now| now.create_revision() == key.create_revision());
-            if same.with_context(|| format!("{name} was deleted"))?.lease() != key.lease() {
-                return Ok(());
-            }
-            ensure!(Instant::now() < deadline, "{name} keeps its lease");
-            sleep(Duration::from_millis(20)).await;
-        }
+            Ok(same.with_context(|| format!("{name} was deleted"))?.lease() != key.lease())
+        };
+        ON_ETCD.until_async(&format!("{name} has another lease"), has_moved).await
     }
 
     /// Deletes a key. Returns the store's revision.

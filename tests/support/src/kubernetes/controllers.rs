@@ -1,17 +1,13 @@
 //! The controllers that create the pods of a Deployment and update `EndpointSlices` when labels change.
 
 use std::process::Command;
-use std::thread;
-use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context as _, Result, bail};
 
-use super::{ApiServer, CHECK_INTERVAL, PodSecurity, kubernetes_binary, tail};
-use crate::moment::Moment;
+use super::{ApiServer, PodSecurity, kubernetes_binary, tail};
+use crate::Wait;
 use crate::process::{Process, logged};
 
-/// How long it may take until the controllers work.
-const START_DEADLINE: Duration = Duration::from_secs(60);
 /// The controllers that the tests need. Each one costs watches and memory.
 const CONTROLLERS: [&str; 10] = [
     "deployment-controller",
@@ -62,15 +58,14 @@ impl ControllerManager {
         let mut process = Process::spawn(logged(command, &log_file)?)?;
         let namespace = server.admin().create_namespace("controllers", PodSecurity::Privileged)?;
         let path = format!("/api/v1/namespaces/{namespace}/serviceaccounts/default");
-        let deadline = Moment::now().after(START_DEADLINE);
         // One of the controllers creates this service account.
-        while server.admin().get(&path)?.status != 200 {
+        let work = Wait::SELDOM.until("the controllers work", || {
             if let Some(status) = process.exited()? {
-                bail!("kube-controller-manager ended with {status}:\n{}", tail(&log_file));
+                bail!("kube-controller-manager ended with {status}");
             }
-            ensure!(!deadline.passed(), "the controllers do not work:\n{}", tail(&log_file));
-            thread::sleep(CHECK_INTERVAL);
-        }
+            Ok(server.admin().get(&path)?.status == 200)
+        });
+        work.with_context(|| tail(&log_file))?;
         Ok(Self { _process: process })
     }
 }
@@ -135,17 +130,8 @@ impl Elector {
     ///
     /// # Errors
     /// When it has ended or has not won in time.
-    pub fn wait_until_leading(&mut self, within: Duration) -> Result<()> {
-        let deadline = Moment::now().after(within);
-        while !self.leads()? {
-            ensure!(
-                !deadline.passed(),
-                "the Go program has not become the leader within {within:?}:\n{}",
-                tail(&self.log_file)
-            );
-            thread::sleep(CHECK_INTERVAL);
-        }
-        Ok(())
+    pub fn wait_until_leading(&mut self) -> Result<()> {
+        Wait::SELDOM.until("the Go program leads", || self.leads()).with_context(|| tail(&self.log_file))
     }
 
     /// # Errors
@@ -158,9 +144,9 @@ impl Elector {
     ///
     /// # Errors
     /// When it has ended by itself, or does not end in time.
-    pub fn stop(&mut self, within: Duration) -> Result<()> {
+    pub fn stop(&mut self) -> Result<()> {
         self.process.signal(nix::sys::signal::Signal::SIGTERM)?;
-        self.process.wait_exit(within).map(drop)
+        self.process.wait_exit().map(drop)
     }
 }
 

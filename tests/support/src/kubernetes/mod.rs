@@ -19,9 +19,9 @@ use nix::sys::signal::Signal;
 use rcgen::KeyPair;
 use tempfile::TempDir;
 
+use crate::Wait;
 use crate::certificates::Authority;
 use crate::etcd::{EtcdOptions, EtcdServer, all_threads_stopped};
-use crate::moment::Moment;
 use crate::ports::free_loopback_address;
 use crate::process::{Process, logged};
 
@@ -49,16 +49,8 @@ pub use pods::{PodOptions, PodView};
 pub use shared::SharedServers;
 pub use timeline::{LabelChange, PodChange, PodTimeline};
 
-/// How long to wait for a condition that must become true. This is far more than a loaded machine needs: only failing
-/// tests reach it.
-pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a server may take until it is ready. It takes 2 to 4 s on an idle machine, with one second of processor
-/// time.
-const START_DEADLINE: Duration = Duration::from_secs(90);
 /// A start is tried again if another process has taken the port before the server could bind it.
 const START_ATTEMPTS: usize = 5;
-/// The time between two checks of a condition.
-const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// The bytes of a log that an error message shows.
 const LOG_TAIL: usize = 4000;
 /// The admin's token. Only processes on this machine can use it, and only while the test runs.
@@ -270,17 +262,13 @@ impl ApiServer {
     }
 
     fn wait_until_ready(&mut self) -> Result<()> {
-        let deadline = Moment::now().after(START_DEADLINE);
-        loop {
+        let is_ready = Wait::SELDOM.until("kube-apiserver is ready", || {
             if let Some(status) = self.running()?.exited()? {
-                bail!("kube-apiserver ended with {status}:\n{}", self.log_tail());
+                bail!("kube-apiserver ended with {status}");
             }
-            if self.admin.get("/readyz").is_ok_and(|answer| answer.status == 200) {
-                return Ok(());
-            }
-            ensure!(!deadline.passed(), "kube-apiserver is not ready:\n{}", self.log_tail());
-            thread::sleep(CHECK_INTERVAL);
-        }
+            Ok(self.admin.get("/readyz").is_ok_and(|answer| answer.status == 200))
+        });
+        is_ready.map_err(|error| anyhow!("{error:#}\n{}", self.log_tail()))
     }
 
     /// The end of its log since its last start.

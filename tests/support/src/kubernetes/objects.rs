@@ -1,19 +1,13 @@
 //! Objects of any kind, from YAML, and the few kinds that every test needs.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread;
-use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use http::Method;
 use serde_json::{Value, json};
 
-use super::CHECK_INTERVAL;
 use super::api::{ApiAnswer, ApiClient, Content};
-use crate::moment::Moment;
-
-/// How long it may take until the server checks requests with changed rights: its authorizer follows a watch.
-const RIGHTS_PATIENCE: Duration = Duration::from_secs(30);
+use crate::Wait;
 
 /// What pod security admission does in a namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,12 +122,9 @@ impl ApiClient {
         });
         self.apply_object(namespace, &role)?.ok()?;
         self.apply_object(namespace, &binding)?.ok()?;
-        let deadline = Moment::now().after(RIGHTS_PATIENCE);
-        while !self.may(namespace, service_account, "get", "test.bellwether.dev", &sign)? {
-            ensure!(!deadline.passed(), "the rights of {service_account} are not in force");
-            thread::sleep(CHECK_INTERVAL);
-        }
-        Ok(())
+        // The server's authorizer follows a watch.
+        let are_in_force = || self.may(namespace, service_account, "get", "test.bellwether.dev", &sign);
+        Wait::SELDOM.until(&format!("the rights of {service_account} are in force"), are_in_force)
     }
 
     /// Whether a service account has a right in its namespace.

@@ -11,11 +11,15 @@ use kube::client::Body;
 use serde_json::Value;
 use tokio::task::JoinHandle;
 
+use super::ApiServer;
 use super::api::ApiClient;
 use super::pods::PodView;
 use super::runtime::runtime;
-use super::{ApiServer, CHECK_INTERVAL};
+use crate::PATIENCE;
 use crate::moment::Moment;
+
+/// The pause before a watch that has ended is opened again. Changes in this time are seen late.
+const REWATCH_PAUSE: Duration = Duration::from_millis(20);
 
 /// A pod after a change, or at the start of the timeline.
 #[derive(Clone, Debug)]
@@ -109,10 +113,10 @@ impl PodTimeline {
     /// Waits until all changes up to now have been seen.
     ///
     /// # Errors
-    /// When it is not `within` this time.
-    pub fn catch_up(&self, within: Duration) -> Result<Vec<PodChange>> {
+    /// When it is not in time.
+    pub fn catch_up(&self) -> Result<Vec<PodChange>> {
         let now = self.client.pods(&self.namespace, "")?;
-        self.wait_for(within, |changes| {
+        self.wait_for(PATIENCE, |changes| {
             let seen =
                 |pod: &PodView| changes.iter().any(|it| it.pod.uid == pod.uid && it.pod.revision >= pod.revision);
             let last = latest(changes);
@@ -187,7 +191,7 @@ impl NamespaceWatch {
                 },
             };
             self.shared.record().trouble = Some(trouble);
-            tokio::time::sleep(CHECK_INTERVAL).await;
+            tokio::time::sleep(REWATCH_PAUSE).await;
         }
     }
 

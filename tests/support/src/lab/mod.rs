@@ -102,9 +102,8 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::PATIENCE;
 
-    /// Long enough for a loaded machine; only failing tests take it.
-    const PATIENCE: Duration = Duration::from_secs(90);
     /// How long nothing may get through a cut. A shorter time could only make a test pass wrongly.
     const SILENCE: Duration = Duration::from_millis(300);
 

@@ -7,7 +7,6 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use nix::sys::signal::{Signal, kill};
@@ -32,9 +31,6 @@ pub const USER: &str = "app";
 pub const PASSWORD: &str = "password-of-app";
 /// The database that every server has.
 pub const DATABASE: &str = "postgres";
-
-/// How long a server may take for anything on a loaded machine.
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A small server. Without `fsync` it still loses nothing when it is killed, because the kernel has its writes. With `mmap`
 /// a killed server leaves nothing in /dev/shm.
@@ -184,7 +180,7 @@ impl Postgres {
     /// # Errors
     /// When it fails, or does not in time.
     pub fn wait_until(&self, query: &str) -> Result<()> {
-        wait_for(query, TIMEOUT, || Ok(self.sql(query)? == "t"))
+        wait_for(query, || Ok(self.sql(query)? == "t"))
     }
 
     /// Creates a user that may only connect. No sidecar may print its password.
@@ -213,7 +209,7 @@ impl Postgres {
         postmaster.signal(Signal::SIGSTOP)?;
         // Until it has stopped, it can start another child.
         let pid = nix::unistd::Pid::from_raw(postmaster.pid().cast_signed());
-        wait_for("PostgreSQL is frozen", TIMEOUT, || Ok(stat_of(pid).is_none_or(|(state, _)| "TZ".contains(state))))?;
+        wait_for("PostgreSQL is frozen", || Ok(stat_of(pid).is_none_or(|(state, _)| "TZ".contains(state))))?;
         self.signal_all(Signal::SIGSTOP)
     }
 
@@ -245,7 +241,7 @@ impl Postgres {
         self.signal_all(Signal::SIGKILL)?;
         self.postmaster = None;
         let ended = |child| stat_of(child).is_none_or(|(state, _)| state == 'Z');
-        wait_for("all processes of PostgreSQL end", TIMEOUT, || Ok(children.iter().copied().all(ended)))?;
+        wait_for("all processes of PostgreSQL end", || Ok(children.iter().copied().all(ended)))?;
 
         // A killed server leaves a segment of System V memory, and a machine has only 4,096. Line 7 has its key and id.
         let pid_file = self.folder.path().join("data/postmaster.pid");
@@ -264,7 +260,7 @@ impl Postgres {
     pub fn stop(&mut self) -> Result<()> {
         let mut postmaster = self.postmaster.take().context("PostgreSQL does not run")?;
         postmaster.signal(Signal::SIGINT)?;
-        postmaster.wait_exit(TIMEOUT).map(drop)
+        postmaster.wait_exit().map(drop)
     }
 
     /// Stops it if it runs, starts it again on the same port, and waits until it answers.
@@ -284,7 +280,7 @@ impl Postgres {
         let postmaster = self.postmaster.insert(self.folder.spawn(command)?);
         // `pg_ctl` waits in the same way: line 8 is the server's state.
         let pid_file = self.folder.path().join("data/postmaster.pid");
-        wait_for("PostgreSQL accepts connections", TIMEOUT, || {
+        wait_for("PostgreSQL accepts connections", || {
             if let Some(status) = postmaster.exited()? {
                 bail!("PostgreSQL has ended with {status}");
             }

@@ -4,7 +4,7 @@ use std::net::{SocketAddr, TcpStream};
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::{PASSWORD, Postgres, ServerFolder, TIMEOUT, USER, url_of};
+use super::{PASSWORD, Postgres, ServerFolder, USER, url_of};
 use crate::ports::free_loopback_address;
 use crate::{Process, tools, wait_for};
 
@@ -53,7 +53,7 @@ impl PgBouncer {
         let mut command = folder.command(&program);
         command.arg("pgbouncer.ini");
         let mut process = folder.spawn(command)?;
-        wait_for("PgBouncer listens", TIMEOUT, || {
+        wait_for("PgBouncer listens", || {
             ensure!(process.exited()?.is_none(), "PgBouncer has ended");
             Ok(TcpStream::connect(address).is_ok())
         })

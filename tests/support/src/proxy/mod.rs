@@ -180,10 +180,9 @@ mod tests {
     use std::io::{self, Read as _, Write as _};
 
     use super::*;
+    use crate::PATIENCE;
     use crate::moment::Moment;
 
-    /// Long enough for a loaded machine; only failing tests take it.
-    const PATIENCE: Duration = Duration::from_secs(90);
     /// How long nothing may come through a silent direction. A shorter time could only make the test pass wrongly.
     const SILENCE: Duration = Duration::from_millis(100);
 

@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 
 use super::fault::Leaderless::{Expiry, Handover, Interruption, LateExpiry, Unnoticed};
 use super::fault::{Area, Lasts, Leaderless, MET_BY_ALL, Needs, OUTAGE, OVER, RENEWALS, SHORT_OR_LONG, UNANSWERED};
-use super::{Fault, PATIENCE, Rig, Scenario};
+use super::{Fault, Rig, Scenario};
 use crate::Direction::{ToClient, ToServer};
 use crate::{Flow, Proxy, Starvation};
 
@@ -106,7 +106,7 @@ pub fn freeze<S: Scenario>(rig: &mut Rig<S>, place: usize) -> Result<()> {
 pub fn terminate<S: Scenario>(rig: &mut Rig<S>, place: usize) -> Result<()> {
     rig.sidecar(place).signal(Signal::SIGTERM)?;
     rig.repair_by(move |rig| {
-        let status = rig.sidecar(place).wait_exit(PATIENCE)?;
+        let status = rig.sidecar(place).wait_exit()?;
         ensure!(status.success(), "after SIGTERM: {status}");
         rig.candidates[place].restart()
     })
@@ -132,7 +132,7 @@ fn starve<S: Scenario>(rig: &mut Rig<S>, place: usize) -> Result<()> {
 }
 
 fn set_clock<S: Scenario>(rig: &mut Rig<S>, place: usize, sign: i64) -> Result<()> {
-    let set = move |rig: &Rig<S>, by| rig.candidates[place].clock.as_ref().context("it has no clock")?.set_ahead_by(by);
+    let set = move |rig: &Rig<S>, by| rig.clocks.get(place).context("it has no clock")?.set_ahead_by(by);
     let by = sign * rig.random.one_of(&JUMPS);
     rig.note(format_args!("by {by:+} ms"));
     set(rig, by)?;

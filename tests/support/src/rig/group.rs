@@ -16,51 +16,19 @@ use super::ledger::SharedLedger;
 use super::locks::Clients;
 use super::shards::Members;
 use super::{Load, Plan, Scenario};
-use crate::{Audit, Moment, Poller, PollerOptions, Proxy, Random, Sidecar, SidecarOptions, WallClock};
+use crate::group::SidecarGroup;
+use crate::{Audit, Moment, PollerOptions, Proxy, Random, Sidecar, SidecarOptions, WallClock, wait_for_some};
 
-/// The time limit for conditions that must come true. It is above every bound, and a loaded machine needs far less.
-pub const PATIENCE: Duration = Duration::from_secs(90);
-/// The pause between two checks of a condition: about one request of a poller.
-const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 /// After this time a request counts as unanswered, so a lane shows silence this much late.
 const POLL_TIMEOUT: Duration = Duration::from_millis(400);
 /// In a run with bounds, everything must work for this long before a trial begins. It is longer than [`POLL_TIMEOUT`].
 const CALM: Duration = Duration::from_millis(600);
 /// How often a leader without proxies is asked to resign until one with proxies leads: four times the longest line.
 const RESIGNATIONS_MAX: usize = 20;
-/// How many log lines of a sidecar are shown: those of the last few trials.
-const LOG_LINES_MAX: usize = 400;
 /// The sleep that measures the machine's delays. It is short against every bound.
 const NAP: Duration = Duration::from_millis(50);
 /// If a sleep is this much too long, the cause is the machine: other programs use the processors.
 const OVERSLEPT: Duration = Duration::from_millis(20);
-
-/// A sidecar, and what is between it and the store.
-pub struct Candidate {
-    poller: Poller,
-    pub sidecar: Sidecar,
-    /// One for each server. Empty if the sidecar reaches the store directly.
-    pub proxies: Vec<Proxy>,
-    /// The next process is started with the same.
-    pub options: SidecarOptions,
-    pub(super) clock: Option<WallClock>,
-    /// The log of its earlier processes.
-    past: Vec<String>,
-}
-
-impl Candidate {
-    /// Kills the sidecar if it runs, and starts it again.
-    pub fn restart(&mut self) -> Result<()> {
-        self.past = self.log();
-        self.past.push(format!("--- started again, at {:?}", Moment::now()));
-        self.sidecar.restart()
-    }
-
-    fn log(&self) -> Vec<String> {
-        let mut lines = [self.past.clone(), self.sidecar.log()].concat();
-        lines.split_off(lines.len().saturating_sub(LOG_LINES_MAX))
-    }
-}
 
 pub(super) type Repair<S> = Box<dyn FnOnce(&mut Rig<S>) -> Result<()>>;
 
@@ -68,7 +36,9 @@ pub(super) type Repair<S> = Box<dyn FnOnce(&mut Rig<S>) -> Result<()>>;
 pub struct Rig<S> {
     /// Dropped first: a process with a stalled disk cannot end.
     pub(super) repairs: Vec<Repair<S>>,
-    pub candidates: Vec<Candidate>,
+    pub candidates: SidecarGroup,
+    /// The wall clock of each candidate, if a fault needs them.
+    pub(super) clocks: Vec<WallClock>,
     /// Dropped after the sidecars, so that no client waits for an answer.
     pub(super) locks: Option<Clients>,
     /// Likewise. Empty unless the load has shards.
@@ -97,8 +67,10 @@ impl<S: Scenario> Rig<S> {
     /// Starts the sidecars, and waits until everything works.
     pub fn start(plan: &Plan, number: usize, scenario: S) -> Result<Self> {
         let ledger = SharedLedger::default();
+        let polling = PollerOptions { interval: plan.poll_interval, timeout: POLL_TIMEOUT, ..Default::default() };
         let mut rig = Self {
-            candidates: Vec::new(),
+            candidates: SidecarGroup::new(&plan.binary, Vec::new(), &[]).polled(Some(polling)),
+            clocks: Vec::new(),
             locks: (plan.amounts().names > 0).then(|| Clients::new(&ledger, plan.amounts())),
             members: Members::default(),
             ledger,
@@ -116,13 +88,15 @@ impl<S: Scenario> Rig<S> {
             held_up: measure_delays()?,
             folder: TempDir::with_prefix("bellwether-rig-")?,
         };
-        S::begin(&mut rig).and_then(|()| rig.settle()).map_err(|error| anyhow!("{error:#}\n{}", rig.logs()))?;
+        S::begin(&mut rig)
+            .and_then(|()| rig.settle())
+            .map_err(|error| anyhow!("{error:#}\n{}", rig.candidates.logs()))?;
         Ok(rig)
     }
 
     /// A sidecar of the election `test`. The scenario adds the flags for its store.
     pub fn options(&self, name: &str) -> SidecarOptions {
-        SidecarOptions::new(&self.plan.binary, name, &[])
+        self.candidates.options(name)
     }
 
     /// The `--state-dir` of this sidecar.
@@ -139,26 +113,19 @@ impl<S: Scenario> Rig<S> {
             options = options.with_env("BELLWETHER_SABOTAGE", protection);
         }
         // A clock needs a C compiler.
-        let needs_clock = self.plan.faults::<S>()?.iter().any(|fault| fault.needs == Needs::Clocks);
-        let clock = needs_clock.then(WallClock::new).transpose()?;
-        let options = clock.iter().fold(options, |options, clock| clock.give_to(options));
-        let sidecar = Sidecar::start(&options)?;
-        let polling = PollerOptions { interval: self.plan.poll_interval, timeout: POLL_TIMEOUT, ..Default::default() };
-        let poller = sidecar.poll(polling)?;
+        if self.plan.faults::<S>()?.iter().any(|fault| fault.needs == Needs::Clocks) {
+            options = self.clocks.push_mut(WallClock::new()?).give_to(options);
+        }
+        self.candidates.join_behind(&options.identity, &options, proxies)?;
         if let Some(clients) = &mut self.locks {
-            clients.add(&sidecar, &options, &mut self.random)?;
+            clients.add(self.candidates.sidecar(&options.identity)?, &options, &mut self.random)?;
         }
         self.lanes.push(Lane::new(&options.identity));
-        self.candidates.push(Candidate { poller, sidecar, proxies, options, clock, past: Vec::new() });
         Ok(())
     }
 
     pub fn sidecar(&mut self, place: usize) -> &mut Sidecar {
         &mut self.candidates[place].sidecar
-    }
-
-    pub fn sidecars(&self) -> Vec<&Sidecar> {
-        self.candidates.iter().map(|candidate| &candidate.sidecar).collect()
     }
 
     /// Sleeps for a random time up to `most`.
@@ -168,28 +135,24 @@ impl<S: Scenario> Rig<S> {
 
     /// Moves the pollers' new samples to the lanes.
     fn observe(&mut self) {
-        for (lane, candidate) in self.lanes.iter_mut().zip(&self.candidates) {
-            lane.extend(&candidate.poller.take());
+        for (lane, candidate) in self.lanes.iter_mut().zip(self.candidates.iter()) {
+            lane.extend(&candidate.take_samples());
         }
     }
 
     /// Waits until `look` finds something.
     pub fn wait_for<T>(&mut self, what: &str, mut look: impl FnMut(&mut Self) -> Result<Option<T>>) -> Result<T> {
-        let deadline = Moment::now().after(PATIENCE);
-        loop {
+        let found = wait_for_some(what, || {
             for candidate in self.candidates.iter_mut().filter(|_| S::IS_SUPERVISED) {
                 if candidate.sidecar.exited()?.is_some() {
                     candidate.restart()?;
                 }
             }
             self.observe();
-            if let Some(found) = look(self)? {
-                return Ok(found);
-            }
-            let states = || self.lanes.iter().map(|lane| (&lane.name, lane.state())).collect::<Vec<_>>();
-            ensure!(!deadline.passed(), "not within {PATIENCE:?}: {what}; the sidecars: {:?}", states());
-            thread::sleep(CHECK_INTERVAL);
-        }
+            look(self)
+        });
+        let states = || self.lanes.iter().map(|lane| (&lane.name, lane.state())).collect::<Vec<_>>();
+        found.map_err(|error| anyhow!("{error:#}; the sidecars: {:?}", states()))
     }
 
     /// Waits until one sidecar leads and all others stand by.
@@ -316,12 +279,6 @@ impl<S: Scenario> Rig<S> {
         if self.plan.load == Some(Load::Shards) {
             self.measure("shards: without an owner, also during a fault", ledger.longest_gap);
         }
-    }
-
-    /// The last log lines of every sidecar.
-    pub(super) fn logs(&self) -> String {
-        let log = |it: &Candidate| format!("--- {}:\n{}\n", it.options.identity, it.log().join("\n"));
-        self.candidates.iter().map(log).collect()
     }
 }
 

@@ -36,7 +36,7 @@ pub mod stores;
 mod timeline;
 
 pub use fault::Fault;
-pub use group::{Candidate, PATIENCE, Rig};
+pub use group::Rig;
 pub use judge::LockEnd;
 pub use ledger::TWO_HOLDERS;
 pub use plan::{Load, Plan};

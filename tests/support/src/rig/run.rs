@@ -150,7 +150,7 @@ impl Run<'_> {
             let ended = ended.and_then(|()| rig.finish_locks());
             rig.count_ledger();
             if let Err(error) = &ended {
-                self.found(&format!("election {number} ended early: {error:#}"), &rig.logs());
+                self.found(&format!("election {number} ended early: {error:#}"), &rig.candidates.logs());
             }
             // After an error, this also judges the trial that has failed.
             let faults = mem::take(&mut rig.struck);
@@ -179,7 +179,7 @@ impl Run<'_> {
             (hits, misses) = if has_missed { (hits, misses + 1) } else { (hits + 1, 0) };
             ensure!(misses < MISSES_MAX, "{misses} trials in a row have found no target");
             for violation in trial.seen.violations.iter().take(VIOLATIONS_MAX) {
-                self.found(&format!("{}: {violation}", report::of(&trial.faults)), &rig.logs());
+                self.found(&format!("{}: {violation}", report::of(&trial.faults)), &rig.candidates.logs());
             }
             let mut results = self.results();
             figure(&format!("after {:.0?}", trial.begin.since(results.begin)), report::summary(&trial));
@@ -211,7 +211,7 @@ impl Run<'_> {
     fn review_between<S: Scenario>(&self, rig: &mut Rig<S>, faults: &[Strike]) {
         let seen = rig.review(faults, (self.plan.has_bounds && faults.is_empty()).then(|| bound(&[], Duration::ZERO)));
         for violation in seen.violations.iter().take(VIOLATIONS_MAX) {
-            self.found(&format!("outside all trials: {violation}"), &rig.logs());
+            self.found(&format!("outside all trials: {violation}"), &rig.candidates.logs());
         }
         self.results().between += seen.together;
     }

@@ -7,17 +7,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use crate::http::{HttpClient, HttpResponse};
 use crate::lab::Host;
-use crate::moment::Moment;
 use crate::poller::{Poller, PollerOptions};
 use crate::ports::free_loopback_address;
 use crate::process::Process;
-use crate::secrets;
+use crate::{Wait, secrets, wait_for, wait_for_some};
 
 mod options;
 mod store;
@@ -28,13 +27,9 @@ pub use store::{Lock, LockStore};
 /// The product's default ports, for a sidecar that is alone on its host.
 const HOST_HTTP: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 4040);
 const HOST_TELEMETRY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 4041);
-/// How long a sidecar may take to open its listeners on a loaded machine.
-const START_TIMEOUT: Duration = Duration::from_secs(90);
 /// How long a request of these helpers may take. Far more than a sidecar needs that gets no processor time for some
 /// seconds.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
-/// The time between two checks of a condition.
-const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 /// How often another pair of ports is tried, if another process has taken one in the meantime.
 const PORT_ATTEMPTS: usize = 5;
 /// How many lines of the log a failing test shows.
@@ -73,6 +68,36 @@ impl Sidecar {
         Err(failure.context("no attempt was made")?.context("another process took each port first"))
     }
 
+    /// Starts it, and waits until it has read the lock. So the order of the starts is the order in the line.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start), and when it does not get that far.
+    pub fn start_in_line(options: &SidecarOptions) -> Result<Self> {
+        let sidecar = Self::start(options)?;
+        sidecar.wait_until_in_line()?;
+        Ok(sidecar)
+    }
+
+    /// Starts it, and waits until it leads. Also returns its term.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start), and when it does not lead in time.
+    pub fn start_leader(options: &SidecarOptions) -> Result<(Self, u64)> {
+        let sidecar = Self::start(options)?;
+        let term = sidecar.wait_until_leading()?;
+        Ok((sidecar, term))
+    }
+
+    /// Starts it, and waits until it stands by and knows that `leader` leads.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start), and when it does not in time.
+    pub fn start_standby(options: &SidecarOptions, leader: &str) -> Result<Self> {
+        let sidecar = Self::start(options)?;
+        sidecar.wait_for(|status, body| status == 503 && body["state"] == "standby" && body["name"] == leader)?;
+        Ok(sidecar)
+    }
+
     /// Starts it on these addresses.
     ///
     /// # Errors
@@ -93,28 +118,33 @@ impl Sidecar {
     pub fn restart(&mut self) -> Result<()> {
         if self.process.exited()?.is_none() {
             self.process.signal(Signal::SIGKILL)?;
-            self.process.wait_exit(START_TIMEOUT)?;
+            self.process.wait_exit()?;
         }
         *self = Self::start_at(self.options.clone(), self.http, self.telemetry)?;
         Ok(())
     }
 
     fn wait_until_listening(&mut self) -> Result<()> {
-        let deadline = Moment::now().after(START_TIMEOUT);
-        loop {
+        let listens = wait_for("its local API listens", || {
             if let Some(status) = self.process.exited()? {
                 self.stderr.finish();
                 let code = if status.code() == Some(EXIT_CONFIG_REFUSED) { " (configuration refused)" } else { "" };
-                bail!("{} exited at its start, {status}{code}:\n{}", self.identity(), self.log_tail());
+                bail!("it exited at its start, {status}{code}");
             }
-            if self.options.within(|| HttpClient::new(self.http, REQUEST_TIMEOUT).connect())?.is_ok() {
-                return Ok(());
-            }
-            if deadline.passed() {
-                bail!("{} does not listen on {}:\n{}", self.identity(), self.http, self.log_tail());
-            }
-            thread::sleep(CHECK_INTERVAL);
-        }
+            Ok(self.options.within(|| HttpClient::new(self.http, REQUEST_TIMEOUT).connect())?.is_ok())
+        });
+        self.with_log(listens)
+    }
+
+    /// Adds its name and the end of its log to an error.
+    fn with_log<T>(&self, result: Result<T>) -> Result<T> {
+        result.map_err(|error| anyhow!("{}: {error:#}\n{}", self.identity(), self.log_tail()))
+    }
+
+    /// Each of its processes is started with these.
+    #[must_use]
+    pub const fn options(&self) -> &SidecarOptions {
+        &self.options
     }
 
     #[must_use]
@@ -199,29 +229,29 @@ impl Sidecar {
     /// Waits until `is_it` accepts an answer of `/leader`, and returns its body.
     ///
     /// # Errors
-    /// When it does not happen `within` this time; the message has the last answer and the log.
-    pub fn wait_for(&self, within: Duration, is_it: impl Fn(u16, &Value) -> bool) -> Result<Value> {
-        let deadline = Moment::now().after(within);
-        loop {
-            let answer = self.leader();
-            if let Ok((status, body)) = &answer
-                && is_it(*status, body)
-            {
-                return Ok(body.clone());
-            }
-            if deadline.passed() {
-                bail!("{}: not within {within:?}; last: {answer:?}\n{}", self.identity(), self.log_tail());
-            }
-            thread::sleep(CHECK_INTERVAL);
-        }
+    /// When it does not happen in time; the message has the last answer and the log.
+    pub fn wait_for(&self, is_it: impl Fn(u16, &Value) -> bool) -> Result<Value> {
+        self.with_log(Wait::OFTEN.ok("an answer of /leader", || {
+            let (status, body) = self.leader()?;
+            ensure!(is_it(status, &body), "the last one was {status} {body}");
+            Ok(body)
+        }))
+    }
+
+    /// Waits until it has read the lock: it leads, stands by or observes.
+    ///
+    /// # Errors
+    /// When it does not in time.
+    pub fn wait_until_in_line(&self) -> Result<()> {
+        self.wait_for(|_, body| body["state"] != "starting").map(drop)
     }
 
     /// Waits until it leads, and returns its term.
     ///
     /// # Errors
-    /// When it does not within this time.
-    pub fn wait_until_leading(&self, within: Duration) -> Result<u64> {
-        let body = self.wait_for(within, |status, _| status == 200)?;
+    /// When it does not in time.
+    pub fn wait_until_leading(&self) -> Result<u64> {
+        let body = self.wait_for(|status, _| status == 200)?;
         body["term"].as_u64().context("the leader's answer has no term")
     }
 
@@ -260,7 +290,7 @@ impl Sidecar {
     /// When it had exited before.
     pub fn kill9(&mut self) -> Result<()> {
         self.signal(Signal::SIGKILL)?;
-        self.process.wait_exit(START_TIMEOUT)?;
+        self.process.wait_exit()?;
         Ok(())
     }
 
@@ -275,9 +305,9 @@ impl Sidecar {
     /// Waits for its exit and the end of its output.
     ///
     /// # Errors
-    /// When it does not exit within this time.
-    pub fn wait_exit(&mut self, within: Duration) -> Result<ExitStatus> {
-        let status = self.process.wait_exit(within)?;
+    /// When it does not exit in time.
+    pub fn wait_exit(&mut self) -> Result<ExitStatus> {
+        let status = self.process.wait_exit()?;
         self.stdout.finish();
         self.stderr.finish();
         Ok(status)
@@ -292,14 +322,10 @@ impl Sidecar {
     /// Waits until its stdout has exactly these lines. Requests may show an event before its line is written.
     ///
     /// # Errors
-    /// When it does not within this time.
-    pub fn wait_for_stdout(&self, lines: &[&str], within: Duration) -> Result<()> {
-        let deadline = Moment::now().after(within);
-        while self.stdout() != lines {
-            ensure!(!deadline.passed(), "{}: {:?} on stdout, not {lines:?}", self.identity(), self.stdout());
-            thread::sleep(CHECK_INTERVAL);
-        }
-        Ok(())
+    /// When it does not in time.
+    pub fn wait_for_stdout(&self, lines: &[&str]) -> Result<()> {
+        wait_for(&format!("{lines:?} on stdout"), || Ok(self.stdout() == lines))
+            .with_context(|| format!("{} has printed {:?}", self.identity(), self.stdout()))
     }
 
     /// The lines of its log so far.
@@ -311,18 +337,10 @@ impl Sidecar {
     /// Waits for a line of the log that contains `text`.
     ///
     /// # Errors
-    /// When there is none within this time.
-    pub fn wait_for_log(&self, text: &str, within: Duration) -> Result<String> {
-        let deadline = Moment::now().after(within);
-        loop {
-            if let Some(line) = self.log().into_iter().find(|line| line.contains(text)) {
-                return Ok(line);
-            }
-            if deadline.passed() {
-                bail!("{}: no {text:?} in the log within {within:?}:\n{}", self.identity(), self.log_tail());
-            }
-            thread::sleep(CHECK_INTERVAL);
-        }
+    /// When there is none in time.
+    pub fn wait_for_log(&self, text: &str) -> Result<String> {
+        let line = || Ok(self.log().into_iter().find(|line| line.contains(text)));
+        self.with_log(wait_for_some(&format!("{text:?} in the log"), line))
     }
 
     /// The end of its log.

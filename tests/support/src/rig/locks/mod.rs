@@ -9,8 +9,8 @@ use anyhow::{Result, ensure};
 
 use super::ledger::SharedLedger;
 use super::plan::Amounts;
-use super::{PATIENCE, Rig, Scenario};
-use crate::{HttpClient, Moment, Random, Sidecar, SidecarOptions};
+use super::{Rig, Scenario};
+use crate::{HttpClient, Moment, PATIENCE, Random, Sidecar, SidecarOptions};
 
 mod client;
 
@@ -74,7 +74,8 @@ impl<S: Scenario> Rig<S> {
         let since = Moment::now();
         self.wait_for("each sidecar gives a lock by name", |rig| {
             let ledger = shared.ledger.lock();
-            let have_given = rig.sidecars().iter().all(|it| ledger.last_takes.get(it.identity()) > Some(&since));
+            let have_given =
+                rig.candidates.sidecars().iter().all(|it| ledger.last_takes.get(it.identity()) > Some(&since));
             Ok((have_given || !ledger.violations.is_empty()).then_some(()))
         })?;
         self.measure("locks: from a calm election until each sidecar gives one", Moment::now().since(since));
@@ -92,7 +93,7 @@ impl<S: Scenario> Rig<S> {
             for slot in 0..slots {
                 let wait = PATIENCE.as_secs();
                 let path = format!("/locks/{name}?owner=last-{slot}&of={slots}&valid_for=1h&wait={wait}s");
-                let answer = candidate.options.within(|| http.request("POST", &path, &[]))??;
+                let answer = candidate.sidecar.options().within(|| http.request("POST", &path, &[]))??;
                 ensure!(answer.status == 200, "{name} stays blocked: {} {}", answer.status, answer.text());
             }
             self.count("locks: names that were free at the end", 1_u8);

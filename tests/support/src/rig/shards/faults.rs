@@ -37,7 +37,7 @@ fn choose<S: Scenario>(rig: &mut Rig<S>) -> Option<(usize, usize)> {
 /// Makes every owner give up shards.
 fn add_any<S: Scenario>(rig: &mut Rig<S>) -> Result<()> {
     let place = rig.random.below(rig.candidates.len());
-    rig.note(format!("a new owner on {}", rig.candidates[place].options.identity));
+    rig.note(format!("a new owner on {}", rig.candidates[place].name));
     rig.add_owner(place)
 }
 

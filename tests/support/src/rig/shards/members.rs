@@ -43,15 +43,15 @@ impl<S: Scenario> Rig<S> {
     pub(super) fn add_owner(&mut self, place: usize) -> Result<()> {
         let (candidate, number, ledger) = (&self.candidates[place], self.members.0.len(), &self.ledger);
         let group = self.group();
-        let (http, id) = (candidate.sidecar.http(), format!("{}-{number}", candidate.options.identity));
-        self.members.0.push((place, candidate.options.within(|| Owner::start(http, &id, group, ledger))??));
+        let (http, id) = (candidate.sidecar.http(), format!("{}-{number}", candidate.name));
+        self.members.0.push((place, candidate.sidecar.options().within(|| Owner::start(http, &id, group, ledger))??));
         self.members.restore(number);
         Ok(())
     }
 
     pub(super) fn remove_owner(&self, number: usize) -> Result<()> {
         let (place, owner) = &self.members.0[number];
-        self.candidates[*place].options.within(|| owner.leave())
+        self.candidates[*place].sidecar.options().within(|| owner.leave())
     }
 
     /// Gives each sidecar its usual owners, and waits for balance. The oldest leave, because short lives delay new owners.

@@ -4,6 +4,7 @@ use anyhow::Result;
 
 use super::{NAMES, with_state_dir};
 use crate::Proxy;
+use crate::group::SidecarGroup;
 use crate::kubernetes::PodOptions;
 use crate::replicas::{ACCOUNT, Replicas};
 use crate::rig::fault::{Area, Leaderless, OUTAGE, SHORT_OR_LONG};
@@ -22,7 +23,9 @@ pub(super) struct Lease(Replicas);
 
 impl Lease {
     pub fn start(plan: &Plan) -> Result<Self> {
-        Replicas::alone(if plan.load.is_some() { RULES_OF_LOCKS } else { RULES }).map(Self)
+        // It stays empty: the sidecars join the rig.
+        let group = SidecarGroup::new(&plan.binary, Vec::new(), &[]);
+        Replicas::alone(group, if plan.load.is_some() { RULES_OF_LOCKS } else { RULES }).map(Self)
     }
 }
 

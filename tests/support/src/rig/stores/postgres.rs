@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result};
 use super::NAMES;
 use crate::postgres::{PASSWORD, Postgres, PostgresOptions, url_of};
 use crate::rig::fault::{Area, Leaderless, OUTAGE, SHORT_OR_LONG};
-use crate::rig::{Fault, PATIENCE, Rig, Scenario, common};
+use crate::rig::{Fault, Rig, Scenario, common};
 use crate::{Deck, Moment, Proxy, wait_until};
 
 /// Whether the server that runs now wrote the row.
@@ -178,7 +178,7 @@ fn release(rig: &mut Rig<Pair>) -> Result<()> {
     let others = rig.candidates.iter().enumerate().filter(|(place, _)| *place != leader);
     others.flat_map(|(_, other)| &other.proxies).for_each(Proxy::cut_and_refuse);
     common::terminate(rig, leader)?;
-    rig.sidecar(leader).wait_exit(PATIENCE).map(drop)
+    rig.sidecar(leader).wait_exit().map(drop)
 }
 
 fn takeover(rig: &mut Rig<Pair>) -> Result<()> {

@@ -16,9 +16,9 @@ use crate::rig::fault::Leaderless::{Expiry, Interruption, LateExpiry, Unnoticed,
 use crate::rig::fault::{
     Area, BEYOND_THE_LEASE, Lasts, MET_BY_ALL, Needs, OUTAGE, OVER, RENEWALS, SHORT_OR_LONG, UNANSWERED,
 };
-use crate::rig::{Fault, PATIENCE, block_on};
+use crate::rig::{Fault, block_on};
 use crate::sidecar::Lock;
-use crate::{Direction, DiskStall, Flow, Host, Moment};
+use crate::{Direction, DiskStall, Flow, Host, Wait};
 
 type Rig = crate::rig::Rig<Etcd>;
 
@@ -236,13 +236,7 @@ fn fill_up(rig: &mut Rig) -> Result<()> {
 
 /// The cluster may be in an election, so the operator repeats this step.
 fn make_room(rig: &mut Rig) -> Result<()> {
-    let deadline = Moment::now().after(PATIENCE);
-    loop {
-        let made = block_on(rig.scenario.cluster.make_room());
-        if made.is_ok() || deadline.passed() {
-            return made;
-        }
-    }
+    Wait::OFTEN.ok("there is room in etcd", || block_on(rig.scenario.cluster.make_room()))
 }
 
 fn compact(rig: &mut Rig) -> Result<()> {
