@@ -154,17 +154,6 @@ func TestStoppedIsSentOnlyAfterAllWorkThatIsLeftOutHasReturned(t *testing.T) {
 	}
 }
 
-func TestWorkThatOutlivesItsShardIsReportedOnce(t *testing.T) {
-	g := join(t, listingFor(1000, 1, "v1", terms{7: 10}), nil)
-	g.started(1)
-	g.staysStopping(listing("v2", terms{}))
-	g.await("has not returned in time")
-	g.staysStopping(listing("v2", terms{}))
-	if warnings := g.seen("has not returned in time"); len(warnings) != 1 || !strings.Contains(warnings[0], "shard=7") {
-		t.Error(warnings)
-	}
-}
-
 func TestTheReturnOfTheWorkEndsTheWaitForIt(t *testing.T) {
 	c, _ := (&Sidecar{API: "unix:/unused"}).newCall("a", nothing)
 	ctx, cancel := context.WithCancel(background)
@@ -230,18 +219,6 @@ func TestAShardExpiresDuringAnOutageAndItsTermCanComeBack(t *testing.T) {
 	}
 }
 
-func TestAShardsLossIsSignalledWhileARequestHangs(t *testing.T) {
-	g := join(t, listingFor(200, 1, "v0", terms{0: 10}), untilDone)
-	// A stall can use up a short answer before the work starts.
-	for version := 1; len(g.starts) == 0; version++ {
-		time.Sleep(20 * time.Millisecond)
-		next := listingFor(200, 1, fmt.Sprint("v", version), terms{0: 10})
-		g.reply.Store(&next)
-	}
-	g.reply.Store(&reply{})
-	receive(t, g.started(1)[0].ctx.Done())
-}
-
 func TestNoShardStartsOnALateOrShortAnswer(t *testing.T) {
 	c, _ := (&Sidecar{API: "unix:/unused"}).newCall("a", nothing)
 	_, crew := newCrew(background, c, untilDone)
@@ -255,15 +232,6 @@ func TestNoShardStartsOnALateOrShortAnswer(t *testing.T) {
 				t.Errorf("work has started on %+v", g)
 			}
 		})
-	}
-}
-
-func TestAConflictIsReportedOnceAndOutlasted(t *testing.T) {
-	g := join(t, reply{409, `{"error":"others use of=128","of":128}`}, nil)
-	g.awaitMore("POST", 1)
-	g.change("v1", terms{0: 10})
-	if g.started(1); len(g.seen("others use of=128")) != 1 {
-		t.Error(g.seen("WARN"))
 	}
 }
 
@@ -311,22 +279,6 @@ func TestTheRestGrowsWithEachFailure(t *testing.T) {
 	}
 }
 
-func TestACancelledCallEndsItsHoldsRenewsUntilTheWorkHasReturnedAndThenLeaves(t *testing.T) {
-	g := join(t, listing("v1", terms{0: 10}), nil)
-	s := g.started(1)[0]
-	g.cancel()
-	receive(t, s.ctx.Done())
-	g.change("v2", terms{0: 10, 1: 11})
-	if s.Valid() || len(g.seen("DELETE")) > 0 {
-		t.Errorf("the hold remains for %v after %v", s.Remaining(), g.seen(""))
-	}
-	s.end <- nil
-	wantError(t, receive(t, g.ended), context.Canceled)
-	if g.await("DELETE /shards/a%2Fb?owner=" + idOf(g.await("POST"))); len(g.starts) > 0 {
-		t.Error("more work has started")
-	}
-}
-
 func TestARefusalEndsShardsAfterTheWork(t *testing.T) {
 	g := join(t, listing("v1", terms{0: 10}), nil)
 	s := g.started(1)[0]
@@ -348,8 +300,6 @@ func TestWhatCanNeverWorkEndsShards(t *testing.T) {
 			t.Error(s.seen(""))
 		}
 	}
-	nowhere := &Sidecar{API: "unix:" + t.TempDir() + "/nothing", StartTimeout: time.Nanosecond}
-	wantError(t, nowhere.Shards(background, "a", 8, never(t)), ErrUnavailable)
 }
 
 func TestWrongArgumentsOfShardsAreNamed(t *testing.T) {

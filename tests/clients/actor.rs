@@ -5,11 +5,11 @@
 //! |---|---|
 //! | `asking` | the call begins |
 //! | `start <term> <index>` | the work begins |
-//! | `valid` | the hold was valid just after this time; every 20 ms |
-//! | `told` | the signal of the loss has reached the work |
-//! | `returned`, `skipped`, `error <kind> <message>` | the call is over |
+//! | `valid <index>` | the hold was valid just after this time; every 20 ms |
+//! | `told <index>` | the signal of the loss has reached the work |
+//! | `returned`, `skipped`, `cancelled`, `error <kind> <message>` | the call is over |
 //!
-//! It obeys the lines `end`, `fail` and `ignore` on its stdin.
+//! It obeys the lines `end`, `fail`, `ignore`, `heed` and `cancel` on its stdin.
 
 use std::fmt::{self, Display};
 use std::io::Write as _;
@@ -25,8 +25,6 @@ use crate::program::{Output, Program, READ_INTERVAL};
 use crate::runner::{Runner, build_go, in_repository};
 use crate::step::Kind;
 
-pub const VALID: &str = "valid";
-
 #[derive(Clone, Debug)]
 pub struct Event {
     /// Since 1970.
@@ -39,6 +37,15 @@ impl Event {
         let parts = line.split_once(' ').and_then(|(time, text)| Some((time.parse().ok()?, text)));
         let (micros, text) = parts.with_context(|| format!("{line:?} is no event"))?;
         Ok(Self { at: Duration::from_micros(micros), text: text.to_owned() })
+    }
+
+    pub fn is(&self, word: &str) -> bool {
+        self.text.split(' ').next() == Some(word)
+    }
+
+    /// The index of the hold that it is about, if it is about one.
+    pub fn index(&self) -> Option<&str> {
+        self.text.rsplit(' ').next().filter(|_| ["start", "valid", "told"].iter().any(|word| self.is(word)))
     }
 }
 
@@ -107,7 +114,7 @@ impl Actor {
 /// Its output, with only the first and the last `valid` of each series.
 impl Display for Actor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for series in self.events.chunk_by(|one, next| one.text == next.text) {
+        for series in self.events.chunk_by(|one, next| one.is("valid") && next.is("valid")) {
             for event in series.first().into_iter().chain(series[1..].last()) {
                 let at = jiff::Timestamp::UNIX_EPOCH + event.at;
                 writeln!(f, "{at:.6} {}", event.text)?;

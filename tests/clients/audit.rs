@@ -1,10 +1,11 @@
 //! What must be true in every scenario, judged from the events of all workers.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::actor::{Event, VALID};
+use crate::actor::Event;
 use crate::step::Worker;
 
 /// Node.js reads the clock in whole milliseconds.
@@ -18,11 +19,18 @@ struct Span {
     last: Duration,
 }
 
-/// No two holds are valid at once, no hold is valid after its loss was signalled, and terms never fall.
-pub fn audit<'a>(workers: impl IntoIterator<Item = (Worker, &'a [Event])>) -> Result<()> {
+/// No two holds with one index are valid at once, no hold is valid after its loss was signalled, and the terms of an
+/// index never fall.
+pub fn audit(workers: &[(Worker, &[Event])]) -> Result<()> {
+    let indexes: BTreeSet<_> = workers.iter().flat_map(|(_, events)| *events).filter_map(Event::index).collect();
+    indexes.into_iter().try_for_each(|index| audit_index(workers, index).with_context(|| format!("index {index}")))
+}
+
+fn audit_index(workers: &[(Worker, &[Event])], index: &str) -> Result<()> {
     let mut spans = Vec::new();
-    for (worker, events) in workers {
-        for hold in events.chunk_by(|_, next| !next.text.starts_with("start ")) {
+    for &(worker, events) in workers {
+        let events: Vec<_> = events.iter().filter(|event| event.index() == Some(index)).collect();
+        for hold in events.chunk_by(|_, next| !next.is("start")) {
             spans.extend(span_of(worker, hold)?);
         }
     }
@@ -42,13 +50,13 @@ pub fn audit<'a>(workers: impl IntoIterator<Item = (Worker, &'a [Event])>) -> Re
 }
 
 /// `None` if the hold was never seen to be valid.
-fn span_of(worker: Worker, hold: &[Event]) -> Result<Option<Span>> {
-    let mut valid = hold.iter().filter(|event| event.text == VALID).map(|event| event.at);
+fn span_of(worker: Worker, hold: &[&Event]) -> Result<Option<Span>> {
+    let mut valid = hold.iter().filter(|event| event.is("valid")).map(|event| event.at);
     let Some(first) = valid.next() else { return Ok(None) };
     let last = valid.next_back().unwrap_or(first);
     let term = hold[0].text.split(' ').nth(1).and_then(|term| term.parse().ok()).filter(|&term| term > 0);
     let term = term.with_context(|| format!("{worker:?} has a hold without a term: {:?}", hold[0]))?;
-    let told = hold.iter().find(|event| event.text == "told");
+    let told = hold.iter().find(|event| event.is("told"));
     ensure!(told.is_none_or(|told| last <= told.at), "{worker:?} has a valid hold at {last:?}, after {told:?}");
     Ok(Some(Span { worker, term, first, last }))
 }
@@ -60,14 +68,16 @@ fn control_the_audit_finds_each_fault_in_given_events() -> Result<()> {
         let parse = |lines: &str| {
             lines.split(", ").map(|it| Event::parse(&it.replacen(' ', "000 ", 1))).collect::<Result<Vec<_>>>()
         };
-        let (a, b) = (parse("10 asking, 20 start 5 0, 30 valid, 40 valid, 50 told")?, parse(of_b)?);
-        Ok(audit([(Worker::A, &*a), (Worker::B, &*b)]).err().map(|error| error.to_string()).unwrap_or_default())
+        let (a, b) = (parse("10 asking, 20 start 5 0, 30 valid 0, 40 valid 0, 50 told 0")?, parse(of_b)?);
+        Ok(audit(&[(Worker::A, &a), (Worker::B, &b)]).err().map(|error| format!("{error:#}")).unwrap_or_default())
     };
-    ensure!(finding("41 start 5 0, 42 valid, 43 told, 44 start 6 0, 45 valid")?.is_empty());
-    ensure!(finding("34 start 6 0, 35 valid")?.contains("overlap"));
-    ensure!(finding("1 start 4 0, 2 valid, 60 valid")?.contains("overlap"));
-    ensure!(finding("60 start 4 0, 70 valid")?.contains("the term falls"));
-    ensure!(finding("60 start 6 0, 70 told, 80 valid")?.contains("after"));
-    ensure!(finding("60 start 0 0, 70 valid")?.contains("without a term"));
+    ensure!(finding("41 start 5 0, 42 valid 0, 43 told 0, 44 start 6 0, 45 valid 0")?.is_empty());
+    ensure!(finding("34 start 4 1, 35 valid 1")?.is_empty());
+    ensure!(finding("33 start 4 1, 34 start 6 0, 35 valid 1, 36 valid 0")?.contains("overlap"));
+    ensure!(finding("34 start 6 0, 35 valid 0")?.contains("overlap"));
+    ensure!(finding("1 start 4 0, 2 valid 0, 60 valid 0")?.contains("overlap"));
+    ensure!(finding("60 start 4 0, 70 valid 0")?.contains("the term falls"));
+    ensure!(finding("60 start 6 0, 70 told 0, 80 valid 0")?.contains("after"));
+    ensure!(finding("60 start 0 0, 70 valid 0")?.contains("without a term"));
     Ok(())
 }

@@ -11,6 +11,8 @@ pub enum Kind {
     Leadership,
     Lock,
     Once,
+    /// A group with one shard, unless the options have another `of`.
+    Shards,
 }
 
 /// How long leases and answers last.
@@ -93,12 +95,20 @@ pub enum Step {
     Fail(Worker),
     /// From now on its work goes on after the signal of a loss.
     IgnoreSignal(Worker),
+    /// The work that has ignored the signal returns now, and other work when it gets the signal.
+    HeedSignal(Worker),
+    /// Its call of shards is cancelled.
+    Cancel(Worker),
 
     // What a worker must do next.
     /// It prints nothing for a while: its work does not start, and it has no valid hold.
     Waits(Worker),
+    /// The same for three short validities.
+    KeepsWaiting(Worker),
     /// Its work starts, and the hold is valid.
     Works(Worker),
+    /// The same for so many shards.
+    WorksOn(Worker, usize),
     /// Its hold is still valid after a while.
     IsValid(Worker),
     /// Its hold is still valid after three short validities.
@@ -109,11 +119,14 @@ pub enum Step {
     Told(Worker),
     /// It has printed a warning.
     Warned(Worker),
+    /// It has printed exactly one warning with this text.
+    WarnedOnce(Worker, &'static str),
     Returns(Worker),
+    Cancelled(Worker),
     Skips(Worker),
     /// The call ends with this kind of error, and the message has this text.
     Raises(Worker, &'static str, &'static str),
-    /// The call ends with the error `lost`. For leadership a loss is no error, and the call waits for the next hold.
+    /// The call ends with the error `lost`. For leadership and shards a loss is no error, and the call waits for the next hold.
     Lost(Worker),
 
     /// The state of the job's last run, and its exit code.

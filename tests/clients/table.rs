@@ -1,16 +1,17 @@
 //! The scenarios. Every runner plays every row, for each kind that the row names. [`Step`] explains the words.
-//! After each trial, [`crate::audit`] checks that no two holds were valid at once.
+//! After each trial, [`crate::audit`] checks that no two holds of one right were valid at once.
 
 use anyhow::{Result, ensure};
 
 use crate::runner::{Runner, in_parallel, with_installed};
-use crate::step::Kind::{Leadership, Lock, Once};
+use crate::step::Kind::{Leadership, Lock, Once, Shards};
 use crate::step::Step::{self, *};
 use crate::step::Timing::{Default, Long, Short};
 use crate::step::Worker::{A, A2, B, RivalA, RivalB};
 use crate::trial::{Row, Trial, play};
 
 const FAILED: &str = "the work failed";
+const TWO_SHARDS: Step = Options(r#"{"of": 2}"#);
 
 macro_rules! scenarios {
     ($($name:ident { $($($kind:ident)|+, $timing:ident: $steps:expr;)+ })+) => {$(
@@ -36,35 +37,37 @@ scenarios! {
         Leadership, Long: [Works(A), Waits(B), Resign(A), Told(A), Works(B)];
     }
     sigterm_hands_the_work_over_and_the_sidecar_may_return {
-        Leadership, Long: [Works(A), Waits(RivalB), Terminate(A), Told(A), Works(RivalB),
+        Leadership | Shards, Long: [Works(A), Waits(RivalB), Terminate(A), Told(A), Works(RivalB),
             Restart(A), Terminate(RivalB), Told(RivalB), Works(A)];
         Lock, Long: [Works(A), Terminate(A), Waits(RivalB), End(A), Returns(A), Works(RivalB)];
         Once, Long: [Works(A), Terminate(A), End(A), Restart(A), Returns(A), JobIs("ended", Some(0))];
     }
     a_killed_sidecar_ends_the_work {
-        Leadership | Lock, Short: [Works(A), Waits(B), Kill(A), Told(A), Lost(A), Works(B), Warned(A)];
+        Leadership | Lock | Shards, Short: [Works(A), Waits(B), Kill(A), Told(A), Lost(A), Works(B), Warned(A)];
         Once, Short: [Works(A), GoesOnUntilNextRun(A), Kill(A), Works(B), Told(A), Lost(A), Warned(A)];
     }
     a_frozen_sidecar_ends_the_work {
         Leadership | Lock, Short: [Works(A), Waits(RivalB), FreezeSidecar(A), Told(A), Works(RivalB),
             ThawSidecar(A), Lost(A)];
+        Shards, Short: [Works(A), Waits(RivalB), GoesOn(A), FreezeSidecar(A), Told(A), Works(RivalB)];
         Once, Short: [Works(A), GoesOnUntilNextRun(A), FreezeSidecar(A), Works(RivalB), Told(A),
             ThawSidecar(A), Lost(A)];
     }
     // The work ignores the signal, so it still calls `valid` after the thaw.
     a_frozen_application_is_replaced_and_its_hold_is_not_valid_after_the_thaw {
-        Leadership | Lock, Short: [Works(A), IgnoreSignal(A), Waits(RivalA), Freeze(A), Works(RivalA),
+        Leadership | Lock | Shards, Short: [Works(A), IgnoreSignal(A), Waits(RivalA), Freeze(A), Works(RivalA),
             Thaw(A), Told(A), Waits(A), End(A), Lost(A)];
         // Its own sidecar has just seen a renewal, and would skip the next run.
         Once, Short: [Works(A), IgnoreSignal(A), GoesOnUntilNextRun(A), Freeze(A), Works(RivalB),
             Thaw(A), Told(A), Waits(A), End(A), Lost(A)];
     }
     a_store_that_is_away_ends_the_work {
-        Leadership | Lock, Short: [InEtcd, Works(A), Waits(RivalB), CutOffStore(A), Told(A), Lost(A), Works(RivalB)];
+        Leadership | Lock | Shards, Short: [InEtcd, Works(A), Waits(RivalB), CutOffStore(A), Told(A), Lost(A),
+            Works(RivalB)];
         Once, Short: [InEtcd, Works(A), GoesOnUntilNextRun(A), CutOffStore(A), Works(RivalB), Told(A), Lost(A)];
     }
     work_outlasts_several_validities {
-        Leadership, Short: [Works(A), Waits(RivalA), GoesOn(A), Waits(RivalA)];
+        Leadership | Shards, Short: [Works(A), Waits(RivalA), GoesOn(A), Waits(RivalA)];
         Lock, Short: [Works(A), Waits(RivalA), GoesOn(A), End(A), Returns(A), Works(RivalA)];
         Once, Short: [Works(A), GoesOn(A), Skips(RivalA), End(A), Returns(A), JobIs("ended", Some(0))];
     }
@@ -79,15 +82,18 @@ scenarios! {
     a_unix_socket_works_and_proxy_variables_are_ignored {
         Leadership, Long: [ProxyVariables, UnixSocket(true), Works(A), End(A), Returns(A), UnixSocket(false), Works(A2)];
         Lock, Long: [ProxyVariables, UnixSocket(true), Works(A), End(A), Returns(A), Works(RivalA)];
+        Shards, Long: [ProxyVariables, UnixSocket(true), Works(A), Cancel(A), Told(A), Cancelled(A), UnixSocket(false),
+            Works(A2)];
         Once, Long: [ProxyVariables, UnixSocket(true), Works(A), End(A), Returns(A), JobIs("ended", Some(0))];
     }
     a_missing_sidecar_is_an_error {
-        Leadership | Lock | Once, Long: [NoSidecar, Options(r#"{"start_timeout_ms": 200}"#),
+        Leadership | Lock | Once | Shards, Long: [NoSidecar, Options(r#"{"start_timeout_ms": 200}"#),
             Raises(A, "unavailable", "BELLWETHER_API")];
     }
     // The packages' own tests play a sidecar that is too old.
     a_sidecar_of_the_latest_release_has_all_that_a_package_needs {
         Leadership | Lock, Long: [OldSidecar, Works(A), Waits(RivalA), End(A), Returns(A), Works(RivalA)];
+        Shards, Long: [OldSidecar, Works(A), Waits(RivalA), Cancel(A), Told(A), Cancelled(A), Works(RivalA)];
         Once, Long: [OldSidecar, Works(A), End(A), Returns(A), JobIs("ended", Some(0))];
     }
     a_setting_that_can_never_work_is_an_error {
@@ -95,6 +101,27 @@ scenarios! {
         Lock, Long: [Options(r#"{"of": 2000}"#), Raises(A, "setting", "2000")];
         Once, Long: [Options(r#"{"every_ms": null, "schedule": "0 2 * * *", "timezone": "Mars/Olympus"}"#),
             Raises(A, "setting", "Mars/Olympus")];
+        Shards, Long: [Options(r#"{"of": 20000}"#), Raises(A, "setting", "20000")];
+    }
+    the_work_of_a_shard_is_called_again_after_a_return_and_after_an_error {
+        Shards, Long: [Works(A), Waits(RivalB), End(A), Works(A), Fail(A), Works(A), Warned(A), Waits(RivalB)];
+    }
+    a_shard_moves_when_its_work_has_returned_or_its_answer_has_expired_and_the_other_goes_on {
+        Shards, Long: [TWO_SHARDS, WorksOn(A, 2), IgnoreSignal(A), Waits(RivalB), Told(A), Waits(RivalB),
+            HeedSignal(A), Works(RivalB), IsValid(A)];
+        Shards, Short: [TWO_SHARDS, WorksOn(A, 2), IgnoreSignal(A), Works(RivalB), Told(A), GoesOn(A),
+            WarnedOnce(A, "has not returned in time")];
+    }
+    a_cancelled_member_keeps_its_shards_until_the_work_has_returned_and_starts_no_other {
+        Shards, Short: [Works(A), IgnoreSignal(A), Waits(RivalB), Cancel(A), Told(A), KeepsWaiting(RivalB),
+            HeedSignal(A), Cancelled(A), Works(RivalB)];
+        Shards, Long: [TWO_SHARDS, WorksOn(A, 2), Works(RivalB), Told(A), IgnoreSignal(A), Cancel(A), Told(A),
+            Cancel(RivalB), Told(RivalB), Cancelled(RivalB), KeepsWaiting(A), HeedSignal(A), Cancelled(A),
+            WorksOn(B, 2)];
+    }
+    a_member_with_another_number_of_shards_warns_and_waits_until_the_others_are_gone {
+        Shards, Long: [Works(RivalA), TWO_SHARDS, KeepsWaiting(B), WarnedOnce(B, "of=1"),
+            Cancel(RivalA), WorksOn(B, 2)];
     }
 }
 
@@ -105,7 +132,7 @@ fn control_the_audit_finds_the_two_leaders_of_two_elections() -> Result<()> {
         in_parallel(runners, |&runner| {
             let mut trial = Trial::new(runner, Leadership, Long, None)?;
             trial.take(&STEPS)?;
-            let found = trial.audit().err().map(|error| error.to_string());
+            let found = trial.audit().err().map(|error| format!("{error:#}"));
             ensure!(found.as_ref().is_some_and(|it| it.contains("overlap")), "{runner}: {found:?}\n{}", trial.output());
             Ok(())
         })

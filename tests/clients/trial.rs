@@ -10,9 +10,9 @@ use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use support::etcd::{EtcdOptions, EtcdServer};
 use support::judged::{self, until_judged_blocking};
-use support::{Moment, PATIENCE, released, skip, wait_for};
+use support::{Moment, PATIENCE, released, skip, wait_for_some};
 
-use crate::actor::{Actor, Event, VALID, now};
+use crate::actor::{Actor, Event, now};
 use crate::audit::audit;
 use crate::replicas::{Address, Replicas};
 use crate::runner::{Runner, in_parallel, with_installed};
@@ -59,7 +59,7 @@ struct Unexpected(String);
 impl Unexpected {
     /// Whether it can follow from a hold that ended early, or from a renewal that arrived late.
     fn can_be_a_stall(&self) -> bool {
-        ["told", "error lost", "start", "skipped"].iter().any(|event| self.0.starts_with(event))
+        ["told", "error lost", "start", "skipped", "warned again"].iter().any(|event| self.0.starts_with(event))
     }
 }
 
@@ -79,6 +79,7 @@ impl Trial {
         let mut options = match kind {
             Kind::Leadership => json!({}),
             Kind::Lock => json!({"name": "import/customer 7", "valid_for_ms": validity_ms}),
+            Kind::Shards => json!({"name": "mail/tenants", "of": 1, "valid_for_ms": validity_ms}),
             Kind::Once => {
                 let every = if timing == Timing::Long { Duration::from_hours(1) } else { EVERY };
                 json!({"name": "report", "ttl_ms": validity_ms, "every_ms": every.as_millis()})
@@ -110,7 +111,7 @@ impl Trial {
     pub fn audit(&mut self) -> Result<()> {
         self.actors.values_mut().try_for_each(Actor::finish)?;
         self.replicas.check_that_the_proxy_is_unused()?;
-        audit(self.actors.iter().map(|(&worker, actor)| (worker, &*actor.events)))
+        audit(&self.actors.iter().map(|(&worker, actor)| (worker, &*actor.events)).collect::<Vec<_>>())
     }
 
     pub fn output(&self) -> String {
@@ -123,7 +124,7 @@ impl Trial {
 
     /// When the worker's latest work began.
     pub fn started_at(&mut self, worker: Worker) -> Result<Duration> {
-        let start = self.actor(worker)?.events.iter().rfind(|event| event.text.starts_with("start "));
+        let start = self.actor(worker)?.events.iter().rfind(|event| event.is("start"));
         Ok(start.context("the work has not started")?.at)
     }
 
@@ -156,16 +157,13 @@ impl Trial {
                 // An actor does not confirm an order.
                 self.is_valid_at(worker, now() + A_WHILE)?;
             }
+            Step::HeedSignal(worker) => self.actor(worker)?.order("heed"),
+            Step::Cancel(worker) => self.actor(worker)?.order("cancel"),
 
-            Step::Waits(worker) => {
-                if let Some(event) = self.actor(worker)?.next(Moment::now().after(A_WHILE))? {
-                    bail!(Unexpected(event.text));
-                }
-            }
-            Step::Works(worker) => {
-                self.expect(worker, "start ")?;
-                self.is_valid_at(worker, Duration::ZERO)?;
-            }
+            Step::Waits(worker) => self.is_silent(worker, A_WHILE)?,
+            Step::KeepsWaiting(worker) => self.is_silent(worker, 3 * Timing::Short.validity())?,
+            Step::Works(worker) => self.works(worker, 1)?,
+            Step::WorksOn(worker, shards) => self.works(worker, shards)?,
             Step::IsValid(worker) => self.is_valid_at(worker, now() + A_WHILE)?,
             Step::GoesOn(worker) => self.is_valid_at(worker, now() + 3 * Timing::Short.validity())?,
             Step::GoesOnUntilNextRun(worker) => {
@@ -173,14 +171,15 @@ impl Trial {
                 self.is_valid_at(worker, due)?;
             }
             Step::Told(worker) => drop(self.expect(worker, "told")?),
-            Step::Warned(worker) => {
-                let actor = self.actor(worker)?;
-                wait_for("a warning", || Ok(!actor.program.stderr().is_empty()))?;
+            Step::Warned(worker) => drop(self.warnings(worker, "")?),
+            Step::WarnedOnce(worker, text) => {
+                ensure!(self.warnings(worker, text)? == 1, Unexpected("warned again".into()));
             }
+            Step::Cancelled(worker) => self.exits_after(worker, "cancelled", "")?,
             Step::Returns(worker) => self.exits_after(worker, "returned", "")?,
             Step::Skips(worker) => self.exits_after(worker, "skipped", "")?,
             Step::Raises(worker, error, text) => self.exits_after(worker, &format!("error {error}"), text)?,
-            Step::Lost(_) if self.kind == Kind::Leadership => {}
+            Step::Lost(_) if matches!(self.kind, Kind::Leadership | Kind::Shards) => {}
             Step::Lost(worker) => self.exits_after(worker, "error lost", "")?,
             Step::JobIs(state, exit_code) => {
                 let jobs = self.replicas.sidecar(Worker::A)?.request("GET", "/once", &[])?.json();
@@ -212,15 +211,33 @@ impl Trial {
 
     /// The next event other than `valid` must begin with this text.
     fn expect(&mut self, worker: Worker, beginning: &str) -> Result<Event> {
-        let event = self.first(worker, |event| event.text != VALID)?;
+        let event = self.first(worker, |event| !event.is("valid"))?;
         ensure!(event.text.starts_with(beginning), Unexpected(event.text));
         Ok(event)
     }
 
+    fn is_silent(&mut self, worker: Worker, time: Duration) -> Result<()> {
+        self.actor(worker)?.next(Moment::now().after(time))?.map_or(Ok(()), |event| bail!(Unexpected(event.text)))
+    }
+
+    fn works(&mut self, worker: Worker, holds: usize) -> Result<()> {
+        for _ in 0..holds {
+            self.expect(worker, "start ")?;
+        }
+        self.is_valid_at(worker, Duration::ZERO)
+    }
+
+    /// Waits for a line with this text on the worker's stderr, and counts such lines.
+    fn warnings(&mut self, worker: Worker, text: &str) -> Result<usize> {
+        let program = &self.actor(worker)?.program;
+        let count = || program.stderr().lines().filter(|line| line.contains(text)).count();
+        wait_for_some("a warning", || Ok(Some(count()).filter(|count| *count > 0)))
+    }
+
     /// There must be only `valid` until after this time.
     fn is_valid_at(&mut self, worker: Worker, time: Duration) -> Result<()> {
-        let event = self.first(worker, |event| event.text != VALID || event.at > time)?;
-        ensure!(event.text == VALID, Unexpected(event.text));
+        let event = self.first(worker, |event| !event.is("valid") || event.at > time)?;
+        ensure!(event.is("valid"), Unexpected(event.text));
         Ok(())
     }
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { getEventListeners, once } from "node:events";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { LostError, SettingError, Sidecar, shardOf, shards, UnavailableError } from "../src/index.js";
+import { LostError, SettingError, shardOf, shards } from "../src/index.js";
 import { givesBack, stage, told, VALID_FOR } from "./stage.js";
 
 const AWAY = [503, { error: "the store is away" }];
@@ -171,18 +171,12 @@ test("an answer does not end a rest", async (t) => {
   assert.deepEqual([starts.length, starts[1].hold.term], [2, 11n]);
 });
 
-test("an aborted call ends its holds, renews until the work has returned, and then leaves", async (t) => {
-  const { answer, starts, caller, ended, requests, clock } = await join(t);
+test("the holds of an aborted call get its reason, and it leaves no listener", async (t) => {
+  const { answer, starts, caller, ended } = await join(t, told);
   await answer(listing("v1", { 0: 10 }));
   caller.abort(REASON);
-  for (clock.now of [25, 50, 75, 100]) await answer(listing(`v${clock.now}`, { 0: 10, 1: 11 }));
-  const [{ hold, end }] = starts;
-  assert.deepEqual([hold.signal.reason, hold.valid(), requests.some(givesBack)], [REASON, false, false]);
-  end();
-  assert.equal(await ended, REASON);
-  const { method, query } = requests.at(-1);
-  assert.deepEqual([method, query, starts.length], ["DELETE", { owner: requests[0].query.owner }, 1]);
-  assert.deepEqual(getEventListeners(caller.signal, "abort"), []);
+  await ended;
+  assert.deepEqual([starts[0].hold.signal.reason, getEventListeners(caller.signal, "abort")], [REASON, []]);
 });
 
 test("a call that is aborted during its first request leaves", async (t) => {
@@ -212,8 +206,6 @@ test("what can never work ends a call of shards", async (t) => {
   const { sidecar, requests } = await stage(t, () => replies.shift());
   while (replies.length) await assert.rejects(sidecar.shards("a", { of: 8 }, assert.fail), SettingError);
   assert.equal(requests.length, 4);
-  const { api } = await stage(t, ({ socket }) => void socket.destroy());
-  await assert.rejects(new Sidecar({ api, startTimeout: 0 }).shards("a", { of: 8 }, assert.fail), UnavailableError);
 });
 
 test("wrong arguments of shards are named", async () => {

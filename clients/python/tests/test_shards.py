@@ -11,7 +11,6 @@ import threading
 import time
 from concurrent.futures import Future
 from typing import Any, Callable
-from unittest import mock
 
 from scripted import AWAY, LONG, OVER, PATIENCE, Case, Reply, yes
 
@@ -140,7 +139,7 @@ class Threads(Member):
         self.assertEqual([(hold.term, hold.valid()) for hold in self.started()], [(10, True)])
         self.assertEqual(sum("not renewed in time" in warning for warning in self.warnings), 1)
 
-    def lose_while_a_request_hangs(self, renewals: int) -> None:
+    def test_the_loss_is_signalled_while_the_first_renewal_hangs(self) -> None:
         def work() -> None:
             bellwether.current().on_lost(self.stop.set)
             self.stubborn()
@@ -149,15 +148,7 @@ class Threads(Member):
         # A stall can use up a short answer before the work starts.
         short = listing("v1", {0: 10}, valid_for_ms=200)
         self.until(lambda: self.answer(short) and self.may_return)
-        for _ in range(renewals):
-            self.answer(short)
         self.assertTrue(self.stop.wait(PATIENCE))
-
-    def test_the_loss_is_signalled_while_the_first_renewal_hangs(self) -> None:
-        self.lose_while_a_request_hangs(0)
-
-    def test_the_loss_is_signalled_while_a_later_renewal_hangs(self) -> None:
-        self.lose_while_a_request_hangs(1)
 
     def test_a_slow_callback_delays_stopped_but_no_other_shard(self) -> None:
         may_end = threading.Event()
@@ -219,20 +210,6 @@ class Threads(Member):
             self.skipped += 0.2
             self.until(self.starts.qsize)
         self.assertEqual(self.warnings, ["shards 'a/b': the work for shard 0 has failed"] * sum(fails))
-
-    def test_stop_ends_the_holds_and_leaves_only_after_the_work_has_returned(self) -> None:
-        self.join()
-        self.answer(listing("v1", {0: 10}))
-        (hold,) = self.started()
-        self.stop.set()
-        self.assertTrue(hold.wait(PATIENCE))
-        with mock.patch("bellwether._crew.Turn") as turn:
-            for _ in range(5):
-                self.answer(listing("v2", {0: 10, 1: 11}))
-        self.assertEqual((self.given_back(), turn.called), ([], False))
-        self.may_return[hold].set()
-        self.assertIsNone(self.ended.result(PATIENCE))
-        self.assertEqual([request.query for request in self.given_back()], [{"owner": self.requests[0].query["owner"]}])
 
     def test_a_refusal_ends_the_call_after_the_work(self) -> None:
         self.join()
@@ -350,5 +327,3 @@ class Settings(Case):
             return asyncio.sleep(0)
 
         self.assertRaisesRegex(SettingError, "async def", self.sidecar.shards("a", 8)(late))
-        nowhere = bellwether.Sidecar(f"unix:{self.folder}/nothing", start_timeout=0)
-        self.assertRaises(bellwether.Unavailable, nowhere.shards("a", 8)(self.fail))

@@ -13,13 +13,18 @@ const say = (event, time = Date.now()) => console.log(`${time * 1000} ${event}`)
 /** `end` and `fail`, until a work obeys them. */
 const commands = [];
 let ignoresLoss = false;
-/** @type {(value?: unknown) => void} */
-let wake = () => {};
+const caller = new AbortController();
+/** One for each work that waits. */
+const sleepers = [];
+function wake() {
+  for (const resolve of sleepers.splice(0)) resolve();
+}
 
 const input = createInterface({ input: process.stdin });
 input.on("close", () => process.exit(0));
 input.on("line", (line) => {
-  if (line === "ignore") ignoresLoss = true;
+  if (line === "ignore" || line === "heed") ignoresLoss = line === "ignore";
+  else if (line === "cancel") caller.abort();
   else commands.push(line);
   wake();
 });
@@ -28,11 +33,11 @@ async function work(hold) {
   say(`start ${hold.term} ${hold.index}`);
   const report = () => {
     const time = Date.now();
-    if (hold.valid()) say("valid", time);
+    if (hold.valid()) say(`valid ${hold.index}`, time);
   };
   let isTold = false;
   const told = () => {
-    say("told");
+    say(`told ${hold.index}`);
     isTold = true;
     wake();
   };
@@ -41,7 +46,7 @@ async function work(hold) {
   signal.addEventListener("abort", told);
   const timer = setInterval(report, VALID_EVERY);
   report();
-  while (commands.length === 0 && (!isTold || ignoresLoss)) await new Promise((resolve) => (wake = resolve));
+  while (commands.length === 0 && (!isTold || ignoresLoss)) await new Promise((resolve) => sleepers.push(resolve));
   clearInterval(timer);
   signal.removeEventListener("abort", told);
   if (commands.shift() === "fail") throw new Error("the work failed");
@@ -53,6 +58,7 @@ function call() {
   const { name, of, schedule, timezone } = given;
   if (kind === "leadership") return sidecar.leadership(work);
   if (kind === "lock") return sidecar.lock(name, work, { wait: given.wait_ms, of, validFor: given.valid_for_ms });
+  if (kind === "shards") return sidecar.shards(name, { of, validFor: given.valid_for_ms, signal: caller.signal }, work);
   return sidecar.once(name, { schedule, timezone, every: given.every_ms, ttl: given.ttl_ms }, work)();
 }
 
@@ -60,7 +66,8 @@ say("asking");
 try {
   say((await call()) ?? "skipped");
 } catch (error) {
-  say(`error ${Object.keys(ERRORS).find((name) => error instanceof ERRORS[name]) ?? "work"} ${error.message}`);
+  const name = Object.keys(ERRORS).find((name) => error instanceof ERRORS[name]) ?? "work";
+  say(error === caller.signal.reason ? "cancelled" : `error ${name} ${error.message}`);
 }
 // No call of process.exit, so that a timer or socket that the package leaves behind shows.
 input.removeAllListeners("close").close();

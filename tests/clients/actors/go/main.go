@@ -37,15 +37,17 @@ func say(at time.Time, event string) { fmt.Println(at.UnixMicro(), event) }
 
 func millis(count int64) time.Duration { return time.Duration(count) * time.Millisecond }
 
-func obey() {
+func obey(cancel func()) {
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		switch lines.Text() {
 		case "end":
 			results <- nil
 		case "fail":
 			results <- errors.New("the work failed")
-		case "ignore":
-			ignores.Store(true)
+		case "ignore", "heed":
+			ignores.Store(lines.Text() == "ignore")
+		case "cancel":
+			cancel()
 		}
 	}
 	os.Exit(0)
@@ -55,26 +57,24 @@ func work(ctx context.Context, hold *bellwether.Hold) error {
 	say(time.Now(), fmt.Sprint("start ", hold.Term, hold.Index))
 	ticker := time.NewTicker(validEvery)
 	defer ticker.Stop()
-	for told := ctx.Done(); ; {
+	for told := ctx.Done(); told != nil || ignores.Load(); {
 		if now := time.Now(); hold.Valid() {
-			say(now, "valid")
+			say(now, fmt.Sprint("valid ", hold.Index))
 		}
 		select {
 		case <-ticker.C:
 		case err := <-results:
 			return err
 		case <-told:
-			say(time.Now(), "told")
-			if !ignores.Load() {
-				return ctx.Err()
-			}
+			say(time.Now(), fmt.Sprint("told ", hold.Index))
 			told = nil
 		}
 	}
+	return ctx.Err()
 }
 
-func act(kind string, s settings) (ran bool, err error) {
-	ctx, sidecar := context.Background(), bellwether.Sidecar{StartTimeout: millis(s.StartTimeout)}
+func act(ctx context.Context, kind string, s settings) (ran bool, err error) {
+	sidecar := bellwether.Sidecar{StartTimeout: millis(s.StartTimeout)}
 	switch kind {
 	case "leadership":
 		return true, sidecar.Lead(ctx, work)
@@ -90,6 +90,8 @@ func act(kind string, s settings) (ran bool, err error) {
 			options = append(options, bellwether.ValidFor(millis(*s.ValidFor)))
 		}
 		return true, sidecar.Lock(ctx, s.Name, work, options...)
+	case "shards":
+		return true, sidecar.Shards(ctx, s.Name, *s.Of, work, bellwether.ValidFor(millis(*s.ValidFor)))
 	case "once":
 		return sidecar.Once(ctx, bellwether.Job{
 			Name: s.Name, Schedule: s.Schedule, Timezone: s.Timezone, Every: millis(s.Every), TTL: millis(s.TTL),
@@ -113,11 +115,14 @@ func kindOf(err error) string {
 func main() {
 	var s settings
 	if len(os.Args) != 3 || json.Unmarshal([]byte(os.Args[2]), &s) != nil {
-		log.Fatal("usage: actor leadership|lock|once JSON")
+		log.Fatal("usage: actor leadership|lock|once|shards JSON")
 	}
-	go obey()
+	ctx, cancel := context.WithCancel(context.Background())
+	go obey(cancel)
 	say(time.Now(), "asking")
-	switch ran, err := act(os.Args[1], s); {
+	switch ran, err := act(ctx, os.Args[1], s); {
+	case ctx.Err() != nil && errors.Is(err, context.Canceled):
+		say(time.Now(), "cancelled")
 	case err != nil:
 		say(time.Now(), fmt.Sprintf("error %s %v", kindOf(err), err))
 	case ran:
