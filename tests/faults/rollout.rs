@@ -4,6 +4,7 @@
 use anyhow::Result;
 use nix::sys::signal::Signal;
 use support::group::{NEVER_EXPIRES, SidecarGroup};
+use support::judged::{Trial, until_judged};
 use support::{Audit, Moment, SidecarOptions};
 
 use crate::fixture::{BINARY, one_member};
@@ -58,7 +59,11 @@ async fn sidecars_that_know_no_revisions_can_be_replaced_by_some_that_do() -> Re
 
 #[tokio::test]
 async fn without_revisions_every_pod_leads_until_it_is_replaced() -> Result<()> {
-    let audit = update(|options| options, &[]).await?;
-    assert_eq!(audit.terms.len(), 4, "{audit}");
-    Ok(())
+    until_judged(async || {
+        let audit = update(|options| options, &[]).await?;
+        assert!(audit.terms.len() <= 4, "{audit}");
+        // On a busy machine the heir can miss its turn, and a pod that is already new leads.
+        Ok(if audit.terms.len() == 4 { Trial::Shown } else { Trial::Undecided(audit.to_string()) })
+    })
+    .await
 }

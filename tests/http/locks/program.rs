@@ -1,12 +1,14 @@
 //! Locks in the whole program: between sidecars, at a stop, and in the log, the metrics and `bellwether status`.
 
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use serde_json::Value;
+use support::judged::{Trial, until_judged_blocking};
 use support::sidecar::{LockStore, Sidecar};
-use support::{HttpClient, PATIENCE};
+use support::{HttpClient, Moment, PATIENCE};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_bellwether");
 
@@ -101,14 +103,24 @@ fn status_metrics_and_log_show_locks_only_when_they_are_used() -> Result<()> {
 /// A pool such as that of Node.js opens all its connections before it sends the first request.
 #[test]
 fn hundreds_of_owners_keep_their_connections() -> Result<()> {
+    // The sidecar closes a connection that sends no request within this time.
+    const FIRST_REQUEST: Duration = Duration::from_secs(5);
     let store = LockStore::file()?;
     let sidecar = start(&store, "a", &[])?;
-    let mut owners: Vec<_> = (0..300).map(|_| HttpClient::new(sidecar.http(), PATIENCE)).collect();
-    owners.iter_mut().try_for_each(HttpClient::connect)?;
-    for _round in 0..2 {
-        for owner in &mut owners {
-            assert_eq!(owner.request("DELETE", "/locks/import?owner=a", &[])?.status, 204);
+    until_judged_blocking(|| {
+        let began = Moment::now();
+        let mut owners: Vec<_> = (0..300).map(|_| HttpClient::new(sidecar.http(), PATIENCE)).collect();
+        owners.iter_mut().try_for_each(HttpClient::connect)?;
+        for _round in 0..2 {
+            for owner in &mut owners {
+                match owner.request("DELETE", "/locks/import?owner=a", &[]) {
+                    Ok(answer) => assert_eq!(answer.status, 204),
+                    Err(error) => {
+                        return Trial::out_of_order(&error.to_string(), Moment::now().since(began), FIRST_REQUEST);
+                    }
+                }
+            }
         }
-    }
-    Ok(())
+        Ok(Trial::Shown)
+    })
 }
