@@ -177,6 +177,9 @@ impl Jobs {
         task: JobTask,
         obstacle: &str,
     ) -> Result<Option<Box<once::JobAnswer>>, JobError> {
+        if !matches!(&task, JobTask::Start { ask, .. } if ask.taken_by.is_none()) {
+            self.records.expect_renewal(job);
+        }
         let mut request = JobRequest::new(job.clone(), task);
         let ended = self.in_time(self.carry_out(job, &mut request)).await;
         let ended = ended.inspect_err(|error| request.on_failure(&mut self.memory(), !error.is_final()))?;

@@ -8,10 +8,11 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use bellwether::election::{Holder, RecordSpec, Server};
+use bellwether::election::{Holder, Identity, RecordSpec, Server};
+use bellwether::jobs::Jobs;
 use bellwether::stores::contract::{ConditionalWrite, WritePurpose};
 use bellwether::stores::settings::parse_store;
-use bellwether_core::once::JobName;
+use bellwether_core::once::{Ending, JobName, RunId};
 use bellwether_core::records::Unchanged;
 use serde_json::{Value, json};
 use support::kubernetes::Content;
@@ -115,6 +116,18 @@ async fn a_run_that_is_under_way_does_not_wait_for_retry_after() -> Result<()> {
     ensure!(records.read(&job("other")).await.is_err());
     // A call that obeys would fail, because it has less time than the server has asked for.
     ensure!(records.read(&job("running")).await?.stored.is_some());
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_run_that_began_before_a_restart_does_not_wait_either() -> Result<()> {
+    let server = BusyServer::start()?;
+    let flags = server.flags();
+    let store = parse_store(&flags.each_ref().map(String::as_str)).map_err(|it| anyhow!("{it:?}"))?;
+    let jobs = Jobs::of_sidecar(&*store, &Identity::new("web-0"));
+    server.state().refuses_next = true;
+    ensure!(jobs.forget(&job("other")).await.is_err());
+    ensure!(jobs.end(&job("running"), RunId::random(1), None, Ending::Stopped).await?.is_none());
     Ok(())
 }
 

@@ -25,6 +25,9 @@ pub trait Records: Debug + Send + Sync {
     /// Deletes exactly this version. `false`: the name has another version or none, and nothing has changed.
     fn delete<'a>(&'a self, name: &'a JobName, version: &'a Version) -> StoreCall<'a, bool>;
 
+    /// The next calls about this name renew or end a run. A store that delays calls must not delay these.
+    fn expect_renewal(&self, _name: &JobName) {}
+
     /// Whether a process that may hold the lock may still be forbidden to read the records.
     fn need_rights_of_their_own(&self) -> bool {
         false

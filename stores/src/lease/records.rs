@@ -41,7 +41,7 @@ struct Known {
     /// The objects as the API server last sent them. A write replaces the whole object, and must keep the fields that
     /// this program does not know.
     objects: BTreeMap<JobName, DynamicObject>,
-    /// The last write of this process has shown a holder, so the next one renews or ends a run.
+    /// The next write renews or ends a run: the caller says so, or the last write of this process had a holder.
     renewed_here: BTreeSet<JobName>,
 }
 
@@ -81,6 +81,10 @@ impl Records for RecordLeases {
             object.annotations_mut().remove(RECORD);
             Ok(self.put(name, object, false).await?.is_some())
         })
+    }
+
+    fn expect_renewal(&self, name: &JobName) {
+        self.known().note_run(name, true);
     }
 
     /// A Role for the lock can be limited to its name.
@@ -142,7 +146,7 @@ impl RecordLeases {
         let mut known = self.known();
         known.keep(name, written.as_ref());
         if written.is_some() {
-            known.note_write(name, has_holder);
+            known.note_run(name, has_holder);
         }
         Ok(written)
     }
@@ -161,7 +165,7 @@ impl Known {
         self.objects.extend(object.map(|object| (name.clone(), object.clone())));
     }
 
-    fn note_write(&mut self, name: &JobName, has_holder: bool) {
+    fn note_run(&mut self, name: &JobName, has_holder: bool) {
         self.renewed_here.remove(name);
         if self.renewed_here.len() >= RECORDS_LISTED_MAX {
             self.renewed_here.pop_first();
