@@ -56,7 +56,8 @@ pub(super) fn without_password(text: &str) -> Option<String> {
         let mut kept = format!("{scheme}://{user}{after_credentials}");
         let mut separator = '?';
         for pair in query {
-            if !ends_with_password(&decode(pair.split_once('=')?.0).ok()?) {
+            // Only this parameter of JDBC needs no value.
+            if pair == "ssl" || !ends_with_password(&decode(pair.split_once('=')?.0).ok()?) {
                 kept.extend([std::mem::replace(&mut separator, '&')].into_iter().chain(pair.chars()));
             }
         }
@@ -297,6 +298,7 @@ mod tests {
                 "postgresql://app@a:1,[::1]/shop?sslmode=require",
             ),
             ("jdbc:postgresql://db/shop?password=s@s&user=a@b&ssl=true", "jdbc:postgresql://db/shop?user=a@b&ssl=true"),
+            ("jdbc:postgresql://db/shop?ssl&password=s", "jdbc:postgresql://db/shop?ssl"),
             ("postgres://db?p%61ssword=s&sslpassword=s", "postgres://db"),
             ("postgres://db?username=a@b&password=s", "postgres://db?username=a@b"),
             ("postgres://app:s%s@db?unknown=1", "postgres://app@db?unknown=1"),
