@@ -118,6 +118,11 @@ impl PostgresClaims {
         for Call { operation, .. } in calls {
             let job = shard_of(operation).map(slot_job);
             answers.push(match (operation, found.iter().find(|row| row["job"].as_str() == job.as_deref())) {
+                (Operation::Release(_, version), None) => {
+                    let (alone, expected) = (Statement::of(operation), Expected::of(version));
+                    alone.check_not_dropped(link, server, expected, rest(limit, began)).await?;
+                    Answer::Conflict
+                }
                 (_, None) => Answer::Conflict,
                 (Operation::Release(slot, _), Some(row)) => {
                     payloads.push(release_payload(row["holder"].as_str().unwrap_or_default(), slot));
@@ -153,7 +158,8 @@ impl PostgresClaims {
             (Operation::Claim(slot, by), Some(Value::Object(_))) => {
                 payload = by.purpose.of().and(slot.name.group()).as_ref().map(join_payload);
             }
-            // Each process begins with these two, and they rarely conflict. So only they look for the cause.
+            // Each process begins with these two and ends with the next two. They rarely conflict, so only they look
+            // for the cause.
             (Operation::OpenSession(..) | Operation::Failover(WriteServer(..)), None) => {
                 let expected = if let Operation::Failover(WriteServer(Some(replaced), _)) = operation {
                     Expected::Uid(&replaced.uid.0)
@@ -161,6 +167,9 @@ impl PostgresClaims {
                     Expected::Missing
                 };
                 statement.check_not_dropped(link, server, expected, rest(limit, began)).await?;
+            }
+            (Operation::Release(_, version) | Operation::EndSession(_, version), None) => {
+                statement.check_not_dropped(link, server, Expected::of(version), rest(limit, began)).await?;
             }
             _ => {}
         }

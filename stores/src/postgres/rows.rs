@@ -156,11 +156,12 @@ impl Rows {
         let delete =
             format!("DELETE FROM {TABLE} r WHERE {IS_ROW} AND r.uid::text = $6 AND r.version = $7::bigint {RETURNING}");
         let values = vec![version.uid.0.to_string(), version.number.0.to_string()];
-        Ok(self
-            .run_one(&Statement::new(NO_PART, job.to_owned(), &delete, values), Server::ONLY, limit)
-            .await?
-            .row
-            .is_some())
+        let (statement, began) = (Statement::new(NO_PART, job.to_owned(), &delete, values), clock::now().boot);
+        let answer = self.run_one(&statement, Server::ONLY, limit).await?;
+        if answer.row.is_none() {
+            statement.check_not_dropped(&self.link, answer.server, Expected::of(version), rest(limit, began)).await?;
+        }
+        Ok(answer.row.is_some())
     }
 
     /// The first `most` rows. Those of one election follow each other. A slash marks the rows of locks by name.

@@ -13,6 +13,7 @@ use super::link::Link;
 use super::session::Session;
 use crate::clock;
 use crate::election::{Instant, Server, WallTime};
+use crate::records::Version;
 use crate::timestamps::{timestamp, wall_time};
 
 /// The timeline is NULL on a server that accepts no writes. The name of the current WAL file shows a new timeline at
@@ -55,6 +56,12 @@ pub(super) enum Expected<'a> {
     Missing,
     Uid(&'a str),
     UidAndVersion(&'a str, i64),
+}
+
+impl<'a> Expected<'a> {
+    pub(super) fn of(version: &'a Version) -> Self {
+        Self::UidAndVersion(&version.uid.0, version.number.0)
+    }
 }
 
 impl Statement {

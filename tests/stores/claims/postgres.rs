@@ -110,17 +110,25 @@ async fn edits_of_the_table_are_noticed(server: &Postgres) -> Result<()> {
     ensure!(a.read(&slot("edited", 0).name, 1).await.is_err_and(|why| why.to_string().contains("a newer Bellwether")));
     ensure!(a.claims(Operation::ListClaims(Vec::new())).await?.is_empty());
 
-    server.sql("TRUNCATE bellwether")?;
-    ensure!(a.try_on(a.server, Operation::Claim(slot("a", 0), a.by.clone())).await == Err(Failure::OtherServer));
-
+    let kept = a.claim(&slot("kept", 0)).await?;
+    let session = a.written(Operation::OpenSession(SessionId(5), session_record(&a.by.identity, 0))).await?;
     server.sql(
         "CREATE FUNCTION drops() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
-         CREATE TRIGGER drops BEFORE INSERT ON bellwether FOR EACH ROW EXECUTE FUNCTION drops()",
+         CREATE TRIGGER drops BEFORE INSERT OR DELETE ON bellwether FOR EACH ROW EXECUTE FUNCTION drops()",
     )?;
-    match a.try_on(a.server, Operation::OpenSession(SessionId(4), session_record(&a.by.identity, 0))).await {
-        Err(Failure::Refused(why)) if why.contains("has dropped a write") => Ok(()),
-        other => bail!("{other:?}"),
+    for operation in [
+        Operation::OpenSession(SessionId(4), session_record(&a.by.identity, 0)),
+        Operation::Release(slot("kept", 0), kept.version),
+        Operation::EndSession(SessionId(5), session),
+    ] {
+        let result = a.try_on(a.server, operation.clone()).await;
+        let is_told = matches!(&result, Err(Failure::Refused(why)) if why.contains("has dropped a write"));
+        ensure!(is_told, "{operation:?}: {result:?}");
     }
+
+    server.sql("TRUNCATE bellwether")?;
+    ensure!(a.try_on(a.server, Operation::Claim(slot("a", 0), a.by.clone())).await == Err(Failure::OtherServer));
+    Ok(())
 }
 
 #[tokio::test]
