@@ -75,10 +75,15 @@ impl LeaseError {
                 (Remedy::Time, Some("it may be starting".to_owned()))
             }
             ApiCode::Forbidden | ApiCode::Rejected => (Remedy::Person, user.rights(namespace)),
-            // Each request that expects a 404 handles it. So this one is about the namespace.
+            // Each request that expects a 404 handles it. So the namespace is missing, or the path leads to no API.
             ApiCode::NotFound => {
                 fault.code = ApiCode::Rejected;
-                (Remedy::Person, Some("create the namespace, or correct --namespace".to_owned()))
+                let fix = if fault.message.contains("namespaces \"") {
+                    "create the namespace, or correct --namespace"
+                } else {
+                    "check the address of the API server in the kubeconfig, and any proxy before it"
+                };
+                (Remedy::Person, Some(fix.to_owned()))
             }
             ApiCode::Unusable => (Remedy::Person, None),
             // The next request reads the token again.
@@ -136,7 +141,8 @@ mod tests {
             (ApiCode::Forbidden, "cannot create", true, Unknown, false, "may be starting"),
             (ApiCode::Forbidden, "cannot create", false, Refused, true, "rbac.jobs"),
             (ApiCode::Rejected, "denied", true, Refused, true, "admission policies"),
-            (ApiCode::NotFound, "no namespace", false, Refused, true, "create the namespace"),
+            (ApiCode::NotFound, "namespaces \"shop\" not found", false, Refused, true, "create the namespace"),
+            (ApiCode::NotFound, "404 page not found", false, Refused, true, "the address of the API server"),
             (ApiCode::Unusable, "no file", false, Refused, true, ""),
             (ApiCode::Unauthorized, "old token", false, Refused, false, ""),
             (ApiCode::Conflict, "the quota has changed", false, Unknown, false, ""),
