@@ -219,6 +219,10 @@ impl Endpoint {
         !self.was_asked_for_version.swap(true, Ordering::Relaxed)
     }
 
+    pub(super) fn return_turn_to_ask_version(&self) {
+        self.was_asked_for_version.store(false, Ordering::Relaxed);
+    }
+
     /// Whether a new token may fix this failure.
     pub(super) fn wants_new_token(&self, kind: CallErrorKind) -> bool {
         self.auth.is_some() && kind == CallErrorKind::Unauthenticated

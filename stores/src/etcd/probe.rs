@@ -33,8 +33,8 @@ pub(super) async fn probe(endpoint: &Endpoint, session: &Session) -> Result<Answ
     }
 }
 
-/// Logs the election's advice on the version, for a process without an election. It asks each endpoint only once, so an
-/// answer that takes long delays only one attempt. The other calls report an endpoint that fails.
+/// Logs the election's advice on the version, for a process without an election. It does not ask again after a
+/// timeout, so a slow answer delays only one attempt. The other calls report an endpoint that fails.
 pub(super) async fn check_version(endpoint: &Endpoint) {
     let ask = |session: Session| async move {
         match session.client().await?.status().await.map_err(|it| from_client_error(&it)) {
@@ -42,10 +42,13 @@ pub(super) async fn check_version(endpoint: &Endpoint) {
             status => Ok(Some(status?.version().to_owned())),
         }
     };
-    if endpoint.take_turn_to_ask_version()
-        && let Ok(Some(version)) = endpoint.call(CALL_TIMEOUT, ask).await
-    {
-        advise_on_version(endpoint.url(), &version);
+    if !endpoint.take_turn_to_ask_version() {
+        return;
+    }
+    match endpoint.call(CALL_TIMEOUT, ask).await {
+        Ok(Some(version)) => advise_on_version(endpoint.url(), &version),
+        Err(error) if error.kind != CallErrorKind::Timeout => endpoint.return_turn_to_ask_version(),
+        Ok(None) | Err(_) => {}
     }
 }
 
