@@ -25,6 +25,8 @@ pub const RIGHT: Duration = Duration::from_secs(12);
 pub const WITHOUT_EXPIRY: [StoreKind; 3] = [StoreKind::Lease, StoreKind::File, StoreKind::Postgres];
 /// The boot clock at the beginning. Earlier instants must exist, because the core subtracts.
 const UPTIME: Duration = Duration::from_hours(3);
+/// No scenario needs half as many. A process that repeats a call without a pause then fails its test at once.
+const STEPS_MAX: u32 = 30_000;
 
 pub type Outcome = Result<Answer, Failure>;
 
@@ -103,6 +105,7 @@ pub struct Stage {
     /// The last owner of each slot, with the end of its answers.
     rights: BTreeMap<Slot, (usize, Owner, Duration)>,
     overlap: Option<String>,
+    steps: u32,
 }
 
 pub fn lock(name: &str) -> LockName {
@@ -156,6 +159,7 @@ impl Stage {
             shard_replies: BTreeMap::new(),
             rights: BTreeMap::new(),
             overlap: None,
+            steps: 0,
         };
         for _ in 0..processes {
             stage.start(LEASE);
@@ -336,6 +340,8 @@ impl Stage {
 
     /// One round trip passes, or the time until the next timeout.
     fn step(&mut self, end: Duration, route: &mut impl FnMut(&mut ClaimStore, usize, &Call) -> Route) {
+        self.steps += 1;
+        assert!(self.steps < STEPS_MAX, "{:?}: it never comes to rest; last: {:?}", self.kind, self.calls.last());
         let active: Vec<_> = (0..self.processes.len()).filter(|at| self[*at].is_active()).collect();
         let timeouts = active.iter().filter_map(|at| self[*at].locks.poll_timeout()).chain(self.store.next_expiry());
         let idle = timeouts.map(|at| at.since(self.boot())).fold(end.saturating_sub(self.now), Duration::min);
