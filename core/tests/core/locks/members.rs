@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use bellwether_core::locks::PeerOperation::ReadSession;
 use bellwether_core::locks::{
-    Doubt, GroupCounts, ListWish, LockEvent, LockNotice, Operation, ShardList, ShardReply, ShardWish, Space,
+    Answer, Call, Doubt, GroupCounts, ListWish, LockEvent, LockNotice, Operation, ShardList, ShardReply, ShardWish,
+    Space,
 };
 use bellwether_core::model::StoreKind;
 
@@ -198,4 +200,25 @@ fn a_process_that_stops_hands_its_shards_over_when_its_owner_has_stopped_them() 
         assert!(took < SECOND * 2, "{kind:?}: {took:?}");
         assert_eq!(stage.store.claims().keys().filter(|slot| slot.name.space() == Space::Members).count(), 1);
     }
+}
+
+/// Its read has shown the slot as free. Before that answer arrives, a sweep shows another member there.
+#[test]
+fn a_member_joins_although_a_sweep_has_seen_its_slot_taken() {
+    // The sessions of these two prefer the same slot.
+    let (mut stage, other) = (Stage::new(StoreKind::File, 65), 64);
+    let is_read = |call: &Call| matches!(call.operation, Operation::Read { .. } | Operation::Peer(ReadSession(_)));
+    let is_list = |call: &Call| matches!(call.operation, Operation::ListClaims(_));
+    stage.take(0, "n");
+    stage.play_with(SECOND * 2, |_, _, call| Route::delayed_if(is_list(call)));
+    stage.join(0, LIST);
+    stage.join(other, LIST);
+    stage.play_with(SECOND / 10, |_, at, call| Route::delayed_if(at == 0 && (is_list(call) || is_read(call))));
+    stage.play_with(SECOND / 10, |_, at, call| Route::delayed_if(at == 0 && is_read(call)));
+    stage.play_with(stage.round_trip, |_, at, call| match call.operation {
+        Operation::Read { .. } if at == 0 => Route::Ends(Ok(Answer::Claims(Vec::new()))),
+        _ => Route::Delayed,
+    });
+    let took = stage.play_until(|stage| stage[0].shards.len() == 3);
+    assert!(took < SECOND * 2, "{took:?}");
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::election::{Identity, Revision};
+use bellwether_core::locks::PeerOperation::ReadSession;
 use bellwether_core::locks::{
     Counts, Doubt, Failure, LockEvent, LockNotice, Operation, REPLY_TIMEOUT, Reply, WAITERS_MAX, Wish,
 };
@@ -51,6 +52,21 @@ fn each_owner_gets_a_slot_of_its_own_until_all_are_held() {
         indexes.sort_unstable();
         assert_eq!(indexes, [None, Some(0), Some(1), Some(2)], "{kind:?}");
         assert_eq!(index(stage.ask(3, "n", any_of(4))), Some(3));
+    }
+}
+
+#[test]
+fn keeping_one_slot_reads_nothing_about_the_holders_of_the_others() {
+    let (mut stage, _) = Stage::held(StoreKind::File, 2);
+    let Reply::Granted(grant) = stage.ask(1, "n", Wish::Take { of: 2, wait: SECOND, valid_for: LEASE }) else {
+        panic!()
+    };
+    for _ in 0..10 {
+        stage.play(SECOND * 2);
+        stage.calls.clear();
+        stage.keep(1, grant);
+        stage.play(stage.round_trip);
+        assert_eq!(stage.count(|it| matches!(it, Operation::Peer(ReadSession(_)))), 0);
     }
 }
 

@@ -73,3 +73,23 @@ fn a_process_that_releases_and_takes_again_lets_a_waiter_go_first() {
         assert!(matches!(stage.reply(ticket), Some(Reply::Granted(_))) && stage.reply(again).is_none(), "{kind:?}");
     }
 }
+
+/// In the stage the process with the lower number wins each race, so only a pause of the others helps the waiter.
+#[test]
+fn a_waiter_gets_a_turn_although_other_processes_share_all_slots() {
+    let (mut stage, take) = (Stage::new(StoreKind::Etcd, 3), Wish::Take { of: 2, wait: LEASE, valid_for: LEASE });
+    for process in 0..2 {
+        let ticket = stage.send_as(process, "0", "n", take);
+        stage.wait_for(ticket);
+    }
+    let waiter = stage.send(2, "n", take);
+    for round in 0..20 {
+        for process in 0..2 {
+            stage.send_as(process, &(round + 1).to_string(), "n", take);
+            stage.play(SECOND / 20);
+            stage.send_as(process, &round.to_string(), "n", Wish::Release);
+            stage.play(SECOND / 20);
+        }
+    }
+    assert!(matches!(stage.reply(waiter), Some(Reply::Granted(_))));
+}
