@@ -24,6 +24,7 @@ RUN apt-get update \
 # The dependencies have their own layer, which depends only on the manifests. What cargo fetches and builds stays in the layers,
 # not in cache mounts, so that a layer from another machine's cache is complete.
 COPY Cargo.toml Cargo.lock ./
+COPY base/Cargo.toml base/
 COPY benches/compare/Cargo.toml benches/compare/
 COPY core/Cargo.toml core/
 COPY examples/demo/Cargo.toml examples/demo/
@@ -35,6 +36,7 @@ COPY tests/simulation/Cargo.toml tests/simulation/
 COPY tests/support/Cargo.toml tests/support/
 RUN scripts/static-build.sh dependencies "$TARGETARCH"
 
+COPY base/src base/src/
 COPY core/src core/src/
 COPY stores/src stores/src/
 COPY src src/

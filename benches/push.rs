@@ -16,16 +16,16 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bellwether::api::{HttpConfig, HttpListen, Limits, LocalApi, Shared, SidecarInfo, raise_open_file_limit};
-use bellwether::election::{
-    Epoch, Identity, Instant, KnownLeader, Lead, Participation, PublicState, Revision, StoreContact, Term, Timings,
-    TimingsRequest, Until, View,
-};
+use bellwether::clock;
+use bellwether::election::{KnownLeader, Lead, Participation, PublicState, StoreContact, View};
+use bellwether::ids::{Epoch, Identity, Revision, Term};
 use bellwether::jobs::Jobs;
 use bellwether::locks::{self, LockSettings};
-use bellwether::stores::clock;
 use bellwether::stores::contract::{ClaimsUser, ElectionName, Store as _};
 use bellwether::stores::etcd::{ConfiguredEtcd, EtcdConfig};
 use bellwether::telemetry::metrics::{ApiServerUse, Metrics};
+use bellwether::time::{Instant, Until};
+use bellwether::timings::{Timings, TimingsRequest};
 use bellwether_core::model::StoreKind;
 use tokio::io::AsyncReadExt;
 use tokio::sync::{mpsc, watch};

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Fails if top-level modules of a crate import each other in a circle. `make lint` runs this for the whole workspace."""
+"""Fails if the top-level modules of a crate, or those of the election, import each other in a circle. `make lint` runs this."""
 
 import graphlib
 import itertools
@@ -12,6 +12,7 @@ from pathlib import Path
 
 COMMENT_OR_TEXT = re.compile(r'''//[^\n]*|r(#+)".*?"\1|'\\?"'|"(?:[^"\\]|\\.)*"''', re.DOTALL)
 INLINE_MODULE = re.compile(r"^(?:pub\S* )?mod \w+ \{$.*?^\}$", re.DOTALL | re.MULTILINE)
+ELECTION = Path("core/src/election/mod.rs")
 
 
 def code_of(file: Path) -> str:
@@ -30,18 +31,18 @@ def first_names(path: str) -> Iterator[str]:
             return
 
 
-def names_from_root(code: str, depth: int) -> Iterator[str]:
-    """The names in the crate's root that a module uses, if it is `depth` modules below the root."""
+def names_from_root(code: str, prefix: str, depth: int) -> Iterator[str]:
+    """The names in the root `prefix` that a module uses, if it is `depth` modules below that root."""
     for inline in INLINE_MODULE.findall(code):
-        yield from names_from_root(inline.partition("{")[2], depth + 1)
+        yield from names_from_root(inline.partition("{")[2], prefix, depth + 1)
     code = INLINE_MODULE.sub("", code)
-    for start in re.finditer(rf"(?<![\w:])(?:crate::|(?:super::){{{depth}}})", code):
+    for start in re.finditer(rf"(?<![\w:])(?:{prefix}|(?:super::){{{depth}}})", code):
         yield from first_names(code[start.end() :])
 
 
 def imports(root: Path) -> dict[str, dict[str, Path]]:
     """For each top-level module: the others that it imports, each with one file that does."""
-    code = code_of(root)
+    code, prefix = code_of(root), "crate::election::" if root == ELECTION else "crate::"
     modules = re.findall(r"^(?:pub\S* )?mod (\w+);", code, re.MULTILINE)
     owner = {module: module for module in modules}
     for module, used in re.findall(r"\buse (?:self::|crate::)?(\w+)::([^;]*);", code):
@@ -51,7 +52,7 @@ def imports(root: Path) -> dict[str, dict[str, Path]]:
     for module in modules:
         for file in [*root.parent.glob(f"{module}.rs"), *root.parent.glob(f"{module}/**/*.rs")]:
             depth = len(file.relative_to(root.parent).parts) - (file.name == "mod.rs")
-            for name in names_from_root(code_of(file), depth):
+            for name in names_from_root(code_of(file), prefix, depth):
                 if owner.get(name, module) != module:
                     found[module][owner[name]] = file
     return found
@@ -60,7 +61,8 @@ def imports(root: Path) -> dict[str, dict[str, Path]]:
 def main() -> int:
     metadata = json.loads(subprocess.check_output(["cargo", "metadata", "--no-deps", "--format-version", "1"]))
     circles = 0
-    for root in [Path(target["src_path"]) for package in metadata["packages"] for target in package["targets"]]:
+    crates = [Path(target["src_path"]) for package in metadata["packages"] for target in package["targets"]]
+    for root in [*crates, ELECTION]:
         found = imports(root)
         try:
             graphlib.TopologicalSorter(found).prepare()

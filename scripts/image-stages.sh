@@ -131,11 +131,11 @@ run() {
 
 # The dependencies are in the layer below, so cargo may compile only our own crates here.
 check_dependency_layer() {
-  if grep -E '^ *Compiling ' "$stages/log" | grep -vE '^ *Compiling bellwether(-core|-stores)? v' >&2; then
+  if grep -E '^ *Compiling ' "$stages/log" | grep -vE '^ *Compiling bellwether(-base|-core|-stores)? v' >&2; then
     die "these were compiled although they should have been in the layer of the dependencies"
   fi
   local package
-  for package in bellwether-core bellwether-stores bellwether; do
+  for package in bellwether-core bellwether-base bellwether-stores bellwether; do
     grep -qE "^ *Compiling $package v" "$stages/log" || die "$package was not compiled from its real sources"
   done
 }

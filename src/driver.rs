@@ -15,11 +15,12 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::election::{
-    Candidate, ClockReading, Effect, Epoch, Event, Identity, Participation, PodRevision, Settings, Timings, View,
-};
-use crate::stores::clock;
+use crate::clock;
+use crate::election::{Candidate, Effect, Event, Participation, Settings, View};
+use crate::ids::{Epoch, Identity, PodRevision};
 use crate::stores::contract::{ElectionName, LockAdapter, LockReport, Store, StoreDescription, StoreError};
+use crate::time::ClockReading;
+use crate::timings::Timings;
 
 /// The loop turns at least this often. Timers do not run while the machine sleeps, so a deadline can pass before its
 /// timer fires. `/livez` also needs a recent turn.

@@ -12,7 +12,8 @@
     )
 )]
 
-pub use bellwether_core::{election, once, owners, protections, records};
+pub use bellwether_base::{clock, files, flags, http_client, input, timestamps};
+pub use bellwether_core::{backoff, election, ids, named, once, owners, protections, random, records, time, timings};
 pub use bellwether_stores as stores;
 
 pub mod api;

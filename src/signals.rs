@@ -18,8 +18,8 @@ use signal_hook::consts::{
 use signal_hook::low_level::{exit, register, unregister};
 use signal_hook::{SigId, iterator::backend::Handle};
 
-use crate::election::Instant;
-use crate::stores::clock;
+use crate::clock;
+use crate::time::Instant;
 
 /// Signals that follow the first one within this time are the same stop. `timeout` signals its child and then its
 /// whole group, and npm passes on a Ctrl-C that the terminal has sent too. That takes milliseconds, and this leaves room

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::election::{ClockReading, Instant, Until};
+use crate::time::{ClockReading, Instant, Until};
 
 /// When a command must be stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,7 +16,7 @@
 //! This driver keeps the record of the lock in a variable, and has a clock that jumps to the next timeout:
 //!
 //! ```
-//! use bellwether_core::election::*;
+//! use bellwether_core::{election::*, ids::*, time::*, timings::*};
 //!
 //! let at = |boot| ClockReading { boot, wall: WallTime::from_unix_nanos(0) };
 //! let mut now = at(Instant::from_nanos(0));
@@ -61,12 +61,19 @@
     )
 )]
 
+pub mod backoff;
 pub mod command;
 pub mod election;
+pub mod ids;
 pub mod locks;
 #[cfg(feature = "model")]
 pub mod model;
+pub mod named;
 pub mod once;
 pub mod owners;
 pub mod protections;
+pub mod random;
 pub mod records;
+pub mod table_choice;
+pub mod time;
+pub mod timings;

@@ -2,9 +2,10 @@
 //!
 //! The rule knows nothing of terms: an answer is valid for its time, whatever happens to the term meanwhile.
 
-use crate::election::{Instant, Recovery};
+use crate::election::Recovery;
 use crate::locks::Owner;
 use crate::protections::Protection;
+use crate::time::Instant;
 
 /// The owner that got the last answer. No other one gets an answer while that one is valid.
 #[derive(Clone, Debug, PartialEq, Eq)]

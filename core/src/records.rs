@@ -1,6 +1,6 @@
 //! Records by name: what a store keeps besides the lock of an election. A write replaces exactly one version.
 
-use crate::election::{Revision, Server, Uid};
+use crate::ids::{Revision, Server, Uid};
 
 /// One state of a record. A name never has the same version twice, also not after its record was deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -9,10 +9,13 @@ use super::shared::SidecarInfo;
 use super::validity::AskedValidity;
 use super::version::{AnswerVersion, ProcessNonce};
 use crate::election::{
-    CandidateView, ClockReading, EndpointHealth, EndpointView, Instant, KnownLeader, Named as _, NotLeading,
-    Participation, PodRevision, PublicState, RecentTerm, Term, Timings, View, WallTime,
+    CandidateView, EndpointHealth, EndpointView, KnownLeader, NotLeading, Participation, PublicState, RecentTerm, View,
 };
-use crate::stores::timestamps::{millis, seconds};
+use crate::ids::{PodRevision, Term};
+use crate::named::Named as _;
+use crate::time::{ClockReading, Instant, WallTime};
+use crate::timestamps::{millis, seconds};
+use crate::timings::Timings;
 
 /// The view at one moment. Everything that an answer says about leading comes from here, so that status line, headers
 /// and body cannot contradict each other.

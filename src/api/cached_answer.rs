@@ -15,7 +15,7 @@ use super::local_api::with_term_headers;
 use super::refusal::{JSON, json_line};
 use super::version::AnswerVersion;
 use crate::election::View;
-use crate::stores::timestamps::millis;
+use crate::timestamps::millis;
 
 /// The text before the value of `valid_for_ms`, the only value that is different in each answer. No name in the body
 /// can contain this text, because JSON escapes quotes.

@@ -15,7 +15,7 @@ use super::owners::refuse_owner;
 use super::query::{bad_request, query_pairs, truncated};
 use super::refusal::{Refusal, json};
 use super::validity::AskedValidity;
-use crate::election::Term;
+use crate::ids::Term;
 
 const EXAMPLE: &str = "?term=48213, with the term from /leader";
 

@@ -13,7 +13,8 @@ use tokio::time::Instant as TimerInstant;
 use super::detached::{Detached, PushSlot, Resumed};
 use super::promises::{AnswerGuard, Promises};
 use super::{Limits, Shared};
-use crate::election::{Instant, Term};
+use crate::ids::Term;
+use crate::time::Instant;
 
 /// The client's address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

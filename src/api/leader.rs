@@ -17,7 +17,7 @@ use super::owners::OwnerRequest;
 use super::query::{bad_request, query_pairs, truncated};
 use super::refusal::Refusal;
 use super::validity::AskedValidity;
-use crate::stores::input::{HumanDuration, parse_duration};
+use crate::input::{HumanDuration, parse_duration};
 use crate::telemetry::metrics::PushKind;
 
 /// The longest wait. A client that wants to wait longer sends a new request, and so learns whether the sidecar is still

@@ -17,7 +17,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
 
 use super::connection::Peer;
 use super::{HttpError, HttpListen};
-use crate::stores::clock;
+use crate::clock;
 
 /// Every user who can reach the socket's directory may send requests, as every process in the pod may on loopback: the
 /// application's container often runs as another user. To restrict the socket, restrict the directory.

@@ -21,7 +21,7 @@ use super::owners::give_back;
 use super::refusal::{Refusal, json};
 use super::resign::resign;
 use super::validity::AskedValidity;
-use crate::election::Term;
+use crate::ids::Term;
 
 /// The term of the known leader, or of a lock by name, as in the body. Absent when no leader is known.
 const TERM: HeaderName = HeaderName::from_static("bellwether-term");

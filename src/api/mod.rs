@@ -50,9 +50,9 @@ pub use self::resign::{COOLDOWN_DEFAULT, parse_cooldown};
 pub use self::server::{BoundServer, Limits, REQUEST_HEAD_BYTES_MAX};
 pub use self::shared::{Shared, SidecarInfo};
 pub use self::stopped_write::{block_sigcont, install_sigcont_handler};
-use crate::election::ClockReading;
+use crate::time::ClockReading;
 
-/// Reads both clocks: [`crate::stores::clock::now`] outside of tests.
+/// Reads both clocks: [`crate::clock::now`] outside of tests.
 pub type Clock = fn() -> ClockReading;
 
 /// The local API, for the application next to this sidecar. `docs/openapi.yaml` describes it.

@@ -16,10 +16,10 @@ use super::query::{Parameters, bad_request, query_pairs, read_owner};
 use super::refusal::{Refusal, json};
 use super::sender::{Allowed, check_request};
 use super::validity::AskedValidity;
-use crate::election::Instant;
+use crate::input::HumanDuration;
 use crate::locks::Owner;
-use crate::stores::input::HumanDuration;
-use crate::stores::timestamps::millis;
+use crate::time::Instant;
+use crate::timestamps::millis;
 
 /// An owner keeps its right by asking again before its answer has expired. With shorter answers, any pause of the
 /// process would end its work.

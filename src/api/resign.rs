@@ -16,9 +16,10 @@ use super::connection::Peer;
 use super::query::{bad_request, query_pairs, truncated};
 use super::refusal::{Refusal, json};
 use super::sender::Allowed;
-use crate::election::{Event, HandoverRefusal, Identity, NotLeading, SUCCESSOR_CHECK_TIMEOUT, Term, View};
-use crate::stores::input::{FaultPhrase, HumanDuration, check_identity, parse_duration};
-use crate::stores::timestamps::millis;
+use crate::election::{Event, HandoverRefusal, NotLeading, SUCCESSOR_CHECK_TIMEOUT, View};
+use crate::ids::{Identity, Term};
+use crate::input::{FaultPhrase, HumanDuration, check_identity, parse_duration};
+use crate::timestamps::millis;
 
 /// How long a candidate that resigned does not claim the lock, by default. This is long enough for another candidate to
 /// take over and settle, or for a rolling update to reach the next replica. It is short enough that the operator still

@@ -27,8 +27,8 @@ use super::listener::{Listener, Stream};
 use super::refusal::Refusal;
 use super::watched::{CountedBody, WatchedStream};
 use super::{HttpError, Shared};
-use crate::election::Instant;
 use crate::telemetry::metrics::RequestPath;
+use crate::time::Instant;
 
 /// The maximum size in bytes of a request's line and headers, and of each connection's read and write buffer. hyper
 /// accepts no smaller limit. Requests to these paths have a few hundred bytes.

@@ -13,10 +13,13 @@ use super::promises::{Promises, ReleaseHold};
 use super::version::{AnswerVersion, ProcessNonce};
 use super::{Clock, Compat, HttpConfig};
 use crate::driver::ElectionConfig;
-use crate::election::{ClockReading, Event, Identity, Instant, NotLeading, Participation, Timings, View};
+use crate::election::{Event, NotLeading, Participation, View};
+use crate::ids::Identity;
 use crate::jobs::Jobs;
 use crate::locks::{LockClient, Owner};
 use crate::telemetry::metrics::Metrics;
+use crate::time::{ClockReading, Instant};
+use crate::timings::Timings;
 
 /// The driver's loop turns at least once a second. After ten missed turns in a row the driver is stuck.
 const DRIVER_STUCK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -86,7 +89,7 @@ impl SidecarInfo {
 
 impl Shared {
     /// The driver publishes through `view`. `commands` is the driver's bounded queue of events from outside. `clock` is
-    /// [`crate::stores::clock::now`] outside of tests.
+    /// [`crate::clock::now`] outside of tests.
     #[must_use]
     pub fn new(
         info: SidecarInfo,

@@ -8,7 +8,7 @@ use axum::http::request::Parts;
 
 use super::query::{bad_request, query_pairs, truncated};
 use super::refusal::Refusal;
-use crate::stores::input::parse_duration;
+use crate::input::parse_duration;
 
 /// The longest promise that a client wants. It can only shorten the promise.
 #[derive(Clone, Copy, Debug)]

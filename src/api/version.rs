@@ -5,7 +5,8 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 
 use axum::http::HeaderValue;
 
-use crate::election::{ClockReading, View};
+use crate::election::View;
+use crate::time::ClockReading;
 
 /// A random number per process. A restarted sidecar counts its versions from the beginning again. So without this
 /// number, a client could show a version of the earlier process that looks like one of this process.

@@ -11,9 +11,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 
 use crate::health::HostPort;
+use crate::http_client;
+use crate::input::{HumanDuration, printable};
 use crate::settings::ApiAddress;
-use crate::stores::http_client;
-use crate::stores::input::{HumanDuration, printable};
 
 /// The maximum size of an answer. `/status`, whose lists are bounded, needs a hundredth of this.
 const BODY_BYTES_MAX: usize = 1024 * 1024;

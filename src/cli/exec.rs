@@ -13,8 +13,8 @@ use thiserror::Error;
 use super::exit::Exit;
 use super::output::fail;
 use super::run;
+use crate::input::ConfigFault;
 use crate::settings::{CommandFlags, RunFlags};
-use crate::stores::input::ConfigFault;
 
 /// The usage line, with what every start needs: an election, a lock and a command.
 pub const USAGE: &str =

@@ -38,8 +38,8 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 pub use exit::Exit;
 
 use crate::api::block_sigcont;
+use crate::input::{ConfigFault, PASSWORD_VARIABLE, printable, variable};
 use crate::settings::{NamedLockFlags, OnceFlags, RunFlags, StatusFlags};
-use crate::stores::input::{ConfigFault, PASSWORD_VARIABLE, printable, variable};
 use exec::ExecFlags;
 use guard::GuardFlags;
 use output::{fail, print, print_error};
@@ -230,8 +230,8 @@ fn in_runtime(outcome: impl Future<Output = Result<Exit, Vec<ConfigFault>>>) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::election::{StopTime, Timings, TimingsRequest};
-    use crate::stores::input::HumanDuration;
+    use crate::input::HumanDuration;
+    use crate::timings::{StopTime, Timings, TimingsRequest};
 
     #[test]
     fn the_command_line_is_consistent() {

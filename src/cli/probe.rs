@@ -10,10 +10,10 @@ use serde::Deserialize;
 use super::ask::{HttpAnswer, ask};
 use super::exit::Exit;
 use super::output::{no_answer, print, print_error};
+use crate::clock;
+use crate::input::{ConfigFault, Faults, Flag, Setting, Takes, flags, printable};
 use crate::settings::client::{ApiFlags, TimeoutFlags};
 use crate::settings::{ApiAddress, default_telemetry};
-use crate::stores::clock;
-use crate::stores::input::{ConfigFault, Faults, Flag, Setting, Takes, flags, printable};
 
 /// Examples and exit codes, below the flags.
 pub const AFTER_HELP: &str = "\

@@ -9,9 +9,9 @@ use super::exit::Exit;
 use super::output::{no_answer, print, print_error};
 use crate::api::{COOLDOWN_DEFAULT, parse_cooldown};
 use crate::election::SUCCESSOR_CHECK_TIMEOUT;
+use crate::input::{ConfigFault, Faults, Flag, HumanDuration, Takes, check_identity, flags};
 use crate::settings::ApiAddress;
 use crate::settings::client::{ApiFlags, TimeoutFlags};
-use crate::stores::input::{ConfigFault, Faults, Flag, HumanDuration, Takes, check_identity, flags};
 
 /// Examples and exit codes, below the flags.
 pub const AFTER_HELP: &str = "\

@@ -6,6 +6,7 @@ use super::exit::Exit;
 use super::in_runtime;
 use super::variables::misspelt;
 use crate::api::HttpError;
+use crate::input::{ConfigFault, Faults};
 use crate::leader_port::LeaderPortError;
 #[cfg(feature = "sabotage")]
 use crate::protections::Protection;
@@ -13,7 +14,6 @@ use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{CommandFlags, RunFlags};
 use crate::sidecar::{self, Config, SidecarError};
 use crate::stores::contract::StoreError;
-use crate::stores::input::{ConfigFault, Faults};
 use crate::telemetry::logs;
 use crate::work::WorkError;
 

@@ -6,9 +6,9 @@ use hyper::Method;
 
 use super::ask::{AskError, HttpAnswer, ask};
 use super::output::print_error;
+use crate::input::HumanDuration;
 use crate::settings::ApiAddress;
 use crate::settings::wanted::WantedSidecar;
-use crate::stores::input::HumanDuration;
 
 /// How long to wait for a sidecar. The sidecar waits up to 3 s for its store.
 pub(super) const SIDECAR_TIMEOUT: Duration = Duration::from_secs(4);

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::input::{LOCK_OWNER_VARIABLE, PASSWORD_VARIABLE, VARIABLE_PREFIX as PREFIX};
 use crate::settings::environment::POD_ELECTION_VARIABLE;
-use crate::stores::input::{LOCK_OWNER_VARIABLE, PASSWORD_VARIABLE, VARIABLE_PREFIX as PREFIX};
 
 /// The known variables without a flag. Commands and hooks get those about terms and jobs, and may start another
 /// bellwether.

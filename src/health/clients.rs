@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::election::WallTime;
 use crate::pod::PodState;
 use crate::protections::Protection;
+use crate::time::WallTime;
 
 /// The maximum difference between the clock of the API server and this one. Machines that use a time server differ by
 /// far less.

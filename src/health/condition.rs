@@ -5,8 +5,9 @@ use std::time::Duration;
 use tracing::{info, warn};
 
 use super::AppHealthReport;
-use crate::election::{Instant, PodCondition, SILENT_KUBELET_TIMEOUT};
+use crate::election::{PodCondition, SILENT_KUBELET_TIMEOUT};
 use crate::pod::{KubernetesReport, PodUpdate};
+use crate::time::Instant;
 
 /// What was reported about the pod.
 pub(super) struct ConditionTracker {

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::election::Instant;
 use crate::pod::{Container, ContainerState, PodState};
+use crate::time::Instant;
 
 /// How long a container must run after a restart before it counts as healthy. It also looks healthy between two
 /// crashes, but a container that fails at its start mostly fails sooner than this.

@@ -8,9 +8,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::task::JoinSet;
 
 use super::probe_failure::{ProbeFailure, ensure_none_hangs};
-use crate::election::WallTime;
-use crate::stores::clock;
-use crate::stores::input::HumanDuration;
+use crate::clock;
+use crate::input::HumanDuration;
+use crate::time::WallTime;
 
 /// Checks a file, one check at a time. On a file system whose server is gone, a check never ends.
 #[derive(Debug, Default)]

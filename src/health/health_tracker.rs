@@ -1,7 +1,8 @@
 //! Turns single answers into a judgement, with thresholds and a grace period at the start. No IO, no clock.
 
 use super::Thresholds;
-use crate::election::{AppHealth, Instant};
+use crate::election::AppHealth;
+use crate::time::Instant;
 
 #[derive(Debug)]
 pub(super) struct HealthTracker {

@@ -4,7 +4,7 @@ use hyper::Method;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::probe_failure::ProbeFailure;
-use crate::stores::http_client;
+use crate::http_client;
 
 /// The kubelet reads as much. So an application with a short answer sees no connection reset.
 const BODY_BYTES_MAX: usize = 10 * 1024;

@@ -27,10 +27,11 @@ use tokio::task::{JoinError, JoinSet};
 use tracing::{debug, info, warn};
 
 pub use self::config::{AppHealthConfig, HostPort, PodHealthConfig, PodOptions, ProbeConfig, Target, Thresholds};
-use crate::election::{AppHealth, Instant, PodCondition};
+use crate::clock;
+use crate::election::{AppHealth, PodCondition};
 use crate::pod::KubernetesReport;
 use crate::protections::Protection;
-use crate::stores::clock;
+use crate::time::Instant;
 use health_tracker::HealthTracker;
 use prober::Prober;
 

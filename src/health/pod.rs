@@ -10,10 +10,11 @@ use super::clients::all_clients_have_ended;
 use super::condition::ConditionTracker;
 use super::containers::{ContainerRuns, HealthRules, PodJudgement, judge};
 use super::{AppHealthReport, PodHealthConfig, StopReason};
-use crate::election::{AppHealth, Instant};
+use crate::clock;
+use crate::election::AppHealth;
 use crate::pod::{PodState, PodStateWatcher, PodUpdate};
 use crate::protections::Protection;
-use crate::stores::clock;
+use crate::time::Instant;
 
 /// How long the sidecar waits at its start for the API server to report the pod. After that, the application counts as
 /// healthy. Until then, this candidate does not lead. In a cluster the first report takes less than a tenth of this
@@ -212,11 +213,11 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::election::WallTime;
     use crate::health::PodOptions;
     use crate::pod::OwnPod;
     use crate::pod::pod_for_tests;
     use crate::stores::kubernetes::ApiServerAccess;
+    use crate::time::WallTime;
     use AppHealth::{Healthy, NotStarted, Unhealthy};
 
     const START: Instant = Instant::from_nanos(7);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use thiserror::Error;
 use tokio::task::JoinSet;
 
-use crate::stores::input::HumanDuration;
+use crate::input::HumanDuration;
 
 /// Why a probe did not succeed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

@@ -5,12 +5,12 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::JobAnswer;
-use crate::election::Named as _;
+use crate::input::HumanDuration;
+use crate::named::Named as _;
 use crate::once::{
     JobName, JobRecord, RefusalReason, Report, RunState, StartDecision, StartRequest, Trouble, UnknownReason, rules,
 };
-use crate::stores::input::HumanDuration;
-use crate::stores::timestamps::{millis, seconds};
+use crate::timestamps::{millis, seconds};
 
 /// What an application must do if the store does not answer. This text follows the reason.
 pub(crate) const ASK_AGAIN: &str = "; do not start, and ask again with the same id";

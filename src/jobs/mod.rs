@@ -12,13 +12,14 @@ use tracing::warn;
 pub(crate) use self::answer::{ASK_AGAIN, STILL_RUNNING};
 pub use self::answer::{AnswerJson, RunJson};
 use self::answer::{report_text, warning_text};
-use crate::election::{Holder, Identity, RecordSpec};
+use crate::clock;
+use crate::election::{Holder, RecordSpec};
+use crate::ids::Identity;
 use crate::once::{
     self, Ending, JOBS_MAX, JobMemory, JobName, JobObstacle, JobRecord, JobRequest, JobStep, JobTask, JobWrite, RunId,
     RunState, StartDecision, StartRequest, TRIES_MAX,
 };
 use crate::records::{Lookup, Stored};
-use crate::stores::clock;
 use crate::stores::contract::{ConditionalWrite, NamedRecord, Records, Store, StoreError, WritePurpose};
 use crate::stores::formats::job::{UnreadableJob, read_record, record_json};
 

@@ -19,7 +19,7 @@ use super::router::{Phase, Router, WAIT_TIMEOUT};
 use super::slots::Slot;
 use super::socket::{Socket, set_reset_on_close};
 use super::{http, tcp};
-use crate::election::Protocol;
+use crate::ids::Protocol;
 use crate::telemetry::metrics::PortResult;
 
 /// How long the port stays open after the candidate has stopped. A Service of Kubernetes sends to a stopping pod for up

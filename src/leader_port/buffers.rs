@@ -14,8 +14,9 @@ use nix::libc;
 use nix::sys::socket::{setsockopt, sockopt};
 use tokio::net::TcpStream;
 
-use crate::election::{Instant, Protocol};
-use crate::stores::clock;
+use crate::clock;
+use crate::ids::Protocol;
+use crate::time::Instant;
 
 pub(super) const LARGE_CHUNK_BYTES: usize = 64 * 1024;
 /// The most that Linux allows by default. The kernel doubles it.

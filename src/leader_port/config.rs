@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use crate::election::{Address, Protocol};
+use crate::ids::{Address, Protocol};
 
 /// The leader port of this sidecar.
 #[derive(Clone, Debug, PartialEq, Eq)]

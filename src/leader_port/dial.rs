@@ -14,8 +14,9 @@ use tokio::task::JoinSet;
 
 use super::buffers::Buffers;
 use super::route::{Obstacle, Peer};
-use crate::election::{Backoff, Instant};
-use crate::stores::clock;
+use crate::backoff::Backoff;
+use crate::clock;
+use crate::time::Instant;
 
 /// How long one address may take to accept. After that time the kernel would send its first packet again, too.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -185,7 +186,7 @@ mod tests {
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
         socket.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
         let (address, listener) = (socket.local_addr().unwrap(), socket.listen(1).unwrap());
-        let (dialer, count) = (Dialer::new(address, Buffers::of(crate::election::Protocol::Tcp)), 20);
+        let (dialer, count) = (Dialer::new(address, Buffers::of(crate::ids::Protocol::Tcp)), 20);
         let dial_all = futures_util::future::try_join_all((0..count).map(|_| dialer.dial_application(address.port())));
         let accept_all = async {
             for _ in 0..count {

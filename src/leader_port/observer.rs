@@ -7,9 +7,9 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::LeaderPortConfig;
+use crate::clock;
 use crate::driver::{Election, ElectionConfig, Turn};
 use crate::election::{Participation, PublicState, Settings, View};
-use crate::stores::clock;
 use crate::stores::contract::{LockReport, StoreError};
 
 /// An observer that has not started yet.

@@ -104,7 +104,7 @@ mod tests {
     use tokio::net::{TcpListener, TcpStream};
 
     use super::*;
-    use crate::election::Protocol;
+    use crate::ids::Protocol;
     use crate::leader_port::buffers::{Buffer, Buffers};
 
     fn socket(stream: TcpStream) -> Socket {

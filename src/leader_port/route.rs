@@ -1,7 +1,9 @@
 //! Where a connection goes, and how long it may stay there. No IO.
 
-use crate::election::{Address, ClockReading, Identity, Lead, PublicState, Term, View};
-use crate::stores::input::printable;
+use crate::election::{Lead, PublicState, View};
+use crate::ids::{Address, Identity, Term};
+use crate::input::printable;
+use crate::time::ClockReading;
 
 /// Where a new connection goes.
 #[derive(Clone, Debug, PartialEq)]
@@ -94,7 +96,9 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::election::{Epoch, Instant, KnownLeader, Protocol, Revision, Until, WallTime};
+    use crate::election::KnownLeader;
+    use crate::ids::{Epoch, Protocol, Revision};
+    use crate::time::{Instant, Until, WallTime};
 
     fn at(seconds: u64) -> ClockReading {
         let passed = Duration::from_secs(seconds);

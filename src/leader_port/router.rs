@@ -20,9 +20,12 @@ use super::route::{Obstacle, Route, may_stay, route};
 use super::slots::Slots;
 use super::socket::{Socket, Traffic};
 use crate::api::{ReleaseHold, Shared};
-use crate::election::{Address, Backoff, Instant, Lead, View};
-use crate::stores::clock;
+use crate::backoff::Backoff;
+use crate::clock;
+use crate::election::{Lead, View};
+use crate::ids::Address;
 use crate::telemetry::metrics::PortMetrics;
+use crate::time::Instant;
 
 /// How long a connection or a request waits for the next hop. Most clients wait longer than this, so they get an error
 /// and not a timeout.

@@ -9,7 +9,7 @@ use super::route::Route;
 use super::router::{Router, Wait};
 use super::slots::Slot;
 use super::socket::Socket;
-use crate::stores::clock;
+use crate::clock;
 use crate::telemetry::metrics::PortResult;
 
 pub(super) async fn pass(router: Rc<Router>, client: Socket, slot: Slot) {

@@ -9,7 +9,7 @@ use super::{
     Counts, Doubt, Failure, GroupCounts, GroupName, GroupsJson, HoldersJson, LockEvent, LockName, REPLY_TIMEOUT, Reply,
     Request, ShardReply, ShardRequest, Ticket, list_groups, list_holders,
 };
-use crate::stores::clock;
+use crate::clock;
 
 /// Asks the locks of this process. Replies that need the store come only while the [driver](super::LockDriver) runs.
 #[derive(Clone, Debug)]

@@ -11,8 +11,8 @@ use tokio::time::Sleep;
 
 use super::state::{Order, SharedLocks, State};
 use super::{LockEvent, LockNotice, WatchReport};
+use crate::clock;
 use crate::driver::TURN_INTERVAL_MAX;
-use crate::stores::clock;
 use crate::stores::contract::Releases;
 
 /// Reports that arrive together cause calls that can share a request. More would delay the election's turn.

@@ -15,11 +15,11 @@ use tokio::time::sleep;
 use super::ExpiryOperation::Move;
 use super::FailoverOperation::Rewrite;
 use super::{Answer, Call, Capabilities, Claim, Failure, Operation, Subject};
-use crate::election::{Epoch, Server};
+use crate::clock;
+use crate::ids::{Epoch, Server};
 use crate::protections::Protection;
-use crate::stores::clock;
 use crate::stores::contract::{Answers, Claims, Releases, alone};
-use crate::stores::timestamps::millis;
+use crate::timestamps::millis;
 
 /// A sidecar's later claims are checked this long after them, so that none waits and many share one check.
 const CHECK_DELAY: Duration = Duration::from_secs(1);

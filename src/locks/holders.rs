@@ -9,8 +9,8 @@ use super::{
     Answer, Call, Claim, Failure, GROUPS_MAX, GroupCounts, GroupJson, GroupName, GroupsJson, HolderJson, HoldersJson,
     LISTED_MAX, LockName, Operation, SLOTS_MAX, SessionRecord, Slot, Space, Subject,
 };
-use crate::election::Server;
-use crate::stores::clock;
+use crate::clock;
+use crate::ids::Server;
 use crate::stores::contract::Claims;
 
 /// The holders of one lock, or of all. `timeout` is for each call.

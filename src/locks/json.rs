@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{Claim, Doubt, Grant, LockName, Slot};
-use crate::election::{Epoch, Identity, Revision, Term};
-use crate::stores::timestamps::{millis, seconds};
+use crate::ids::{Epoch, Identity, Revision, Term};
+use crate::timestamps::{millis, seconds};
 
 /// 200: the owner holds the lock. Both times are rounded down.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]

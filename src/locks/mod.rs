@@ -24,8 +24,8 @@ pub use self::holders::{list_groups, list_holders};
 pub use self::json::{DoubtJson, GrantJson, HeldJson, HolderJson, HoldersJson};
 pub use self::shards_json::{GroupJson, GroupsJson, MemberJson, ShardJson, ShardListJson};
 use self::state::SharedLocks;
+use crate::input::HumanDuration;
 use crate::stores::contract::Claims;
-use crate::stores::input::HumanDuration;
 
 /// The locks of one process. They send nothing and set no timer before the first request.
 pub fn start(claims: Arc<dyn Claims>, settings: LockSettings) -> (LockClient, LockDriver) {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{Capabilities, Claim, GroupName, ShardList, Slot};
-use crate::stores::timestamps::{millis, seconds};
+use crate::timestamps::{millis, seconds};
 
 /// 200: the owner's shards. Both times are rounded down.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]

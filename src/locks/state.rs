@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, oneshot};
 
 use super::{Call, LockEffect, LockEvent, LockNotice, LockSettings, Locks, Reply, ShardReply, Ticket};
-use crate::election::Instant;
-use crate::stores::clock;
+use crate::clock;
 use crate::stores::contract::Claims;
+use crate::time::Instant;
 
 /// How many lists for people are read at a time. They must leave the store's connections to the claims.
 const LISTS_MAX: usize = 1;

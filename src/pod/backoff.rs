@@ -5,7 +5,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use super::OwnPod;
-use crate::election::{Backoff, Random};
+use crate::backoff::Backoff;
+use crate::random::Random;
 use crate::stores::kubernetes::{ApiCode, ApiFault};
 
 /// The wait after the first failure. It is short, because most failures are one broken connection.

@@ -8,8 +8,8 @@ use kube::api::{WatchEvent, WatchParams};
 use tokio::time::{Sleep, sleep};
 
 use super::backoff::ApiBackoff;
-use crate::election::Instant;
-use crate::stores::clock;
+use crate::clock;
+use crate::time::Instant;
 
 /// The longest duration of a watch. After it, everything is read again and a new watch is opened, because a connection
 /// that was dropped silently reports nothing. Each watch lasts a random time between half of this and all of it, so

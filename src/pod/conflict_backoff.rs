@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use crate::election::{Backoff, Instant};
-use crate::stores::clock;
+use crate::backoff::Backoff;
+use crate::clock;
+use crate::time::Instant;
 
 /// The pause after the first repair.
 const PAUSE_FIRST: Duration = Duration::from_millis(500);

@@ -12,7 +12,8 @@ use tracing::info;
 use super::deletion_cost::CostPlan;
 use super::metadata::PodMetadata;
 use super::pods::Pods;
-use crate::election::{Backoff, Term};
+use crate::backoff::Backoff;
+use crate::ids::Term;
 use crate::stores::kubernetes::{ApiCode, ApiOperation};
 
 /// The pause after the first patch in a role. It is short, because most failures are one broken connection.

@@ -5,7 +5,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
-use crate::election::Term;
+use crate::ids::Term;
 
 const COST_KEY: &str = "controller.kubernetes.io/pod-deletion-cost";
 /// Says which cost a sidecar has set, as `<cost>,<key of its role label>`. With any other text the cost is another
@@ -104,7 +104,7 @@ impl DeletionCost {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::election::{Epoch, Revision};
+    use crate::ids::{Epoch, Revision};
 
     const fn term(token: i64) -> Term {
         Term { epoch: Epoch(0), token: Revision(token) }

@@ -11,10 +11,12 @@ use tokio::time::sleep;
 
 use super::metadata::PodMetadata;
 use super::pods::Pods;
-use crate::election::{Identity, Role, Term, WallTime};
-use crate::stores::clock;
+use crate::clock;
+use crate::election::Role;
+use crate::ids::{Identity, Term};
 use crate::stores::kubernetes::ApiCode;
-use crate::stores::timestamps::timestamp;
+use crate::time::WallTime;
+use crate::timestamps::timestamp;
 
 /// How many events wait for the API server: enough for a few changes of leader during an outage. Later ones are
 /// dropped, because the log says more about such an outage.

@@ -19,9 +19,12 @@ use super::labeller::TRIES_MAX;
 use super::metadata::{LabelPlan, PodMetadata};
 use super::pods::Pods;
 use super::report::{KubernetesReport, ReportSender};
-use crate::election::{Backoff, LockCheck, Term, WallTime};
-use crate::stores::clock;
+use crate::backoff::Backoff;
+use crate::clock;
+use crate::election::LockCheck;
+use crate::ids::Term;
 use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation};
+use crate::time::WallTime;
 
 /// How long a sidecar waits for the API server before it joins without the check. `--app-health pod` waits as long.
 const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(10);

@@ -5,9 +5,11 @@ use serde_json::{Map, Value, json};
 
 use super::Labels;
 use super::deletion_cost::DeletionCost;
-use crate::election::{Epoch, Revision, Role, Term, WallTime};
+use crate::election::Role;
+use crate::ids::{Epoch, Revision, Term};
 use crate::protections::Protection;
-use crate::stores::timestamps::wall_time;
+use crate::time::WallTime;
+use crate::timestamps::wall_time;
 
 /// What a pod's metadata says about the election.
 #[derive(Clone, Debug, PartialEq, Eq)]

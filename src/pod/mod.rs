@@ -31,7 +31,8 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::timeout;
 
 pub use self::config::{LabelConfig, LabelOffReason, Labels, OwnPod, PodLabelConfig};
-use crate::election::{Identity, LockCheck, Participation, Publication};
+use crate::election::{LockCheck, Participation, Publication};
+use crate::ids::Identity;
 use events::EventRecorder;
 use labeller::Labeller;
 use pods::Pods;

@@ -10,9 +10,9 @@ use super::labeller::{TRIES_MAX, WatchState};
 use super::metadata::{LabelPlan, PodMetadata};
 use super::pods::{Pods, Selection};
 use super::report::{KubernetesReport, ReportSender};
-use crate::election::{Identity, Term};
+use crate::ids::{Identity, Term};
+use crate::input::check_pod_name;
 use crate::protections::Protection;
-use crate::stores::input::check_pod_name;
 use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation};
 
 /// How many pods `stripped` has at most. An election does not have so many in its life, unless another program creates

@@ -2,7 +2,8 @@
 
 use tokio::sync::mpsc;
 
-use crate::election::{LockCheck, OpId, Term};
+use crate::election::LockCheck;
+use crate::ids::{OpId, Term};
 use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation};
 
 /// Reports that wait for the driver, which handles each in microseconds. When there are more, the labeller waits, which

@@ -17,8 +17,9 @@ use super::access::Access;
 use super::backoff::ApiBackoff;
 use super::changes::{ObjectChange, ObjectWatch, WatchDuration};
 use super::report::KubernetesReport;
-use crate::election::{PodCondition, WallTime};
+use crate::election::PodCondition;
 use crate::stores::kubernetes::{ApiFault, ApiOperation, Clients, with_timeout};
+use crate::time::WallTime;
 
 /// The kind of all calls in this file, for logs and metrics.
 const OPERATION: ApiOperation = ApiOperation::Status;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use crate::api::HttpListen;
 use crate::health::HostPort;
-use crate::stores::input::FaultPhrase;
+use crate::input::FaultPhrase;
 
 /// The address at which a client connects to a sidecar.
 #[derive(Clone, Debug, PartialEq, Eq)]

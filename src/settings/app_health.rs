@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::listen::check_socket_path;
 use super::pod_health::{is_pod, parse_pod};
 use crate::health::{AppHealthConfig, HostPort, PodHealthConfig, PodOptions, ProbeConfig, Target, Thresholds};
-use crate::stores::input::{
+use crate::input::{
     FaultPhrase, Faults, Flag, Flags as _, HumanDuration, Takes, clean, flags, parse_duration, whole_number,
 };
 use crate::work::SHELL;

@@ -1,8 +1,8 @@
 //! The settings of this candidate: `--identity`, `--epoch`, `--pod-revision`.
 
-use crate::election::{Epoch, Identity, PodRevision};
+use crate::ids::{Epoch, Identity, PodRevision};
+use crate::input::{FaultPhrase, Faults, Flag, Takes, check_identity, check_pod_revision, flags, whole_number};
 use crate::settings::environment::ProcessEnvironment;
-use crate::stores::input::{FaultPhrase, Faults, Flag, Takes, check_identity, check_pod_revision, flags, whole_number};
 
 flags! {
     pub struct CandidateFlags under "Election" {

@@ -2,8 +2,8 @@
 
 use super::{RunFlags, default_telemetry};
 use crate::api::Compat;
+use crate::input::{Faults, Flag, Setting, Takes, flags};
 use crate::settings::environment::ProcessEnvironment;
-use crate::stores::input::{Faults, Flag, Setting, Takes, flags};
 
 const SIDECARS: [(&str, Compat); 3] =
     [("leader-elector", Compat::LeaderElector), ("instana", Compat::Instana), ("nais", Compat::Nais)];

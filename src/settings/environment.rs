@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use super::compat::NAIS_VARIABLES;
-use crate::stores::input::{StoreEnvironment, text_of};
+use crate::input::{StoreEnvironment, text_of};
 
 /// The election's label of this pod, from the downward API. It has no flag, because an empty value has a meaning.
 pub const POD_ELECTION_VARIABLE: &str = "BELLWETHER_POD_ELECTION";

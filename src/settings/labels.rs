@@ -2,9 +2,9 @@
 
 use super::lock_label::{lock_label_key, lock_label_value};
 use super::own_pod::{PodFlags, PodNames, PodSettings};
+use crate::input::{FaultPhrase, Faults, Flag, Takes, check_election, check_label_key, flags, redacted_path};
 use crate::pod::{LabelConfig, LabelOffReason, Labels, PodLabelConfig};
 use crate::stores::contract::StoreDescription;
-use crate::stores::input::{FaultPhrase, Faults, Flag, Takes, check_election, check_label_key, flags, redacted_path};
 use crate::stores::kubernetes::ApiServerAccess;
 use crate::stores::lease::{NoApiServer, find_api_server};
 

@@ -4,12 +4,13 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use super::listen::{loopbacks, parse_leader_port};
 use crate::api::HttpListen;
-use crate::election::{Address, Participation, Protocol};
+use crate::election::Participation;
 use crate::health::HostPort;
+use crate::ids::{Address, Protocol};
+use crate::input::{FaultPhrase, Faults, Flag, Takes, flags, whole_number};
 use crate::leader_port::LeaderPortConfig;
 use crate::settings::RunFlags;
 use crate::settings::environment::ProcessEnvironment;
-use crate::stores::input::{FaultPhrase, Faults, Flag, Takes, flags, whole_number};
 
 /// The longest name that DNS allows.
 const NAME_BYTES_MAX: usize = 253;

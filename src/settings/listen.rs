@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::RunFlags;
 use crate::api::HttpListen;
-use crate::stores::input::{FaultPhrase, Faults, Flag, Setting, Takes, clean, flags, whole_number};
+use crate::input::{FaultPhrase, Faults, Flag, Setting, Takes, clean, flags, whole_number};
 
 /// The port of the local API.
 pub const HTTP_PORT: u16 = 4040;

@@ -9,10 +9,11 @@ use super::environment::ProcessEnvironment;
 use super::source::{Source, Target, UnknownNamespace, parse_target, takes_source};
 use super::timings::{TimingFlags, parse_timings};
 use super::work::takes_exit_code;
-use crate::election::{Epoch, Identity, StopTime, Timings};
+use crate::ids::{Epoch, Identity};
+use crate::input::{ConfigFault, FaultPhrase, Faults, Flag, Setting, Takes, flags};
 use crate::locks::{LockName, SLOTS_MAX};
-use crate::stores::input::{ConfigFault, FaultPhrase, Faults, Flag, Setting, Takes, flags};
 use crate::stores::settings::StoreFlags;
+use crate::timings::{StopTime, Timings};
 
 /// The command line of `bellwether lock`.
 #[derive(clap::Args, Clone, Debug)]

@@ -1,6 +1,6 @@
 //! The format and the level of the log.
 
-use crate::stores::input::{Faults, Flag, Takes, flags};
+use crate::input::{Faults, Flag, Takes, flags};
 use crate::telemetry::logs::{LogConfig, LogFormat, LogLevel};
 
 const FORMATS: [(&str, LogFormat); 3] =

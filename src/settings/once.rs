@@ -9,13 +9,14 @@ use super::client::ApiFlags;
 use super::source::{Source, Target, UnknownNamespace, parse_target, takes_source};
 use super::timings::{TimingFlags, parse_timings};
 use super::work::takes_exit_code;
-use crate::election::{Identity, StopTime};
+use crate::clock;
+use crate::ids::Identity;
+use crate::input::{ConfigFault, FaultPhrase, Faults, Flag, Setting, Takes, flags, parse_duration};
 use crate::jobs::schedule::{Schedule, Zone};
 use crate::once::{JobInterval, JobName, KeepAlive, RunLimits};
 use crate::settings::environment::ProcessEnvironment;
-use crate::stores::clock;
-use crate::stores::input::{ConfigFault, FaultPhrase, Faults, Flag, Setting, Takes, flags, parse_duration};
 use crate::stores::settings::StoreFlags;
+use crate::timings::StopTime;
 
 /// Long enough for an etcd member to restart, and short enough that cron soon sends its mail.
 const WAIT_DEFAULT: Duration = Duration::from_mins(1);

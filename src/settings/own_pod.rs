@@ -1,10 +1,10 @@
 //! The pod of this sidecar, and how to reach the API server.
 
-use crate::pod::{OwnPod, PodLabelConfig};
-use crate::settings::environment::ProcessEnvironment;
-use crate::stores::input::{
+use crate::input::{
     Faults, Flag, Setting, Takes, check_container_name, check_namespace, check_pod_name, flags, redacted_path,
 };
+use crate::pod::{OwnPod, PodLabelConfig};
+use crate::settings::environment::ProcessEnvironment;
 use crate::stores::kubernetes::ApiServerAccess;
 use crate::stores::lease::{KubeconfigFlags, LeaseByKubeconfig, find_api_server};
 

@@ -16,15 +16,16 @@ use super::timings::{TimingFlags, check_timings, parse_timings};
 use super::work::{CommandFlags, WorkFlags, parse_work};
 use crate::api::{HttpConfig, HttpListen};
 use crate::driver::ElectionConfig;
-use crate::election::{Participation, StopTime};
+use crate::election::Participation;
 use crate::health::PodHealthConfig;
+use crate::input::{Faults, Setting, flags};
 use crate::pod::PodLabelConfig;
 use crate::sidecar::Config;
 use crate::stores::contract::Store;
 use crate::stores::etcd::EtcdFlags;
-use crate::stores::input::{Faults, Setting, flags};
 use crate::stores::lease::LeaseByKubeconfig;
 use crate::stores::settings::LockFlags;
+use crate::timings::StopTime;
 
 flags! {
     /// All flags of `bellwether run`, in the order of its help.
@@ -150,10 +151,11 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::election::{Epoch, Identity, PodRevision, Timings, TimingsRequest};
+    use crate::ids::{Epoch, Identity, PodRevision};
     use crate::settings::testing::{config, fault, outside_a_cluster, parse_in};
     use crate::settings::{default_http, default_telemetry};
     use crate::telemetry::logs::{LogConfig, LogFormat, LogLevel};
+    use crate::timings::{Timings, TimingsRequest};
 
     #[test]
     fn two_flags_are_enough_and_everything_else_has_its_documented_default() {
@@ -262,7 +264,10 @@ mod tests {
     #[test]
     fn a_queue_is_another_layout_of_keys_in_etcd() {
         let lock = config("--lock queue --lock-key /jobs").election.lock().clone();
-        assert_eq!(lock.key().map(|key| (key.layout(), key.as_str())), Some((crate::election::Layout::Queue, "/jobs")));
+        assert_eq!(
+            lock.key().map(|key| (key.layout(), key.as_str())),
+            Some((crate::election::etcd::Layout::Queue, "/jobs"))
+        );
     }
 
     #[test]

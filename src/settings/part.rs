@@ -1,11 +1,11 @@
 //! Whether this sidecar is a candidate or an observer.
 
 use crate::election::Participation;
+use crate::input::{Faults, Flag, Setting, Takes, flags};
 use crate::pod::{LabelOffReason, PodLabelConfig};
 use crate::settings::RunFlags;
 use crate::settings::environment::{POD_ELECTION_VARIABLE, ProcessEnvironment};
 use crate::sidecar::Config;
-use crate::stores::input::{Faults, Flag, Setting, Takes, flags};
 
 flags! {
     pub struct PartFlags under "Election" {

@@ -1,7 +1,7 @@
 //! `--app-health pod`: the status of the pod shows whether its containers run.
 
 use crate::health::PodOptions;
-use crate::stores::input::FaultPhrase;
+use crate::input::FaultPhrase;
 
 /// Whether this target means the pod.
 pub(super) fn is_pod(text: &str) -> bool {

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use crate::election::{Participation, Priority};
+use crate::election::Participation;
+use crate::ids::Priority;
+use crate::input::{FaultPhrase, Faults, Flag, HumanDuration, Takes, flags, parse_duration, whole_number};
 use crate::settings::RunFlags;
 use crate::sidecar::Preference;
-use crate::stores::input::{FaultPhrase, Faults, Flag, HumanDuration, Takes, flags, parse_duration, whole_number};
 
 /// Enough for a priority for each candidate of the largest election.
 const PRIORITY_MAX: u16 = 1000;

@@ -6,9 +6,9 @@ use super::ApiAddress;
 use super::client::ApiFlags;
 use super::environment::ProcessEnvironment;
 use super::wanted::WantedSidecar;
-use crate::election::Identity;
+use crate::ids::Identity;
+use crate::input::{Faults, Flag, Setting, Takes, variable};
 use crate::stores::contract::Store;
-use crate::stores::input::{Faults, Flag, Setting, Takes, variable};
 use crate::stores::settings::StoreFlags;
 
 /// `--from`: the API of a sidecar, or the store of the lock.

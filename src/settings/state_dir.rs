@@ -4,9 +4,9 @@ use std::ffi::OsString;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use crate::input::{Faults, Flag, Takes, flags};
 use crate::settings::RunFlags;
 use crate::stores::contract::StoreDescription;
-use crate::stores::input::{Faults, Flag, Takes, flags};
 
 /// The most symbolic links that Linux follows in one path.
 const LINKS_MAX: usize = 40;

@@ -7,8 +7,8 @@ use super::ApiAddress;
 use super::client::{ApiFlags, SIDECAR_TIMEOUT};
 use super::source::{Source, StoreSigns, refuse_unused_kubeconfig, takes_source};
 use super::wanted::WantedSidecar;
+use crate::input::{ConfigFault, Faults, Flag, StoreEnvironment, Takes, flags};
 use crate::stores::contract::{Store, SurveyScope};
-use crate::stores::input::{ConfigFault, Faults, Flag, StoreEnvironment, Takes, flags};
 use crate::stores::settings::StoreFlags;
 
 /// For each server. It includes the connection, TLS and the slow hash of a password, across a network.

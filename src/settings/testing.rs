@@ -2,10 +2,10 @@
 
 use clap::{Args as _, FromArgMatches as _};
 
+use crate::input::{ElectionVariables, Faults, StoreEnvironment};
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{CommandFlags, RunFlags};
 use crate::sidecar::Config;
-use crate::stores::input::{ElectionVariables, Faults, StoreEnvironment};
 
 /// The host `web-0`, which is not in Kubernetes.
 pub(crate) fn outside_a_cluster() -> ProcessEnvironment {

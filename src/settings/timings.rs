@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::election::{ETCD_ELECTION_SAFE_TTL, StopTime, TimingFault, Timings, TimingsRequest};
+use crate::input::{AlreadyReported, Faults, Flag, Flags as _, HumanDuration, Setting, Takes, flags};
 use crate::stores::contract::{LockAddress, StoreDescription};
-use crate::stores::input::{AlreadyReported, Faults, Flag, Flags as _, HumanDuration, Setting, Takes, flags};
+use crate::timings::{ETCD_ELECTION_SAFE_TTL, StopTime, TimingFault, Timings, TimingsRequest};
 
 /// Standbys that use client-go tell two renewals of a Lease apart only if their times differ by a second.
 const LEASE_RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(1);

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use thiserror::Error;
 
 use super::ApiAddress;
-use crate::stores::input::{Setting, printable};
+use crate::input::{Setting, printable};
 use crate::stores::settings::LockFlags;
 
 /// Only typed flags must match, because a container has the settings of its own sidecar in its environment.

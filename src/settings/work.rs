@@ -4,8 +4,8 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::election::StopTime;
-use crate::stores::input::{AlreadyReported, Faults, Flag, HumanDuration, Setting, Takes, flags};
+use crate::input::{AlreadyReported, Faults, Flag, HumanDuration, Setting, Takes, flags};
+use crate::timings::StopTime;
 use crate::work::{Restart, SHELL, WorkConfig};
 
 /// The default time limit for a hook. It is long enough to move an IP address or to promote a database. It is short

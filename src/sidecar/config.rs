@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use crate::api::{Compat, HttpConfig};
 use crate::driver::ElectionConfig;
-use crate::election::Priority;
 use crate::health::AppHealthConfig;
+use crate::ids::Priority;
 use crate::leader_port::LeaderPortConfig;
 use crate::pod::PodLabelConfig;
 use crate::telemetry::logs::LogConfig;

@@ -7,12 +7,12 @@ use futures_util::future::{OptionFuture, join};
 use tokio::task::{JoinError, JoinSet};
 use tracing::{info, warn};
 
+use crate::clock;
 use crate::driver::ElectionConfig;
 use crate::election::Participation;
+use crate::input::HumanDuration;
 use crate::locks::{self, EpochGuard, IfBehind, LockClient, LockSettings};
-use crate::stores::clock;
 use crate::stores::contract::{Claims as _, ClaimsUser};
-use crate::stores::input::HumanDuration;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::report::LockReporter;
 

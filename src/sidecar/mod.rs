@@ -21,16 +21,18 @@ use self::locks::SidecarLocks;
 use self::start::random;
 use self::state_dir::StateDir;
 use crate::api::{HttpError, Shared};
+use crate::clock;
 use crate::driver::{Election, Turn};
-use crate::election::{ClockReading, Effect, Event, Notice, OpId};
+use crate::election::{Effect, Event, Notice};
 use crate::health::{AppHealthReport, AppProbes, StopReason};
+use crate::ids::OpId;
 use crate::leader_port::{LeaderPort, Observer};
 use crate::pod::{KubernetesReport, PodLabel};
 use crate::signals::{Signal, Signals};
-use crate::stores::clock;
 use crate::stores::contract::LockReport;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::report::Reporter;
+use crate::time::ClockReading;
 use crate::work::{OrphanReaper, Work};
 
 /// Runs a candidate until it has stopped. Returns the command's exit code if the end of the command was the reason.

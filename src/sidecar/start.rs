@@ -15,15 +15,16 @@ use super::{Config, Preference, Process, SidecarError};
 use crate::api::{
     BoundServer, LocalApi, Shared, SidecarInfo, Telemetry, follow_jobs, install_sigcont_handler, raise_open_file_limit,
 };
+use crate::clock;
 use crate::driver::Election;
-use crate::election::{Address, AppHealthCheck, Nonce, Participation, Recovery, Settings};
+use crate::election::{AppHealthCheck, Participation, Recovery, Settings};
 use crate::health::{AppHealthConfig, AppProbes};
+use crate::ids::{Address, Nonce};
+use crate::input::HumanDuration;
 use crate::jobs::Jobs;
 use crate::leader_port::{self, BoundPort, LeaderPortConfig};
 use crate::pod::PodLabel;
 use crate::signals::{Signals, restore_default_sigchld};
-use crate::stores::clock;
-use crate::stores::input::HumanDuration;
 use crate::telemetry::metrics::{ApiServerUse, Metrics};
 use crate::telemetry::report::Reporter;
 use crate::work::{OrphanReaper, Work};

@@ -32,8 +32,8 @@ use super::processes::{
     signal_group, unguarded_descendants,
 };
 use super::protocol::{GuardianMessage, GuardianOrder, LineBuffer, ProcessExit};
-use crate::election::{ClockReading, Instant};
-use crate::stores::clock;
+use crate::clock;
+use crate::time::{ClockReading, Instant};
 
 /// The most digits that a process id can have: 2^31 has ten.
 const PID_DIGITS_MAX: usize = 10;

@@ -33,10 +33,12 @@ pub(crate) use self::inheritance::prepare_child;
 use self::protocol::Deadline;
 use self::run::{NOT_EXECUTABLE, Run, RunEvent, RunKind, THIS_PROGRAM};
 use self::sequence::{RunEnd, WorkAction, WorkPart, WorkSequence};
+use crate::clock;
 use crate::driver::ElectionConfig;
-use crate::election::{Event, Instant, OpId, Term, Until};
-use crate::stores::clock;
-use crate::stores::input::LOCK_OWNER_VARIABLE;
+use crate::election::Event;
+use crate::ids::{OpId, Term};
+use crate::input::LOCK_OWNER_VARIABLE;
+use crate::time::{Instant, Until};
 
 pub use self::config::{Restart, SHELL, WorkConfig};
 pub use self::guardian::{GuardianError, guard};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use nix::unistd::{Pid, getpid};
 
 use super::processes::{any_ended, descendants, reap};
-use crate::election::Instant;
+use crate::time::Instant;
 
 /// The time between two looks. Bellwether reaps its own children within milliseconds of their end. So a process that is
 /// dead in two looks is an orphan.

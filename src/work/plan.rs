@@ -5,8 +5,8 @@ use std::time::Duration;
 use signal_hook::consts::SIGTERM;
 
 use super::protocol::Deadline;
-use crate::election::{ClockReading, Instant};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
 
 /// The wall clock is read at least this often, because no timer reports its jumps.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -153,7 +153,7 @@ mod tests {
     use super::super::protocol::reading;
     use super::StopAction::{Expire, Kill, Signal};
     use super::*;
-    use crate::election::Until;
+    use crate::time::Until;
 
     const BEGIN: Instant = Instant::from_nanos(100_000_000_000);
     const SECOND: Duration = Duration::from_secs(1);

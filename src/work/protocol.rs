@@ -5,8 +5,8 @@ use std::str::{FromStr, SplitAsciiWhitespace};
 use std::time::Duration;
 
 #[cfg(test)]
-use crate::election::WallTime;
-use crate::election::{ClockReading, Instant, Until};
+use crate::time::WallTime;
+use crate::time::{ClockReading, Instant, Until};
 
 /// Twice the length of the longest line, which is a [`GuardianOrder::Until`] with four long numbers.
 const LINE_BYTES_MAX: usize = 256;

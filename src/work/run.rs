@@ -22,9 +22,9 @@ use super::processes::{
 };
 use super::protocol::{Deadline, GuardianMessage, GuardianOrder, LineBuffer};
 use super::sequence::RunEnd;
-use crate::election::Instant;
+use crate::clock;
 use crate::signals::caller_ignores_sighup;
-use crate::stores::clock;
+use crate::time::Instant;
 
 /// The program of this process, even if its file has been replaced.
 pub(super) const THIS_PROGRAM: &str = "/proc/self/exe";

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use super::protocol::ProcessExit;
 use super::{Restart, WorkConfig};
-use crate::election::{Backoff, Instant};
+use crate::backoff::Backoff;
+use crate::time::Instant;
 
 /// The pause after the first run of the command. Its clients do not notice it, but it leaves the processor free if each run
 /// ends at once.

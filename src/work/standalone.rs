@@ -12,7 +12,7 @@ use signal_hook::consts::SIGTERM;
 use super::protocol::Deadline;
 use super::run::{Leftovers, Run, RunEvent, RunKind};
 use super::sequence::RunEnd;
-use crate::stores::clock;
+use crate::clock;
 
 /// A command that runs, with all processes that it has started.
 #[derive(Debug)]

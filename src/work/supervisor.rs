@@ -9,8 +9,8 @@ use signal_hook::consts::{SIGHUP, SIGINT};
 
 use super::run::NOT_EXECUTABLE;
 use super::standalone::StandaloneCommand;
+use crate::clock;
 use crate::signals::{Signal, Signals, caller_ignores_sighup};
-use crate::stores::clock;
 
 /// Timers do not run while the machine sleeps, so the loop reads the clock this often. The guardian has its own timer.
 const SLEEP_MAX: Duration = Duration::from_secs(1);

@@ -13,7 +13,8 @@
     )
 )]
 
-use bellwether_core::{election, locks, once, protections, records};
+use bellwether_base::{clock, files, http_client, input, timestamps};
+use bellwether_core::{election, ids, locks, named, once, protections, records, table_choice, time, timings};
 
 pub mod contract;
 pub mod settings;
@@ -30,10 +31,5 @@ pub mod lock_key;
 mod record_lock;
 mod store_settings;
 
-pub mod clock;
-pub mod files;
-pub mod http_client;
-pub mod input;
 mod pem;
 mod random;
-pub mod timestamps;

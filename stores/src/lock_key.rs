@@ -2,7 +2,9 @@
 
 use std::str::FromStr;
 
-use crate::election::{EtcdKeys, Identity, Layout, LockKind, WatchTarget};
+use crate::election::LockKind;
+use crate::election::etcd::{EtcdKeys, Layout, WatchTarget};
+use crate::ids::Identity;
 use crate::input::{FaultPhrase, check_lock_key};
 
 /// What every default of `--lock-key` starts with.

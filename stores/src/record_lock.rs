@@ -9,9 +9,8 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::contract::{LockAdapter, LockReport, StoreCall, StoreError};
-use crate::election::{
-    Effect, Event, RecordAnswer, RecordCall, RecordEffect, RecordError, RecordEvent, RecordRequest, Revision, WatchId,
-};
+use crate::election::{Effect, Event, RecordAnswer, RecordCall, RecordEffect, RecordError, RecordEvent, RecordRequest};
+use crate::ids::{Revision, WatchId};
 
 /// How many reports wait for the driver. The core awaits at most two requests and one watch, and each request sends at
 /// most two reports.

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bellwether::election::{Answer, Call, CallError, CallErrorKind, Identity, LeaseId, Revision, WatchTarget};
+use bellwether::election::etcd::{Answer, Call, CallError, CallErrorKind, WatchTarget};
+use bellwether::ids::{Identity, LeaseId, Revision};
 use simulation::etcd::{
     Behaviour, ClientRequest, ClusterOptions, ClusterOutput, LeaseExtension, ModelledCluster, OperatorAction, Ticket,
 };

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bellwether::election::{
-    Answer, Body, Call, CallError, CallErrorKind, EndpointId, EtcdEvent, Identity, Layout, LeaseId, OpId, Request,
-    Revision, StreamId, Timings, TimingsRequest, WatchId, WatchTarget,
+use bellwether::election::etcd::{
+    Answer, Body, Call, CallError, CallErrorKind, EtcdEvent, Layout, Request, WatchTarget,
 };
+use bellwether::ids::{EndpointId, Identity, LeaseId, OpId, Revision, StreamId, WatchId};
 use bellwether::stores::etcd::{Etcd, EtcdConfig};
 use bellwether::stores::lock_key::LockKeyName;
+use bellwether::timings::{Timings, TimingsRequest};
 use simulation::etcd::{Behaviour, OperatorAction};
 use support::DiskStall;
 use support::etcd::{EtcdCluster, EtcdOptions};

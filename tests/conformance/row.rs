@@ -6,12 +6,14 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bellwether::election::{
-    Effect, Epoch, Event, Holder, Identity, Nonce, NotedTerm, OpId, RecordAnswer, RecordCall, RecordCreation,
-    RecordEffect, RecordErrorKind, RecordEvent, RecordRequest, RecordWrite, Revision, Server, SharedRecord, Timings,
-    TimingsRequest, Uid, WallTime,
+    Effect, Event, Holder, NotedTerm, RecordAnswer, RecordCall, RecordCreation, RecordEffect, RecordErrorKind,
+    RecordEvent, RecordRequest, RecordWrite, SharedRecord,
 };
+use bellwether::ids::{Epoch, Identity, Nonce, OpId, Revision, Server, Uid};
 use bellwether::stores::contract::{LockAdapter, LockReport};
 use bellwether::stores::settings::parse_store;
+use bellwether::time::WallTime;
+use bellwether::timings::{Timings, TimingsRequest};
 use bellwether_core::model::RowStore;
 use support::Random;
 use support::postgres::{Postgres, PostgresOptions, url_of};

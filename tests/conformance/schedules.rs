@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether::election::WallTime;
 use bellwether::jobs::schedule::{Schedule, Zone};
+use bellwether::time::WallTime;
 use simulation::once::{Timetable, play_year};
 
 /// In the hour of the clock changes, with uneven gaps, and rare ones.

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
-use bellwether::election::{Answer, Call, CallError, Header, Layout, LeaseId, Revision, WatchTarget, WatchedChange};
+use bellwether::election::etcd::{Answer, Call, CallError, Header, Layout, WatchTarget, WatchedChange};
+use bellwether::ids::{LeaseId, Revision};
 use simulation::etcd::{Behaviour, OperatorAction};
 
 /// What a scenario needs.

@@ -6,11 +6,14 @@
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
-use bellwether::election::{
-    Address, Answer, Body, Call, CallError, CallErrorKind, CandidateKey, CandidateRecord, Epoch, Header, Identity,
-    LeaseId, LockKey, Named as _, Nonce, Priority, Protocol, Readiness, Revision, Vetoes, WallTime, WatchTarget,
+use bellwether::election::Readiness;
+use bellwether::election::etcd::{
+    Answer, Body, Call, CallError, CallErrorKind, CandidateKey, CandidateRecord, Header, LockKey, Vetoes, WatchTarget,
     WatchedChange,
 };
+use bellwether::ids::{Address, Epoch, Identity, LeaseId, Nonce, Priority, Protocol, Revision};
+use bellwether::named::Named as _;
+use bellwether::time::WallTime;
 
 use crate::tested_etcd::{SentCall, TestedEtcd, WatchReport};
 

@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bellwether::election::{Alarms, Body, Call, CallErrorKind, EtcdEvent, WatchTarget};
+use bellwether::election::etcd::{Alarms, Body, Call, CallErrorKind, EtcdEvent, WatchTarget};
 use bellwether::stores::etcd::{AuthConfig, ClientCertificate, EtcdConfig, PasswordSource, TlsConfig};
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType};
 use support::etcd::{ClientTls, EtcdOptions, EtcdServer};

@@ -1,10 +1,10 @@
 //! What calls write and read. `tests/conformance` checks their conditions and that they are safe to repeat.
 
 use anyhow::{Result, bail, ensure};
-use bellwether::election::{
-    Alarms, Body, CANDIDATES_LISTED_MAX, Call, CallErrorKind, CandidateKey, FRONT_SIZE, Identity, LeaseId, Place,
-    Revision,
+use bellwether::election::etcd::{
+    Alarms, Body, CANDIDATES_LISTED_MAX, Call, CallErrorKind, CandidateKey, FRONT_SIZE, Place,
 };
+use bellwether::ids::{Identity, LeaseId, Revision};
 use support::etcd::{EtcdOptions, EtcdServer};
 
 use crate::harness::{Adapter, LEASE, LOCK, ME, TTL, record, server};

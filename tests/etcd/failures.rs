@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use bellwether::election::{Call, CallErrorKind, EtcdEvent, StreamId, WatchTarget};
+use bellwether::election::etcd::{Call, CallErrorKind, EtcdEvent, WatchTarget};
+use bellwether::ids::StreamId;
 use support::etcd::{EtcdCluster, EtcdOptions};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;

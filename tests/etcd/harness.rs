@@ -4,14 +4,17 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bellwether::election::{
-    Answer, Body, Call, CallError, CandidateRecord, ClaimGuard, EndpointId, Epoch, EtcdEvent, Header, HeldKey,
-    Identity, LeaseId, LockKey, Named as _, OpId, PodRevision, Request, Revision, StreamId, Timings, TimingsRequest,
-    WallTime, WatchId, WatchTarget,
+use bellwether::election::etcd::{
+    Answer, Body, Call, CallError, CandidateRecord, ClaimGuard, EtcdEvent, Header, HeldKey, LockKey, Request,
+    WatchTarget,
 };
+use bellwether::ids::{EndpointId, Epoch, Identity, LeaseId, OpId, PodRevision, Revision, StreamId, WatchId};
+use bellwether::named::Named as _;
 use bellwether::stores::contract::{ElectionName, ElectionSnapshot, LockState, Store as _, SurveyScope};
 use bellwether::stores::etcd::{ConfiguredEtcd, Etcd, EtcdConfig};
 use bellwether::stores::lock_key::LockKeyName;
+use bellwether::time::WallTime;
+use bellwether::timings::{Timings, TimingsRequest};
 use support::PATIENCE;
 use support::etcd::{EtcdCluster, EtcdOptions, EtcdServer};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

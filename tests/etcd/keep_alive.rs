@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use bellwether::election::{CallErrorKind, LeaseId, StreamId};
+use bellwether::election::etcd::CallErrorKind;
+use bellwether::ids::{LeaseId, StreamId};
 use support::Wait;
 use tokio::time::Instant;
 

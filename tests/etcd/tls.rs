@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bellwether::election::{Call, CallError, CallErrorKind, EtcdEvent};
+use bellwether::election::etcd::{Call, CallError, CallErrorKind, EtcdEvent};
 use bellwether::stores::contract::LockAdapter as _;
 use bellwether::stores::etcd::{ClientCertificate, EtcdConfig, TlsConfig};
 use support::certificates::Authority;

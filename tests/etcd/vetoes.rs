@@ -1,7 +1,8 @@
 //! Which keys count as those of the other layout, and what a user with few permissions sees.
 
 use anyhow::{Result, bail};
-use bellwether::election::{Body, Call, Epoch, Layout, LeaseId, MovedKeys, Vetoes};
+use bellwether::election::etcd::{Body, Call, Layout, MovedKeys, Vetoes};
+use bellwether::ids::{Epoch, LeaseId};
 use bellwether::stores::etcd::{AuthConfig, EtcdConfig, PasswordSource};
 use etcd_client::{LeaseGrantOptions, Permission};
 

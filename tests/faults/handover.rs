@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bellwether::election::FRONT_SIZE;
+use bellwether::election::etcd::FRONT_SIZE;
 use nix::sys::signal::Signal;
 use support::Moment;
 use support::etcd::security::LOCK_KEY;

@@ -11,9 +11,9 @@ use bellwether::election::{StoreContact, View};
 use crate::client::{Client, Event, Events, get, sent_so_far};
 use crate::sidecar::{LEAD, Sidecar, advance, jeopardy, leading, pause_after_readings, standby};
 
+use bellwether::clock;
 #[cfg(feature = "sabotage")]
 use bellwether::protections::Protection;
-use bellwether::stores::clock;
 use bellwether::telemetry::metrics::PushKind;
 use support::eventually;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bellwether::api::{Limits, LocalApi};
-use bellwether::stores::clock;
+use bellwether::clock;
 use bellwether::telemetry::metrics::PushKind;
 use support::eventually;
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bellwether::api::PUSH_SLOTS_MAX;
-use bellwether::election::{HandoverAnswer, HandoverRefusal, Named as _, View};
+use bellwether::election::{HandoverAnswer, HandoverRefusal, View};
+use bellwether::named::Named as _;
 use bellwether::telemetry::metrics::RequestPath;
 use serde_json::{Value, json};
 use support::eventually;

@@ -8,17 +8,20 @@ use std::time::Duration;
 
 use anyhow::{Context, Error, Result};
 use bellwether::api::{Compat, HttpConfig, HttpListen, Limits, LocalApi, Shared, SidecarInfo, Telemetry};
+use bellwether::election::etcd::{CallErrorKind, CandidateRecord, Operation};
 use bellwether::election::{
-    CallErrorKind, CandidateRecord, CandidateView, ClockReading, EndpointHealth, EndpointView, Epoch, Event, Identity,
-    Instant, KnownLeader, Lead, NotLeading, Operation, Participation, PodRevision, Priority, PublicState, Readiness,
-    RecentTerm, Revision, StoreContact, Term, Timings, TimingsRequest, Until, View, WallTime,
+    CandidateView, EndpointHealth, EndpointView, Event, KnownLeader, Lead, NotLeading, Participation, PublicState,
+    Readiness, RecentTerm, StoreContact, View,
 };
+use bellwether::ids::{Epoch, Identity, PodRevision, Priority, Revision, Term};
 use bellwether::jobs::Jobs;
 use bellwether::locks::{self, LockClient, LockDriver, LockSettings};
 use bellwether::stores::contract::{ClaimsUser, ElectionName, Store as _};
 use bellwether::stores::etcd::{ConfiguredEtcd, EtcdConfig};
 use bellwether::stores::settings::parse_store;
 use bellwether::telemetry::metrics::{ApiServerUse, Metrics, PushKind};
+use bellwether::time::{ClockReading, Instant, Until, WallTime};
+use bellwether::timings::{Timings, TimingsRequest};
 use futures_util::FutureExt;
 use support::eventually;
 use support::sidecar::LockStore;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use bellwether::election::{
-    CallErrorKind, ClaimResult, EndpointId, Notice, Operation, PublicState, Reason, RenewalFailure,
-};
+use bellwether::election::etcd::{CallErrorKind, Operation};
+use bellwether::election::{ClaimResult, Notice, PublicState, Reason, RenewalFailure};
+use bellwether::ids::EndpointId;
 
 use crate::client::Client;
 use crate::sidecar::{LEAD, Sidecar, advance, jeopardy, leading, standby};

@@ -1,9 +1,10 @@
 //! The Leases of locks by name and of shards, with the rights and the policy of the chart, and next to other tools.
 
 use anyhow::{Result, anyhow, bail, ensure};
-use bellwether::election::{Epoch, Identity, Server, WallTime};
+use bellwether::ids::{Epoch, Identity, Server};
 use bellwether::stores::contract::ClaimsUser;
 use bellwether::stores::settings::parse_store;
+use bellwether::time::WallTime;
 use bellwether_core::locks::PeerOperation::{ListSessions, RenewSession};
 use bellwether_core::locks::{
     Answer, Call, Claimant, Failure, LockName, Operation, Purpose, SessionId, SessionRecord, Slot, Space, Subject,

@@ -8,7 +8,8 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use bellwether::election::{Holder, Identity, RecordSpec, Server};
+use bellwether::election::{Holder, RecordSpec};
+use bellwether::ids::{Identity, Server};
 use bellwether::jobs::Jobs;
 use bellwether::stores::contract::{ConditionalWrite, WritePurpose};
 use bellwether::stores::settings::parse_store;

@@ -5,9 +5,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
-use bellwether::election::{Instant, LockKind, RecordKind};
+use bellwether::election::{LockKind, RecordKind};
 use bellwether::stores::contract::{Claims, ClaimsUser, Releases};
 use bellwether::stores::settings::parse_store;
+use bellwether::time::Instant;
 use bellwether_core::locks::{Answer, Call, Capabilities, Failure, WatchReport};
 use bellwether_core::model::{ClaimStore, StoreKind};
 use futures_util::future::BoxFuture;

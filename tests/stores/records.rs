@@ -1,11 +1,12 @@
 //! Records by name.
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use bellwether::election::{RecordSpec, WallTime};
+use bellwether::election::RecordSpec;
 use bellwether::once::JobName;
 use bellwether::records::{Unchanged, Version};
 use bellwether::stores::contract::{ConditionalWrite, Records, StoreCall, StoreError, WritePurpose};
 use bellwether::stores::settings::parse_store;
+use bellwether::time::WallTime;
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
 use support::PATIENCE;

@@ -6,11 +6,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::ids::{Identity, Priority, Term};
-use super::instant::{Instant, Until};
-use super::notice::Reason;
 use super::readiness::Readiness;
+use super::reason::Reason;
 use super::succession::{HandoverRefusal, Standby, Successor};
+use crate::ids::{Identity, Priority, Term};
+use crate::time::{Instant, Until};
 
 /// What leadership wants from the lock.
 #[derive(Clone, Debug, PartialEq, Eq)]

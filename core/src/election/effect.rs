@@ -4,12 +4,12 @@
 //! [`poll_effect`](super::Candidate::poll_effect). Each request has an id, and its end is reported as one
 //! [`Event`](super::Event) with the same id. The core ignores other ids, so a late answer does no harm.
 
-use super::etcd_lock::EtcdEffect;
-use super::ids::{Identity, OpId, Term};
-use super::instant::{Instant, Until};
+use super::etcd::EtcdEffect;
 use super::notice::Notice;
-use super::record_lock::RecordEffect;
+use super::record::RecordEffect;
 use super::settings::Memory;
+use crate::ids::{Identity, OpId, Term};
+use crate::time::{Instant, Until};
 
 /// One thing that the driver must do.
 #[derive(Clone, Debug, PartialEq)]

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::etcd_lock::EtcdEvent;
-use super::ids::{Identity, OpId};
-use super::instant::Instant;
-use super::record_lock::RecordEvent;
+use super::etcd::EtcdEvent;
+use super::record::RecordEvent;
+use crate::ids::{Identity, OpId};
+use crate::time::Instant;
 
 /// One thing that happened.
 #[derive(Clone, Debug, PartialEq)]

@@ -4,15 +4,16 @@
 use std::sync::Arc;
 
 use super::contract::{Directive, LockUpdate};
-use super::etcd_lock::{Alarms, EtcdLock};
+use super::etcd::Alarms;
+use super::etcd_lock::EtcdLock;
 use super::event::Event;
-use super::ids::Address;
-use super::instant::{ClockReading, Instant};
 use super::not_leading::NotLeading;
 use super::outbox::Outbox;
 use super::record_lock::RecordLock;
 use super::settings::{LockKind, Memory, Settings};
 use super::view::{CandidateView, EndpointView, KnownLeader, StoreContact};
+use crate::ids::Address;
+use crate::time::{ClockReading, Instant};
 
 /// The lock of a candidate.
 #[derive(Debug)]

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use strum::{IntoStaticStr, VariantNames};
 
-use super::etcd_lock::Unsupported;
-use super::ids::Identity;
-use super::notice::Reason;
+use super::etcd::Unsupported;
+use super::reason::Reason;
+use crate::ids::Identity;
 
 const STORE_RESET: &str = "the store of the lock was wiped or restored; stop all sidecars, then start them with a higher \
                            --epoch. But if a former primary of PostgreSQL answers, stop only that server";

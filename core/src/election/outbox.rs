@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 
 use super::effect::Effect;
-use super::ids::{OpId, StreamId, WatchId};
 use super::notice::Notice;
-use super::random::Random;
 use super::settings::Memory;
+use crate::ids::{OpId, StreamId, WatchId};
+use crate::random::Random;
 
 /// Holds the effects, in order, until the driver takes them.
 #[derive(Debug)]

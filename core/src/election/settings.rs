@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use super::etcd_lock::EtcdKeys;
+use super::etcd::EtcdKeys;
 use super::event::LockCheck;
-use super::ids::{Address, ClusterId, Epoch, Identity, LeaseId, Nonce, PodRevision, Priority, Term};
-use super::instant::{Instant, WallTime};
-use super::record_lock::{Holder, RecordKind, Uid};
-use super::timings::Timings;
+use super::record::{Holder, RecordKind};
+use crate::ids::{Address, ClusterId, Epoch, Identity, LeaseId, Nonce, PodRevision, Priority, Term, Uid};
+use crate::time::{Instant, WallTime};
+use crate::timings::Timings;
 
 /// The settings of a candidate. They do not change while it runs.
 #[derive(Clone, Debug)]

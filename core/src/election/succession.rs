@@ -7,8 +7,8 @@
 
 use std::time::Duration;
 
-use super::ids::{Identity, Priority, Term};
 use super::readiness::Readiness;
+use crate::ids::{Identity, Priority, Term};
 use crate::protections::Protection;
 
 /// How long the other candidates leave a free lock to the successor. A claim takes milliseconds, so after this time the

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use strum::{IntoStaticStr, VariantArray};
 
-use super::etcd_lock::{Alarms, CallErrorKind, CandidateRecord, Operation, Unsupported};
-use super::ids::{Address, Epoch, Identity, Priority, Term};
-use super::instant::{ClockReading, Until, WallTime};
+use super::etcd::{Alarms, CallErrorKind, CandidateRecord, Operation, Unsupported};
 use super::not_leading::NotLeading;
 use super::readiness::Readiness;
 use super::succession::HandoverAnswer;
+use crate::ids::{Address, Epoch, Identity, Priority, Term};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Until, WallTime};
 
 /// A snapshot of the candidate, with everything that is needed to answer a request at any later instant.
 #[derive(Clone, Debug, PartialEq)]

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use super::capabilities::Capabilities;
 use super::ids::{GroupName, LockName, SessionId, Slot, Space};
-use crate::election::{Epoch, Identity, RaftTerm, Revision, Server, WallTime};
+use crate::ids::{Epoch, Identity, RaftTerm, Revision, Server};
 use crate::records::{Lookup, Stored, Version};
+use crate::time::WallTime;
 
 /// The longest answer to a list of claims or of sessions. It stays below a megabyte.
 pub const LISTED_MAX: usize = 1000;

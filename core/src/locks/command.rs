@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use super::messages::{Grant, REPLY_TIMEOUT, Reply, Wish};
 use crate::command::{ActionOf, CommandAction, CommandEnd, CommandMachine, StopTimes};
-use crate::election::{ClockReading, Instant, Revision, Until};
+use crate::ids::Revision;
+use crate::time::{ClockReading, Instant, Until};
 
 /// A sidecar keeps the lock of a killed `bellwether lock` for this long. The default lease can promise nearly as much.
 const VALID_FOR: Duration = Duration::from_secs(10);
@@ -289,7 +290,8 @@ fn stop_times(sent: ClockReading, grant: &Grant, before: Duration) -> StopTimes 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::election::{Epoch, Term, WallTime};
+    use crate::ids::{Epoch, Term};
+    use crate::time::WallTime;
 
     fn at(millis: u64) -> ClockReading {
         let boot = Instant::from_nanos(millis * 1_000_000);

@@ -13,7 +13,8 @@ use super::schedule::Schedule;
 use super::session::Session;
 use super::upkeep::Upkeep;
 use super::watch::Watch;
-use crate::election::{ClockReading, Instant, Revision};
+use crate::ids::Revision;
+use crate::time::{ClockReading, Instant};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Context {

@@ -7,8 +7,8 @@
 use std::time::Duration;
 
 use super::calls::Answer;
-use crate::election::Instant;
 use crate::protections::Protection;
+use crate::time::Instant;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct DeletionWait {

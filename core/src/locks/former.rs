@@ -8,9 +8,9 @@ use std::time::Duration;
 use super::calls::ExpiryOperation::{Confirm, KeepAlive};
 use super::calls::{Answer, Failure, Operation};
 use super::ids::SessionId;
-use crate::election::{Instant, Until};
 use crate::protections::Protection;
 use crate::records::Version;
+use crate::time::{Instant, Until};
 
 /// No move takes so long. One that cannot succeed, as in a full etcd, must not keep its locks taken for ever.
 const MOVE_TIME_MAX: Duration = Duration::from_mins(1);

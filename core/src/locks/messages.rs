@@ -7,7 +7,8 @@ use super::calls::{Answer, Call, Failure, Raise, Subject, WatchReport};
 use super::capabilities::Capabilities;
 use super::ids::{GroupName, LockName, Owner, SessionId, Slot, Ticket};
 use super::shard_messages::{ShardReply, ShardRequest};
-use crate::election::{Epoch, Identity, Revision, Term, Timings};
+use crate::ids::{Epoch, Identity, Revision, Term};
+use crate::timings::Timings;
 
 /// Long enough for a client that renews once a second, and short enough that a dead client blocks nobody for long.
 pub const VALID_FOR_DEFAULT: Duration = Duration::from_secs(5);

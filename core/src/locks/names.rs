@@ -7,8 +7,9 @@ use super::calls::{Claim, Purpose};
 use super::context::Context;
 use super::ids::{Slot, Space};
 use super::name::{Name, Progress};
-use crate::election::{ClockReading, Revision};
+use crate::ids::Revision;
 use crate::records::Stored;
+use crate::time::ClockReading;
 
 /// Besides those that are held, names are remembered until their records are deleted. A slow store must not let them pile up.
 const NAMES_PER_HELD_MAX: usize = 3;

@@ -8,9 +8,10 @@ use std::time::Duration;
 use super::calls::PeerOperation::ReadSession;
 use super::calls::{Answer, Failure, Operation, SessionRecord};
 use super::ids::{SessionId, Slot};
-use crate::election::{ClockReading, Identity, Instant};
+use crate::ids::Identity;
 use crate::protections::Protection;
 use crate::records::{Stored, Version};
+use crate::time::{ClockReading, Instant};
 
 /// A session that a request waits for is read so often in each lease. A takeover is late by one such interval at most.
 const READS_PER_LEASE: u32 = 10;

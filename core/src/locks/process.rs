@@ -11,7 +11,7 @@ use super::names::{Names, Turn, locate};
 use super::session::{Change, Need};
 use super::shard_messages::GroupCounts;
 use super::shards::Groups;
-use crate::election::{ClockReading, Instant};
+use crate::time::{ClockReading, Instant};
 
 /// The state machine. After each input, carry out all effects from [`poll_effect`](Self::poll_effect), then wait no
 /// longer than [`poll_timeout`](Self::poll_timeout). It sends nothing before the first request.

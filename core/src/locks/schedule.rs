@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::calls::Subject;
 use super::capabilities::Limits;
-use crate::election::Instant;
+use crate::time::Instant;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Schedule {

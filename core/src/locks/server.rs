@@ -11,9 +11,10 @@ use std::time::Duration;
 use super::calls::FailoverOperation::{ReadServer, WriteServer};
 use super::calls::{Operation, Raise, ServerRecord};
 use super::messages::LockSettings;
-use crate::election::{Instant, Revision, Server};
+use crate::ids::{Revision, Server};
 use crate::protections::Protection;
 use crate::records::{Lookup, Stored, Version};
+use crate::time::Instant;
 
 /// How often the record is read during the wait. A process that saw this server earlier ends the wait for all.
 const READ_INTERVAL: Duration = Duration::from_secs(1);

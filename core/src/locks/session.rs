@@ -16,9 +16,11 @@ use super::former::FormerSessions;
 use super::ids::SessionId;
 use super::messages::LockSettings;
 use super::server::{KnownServer, Witness};
-use crate::election::{ClockReading, Instant, RaftTerm, Timings, Until};
+use crate::ids::RaftTerm;
 use crate::protections::Protection;
 use crate::records::{Lookup, Version};
+use crate::time::{ClockReading, Instant, Until};
+use crate::timings::Timings;
 
 /// A session that may have been revoked is renewed this long after the last time, instead of at its interval.
 const EARLY_RENEWAL: Duration = Duration::from_millis(500);

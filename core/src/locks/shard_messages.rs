@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::ids::{GroupName, Owner};
 use super::messages::Doubt;
-use crate::election::{Epoch, Revision};
+use crate::ids::{Epoch, Revision};
 
 /// How many groups one process may have members in. Each is a label of the metrics, and is read at each renewal.
 pub const GROUPS_MAX: usize = 32;

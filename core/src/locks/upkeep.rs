@@ -10,8 +10,8 @@ use super::calls::Operation;
 use super::calls::PeerOperation::ListSessions;
 use super::ids::SessionId;
 use super::messages::LockSettings;
-use crate::election::Instant;
 use crate::protections::Protection;
+use crate::time::Instant;
 
 /// A process that ends sooner sends no sweep. It could not see a session for a whole lease anyway.
 const SWEEP_DELAY: Duration = Duration::from_secs(1);

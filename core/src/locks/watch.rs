@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::messages::LockEffect;
-use crate::election::Instant;
+use crate::time::Instant;
 
 /// The watch reports every release of the election, so it is closed when nobody has needed it for this long.
 const IDLE_MAX: Duration = Duration::from_secs(30);

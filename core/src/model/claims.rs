@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::StoreKind;
-use crate::election::{Epoch, Instant, RaftTerm, Revision, Server, Uid};
+use crate::ids::{Epoch, RaftTerm, Revision, Server, Uid};
 use crate::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceSession};
 use crate::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
 use crate::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
@@ -14,6 +14,7 @@ use crate::locks::{
 };
 use crate::protections::Protection;
 use crate::records::{Lookup, Stored, Version};
+use crate::time::Instant;
 
 /// One store. It promises no more than [`Operation`] does. A clone is a replica server that has had all writes so far.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -1,7 +1,8 @@
 //! What deletes keys in etcd.
 
 use super::{EtcdStore, StoreRefusal};
-use crate::election::{Body, HeldKey, Identity, LeaseId, Revision, WatchTarget, WatchedChange};
+use crate::election::etcd::{Body, HeldKey, WatchTarget, WatchedChange};
+use crate::ids::{Identity, LeaseId, Revision};
 use crate::locks::SessionId;
 
 impl EtcdStore {

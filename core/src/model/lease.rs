@@ -1,9 +1,8 @@
 //! The store behind all API servers: one object, and versions that count every write of any object.
 
-use crate::election::{
-    Random, RecordAnswer, RecordCall, RecordErrorKind, RecordEvent, RecordNote, RecordSpec, Revision, Server,
-    SharedRecord, Uid, WatchId,
-};
+use crate::election::{RecordAnswer, RecordCall, RecordErrorKind, RecordEvent, RecordNote, RecordSpec, SharedRecord};
+use crate::ids::{Revision, Server, Uid, WatchId};
+use crate::random::Random;
 
 /// Before each read or write of the object, fewer than this many writes of other objects are counted.
 const OTHER_WRITES_MAX: u64 = 4;

@@ -1,9 +1,10 @@
 //! The reads and writes of locks by name, in an etcd whose user keeps the leases.
 
 use super::{EtcdStore, StoreRefusal};
-use crate::election::{Instant, LeaseId};
+use crate::ids::LeaseId;
 use crate::locks::ExpiryOperation::ReplaceSession;
 use crate::locks::{Answer, Call, Operation};
+use crate::time::Instant;
 
 impl EtcdStore {
     /// Carries out one transaction. To open a session only writes its key, so its lease must have been granted. The raft

@@ -20,7 +20,8 @@ pub use lease::{LeaseStore, StoredChange};
 pub use row::{RowStore, VersionPart, next_row_version};
 pub use store::EtcdStore;
 
-use crate::election::{Call, Identity, LeaseId, Revision};
+use crate::election::etcd::Call;
+use crate::ids::{Identity, LeaseId, Revision};
 
 /// How a version of etcd behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

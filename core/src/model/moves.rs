@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use super::queue::queue_key;
 use super::{EtcdStore, StoreRefusal};
-use crate::election::{Body, CandidateKey, Identity, LeaseId, LockKey, MovedKeys};
+use crate::election::etcd::{Body, CandidateKey, LockKey, MovedKeys};
+use crate::ids::{Identity, LeaseId};
 
 impl EtcdStore {
     pub(super) fn move_keys(

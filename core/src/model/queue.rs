@@ -1,7 +1,8 @@
 //! The layout of `--lock queue`: the oldest candidate key is the lock.
 
 use super::EtcdStore;
-use crate::election::{CandidateKey, Identity, LeaseId, LockKey};
+use crate::election::etcd::{CandidateKey, LockKey};
+use crate::ids::{Identity, LeaseId};
 
 impl EtcdStore {
     pub(super) fn follow_the_queue(&mut self) {

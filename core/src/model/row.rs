@@ -1,8 +1,8 @@
 //! A row in PostgreSQL, whose last writes a failover can lose. Without failovers and restarts it is also a file.
 
-use crate::election::{
-    RecordAnswer, RecordCall, RecordErrorKind, RecordWrite, Revision, Server, SharedRecord, Uid, WallTime,
-};
+use crate::election::{RecordAnswer, RecordCall, RecordErrorKind, RecordWrite, SharedRecord};
+use crate::ids::{Revision, Server, Uid};
+use crate::time::WallTime;
 
 /// What the version of a write depends on, besides the version before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

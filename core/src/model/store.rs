@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use super::queue::queue_key;
 use super::{Behaviour, CandidateCall, ClaimStore, OperatorAction, StoreKind, StoreRefusal};
-use crate::election::{
+use crate::election::etcd::{
     Alarms, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, Call, CandidateKey, CandidateRecord, ClaimGuard,
-    FRONT_SIZE, HeldKey, Identity, Layout, LeaseId, LockKey, Place, Revision, Vetoes, WatchTarget, WatchedChange,
+    FRONT_SIZE, HeldKey, Layout, LockKey, Place, Vetoes, WatchTarget, WatchedChange,
 };
+use crate::ids::{Identity, LeaseId, Revision};
 
 /// A change with its revision, because a [`WatchedChange`] of a candidate key does not carry one.
 #[derive(Clone, Debug)]

@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 use super::history::JOBS_MAX;
 use super::job::JobName;
 use super::record::{JobRecord, RunState};
-use crate::election::{Instant, Server};
+use crate::ids::Server;
 use crate::protections::Protection;
 use crate::records::{Lookup, Stored};
+use crate::time::Instant;
 
 /// What one process has seen of the store's servers.
 #[derive(Debug, Default)]
@@ -97,9 +98,10 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::election::{Identity, Revision, WallTime};
+    use crate::ids::{Identity, Revision};
     use crate::once::{JobInterval, KeepAlive, RunId, StartRequest, StartVerdict, rules};
     use crate::records::Version;
+    use crate::time::WallTime;
 
     const TTL: Duration = Duration::from_secs(15);
     const NOW: Instant = Instant::from_nanos(0);

@@ -7,7 +7,7 @@ use super::job::{JobName, RunId};
 use super::record::{JobRecord, RunState};
 use super::rules::ObservedRecord;
 use super::trouble::Report;
-use crate::election::Instant;
+use crate::time::Instant;
 
 /// The maximum number of records in one election. Each takes a few hundred bytes in the store, and its own time series
 /// in the metrics.
@@ -122,8 +122,9 @@ fn is_renewal(before: &JobRecord, after: &JobRecord, between: Duration) -> bool 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::election::{Identity, WallTime};
+    use crate::ids::Identity;
     use crate::once::{JobInterval, KeepAlive, RunId};
+    use crate::time::WallTime;
 
     fn record(run: u128, renewed_at: i64) -> JobRecord {
         let keep_alive = KeepAlive::new(Duration::from_secs(15), false).expect("the TTL is valid");

@@ -4,8 +4,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::election::{Identity, LEASE_TTL_MAX, LEASE_TTL_MIN, WallTime};
+use crate::ids::Identity;
 use crate::protections::Protection;
+use crate::time::WallTime;
+use crate::timings::{LEASE_TTL_MAX, LEASE_TTL_MIN};
 
 /// The longest DNS label, because the name becomes part of the name of a Lease.
 const NAME_BYTES_MAX: usize = 63;

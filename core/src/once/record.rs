@@ -7,7 +7,8 @@ use strum::IntoStaticStr;
 
 use super::job::{JobInterval, KeepAlive, Neighbours, RunId, StartRequest};
 use super::trouble::{Report, Trouble};
-use crate::election::{Identity, WallTime};
+use crate::ids::Identity;
+use crate::time::WallTime;
 
 /// With `--take-over`: the first start and one more. If a command has brought two machines down, a third does not run
 /// it.

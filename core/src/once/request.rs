@@ -7,8 +7,9 @@ use super::job::{JobName, RunId, StartRequest};
 use super::record::JobRecord;
 use super::rules::{self, Ending, RefusalReason, StartVerdict, UnknownReason};
 use super::trouble::Report;
-use crate::election::{ClockReading, Identity};
+use crate::ids::Identity;
 use crate::records::{Lookup, Stored, Unchanged, Version};
+use crate::time::ClockReading;
 
 /// If this many requests come at the same moment, one of them gets the run at each try, and the others then read its
 /// record.

@@ -7,8 +7,9 @@ use std::time::Duration;
 use super::job::{KeepAlive, RunId, StartRequest};
 use super::record::{JobRecord, RunState, STARTS_MAX};
 use super::trouble::{Report, Trouble};
-use crate::election::{Identity, WallTime};
+use crate::ids::Identity;
 use crate::protections::Protection;
+use crate::time::WallTime;
 
 /// The shortest time between two requests to the store.
 const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);

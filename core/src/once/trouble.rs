@@ -3,7 +3,8 @@
 use strum::IntoStaticStr;
 
 use super::job::RunId;
-use crate::election::{Identity, WallTime};
+use crate::ids::Identity;
+use crate::time::WallTime;
 
 /// What is wrong with a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    CallErrorKind, ClusterId, Event, Operation, PublicState, Reason, StoreContact, WatchTarget,
-};
+use bellwether_core::election::etcd::{CallErrorKind, Operation, WatchTarget};
+use bellwether_core::election::{Event, PublicState, Reason, StoreContact};
+use bellwether_core::ids::ClusterId;
 
 use crate::scene::{CandidateTest, MILLI, NANO, R, T, V};
 

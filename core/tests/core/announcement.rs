@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    CANDIDATES_LISTED_MAX, CallErrorKind, EtcdEvent, FRONT_SIZE, Identity, Operation, Revision, WatchTarget,
-    WatchedChange,
+use bellwether_core::election::etcd::{
+    CANDIDATES_LISTED_MAX, CallErrorKind, EtcdEvent, FRONT_SIZE, Operation, WatchTarget, WatchedChange,
 };
+use bellwether_core::ids::{Identity, Revision};
 
 use crate::scene::{
     CLAIM_DELAY_MAX, CandidateTest, HANDOVER_HEDGE, K, MILLI, NANO, RIVAL, T, candidate_lease, candidate_name,

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use bellwether_core::election::etcd::Operation;
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, Event, Identity, Memory, NotLeading, Notice, Operation, Participation, PublicState,
-    Reason, Recovery, Role, Settings,
+    AppHealth, AppHealthCheck, Event, Memory, NotLeading, Notice, Participation, PublicState, Reason, Recovery, Role,
+    Settings,
 };
+use bellwether_core::ids::Identity;
 
 use crate::scene::{CandidateTest, DRAIN, K, ME, NANO, RIVAL, RIVAL_LEASE, T, bare};
 

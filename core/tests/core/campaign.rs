@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    CallErrorKind, ClaimResult, EtcdEvent, Identity, LeaseId, NotLeading, Notice, Operation, PublicState, Reason,
-    TimingsRequest, WatchTarget,
-};
+use bellwether_core::election::etcd::{CallErrorKind, EtcdEvent, Operation, WatchTarget};
+use bellwether_core::election::{ClaimResult, NotLeading, Notice, PublicState, Reason};
+use bellwether_core::ids::{Identity, LeaseId};
+use bellwether_core::timings::TimingsRequest;
 
 use crate::scene::{CLAIM_DELAY_MAX, CandidateTest, HANDOVER_HEDGE, K, M, ME, MILLI, NANO, R, RIVAL, RIVAL_LEASE, T};
 
@@ -218,7 +218,7 @@ fn a_lost_claim_leaves_a_standby_that_knows_the_winner() {
     let watch = scene.watch_on(&WatchTarget::Lock).expect("a standby watches the lock");
     let free = scene.etcd.changes(&WatchTarget::Lock, watch.from).remove(0);
     let header = scene.etcd.header(watch.endpoint);
-    scene.event(bellwether_core::election::EtcdEvent::WatchChanged { watch: watch.id, header, change: free });
+    scene.event(bellwether_core::election::etcd::EtcdEvent::WatchChanged { watch: watch.id, header, change: free });
     scene.answer(Operation::Claim);
     assert_eq!(claimed(&scene, ClaimResult::Lost), 1);
     assert_eq!(scene.state(), PublicState::Standby);

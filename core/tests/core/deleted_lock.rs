@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Call, CandidateRecord, ClaimGuard, Epoch, Event, Identity, NotLeading, Notice, Operation, Revision,
-};
+use bellwether_core::election::etcd::{Call, CandidateRecord, ClaimGuard, Operation};
+use bellwether_core::election::{Event, NotLeading, Notice};
+use bellwether_core::ids::{Epoch, Identity, Revision};
 use bellwether_core::model::OperatorAction;
 #[cfg(feature = "sabotage")]
 use bellwether_core::protections::Protection;

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use bellwether_core::election::etcd::{Call, CallErrorKind, EtcdEffect, EtcdEvent, Operation};
 use bellwether_core::election::{
-    AppHealthCheck, Call, CallErrorKind, ClusterId, Effect, EndpointHealth, EndpointId, EtcdEffect, EtcdEvent, Event,
-    Identity, NotLeading, Notice, Operation, PublicState, Reason, TimingsRequest,
+    AppHealthCheck, Effect, EndpointHealth, Event, NotLeading, Notice, PublicState, Reason,
 };
+use bellwether_core::ids::{ClusterId, EndpointId, Identity};
+use bellwether_core::timings::TimingsRequest;
 
 use crate::etcd::EtcdModel;
 use crate::queue::queued;

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Answer, Body, Call, CallError, CallErrorKind, CandidateKey, ClusterId, EndpointId, Header, Identity, Layout,
-    LeaseId, LockKey, MemberId, Named as _, RaftTerm, Revision,
+use bellwether_core::election::etcd::{
+    Answer, Body, Call, CallError, CallErrorKind, CandidateKey, Header, Layout, LockKey,
 };
+use bellwether_core::ids::{ClusterId, EndpointId, Identity, LeaseId, MemberId, RaftTerm, Revision};
 use bellwether_core::model::{Behaviour, CandidateCall, EtcdStore, OperatorAction, StoreRefusal};
+use bellwether_core::named::Named as _;
 
 /// When a new etcd leader takes over, etcd extends every lease by its election timeout.
 pub const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Address, Call, CandidateRecord, Epoch, Event, FRONT_SIZE, HandoverRefusal, Identity, LeaseId, Operation, Protocol,
-    PublicState, Revision, SUCCESSOR_CHECK_TIMEOUT, Settings, WatchTarget, WatchedChange,
-};
+use bellwether_core::election::etcd::{Call, CandidateRecord, FRONT_SIZE, Operation, WatchTarget, WatchedChange};
+use bellwether_core::election::{Event, HandoverRefusal, PublicState, SUCCESSOR_CHECK_TIMEOUT, Settings};
+use bellwether_core::ids::{Address, Epoch, Identity, LeaseId, Protocol, Revision};
 
 use crate::scene::{
     CLAIM_DELAY_MAX, COOLDOWN, CandidateTest, ME, MILLI, R, RIVAL, RIVAL_LEASE, T, bare, candidate_lease,

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use bellwether_core::election::etcd::{Call, CandidateKey, CandidateRecord, FRONT_SIZE};
 use bellwether_core::election::{
-    Call, CandidateKey, CandidateRecord, Event, FRONT_SIZE, HandoverRefusal, Identity, LeaseId, NotLeading, Notice,
-    PodCondition, Priority, PublicState, Readiness, SILENT_KUBELET_TIMEOUT, SUCCESSOR_CHECK_TIMEOUT, Settings,
+    Event, HandoverRefusal, NotLeading, Notice, PodCondition, PublicState, Readiness, SILENT_KUBELET_TIMEOUT,
+    SUCCESSOR_CHECK_TIMEOUT, Settings,
 };
+use bellwether_core::ids::{Identity, LeaseId, Priority};
 use bellwether_core::model::OperatorAction;
 
 use crate::scene::{COOLDOWN, CandidateTest, ME, RIVAL, RIVAL_LEASE, T, bare, candidate_lease};

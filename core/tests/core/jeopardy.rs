@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    EtcdEvent, Event, Identity, NotLeading, Notice, Operation, PublicState, Reason, TimingsRequest,
-};
+use bellwether_core::election::etcd::{EtcdEvent, Operation};
+use bellwether_core::election::{Event, NotLeading, Notice, PublicState, Reason};
+use bellwether_core::ids::Identity;
+use bellwether_core::timings::TimingsRequest;
 
 use crate::scene::{CandidateTest, K, M, ME, MILLI, NANO, Pending, R, RIVAL, RIVAL_LEASE, T, V};
 

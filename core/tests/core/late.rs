@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{EtcdEvent, Event, Operation, PublicState};
+use bellwether_core::election::etcd::{EtcdEvent, Operation};
+use bellwether_core::election::{Event, PublicState};
 
 use crate::scene::{CandidateTest, MILLI, RIVAL, RIVAL_LEASE};
 

@@ -3,10 +3,11 @@
 
 use std::time::Duration;
 
+use bellwether_core::election::etcd::{CallErrorKind, Operation};
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, CallErrorKind, Event, Identity, LockKind, Memory, Notice, Operation, PublicState,
-    Reason, Recovery, Settings,
+    AppHealth, AppHealthCheck, Event, LockKind, Memory, Notice, PublicState, Reason, Recovery, Settings,
 };
+use bellwether_core::ids::Identity;
 use strum::VariantArray as _;
 
 use crate::application::healthy;

@@ -3,12 +3,14 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Call, CallErrorKind, EtcdEvent, EtcdKeys, Event, Header, Identity, Layout, LeaseId, LockKind, MovedKeys, Notice,
-    Operation, PublicState, RaftTerm, Recovery, Revision, Settings, Timings, TimingsRequest, WatchTarget,
+use bellwether_core::election::etcd::{
+    Call, CallErrorKind, EtcdEvent, EtcdKeys, Header, Layout, MovedKeys, Operation, WatchTarget,
 };
+use bellwether_core::election::{Event, LockKind, Notice, PublicState, Recovery, Settings};
+use bellwether_core::ids::{Identity, LeaseId, RaftTerm, Revision};
 #[cfg(feature = "sabotage")]
 use bellwether_core::protections::Protection;
+use bellwether_core::timings::{Timings, TimingsRequest};
 
 use crate::recovery::{SOON, life};
 use crate::scene::{CandidateTest, K, M, ME, Pending, R, REVOKE_DELAY, RIVAL, RIVAL_LEASE, T, bare};

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    CANDIDATES_LISTED_MAX, Call, CallErrorKind, Event, Identity, LeaseId, Operation, PodRevision, PublicState,
-    Settings, WatchTarget,
-};
+use bellwether_core::election::etcd::{CANDIDATES_LISTED_MAX, Call, CallErrorKind, Operation, WatchTarget};
+use bellwether_core::election::{Event, PublicState, Settings};
+use bellwether_core::ids::{Identity, LeaseId, PodRevision};
 #[cfg(feature = "sabotage")]
 use bellwether_core::protections::Protection;
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Answer, Body, CallErrorKind, EtcdEvent, FRONT_SIZE, Identity, Notice, Operation, WatchTarget,
-};
+use bellwether_core::election::Notice;
+use bellwether_core::election::etcd::{Answer, Body, CallErrorKind, EtcdEvent, FRONT_SIZE, Operation, WatchTarget};
+use bellwether_core::ids::Identity;
 
 use crate::scene::{CLAIM_DELAY_MAX, CandidateTest, HANDOVER_HEDGE, ME, NANO, T, candidate_lease, candidate_name};
 

@@ -1,8 +1,8 @@
 //! Contact with etcd: etcd can receive requests while its answers are lost, and it can answer with a refusal.
 
-use bellwether_core::election::{
-    CallErrorKind, NotLeading, Operation, PublicState, Reason, StoreContact, TimingsRequest,
-};
+use bellwether_core::election::etcd::{CallErrorKind, Operation};
+use bellwether_core::election::{NotLeading, PublicState, Reason, StoreContact};
+use bellwether_core::timings::TimingsRequest;
 
 use crate::scene::{CandidateTest, K, MILLI, R, T};
 

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    CallErrorKind, EtcdEvent, Event, FRONT_SIZE, Identity, LeaseId, Notice, Operation, PublicState, RECENT_TERMS_MAX,
-    StoreContact, WatchId, WatchTarget, WatchedChange,
-};
+use bellwether_core::election::etcd::{CallErrorKind, EtcdEvent, FRONT_SIZE, Operation, WatchTarget, WatchedChange};
+use bellwether_core::election::{Event, Notice, PublicState, RECENT_TERMS_MAX, StoreContact};
+use bellwether_core::ids::{Identity, LeaseId, WatchId};
 
 use crate::scene::{CandidateTest, ME, MILLI, NANO, Pending, R, RIVAL, RIVAL_LEASE, T};
 

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use bellwether_core::election::etcd::{CANDIDATES_LISTED_MAX, Call, CandidateKey, CandidateRecord, Operation};
 use bellwether_core::election::{
-    CANDIDATES_LISTED_MAX, Call, CandidateKey, CandidateRecord, Event, Identity, LockCheck, NotLeading, Operation,
-    PodCondition, PodRevision, Priority, PublicState, Readiness, Reason, SILENT_KUBELET_TIMEOUT, Settings,
+    Event, LockCheck, NotLeading, PodCondition, PublicState, Readiness, Reason, SILENT_KUBELET_TIMEOUT, Settings,
 };
+use bellwether_core::ids::{Identity, PodRevision, Priority};
 
 use crate::scene::{
     CLAIM_DELAY_MAX, CandidateTest, ME, MILLI, RIVAL, RIVAL_LEASE, T, bare, candidate_lease, candidate_name,

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, Identity, LeaseId, Notice, Operation, Priority, PublicState, Reason, Settings};
+use bellwether_core::election::etcd::Operation;
+use bellwether_core::election::{Event, Notice, PublicState, Reason, Settings};
+use bellwether_core::ids::{Identity, LeaseId, Priority};
 
 use crate::scene::{
     CLAIM_DELAY_MAX, COOLDOWN, CandidateTest, ME, MILLI, RIVAL, RIVAL_LEASE, T, bare, candidate_lease, candidate_name,

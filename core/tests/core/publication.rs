@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, Identity, Operation, Role};
+use bellwether_core::election::etcd::Operation;
+use bellwether_core::election::{Event, Role};
+use bellwether_core::ids::Identity;
 
 use crate::scene::{COOLDOWN, CandidateTest, MILLI, NANO, RIVAL};
 

@@ -1,9 +1,11 @@
 //! In a queue, a candidate that may not lead has no key, and no candidate leads with a key that it is deleting.
 
+use bellwether_core::election::etcd::{EtcdEvent, EtcdKeys, Layout, Operation};
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, ClusterId, EndpointId, EtcdEvent, EtcdKeys, Event, Identity, Layout, LeaseId, LockKind,
-    NotLeading, Notice, Operation, PublicState, Reason, Settings, Timings, TimingsRequest,
+    AppHealth, AppHealthCheck, Event, LockKind, NotLeading, Notice, PublicState, Reason, Settings,
 };
+use bellwether_core::ids::{ClusterId, EndpointId, Identity, LeaseId};
+use bellwether_core::timings::{Timings, TimingsRequest};
 
 use crate::etcd::EtcdModel;
 use crate::scene::{CandidateTest, K, ME, MILLI, Pending, RIVAL, RIVAL_LEASE, T};

@@ -5,10 +5,14 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use bellwether_core::election::etcd::{CallErrorKind, EtcdEvent};
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, CallErrorKind, Effect, EtcdEvent, Event, Identity, Instant, LockKind, Nonce, Notice,
-    OpId, PublicState, Random, Reason, Recovery, Revision, Settings, StopTime, Timings, TimingsRequest,
+    AppHealth, AppHealthCheck, Effect, Event, LockKind, Notice, PublicState, Reason, Recovery, Settings,
 };
+use bellwether_core::ids::{Identity, Nonce, OpId, Revision};
+use bellwether_core::random::Random;
+use bellwether_core::time::Instant;
+use bellwether_core::timings::{StopTime, Timings, TimingsRequest};
 
 #[cfg(feature = "sabotage")]
 use bellwether_core::protections::Protection;

@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
+use bellwether_core::election::etcd::{Call, CallErrorKind, CandidateRecord, Operation};
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, Call, CallErrorKind, CandidateRecord, ClusterId, EndpointId, Epoch, Event, Held,
-    Identity, Memory, Nonce, NotLeading, Notice, Operation, PublicState, Reason, Recovery, Settings, Timings,
-    TimingsRequest,
+    AppHealth, AppHealthCheck, Event, Held, Memory, NotLeading, Notice, PublicState, Reason, Recovery, Settings,
 };
+use bellwether_core::ids::{ClusterId, EndpointId, Epoch, Identity, Nonce};
 #[cfg(feature = "sabotage")]
 use bellwether_core::protections::Protection;
+use bellwether_core::timings::{Timings, TimingsRequest};
 
 use crate::scene::{CandidateTest, K, M, ME, MILLI, NANO, Pending, R, RIVAL, RIVAL_LEASE, T, V, bare, lease_of};
 
@@ -221,7 +222,7 @@ fn a_claim_that_finds_the_key_of_another_process_with_the_same_lease_makes_no_le
     };
     let others = Call::Claim { lease: scene.my_lease(), record, guard: None };
     let (boot, me) = (scene.now().boot.nanos(), Identity::new(ME));
-    scene.etcd.call(boot, &me, bellwether_core::election::EndpointId(0), &others).expect("the lease exists");
+    scene.etcd.call(boot, &me, bellwether_core::ids::EndpointId(0), &others).expect("the lease exists");
     scene.deliver(&claim);
     assert!(!scene.leads());
     scene.answer_all();

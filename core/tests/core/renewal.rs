@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    CallErrorKind, EndpointId, EtcdEvent, Event, LeaseId, Notice, Operation, PublicState, Reason, RenewalFailure,
-    TimingsRequest,
-};
+use bellwether_core::election::etcd::{CallErrorKind, EtcdEvent, Operation};
+use bellwether_core::election::{Event, Notice, PublicState, Reason, RenewalFailure};
+use bellwether_core::ids::{EndpointId, LeaseId};
+use bellwether_core::timings::TimingsRequest;
 
 use crate::etcd::error;
 use crate::scene::{CandidateTest, HEDGE, K, M, MILLI, NANO, Pending, R, RIVAL, RIVAL_LEASE, T};
@@ -115,7 +115,7 @@ fn a_process_stopped_beyond_until_does_not_lead_when_it_wakes() {
     scene.freeze(T * 2);
     assert!(!scene.leads());
     let header = scene.etcd.header(EndpointId(0));
-    scene.event(EtcdEvent::WatchCreated { watch: bellwether_core::election::WatchId(1), header });
+    scene.event(EtcdEvent::WatchCreated { watch: bellwether_core::ids::WatchId(1), header });
     assert_eq!(scene.state(), PublicState::Jeopardy, "the deadline has passed, whichever event comes first");
 }
 
@@ -340,14 +340,14 @@ fn answers_of_strangers_and_of_closed_streams_are_ignored() {
     let mut scene = CandidateTest::new().leader();
     let before = scene.lead().until;
     let header = scene.etcd.header(EndpointId(0));
-    for stream in [0, 1, 77, u64::MAX].map(bellwether_core::election::StreamId) {
+    for stream in [0, 1, 77, u64::MAX].map(bellwether_core::ids::StreamId) {
         scene.event(EtcdEvent::KeepAliveAnswered { stream, header, ttl_seconds: 0 });
         scene.event(EtcdEvent::StreamEnded {
-            stream: bellwether_core::election::StreamId(99),
+            stream: bellwether_core::ids::StreamId(99),
             error: error(CallErrorKind::Tls),
         });
     }
-    for id in [0, 1, 77, u64::MAX].map(bellwether_core::election::OpId) {
+    for id in [0, 1, 77, u64::MAX].map(bellwether_core::ids::OpId) {
         scene.event(EtcdEvent::Answered { id, result: Err(error(CallErrorKind::LeaseNotFound)) });
         scene.event(Event::AnswersSettled { id });
     }

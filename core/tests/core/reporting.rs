@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    AppHealthCheck, EtcdEvent, Identity, Named, NotLeading, Operation, Reason, StoreContact, Unsupported, View,
-};
+use bellwether_core::election::etcd::{EtcdEvent, Operation, Unsupported};
+use bellwether_core::election::{AppHealthCheck, NotLeading, Reason, StoreContact, View};
+use bellwether_core::ids::Identity;
+use bellwether_core::named::Named;
 
 use crate::queue::queued;
 use crate::scene::{CandidateTest, K, M, ME, NANO, RIVAL, RIVAL_LEASE, T};

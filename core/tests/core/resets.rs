@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Answer, Body, CallErrorKind, EndpointId, EtcdEvent, Event, LeaseId, NotLeading, Notice, OpId, Operation,
-    PublicState, Reason, WatchTarget, WatchedChange,
-};
+use bellwether_core::election::etcd::{Answer, Body, CallErrorKind, EtcdEvent, Operation, WatchTarget, WatchedChange};
+use bellwether_core::election::{Event, NotLeading, Notice, PublicState, Reason};
+use bellwether_core::ids::{EndpointId, LeaseId, OpId};
 
 use crate::scene::{CandidateTest, K, MILLI, R, RIVAL_LEASE, T};
 

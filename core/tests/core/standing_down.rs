@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    CallErrorKind, EndpointId, EtcdEvent, Event, Identity, LeaseId, NotLeading, Notice, Operation, PublicState, Reason,
-    TimingsRequest,
-};
+use bellwether_core::election::etcd::{CallErrorKind, EtcdEvent, Operation};
+use bellwether_core::election::{Event, NotLeading, Notice, PublicState, Reason};
+use bellwether_core::ids::{EndpointId, Identity, LeaseId};
+use bellwether_core::timings::TimingsRequest;
 
 use crate::scene::{COOLDOWN, CandidateTest, DRAIN, K, ME, MILLI, NANO, R, REVOKE_DELAY, RIVAL, RIVAL_LEASE, T};
 

@@ -1,6 +1,7 @@
 //! The order of steps in one turn, as the effects show it.
 
-use bellwether_core::election::{Call, Effect, EtcdEffect, Event, Settings};
+use bellwether_core::election::etcd::{Call, EtcdEffect};
+use bellwether_core::election::{Effect, Event, Settings};
 
 use crate::scene::{CandidateTest, K, MILLI};
 use crate::work::{G, settings};

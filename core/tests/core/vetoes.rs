@@ -1,9 +1,8 @@
 //! No candidate leads beside keys of the other layout, or in a store that is marked as reset for its epoch.
 
-use bellwether_core::election::{
-    AppHealthCheck, CallErrorKind, EndpointId, Epoch, NotLeading, Notice, Operation, PublicState, Reason, Settings,
-    Vetoes, WatchTarget,
-};
+use bellwether_core::election::etcd::{CallErrorKind, Operation, Vetoes, WatchTarget};
+use bellwether_core::election::{AppHealthCheck, NotLeading, Notice, PublicState, Reason, Settings};
+use bellwether_core::ids::{EndpointId, Epoch};
 
 use crate::etcd::EtcdModel;
 use crate::queue::queued;

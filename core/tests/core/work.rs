@@ -3,12 +3,13 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Effect, Event, Identity, Instant, LockKind, NotLeading, Notice, OpId, Operation, PublicState, Reason, Settings,
-    StopTime, Timings, TimingsRequest,
-};
+use bellwether_core::election::etcd::Operation;
+use bellwether_core::election::{Effect, Event, LockKind, NotLeading, Notice, PublicState, Reason, Settings};
+use bellwether_core::ids::{Identity, OpId};
 #[cfg(feature = "sabotage")]
 use bellwether_core::protections::Protection;
+use bellwether_core::time::Instant;
+use bellwether_core::timings::{StopTime, Timings, TimingsRequest};
 
 use crate::scene::{COOLDOWN, CandidateTest, DRAIN, K, M, ME, MILLI, NANO, RIVAL, RIVAL_LEASE, T};
 

@@ -56,10 +56,10 @@ use super::refusal::Refusal;
 use super::validity::AskedValidity;
 use super::version::AnswerVersion;
 use super::watched::WatchedStream;
-use crate::election::Term;
+use crate::ids::Term;
 use crate::protections::Protection;
-use crate::stores::timestamps::timestamp;
 use crate::telemetry::metrics::{PushKind, RequestPath};
+use crate::timestamps::timestamp;
 
 /// The size in bytes of the socket's send buffer. The kernel doubles it. It holds about ten events for a client that
 /// does not read. With a larger buffer the client would get more outdated events, and the sidecar would notice later

@@ -13,16 +13,17 @@ use tokio::sync::{mpsc, watch};
 use super::*;
 use crate::api::connection::{Connection, OrdinaryConnections, Peer};
 use crate::api::{LocalApi, SidecarInfo};
-use crate::election::{
-    Epoch, Identity, Lead, Participation, PublicState, Revision, Timings, TimingsRequest, Until, View,
-};
+use crate::clock;
+use crate::election::{Lead, Participation, PublicState, View};
+use crate::ids::{Epoch, Identity, Revision};
 use crate::jobs::Jobs;
 use crate::locks::{self, LockClient, LockSettings};
-use crate::stores::clock;
 use crate::stores::contract::{ClaimsUser, ElectionName, Store as _};
 use crate::stores::etcd::ConfiguredEtcd;
 use crate::stores::etcd::EtcdConfig;
 use crate::telemetry::metrics::{ApiServerUse, Metrics};
+use crate::time::Until;
+use crate::timings::{Timings, TimingsRequest};
 
 /// A stream whose socket has part of an event that says "I lead", and no room for the rest.
 struct PartlySentEvent {

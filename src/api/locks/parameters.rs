@@ -7,12 +7,12 @@ use axum::http::Uri;
 
 use crate::api::query::{Parameters, bad_request, query_pairs, read_owner};
 use crate::api::refusal::Refusal;
-use crate::election::Revision;
+use crate::ids::Revision;
+use crate::input::{FaultPhrase, HumanDuration, parse_duration};
 use crate::locks::{
     ListVersion, ListWish, Owner, SHARDS_MAX, SHARDS_VALID_FOR_MIN, SLOTS_MAX, VALID_FOR_DEFAULT, VALID_FOR_MAX,
     VALID_FOR_MIN, Wish,
 };
-use crate::stores::input::{FaultPhrase, HumanDuration, parse_duration};
 
 /// A client that wants to wait longer sends a new request, and so learns whether the sidecar is still alive.
 const WAIT_MAX: Duration = Duration::from_hours(1);

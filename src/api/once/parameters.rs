@@ -6,11 +6,12 @@ use axum::http::Uri;
 
 use crate::api::query::{Parameters, bad_request};
 use crate::api::refusal::Refusal;
-use crate::election::{Identity, WallTime};
+use crate::ids::Identity;
+use crate::input::{HumanDuration, parse_duration};
 use crate::jobs::schedule::{Schedule, Zone};
 use crate::once::{Ending, JobInterval, KeepAlive, Neighbours, RunId, StartRequest};
-use crate::stores::input::{HumanDuration, parse_duration};
-use crate::stores::timestamps::parse_time;
+use crate::time::WallTime;
+use crate::timestamps::parse_time;
 
 const EXAMPLE: &str = "?every=24h&run=$(uuidgen)";
 const EXAMPLE_OF_AN_END: &str = "/end?run=<the id>&exit_code=0";

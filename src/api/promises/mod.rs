@@ -23,9 +23,10 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
 use super::Clock;
-use crate::election::{Instant, Recovery};
+use crate::election::Recovery;
 use crate::locks::Owner;
 use crate::owners::ActingOwner;
+use crate::time::Instant;
 
 /// While a promise is valid, the boot clock is read at least this often. Timers use the monotonic clock, which stops
 /// while the machine is suspended. The promise continues to expire during that time, so a release need not wait for

@@ -4,7 +4,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 
 use super::*;
-use crate::election::{ClockReading, WallTime};
+use crate::time::{ClockReading, WallTime};
 
 thread_local! {
     static BOOT: Cell<u64> = const { Cell::new(0) };

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::election::Instant;
-use crate::stores::input::HumanDuration;
+use crate::input::HumanDuration;
+use crate::time::Instant;
 
 #[derive(Default)]
 pub(super) struct Causes {

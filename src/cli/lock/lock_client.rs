@@ -12,16 +12,16 @@ use super::causes::Causes;
 use crate::cli::ask::HttpAnswer;
 use crate::cli::output::print_error;
 use crate::cli::sidecar_client::{AskFault, check_sidecar, refusal, request};
-use crate::election::Epoch;
+use crate::clock;
+use crate::ids::Epoch;
+use crate::input::printable;
 use crate::locks::{
     self, DoubtJson, EpochGuard, GrantJson, Heard, HeldJson, IfBehind, LockClient, LockDriver, LockName, LockNotice,
     LockSettings, Owner, REPLY_TIMEOUT, Reply, Request, Wish,
 };
 use crate::settings::wanted::WantedSidecar;
 use crate::settings::{ApiAddress, LockConfig, Target};
-use crate::stores::clock;
 use crate::stores::contract::{Claims, ClaimsUser};
-use crate::stores::input::printable;
 
 /// How much longer than the sidecar itself a request waits.
 const SIDECAR_SLACK: Duration = Duration::from_secs(1);

@@ -15,11 +15,11 @@ use super::exit::Exit;
 use super::output::{fail, print_error};
 use super::run::sabotage;
 use super::standalone::{StartError, finish, prepare, random};
+use crate::clock;
+use crate::input::{ConfigFault, printable};
 use crate::locks::{CommandResult, Delay, Grant, Heard, LockCommand, Wish};
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{LockConfig, NamedLockFlags};
-use crate::stores::clock;
-use crate::stores::input::{ConfigFault, printable};
 use crate::work::{CommandAdapter, Leftovers, StandaloneCommand, supervise};
 
 /// The usage line, with what every start needs.

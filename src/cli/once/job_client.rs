@@ -6,13 +6,13 @@ use hyper::{Method, StatusCode};
 
 use crate::cli::ask::{AskError, HttpAnswer, ask};
 use crate::cli::sidecar_client::{AskFault, SIDECAR_TIMEOUT, check_sidecar, explain, refusal, request};
-use crate::election::Identity;
+use crate::ids::Identity;
+use crate::input::HumanDuration;
 use crate::jobs::{ASK_AGAIN, AnswerJson, JobError, Jobs, STILL_RUNNING};
 use crate::once::{Ending, Grant, JobName, KeepAlive, Reply, StartDecision, StartRequest};
 use crate::settings::wanted::WantedSidecar;
 use crate::settings::{ApiAddress, OnceConfig, Target};
-use crate::stores::input::HumanDuration;
-use crate::stores::timestamps::{parse_time, timestamp};
+use crate::timestamps::{parse_time, timestamp};
 
 /// The time between two requests when the answer does not say how long to wait.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use crate::cli::exit::Exit;
 use crate::cli::output::print_error;
-use crate::election::WallTime;
+use crate::input::{HumanDuration, printable};
 use crate::jobs::{AnswerJson, RunJson};
 use crate::once::{JobName, OnceResult, Reply, RunnerWarning};
 use crate::settings::{JobTimes, OnceRun};
-use crate::stores::input::{HumanDuration, printable};
-use crate::stores::timestamps::parse_time;
+use crate::time::WallTime;
+use crate::timestamps::parse_time;
 
 /// A start is late if it comes a twentieth of the interval after the first one, within these limits. Less than a minute
 /// is the same minute of a crontab. Ten minutes allow for a random delay before the start.

@@ -18,12 +18,12 @@ use super::exit::Exit;
 use super::output::{fail, no_answer, print, print_error};
 use super::sidecar_client::AskFault;
 use super::standalone::{StartError, finish, prepare, random};
-use crate::election::WallTime;
+use crate::clock;
+use crate::input::ConfigFault;
 use crate::once::{CommandOutcome, RunId, Runner, RunnerReply, RunnerRequest, RunnerWarning, StartRequest};
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{JobTimes, OnceConfig, OnceFlags, OnceRun, OnceTask};
-use crate::stores::clock;
-use crate::stores::input::ConfigFault;
+use crate::time::WallTime;
 use crate::work::{CommandAdapter, Leftovers, RepeatableInput, StandaloneCommand, supervise};
 
 /// The usage line, with what every start needs.

@@ -1,10 +1,10 @@
 //! The status of an election, from its keys in etcd.
 
 use super::report::{ListState, RegisteredCandidate, ReportSource, ReportedLeader, StatusReport, with_roles};
-use crate::election::{CandidateKey, LockKey};
+use crate::election::etcd::{CandidateKey, LockKey};
+use crate::input::shell_word;
 use crate::stores::contract::{ElectionName, ElectionSnapshot};
-use crate::stores::input::shell_word;
-use crate::stores::timestamps::seconds;
+use crate::timestamps::seconds;
 
 pub fn report(election: &ElectionName, key: &str, snapshot: ElectionSnapshot) -> StatusReport {
     let ElectionSnapshot { lock_key, lock, candidates, candidates_total, revision, lock_lease_remaining, warnings } =
@@ -70,7 +70,9 @@ mod tests {
 
     use super::*;
     use crate::cli::status::report::CandidateRole;
-    use crate::election::{CandidateRecord, Epoch, Identity, LeaseId, Revision, WallTime};
+    use crate::election::etcd::CandidateRecord;
+    use crate::ids::{Epoch, Identity, LeaseId, Revision};
+    use crate::time::WallTime;
 
     const KEY: &str = "/bellwether/default/web";
 

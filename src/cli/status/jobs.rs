@@ -8,11 +8,11 @@ use serde::Deserialize;
 
 use super::report::{columns, with_age};
 use crate::cli::ask::ask;
-use crate::election::WallTime;
+use crate::input::{HumanDuration, printable};
 use crate::jobs::{RunJson, readable};
 use crate::settings::ApiAddress;
 use crate::stores::contract::NamedRecord;
-use crate::stores::input::{HumanDuration, printable};
+use crate::time::WallTime;
 
 #[derive(Deserialize)]
 struct SidecarJobs {

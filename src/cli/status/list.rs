@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use super::jobs;
 use super::report::{ReportSource, StatusReport, columns, with_age};
-use crate::election::WallTime;
-use crate::stores::input::printable;
+use crate::input::printable;
+use crate::time::WallTime;
 
 /// The elections of a store.
 #[derive(Debug, Serialize)]

@@ -8,10 +8,10 @@ use serde::de::DeserializeOwned;
 
 use super::report::{StatusReport, columns, with_age};
 use crate::cli::ask::ask;
-use crate::election::WallTime;
+use crate::input::printable;
 use crate::locks::{Failure, HolderJson, HoldersJson};
 use crate::settings::ApiAddress;
-use crate::stores::input::printable;
+use crate::time::WallTime;
 
 /// The table must leave the leader on the screen. The JSON has all.
 const ROWS_MAX: usize = 20;

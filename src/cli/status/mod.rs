@@ -16,9 +16,9 @@ use self::list::ElectionList;
 use self::report::StatusReport;
 use super::exit::Exit;
 use super::output::{no_answer, print};
+use crate::clock;
+use crate::input::ConfigFault;
 use crate::settings::{StatusConfig, StatusFlags, StatusFormat, StatusSource};
-use crate::stores::clock;
-use crate::stores::input::ConfigFault;
 
 /// Examples and exit codes, below the flags.
 pub const AFTER_HELP: &str = "\

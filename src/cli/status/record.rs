@@ -1,8 +1,10 @@
 //! The status of an election, from its shared record.
 
 use super::report::{ListState, RegisteredCandidate, ReportedLeader, StatusReport, with_age, with_roles};
-use crate::election::{Identity, Priority, Readiness, SharedRecord, WallTime};
-use crate::stores::timestamps::seconds;
+use crate::election::{Readiness, SharedRecord};
+use crate::ids::{Identity, Priority};
+use crate::time::WallTime;
+use crate::timestamps::seconds;
 
 /// Fills an empty report. A record keeps its holder until another candidate takes it, also if all have died. One read
 /// cannot show whether it is still renewed, so this compares its time with `now`, which no candidate does.

@@ -7,10 +7,14 @@ use jiff::Timestamp;
 use serde::Serialize;
 use strum::IntoStaticStr;
 
-use crate::election::{FRONT_SIZE, Named as _, Priority, Rank, Readiness, WallTime, order_of_claims};
+use crate::election::etcd::FRONT_SIZE;
+use crate::election::{Rank, Readiness, order_of_claims};
+use crate::ids::Priority;
+use crate::input::{HumanDuration, printable};
 use crate::jobs::RunJson;
 use crate::locks::{GroupJson, HolderJson};
-use crate::stores::input::{HumanDuration, printable};
+use crate::named::Named as _;
+use crate::time::WallTime;
 
 /// The part of a sidecar that was started with `--never-lead`. It has a state too, but that means nothing for an
 /// observer.

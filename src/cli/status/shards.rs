@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::report::{StatusReport, columns};
+use crate::input::printable;
 use crate::locks::{GroupJson, GroupsJson};
-use crate::stores::input::printable;
 
 /// More would not fit on a line. The JSON has all.
 const RANGES_MAX: usize = 6;

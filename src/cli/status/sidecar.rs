@@ -10,7 +10,8 @@ use serde::Deserialize;
 use super::report::{ListState, RegisteredCandidate, ReportSource, ReportedLeader, StatusReport, with_roles};
 use super::{jobs, locks};
 use crate::cli::ask::ask;
-use crate::election::{Named as _, NotLeading};
+use crate::election::NotLeading;
+use crate::named::Named as _;
 use crate::settings::{ApiAddress, SidecarQuery};
 
 /// Requests `/status`, and then the jobs, the locks and the shards.

@@ -3,14 +3,14 @@
 use super::list::ElectionList;
 use super::report::{ReportSource, StatusReport};
 use super::{Status, etcd, jobs, locks, record};
-use crate::election::WallTime;
+use crate::clock;
 use crate::locks::{list_groups, list_holders};
 use crate::settings::StoreQuery;
-use crate::stores::clock;
 use crate::stores::contract::{
     ClaimsUser, ElectionState, LockState, StoreDescription, StoreError, Survey, SurveyScope,
 };
 use crate::stores::formats::job::read_record;
+use crate::time::WallTime;
 
 const MISSING: &str = "the store has no lock, candidate or job of this election; check --election, --namespace, --lock \
                        and the flags of the store, or list the elections with --all";

@@ -12,8 +12,8 @@ pub use self::error::{MachineZoneError, ScheduleError};
 use self::fields::Fields;
 use self::zone::Period;
 pub use self::zone::Zone;
-use crate::election::WallTime;
-use crate::stores::timestamps::timestamp;
+use crate::time::WallTime;
+use crate::timestamps::timestamp;
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
 

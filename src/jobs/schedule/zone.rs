@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use super::{ALL_TIME, MachineZoneError, ScheduleError};
-use crate::stores::files;
+use crate::files;
 
 /// Where the C library, and so cron, finds zones by name.
 const DATABASE: &str = "/usr/share/zoneinfo";

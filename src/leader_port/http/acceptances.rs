@@ -6,9 +6,10 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 
 use crate::api::ReleaseHold;
-use crate::election::{Instant, Lead};
+use crate::clock;
+use crate::election::Lead;
 use crate::leader_port::router::WAIT_TIMEOUT;
-use crate::stores::clock;
+use crate::time::Instant;
 
 #[derive(Default)]
 pub struct Acceptances(RefCell<VecDeque<(Instant, Lead, ReleaseHold)>>);

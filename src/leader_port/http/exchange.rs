@@ -15,10 +15,11 @@ use super::upload::Upload;
 use super::upstream::{SendError, Upstream};
 use super::{Connection, Sequel};
 use crate::api::ReleaseHold;
-use crate::election::{Lead, Protocol};
+use crate::clock;
+use crate::election::Lead;
+use crate::ids::Protocol;
 use crate::leader_port::route::{Obstacle, Route};
 use crate::leader_port::router::{Phase, WAIT_TIMEOUT, Wait};
-use crate::stores::clock;
 use crate::telemetry::metrics::RequestResult;
 
 struct Exchange {

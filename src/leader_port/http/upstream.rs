@@ -27,7 +27,7 @@ use super::tasks::Tasks;
 use super::upload::Upload;
 use super::usage::Usage;
 use super::{CHECK_INTERVAL, CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES, UPLOAD_TIMEOUT};
-use crate::election::Protocol;
+use crate::ids::Protocol;
 use crate::leader_port::route::{Obstacle, Route};
 use crate::leader_port::router::Router;
 use crate::leader_port::slots::Slots;

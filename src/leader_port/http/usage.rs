@@ -4,9 +4,9 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::election::Instant;
+use crate::clock;
 use crate::leader_port::socket::Traffic;
-use crate::stores::clock;
+use crate::time::Instant;
 
 pub(super) struct Usage {
     open: Cell<usize>,

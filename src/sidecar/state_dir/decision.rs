@@ -5,8 +5,9 @@ use std::time::Duration;
 use thiserror::Error;
 
 use super::record::{Damage, SavedTerm, StateOrigin};
-use crate::election::{Instant, Memory, Participation};
-use crate::stores::input::HumanDuration;
+use crate::election::{Memory, Participation};
+use crate::input::HumanDuration;
+use crate::time::Instant;
 
 /// The process that now begins.
 #[derive(Clone, Debug)]

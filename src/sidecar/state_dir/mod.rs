@@ -37,11 +37,12 @@ use tokio::task::JoinError;
 use tracing::{info, warn};
 
 use super::Config;
+use crate::clock;
 use crate::driver::ElectionConfig;
-use crate::election::{Memory, Participation, Recovery, Term};
+use crate::election::{Memory, Participation, Recovery};
+use crate::ids::Term;
+use crate::input::HumanDuration;
 use crate::protections::Protection;
-use crate::stores::clock;
-use crate::stores::input::HumanDuration;
 
 mod decision;
 mod folder;

@@ -5,9 +5,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::folder::FileId;
-use crate::election::{
-    ClusterId, Epoch, Held, Holder, Instant, LEASE_TTL_MAX, LeaseId, Memory, Revision, Term, Uid, WallTime,
-};
+use crate::election::{Held, Holder, Memory};
+use crate::ids::{ClusterId, Epoch, LeaseId, Revision, Term, Uid};
+use crate::time::{Instant, WallTime};
+use crate::timings::LEASE_TTL_MAX;
 
 /// The format for a lock in etcd, which the first release wrote. It is raised whenever an older program would misread
 /// what a newer one writes.

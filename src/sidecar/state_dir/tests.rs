@@ -8,7 +8,9 @@ use tempfile::TempDir;
 
 use super::decision::{Difference, IgnoreReason};
 use super::*;
-use crate::election::{ClusterId, Epoch, Held, Instant, LeaseId, Revision, Term};
+use crate::election::Held;
+use crate::ids::{ClusterId, Epoch, LeaseId, Revision, Term};
+use crate::time::Instant;
 
 const TTL: Duration = Duration::from_secs(15);
 const VALIDITY: Duration = Duration::from_secs(1);

@@ -163,9 +163,11 @@ impl WriteErrorLog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::election::{ClusterId, Epoch, Held, Instant, LeaseId, Memory, Revision, Term};
+    use crate::election::{Held, Memory};
+    use crate::ids::{ClusterId, Epoch, LeaseId, Revision, Term};
     use crate::sidecar::state_dir::folder::FileId;
     use crate::sidecar::state_dir::record::StateOrigin;
+    use crate::time::Instant;
 
     fn saved() -> SavedTerm {
         let term = Term { epoch: Epoch(0), token: Revision(7) };

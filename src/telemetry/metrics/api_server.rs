@@ -4,7 +4,7 @@ use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Opts};
 use strum::VariantArray as _;
 
 use super::MetricFactory;
-use crate::election::Named as _;
+use crate::named::Named as _;
 use crate::pod::KubernetesReport;
 use crate::stores::kubernetes::{ApiCode, ApiOperation};
 

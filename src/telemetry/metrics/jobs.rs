@@ -9,8 +9,8 @@ use prometheus::core::Collector as _;
 use prometheus::proto::MetricFamily;
 
 use super::{MetricFactory, Metrics};
-use crate::election::WallTime;
 use crate::once::{JobName, JobRecord, RunState, Trouble};
+use crate::time::WallTime;
 
 /// The label with the job's name. Prometheus already uses the label `job` for the scrape job.
 const JOB_NAME: &str = "job_name";

@@ -19,11 +19,12 @@ use prometheus::{
 };
 use strum::{VariantArray as _, VariantNames as _};
 
-use crate::election::{
-    CallErrorKind, ClaimResult, ClockReading, Named as _, NotLeading, Notice, Operation, PublicState, Reason,
-    RenewalFailure, Timings, View,
-};
+use crate::election::etcd::{CallErrorKind, Operation};
+use crate::election::{ClaimResult, NotLeading, Notice, PublicState, Reason, RenewalFailure, View};
+use crate::named::Named as _;
 use crate::pod::KubernetesReport;
+use crate::time::ClockReading;
+use crate::timings::Timings;
 use api_server::ApiServerMetrics;
 pub use api_server::ApiServerUse;
 use jobs::JobMetrics;

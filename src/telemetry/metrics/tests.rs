@@ -7,10 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use strum::VariantNames as _;
 
 use super::{ApiServerUse, Metrics};
-use crate::election::{CallErrorKind, Epoch, Identity, NotLeading, Timings, TimingsRequest, View};
+use crate::election::etcd::CallErrorKind;
+use crate::election::{NotLeading, View};
+use crate::ids::{Epoch, Identity};
 use crate::locks::{Counts, GroupCounts, GroupName};
 use crate::once::{JobInterval, JobName, JobRecord, RunId, RunState};
 use crate::pod::KubernetesReport;
+use crate::timings::{Timings, TimingsRequest};
 
 const PAGE: &str = include_str!("../../../docs/metrics.md");
 const RUNBOOKS: &str = include_str!("../../../docs/runbooks/README.md");
@@ -33,7 +36,7 @@ fn all_metrics() -> Metrics {
     let timings = Timings::new(TimingsRequest::default()).expect("the defaults are valid");
     let metrics = Metrics::new("web", &timings, ApiServerUse::Label).expect("the names differ");
     metrics.add_leader_port().expect("the names differ");
-    let now = crate::stores::clock::now();
+    let now = crate::clock::now();
     let record = JobRecord {
         run: RunId::random(1),
         by: Identity::new("web-0"),

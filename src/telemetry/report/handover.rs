@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use tracing::{info, warn};
 
-use crate::election::{HandoverRefusal, Identity};
-use crate::stores::input::{HumanDuration, printable};
+use crate::election::HandoverRefusal;
+use crate::ids::Identity;
+use crate::input::{HumanDuration, printable};
 
 pub(super) fn handing_over(to: &Identity) {
     info!("handing over to {}: the other candidates let it claim the lock first", printable(to.as_str()));

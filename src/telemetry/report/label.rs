@@ -4,7 +4,9 @@ use std::collections::HashSet;
 
 use tracing::{debug, error, info, warn};
 
-use crate::election::{LockCheck, Named as _, PublicState, Term};
+use crate::election::{LockCheck, PublicState};
+use crate::ids::Term;
+use crate::named::Named as _;
 use crate::pod::{KubernetesReport, LabelConfig, LabelOffReason, PodLabelConfig};
 use crate::stores::kubernetes::{ApiCode, ApiFault, ApiOperation};
 

@@ -3,9 +3,11 @@
 use tracing::{error, info, warn};
 
 use super::{FAULT_LOG_INTERVAL, Reporter};
-use crate::election::{Alarms, ClusterId, EndpointId, Epoch, Identity, Instant, LeaseId, Revision, WatchTarget};
-use crate::stores::input::{printable, shell_word};
+use crate::election::etcd::{Alarms, WatchTarget};
+use crate::ids::{ClusterId, EndpointId, Epoch, Identity, LeaseId, Revision};
+use crate::input::{printable, shell_word};
 use crate::stores::lock_key::LockKeyName;
+use crate::time::Instant;
 
 /// Faults that last until a person acts, and that happen again at every retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

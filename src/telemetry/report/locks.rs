@@ -6,9 +6,9 @@ use std::mem::{Discriminant, discriminant};
 use tracing::{debug, info, warn};
 
 use super::{FAULT_LOG_INTERVAL, millis};
-use crate::election::Instant;
+use crate::input::{HumanDuration, printable};
 use crate::locks::{LockNotice, SHARED_OWNER, Slot, Space, why_deleted, why_limited};
-use crate::stores::input::{HumanDuration, printable};
+use crate::time::Instant;
 
 /// How many lines of one kind are written in a [`FAULT_LOG_INTERVAL`]. They show examples, and the metrics count all.
 const LINES_MAX: u64 = 10;

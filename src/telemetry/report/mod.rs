@@ -15,14 +15,15 @@ use std::time::Duration;
 use tracing::{debug, error, info, warn};
 
 use crate::driver::ElectionConfig;
-use crate::election::{
-    CallErrorKind, ClaimResult, ClockReading, EndpointId, Identity, Instant, Named as _, Notice, Operation,
-    RenewalFailure, Term,
-};
+use crate::election::etcd::{CallErrorKind, Operation};
+use crate::election::{ClaimResult, Notice, RenewalFailure};
+use crate::ids::{EndpointId, Identity, Term};
+use crate::input::printable;
+use crate::named::Named as _;
 use crate::pod::{KubernetesReport, PodLabelConfig};
 use crate::stores::etcd::advise_on_version;
-use crate::stores::input::printable;
 use crate::stores::lock_key::LockKeyName;
+use crate::time::{ClockReading, Instant};
 use label::LabelReporter;
 use lasting_fault::LastingFault;
 pub use locks::LockReporter;

@@ -5,8 +5,9 @@ use std::time::Duration;
 use tracing::{debug, error, warn};
 
 use super::{FAILURE_SERIES_TIMEOUT, FAULT_LOG_INTERVAL, FailureSeries, OUTAGE_LOG_INTERVAL, Reporter};
-use crate::election::{Instant, RecordError, RecordErrorKind};
-use crate::stores::input::printable;
+use crate::election::{RecordError, RecordErrorKind};
+use crate::input::printable;
+use crate::time::Instant;
 
 /// What failed. Each has its own series in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

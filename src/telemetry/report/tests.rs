@@ -1,14 +1,16 @@
 use std::sync::Arc;
 
 use super::*;
-use crate::election::{
-    Epoch, Participation, PublicState, Reason, Revision, Timings, TimingsRequest, WallTime, WatchTarget,
-};
+use crate::election::etcd::WatchTarget;
+use crate::election::{Participation, PublicState, Reason};
+use crate::ids::{Epoch, Revision};
+use crate::input::shell_word;
 use crate::pod::LabelOffReason;
 use crate::stores::contract::ElectionName;
 use crate::stores::etcd::{ConfiguredEtcd, EtcdConfig};
-use crate::stores::input::shell_word;
 use crate::telemetry::logs::tests::Written;
+use crate::time::WallTime;
+use crate::timings::{Timings, TimingsRequest};
 
 fn election() -> ElectionConfig {
     let name = ElectionName { namespace: "default".into(), name: "web".into() };

@@ -2,7 +2,9 @@
 
 use tracing::{info, warn};
 
-use crate::election::{Named as _, PublicState, Reason, Term};
+use crate::election::{PublicState, Reason};
+use crate::ids::Term;
+use crate::named::Named as _;
 
 /// Logs that the candidate changed its state, why, and what it does next.
 pub(super) fn transition(from: PublicState, to: PublicState, reason: Reason, term: Option<Term>) {

@@ -18,8 +18,10 @@ pub use self::description::{ElectionName, LockAddress, StoreDescription};
 pub use self::error::StoreError;
 pub use self::records::{ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Records, WritePurpose};
 pub use self::survey::{ELECTIONS_LISTED_MAX, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope};
-use crate::election::{Effect, Event, Identity, Nonce, Timings};
+use crate::election::{Effect, Event};
+use crate::ids::{Identity, Nonce};
 use crate::kubernetes::{ApiFault, ApiOperation};
+use crate::timings::Timings;
 
 /// The parsed settings of a store, for one election. It connects to nothing by itself. Its `Debug` shows no secret.
 pub trait Store: Debug + Send + Sync {

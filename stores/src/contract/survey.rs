@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use super::{ElectionName, NamedRecord, StoreError};
-use crate::election::{CandidateKey, LockKey, Revision, SharedRecord};
+use crate::election::SharedRecord;
+use crate::election::etcd::{CandidateKey, LockKey};
+use crate::ids::Revision;
 
 /// Nobody reads a longer list, and in etcd each election costs three calls.
 pub const ELECTIONS_LISTED_MAX: usize = 1000;
@@ -100,7 +102,7 @@ pub struct ElectionSnapshot {
     pub lock_key: String,
     /// The lock key, if it exists.
     pub lock: Option<LockKey>,
-    /// The oldest candidates, at most [`CANDIDATES_LISTED_MAX`](crate::election::CANDIDATES_LISTED_MAX), oldest first.
+    /// The oldest candidates, at most [`CANDIDATES_LISTED_MAX`](crate::election::etcd::CANDIDATES_LISTED_MAX), oldest first.
     pub candidates: Vec<CandidateKey>,
     /// How many candidates there are in all.
     pub candidates_total: u64,

@@ -27,7 +27,8 @@ use tower::Service;
 use super::coalescing_stream::CoalescingStream;
 use super::error::{call_error, from_transport_error};
 use super::lock::{TaskReport, report};
-use crate::election::{CallError, CallErrorKind, EndpointId, EtcdEvent};
+use crate::election::etcd::{CallError, CallErrorKind, EtcdEvent};
+use crate::ids::EndpointId;
 
 /// The protocol of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

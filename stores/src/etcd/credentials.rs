@@ -12,7 +12,7 @@ use rustls::sign::CertifiedKey;
 
 use super::error::{EtcdError, call_error};
 use super::{ClientCertificate, EtcdConfig, PasswordSource, TlsConfig, read_password};
-use crate::election::{CallError, CallErrorKind};
+use crate::election::etcd::{CallError, CallErrorKind};
 use crate::files::FileFault;
 use crate::pem::{PairFault, certified_key, read_certificates, read_key, root_store};
 

@@ -23,8 +23,9 @@ use super::credentials::{Credentials, TlsSetup, current_password};
 use super::error::{EtcdError, call_error, from_client_error, is_auth_disabled};
 use super::lock::TaskReport;
 use super::{AuthConfig, EtcdConfig};
-use crate::election::{CallError, CallErrorKind, EndpointId};
+use crate::election::etcd::{CallError, CallErrorKind};
 use crate::http_client;
+use crate::ids::EndpointId;
 use crate::input::HumanDuration;
 
 /// How long a connection may take at most, and then again its TLS handshake. By then the call has been sent to another

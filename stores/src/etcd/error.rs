@@ -10,7 +10,7 @@ use tonic::{Code, Status};
 use super::connect::connect_failure;
 use super::probe::unsupported;
 use crate::contract::StoreError;
-use crate::election::{CallError, CallErrorKind, Unsupported};
+use crate::election::etcd::{CallError, CallErrorKind, Unsupported};
 use crate::files::FileFault;
 
 /// Why the adapter cannot work, or cannot use new credentials.

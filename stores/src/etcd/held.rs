@@ -9,10 +9,12 @@ use serde::{Deserialize, Serialize};
 
 use super::error::from_client_error;
 use super::vetoes::VetoKeys;
-use crate::election::{CallError, CallErrorKind, HeldKey, LEASE_TTL_MAX, Layout, LeaseId, Revision, Vetoes};
+use crate::election::etcd::{CallError, CallErrorKind, HeldKey, Layout, Vetoes};
+use crate::ids::{LeaseId, Revision};
 use crate::input::shell_word;
 use crate::lock_key::LockKeyName;
 use crate::timestamps::millis;
+use crate::timings::LEASE_TTL_MAX;
 
 /// A later version must keep `lease_ms`, so the number is not checked.
 const HELD_VERSION: u32 = 1;

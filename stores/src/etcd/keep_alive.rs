@@ -13,9 +13,8 @@ use tonic_prost::ProstCodec;
 use super::endpoint::{Endpoint, Service, Session};
 use super::error::{call_error, from_status, from_transport_error, missing_in_answer};
 use super::lock::TaskReport;
-use crate::election::{
-    CallError, CallErrorKind, ClusterId, EtcdEvent, Header, LeaseId, MemberId, RaftTerm, Revision, StreamId,
-};
+use crate::election::etcd::{CallError, CallErrorKind, EtcdEvent, Header};
+use crate::ids::{ClusterId, LeaseId, MemberId, RaftTerm, Revision, StreamId};
 
 /// How many keep-alives may wait until a stream is open. This is more than enough: the core has at most one in flight
 /// on a stream, and closes the stream if that one times out.

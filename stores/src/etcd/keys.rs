@@ -8,11 +8,12 @@ use super::error::missing_in_answer;
 use super::held::HeldAccess;
 use super::probe::unsupported;
 use super::vetoes::VetoKeys;
-use crate::election::{
-    CallError, CandidateKey, CandidateRecord, ClusterId, Epoch, Header, Identity, Layout, LeaseId, LockKey, MemberId,
-    Nonce, PodRevision, Priority, RaftTerm, Readiness, Revision, Unsupported, WatchTarget,
+use crate::election::Readiness;
+use crate::election::etcd::{
+    CallError, CandidateKey, CandidateRecord, Header, Layout, LockKey, Unsupported, WatchTarget,
 };
 use crate::formats::note::AddressJson;
+use crate::ids::{ClusterId, Epoch, Identity, LeaseId, MemberId, Nonce, PodRevision, Priority, RaftTerm, Revision};
 use crate::lock_key::LockKeyName;
 use crate::timestamps::{timestamp, wall_time};
 
@@ -260,8 +261,8 @@ fn parse_record(value: &[u8]) -> Option<CandidateRecord> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::election::WallTime;
-    use crate::election::{Address, Protocol};
+    use crate::ids::{Address, Protocol};
+    use crate::time::WallTime;
 
     fn record(leading_since: Option<i64>) -> CandidateRecord {
         CandidateRecord {

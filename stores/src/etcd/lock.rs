@@ -16,11 +16,11 @@ use super::keep_alive::KeepAliveRequest;
 use super::keys::ElectionKeys;
 use super::{EtcdConfig, calls, credentials, keep_alive, watch};
 use crate::contract::{LockAdapter, LockReport, StoreCall, StoreError};
-use crate::election::{
-    CallError, CallErrorKind, Effect, EndpointId, EtcdEffect, EtcdEvent, Event, Identity, LeaseId, Request, Revision,
-    StreamId, Timings, WatchId, WatchTarget,
-};
+use crate::election::etcd::{CallError, CallErrorKind, EtcdEffect, EtcdEvent, Request, WatchTarget};
+use crate::election::{Effect, Event};
+use crate::ids::{EndpointId, Identity, LeaseId, Revision, StreamId, WatchId};
 use crate::lock_key::LockKeyName;
+use crate::timings::Timings;
 
 /// The limit for requests, for streams and for watches at the same time. The core has a handful of each. More would be
 /// a bug, and must not cause an outage of etcd.

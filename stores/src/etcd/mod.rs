@@ -36,8 +36,9 @@ use crate::contract::{
     Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreCall, StoreDescription,
     StoreError, Survey, SurveyScope,
 };
-use crate::election::{Identity, Nonce, Timings};
+use crate::ids::{Identity, Nonce};
 use crate::lock_key::LockKeyName;
+use crate::timings::Timings;
 
 /// An election in etcd.
 #[derive(Debug)]

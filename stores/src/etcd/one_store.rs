@@ -10,7 +10,7 @@ use futures_util::stream::FuturesUnordered;
 use super::endpoint::Endpoint;
 use super::error::call_error;
 use super::pool::{Endpoints, call_at};
-use crate::election::{CallError, CallErrorKind};
+use crate::election::etcd::{CallError, CallErrorKind};
 use crate::random::random;
 
 /// Longer than a request about a job may take. Then etcd removes the mark, also if this process has died.

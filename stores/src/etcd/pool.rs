@@ -11,7 +11,7 @@ use super::credentials::Credentials;
 use super::endpoint::{CONNECT_TIMEOUT_MAX, Endpoint, Session};
 use super::error::from_client_error;
 use crate::contract::StoreError;
-use crate::election::{CallError, CallErrorKind};
+use crate::election::etcd::{CallError, CallErrorKind};
 
 /// How long to wait for one endpoint before it counts as down.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(1);

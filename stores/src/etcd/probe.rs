@@ -9,7 +9,8 @@ use super::keep_alive;
 use super::keys::header;
 use super::pool::CALL_TIMEOUT;
 use super::version::advise_on_version;
-use crate::election::{Alarms, Answer, Body, CallError, CallErrorKind, Header, LeaseId, Unsupported};
+use crate::election::etcd::{Alarms, Answer, Body, CallError, CallErrorKind, Header, Unsupported};
+use crate::ids::LeaseId;
 
 /// Requests the status. Some versions show it only to the root role (3.4.42 to 3.4.45, 3.5.28 to 3.5.31, 3.6.0 to
 /// 3.6.11). For these, version and alarms come from the pages that etcd serves over HTTP to every user.

@@ -16,7 +16,9 @@ use super::records::list;
 use crate::contract::{
     ELECTIONS_LISTED_MAX, ElectionName, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope,
 };
-use crate::election::{Body, CallError, CallErrorKind, CandidateKey, Identity, Layout, LeaseId, drop_second_keys};
+use crate::election::drop_second_keys;
+use crate::election::etcd::{Body, CallError, CallErrorKind, CandidateKey, Layout};
+use crate::ids::{Identity, LeaseId};
 use crate::input::{HumanDuration, check_election, check_namespace};
 use crate::lock_key::{DEFAULT_PREFIX, LockKeyName};
 

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::endpoint::Session;
 use super::error::from_client_error;
 use super::keys::RECORD_VERSION;
-use crate::election::{CallError, CallErrorKind, Epoch, Layout, Vetoes};
+use crate::election::etcd::{CallError, CallErrorKind, Layout, Vetoes};
+use crate::ids::Epoch;
 use crate::lock_key::LockKeyName;
 
 /// The ranges below the lock key that contain all hexadecimal numbers, but not `announced`, `candidates/`, `locks/` and

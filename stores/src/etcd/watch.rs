@@ -7,7 +7,8 @@ use super::endpoint::{Endpoint, Session};
 use super::error::{call_error, from_client_error, kind_of, missing_in_answer};
 use super::keys::{ElectionKeys, header, parse_announcement};
 use super::lock::TaskReport;
-use crate::election::{CallError, CallErrorKind, EtcdEvent, Revision, WatchId, WatchTarget, WatchedChange};
+use crate::election::etcd::{CallError, CallErrorKind, EtcdEvent, WatchTarget, WatchedChange};
+use crate::ids::{Revision, WatchId};
 
 /// What to watch, and how to report it.
 pub(super) struct WatchTask {

@@ -20,12 +20,11 @@ use super::threads::Threads;
 use super::watch::Watcher;
 use super::{life, record};
 use crate::clock;
-use crate::election::{
-    Holder, Instant, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, Revision, Server,
-    SharedRecord, Uid, WatchId,
-};
+use crate::election::{Holder, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, SharedRecord};
+use crate::ids::{Revision, Server, Uid, WatchId};
 use crate::input::HumanDuration;
 use crate::record_lock::{RecordAccess, Reports};
+use crate::time::Instant;
 
 /// One process's access to the record.
 pub(super) struct FileAccess {

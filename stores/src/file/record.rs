@@ -5,12 +5,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::election::{
-    Epoch, Holder, Identity, NotedStandby, NotedTerm, PodRevision, RecordNote, RecordSpec, Revision, STANDBYS_MAX,
-    Server, SharedRecord, Uid,
-};
+use crate::election::{Holder, NotedStandby, NotedTerm, RecordNote, RecordSpec, STANDBYS_MAX, SharedRecord};
 use crate::formats::note::{LeaderJson, RankJson, SuccessorJson};
 use crate::formats::version::format_version;
+use crate::ids::{Epoch, Identity, PodRevision, Revision, Server, Uid};
 use crate::timestamps::{timestamp, wall_time};
 
 /// It is raised whenever an older program would misread what a newer one writes, or would write the file in another way.

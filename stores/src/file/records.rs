@@ -11,7 +11,7 @@ use super::names::Names;
 use super::replace::{Survives, remove, replace};
 use super::threads::Threads;
 use crate::contract::{ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Records, StoreCall};
-use crate::election::Revision;
+use crate::ids::Revision;
 use crate::once::JobName;
 use crate::random::random;
 use crate::records::{Lookup, Stored, Version};

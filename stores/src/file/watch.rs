@@ -16,7 +16,8 @@ use tokio::time::sleep;
 use super::fault::FolderFault;
 use super::location::Location;
 use super::threads::Threads;
-use crate::election::{RecordEvent, WatchId};
+use crate::election::RecordEvent;
+use crate::ids::WatchId;
 use crate::record_lock::Reports;
 
 /// Some events come before their effect. The kernel reports a closed file just before it frees the `flock`, and `rm -r`

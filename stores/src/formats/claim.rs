@@ -8,9 +8,10 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::version::format_version;
-use crate::election::{Epoch, Identity, LEASE_TTL_MAX, LEASE_TTL_MIN};
+use crate::ids::{Epoch, Identity};
 use crate::locks::{Claimant, LockName, Purpose, SHARDS_MAX, SLOTS_MAX, SessionId, SessionRecord, Slot, Space};
 use crate::timestamps::{millis, timestamp, wall_time};
+use crate::timings::{LEASE_TTL_MAX, LEASE_TTL_MIN};
 
 /// It is raised whenever an older program would misread what a newer one writes.
 const VERSION: u32 = 1;

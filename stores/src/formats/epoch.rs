@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::claim::{Unreadable, read};
-use crate::election::Epoch;
+use crate::ids::Epoch;
 use crate::locks::Failure;
 
 #[derive(Deserialize, Serialize)]

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::version::format_version;
-use crate::election::Identity;
+use crate::ids::Identity;
 use crate::once::{JobInterval, JobRecord, KeepAlive, Neighbours, Report, RunId, RunState, Trouble};
 use crate::timestamps::{millis, timestamp, wall_time};
 
@@ -172,7 +172,7 @@ fn report_from_json(json: &ReportJson) -> Option<Report> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::election::WallTime;
+    use crate::time::WallTime;
 
     fn record(state: RunState) -> JobRecord {
         JobRecord {

@@ -6,9 +6,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::election::{
-    Address, Identity, Nonce, NotedStandby, NotedSuccessor, NotedTerm, Priority, Protocol, Readiness,
-};
+use crate::election::{NotedStandby, NotedSuccessor, NotedTerm, Readiness};
+use crate::ids::{Address, Identity, Nonce, Priority, Protocol};
 use crate::timestamps::{millis, timestamp, wall_time};
 
 const HTTP: &str = "http";

@@ -14,8 +14,8 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::timeout;
 
 use crate::clock;
-use crate::election::Instant;
 use crate::files::{self, FileFault};
+use crate::time::Instant;
 
 /// How long a token from a file is used. The kubelet replaces a token at least two minutes before it expires.
 const REREAD_INTERVAL: Duration = Duration::from_secs(50);

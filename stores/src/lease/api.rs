@@ -19,9 +19,9 @@ use super::error::{LeaseError, LeaseUser};
 use super::items::Items;
 use super::{LeaseConfig, OPERATION, lease_resource};
 use crate::clock;
-use crate::election::Instant;
 use crate::input::HumanDuration;
 use crate::kubernetes::{ApiCode, ApiFault, ClientCache, Clients};
+use crate::time::Instant;
 use crate::timestamps::millis;
 
 /// After how many seconds the API server ends a watch. The library allows less than five minutes.

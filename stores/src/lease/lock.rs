@@ -12,9 +12,8 @@ use super::api::{Change, Leases};
 use super::error::{LeaseError, LeaseUser};
 use super::{LeaseConfig, OPERATION, object};
 use crate::contract::LockReport;
-use crate::election::{
-    RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, Revision, Server, SharedRecord, WatchId,
-};
+use crate::election::{RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, SharedRecord};
+use crate::ids::{Revision, Server, WatchId};
 use crate::kubernetes::ApiOperation;
 use crate::record_lock::{RecordAccess, Reports};
 

@@ -24,9 +24,10 @@ use crate::contract::{
     Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreCall, StoreDescription,
     StoreError, Survey, SurveyScope,
 };
-use crate::election::{Identity, Nonce, Timings};
+use crate::ids::{Identity, Nonce};
 use crate::kubernetes::{ApiOperation, ApiServerAccess};
 use crate::record_lock::RecordLockAdapter;
+use crate::timings::Timings;
 
 const OPERATION: ApiOperation = ApiOperation::Lease;
 

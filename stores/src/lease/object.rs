@@ -9,11 +9,12 @@ use serde_json::{Value, json};
 
 use super::{OPERATION, lease_resource};
 use crate::election::{
-    Epoch, Holder, Identity, NotedStandby, NotedTerm, PodRevision, RecordNote, RecordSpec, RecordWrite, Revision,
-    STANDBYS_MAX, Server, SharedRecord, Uid, WallTime,
+    Holder, NotedStandby, NotedTerm, RecordNote, RecordSpec, RecordWrite, STANDBYS_MAX, SharedRecord,
 };
 use crate::formats::note::{LeaderJson, RankJson, SuccessorJson};
+use crate::ids::{Epoch, Identity, PodRevision, Revision, Server, Uid};
 use crate::kubernetes::{ApiCode, ApiFault};
+use crate::time::WallTime;
 use crate::timestamps::timestamp;
 
 /// The annotation with the note, as JSON.

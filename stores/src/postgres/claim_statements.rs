@@ -10,8 +10,8 @@ use super::claim_rows::{EPOCH, LOCKS, SERVER_JOB, SESSIONS, job_prefix, server_j
 use super::failure::TABLE;
 use super::statement::{IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING, Statement};
 use crate::claim_access::WithFailovers;
-use crate::election::Epoch;
 use crate::formats::claim::{claim_json, session_json};
+use crate::ids::Epoch;
 use crate::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
 use crate::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
 use crate::locks::{

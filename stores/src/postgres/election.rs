@@ -13,9 +13,9 @@ use super::listener::{Listener, channel};
 use super::record::{read_record, record_json};
 use super::rows::{Change, Rows};
 use crate::election::{
-    Holder, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordNote, RecordSpec, Revision,
-    WatchId,
+    Holder, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordNote, RecordSpec,
 };
+use crate::ids::{Revision, WatchId};
 use crate::record_lock::{RecordAccess, Reports};
 
 pub(super) struct ElectionRow {

@@ -16,8 +16,8 @@ use super::search::{Primary, Search, connect};
 use super::session::{Session, Values};
 use super::statement::Answer;
 use crate::clock;
-use crate::election::Instant;
 use crate::input::{HumanDuration, printable};
+use crate::time::Instant;
 
 /// A firewall may have dropped a connection that was idle for longer, and the next call would time out.
 pub(super) const IDLE_MAX: Duration = Duration::from_secs(120);

@@ -9,8 +9,8 @@ use super::failure::PostgresError;
 use super::link::Link;
 use super::session::Session;
 use crate::clock;
-use crate::election::Instant;
 use crate::formats::claim::short_hash;
+use crate::time::Instant;
 
 /// How long the test of notifications waits. They arrive within milliseconds, or never.
 const TEST_TIMEOUT: Duration = Duration::from_secs(1);

@@ -38,8 +38,10 @@ use crate::contract::{
     Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreCall, StoreDescription,
     StoreError, Survey, SurveyScope,
 };
-use crate::election::{Holder, Identity, Nonce, RecordKind, Timings};
+use crate::election::{Holder, RecordKind};
+use crate::ids::{Identity, Nonce};
 use crate::record_lock::RecordLockAdapter;
+use crate::timings::Timings;
 
 struct ConfiguredPostgres {
     description: StoreDescription,

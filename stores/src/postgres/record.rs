@@ -9,10 +9,10 @@ use super::failure::PostgresError;
 use super::rows::Row;
 use super::statement::unreadable;
 use crate::election::{
-    Epoch, Holder, Identity, LeaseChange, NotedStandby, NotedTerm, PodRevision, RecordNote, RecordSpec, Revision,
-    STANDBYS_MAX, SharedRecord, Uid,
+    Holder, LeaseChange, NotedStandby, NotedTerm, RecordNote, RecordSpec, STANDBYS_MAX, SharedRecord,
 };
 use crate::formats::note::{LeaderJson, RankJson, SuccessorJson};
+use crate::ids::{Epoch, Identity, PodRevision, Revision, Uid};
 use crate::timestamps::{millis, timestamp, wall_time};
 
 /// It is raised whenever an older program would misread what a newer one writes.

@@ -11,7 +11,8 @@ use super::link::Link;
 use super::statement::{Answer, Expected, IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING, Statement, rest, server, texts};
 use crate::clock;
 use crate::contract::{RECORDS_LISTED_MAX, SurveyScope};
-use crate::election::{NotedTerm, Revision, Server, Uid};
+use crate::election::NotedTerm;
+use crate::ids::{Revision, Server, Uid};
 use crate::records::Version;
 
 /// Only the rows of locks by name have something after the election's name.

@@ -15,8 +15,8 @@ use super::password;
 use super::session::{Login, Session};
 use super::table::{self, Table};
 use crate::clock;
-use crate::election::Instant;
 use crate::input::HumanDuration;
+use crate::time::Instant;
 
 /// How long the other hosts may still answer after a primary has. A frozen host delays each new connection by this.
 pub(super) const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);

@@ -12,8 +12,9 @@ use super::failure::{NOT_PRIMARY, PostgresError, TABLE};
 use super::link::Link;
 use super::session::Session;
 use crate::clock;
-use crate::election::{Instant, Server, WallTime};
+use crate::ids::Server;
 use crate::records::Version;
+use crate::time::{Instant, WallTime};
 use crate::timestamps::{timestamp, wall_time};
 
 /// The timeline is NULL on a server that accepts no writes. The name of the current WAL file shows a new timeline at

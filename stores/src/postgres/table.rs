@@ -7,7 +7,8 @@ use super::encoding::literal;
 use super::failure::{NO_PRIVILEGE, PostgresError};
 use super::session::Session;
 use super::statement;
-use crate::election::{FoundTable, Server, TableChoice};
+use crate::ids::Server;
+use crate::table_choice::{FoundTable, TableChoice};
 
 /// Each column with its type as PostgreSQL names it, and whether it can be NULL. The table may have more columns.
 const COLUMNS: [(&str, bool); 11] = [

@@ -5,12 +5,12 @@ mod steps;
 mod tested_store;
 
 use anyhow::{Context as _, Result, ensure};
-use bellwether::election::{
-    Effect, Event, Holder, Identity, Nonce, RecordEffect, RecordEvent, Revision, Timings, TimingsRequest, WatchId,
-};
+use bellwether::election::{Effect, Event, Holder, RecordEffect, RecordEvent};
+use bellwether::ids::{Identity, Nonce, Revision, WatchId};
 use bellwether::stores::contract::{ElectionName, LockAdapter, LockReport, Store as _};
 use bellwether::stores::kubernetes::ApiServerAccess;
 use bellwether::stores::lease::ConfiguredLeases;
+use bellwether::timings::{Timings, TimingsRequest};
 use simulation::Control;
 use steps::{StoreHistory, StoreStep, steps};
 use support::kubernetes::ApiServer;

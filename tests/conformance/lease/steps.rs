@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use bellwether::election::{
-    Holder, RecordAnswer, RecordCall, RecordCreation, RecordErrorKind, RecordNote, RecordSpec, RecordWrite, Revision,
-    Server, SharedRecord, Uid,
+    Holder, RecordAnswer, RecordCall, RecordCreation, RecordErrorKind, RecordNote, RecordSpec, RecordWrite,
+    SharedRecord,
 };
+use bellwether::ids::{Revision, Server, Uid};
 use support::Random;
 
 use super::tested_store::{CallResult, TestedLeaseStore};

@@ -1,10 +1,9 @@
 //! A store with the Lease: the model, or a real API server.
 
 use anyhow::{Context as _, Result, bail};
-use bellwether::election::{
-    Holder, Random, RecordAnswer, RecordCall, RecordErrorKind, RecordNote, RecordSpec, Revision, Server, SharedRecord,
-    Uid,
-};
+use bellwether::election::{Holder, RecordAnswer, RecordCall, RecordErrorKind, RecordNote, RecordSpec, SharedRecord};
+use bellwether::ids::{Revision, Server, Uid};
+use bellwether::random::Random;
 use bellwether_core::model::LeaseStore;
 use serde_json::{Value, json};
 use simulation::Control;

@@ -1,7 +1,8 @@
 //! The announcement, with which a leader informs the back of the line.
 
 use anyhow::{Result, bail};
-use bellwether::election::{Body, Call, Epoch, Identity, Revision, WatchTarget};
+use bellwether::election::etcd::{Body, Call, WatchTarget};
+use bellwether::ids::{Epoch, Identity, Revision};
 use simulation::etcd::OperatorAction;
 
 use super::{LEASE, LONG, OTHER, QUIET};

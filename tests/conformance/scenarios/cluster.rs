@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use bellwether::election::{Body, Call, CallErrorKind};
+use bellwether::election::etcd::{Body, Call, CallErrorKind};
 
 use super::{LEASE, LONG, OTHER, QUIET};
 use crate::tested_etcd::{ClusterShape, TestedEtcd, WatchReport};

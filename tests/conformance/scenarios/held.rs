@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use bellwether::election::{Body, Call, ClaimGuard, HeldKey, Revision, WatchTarget};
+use bellwether::election::etcd::{Body, Call, ClaimGuard, HeldKey, WatchTarget};
+use bellwether::ids::Revision;
 use simulation::etcd::OperatorAction;
 
 use super::{LEASE, LONG, LeaseId, OTHER, QUIET};

@@ -1,7 +1,8 @@
 //! The lock key and the candidate keys.
 
 use anyhow::{Result, ensure};
-use bellwether::election::{Body, Call, Identity, Place, Revision};
+use bellwether::election::etcd::{Body, Call, Place};
+use bellwether::ids::{Identity, Revision};
 use simulation::etcd::OperatorAction;
 
 use super::{LEASE, LONG, OTHER};

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use bellwether::election::{Body, Call, Identity, Named as _, WatchTarget};
+use bellwether::election::etcd::{Body, Call, WatchTarget};
+use bellwether::ids::Identity;
+use bellwether::named::Named as _;
 
 use super::{LEASE, LONG, OTHER, QUIET};
 use crate::tested_etcd::{TestedEtcd, WatchReport};

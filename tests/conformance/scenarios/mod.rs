@@ -14,7 +14,7 @@ pub mod watches;
 
 use std::time::Duration;
 
-pub use bellwether::election::LeaseId;
+pub use bellwether::ids::LeaseId;
 
 const LEASE: LeaseId = LeaseId(4711);
 const OTHER: LeaseId = LeaseId(4712);

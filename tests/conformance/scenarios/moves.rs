@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use bellwether::election::{Call, MovedKeys, Revision, WatchTarget};
+use bellwether::election::etcd::{Call, MovedKeys, WatchTarget};
+use bellwether::ids::Revision;
 use simulation::etcd::OperatorAction;
 
 use super::held::guarded_claim;

@@ -1,7 +1,8 @@
 //! A queue of keys that are named after leases. The oldest key is the lock.
 
 use anyhow::{Result, bail};
-use bellwether::election::{Body, Call, Identity, Place, Revision, WatchTarget};
+use bellwether::election::etcd::{Body, Call, Place, WatchTarget};
+use bellwether::ids::{Identity, Revision};
 use simulation::etcd::OperatorAction;
 
 use super::{LEASE, LONG, LeaseId, OTHER, QUIET};

@@ -1,7 +1,8 @@
 //! A second process that resumes the term of a first one with its lease, and confirms that show this.
 
 use anyhow::{Result, bail};
-use bellwether::election::{Body, Call, Identity, Revision};
+use bellwether::election::etcd::{Body, Call};
+use bellwether::ids::{Identity, Revision};
 use simulation::etcd::OperatorAction;
 
 use super::{LEASE, LONG, OTHER};

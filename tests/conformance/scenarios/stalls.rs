@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use bellwether::election::{Body, Call};
+use bellwether::election::etcd::{Body, Call};
 
 use super::{LEASE, LONG, LeaseId, OTHER};
 use crate::tested_etcd::{ClusterShape, TestedEtcd};

@@ -1,7 +1,8 @@
 //! What watches report, and when they end.
 
 use anyhow::Result;
-use bellwether::election::{Call, Identity, Revision, WatchTarget};
+use bellwether::election::etcd::{Call, WatchTarget};
+use bellwether::ids::{Identity, Revision};
 use simulation::etcd::OperatorAction;
 
 use super::{LEASE, LONG, QUIET};

@@ -86,7 +86,7 @@ async fn it_gets_the_lock_from_a_release_and_never_from_a_move() -> Result<()> {
 }
 
 mod soak {
-    use bellwether_core::election::FRONT_SIZE;
+    use bellwether_core::election::etcd::FRONT_SIZE;
 
     use super::{Result, it_shares_the_lock_with};
 

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use anyhow::{Result, anyhow, bail};
-use bellwether::election::{Epoch, Identity, Revision, Server, WallTime};
+use bellwether::ids::{Epoch, Identity, Revision, Server};
 use bellwether::records::Version;
 use bellwether::stores::contract::{Claims, ClaimsUser};
 use bellwether::stores::settings::parse_store;
+use bellwether::time::WallTime;
 use bellwether_core::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
 use bellwether_core::locks::{
     Answer, Call, Claim, Claimant, Failure, GroupName, LockName, Operation, Purpose, ServerRecord, SessionId,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{ClockReading, Instant, WallTime};
+use bellwether_core::time::{ClockReading, Instant, WallTime};
 
 const MILLION: i128 = 1_000_000;
 const SECOND: u64 = 1_000_000_000;

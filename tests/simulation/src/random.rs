@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Random, Timings};
+use bellwether_core::random::Random;
+use bellwether_core::timings::Timings;
 
 use crate::clock::nanos;
 

@@ -9,10 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use bellwether::election::{Epoch, Identity, Revision, Server, WallTime};
+use bellwether::ids::{Epoch, Identity, Revision, Server};
 use bellwether::records::{Stored, Version};
 use bellwether::stores::contract::{Claims, ClaimsUser};
 use bellwether::stores::settings::parse_store;
+use bellwether::time::WallTime;
 use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceSession};
 use bellwether_core::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
 use bellwether_core::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};

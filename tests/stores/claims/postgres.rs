@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use anyhow::{Result, bail, ensure};
-use bellwether::election::Server;
+use bellwether::ids::Server;
 use bellwether_core::locks::FailoverOperation::{ReadServer, Rewrite};
 use bellwether_core::locks::{Answer, Claim, Failure, GroupName, Operation, SLOTS_MAX, SessionId, WatchReport};
 use futures_util::StreamExt as _;

@@ -8,7 +8,8 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use bellwether_core::election::{Named as _, PublicState};
+use bellwether_core::election::PublicState;
+use bellwether_core::named::Named as _;
 use strum::VariantArray as _;
 
 use crate::PATIENCE;

@@ -4,12 +4,12 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::time::Duration;
 
 /// The whole run follows from its seed.
-pub struct Random(bellwether_core::election::Random);
+pub struct Random(bellwether_core::random::Random);
 
 impl Random {
     /// The numbers of a run with this seed.
     pub fn seeded(seed: u64) -> Self {
-        Self(bellwether_core::election::Random::from_seed(seed))
+        Self(bellwether_core::random::Random::from_seed(seed))
     }
 
     /// A new seed, for a run without a given one.

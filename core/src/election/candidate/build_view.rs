@@ -1,14 +1,14 @@
 //! Builds the view from the state of leadership and of the lock.
 
 use super::Candidate;
-use crate::election::ids::Address;
-use crate::election::instant::ClockReading;
 use crate::election::lock::Lock;
 use crate::election::not_leading::NotLeading;
 use crate::election::notice::Notice;
 use crate::election::settings::Settings;
 use crate::election::view::{KnownLeader, PublicState, RECENT_TERMS_MAX, RecentTerm, View};
+use crate::ids::Address;
 use crate::protections::Protection;
+use crate::time::ClockReading;
 
 /// The view before anything is known.
 pub(super) fn initial_view(settings: &Settings, lock: &Lock, now: ClockReading) -> View {

@@ -7,14 +7,14 @@ use std::sync::Arc;
 
 use super::effect::Effect;
 use super::event::Event;
-use super::instant::{ClockReading, Instant};
 use super::leadership::Leadership;
 use super::lock::Lock;
-use super::notice::Reason;
 use super::outbox::Outbox;
-use super::random::Random;
+use super::reason::Reason;
 use super::settings::Settings;
 use super::view::View;
+use crate::random::Random;
+use crate::time::{ClockReading, Instant};
 
 /// The state machine. Its inputs are [`handle_event`](Self::handle_event) and [`handle_timeout`](Self::handle_timeout).
 /// After each input, publish the [`view`](Self::view), then carry out all effects from

@@ -3,10 +3,9 @@
 //! revision.
 
 use super::EtcdLock;
-use super::calls::{Call, Operation};
-use super::keys::{CandidateKey, CandidateRecord};
-use crate::election::ids::LeaseId;
-use crate::election::instant::ClockReading;
+use crate::election::etcd::{Call, CandidateKey, CandidateRecord, Operation};
+use crate::ids::LeaseId;
+use crate::time::ClockReading;
 
 impl EtcdLock {
     pub(super) fn advance_amendment(&mut self, now: ClockReading) {

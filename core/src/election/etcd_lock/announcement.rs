@@ -10,10 +10,10 @@
 use std::time::Duration;
 
 use super::EtcdLock;
-use super::calls::{Call, Operation, WatchTarget};
 use super::observed_state::Ahead;
-use crate::election::ids::Revision;
-use crate::election::instant::{ClockReading, Instant};
+use crate::election::etcd::{Call, Operation, WatchTarget};
+use crate::ids::Revision;
+use crate::time::{ClockReading, Instant};
 
 /// The time from the start of a term to its announcement. It is at least as long as the other candidates at the front
 /// wait for the heir, and much shorter than any lease.

@@ -1,16 +1,15 @@
 //! Checks whether an answer of etcd may be used, and passes it to the code that waits for it.
 
-use super::calls::{Call, Operation};
 use super::direct_requests::Direct;
 use super::endpoints::Membership;
-use super::errors::{CallError, CallErrorKind};
 use super::pending_requests::SentRequest;
-use super::replies::{Answer, Body, EtcdEvent, Header};
 use super::{EtcdLock, failure, timeout_error};
 use crate::election::contract::LockTask;
-use crate::election::ids::{EndpointId, LeaseId, OpId, Revision};
-use crate::election::instant::ClockReading;
-use crate::election::notice::{ClaimResult, Notice, Reason};
+use crate::election::etcd::{Answer, Body, Call, CallError, CallErrorKind, EtcdEvent, Header, Operation};
+use crate::election::notice::{ClaimResult, Notice};
+use crate::election::reason::Reason;
+use crate::ids::{EndpointId, LeaseId, OpId, Revision};
+use crate::time::ClockReading;
 
 impl EtcdLock {
     pub(super) fn on_answered(&mut self, now: ClockReading, id: OpId, result: Result<Answer, CallError>) {

@@ -4,18 +4,17 @@
 use std::time::Duration;
 
 use super::EtcdLock;
-use super::calls::{CANDIDATES_LISTED_MAX, Call, Operation};
 use super::endpoints::Agreement;
-use super::keys::LockKey;
 use super::lease::Lease;
 use super::observed_state::Ahead;
 use super::pending_requests::SentRequest;
-use super::replies::Header;
-use crate::election::ids::{LeaseId, Term};
-use crate::election::instant::{ClockReading, Instant};
-use crate::election::notice::{ClaimResult, Notice, Reason};
+use crate::election::etcd::{CANDIDATES_LISTED_MAX, Call, Header, LockKey, Operation};
+use crate::election::notice::{ClaimResult, Notice};
+use crate::election::reason::Reason;
 use crate::election::succession::successor_timeout;
+use crate::ids::{LeaseId, Term};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
 
 /// A candidate that is not the heir lets the heir go first for a random time between these two. This is longer than a
 /// claim takes on a loaded etcd (p99 12 ms on three members). It is random so that the other candidates do not all

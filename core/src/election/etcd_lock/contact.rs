@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::election::instant::Instant;
 use crate::election::notice::Notice;
 use crate::election::view::StoreContact;
+use crate::time::Instant;
 
 /// When etcd last answered, and since when requests fail.
 #[derive(Clone, Copy, Debug, Default)]

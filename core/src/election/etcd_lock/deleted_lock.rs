@@ -10,15 +10,14 @@
 use std::time::Duration;
 
 use super::EtcdLock;
-use super::calls::{Call, ClaimGuard, Operation, WatchTarget};
-use super::keys::{HeldKey, LockKey};
 use super::lease::Lease;
 use super::watches::Watched;
-use crate::election::ids::{EndpointId, Revision};
-use crate::election::instant::{ClockReading, Instant};
+use crate::election::etcd::{Call, ClaimGuard, HeldKey, LockKey, Operation, WatchTarget};
 use crate::election::not_leading::NotLeading;
 use crate::election::notice::{ClaimResult, Notice};
+use crate::ids::{EndpointId, Revision};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
 
 /// The lease of a leader whose key `held` was not read. The other stores have the same limit after a deletion.
 const UNKNOWN_LEASE: Duration = Duration::from_mins(1);

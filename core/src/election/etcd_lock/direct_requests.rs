@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::pending_requests::SentRequest;
-use crate::election::ids::{EndpointId, OpId};
-use crate::election::instant::Instant;
+use crate::ids::{EndpointId, OpId};
+use crate::time::Instant;
 
 /// What such a request is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

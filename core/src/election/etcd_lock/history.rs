@@ -1,8 +1,8 @@
 //! What this candidate has seen of its store. A store that contradicts it was wiped or restored.
 
 use super::endpoints::EndpointPool;
-use super::keys::LockKey;
-use crate::election::ids::{EndpointId, LeaseId, Revision};
+use crate::election::etcd::LockKey;
+use crate::ids::{EndpointId, LeaseId, Revision};
 
 /// The highest revision and the newest lock key that this candidate has seen.
 #[derive(Clone, Debug)]

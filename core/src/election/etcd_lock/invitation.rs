@@ -5,13 +5,12 @@
 //! the version that it replaces.
 
 use super::EtcdLock;
-use super::calls::{Call, Operation};
-use super::keys::{CandidateKey, CandidateRecord};
-use crate::election::backoff::Backoff;
+use crate::backoff::Backoff;
 use crate::election::contract::LockUpdate;
-use crate::election::ids::{Identity, LeaseId, Revision};
-use crate::election::instant::{ClockReading, Instant};
+use crate::election::etcd::{Call, CandidateKey, CandidateRecord, Operation};
+use crate::ids::{Identity, LeaseId, Revision};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
 
 /// The successor that a leader waits for, with its key as the leader has found it.
 #[derive(Clone, Debug)]

@@ -1,11 +1,10 @@
 //! The address of the leader's leader port. It is in the leader's candidate key, because the lock key holds only a name.
 
 use super::EtcdLock;
-use super::calls::{Call, Operation};
-use super::keys::{CandidateKey, LockKey};
-use crate::election::ids::Address;
-use crate::election::instant::ClockReading;
+use crate::election::etcd::{Call, CandidateKey, LockKey, Operation};
+use crate::ids::Address;
 use crate::protections::Protection;
+use crate::time::ClockReading;
 
 /// What is known about the candidate key of the holder of one lock key.
 #[derive(Clone, Debug)]

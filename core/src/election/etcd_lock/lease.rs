@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use super::keys::LockKey;
-use crate::election::backoff::Backoff;
+use crate::backoff::Backoff;
 use crate::election::contract::RightToLead;
-use crate::election::ids::{EndpointId, LeaseId, OpId, RaftTerm, Revision, StreamId};
-use crate::election::instant::{ClockReading, Instant, Until};
+use crate::election::etcd::LockKey;
+use crate::ids::{EndpointId, LeaseId, OpId, RaftTerm, Revision, StreamId};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant, Until};
 
 /// The state of the lease.
 #[derive(Clone, Debug)]
@@ -282,7 +282,7 @@ impl Lease {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::election::instant::WallTime;
+    use crate::time::WallTime;
 
     const TIMEOUT: Duration = Duration::from_secs(2);
 

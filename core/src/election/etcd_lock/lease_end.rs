@@ -1,12 +1,12 @@
 //! Ends the lease: it is lost, left to expire, or revoked.
 
 use super::EtcdLock;
-use super::calls::{Call, Operation};
 use super::lease::{KeepAliveStream, Lease, LeaseState};
 use super::resume::Recovering;
-use crate::election::ids::LeaseId;
-use crate::election::instant::ClockReading;
-use crate::election::notice::Reason;
+use crate::election::etcd::{Call, Operation};
+use crate::election::reason::Reason;
+use crate::ids::LeaseId;
+use crate::time::ClockReading;
 
 impl EtcdLock {
     /// A request has failed because this lease does not exist.

@@ -12,15 +12,13 @@ use std::time::Duration;
 
 use super::EtcdLock;
 use super::announcement::AnnouncementState;
-use super::calls::{Call, MovedKeys, Operation};
-use super::keys::{CandidateKey, LockKey};
 use super::lease::{AnsweredKeepAlive, Lease, NextLease};
 use super::observed_state::Ahead;
-use super::replies::Header;
-use crate::election::ids::{EndpointId, LeaseId, RaftTerm, Revision};
-use crate::election::instant::{ClockReading, Instant};
+use crate::election::etcd::{Call, CandidateKey, Header, LockKey, MovedKeys, Operation};
 use crate::election::notice::Notice;
+use crate::ids::{EndpointId, LeaseId, RaftTerm, Revision};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
 
 /// The calls that change a key which a move compares.
 const WRITES_OF_OWN_KEYS: [Operation; 6] = [

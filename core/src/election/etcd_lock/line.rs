@@ -10,10 +10,10 @@
 
 use std::cmp::Reverse;
 
-use super::keys::{CandidateKey, LockKey};
 use super::observed_state::Ahead;
-use crate::election::ids::{PodRevision, Priority, Revision};
+use crate::election::etcd::{CandidateKey, LockKey};
 use crate::election::readiness::Readiness;
+use crate::ids::{PodRevision, Priority, Revision};
 use crate::protections::Protection;
 
 /// What decides the turn of a candidate, besides its registration.
@@ -87,9 +87,9 @@ pub(super) fn ahead<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::election::etcd_lock::keys::CandidateRecord;
-    use crate::election::ids::{Epoch, Identity, LeaseId};
-    use crate::election::instant::WallTime;
+    use crate::election::etcd::CandidateRecord;
+    use crate::ids::{Epoch, Identity, LeaseId};
+    use crate::time::WallTime;
 
     /// A candidate key. `a7` registered at revision 7 of the store, with the pod revision `a`. `-7` has no pod
     /// revision. Each `!` at the end raises the priority by one. A `?` at the end: the pod is not ready.

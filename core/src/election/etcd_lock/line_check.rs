@@ -8,11 +8,10 @@
 //! and reads the line only if one is gone.
 
 use super::EtcdLock;
-use super::keys::{CandidateKey, LockKey};
 use super::observed_state::Ahead;
-use super::replies::Header;
-use crate::election::ids::{Identity, Revision};
-use crate::election::instant::ClockReading;
+use crate::election::etcd::{CandidateKey, Header, LockKey};
+use crate::ids::{Identity, Revision};
+use crate::time::ClockReading;
 
 /// The list of candidates in the view needs a read of the line too. Together, the candidates at the back make about
 /// this many such reads per TTL for each place of the front. In a line of up to 32 candidates, no read is left out.

@@ -1,22 +1,22 @@
 //! Finds out who holds the lock: with a read, then with a watch from that revision on. The read is repeated at least
 //! every TTL, because deletes can be lost (old servers, compaction) and watches can become silent.
 
-use super::calls::{Call, EtcdEffect, Operation, Place, WatchTarget};
-use super::errors::CallError;
-use super::keys::{CandidateKey, LockKey};
 use super::line::{self, Rank};
 use super::line_check::LineCheck;
 use super::observed_state::Ahead;
 use super::queue::drop_second_keys;
-use super::replies::{Header, WatchedChange};
 use super::watches::Watched;
 use super::{EtcdLock, failure, timeout_error};
 use crate::election::effect::Effect;
-use crate::election::ids::{Priority, Revision, WatchId};
-use crate::election::instant::{ClockReading, Instant};
-use crate::election::notice::{Notice, Reason};
+use crate::election::etcd::{
+    Call, CallError, CandidateKey, EtcdEffect, Header, LockKey, Operation, Place, WatchTarget, WatchedChange,
+};
+use crate::election::notice::Notice;
 use crate::election::readiness::Readiness;
+use crate::election::reason::Reason;
 use crate::election::settings::Participation;
+use crate::ids::{Priority, Revision, WatchId};
+use crate::time::{ClockReading, Instant};
 
 impl EtcdLock {
     pub(super) fn advance_observation(&mut self, now: ClockReading) {

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::keys::{CandidateKey, LockKey};
-use crate::election::ids::{Identity, LeaseId, Priority, Revision};
-use crate::election::instant::Instant;
+use crate::election::etcd::{CandidateKey, LockKey};
 use crate::election::view::CandidateView;
+use crate::ids::{Identity, LeaseId, Priority, Revision};
 use crate::protections::Protection;
+use crate::time::Instant;
 
 /// The lock key at a revision of the store.
 #[derive(Clone, Debug)]

@@ -1,8 +1,8 @@
 //! This candidate's own key, which is its place in the line.
 
-use super::keys::CandidateKey;
-use crate::election::ids::{LeaseId, Priority, Revision};
-use crate::election::instant::Instant;
+use crate::election::etcd::CandidateKey;
+use crate::ids::{LeaseId, Priority, Revision};
+use crate::time::Instant;
 
 /// The state of the key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -8,14 +8,14 @@
 
 use std::time::Duration;
 
-use super::calls::{Call, EtcdEffect, Operation, Request};
 use super::endpoints::EndpointPool;
-use crate::election::backoff::Backoff;
+use crate::backoff::Backoff;
 use crate::election::effect::Effect;
-use crate::election::ids::{EndpointId, LeaseId, OpId, Revision};
-use crate::election::instant::{ClockReading, Instant};
+use crate::election::etcd::{Call, EtcdEffect, Operation, Request};
 use crate::election::outbox::Outbox;
-use crate::election::random::Random;
+use crate::ids::{EndpointId, LeaseId, OpId, Revision};
+use crate::random::Random;
+use crate::time::{ClockReading, Instant};
 
 /// The hedge delay while there is no leader, so that one slow member does not prolong a handover by half a second. The
 /// other candidates in line wait at least this long for the heir. Such a call takes far less (p99 12 ms).
@@ -222,8 +222,8 @@ impl PendingRequest {
 #[expect(clippy::unchecked_time_subtraction, reason = "a test that subtracts too much should panic")]
 mod tests {
     use super::*;
-    use crate::election::ids::ClusterId;
-    use crate::election::instant::WallTime;
+    use crate::ids::ClusterId;
+    use crate::time::WallTime;
 
     const TIMEOUT: Duration = Duration::from_secs(2);
     const HEDGE: Duration = Duration::from_millis(500);

@@ -2,16 +2,14 @@
 
 use std::time::Duration;
 
-use super::calls::{Call, EtcdEffect, Operation, Request};
 use super::direct_requests::Direct;
-use super::errors::CallError;
 use super::pending_requests::SentRequest;
-use super::replies::{Answer, Body, Header};
 use super::{EtcdLock, failure, timeout_error};
 use crate::election::effect::Effect;
-use crate::election::ids::EndpointId;
-use crate::election::instant::{ClockReading, Instant};
+use crate::election::etcd::{Answer, Body, Call, CallError, EtcdEffect, Header, Operation, Request};
 use crate::election::notice::Notice;
+use crate::ids::EndpointId;
+use crate::time::{ClockReading, Instant};
 
 /// The shortest timeout of a probe, however short the lease is: `etcd grpc-proxy` takes half a second to answer.
 const PROBE_TIMEOUT_MIN: Duration = Duration::from_secs(1);

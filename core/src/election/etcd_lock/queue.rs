@@ -9,19 +9,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::EtcdLock;
-use super::calls::{Operation, WatchTarget};
 use super::campaign::UNCLAIMED_TIMEOUT;
 use super::endpoints::Agreement;
-use super::keys::{CandidateKey, LockKey};
 use super::lease::Lease;
 use super::observed_state::Ahead;
 use super::pending_requests::SentRequest;
-use super::replies::{Header, WatchedChange};
-use super::settings::Layout;
-use crate::election::ids::{Identity, LeaseId, PodRevision, Term};
-use crate::election::instant::{ClockReading, Instant};
-use crate::election::notice::Reason;
+use crate::election::etcd::{CandidateKey, Header, Layout, LockKey, Operation, WatchTarget, WatchedChange};
+use crate::election::reason::Reason;
+use crate::ids::{Identity, LeaseId, PodRevision, Term};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
 
 /// A candidate that is not next reads who leads after a random delay of up to this duration, so that not all candidates
 /// of a long queue read at once.

@@ -1,8 +1,8 @@
 //! When to read the lock and the line again.
 
-use crate::election::backoff::Backoff;
-use crate::election::instant::Instant;
-use crate::election::random::Random;
+use crate::backoff::Backoff;
+use crate::random::Random;
+use crate::time::Instant;
 
 /// After a watch has failed, the next read waits for a backoff, and no watch starts before that read. Otherwise both
 /// would repeat as fast as etcd answers.

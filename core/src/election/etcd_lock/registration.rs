@@ -3,17 +3,15 @@
 use std::time::Duration;
 
 use super::EtcdLock;
-use super::calls::{Call, Operation};
 use super::endpoints::Agreement;
-use super::keys::{CandidateKey, CandidateRecord};
 use super::own_key::Registration;
 use super::pending_requests::SentRequest;
-use super::replies::Header;
 use super::watches::Watched;
 use crate::election::contract::LockTask;
-use crate::election::ids::{LeaseId, Revision};
-use crate::election::instant::{ClockReading, WallTime};
+use crate::election::etcd::{Call, CandidateKey, CandidateRecord, Header, Operation};
 use crate::election::notice::Notice;
+use crate::ids::{LeaseId, Revision};
+use crate::time::{ClockReading, WallTime};
 
 /// How long etcd may take to remove an expired lease. It checks every half second.
 const EXPIRY_SLACK: Duration = Duration::from_secs(1);

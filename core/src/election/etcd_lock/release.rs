@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use super::EtcdLock;
-use super::calls::{Call, Operation};
 use super::lease::LeaseState;
 use super::watches::Watched;
 use crate::election::contract::LockStatus;
-use crate::election::ids::{LeaseId, Revision, Term};
-use crate::election::instant::{ClockReading, Instant};
+use crate::election::etcd::{Call, Operation};
 use crate::election::notice::Notice;
+use crate::ids::{LeaseId, Revision, Term};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
 
 /// How long to wait after the lock is free before the lease is revoked. On a revoke, etcd commits its database to disk
 /// before it applies anything else (`pendingDeleteOperations` in its `batch_tx.go`). The claim of the next leader comes

@@ -7,19 +7,19 @@
 
 use std::time::Duration;
 
-use super::calls::{Call, EtcdEffect, Operation, Request};
-use super::errors::CallError;
-use super::keys::{CandidateKey, LockKey};
 use super::lease::{AnsweredKeepAlive, AttemptStage, KeepAliveStream, Lease, LeaseState, RenewalAttempt};
-use super::replies::{Answer, Body, Header};
 use super::{EtcdLock, timeout_error};
 use crate::election::contract::LockStatus;
 use crate::election::effect::Effect;
-use crate::election::ids::{EndpointId, LeaseId, OpId, StreamId, Term};
-use crate::election::instant::{ClockReading, Instant};
-use crate::election::notice::{Notice, Reason, RenewalFailure};
+use crate::election::etcd::{
+    Answer, Body, Call, CallError, CandidateKey, EtcdEffect, Header, LockKey, Operation, Request,
+};
+use crate::election::notice::{Notice, RenewalFailure};
+use crate::election::reason::Reason;
 use crate::election::settings::Participation;
+use crate::ids::{EndpointId, LeaseId, OpId, StreamId, Term};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
 
 impl EtcdLock {
     pub(super) const fn held_lease(&self) -> Option<&Lease> {

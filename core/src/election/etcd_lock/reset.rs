@@ -5,16 +5,13 @@
 //! candidate, and so can an endpoint of another store with the same cluster id. So the mark needs a second read, which
 //! contradicts what the same endpoint has shown before, and it is sent to that endpoint only.
 
-use super::calls::{Call, Operation};
 use super::direct_requests::Direct;
-use super::errors::CallError;
-use super::keys::Vetoes;
 use super::pending_requests::SentRequest;
-use super::replies::Answer;
 use super::{EtcdLock, failure};
-use crate::election::ids::{EndpointId, Revision};
-use crate::election::instant::ClockReading;
+use crate::election::etcd::{Answer, Call, CallError, Operation, Vetoes};
 use crate::election::settings::Participation;
+use crate::ids::{EndpointId, Revision};
+use crate::time::ClockReading;
 
 impl EtcdLock {
     /// Whether the store was wiped or restored, so that this candidate must not lead until its process is restarted.

@@ -7,17 +7,16 @@
 //! core cannot know whether the earlier process is dead: its caller passes [`Recovery::Resume`] only then.
 
 use super::EtcdLock;
-use super::calls::{Call, Operation};
-use super::keys::{CandidateKey, LockKey};
 use super::lease::{Lease, LeaseState};
 use super::pending_requests::SentRequest;
-use super::replies::Header;
 use crate::election::contract::LockUpdate;
-use crate::election::ids::{LeaseId, Nonce, Term};
-use crate::election::instant::{ClockReading, Instant};
-use crate::election::notice::{Notice, Reason};
+use crate::election::etcd::{Call, CandidateKey, Header, LockKey, Operation};
+use crate::election::notice::Notice;
+use crate::election::reason::Reason;
 use crate::election::settings::{Held, Memory, Recovery};
+use crate::ids::{LeaseId, Nonce, Term};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
 
 /// The state that an earlier process left.
 #[derive(Clone, Debug, PartialEq, Eq)]

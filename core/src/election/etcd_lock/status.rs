@@ -4,10 +4,10 @@ use super::EtcdLock;
 use super::endpoints::Agreement;
 use super::own_key::Registration;
 use super::veto::Veto;
-use crate::election::ids::Term;
-use crate::election::instant::{ClockReading, Instant};
 use crate::election::not_leading::NotLeading;
 use crate::election::view::{KnownLeader, StoreContact};
+use crate::ids::Term;
+use crate::time::{ClockReading, Instant};
 
 impl EtcdLock {
     /// When the known leader is too old to be reported, if etcd still does not answer.

@@ -6,21 +6,21 @@
 //! store. Only endpoints that are down are left out.
 
 use super::EtcdLock;
-use super::calls::{Call, EtcdEffect, Operation};
 use super::direct_requests::Direct;
 use super::endpoints::{Agreement, NoConfirmingEndpoint};
-use super::errors::CallError;
-use super::keys::{CandidateKey, LockKey};
 use super::lease::Lease;
 use super::pending_requests::SentRequest;
-use super::replies::{Answer, Body, EtcdEvent, Header};
 use super::veto::KnownVeto;
 use crate::election::contract::LockUpdate;
 use crate::election::effect::Effect;
-use crate::election::ids::{EndpointId, Revision};
-use crate::election::instant::{ClockReading, Instant};
-use crate::election::notice::{Notice, Reason};
+use crate::election::etcd::{
+    Answer, Body, Call, CallError, CandidateKey, EtcdEffect, EtcdEvent, Header, LockKey, Operation,
+};
+use crate::election::notice::Notice;
+use crate::election::reason::Reason;
+use crate::ids::{EndpointId, Revision};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
 
 /// The result of the comparison, and how often it is repeated.
 #[derive(Clone, Copy, Debug)]

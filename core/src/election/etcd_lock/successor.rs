@@ -9,14 +9,13 @@
 use std::time::Duration;
 
 use super::EtcdLock;
-use super::calls::{Call, Operation};
 use super::invitation::Invitation;
-use super::keys::CandidateKey;
 use super::queue::drop_second_keys;
 use crate::election::contract::LockUpdate;
-use crate::election::ids::{Identity, Revision};
-use crate::election::instant::{ClockReading, Instant};
+use crate::election::etcd::{Call, CandidateKey, Operation};
 use crate::election::succession::{HandoverRefusal, Standby};
+use crate::ids::{Identity, Revision};
+use crate::time::{ClockReading, Instant};
 
 /// A leader with `--prefer-after` reads the line this many times during that wait, and at least once per lease TTL.
 const SURVEYS_PER_WAIT: u32 = 4;

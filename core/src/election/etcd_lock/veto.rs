@@ -5,12 +5,13 @@
 //! their keys, and the others keep theirs, so that one election goes on.
 
 use super::EtcdLock;
-use super::keys::Vetoes;
 use crate::election::contract::LockUpdate;
-use crate::election::ids::{Epoch, Revision};
-use crate::election::instant::ClockReading;
-use crate::election::notice::{Notice, Reason};
+use crate::election::etcd::Vetoes;
+use crate::election::notice::Notice;
+use crate::election::reason::Reason;
+use crate::ids::{Epoch, Revision};
 use crate::protections::Protection;
+use crate::time::ClockReading;
 
 /// Why this candidate must not lead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 //! The open watches: at most one for each purpose.
 
-use super::calls::{EtcdEffect, WatchTarget};
 use crate::election::effect::Effect;
-use crate::election::ids::{EndpointId, Revision, WatchId};
-use crate::election::instant::Instant;
+use crate::election::etcd::{EtcdEffect, WatchTarget};
 use crate::election::outbox::Outbox;
+use crate::ids::{EndpointId, Revision, WatchId};
+use crate::time::Instant;
 
 /// What a watch is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

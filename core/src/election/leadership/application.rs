@@ -7,11 +7,11 @@ use super::pod::Deletion;
 use super::{CoolDown, Leadership};
 use crate::election::contract::LockTask;
 use crate::election::event::{AppHealth, LockCheck};
-use crate::election::instant::ClockReading;
 use crate::election::not_leading::NotLeading;
-use crate::election::notice::Reason;
 use crate::election::outbox::Outbox;
+use crate::election::reason::Reason;
 use crate::election::settings::{AppHealthCheck, Participation};
+use crate::time::ClockReading;
 
 /// What is known about the application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

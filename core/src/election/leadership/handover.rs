@@ -5,12 +5,13 @@ use std::time::Duration;
 use super::Leadership;
 use super::preference::Preference;
 use super::state::CandidateState;
-use crate::election::ids::{Identity, Term};
-use crate::election::instant::{ClockReading, Instant};
-use crate::election::notice::{Notice, Reason};
+use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
+use crate::election::reason::Reason;
 use crate::election::settings::LockKind;
 use crate::election::succession::{HandoverAnswer, HandoverRefusal, SUCCESSOR_CHECK_TIMEOUT, Standby, Successor};
+use crate::ids::{Identity, Term};
+use crate::time::{ClockReading, Instant};
 
 /// The progress of a handover.
 #[derive(Debug, Default)]

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use super::Leadership;
 use crate::election::event::{LockCheck, PodCondition};
-use crate::election::ids::Identity;
-use crate::election::instant::{ClockReading, Instant};
-use crate::election::notice::Reason;
 use crate::election::outbox::Outbox;
 use crate::election::readiness::Readiness;
+use crate::election::reason::Reason;
 use crate::election::succession::{SUCCESSOR_CHECK_TIMEOUT, Standby};
+use crate::ids::Identity;
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
 
 /// How long a leader stays although its kubelet is silent. If a control plane loses all its kubelets, it marks their
 /// pods one after another. After this time the standbys have said that they are not ready either.

@@ -6,12 +6,12 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use crate::election::ids::{Identity, Priority};
-use crate::election::instant::Instant;
 use crate::election::notice::Notice;
 use crate::election::outbox::Outbox;
 use crate::election::succession::Standby;
+use crate::ids::{Identity, Priority};
 use crate::protections::Protection;
+use crate::time::Instant;
 
 /// How many of the higher standbys are followed. One is enough, unless it fails again and again.
 const FOLLOWED_MAX: usize = 8;

@@ -5,11 +5,11 @@ use std::time::Duration;
 use super::Leadership;
 use super::state::{CandidateState, StandDownStep, StandingDown};
 use crate::election::effect::{Effect, Publication, Role};
-use crate::election::ids::{Identity, OpId};
-use crate::election::instant::{ClockReading, Instant};
 use crate::election::outbox::Outbox;
 use crate::election::settings::Participation;
+use crate::ids::{Identity, OpId};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
 
 /// The longest time that a release waits until the cluster no longer shows the leader's role. The API server may be
 /// unreachable, and the next leader removes the old role as well.

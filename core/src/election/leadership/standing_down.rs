@@ -6,11 +6,11 @@ use std::time::Duration;
 use super::state::{Awaited, CandidateState, Goal, StandDownStep, StandingDown};
 use super::{CoolDown, Leadership};
 use crate::election::effect::Effect;
-use crate::election::ids::OpId;
-use crate::election::instant::{ClockReading, Instant};
-use crate::election::notice::Reason;
 use crate::election::outbox::Outbox;
+use crate::election::reason::Reason;
 use crate::election::settings::AppHealthCheck;
+use crate::ids::OpId;
+use crate::time::{ClockReading, Instant};
 
 impl Leadership {
     /// `lock_is_in_use`: whether clients or work may still depend on a lock that this candidate holds without leading.

@@ -9,11 +9,11 @@
 
 use std::time::Duration;
 
-use crate::election::Named as _;
-use crate::election::ids::{OpId, Term};
-use crate::election::instant::Instant;
-use crate::election::notice::Reason;
+use crate::election::reason::Reason;
 use crate::election::view::PublicState;
+use crate::ids::{OpId, Term};
+use crate::named::Named as _;
+use crate::time::Instant;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum CandidateState {
@@ -171,7 +171,7 @@ fn illegal(from: PublicState, to: PublicState) -> ! {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::election::ids::{Epoch, Revision};
+    use crate::ids::{Epoch, Revision};
 
     const TERM: Term = Term { epoch: Epoch(0), token: Revision(7) };
     const STAND_BY: Goal = Goal::StandBy { cooldown: Duration::from_secs(30), reason: Reason::Resigned };

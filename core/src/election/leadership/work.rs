@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use super::Leadership;
 use crate::election::effect::Effect;
-use crate::election::ids::{OpId, Term};
-use crate::election::instant::{ClockReading, Until};
-use crate::election::notice::Reason;
 use crate::election::outbox::Outbox;
+use crate::election::reason::Reason;
+use crate::ids::{OpId, Term};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Until};
 
 /// The cool-down of a leader that resigns because a hook failed. It equals the default cool-down of `POST /resign`.
 const WORK_FAILED_COOLDOWN: Duration = Duration::from_secs(30);

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use super::confirmation::Timeliness;
 use super::observed::Source;
-use super::record::SharedRecord;
 use super::{Purpose, RecordLock};
 use crate::election::contract::LockTask;
-use crate::election::ids::Revision;
-use crate::election::instant::{ClockReading, Instant};
+use crate::election::record::SharedRecord;
 use crate::election::succession::successor_timeout;
+use crate::ids::Revision;
+use crate::time::{ClockReading, Instant};
 
 /// The listed standbys claim one after another, with this time between them. It is longer than a write takes, so
 /// usually only one of them writes.

@@ -4,11 +4,12 @@
 
 use std::time::Duration;
 
-use super::calls::RecordWrite;
 use super::{Purpose, RecordLock};
-use crate::election::instant::ClockReading;
-use crate::election::notice::{Notice, Reason};
+use crate::election::notice::Notice;
+use crate::election::reason::Reason;
+use crate::election::record::RecordWrite;
 use crate::protections::Protection;
+use crate::time::ClockReading;
 
 /// How many writes are remembered. Failed writes are repeated about three times a second, so this covers most of the
 /// default lease. A write that was forgotten does not count, and is repeated.

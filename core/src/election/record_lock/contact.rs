@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::RecordLock;
-use super::calls::{RecordError, RecordErrorKind};
-use crate::election::ids::{Address, Revision, Term};
-use crate::election::instant::{ClockReading, Instant};
 use crate::election::not_leading::NotLeading;
 use crate::election::notice::Notice;
+use crate::election::record::{RecordError, RecordErrorKind};
 use crate::election::view::{CandidateView, KnownLeader, StoreContact};
+use crate::ids::{Address, Revision, Term};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
 
 impl RecordLock {
     pub(super) fn note_answer(&mut self, now: ClockReading) {

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use super::calls::RecordWrite;
-use super::record::{NotedTerm, RecordNote, RecordSpec, SharedRecord};
-use super::{Purpose, RecordKind, RecordLock, WonClaim};
+use super::{Purpose, RecordLock, WonClaim};
 use crate::election::contract::RightToLead;
-use crate::election::ids::{Revision, Term};
-use crate::election::instant::{ClockReading, Until, WallTime};
-use crate::election::notice::{ClaimResult, Notice, Reason};
+use crate::election::notice::{ClaimResult, Notice};
+use crate::election::reason::Reason;
+use crate::election::record::{NotedTerm, RecordKind, RecordNote, RecordSpec, RecordWrite, SharedRecord};
+use crate::ids::{Revision, Term};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Until, WallTime};
 
 /// The precision of the times in the record, in nanoseconds.
 const MICROSECOND: i64 = 1_000;

@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use super::record::{LeaseChange, SharedRecord};
-use super::{RecordKind, RecordLock};
-use crate::election::instant::ClockReading;
-use crate::election::timings::{LEASE_TTL_MIN, Timings};
+use super::RecordLock;
+use crate::election::record::{LeaseChange, RecordKind, SharedRecord};
 use crate::protections::Protection;
+use crate::time::ClockReading;
+use crate::timings::{LEASE_TTL_MIN, Timings};
 
 /// How long a change is remembered. A replica server that is further behind must not be promoted.
 const REMEMBERED_FOR: Duration = Duration::from_hours(1);

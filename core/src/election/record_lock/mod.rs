@@ -13,47 +13,34 @@
 //! An operator who empties or replaces the holder ends the term, but frees nothing. The others wait for the duration as
 //! before, unless the leader of an emptied record releases it when its answers have expired and its work has ended.
 
-mod calls;
 mod claim;
 mod confirmation;
 mod contact;
 mod hold;
-mod kind;
 mod lease_change;
 mod observed;
 mod old_record;
-mod record;
 mod requests;
 mod restore;
 mod resume;
 mod standbys;
 mod successor;
-mod tables;
 mod watch;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use calls::{
-    RecordAnswer, RecordCall, RecordCreation, RecordEffect, RecordError, RecordErrorKind, RecordEvent, RecordRequest,
-    RecordWrite,
-};
-pub use kind::RecordKind;
-pub use record::{
-    Holder, LeaseChange, NotedStandby, NotedSuccessor, NotedTerm, RecordNote, RecordSpec, STANDBYS_MAX, Server,
-    SharedRecord, Uid,
-};
-pub use tables::{FoundTable, TableChoice};
-
-use super::backoff::Backoff;
 use super::contract::{Directive, LeadershipLink, LockStatus, LockTask, LockUpdate, RightToLead};
-use super::ids::Revision;
-use super::instant::{ClockReading, Instant, WallTime};
-use super::notice::Reason;
 use super::outbox::Outbox;
+use super::reason::Reason;
+use super::record::{Holder, RecordEvent, RecordKind};
 use super::settings::{Recovery, Settings};
-use super::timings::Timings;
+use crate::backoff::Backoff;
+use crate::ids::Revision;
+use crate::ids::Server;
+use crate::time::{ClockReading, Instant, WallTime};
+use crate::timings::Timings;
 use confirmation::{Timeliness, UnconfirmedWrite};
 use observed::{ObservedRecord, Source};
 use requests::{InFlight, WriteInFlight};

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use super::record::{Holder, Server, SharedRecord};
 use super::watch::SILENCE_MAX;
-use crate::election::ids::{Identity, Revision};
-use crate::election::instant::{ClockReading, Instant};
-use crate::election::timings::LEASE_TTL_MAX;
+use crate::election::record::{Holder, SharedRecord};
+use crate::ids::{Identity, Revision, Server};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
+use crate::timings::LEASE_TTL_MAX;
 
 /// How many holders of deleted records are told apart. There is more than one only if the record is deleted again and
 /// again.

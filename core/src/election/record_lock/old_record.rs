@@ -8,9 +8,10 @@
 
 use super::RecordLock;
 use super::standbys::Seniority;
-use crate::election::instant::{ClockReading, Instant};
-use crate::election::notice::{Notice, Reason};
+use crate::election::notice::Notice;
+use crate::election::reason::Reason;
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
 
 impl RecordLock {
     /// A read was answered by another server than the one before, or shows a restored record.

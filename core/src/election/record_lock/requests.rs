@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
-use super::calls::{
-    RecordAnswer, RecordCall, RecordCreation, RecordEffect, RecordError, RecordErrorKind, RecordRequest, RecordWrite,
-};
 use super::observed::Source;
-use super::record::{Server, SharedRecord};
 use super::restore::Floor;
 use super::{Purpose, RecordLock};
-use crate::election::backoff::Backoff;
+use crate::backoff::Backoff;
 use crate::election::effect::Effect;
-use crate::election::ids::{OpId, Revision};
-use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::{ClaimResult, Notice, RenewalFailure};
+use crate::election::record::{
+    RecordAnswer, RecordCall, RecordCreation, RecordEffect, RecordError, RecordErrorKind, RecordRequest, RecordWrite,
+    SharedRecord,
+};
+use crate::ids::{OpId, Revision, Server};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
 
 /// Stands for the replaced version when the record is created.
 const NO_RECORD: Revision = Revision(0);

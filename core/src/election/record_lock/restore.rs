@@ -2,12 +2,13 @@
 //! restarted. In other stores terms follow a clock, and a claim is above every term that its candidate has seen. But a
 //! server that has had fewer failovers may be a former primary, so the candidate does not lead while that one answers.
 
-use super::record::{Server, SharedRecord};
-use super::{RecordKind, RecordLock};
-use crate::election::ids::Revision;
-use crate::election::instant::ClockReading;
-use crate::election::notice::{Notice, Reason};
+use super::RecordLock;
+use crate::election::notice::Notice;
+use crate::election::reason::Reason;
+use crate::election::record::{RecordKind, SharedRecord};
+use crate::ids::{Revision, Server};
 use crate::protections::Protection;
+use crate::time::ClockReading;
 
 /// The highest versions that this process has seen. Without a restore, no later read shows a lower one.
 #[derive(Clone, Copy, Debug)]

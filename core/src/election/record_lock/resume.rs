@@ -6,13 +6,14 @@
 
 use std::time::Duration;
 
-use super::record::SharedRecord;
 use super::{Purpose, RecordLock, WonClaim};
 use crate::election::contract::{LockStatus, LockTask, LockUpdate};
-use crate::election::instant::{ClockReading, Instant};
-use crate::election::notice::{Notice, Reason};
+use crate::election::notice::Notice;
+use crate::election::reason::Reason;
+use crate::election::record::SharedRecord;
 use crate::election::settings::{Held, Memory, Recovery};
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
 
 impl RecordLock {
     /// Decides to release the lock of the earlier process if it is too late to resume, or leadership does not want it.

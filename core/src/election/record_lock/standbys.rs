@@ -10,13 +10,12 @@
 
 use std::time::Duration;
 
-use super::calls::RecordWrite;
-use super::record::{NotedStandby, STANDBYS_MAX, SharedRecord};
 use super::{Purpose, RecordLock};
-use crate::election::ids::Priority;
-use crate::election::instant::ClockReading;
 use crate::election::readiness::Readiness;
+use crate::election::record::{NotedStandby, RecordWrite, STANDBYS_MAX, SharedRecord};
+use crate::ids::Priority;
 use crate::protections::Protection;
+use crate::time::ClockReading;
 
 /// The longest time that a new pod waits before it enters the list. In a rolling update the next pod is replaced as
 /// soon as this one is ready, and that may be the leader's pod. A former leader whose cool-down is over waits no longer, because

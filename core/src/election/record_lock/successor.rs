@@ -5,10 +5,10 @@
 //! does the leader stand down. Its release keeps the name.
 
 use super::RecordLock;
-use super::record::{NotedStandby, NotedSuccessor, RecordNote};
 use crate::election::contract::LockUpdate;
-use crate::election::ids::Identity;
+use crate::election::record::{NotedStandby, NotedSuccessor, RecordNote};
 use crate::election::succession::{Standby, Successor};
+use crate::ids::Identity;
 
 impl RecordLock {
     fn noted_successor(&self) -> Option<&NotedSuccessor> {

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::RecordLock;
-use super::calls::{RecordEffect, RecordError};
-use crate::election::backoff::Backoff;
+use crate::backoff::Backoff;
 use crate::election::effect::Effect;
-use crate::election::ids::WatchId;
-use crate::election::instant::{ClockReading, Instant};
 use crate::election::notice::Notice;
+use crate::election::record::{RecordEffect, RecordError};
+use crate::ids::WatchId;
 use crate::protections::Protection;
+use crate::time::{ClockReading, Instant};
 
 /// A watch that has lasted this long is replaced without a pause. Shorter ones are tried about this often in the end.
 const USEFUL_DURATION: Duration = Duration::from_secs(10);

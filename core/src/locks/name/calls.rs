@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{HeldRecord, Hold, Name, SlotState};
-use crate::election::{ClockReading, Instant, Revision};
+use crate::ids::Revision;
 use crate::locks::calls::ExpiryOperation::Move;
 use crate::locks::calls::FailoverOperation::Rewrite;
 use crate::locks::calls::{Answer, Claim, Claimant, Failure, Operation, Purpose, Subject};
@@ -12,6 +12,7 @@ use crate::locks::context::Context;
 use crate::locks::ids::{SessionId, Slot, Space};
 use crate::locks::messages::{LockNotice, Reply};
 use crate::records::Stored;
+use crate::time::{ClockReading, Instant};
 
 const TERMS_WENT_BACK: &str = "the store gives lower terms than before, so it was restored or is another one; check \
                                that, then raise --epoch on all replicas";

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use super::{HeldRecord, Hold, Name, SlotState, User};
-use crate::election::{ClockReading, Revision};
+use crate::ids::Revision;
 use crate::locks::calls::Purpose;
 use crate::locks::context::Context;
 use crate::records::Version;
+use crate::time::ClockReading;
 
 /// How far a group has got with a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use crate::election::Instant;
 use crate::locks::capabilities::Limits;
 use crate::locks::ids::SessionId;
+use crate::time::Instant;
 
 /// Further processes take their chance. If all these have left, one claim is late by so many turns.
 const SESSIONS_MAX: usize = 16;

@@ -19,9 +19,10 @@ use super::context::Context;
 use super::ids::{Owner, SessionId, Slot, Ticket};
 use super::messages::{LockNotice, REPLY_TIMEOUT, Reply};
 use super::peers::Standing;
-use crate::election::{ClockReading, Identity, Instant, Revision, Until, WallTime};
+use crate::ids::{Identity, Revision};
 use crate::protections::Protection;
 use crate::records::{Stored, Version};
+use crate::time::{ClockReading, Instant, Until, WallTime};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Name {

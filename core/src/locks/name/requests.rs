@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use super::{HeldRecord, Hold, Name, SlotState, Tenure, User, Waiter};
-use crate::election::{ClockReading, Instant, Revision, Term};
+use crate::ids::{Revision, Term};
 use crate::locks::context::Context;
 use crate::locks::ids::{Owner, Ticket};
 use crate::locks::messages::{Doubt, Grant, REPLY_TIMEOUT, Reply, WAITERS_MAX, Wish};
 use crate::locks::peers::Standing;
 use crate::protections::Protection;
 use crate::records::Version;
+use crate::time::{ClockReading, Instant};
 
 impl Name {
     pub(in crate::locks) fn on_request(

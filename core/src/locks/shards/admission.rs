@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use super::group::Group;
 use super::member::{Member, give_up};
-use crate::election::{Instant, Revision};
+use crate::ids::Revision;
 use crate::locks::calls::Purpose;
 use crate::locks::ids::{SLOTS_MAX, SessionId};
 use crate::locks::name::Progress;
 use crate::locks::names::Turn;
 use crate::locks::shard_messages::ShardReply;
 use crate::protections::Protection;
+use crate::time::Instant;
 
 /// Each session begins its search for a free slot at one of so many, so that replicas that start together rarely collide.
 const FIRST_SLOTS: u16 = 64;

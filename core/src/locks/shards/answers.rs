@@ -5,12 +5,12 @@ use std::time::Duration;
 use super::admission::Admission;
 use super::member::Member;
 use super::reply;
-use crate::election::Instant;
 use crate::locks::ids::Ticket;
 use crate::locks::messages::{Doubt, LockNotice, REPLY_TIMEOUT};
 use crate::locks::names::Turn;
 use crate::locks::shard_messages::{ListVersion, ListWish, SHARED_OWNER, ShardList, ShardReply};
 use crate::protections::Protection;
+use crate::time::Instant;
 
 /// New shards arrive one by one, and each answer lists all. So an answer waits this long for the rest of them.
 const GATHER: Duration = Duration::from_millis(100);

@@ -9,12 +9,12 @@ use super::plan::Live;
 use super::reads::Reads;
 use super::reply;
 use super::restarts::Restarts;
-use crate::election::Instant;
 use crate::locks::calls::Subject;
 use crate::locks::ids::{GroupName, Owner, Slot, Space, Ticket};
 use crate::locks::messages::{LockNotice, LockSettings};
 use crate::locks::names::Turn;
 use crate::locks::shard_messages::{GroupCounts, ListWish, OWNERS_MAX, ShardReply};
+use crate::time::Instant;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Group {

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::admission::Admission;
 use super::answers::{Answers, News};
-use crate::election::{Instant, Revision};
+use crate::ids::Revision;
 use crate::locks::calls::Purpose;
 use crate::locks::ids::{GroupName, LockName};
 use crate::locks::name::{Name, Progress};
 use crate::locks::names::Turn;
 use crate::protections::Protection;
+use crate::time::Instant;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Member {

@@ -28,7 +28,7 @@ use super::ids::{GroupName, Owner, SessionId, Slot, Ticket};
 use super::messages::{Doubt, LockEffect, LockSettings};
 use super::names::Turn;
 use super::shard_messages::{GROUPS_MAX, GroupCounts, ShardReply, ShardRequest, ShardWish};
-use crate::election::Instant;
+use crate::time::Instant;
 
 /// A request can arrive after its owner has left. If that is forgotten, shards go to nobody for one `valid_for`.
 const LEFT_MAX: usize = 256;

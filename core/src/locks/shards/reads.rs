@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use super::forecast::Forecast;
 use super::group::Group;
-use crate::election::Instant;
 use crate::locks::calls::PeerOperation::ListSessions;
 use crate::locks::calls::{Answer, Claim, Failure, LISTED_MAX, Operation, SessionRecord, Subject};
 use crate::locks::ids::{SLOTS_MAX, SessionId, Slot};
 use crate::locks::names::Turn;
 use crate::records::Stored;
+use crate::time::Instant;
 
 /// How often the shards of a balanced group are read. Only the metrics need that.
 const TABLE_INTERVAL: Duration = Duration::from_mins(1);

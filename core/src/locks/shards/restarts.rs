@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::election::Instant;
 use crate::protections::Protection;
+use crate::time::Instant;
 
 /// A member that has asked for a shorter time has not run. It is also the longest delay, so such a member never joins.
 const SHORT_LIFE: Duration = Duration::from_secs(30);

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use crate::command::CommandAction;
-use crate::election::{Identity, Timings, WallTime};
+use crate::ids::Identity;
 use crate::once::{Ending, KeepAlive};
+use crate::time::WallTime;
+use crate::timings::Timings;
 
 /// The time limits of one start.
 #[derive(Clone, Copy, Debug)]

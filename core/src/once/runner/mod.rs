@@ -13,7 +13,7 @@ use super::job::StartRequest;
 use super::record::STARTS_MAX;
 use super::rules::Ending;
 use crate::command::{CommandMachine, StopTimes};
-use crate::election::{ClockReading, Instant, Until};
+use crate::time::{ClockReading, Instant, Until};
 
 /// The time between a failure and the next attempt. A store in trouble must not get requests more often.
 const RETRY_AFTER: Duration = Duration::from_millis(500);

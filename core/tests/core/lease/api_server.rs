@@ -4,10 +4,12 @@ use std::ops::{Deref, DerefMut};
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Holder, Random, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordSpec, Revision,
-    SharedRecord, WallTime, WatchId,
+    Holder, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordSpec, SharedRecord,
 };
+use bellwether_core::ids::{Revision, WatchId};
 use bellwether_core::model::{LeaseStore, StoredChange};
+use bellwether_core::random::Random;
+use bellwether_core::time::WallTime;
 
 use super::stage::TestStore;
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Event, Holder, NotLeading, NotedTerm, Reason, RecordSpec, Settings, Timings, TimingsRequest, WallTime,
-};
+use bellwether_core::election::{Event, Holder, NotLeading, NotedTerm, Reason, RecordSpec, Settings};
+use bellwether_core::time::WallTime;
+use bellwether_core::timings::{Timings, TimingsRequest};
 
 use super::api_server::ApiServerModel;
 use super::stage::{

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Address, AppHealth, AppHealthCheck, Epoch, Event, HandoverRefusal, Holder, Identity, Nonce, NotedStandby,
-    NotedSuccessor, NotedTerm, PodRevision, Priority, Protocol, Reason, Revision, SUCCESSOR_CHECK_TIMEOUT, Settings,
-    Timings, TimingsRequest,
+    AppHealth, AppHealthCheck, Event, HandoverRefusal, Holder, NotedStandby, NotedSuccessor, NotedTerm, Reason,
+    SUCCESSOR_CHECK_TIMEOUT, Settings,
 };
+use bellwether_core::ids::{Address, Epoch, Identity, Nonce, PodRevision, Priority, Protocol, Revision};
+use bellwether_core::timings::{Timings, TimingsRequest};
 
 use super::api_server::ApiServerModel;
 use super::stage::{CREATION_DELAY_MAX, LeaseCandidateTest, ME, MILLI, RIVAL, T, settings};

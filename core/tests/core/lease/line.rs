@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, Identity, Nonce, NotedStandby, PodRevision, Settings};
+use bellwether_core::election::{Event, NotedStandby, Settings};
+use bellwether_core::ids::{Identity, Nonce, PodRevision};
 
 use super::api_server::ApiServerModel;
 use super::stage::{CLAIM_DELAY_MAX, LeaseCandidateTest, ME, MILLI, QUEUED_CLAIM_DELAY_MAX, RIVAL, T, settings};

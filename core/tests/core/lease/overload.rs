@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use bellwether_core::election::{
     Event, NotLeading, Notice, Participation, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordSpec,
-    Revision, Settings, SharedRecord, WatchId,
+    Settings, SharedRecord,
 };
+use bellwether_core::ids::{Revision, WatchId};
 
 use super::api_server::{ApiServerModel, error};
 use super::stage::{LeaseCandidateTest, M, MILLI, RIVAL, T, releases, settings};

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Epoch, Event, Holder, Identity, Nonce, NotedStandby, NotedTerm, PodCondition, PodRevision, Priority, Readiness,
-    Revision, SILENT_KUBELET_TIMEOUT, Settings,
+    Event, Holder, NotedStandby, NotedTerm, PodCondition, Readiness, SILENT_KUBELET_TIMEOUT, Settings,
 };
+use bellwether_core::ids::{Epoch, Identity, Nonce, PodRevision, Priority, Revision};
 
 use super::api_server::ApiServerModel;
 use super::stage::{LeaseCandidateTest, ME, MILLI, RIVAL, T, settings};

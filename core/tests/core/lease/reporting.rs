@@ -1,9 +1,10 @@
 //! What a candidate says about the election: who leads, and why it does not.
 
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, ClaimResult, Event, Identity, NotLeading, Notice, Participation, Reason,
-    RecordErrorKind, Settings, StoreContact,
+    AppHealth, AppHealthCheck, ClaimResult, Event, NotLeading, Notice, Participation, Reason, RecordErrorKind,
+    Settings, StoreContact,
 };
+use bellwether_core::ids::Identity;
 
 use super::api_server::{ApiServerModel, error};
 use super::stage::{CLAIM_DELAY_MAX, LeaseCandidateTest, ME, MILLI, RIVAL, T, settings, settings_with_seed};

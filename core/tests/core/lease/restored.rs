@@ -1,6 +1,7 @@
 //! After a restore from a backup, the store's versions start again from an earlier one.
 
-use bellwether_core::election::{Epoch, NotLeading, RecordCall, RecordErrorKind, Revision, Settings};
+use bellwether_core::election::{NotLeading, RecordCall, RecordErrorKind, Settings};
+use bellwether_core::ids::{Epoch, Revision};
 
 use super::api_server::error;
 use super::stage::{LeaseCandidateTest, RIVAL, T, settings_with_seed};

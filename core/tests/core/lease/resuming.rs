@@ -1,6 +1,8 @@
 //! Resuming the term of an earlier process.
 
-use bellwether_core::election::{Event, Held, Memory, Recovery, Settings, Term, Timings, TimingsRequest};
+use bellwether_core::election::{Event, Held, Memory, Recovery, Settings};
+use bellwether_core::ids::Term;
+use bellwether_core::timings::{Timings, TimingsRequest};
 
 use super::stage::{CLAIM_DELAY_MAX, LeaseCandidateTest, ME, MILLI, RIVAL, T, settings, settings_with_seed};
 

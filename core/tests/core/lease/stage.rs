@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Candidate, ClockReading, Effect, Event, Identity, Instant, LockKind, Memory, Notice, OpId, PublicState, Reason,
-    RecordAnswer, RecordCall, RecordEffect, RecordError, RecordErrorKind, RecordEvent, RecordKind, RecordRequest,
-    Revision, Settings, Timings, TimingsRequest, View, WallTime, WatchId,
+    Candidate, Effect, Event, LockKind, Memory, Notice, PublicState, Reason, RecordAnswer, RecordCall, RecordEffect,
+    RecordError, RecordErrorKind, RecordEvent, RecordKind, RecordRequest, Settings, View,
 };
+use bellwether_core::ids::{Identity, OpId, Revision, WatchId};
+use bellwether_core::time::{ClockReading, Instant, WallTime};
+use bellwether_core::timings::{Timings, TimingsRequest};
 
 use super::api_server::{ApiServerModel, error};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::Revision;
+use bellwether_core::ids::Revision;
 use bellwether_core::locks::ExpiryOperation::ReplaceSession;
 use bellwether_core::locks::FailoverOperation::{ReadServer, WriteServer};
 use bellwether_core::locks::{Answer, Call, Doubt, Operation, Reply};

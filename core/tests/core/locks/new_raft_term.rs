@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::Revision;
+use bellwether_core::ids::Revision;
 use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceSession};
 use bellwether_core::locks::{Answer, Call, Failure, LockNotice, Operation, SHARDS_MAX, Space, Wish};
 use bellwether_core::model::{ClaimStore, StoreKind};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Identity, Revision};
+use bellwether_core::ids::{Identity, Revision};
 use bellwether_core::locks::PeerOperation::ReadSession;
 use bellwether_core::locks::{
     Counts, Doubt, Failure, LockEvent, LockNotice, Operation, REPLY_TIMEOUT, Reply, WAITERS_MAX, Wish,

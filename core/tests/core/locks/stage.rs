@@ -5,9 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::{Index, IndexMut};
 use std::time::Duration;
 
-use bellwether_core::election::{
-    ClockReading, Epoch, Identity, Instant, Revision, Server, Timings, TimingsRequest, WallTime,
-};
+use bellwether_core::ids::{Epoch, Identity, Revision, Server};
 use bellwether_core::locks::FailoverOperation::{ReadServer, WriteServer};
 use bellwether_core::locks::{
     Answer, Call, Failure, Grant, GroupName, ListVersion, ListWish, LockEffect, LockEvent, LockName, LockNotice,
@@ -15,6 +13,8 @@ use bellwether_core::locks::{
     ShardRequest, ShardWish, Slot, Space, Subject, Ticket, VALID_FOR_MAX, WatchReport, Wish,
 };
 use bellwether_core::model::{ClaimStore, StoreKind};
+use bellwether_core::time::{ClockReading, Instant, WallTime};
+use bellwether_core::timings::{Timings, TimingsRequest};
 
 pub const SECOND: Duration = Duration::from_secs(1);
 /// The default.

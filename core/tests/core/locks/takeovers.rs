@@ -1,6 +1,6 @@
 //! A lock passes from a silent process to another one, in the stores that end no session by themselves.
 
-use bellwether_core::election::Identity;
+use bellwether_core::ids::Identity;
 use bellwether_core::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
 use bellwether_core::locks::{Call, Doubt, LockNotice, Operation, Reply};
 use bellwether_core::model::StoreKind;

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{ClockReading, Identity, Instant, Revision, Server, WallTime};
+use bellwether_core::ids::{Identity, Revision, Server};
 use bellwether_core::once::{
     Ending, JOBS_MAX, JobInterval, JobMemory, JobName, JobObstacle, JobRecord, JobRequest, JobStep, JobTask, KeepAlive,
     RunId, StartRequest, TRIES_MAX, Trouble,
 };
 use bellwether_core::records::{Lookup, Stored, Version};
+use bellwether_core::time::{ClockReading, Instant, WallTime};
 
 const TTL_SECONDS: u32 = 15;
 const PROMOTED: Server = Server { timeline: 2, ..Server::ONLY };

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Identity, Instant, WallTime};
+use bellwether_core::ids::Identity;
 use bellwether_core::once::rules::{ask, end, schedules_differ};
 use bellwether_core::once::{
     Ending, History, JobInterval, JobName, JobRecord, KeepAlive, Neighbours, ObservedRecord, RefusalReason, RunId,
     RunState, StartRequest, StartVerdict, Trouble, UnknownReason,
 };
+use bellwether_core::time::{Instant, WallTime};
 
 const HOUR: i64 = 3600;
 const TTL: Duration = Duration::from_secs(15);

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use bellwether_core::command::CommandMachine as _;
-use bellwether_core::election::{ClockReading, Identity, Instant, StopTime, Timings, TimingsRequest, Until, WallTime};
+use bellwether_core::ids::Identity;
 use bellwether_core::once::{
     CommandOutcome, Ending, Grant, JobInterval, KeepAlive, OnceResult, Reply, RunId, RunLimits, Runner, RunnerAction,
     RunnerReply, RunnerRequest, RunnerWarning, StartRequest,
 };
+use bellwether_core::time::{ClockReading, Instant, Until, WallTime};
+use bellwether_core::timings::{StopTime, Timings, TimingsRequest};
 
 const SIGHUP: i32 = 1;
 const SIGINT: i32 = 2;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, NotLeading, RecordKind, Settings, StopTime, Timings, TimingsRequest};
+use bellwether_core::election::{Event, NotLeading, RecordKind, Settings};
+use bellwether_core::timings::{StopTime, Timings, TimingsRequest};
 
 use super::{MOMENT, RowTest, server};
 use crate::lease::stage::{MILLI, T};

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Event, Identity, NotLeading, Priority, Reason, RecordCall, RecordKind, Recovery, Settings,
-};
+use bellwether_core::election::{Event, NotLeading, Reason, RecordCall, RecordKind, Recovery, Settings};
+use bellwether_core::ids::{Identity, Priority};
 use bellwether_core::model::RowStore;
 
 use super::{MOMENT, RowTest, server};

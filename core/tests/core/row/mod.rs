@@ -8,10 +8,12 @@ mod other_rows;
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Holder, LockKind, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordKind, Revision,
-    Server, Settings, SharedRecord, Term, WallTime, WatchId,
+    Holder, LockKind, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordKind, Settings,
+    SharedRecord,
 };
+use bellwether_core::ids::{Revision, Server, Term, WatchId};
 use bellwether_core::model::RowStore;
+use bellwether_core::time::WallTime;
 
 use crate::lease::stage::{CandidateTest, TestStore, settings_with_seed};
 

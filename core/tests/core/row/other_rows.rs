@@ -1,7 +1,9 @@
 //! The candidate could get another row than before: in another table, on a former primary, in a new cluster, or from a dump.
 
-use bellwether_core::election::{Event, FoundTable, NotLeading, Notice, Reason, RecordKind, Revision, TableChoice};
+use bellwether_core::election::{Event, NotLeading, Notice, Reason, RecordKind};
+use bellwether_core::ids::Revision;
 use bellwether_core::model::RowStore;
+use bellwether_core::table_choice::{FoundTable, TableChoice};
 
 use super::{MOMENT, RowTest, server, settings};
 use crate::lease::stage::{MILLI, T};

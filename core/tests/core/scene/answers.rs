@@ -1,8 +1,7 @@
 //! How etcd handles requests and watches when a test tells it to.
 
-use bellwether_core::election::{
-    CallErrorKind, EndpointId, EtcdEvent, Identity, LeaseId, Operation, Request, Revision, StreamId, WatchTarget,
-};
+use bellwether_core::election::etcd::{CallErrorKind, EtcdEvent, Operation, Request, WatchTarget};
+use bellwether_core::ids::{EndpointId, Identity, LeaseId, Revision, StreamId};
 use bellwether_core::model::CandidateCall;
 
 use super::{CandidateTest, ME, NANO, OpenedWatch, REVOKE_DELAY};

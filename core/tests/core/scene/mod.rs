@@ -7,11 +7,13 @@ mod seen;
 
 use std::time::Duration;
 
+use bellwether_core::election::etcd::{Call, EtcdEffect, Operation, WatchTarget};
 use bellwether_core::election::{
-    Call, Candidate, ClockReading, Effect, EndpointId, EtcdEffect, Event, Held, Identity, Instant, LeaseId, LockKind,
-    Memory, Notice, OpId, Operation, PublicState, Publication, Revision, Role, Settings, StreamId, Timings,
-    TimingsRequest, WallTime, WatchId, WatchTarget,
+    Candidate, Effect, Event, Held, LockKind, Memory, Notice, PublicState, Publication, Role, Settings,
 };
+use bellwether_core::ids::{EndpointId, Identity, LeaseId, OpId, Revision, StreamId, WatchId};
+use bellwether_core::time::{ClockReading, Instant, WallTime};
+use bellwether_core::timings::{Timings, TimingsRequest};
 
 pub use answers::{Pending, failed};
 pub use rivals::{candidate_lease, candidate_name};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Call, CandidateRecord, EndpointId, Epoch, Identity, LeaseId, PodRevision};
+use bellwether_core::election::etcd::{Call, CandidateRecord};
+use bellwether_core::ids::{EndpointId, Epoch, Identity, LeaseId, PodRevision};
 
 use super::{CandidateTest, RIVAL_LEASE};
 

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Identity, Instant, Lead, LeaseId, LockKey, Notice, PublicState, Reason, Revision, StreamId, View, WatchTarget,
-};
+use bellwether_core::election::etcd::{LockKey, WatchTarget};
+use bellwether_core::election::{Lead, Notice, PublicState, Reason, View};
+use bellwether_core::ids::{Identity, LeaseId, Revision, StreamId};
+use bellwether_core::time::Instant;
 
 use super::{CandidateTest, ME};
 

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use etcd_client::{Client, GetOptions, LeaseGrantOptions};
 
-use crate::election::{Answer, Body, CallError, CallErrorKind, Header, LeaseId};
+use crate::election::etcd::{Answer, Body, CallError, CallErrorKind, Header};
 use crate::etcd::error::{call_error, from_client_error, is_lease_exists};
 use crate::etcd::keys::{ElectionKeys, header};
+use crate::ids::LeaseId;
 
 pub(super) async fn grant(
     mut client: Client,

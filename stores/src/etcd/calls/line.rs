@@ -3,9 +3,10 @@
 use etcd_client::{Client, Compare, CompareOp, PutOptions, Txn, TxnOp, TxnResponse};
 
 use super::txn::{has_lease, reads};
-use crate::election::{Answer, Body, CallError, CandidateRecord, LeaseId, Revision};
+use crate::election::etcd::{Answer, Body, CallError, CandidateRecord};
 use crate::etcd::error::{from_client_error, missing_in_answer};
 use crate::etcd::keys::{ElectionKeys, header};
+use crate::ids::{LeaseId, Revision};
 
 pub(super) async fn register(
     client: Client,

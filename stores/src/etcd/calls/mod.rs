@@ -19,7 +19,7 @@ use super::error::from_client_error;
 use super::held::HeldOps;
 use super::keys::ElectionKeys;
 use super::probe::probe;
-use crate::election::{Answer, Call, CallError, Request, WatchTarget};
+use crate::election::etcd::{Answer, Call, CallError, Request, WatchTarget};
 
 pub(super) async fn execute(endpoint: &Endpoint, keys: &ElectionKeys, request: &Request) -> Result<Answer, CallError> {
     // Boxed, because the largest call makes this future 18 KiB, which is too much for the stack.

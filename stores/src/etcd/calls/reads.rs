@@ -3,13 +3,13 @@
 use etcd_client::{Client, Compare, GetOptions, SortOrder, SortTarget, Txn, TxnOp, TxnOpResponse};
 
 use super::txn::{created_at, lock_and_candidate};
-use crate::election::{
-    Answer, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, CallError, FRONT_SIZE, Identity, LeaseId, Place,
-    Revision, WatchTarget,
+use crate::election::etcd::{
+    Answer, Body, CANDIDATES_FOUND_MAX, CANDIDATES_LISTED_MAX, CallError, FRONT_SIZE, Place, WatchTarget,
 };
 use crate::etcd::error::{from_client_error, missing_in_answer};
 use crate::etcd::held::HeldOps;
 use crate::etcd::keys::{ElectionKeys, header, parse_announcement};
+use crate::ids::{Identity, LeaseId, Revision};
 
 /// Selects this many of the oldest keys with a prefix.
 fn oldest(limit: usize) -> GetOptions {

@@ -5,12 +5,11 @@ use std::time::Duration;
 use etcd_client::{Client, Compare, CompareOp, PutOptions, Txn, TxnOp};
 
 use super::txn::{created_at, gone, has_lease, linearizable, lock_and_candidate, reads};
-use crate::election::{
-    Answer, Body, CallError, CandidateRecord, ClaimGuard, Epoch, Identity, LeaseId, LockKey, MovedKeys, Revision,
-};
+use crate::election::etcd::{Answer, Body, CallError, CandidateRecord, ClaimGuard, LockKey, MovedKeys};
 use crate::etcd::error::{from_client_error, missing_in_answer};
 use crate::etcd::held::HeldOps;
 use crate::etcd::keys::{ElectionKeys, announcement_json, candidate_record_json, header};
+use crate::ids::{Epoch, Identity, LeaseId, Revision};
 
 pub(super) async fn claim(
     mut client: Client,

@@ -2,9 +2,10 @@
 
 use etcd_client::{Compare, CompareOp, Txn, TxnOp, TxnOpResponse, TxnResponse};
 
-use crate::election::{Answer, Body, CallError, LeaseId, Revision};
+use crate::election::etcd::{Answer, Body, CallError};
 use crate::etcd::error::missing_in_answer;
 use crate::etcd::keys::{ElectionKeys, header};
+use crate::ids::{LeaseId, Revision};
 
 /// A transaction whose write may be left out. etcd answers one without any operation from a member's own state, and an
 /// old revision in that answer would look like a restored store. So the other branch reads.

@@ -2,8 +2,8 @@
 
 use etcd_client::KeyValue;
 
-use crate::election::{Revision, Uid};
 use crate::formats::claim::{Unreadable, read_claim, slot_of};
+use crate::ids::{Revision, Uid};
 use crate::lock_key::LockKeyName;
 use crate::locks::{Claim, LockName, SessionId, Slot, Space};
 use crate::records::{Stored, Version};
@@ -79,7 +79,7 @@ pub(super) fn session_in(version: &Version) -> Option<SessionId> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::election::Layout;
+    use crate::election::etcd::Layout;
 
     #[test]
     fn the_keys_are_stable() {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use etcd_client::{Compare, CompareOp, Txn, TxnOp, TxnResponse};
 
 use super::keys::ClaimKeys;
-use crate::election::{CallError, CallErrorKind};
+use crate::election::etcd::{CallError, CallErrorKind};
 use crate::etcd::endpoint::Session;
 use crate::etcd::error::from_client_error;
 use crate::lock_key::LockKeyName;

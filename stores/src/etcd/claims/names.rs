@@ -12,7 +12,7 @@ use super::Outcome;
 use super::keys::{ClaimKeys, session_in, version};
 use super::layouts::OtherLayout;
 use crate::claim_access::WithExpiry;
-use crate::election::CallError;
+use crate::election::etcd::CallError;
 use crate::etcd::endpoint::Session;
 use crate::etcd::error::{from_client_error, from_status, from_transport_error, missing_in_answer};
 use crate::etcd::keys::header;

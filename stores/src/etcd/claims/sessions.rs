@@ -7,7 +7,7 @@ use futures_util::future::OptionFuture;
 
 use super::Outcome;
 use super::keys::{ClaimKeys, version};
-use crate::election::{CallError, CallErrorKind, LeaseId, RaftTerm, Unsupported};
+use crate::election::etcd::{CallError, CallErrorKind, Unsupported};
 use crate::etcd::endpoint::Session;
 use crate::etcd::error::{from_client_error, is_lease_exists};
 use crate::etcd::keep_alive::renew_once;
@@ -17,6 +17,7 @@ use crate::etcd::pool::Endpoints;
 use crate::etcd::probe::{check_can_hold_locks, check_version, unsupported};
 use crate::etcd::vetoes::sees_other_candidates;
 use crate::formats::claim::session_json;
+use crate::ids::{LeaseId, RaftTerm};
 use crate::lock_key::LockKeyName;
 use crate::locks::{Answer, Failure, SessionId, SessionRecord};
 use crate::protections::Protection;

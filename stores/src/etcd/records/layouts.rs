@@ -4,11 +4,12 @@
 use etcd_client::{Compare, CompareOp};
 
 use crate::clock;
-use crate::election::{CallError, CallErrorKind, Revision};
+use crate::election::etcd::{CallError, CallErrorKind};
 use crate::etcd::endpoint::{Endpoint, Session};
 use crate::etcd::pool::{CALL_TIMEOUT, call_at};
 use crate::etcd::vetoes;
 use crate::formats::job::read_record;
+use crate::ids::Revision;
 use crate::lock_key::LockKeyName;
 use crate::once::JobName;
 

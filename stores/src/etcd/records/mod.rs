@@ -14,7 +14,8 @@ use super::probe::check_version;
 use crate::contract::{
     ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Records, StoreCall, StoreError, WritePurpose,
 };
-use crate::election::{CallError, Revision};
+use crate::election::etcd::CallError;
+use crate::ids::Revision;
 use crate::lock_key::LockKeyName;
 use crate::once::JobName;
 use crate::protections::Protection;

@@ -10,7 +10,7 @@ use self::credentials::{parse_auth, parse_tls};
 use self::endpoints::{Endpoints, parse_endpoints};
 use super::{ConfiguredEtcd, EtcdConfig};
 use crate::contract::{ElectionName, Store};
-use crate::election::Layout;
+use crate::election::etcd::Layout;
 use crate::input::{Faults, Flag, PASSWORD_VARIABLE, Setting, Takes, check_lock_key, flags};
 use crate::lock_key::LockKeyName;
 use crate::store_settings::{LockChoice, LockNameFlag, StoreRequest, StoreSettings};

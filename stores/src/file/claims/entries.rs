@@ -1,9 +1,10 @@
 //! The names in the folder of an election's locks. A name that has `+` is a draft.
 
-use crate::election::{Revision, Uid, WallTime};
 use crate::formats::claim::name_hash;
+use crate::ids::{Revision, Uid};
 use crate::locks::{SHARDS_MAX, SessionId, Slot};
 use crate::records::Version;
+use crate::time::WallTime;
 
 /// The record whose file is named after the last token.
 pub(super) const COUNTER: &str = "term";

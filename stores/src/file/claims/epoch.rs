@@ -1,12 +1,12 @@
 //! The highest epoch of the election. It is in a file beside the election's record.
 
-use crate::election::Epoch;
 use crate::file::fault::FolderFault;
 use crate::file::folder::Folder;
 use crate::file::names::Names;
 use crate::file::record;
 use crate::file::replace::{Survives, replace};
 use crate::formats::epoch::{epoch_json, read_epoch};
+use crate::ids::Epoch;
 
 /// `None`: another process has written the file meanwhile.
 pub(super) fn raise(folder: &Folder<'_>, names: &Names, own: Epoch) -> Result<Option<Epoch>, FolderFault> {

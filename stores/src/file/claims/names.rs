@@ -8,12 +8,13 @@ use super::entries::{self, COUNTER, version_in};
 use super::record_folders::{Fault, RecordFolders, TRIES_MAX};
 use super::{Reader, unless_foreign};
 use crate::clock;
-use crate::election::{Epoch, Identity, Revision, WallTime};
 use crate::file::record::is_blank;
 use crate::formats::claim::{Unreadable, claim_json, name_hash, read_claim};
+use crate::ids::{Epoch, Identity, Revision};
 use crate::locks::{Answer, Claim, Claimant, LISTED_MAX, LockName, Purpose, SessionId, Slot, Space};
 use crate::random::random;
 use crate::records::{Stored, Version};
+use crate::time::WallTime;
 
 /// The token of a claim that has none yet. Its process has no answer, but the slot is taken.
 const NO_TOKEN: Revision = Revision(0);

@@ -3,12 +3,13 @@
 use super::entries::{self, renewal_in, session_version, version_in};
 use super::record_folders::{Fault, RecordFolders};
 use super::{Reader, unless_foreign};
-use crate::election::{Identity, LEASE_TTL_MIN, Revision};
 use crate::file::life;
 use crate::file::record::is_blank;
 use crate::formats::claim::{read_session, session_json};
+use crate::ids::{Identity, Revision};
 use crate::locks::{Answer, LISTED_MAX, SessionId, SessionRecord};
 use crate::records::{Stored, Version};
+use crate::timings::LEASE_TTL_MIN;
 
 pub(super) fn open(
     records: &RecordFolders<'_>,

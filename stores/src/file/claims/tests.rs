@@ -8,10 +8,11 @@ use futures_util::StreamExt as _;
 use tempfile::TempDir;
 
 use super::*;
-use crate::election::{Epoch, Identity, Revision, Server, WallTime};
 use crate::file::names::draft_of;
+use crate::ids::{Epoch, Identity, Revision, Server};
 use crate::locks::{Claim, Claimant, LockName, Purpose, SessionId, SessionRecord, Slot, WAITERS_MAX};
 use crate::records::{Stored, Version};
+use crate::time::WallTime;
 
 /// Only a failing test waits this long.
 const PATIENCE: Duration = Duration::from_secs(60);

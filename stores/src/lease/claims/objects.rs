@@ -6,9 +6,9 @@ use kube::ResourceExt as _;
 use kube::api::DynamicObject;
 use serde_json::json;
 
-use crate::election::{Epoch, Revision, Uid};
 use crate::formats::claim::{Unreadable, claim_json, name_hash, read_claim, read_session, session_json, short_hash};
 use crate::formats::epoch::{epoch_json, read_epoch};
+use crate::ids::{Epoch, Revision, Uid};
 use crate::lease::{lease_resource, object};
 use crate::locks::{Claim, Claimant, Failure, LockName, SessionId, SessionRecord, Slot, Space};
 use crate::records::{Stored, Version};

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::{Arc, Mutex};
 
-use bellwether_core::election::ClockReading;
 use bellwether_core::locks::{LockEffect, LockEvent};
+use bellwether_core::time::ClockReading;
 use simulation::Violation;
 use simulation::locks::Process;
 

@@ -1,6 +1,7 @@
 //! Messages and steps inside the cluster that are due later.
 
-use bellwether_core::election::{LeaseId, Revision, WatchTarget};
+use bellwether_core::election::etcd::WatchTarget;
+use bellwether_core::ids::{LeaseId, Revision};
 
 use super::log::Proposal;
 use super::{ClientRequest, Ticket};

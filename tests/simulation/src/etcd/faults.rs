@@ -1,6 +1,6 @@
 //! What goes wrong with members, and what operators do.
 
-use bellwether_core::election::MemberId;
+use bellwether_core::ids::MemberId;
 use bellwether_core::model::{EtcdStore, OperatorAction};
 
 use super::agenda::ClusterStep;

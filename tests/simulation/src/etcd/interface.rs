@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Answer, Call, CallError, Header, Identity, Layout, LeaseId, WatchedChange};
+use bellwether_core::election::etcd::{Answer, Call, CallError, Header, Layout, WatchedChange};
+use bellwether_core::ids::{Identity, LeaseId};
 use bellwether_core::locks::{self, WatchReport};
 use bellwether_core::model::Behaviour;
 

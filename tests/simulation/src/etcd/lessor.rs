@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bellwether_core::election::LeaseId;
+use bellwether_core::ids::LeaseId;
 
 use super::log::{LogCommand, Proposal};
 use super::members::{RaftRole, Timer};

@@ -6,7 +6,8 @@
 
 use std::collections::VecDeque;
 
-use bellwether_core::election::{Body, LeaseId};
+use bellwether_core::election::etcd::Body;
+use bellwether_core::ids::LeaseId;
 use bellwether_core::locks::{self, Operation};
 use bellwether_core::model::{CandidateCall, EtcdStore, OperatorAction, StoreRefusal};
 

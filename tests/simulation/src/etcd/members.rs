@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use bellwether_core::election::{Header, LeaseId, MemberId, Revision, WatchTarget};
+use bellwether_core::election::etcd::{Header, WatchTarget};
+use bellwether_core::ids::{LeaseId, MemberId, Revision};
 use bellwether_core::locks;
 use bellwether_core::model::{CandidateCall, EtcdStore};
 

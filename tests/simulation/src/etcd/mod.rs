@@ -7,9 +7,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use bellwether_core::election::{
-    CallError, CallErrorKind, ClusterId, LeaseId, LockKey, MemberId, Revision, WatchTarget,
-};
+use bellwether_core::election::etcd::{CallError, CallErrorKind, LockKey, WatchTarget};
+use bellwether_core::ids::{ClusterId, LeaseId, MemberId, Revision};
 use bellwether_core::locks;
 use bellwether_core::model::EtcdStore;
 

@@ -1,7 +1,8 @@
 //! Keep-alives. A member that leads, or believes to lead, answers them. The others forward them. They are not in the
 //! log.
 
-use bellwether_core::election::{CallError, CallErrorKind, Header, LeaseId};
+use bellwether_core::election::etcd::{CallError, CallErrorKind, Header};
+use bellwether_core::ids::LeaseId;
 
 use super::agenda::ClusterStep;
 use super::lessor::RenewalResult;

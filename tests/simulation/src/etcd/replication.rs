@@ -1,6 +1,7 @@
 //! The way of a proposal until every member has applied it.
 
-use bellwether_core::election::{Call, LeaseId, Revision};
+use bellwether_core::election::etcd::Call;
+use bellwether_core::ids::{LeaseId, Revision};
 use bellwether_core::locks::WatchReport;
 use bellwether_core::model::{CandidateCall, OperatorAction, StoreRefusal};
 

@@ -1,6 +1,7 @@
 //! Unary calls: writes, which go through the log, reads, and calls that a member answers at once.
 
-use bellwether_core::election::{Answer, Body, Call, CallError, CallErrorKind, Header, RaftTerm};
+use bellwether_core::election::etcd::{Answer, Body, Call, CallError, CallErrorKind, Header};
+use bellwether_core::ids::RaftTerm;
 use bellwether_core::locks::ExpiryOperation::Confirm;
 use bellwether_core::locks::Operation;
 use bellwether_core::model::{CandidateCall, StoreRefusal};

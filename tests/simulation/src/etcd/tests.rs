@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Answer, Body, Call, CallError, CandidateRecord, Epoch, Identity, Layout, LeaseId, Revision, WallTime,
-};
+use bellwether_core::election::etcd::{Answer, Body, Call, CallError, CandidateRecord, Layout};
+use bellwether_core::ids::{Epoch, Identity, LeaseId, Revision};
 use bellwether_core::model::CandidateCall;
+use bellwether_core::time::WallTime;
 
 use super::log::{LogCommand, Proposal};
 use super::{

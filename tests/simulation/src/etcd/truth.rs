@@ -1,6 +1,7 @@
 //! The true state of the cluster, which no client sees. The judge needs it.
 
-use bellwether_core::election::{CandidateKey, Identity, LeaseId, LockKey, RaftTerm, Revision, Vetoes};
+use bellwether_core::election::etcd::{CandidateKey, LockKey, Vetoes};
+use bellwether_core::ids::{Identity, LeaseId, RaftTerm, Revision};
 use bellwether_core::model::ClaimStore;
 
 use super::members::ProcessState;

@@ -1,6 +1,7 @@
 //! Watches report the changes that a member has applied, in order.
 
-use bellwether_core::election::{CallErrorKind, Revision, WatchTarget};
+use bellwether_core::election::etcd::{CallErrorKind, WatchTarget};
+use bellwether_core::ids::Revision;
 use bellwether_core::locks::WatchReport;
 
 use super::agenda::ClusterStep;

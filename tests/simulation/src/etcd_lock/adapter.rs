@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use bellwether_core::election::{
-    Answer, Body, EtcdEffect, EtcdEvent, Event, OpId, PublicState, Revision, StreamId, WatchId,
-};
+use bellwether_core::election::etcd::{Answer, Body, EtcdEffect, EtcdEvent};
+use bellwether_core::election::{Event, PublicState};
+use bellwether_core::ids::{OpId, Revision, StreamId, WatchId};
 
 use super::EtcdWorld;
 use super::invariants::{queues_are_bounded, the_report_stops_the_work};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{EndpointId, EtcdEvent};
+use bellwether_core::election::etcd::EtcdEvent;
+use bellwether_core::ids::EndpointId;
 
 use super::network::Direction;
 use super::wire::unavailable;

@@ -6,7 +6,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{AppHealthCheck, StopTime, TimingsRequest};
+use bellwether_core::election::AppHealthCheck;
+use bellwether_core::timings::{StopTime, TimingsRequest};
 
 use crate::random::SeededRandom;
 use crate::scenario::{FaultProfile, Scenario};

@@ -6,7 +6,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{OpId, Publication, Role, Term};
+use bellwether_core::election::{Publication, Role};
+use bellwether_core::ids::{OpId, Term};
 
 use crate::random::SeededRandom;
 

@@ -21,7 +21,10 @@ mod workload;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bellwether_core::election::{Effect, EtcdKeys, Event, LockKey, LockKind, OpId, Settings, Timings};
+use bellwether_core::election::etcd::{EtcdKeys, LockKey};
+use bellwether_core::election::{Effect, Event, LockKind, Settings};
+use bellwether_core::ids::OpId;
+use bellwether_core::timings::Timings;
 
 use crate::clock::{MachineClock, nanos};
 use crate::etcd::{ModelledCluster, Snapshot, Ticket};

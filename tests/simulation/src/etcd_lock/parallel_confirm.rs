@@ -1,7 +1,8 @@
 //! The control that confirms in parallel with the keep-alive. Its read is sent at the same moment. The candidate gets
 //! the result when it requests the confirm.
 
-use bellwether_core::election::{Answer, Call, CallError, EtcdEvent, Layout, LeaseId, OpId};
+use bellwether_core::election::etcd::{Answer, Call, CallError, EtcdEvent, Layout};
+use bellwether_core::ids::{LeaseId, OpId};
 
 use super::network::Direction;
 use super::wire::{PendingRequest, RequestContent};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{FRONT_SIZE, Layout, Timings, TimingsRequest};
+use bellwether_core::election::etcd::{FRONT_SIZE, Layout};
+use bellwether_core::timings::{Timings, TimingsRequest};
 
 use super::features::draw_features;
 use super::workload::{Revisions, Workload};

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, Layout, PublicState};
+use bellwether_core::election::etcd::Layout;
+use bellwether_core::election::{Event, PublicState};
 
 use super::invariants::an_update_hands_over_twice_at_most;
 use super::workload::Workload;

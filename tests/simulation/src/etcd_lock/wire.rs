@@ -1,9 +1,9 @@
 //! Messages between candidates and members.
 
-use bellwether_core::election::{
-    Answer, Call, CallError, CallErrorKind, EtcdEvent, LeaseId, LockKey, OpId, Request, Revision, StreamId, WatchId,
-    WatchTarget,
+use bellwether_core::election::etcd::{
+    Answer, Call, CallError, CallErrorKind, EtcdEvent, LockKey, Request, WatchTarget,
 };
+use bellwether_core::ids::{LeaseId, OpId, Revision, StreamId, WatchId};
 
 use super::adapter::{OpenStream, OpenWatch};
 use super::network::{Delivery, Direction};

@@ -3,7 +3,7 @@
 //! This is drawn from separate random numbers. So [`Scenario::bare`] can remove it without a change to what else the
 //! seed decides.
 
-use bellwether_core::election::PodRevision;
+use bellwether_core::ids::PodRevision;
 
 use crate::clock::nanos;
 use crate::random::SeededRandom;

@@ -5,8 +5,10 @@
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Holder, RecordAnswer, RecordCall, RecordCreation, RecordSpec, RecordWrite, Server, SharedRecord, WallTime,
+    Holder, RecordAnswer, RecordCall, RecordCreation, RecordSpec, RecordWrite, SharedRecord,
 };
+use bellwether_core::ids::Server;
+use bellwether_core::time::WallTime;
 
 use super::{LeaseWorld, LeaseWorldEvent};
 use crate::clock::nanos;

@@ -14,10 +14,10 @@ mod wire;
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Effect, Event, LockKind, RecordEffect, RecordKind, Revision, Settings, SharedRecord, Timings, WatchId,
-};
+use bellwether_core::election::{Effect, Event, LockKind, RecordEffect, RecordKind, Settings, SharedRecord};
+use bellwether_core::ids::{Revision, WatchId};
 use bellwether_core::model::LeaseStore;
+use bellwether_core::timings::Timings;
 
 use crate::Control;
 use crate::clock::nanos;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Revision, WatchId};
+use bellwether_core::ids::{Revision, WatchId};
 
 use crate::clock::nanos;
 use crate::random::SeededRandom;

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Event, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, Revision, WatchId,
-};
+use bellwether_core::election::{Event, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent};
+use bellwether_core::ids::{Revision, WatchId};
 
 use super::faults::WatchFault;
 use super::servers::{LeaseChange, ServerWatch};

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Instant, Revision};
+use bellwether_core::ids::Revision;
 use bellwether_core::locks::{Grant, LockEvent, Owner, Reply, Request, Slot, Ticket, Wish};
+use bellwether_core::time::Instant;
 
 use super::phases::Phase;
 use super::world::{Event, World};

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bellwether_core::election::{self, CallErrorKind, LeaseId, RaftTerm, Server};
+use bellwether_core::election::etcd::CallErrorKind;
+use bellwether_core::election::{self};
+use bellwether_core::ids::{LeaseId, RaftTerm, Server};
 use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive, ReplaceSession};
 use bellwether_core::locks::{Answer, Call, Operation, Subject, WatchReport};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::Term;
+use bellwether_core::ids::Term;
 use bellwether_core::locks::{Operation, WatchReport};
 
 use super::Verdict;

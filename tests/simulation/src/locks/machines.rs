@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use bellwether_core::election::{Epoch, Identity};
+use bellwether_core::ids::{Epoch, Identity};
 use bellwether_core::locks::{LockEffect, LockEvent, LockNotice, LockSettings, SessionId};
 
 use super::network::Watch;

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use bellwether_core::election::Term;
+use bellwether_core::ids::Term;
 use bellwether_core::locks::ExpiryOperation::{Move, ReplaceSession};
 use bellwether_core::locks::FailoverOperation::Rewrite;
 use bellwether_core::locks::{Answer, Call, Failure, LockEvent, Operation, WatchReport};

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Layout, Timings, TimingsRequest};
+use bellwether_core::election::etcd::Layout;
 use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceSession};
 use bellwether_core::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
 use bellwether_core::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
 use bellwether_core::locks::{LockName, Operation};
 use bellwether_core::model::StoreKind;
+use bellwether_core::timings::{Timings, TimingsRequest};
 
 use super::faults::{Fault, PlannedLockFault};
 use crate::clock::{MachineClock, nanos};

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bellwether_core::election::{ClockReading, Instant};
 use bellwether_core::locks::{
     Limits, LockEffect, LockEvent, LockSettings, Locks, Operation, REPLY_TIMEOUT, Reply, ShardReply, ShardWish, Space,
     Subject, Ticket, Wish,
 };
+use bellwether_core::time::{ClockReading, Instant};
 
 use super::{Promise, Verdict};
 use crate::Violation;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bellwether_core::election::Term;
+use bellwether_core::ids::Term;
 use bellwether_core::locks::FailoverOperation::Rewrite;
 use bellwether_core::locks::{Answer, Operation, Owner, Slot};
 

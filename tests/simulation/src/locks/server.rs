@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use bellwether_core::election::Instant;
 use bellwether_core::locks::FailoverOperation::{Rewrite, WriteServer};
 use bellwether_core::locks::{Answer, Call, Failure, Operation, Slot, WatchReport};
 use bellwether_core::model::{ClaimStore, StoreKind};
+use bellwether_core::time::Instant;
 
 use super::network::Sent;
 use super::plan::kind_of;

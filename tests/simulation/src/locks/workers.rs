@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bellwether_core::election::{Instant, Term};
+use bellwether_core::ids::Term;
 use bellwether_core::locks::{
     GroupName, ListVersion, ListWish, LockEvent, Owner, ShardList, ShardReply, ShardRequest, ShardWish, Slot, Ticket,
 };
+use bellwether_core::time::Instant;
 
 use super::phases::Phase;
 use super::plan::Plan;

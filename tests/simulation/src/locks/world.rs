@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt::Arguments;
 use std::time::Duration;
 
-use bellwether_core::election::{ClockReading, Term};
+use bellwether_core::ids::Term;
 use bellwether_core::locks::{SessionId, Slot, WatchReport};
 use bellwether_core::model::ClaimStore;
+use bellwether_core::time::ClockReading;
 
 use super::clients::Client;
 use super::cluster::Cluster;

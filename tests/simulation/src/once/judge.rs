@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::WallTime;
 use bellwether_core::once::{Report, Trouble};
+use bellwether_core::time::WallTime;
 
 use super::lost_writes::LostWrites;
 use super::plan::JobPlan;

@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bellwether_core::election::{Instant, Server};
+use bellwether_core::ids::Server;
 use bellwether_core::once::{JobRecord, JobStep, JobWrite, Report, RunId, RunState};
 use bellwether_core::records::{Lookup, Stored};
+use bellwether_core::time::Instant;
 
 use super::judge::JobJudge;
 

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::WallTime;
+use bellwether_core::time::WallTime;
 
 use crate::clock::MachineClock;
 use crate::random::SeededRandom;

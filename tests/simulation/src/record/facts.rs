@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Holder, Instant, NotedTerm, RecordCall, RecordKind, Revision, SharedRecord, Term, WallTime,
-};
+use bellwether_core::election::{Holder, NotedTerm, RecordCall, RecordKind, SharedRecord};
+use bellwether_core::ids::{Revision, Term};
+use bellwether_core::time::{Instant, WallTime};
 
 use super::rules::{
     a_holder_is_replaced_after_its_time, answers_outlast_a_deletion, nobody_leads_below_what_it_has_named,

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Holder, SharedRecord, Timings, TimingsRequest};
+use bellwether_core::election::{Holder, SharedRecord};
+use bellwether_core::timings::{Timings, TimingsRequest};
 
 use super::RecordStore;
 use super::facts::holder_of;

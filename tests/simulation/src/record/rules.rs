@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Holder, SharedRecord, Term, WallTime};
+use bellwether_core::election::{Holder, SharedRecord};
+use bellwether_core::ids::Term;
+use bellwether_core::time::WallTime;
 
 use crate::world::{Answering, InvariantResult, broken};
 

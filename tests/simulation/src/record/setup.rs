@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{AppHealthCheck, StopTime, Timings, TimingsRequest};
+use bellwether_core::election::AppHealthCheck;
+use bellwether_core::timings::{StopTime, Timings, TimingsRequest};
 
 use crate::clock::MachineClock;
 use crate::random::{SeededRandom, draw_drift};

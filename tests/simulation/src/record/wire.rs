@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Event, Holder, Instant, OpId, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordRequest,
-    Revision, Server, SharedRecord, WatchId,
+    Event, Holder, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, RecordRequest, SharedRecord,
 };
+use bellwether_core::ids::{OpId, Revision, Server, WatchId};
+use bellwether_core::time::Instant;
 
 use super::facts::{as_claimed, holder_of};
 use super::rules::{requests_are_bounded, requests_are_paced};

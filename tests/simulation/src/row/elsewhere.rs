@@ -1,8 +1,10 @@
 //! Requests that would reach another row than that of the election: in the table of another schema, on a former
 //! primary, or in a new cluster. Nothing judges those rows: a candidate that leads with one is a second leader.
 
-use bellwether_core::election::{FoundTable, RecordError, RecordErrorKind, Server, TableChoice};
+use bellwether_core::election::{RecordError, RecordErrorKind};
+use bellwether_core::ids::Server;
 use bellwether_core::model::RowStore;
+use bellwether_core::table_choice::{FoundTable, TableChoice};
 
 use super::RowWorld;
 use crate::record::SentRequest;

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bellwether_core::election::{Server, SharedRecord, WallTime};
+use bellwether_core::election::SharedRecord;
+use bellwether_core::ids::Server;
+use bellwether_core::time::WallTime;
 
 use super::faults::WatchFault;
 use super::{RowWorld, RowWorldEvent};

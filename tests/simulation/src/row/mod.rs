@@ -15,10 +15,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bellwether_core::election::{
-    Effect, Event, Instant, LockKind, OpId, RecordEffect, RecordEvent, RecordKind, Revision, Server, Settings,
-    SharedRecord, Timings, WatchId,
+    Effect, Event, LockKind, RecordEffect, RecordEvent, RecordKind, Settings, SharedRecord,
 };
+use bellwether_core::ids::{OpId, Revision, Server, WatchId};
 use bellwether_core::model::RowStore;
+use bellwether_core::time::Instant;
+use bellwether_core::timings::Timings;
 
 use crate::clock::{MachineClock, nanos};
 use crate::random::{SeededRandom, draw_drift};

@@ -1,8 +1,10 @@
 //! What the store does with requests and watches.
 
 use bellwether_core::election::{
-    Event, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, Server, SharedRecord, WallTime,
+    Event, RecordAnswer, RecordCall, RecordError, RecordErrorKind, RecordEvent, SharedRecord,
 };
+use bellwether_core::ids::Server;
+use bellwether_core::time::WallTime;
 
 use super::faults::WatchFault;
 use super::{Listener, RowWorld, RowWorldEvent};

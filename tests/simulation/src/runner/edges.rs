@@ -7,7 +7,8 @@
 //! An edge that is not in the list always fails a run. An edge that is never taken fails a run of [`SEEDS_FOR_ALL`]
 //! seeds or more.
 
-use bellwether_core::election::{Named as _, PublicState, Reason};
+use bellwether_core::election::{PublicState, Reason};
+use bellwether_core::named::Named as _;
 
 use super::Summary;
 use crate::{FaultProfile, Lock, Scenario, Simulated};

@@ -7,10 +7,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Call, Effect, EtcdEffect, Event, Named as _, Notice, OpId, Participation, RecordCall, RecordEffect, Settings,
-    Timings, TimingsRequest,
-};
+use bellwether_core::election::etcd::{Call, EtcdEffect};
+use bellwether_core::election::{Effect, Event, Notice, Participation, RecordCall, RecordEffect, Settings};
+use bellwether_core::ids::OpId;
+use bellwether_core::named::Named as _;
+use bellwether_core::timings::{Timings, TimingsRequest};
 
 use super::invariants::{effects_per_input_are_bounded, no_hot_loop};
 use super::node::{PausePoint, TurnStep};

@@ -1,6 +1,8 @@
 //! The folder in which a process saves its lock and term for the next process, as `src/sidecar/state_dir/` does.
 
-use bellwether_core::election::{Epoch, Instant, Memory, Recovery};
+use bellwether_core::election::{Memory, Recovery};
+use bellwether_core::ids::Epoch;
+use bellwether_core::time::Instant;
 
 use super::{Store, World};
 

@@ -4,7 +4,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{ClockReading, Instant, OpId, Term, Until};
+use bellwether_core::ids::{OpId, Term};
+use bellwether_core::time::{ClockReading, Instant, Until};
 
 use crate::clock::nanos;
 
@@ -176,7 +177,8 @@ impl Guardian {
 
 #[cfg(test)]
 mod tests {
-    use bellwether_core::election::{Epoch, Revision, WallTime};
+    use bellwether_core::ids::{Epoch, Revision};
+    use bellwether_core::time::WallTime;
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::Instant;
+use bellwether_core::time::Instant;
 
 use crate::Violation;
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bellwether_core::election::{Revision, Term};
+use bellwether_core::ids::{Revision, Term};
 
 use super::{InvariantResult, Node, broken};
 

@@ -14,7 +14,8 @@ mod work;
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, OpId};
+use bellwether_core::election::Event;
+use bellwether_core::ids::OpId;
 
 pub(crate) use faults::MachineFault;
 #[cfg(test)]

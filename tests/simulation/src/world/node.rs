@@ -4,9 +4,12 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bellwether_core::election::{
-    AppHealth, AppHealthCheck, Candidate, Epoch, Event, Identity, Instant, LockCheck, Named as _, Nonce, NotLeading,
-    PublicState, Recovery, Revision, Settings, Term, Timings, View,
+    AppHealth, AppHealthCheck, Candidate, Event, LockCheck, NotLeading, PublicState, Recovery, Settings, View,
 };
+use bellwether_core::ids::{Epoch, Identity, Nonce, Revision, Term};
+use bellwether_core::named::Named as _;
+use bellwether_core::time::Instant;
+use bellwether_core::timings::Timings;
 
 use super::folder::SavedState;
 use super::guardian::Guardian;

@@ -1,6 +1,7 @@
 //! What a store adds to a world of machines.
 
-use bellwether_core::election::{Effect, Event, Settings, Timings};
+use bellwether_core::election::{Effect, Event, Settings};
+use bellwether_core::timings::Timings;
 
 use super::World;
 use crate::Scenario;

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Event, Instant, OpId, Term, Until};
+use bellwether_core::election::Event;
+use bellwether_core::ids::{OpId, Term};
+use bellwether_core::time::{Instant, Until};
 
 use super::guardian::{Guardian, GuardianInstant, GuardianOutcome};
 use super::invariants::stops_within_the_stop_time;

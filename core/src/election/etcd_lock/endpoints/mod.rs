@@ -4,12 +4,11 @@ mod stores;
 
 use std::time::Duration;
 
-use crate::election::etcd_lock::calls::Operation;
-use crate::election::etcd_lock::errors::{CallErrorKind, Unsupported};
-use crate::election::ids::{ClusterId, EndpointId, Revision};
-use crate::election::instant::Instant;
-use crate::election::random::Random;
+use crate::election::etcd::{CallErrorKind, Operation, Unsupported};
 use crate::election::view::{EndpointHealth, EndpointView};
+use crate::ids::{ClusterId, EndpointId, Revision};
+use crate::random::Random;
+use crate::time::Instant;
 use stores::EndpointStore;
 
 pub(super) use stores::{Agreement, NoConfirmingEndpoint};

@@ -7,9 +7,9 @@
 use std::time::Duration;
 
 use super::{EndpointPool, EndpointState, PROBE_INTERVAL_FAILING};
-use crate::election::ids::EndpointId;
-use crate::election::instant::Instant;
 use crate::election::view::EndpointHealth;
+use crate::ids::EndpointId;
+use crate::time::Instant;
 
 /// The store to which an endpoint belongs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -188,10 +188,9 @@ impl EndpointPool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::election::etcd_lock::calls::Operation;
-    use crate::election::etcd_lock::errors::CallErrorKind;
-    use crate::election::ids::ClusterId;
-    use crate::election::random::Random;
+    use crate::election::etcd::{CallErrorKind, Operation};
+    use crate::ids::ClusterId;
+    use crate::random::Random;
 
     const TIMEOUT: Duration = Duration::from_secs(15);
 

@@ -6,7 +6,7 @@ mod steps;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bellwether_core::election::{Epoch, Identity, Instant, Revision, Term, Timings, TimingsRequest};
+use bellwether_core::ids::{Epoch, Identity, Revision, Term};
 use bellwether_core::locks::ExpiryOperation::Move;
 use bellwether_core::locks::FailoverOperation::Rewrite;
 use bellwether_core::locks::{
@@ -15,6 +15,8 @@ use bellwether_core::locks::{
 };
 use bellwether_core::model::{ClaimStore, StoreKind};
 use bellwether_core::records::Stored;
+use bellwether_core::time::Instant;
+use bellwether_core::timings::{Timings, TimingsRequest};
 use simulation::locks::{Outcome, Process, Promise, Right, Rights, Verdict};
 use simulation::{MachineClock, Violation, nanos};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{CallError, CallErrorKind, EtcdEvent};
+use bellwether_core::election::etcd::{CallError, CallErrorKind, EtcdEvent};
 
 use super::{CandidateTarget, MemberTarget, SimulatedFault, WatchTrouble};
 use crate::clock::nanos;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{Call, Identity, LeaseId};
+use bellwether_core::election::etcd::Call;
+use bellwether_core::ids::{Identity, LeaseId};
 
 use super::MemberTurn;
 use super::OperatorFault;

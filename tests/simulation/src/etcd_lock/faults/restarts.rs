@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::Instant;
+use bellwether_core::time::Instant;
 
 use super::{CandidateTarget, PlannedFault, SimulatedFault};
 use crate::clock::nanos;

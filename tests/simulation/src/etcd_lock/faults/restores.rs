@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::Epoch;
+use bellwether_core::ids::Epoch;
 
 use super::MemberTurn;
 use super::RestoreSource;

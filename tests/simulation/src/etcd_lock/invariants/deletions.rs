@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bellwether_core::election::{Call, LeaseId, Revision};
+use bellwether_core::election::etcd::Call;
+use bellwether_core::ids::{LeaseId, Revision};
 
 /// One stay of a process in the line. It ends when the process ends, leaves the line or registers with a new lease.
 #[derive(Clone, Debug, Default)]

@@ -1,8 +1,8 @@
 //! Tests of the judge in `features.rs`: for each invariant a history that must pass, and the nearest one that must not.
 
-use bellwether_core::election::{
-    AppHealth, AppHealthCheck, ClockReading, Event, Instant, OpId, PublicState, Until, WallTime,
-};
+use bellwether_core::election::{AppHealth, AppHealthCheck, Event, PublicState};
+use bellwether_core::ids::OpId;
+use bellwether_core::time::{ClockReading, Instant, Until, WallTime};
 
 use super::tests::{JudgeFixture, SECOND, key, lease, term, violated_invariant};
 use super::*;

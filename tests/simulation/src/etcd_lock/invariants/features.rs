@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{AppHealth, Call, LockKey, Revision, Term};
+use bellwether_core::election::AppHealth;
+use bellwether_core::election::etcd::{Call, LockKey};
+use bellwether_core::ids::{Revision, Term};
 
 use super::{Answering, EtcdJudge, InvariantResult, broken, lead_time_max};
 use crate::world::{LockFacts as _, Node, Standing};

@@ -5,7 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bellwether_core::election::{Call, Layout, LeaseId, LockKey, Revision, Term, WatchedChange};
+use bellwether_core::election::etcd::{Call, Layout, LockKey, WatchedChange};
+use bellwether_core::ids::{LeaseId, Revision, Term};
 
 use crate::world::{Answering, InvariantResult, Judge, LockFacts, Node, Standing, broken};
 

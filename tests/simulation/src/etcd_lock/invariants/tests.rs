@@ -1,8 +1,10 @@
 //! Tests of the judge: for each invariant a history that must pass, and the nearest one that must not.
 
-use bellwether_core::election::{
-    CandidateRecord, Epoch, Identity, Lead, LockKind, Settings, Timings, TimingsRequest, Until, WallTime,
-};
+use bellwether_core::election::etcd::CandidateRecord;
+use bellwether_core::election::{Lead, LockKind, Settings};
+use bellwether_core::ids::{Epoch, Identity};
+use bellwether_core::time::{Until, WallTime};
+use bellwether_core::timings::{Timings, TimingsRequest};
 
 use super::*;
 use crate::clock::{MachineClock, nanos};

@@ -1,6 +1,7 @@
 //! Keys that forbid leading: those of the other layout, and the mark of a reset store.
 
-use bellwether_core::election::{Revision, Vetoes};
+use bellwether_core::election::etcd::Vetoes;
+use bellwether_core::ids::Revision;
 
 use super::{EtcdJudge, InvariantResult, broken};
 use crate::world::Node;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bellwether_core::command::CommandMachine as _;
-use bellwether_core::election::Until;
 use bellwether_core::once::CommandOutcome;
+use bellwether_core::time::Until;
 
 use super::{JobWorld, JobWorldEvent, RunningCommand};
 

@@ -9,11 +9,13 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use bellwether_core::command::CommandMachine as _;
-use bellwether_core::election::{ClockReading, Identity, StopTime, Timings, TimingsRequest, Until};
+use bellwether_core::ids::Identity;
 use bellwether_core::once::{
     JobInterval, JobMemory, JobName, JobRecord, JobRequest, JobTask, JobWrite, KeepAlive, OnceResult, Report, RunId,
     RunLimits, Runner, RunnerAction, RunnerRequest, RunnerWarning, StartRequest,
 };
+use bellwether_core::time::{ClockReading, Until};
+use bellwether_core::timings::{StopTime, Timings, TimingsRequest};
 
 use self::primary::Primary;
 use super::judge::JobJudge;

@@ -2,11 +2,12 @@
 
 use std::collections::VecDeque;
 
-use bellwether_core::election::{Revision, Server, Uid, WallTime};
+use bellwether_core::ids::{Revision, Server, Uid};
 use bellwether_core::model::next_row_version;
 use bellwether_core::once::JobRecord;
 use bellwether_core::protections::Protection;
 use bellwether_core::records::{Lookup, Unchanged, Version};
+use bellwether_core::time::WallTime;
 
 use crate::once::lost_writes::{Shown, Written};
 

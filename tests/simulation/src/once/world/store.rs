@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use bellwether_core::command::CommandMachine as _;
-use bellwether_core::election::ClockReading;
 use bellwether_core::once::{
     Grant, JobAnswer, JobRequest, JobStep, JobTask, JobWrite, Reply, RunState, RunnerReply, StartDecision,
 };
 use bellwether_core::records::Stored;
+use bellwether_core::time::ClockReading;
 
 use super::{
     ANSWER_TIMEOUT, JobRun, JobWorld, JobWorldEvent, LATE_MESSAGE_DELAY_MAX, MESSAGE_DELAY_MAX, MESSAGE_DELAY_MIN,

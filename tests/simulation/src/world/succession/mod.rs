@@ -5,11 +5,13 @@ mod rules;
 
 use std::time::Duration;
 
+use bellwether_core::election::etcd::{Call, EtcdEffect};
 use bellwether_core::election::{
-    Address, Call, Effect, EtcdEffect, Event, HandoverRefusal, Identity, Instant, LockCheck, LockKind, NotedStandby,
-    Notice, PodRevision, Priority, Protocol, PublicState, Readiness, Reason, RecordCall, RecordEffect,
-    SUCCESSOR_CHECK_TIMEOUT, Settings,
+    Effect, Event, HandoverRefusal, LockCheck, LockKind, NotedStandby, Notice, PublicState, Readiness, Reason,
+    RecordCall, RecordEffect, SUCCESSOR_CHECK_TIMEOUT, Settings,
 };
+use bellwether_core::ids::{Address, Identity, PodRevision, Priority, Protocol};
+use bellwether_core::time::Instant;
 
 pub(crate) use pods::PodFault;
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use bellwether_core::election::{
-    Address, Identity, Instant, PodCondition, Priority, PublicState, STANDBYS_MAX, Term, View,
-};
+use bellwether_core::election::{PodCondition, PublicState, STANDBYS_MAX, View};
+use bellwether_core::ids::{Address, Identity, Priority, Term};
+use bellwether_core::time::Instant;
 
 use crate::world::node::NodeProcess;
 use crate::world::{InvariantResult, broken};

@@ -4,10 +4,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::election::ids::{Address, Epoch, Identity, Nonce, PodRevision, Priority, Revision};
-use crate::election::instant::WallTime;
 use crate::election::readiness::Readiness;
+use crate::ids::{Address, Epoch, Identity, Nonce, PodRevision, Priority, Revision, Server, Uid};
 use crate::protections::Protection;
+use crate::time::WallTime;
 
 /// The record that all candidates of an election share: a Lease object, a file, or a row.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,22 +24,7 @@ pub struct SharedRecord {
     pub note: RecordNote,
 }
 
-/// One primary server of a store, from its start or promotion to its end. No write is lost in that time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Server {
-    /// 1 at first. It grows when a replica server is promoted.
-    pub timeline: u32,
-    /// When its process started. Two replica servers can be promoted to the same timeline.
-    pub started: WallTime,
-}
-
 impl Server {
-    /// The server of a store that loses no writes.
-    pub const ONLY: Self = Self { timeline: 1, started: WallTime::from_unix_nanos(0) };
-
-    /// A version of a row counts the failovers in the bits above these, and the milliseconds of the clock in these.
-    pub const CLOCK_BITS: u32 = 42;
-
     /// How many failovers the next version counts that this server writes over the record. The timeline's own number
     /// counts only for a missing record, because `pg_upgrade` sets it back to 1.
     #[must_use]
@@ -53,18 +38,7 @@ impl Server {
     pub fn failovers_after(self, version: Revision, written_on: Self) -> i64 {
         (version.0 >> Self::CLOCK_BITS) + i64::from(self.timeline.saturating_sub(written_on.timeline))
     }
-
-    /// What `written_on` is in a record that this server creates. After a promotion an earlier record may have been
-    /// lost, so the new one is old from the start.
-    #[must_use]
-    pub fn of_new_record(self) -> Self {
-        if self.timeline == 1 || Protection::MissingRecordIsFree.is_off() { self } else { Self::ONLY }
-    }
 }
-
-/// A random text that tells a record from an earlier one with the same name.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Uid(pub Arc<str>);
 
 /// The part that all clients understand. If it does not change for its `duration`, the lock has expired.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

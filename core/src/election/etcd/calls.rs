@@ -5,7 +5,7 @@ use std::time::Duration;
 use strum::{IntoStaticStr, VariantArray};
 
 use super::keys::{CandidateRecord, HeldKey};
-use crate::election::ids::{EndpointId, Epoch, Identity, LeaseId, OpId, Revision, StreamId, WatchId};
+use crate::ids::{EndpointId, Epoch, Identity, LeaseId, OpId, Revision, StreamId, WatchId};
 
 /// One thing that the adapter must do with etcd.
 #[derive(Clone, Debug, PartialEq)]

@@ -46,7 +46,7 @@ pub struct FilePosition {
 
 impl FileFault {
     /// The file has no content.
-    pub(crate) const EMPTY: Self = Self::whole("is empty; check the program that writes it");
+    pub const EMPTY: Self = Self::whole("is empty; check the program that writes it");
 
     /// A fault of the whole file.
     #[must_use]
@@ -67,13 +67,13 @@ impl FileFault {
     }
 
     /// The same fault, as that of a file whose `field` holds or names the wrong data.
-    pub(crate) const fn of(self, field: &'static str) -> Self {
+    pub const fn of(self, field: &'static str) -> Self {
         Self { field: Some(field), ..self }
     }
 
     /// Whether a later read may succeed with the same settings. A file that is being installed is first missing, then
     /// empty, and may get its permissions last.
-    pub(crate) fn is_temporary(self) -> bool {
+    pub fn is_temporary(self) -> bool {
         let is_wrong_path = |number| matches!(number, libc::EISDIR | libc::ENOTDIR | libc::ENAMETOOLONG);
         self.what == Self::EMPTY.what || self.system.is_some_and(|number| !is_wrong_path(number))
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
-use super::ids::LeaseId;
+use crate::ids::LeaseId;
 
 /// Chooses delays and lease ids. Nothing secret depends on it.
 #[derive(Clone, Debug)]

@@ -5,7 +5,7 @@
 
 use nix::time::{ClockId, clock_gettime};
 
-use crate::election::{ClockReading, Instant, WallTime};
+use crate::time::{ClockReading, Instant, WallTime};
 
 /// Reads both clocks.
 ///

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::random::Random;
+use crate::random::Random;
 
 /// The waits of one kind of attempt. Each is twice as long as the one before, up to a maximum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,7 +16,7 @@ impl Backoff {
     /// After a failed request to the store of the lock. The first wait is short, because most failures are a single
     /// broken connection. The longest is short, too: a leader that has lost its connection must reach the store again
     /// long before its lease expires.
-    pub(super) const STORE: Self = Self::new(Duration::from_millis(50), Duration::from_millis(500));
+    pub(crate) const STORE: Self = Self::new(Duration::from_millis(50), Duration::from_millis(500));
 
     /// Waits from `first` up to `max`.
     pub const fn new(first: Duration, max: Duration) -> Self {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::errors::CallError;
 use super::keys::{CandidateKey, LockKey, Vetoes};
-use crate::election::ids::{ClusterId, EndpointId, Identity, MemberId, OpId, RaftTerm, Revision, StreamId, WatchId};
+use crate::ids::{ClusterId, EndpointId, Identity, MemberId, OpId, RaftTerm, Revision, StreamId, WatchId};
 
 /// One event between this process and etcd.
 #[derive(Clone, Debug, PartialEq)]

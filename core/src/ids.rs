@@ -3,6 +3,9 @@
 use std::fmt;
 use std::sync::Arc;
 
+use crate::protections::Protection;
+use crate::time::WallTime;
+
 macro_rules! number {
     ($(#[$doc:meta])* $name:ident($repr:ty)) => {
         $(#[$doc])*
@@ -153,3 +156,31 @@ impl fmt::Display for Term {
         write!(f, "{}.{}", self.epoch, self.token)
     }
 }
+
+/// One primary server of a store, from its start or promotion to its end. No write is lost in that time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Server {
+    /// 1 at first. It grows when a replica server is promoted.
+    pub timeline: u32,
+    /// When its process started. Two replica servers can be promoted to the same timeline.
+    pub started: WallTime,
+}
+
+impl Server {
+    /// The server of a store that loses no writes.
+    pub const ONLY: Self = Self { timeline: 1, started: WallTime::from_unix_nanos(0) };
+
+    /// A version of a row counts the failovers in the bits above these, and the milliseconds of the clock in these.
+    pub const CLOCK_BITS: u32 = 42;
+
+    /// What `written_on` is in a record that this server creates. After a promotion an earlier record may have been
+    /// lost, so the new one is old from the start.
+    #[must_use]
+    pub fn of_new_record(self) -> Self {
+        if self.timeline == 1 || Protection::MissingRecordIsFree.is_off() { self } else { Self::ONLY }
+    }
+}
+
+/// A random text that tells a record from an earlier one with the same name.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Uid(pub Arc<str>);

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::record::{Holder, RecordNote, RecordSpec, Server, SharedRecord, Uid};
-use crate::election::ids::{OpId, Revision, WatchId};
+use super::shared::{Holder, RecordNote, RecordSpec, SharedRecord};
+use crate::ids::{OpId, Revision, Server, Uid, WatchId};
 
 /// What the driver must do for the lock.
 #[derive(Clone, Debug, PartialEq)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::election::WallTime;
+use crate::time::WallTime;
 
 /// A time for JSON, with nanoseconds.
 pub fn timestamp(time: WallTime) -> Timestamp {

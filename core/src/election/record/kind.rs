@@ -16,25 +16,25 @@ pub enum RecordKind {
 }
 
 impl RecordKind {
-    pub(super) const fn is_lease(self) -> bool {
+    pub(in crate::election) const fn is_lease(self) -> bool {
         matches!(self, Self::Lease)
     }
 
     /// The smallest difference between the times of two writes. client-go compares the times of renewals in whole
     /// seconds, and does not notice a renewal with the same time as the one before.
-    pub(super) const fn timestamp_step(self) -> Duration {
+    pub(in crate::election) const fn timestamp_step(self) -> Duration {
         if self.is_lease() { Duration::from_secs(1) } else { Duration::from_micros(1) }
     }
 
     /// The duration that a release writes. client-go writes one second. Elsewhere the holder's duration stays, because
     /// candidates wait for it after a change of server.
-    pub(super) const fn released_duration(self, held: Option<Duration>) -> Option<Duration> {
+    pub(in crate::election) const fn released_duration(self, held: Option<Duration>) -> Option<Duration> {
         if self.is_lease() { Some(Duration::from_secs(1)) } else { held }
     }
 
     /// If no standby is listed, each candidate waits for a random time between these two before it claims, so that not
     /// all write at once. A Lease may have a thousand candidates, and its API server has other work to do.
-    pub(super) const fn claim_delays(self) -> (Duration, Duration) {
+    pub(in crate::election) const fn claim_delays(self) -> (Duration, Duration) {
         if self.is_lease() {
             (Duration::from_millis(150), Duration::from_millis(300))
         } else {
@@ -44,13 +44,13 @@ impl RecordKind {
 
     /// The same delay while other standbys are listed. It ends after their turns. With a Lease it is more than a
     /// second: in that time even a slow API server can accept a claim and notify a thousand others.
-    pub(super) fn delay_behind_list(self, claim_delay: Duration) -> Duration {
+    pub(in crate::election) fn delay_behind_list(self, claim_delay: Duration) -> Duration {
         if self.is_lease() { claim_delay * 8 } else { claim_delay + Duration::from_millis(300) }
     }
 
     /// If the lock has been free for this long, no other candidate wants it, so a cool-down ends. Watches of a file or a
     /// row may fail for good, and for some candidates only. Those see a release a second later.
-    pub(super) const fn unclaimed_timeout(self) -> Duration {
+    pub(in crate::election) const fn unclaimed_timeout(self) -> Duration {
         Duration::from_secs(if self.is_lease() { 1 } else { 2 })
     }
 }

@@ -176,7 +176,7 @@ impl Timings {
 
     /// The timings for a shorter lease. The time to stop the work stays the same, because the user has promised it to
     /// the work. `None` if the rest is too short to renew in.
-    pub(super) fn shortened_to(self, lease_ttl: Duration) -> Option<Self> {
+    pub(crate) fn shortened_to(self, lease_ttl: Duration) -> Option<Self> {
         let in_proportion = self.safety_margin.mul_f64(lease_ttl.div_duration_f64(self.lease_ttl));
         let safety_margin = in_proportion.max(self.safety_margin.min(SAFETY_MARGIN_DEFAULT_MIN));
         let rest = lease_ttl.checked_sub(safety_margin + self.stop_time).filter(|rest| *rest >= RENEWAL_TIME_MIN)?;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::election::ids::{Address, Epoch, Identity, LeaseId, Nonce, PodRevision, Priority, Revision};
-use crate::election::instant::WallTime;
 use crate::election::readiness::Readiness;
+use crate::ids::{Address, Epoch, Identity, LeaseId, Nonce, PodRevision, Priority, Revision};
+use crate::time::WallTime;
 
 /// The lock key as etcd shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,12 +86,12 @@ impl CandidateKey {
     }
 
     /// Whether a leader waits for the candidate to accept the lock.
-    pub(super) fn is_invited(&self) -> bool {
+    pub(in crate::election) fn is_invited(&self) -> bool {
         self.record.as_ref().is_some_and(|record| record.invited == Some(true))
     }
 
     /// Whether the key of a standby was written again: its readiness has changed, or it was invited.
-    pub(super) fn is_amended(&self) -> bool {
+    pub(in crate::election) fn is_amended(&self) -> bool {
         let is_of_standby = self.record.as_ref().is_some_and(|record| record.leading_since.is_none());
         is_of_standby && self.mod_revision != self.create_revision
     }
