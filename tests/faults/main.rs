@@ -5,6 +5,7 @@
 //! figures go to stderr, past the capture of the test harness.
 
 mod bounds;
+mod circumstances;
 mod etcd_gone;
 mod fixture;
 mod handover;

@@ -1,5 +1,5 @@
 //! The leader resigns while the applications poll every 100 ms. The release waits as long as their answers are valid.
-//! `bounds/resignation.rs` compares the times with bounds.
+//! `bounds/soak/resignation.rs` compares the times with bounds.
 
 use std::process::Command;
 use std::thread;
@@ -10,7 +10,7 @@ use support::group::{NEVER_EXPIRES, SidecarGroup};
 use support::sidecar::LockStore;
 use support::{Moment, PATIENCE, PollerOptions, wait_for};
 
-use crate::bounds::scene::circumstances;
+use crate::circumstances::circumstances;
 use crate::fixture::BINARY;
 
 pub const SHORT: &str = "/leader?valid_for=100ms";

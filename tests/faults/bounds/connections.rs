@@ -9,7 +9,8 @@ use support::group::{LeadingAnswer, SidecarGroup};
 use support::{Moment, PATIENCE, Proxy, Sample, wait_for};
 
 use super::figures::BoundedDurations;
-use super::scene::{circumstances, five, proxies, three_members};
+use super::scene::{five, proxies, three_members};
+use crate::circumstances::circumstances;
 use crate::fixture::VALID_UNTIL_LEASE_END;
 
 /// TTL − margin of the default timings: for this long a renewal lets the leader lead, counted from its sending.

@@ -10,7 +10,8 @@ use support::{Moment, Proxy, figure, wait_until};
 
 use super::SOAK_TRIALS;
 use super::figures::BoundedDurations;
-use super::scene::{circumstances, five_with_the_leader_behind, proxies, three_members};
+use super::scene::{five_with_the_leader_behind, proxies, three_members};
+use crate::circumstances::circumstances;
 use crate::fixture::VALID_UNTIL_LEASE_END;
 
 /// TTL − margin of the default timings: without another renewal, the leader stops after this time.

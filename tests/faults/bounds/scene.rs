@@ -1,7 +1,5 @@
 //! Five sidecars of one election, and the three etcd members that they use.
 
-use std::fmt::Write as _;
-
 use anyhow::Result;
 use support::etcd::{EtcdCluster, EtcdOptions};
 use support::group::{LeadingAnswer, SidecarGroup};
@@ -11,9 +9,6 @@ use crate::fixture::BINARY;
 
 /// In the order of joining, which is also their order in the line.
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
-
-/// How many log lines of a candidate describe one change of leader.
-const LAST_LINES: usize = 8;
 
 /// Three members with etcd's default timings: heartbeats every 100 ms, an election after 1 s without one. They do not
 /// wait for the disk, which the members of all other tests keep busy. Killed processes lose no data by this, and the
@@ -48,22 +43,4 @@ pub fn five_with_the_leader_behind(
         group.join(name)?;
     }
     Ok((group, lead))
-}
-
-/// Explains a missed bound. It gives the longest time since then in which each poller received no answer. If that
-/// is about as long as the missed bound, the machine stood still. It also gives the last log lines of these
-/// sidecars.
-pub fn circumstances(group: &mut SidecarGroup, since: Moment, actors: &[&LeadingAnswer]) -> Result<String> {
-    let mut text = "longest time between two answers of each:".to_owned();
-    for name in group.names() {
-        let samples = group.poller(&name)?.samples_since(since);
-        let apart = samples.windows(2).map(|pair| pair[1].received.since(pair[0].received)).max();
-        write!(text, " {name} {:.1?}", apart.unwrap_or_default())?;
-    }
-    for actor in actors {
-        let log = group.sidecar(&actor.name)?.log();
-        let last = &log[log.len().saturating_sub(LAST_LINES)..];
-        write!(text, "\n{}:\n{}", actor.name, last.join("\n"))?;
-    }
-    Ok(text)
 }

@@ -11,7 +11,8 @@ use support::group::NEVER_EXPIRES;
 
 use crate::bounds::SOAK_TRIALS;
 use crate::bounds::figures::BoundedDurations;
-use crate::bounds::scene::{circumstances, five, three_members};
+use crate::bounds::scene::{five, three_members};
+use crate::circumstances::circumstances;
 use crate::fixture::VALID_UNTIL_LEASE_END;
 
 /// How long a handover may take after the answers have expired. In this time the label is removed, the lease is

@@ -9,7 +9,8 @@ use support::{Direction, Flow, Moment, Proxy};
 
 use crate::bounds::SOAK_TRIALS;
 use crate::bounds::figures::BoundedDurations;
-use crate::bounds::scene::{circumstances, five_with_the_leader_behind, proxies, three_members};
+use crate::bounds::scene::{five_with_the_leader_behind, proxies, three_members};
+use crate::circumstances::circumstances;
 use crate::fixture::VALID_UNTIL_LEASE_END;
 
 const TTL: Duration = Duration::from_secs(4);

@@ -7,7 +7,8 @@ use support::etcd::EtcdCluster;
 use support::{Moment, wait_until};
 
 use crate::bounds::figures::BoundedDurations;
-use crate::bounds::scene::{circumstances, five, three_members};
+use crate::bounds::scene::{five, three_members};
+use crate::circumstances::circumstances;
 use crate::fixture::VALID_UNTIL_LEASE_END;
 
 /// The default lease.
