@@ -2057,7 +2057,7 @@ components:
         known_in_ms:
           type: integer
           minimum: 0
-          description: The doubt ends after this time without anybody's help. Missing if no such time is known.
+          description: The result is known after this time without anybody's help. Missing if no such time is known.
     LockHolders:
       type: object
       required: [locks, is_cut]

@@ -67,6 +67,7 @@ impl FileFault {
     }
 
     /// The same fault, as that of a file whose `field` holds or names the wrong data.
+    #[must_use]
     pub const fn of(self, field: &'static str) -> Self {
         Self { field: Some(field), ..self }
     }

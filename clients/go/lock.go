@@ -157,7 +157,7 @@ func (l *lock) take(ctx context.Context) (grant, error) {
 			l.noteAnswer()
 			err = errTooLate
 		}
-		// After the wait only one doubt counts. Else holders that die in turn could keep the caller for ever.
+		// After the wait only one unknown result counts. Else holders that die in turn could keep the caller for ever.
 		if a.KnownIn != nil && l.wait != nil && (!hasDoubted || l.waitLeft() > 0) {
 			limit, hasDoubted = later(limit, time.Now().Add(a.KnownIn.duration()+doubtSlack)), l.waitLeft() == 0
 		}

@@ -101,9 +101,9 @@ func (m *member) run(ctx context.Context, work Work) (err error) {
 	leaving, leave := context.WithCancelCause(ctx)
 	defer leave(nil)
 	// The requests go on while the call ends, so that work that stops slowly still keeps others out.
-	working, crew := newCrew(leaving, m.call, work)
+	working, pool := newWorkerPool(leaving, m.call, work)
 	for working.Err() == nil {
-		failure := m.poll(working, crew)
+		failure := m.poll(working, pool)
 		if failure == nil || working.Err() != nil {
 			continue
 		}
@@ -112,7 +112,7 @@ func (m *member) run(ctx context.Context, work Work) (err error) {
 				err = failure
 				leave(err)
 				// Another request could make this process a member after the call has failed.
-				crew.locked(crew.finishIfIdle)
+				pool.locked(pool.finishIfIdle)
 			}
 			sleep(working, retryPause)
 		}
@@ -128,11 +128,11 @@ func (m *member) run(ctx context.Context, work Work) (err error) {
 }
 
 // poll sends one request, passes its list on, and pauses if the next one must not follow at once.
-func (m *member) poll(ctx context.Context, crew *crew) error {
+func (m *member) poll(ctx context.Context, pool *workerPool) error {
 	query := url.Values{"owner": {m.owner}, "of": {strconv.Itoa(m.of)}, "valid_for": {inQuery(m.validFor)}}
 	var wait time.Duration
 	// Also if nothing seems to be left out: an answer that never arrived may have listed more.
-	if crew.hasStopped(min(max(time.Until(m.renewAt), shortestRenewal), longestPatience)) && m.version != "" {
+	if pool.hasStopped(min(max(time.Until(m.renewAt), shortestRenewal), longestPatience)) && m.version != "" {
 		query.Set("stopped", m.version)
 		wait = min(max(time.Until(m.renewAt), 0), longestWait)
 	}
@@ -150,8 +150,8 @@ func (m *member) poll(ctx context.Context, crew *crew) error {
 	case a.status == http.StatusOK && isList:
 		g := grant{epoch: a.Epoch, from: a.sent.Add(a.Waited.duration()), validity: a.ValidFor.duration()}
 		m.version, m.renewAt = a.Version, time.Now().Add(g.untilRenewal())
-		crew.accept(terms, g)
-		crew.warnOfLateWork()
+		pool.accept(terms, g)
+		pool.warnOfLateWork()
 		// A short answer comes just before a lease ends, and a higher ValidFor would not change it.
 		if len(terms) > 0 && g.validity >= shortestStart && !g.isUsable() {
 			m.warn("bellwether: an answer has ended before work could start on it; if this repeats, raise ValidFor")
@@ -166,7 +166,7 @@ func (m *member) poll(ctx context.Context, crew *crew) error {
 	case a.status == http.StatusPreconditionFailed && a.Error != "":
 		// Somebody has sent DELETE with this id, so its shards are released already.
 		m.owner, m.version, pause = newUUID(), "", retryPause
-		crew.accept(nil, grant{})
+		pool.accept(nil, grant{})
 	default:
 		return m.failure(a)
 	}

@@ -159,15 +159,15 @@ func TestTheReturnOfTheWorkEndsTheWaitForIt(t *testing.T) {
 	ctx, cancel := context.WithCancel(background)
 	defer cancel()
 	running := make(chan struct{})
-	_, crew := newCrew(ctx, c, func(ctx context.Context, hold *Hold) error {
+	_, pool := newWorkerPool(ctx, c, func(ctx context.Context, hold *Hold) error {
 		close(running)
 		<-ctx.Done()
 		return sleep(background, 10*time.Millisecond)
 	})
-	crew.accept(terms{0: 10}, grant{from: time.Now(), validity: time.Hour})
+	pool.accept(terms{0: 10}, grant{from: time.Now(), validity: time.Hour})
 	receive(t, running)
-	crew.accept(nil, grant{})
-	if !crew.hasStopped(patience) {
+	pool.accept(nil, grant{})
+	if !pool.hasStopped(patience) {
 		t.Error("it has waited in vain")
 	}
 }
@@ -221,14 +221,14 @@ func TestAShardExpiresDuringAnOutageAndItsTermCanComeBack(t *testing.T) {
 
 func TestNoShardStartsOnALateOrShortAnswer(t *testing.T) {
 	c, _ := (&Sidecar{API: "unix:/unused"}).newCall("a", nothing)
-	_, crew := newCrew(background, c, untilDone)
+	_, pool := newWorkerPool(background, c, untilDone)
 	for _, g := range []grant{
 		{from: time.Now().Add(-46 * time.Minute), validity: time.Hour},
 		{from: time.Now().Add(time.Hour), validity: 99 * time.Millisecond},
 	} {
-		crew.accept(terms{0: 10}, g)
-		crew.locked(func() {
-			if len(crew.turns) > 0 {
+		pool.accept(terms{0: 10}, g)
+		pool.locked(func() {
+			if len(pool.turns) > 0 {
 				t.Errorf("work has started on %+v", g)
 			}
 		})

@@ -20,8 +20,8 @@ const (
 
 var errGoexit = errors.New("it has ended its goroutine")
 
-// crew decides when the work of each shard starts and must stop.
-type crew struct {
+// workerPool decides when the work of each shard starts and must stop.
+type workerPool struct {
 	// When it is done, all work must stop, and no more starts.
 	leaving          context.Context
 	work             Work
@@ -56,10 +56,10 @@ type turn struct {
 	hold  *Hold
 }
 
-// newCrew also returns a context that is done when leaving is, and all work has returned.
-func newCrew(leaving context.Context, c *call, work Work) (context.Context, *crew) {
+// newWorkerPool also returns a context that is done when leaving is, and all work has returned.
+func newWorkerPool(leaving context.Context, c *call, work Work) (context.Context, *workerPool) {
 	working, finish := context.WithCancel(context.Background())
-	w := &crew{
+	w := &workerPool{
 		leaving: leaving, work: work, log: c.log, finish: finish, stopped: make(chan struct{}, 1),
 		expired: c.expiry(), leftOut: newError(ErrLost, "a shard of %s moves to another owner", c.what),
 		shards: map[int]*shard{}, turns: map[int]turn{}, stopping: map[int]time.Time{},
@@ -68,14 +68,14 @@ func newCrew(leaving context.Context, c *call, work Work) (context.Context, *cre
 	return working, w
 }
 
-func (w *crew) locked(change func()) {
+func (w *workerPool) locked(change func()) {
 	w.mutex.Lock()
 	defer w.mutex.Unlock()
 	change()
 }
 
 // hasStopped says whether all work has returned whose term an answer has left out. It waits that long for it.
-func (w *crew) hasStopped(patience time.Duration) (isEmpty bool) {
+func (w *workerPool) hasStopped(patience time.Duration) (isEmpty bool) {
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
 	for {
@@ -91,7 +91,7 @@ func (w *crew) hasStopped(patience time.Duration) (isEmpty bool) {
 }
 
 // accept takes all that an answer lists.
-func (w *crew) accept(terms map[int]uint64, g grant) {
+func (w *workerPool) accept(terms map[int]uint64, g grant) {
 	w.mutex.Lock()
 	defer w.mutex.Unlock()
 	deadline := w.grant.deadline()
@@ -120,7 +120,7 @@ func (w *crew) accept(terms map[int]uint64, g grant) {
 	w.finishIfIdle()
 }
 
-func (w *crew) warnOfLateWork() {
+func (w *workerPool) warnOfLateWork() {
 	var late []int
 	w.locked(func() {
 		for index, deadline := range w.stopping {
@@ -136,7 +136,7 @@ func (w *crew) warnOfLateWork() {
 }
 
 // watch ends the holds that are due, and sets the alarm for the next one. The caller has the mutex.
-func (w *crew) watch() {
+func (w *workerPool) watch() {
 	// Work that starts before the next answer ends with the last grant.
 	next := time.Until(w.grant.deadline()) - w.grant.margin()
 	for _, t := range w.turns {
@@ -151,7 +151,7 @@ func (w *crew) watch() {
 }
 
 // start does nothing unless the shard's work is due. The caller has the mutex.
-func (w *crew) start(index int) {
+func (w *workerPool) start(index int) {
 	s, g := w.shards[index], w.grant
 	if _, isRunning := w.turns[index]; s == nil || s.rest != nil || isRunning {
 		return
@@ -173,7 +173,7 @@ func (w *crew) start(index int) {
 }
 
 // warnOfExpiry warns unless it has done so since the hold began.
-func (w *crew) warnOfExpiry(began time.Time) {
+func (w *workerPool) warnOfExpiry(began time.Time) {
 	isNews := false
 	w.locked(func() {
 		if isNews = w.warnedAt.Before(began); isNews {
@@ -185,7 +185,7 @@ func (w *crew) warnOfExpiry(began time.Time) {
 	}
 }
 
-func (w *crew) run(ctx context.Context, t turn) {
+func (w *workerPool) run(ctx context.Context, t turn) {
 	err := errGoexit
 	defer func() {
 		// One bad shard must not stop the others.
@@ -206,7 +206,7 @@ func (w *crew) run(ctx context.Context, t turn) {
 }
 
 // The caller has the mutex.
-func (w *crew) returned(t turn, hasFailed bool) {
+func (w *workerPool) returned(t turn, hasFailed bool) {
 	index, s := t.hold.Index, t.shard
 	delete(w.turns, index)
 	delete(w.stopping, index)
@@ -235,7 +235,7 @@ func (s *shard) nextRest(hasFailed bool) time.Duration {
 }
 
 // The caller has the mutex.
-func (w *crew) finishIfIdle() {
+func (w *workerPool) finishIfIdle() {
 	if w.leaving.Err() == nil || len(w.turns) > 0 {
 		return
 	}

@@ -29,7 +29,7 @@ impl fmt::Display for AppHealthConfig {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProbeConfig {
     /// `--app-health`
-    pub target: Target,
+    pub target: ProbeTarget,
     /// `--app-health-interval`: from the start of one probe to the start of the next.
     pub interval: Duration,
     /// `--app-health-timeout`: at most the interval, so that two probes never overlap.
@@ -51,7 +51,7 @@ pub struct Thresholds {
 
 /// What to probe, and how.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Target {
+pub enum ProbeTarget {
     /// `http://host:port/path`
     Http {
         /// Where to connect to.
@@ -79,7 +79,7 @@ pub enum Target {
     },
 }
 
-impl fmt::Display for Target {
+impl fmt::Display for ProbeTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Http { host, path } => write!(f, "http://{host}{path}"),

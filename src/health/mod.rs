@@ -26,7 +26,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinError, JoinSet};
 use tracing::{debug, info, warn};
 
-pub use self::config::{AppHealthConfig, HostPort, PodHealthConfig, PodOptions, ProbeConfig, Target, Thresholds};
+pub use self::config::{AppHealthConfig, HostPort, PodHealthConfig, PodOptions, ProbeConfig, ProbeTarget, Thresholds};
 use crate::clock;
 use crate::election::{AppHealth, PodCondition};
 use crate::pod::KubernetesReport;

@@ -6,12 +6,12 @@ use super::connect::{NameResolver, connect_unix};
 use super::exec::CommandRunner;
 use super::file::FileChecks;
 use super::probe_failure::ProbeFailure;
-use super::{ProbeConfig, Target, http};
+use super::{ProbeConfig, ProbeTarget, http};
 
 /// Probes the target. It keeps track of calls to the kernel or to a name server that last longer than a probe.
 #[derive(Debug)]
 pub(super) struct Prober {
-    target: Target,
+    target: ProbeTarget,
     timeout: Duration,
     names: NameResolver,
     commands: CommandRunner,
@@ -40,11 +40,13 @@ impl Prober {
 
     async fn ask(&mut self) -> Result<(), ProbeFailure> {
         match &self.target {
-            Target::Http { host, path } => http::get(self.names.connect(host).await?, &host.to_string(), path).await,
-            Target::Unix { socket, path } => http::get(connect_unix(socket).await?, "localhost", path).await,
-            Target::Tcp(host) => self.names.connect(host).await.map(drop),
-            Target::Exec(command) => self.commands.run(command).await,
-            Target::File { path, max_age } => self.checks.check(path, *max_age).await,
+            ProbeTarget::Http { host, path } => {
+                http::get(self.names.connect(host).await?, &host.to_string(), path).await
+            }
+            ProbeTarget::Unix { socket, path } => http::get(connect_unix(socket).await?, "localhost", path).await,
+            ProbeTarget::Tcp(host) => self.names.connect(host).await.map(drop),
+            ProbeTarget::Exec(command) => self.commands.run(command).await,
+            ProbeTarget::File { path, max_age } => self.checks.check(path, *max_age).await,
         }
     }
 }

@@ -13,13 +13,14 @@ use tokio::time::timeout;
 use super::probe_failure::ProbeFailure;
 use super::prober::Prober;
 use super::{
-    AppHealthConfig, AppHealthError, AppHealthReport, AppProbes, HostPort, ProbeConfig, StopReason, Target, Thresholds,
+    AppHealthConfig, AppHealthError, AppHealthReport, AppProbes, HostPort, ProbeConfig, ProbeTarget, StopReason,
+    Thresholds,
 };
 use crate::election::AppHealth;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
-fn config(target: Target) -> ProbeConfig {
+fn config(target: ProbeTarget) -> ProbeConfig {
     ProbeConfig {
         target,
         interval: Duration::from_millis(10),
@@ -28,7 +29,7 @@ fn config(target: Target) -> ProbeConfig {
     }
 }
 
-async fn probe(target: Target) -> Result<(), ProbeFailure> {
+async fn probe(target: ProbeTarget) -> Result<(), ProbeFailure> {
     Prober::new(&config(target)).probe().await
 }
 
@@ -75,7 +76,7 @@ async fn http_status_200_to_399_is_healthy_and_redirects_are_not_followed() {
     ] {
         let (listener, port) = listener().await;
         let (_server, asked) = serve(listener, format!("HTTP/1.1 {line}\r\ncontent-length: 0\r\n\r\n"));
-        let result = probe(Target::Http { host: local(port), path: "/healthz?full=1".into() }).await;
+        let result = probe(ProbeTarget::Http { host: local(port), path: "/healthz?full=1".into() }).await;
         assert_eq!(result.is_ok(), healthy, "{line}: {result:?}");
         assert!(!result.is_err_and(|failure| failure.is_not_running()), "a server answers");
         let asked = asked.borrow().to_ascii_lowercase();
@@ -89,32 +90,37 @@ async fn an_endless_answer_is_read_up_to_the_limit() {
     let (listener, port) = listener().await;
     let body = [b"HTTP/1.1 200 OK\r\n\r\n".to_vec(), vec![b'x'; 1 << 20]].concat();
     let (_server, _asked) = serve(listener, body);
-    assert_eq!(probe(Target::Http { host: local(port), path: "/".into() }).await, Ok(()), "the body does not matter");
+    assert_eq!(
+        probe(ProbeTarget::Http { host: local(port), path: "/".into() }).await,
+        Ok(()),
+        "the body does not matter"
+    );
 
     let (listener, port) = self::listener().await;
     let head = format!("HTTP/1.1 200 OK\r\nx: {}", "y".repeat(1 << 20));
     let (_server, _asked) = serve(listener, head);
-    let failure =
-        probe(Target::Http { host: local(port), path: "/".into() }).await.expect_err("the response head never ends");
+    let failure = probe(ProbeTarget::Http { host: local(port), path: "/".into() })
+        .await
+        .expect_err("the response head never ends");
     assert!(failure.to_string().starts_with("did not answer in HTTP/1.1"), "{failure}");
 }
 
 #[tokio::test]
 async fn a_refused_connection_means_not_running_and_a_timeout_does_not() {
     let (listener, port) = listener().await;
-    let http = Target::Http { host: local(port), path: "/".into() };
+    let http = ProbeTarget::Http { host: local(port), path: "/".into() };
     let quick = ProbeConfig { timeout: Duration::from_millis(50), ..config(http.clone()) };
     // The kernel accepts the connection, but no process answers.
     let silence = Prober::new(&quick).probe().await;
     assert_eq!(silence, Err(ProbeFailure::TimedOut(Duration::from_millis(50))));
-    assert_eq!(probe(Target::Tcp(local(port))).await, Ok(()), "a connection is enough");
+    assert_eq!(probe(ProbeTarget::Tcp(local(port))).await, Ok(()), "a connection is enough");
 
     drop(listener);
-    for target in [http, Target::Tcp(local(port))] {
+    for target in [http, ProbeTarget::Tcp(local(port))] {
         let failure = probe(target).await.expect_err("no server listens there");
         assert!(failure.is_not_running() && failure.to_string().contains("Connection refused"), "{failure}");
     }
-    let nowhere = Target::Tcp(HostPort { host: "nobody.invalid".into(), port: 1 });
+    let nowhere = ProbeTarget::Tcp(HostPort { host: "nobody.invalid".into(), port: 1 });
     let failure = probe(nowhere).await.expect_err("the name does not exist");
     assert!(!failure.is_not_running(), "a failed name lookup does not show that the application has ended: {failure}");
 }
@@ -123,7 +129,7 @@ async fn a_refused_connection_means_not_running_and_a_timeout_does_not() {
 async fn a_missing_or_closed_unix_socket_means_not_running() {
     let folder = TempDir::new().expect("a temporary folder");
     let socket = folder.path().join("app.sock");
-    let target = || Target::Unix { socket: socket.clone(), path: "/healthz".into() };
+    let target = || ProbeTarget::Unix { socket: socket.clone(), path: "/healthz".into() };
     assert!(probe(target()).await.expect_err("the socket does not exist").is_not_running());
 
     let listener = UnixListener::bind(&socket).expect("a socket can be created");
@@ -151,7 +157,7 @@ impl App {
     fn new() -> Self {
         let folder = TempDir::new().expect("a temporary folder");
         let file = folder.path().join("alive");
-        let target = Target::File { path: file.clone(), max_age: None };
+        let target = ProbeTarget::File { path: file.clone(), max_age: None };
         Self { _folder: folder, file, probes: AppProbes::start(Some(&AppHealthConfig::Probed(config(target)))) }
     }
 
@@ -205,7 +211,7 @@ async fn while_stopping_only_the_end_is_reported() {
 #[tokio::test]
 async fn the_end_is_reported_at_once_even_during_a_slow_probe() {
     let (listener, port) = listener().await;
-    let target = Target::Http { host: local(port), path: "/".into() };
+    let target = ProbeTarget::Http { host: local(port), path: "/".into() };
     let slow = ProbeConfig { interval: PATIENCE, timeout: PATIENCE, ..config(target) };
     let mut probes = AppProbes::start(Some(&AppHealthConfig::Probed(slow)));
     let asked = tokio::select! {

@@ -8,7 +8,8 @@ use super::JobAnswer;
 use crate::input::HumanDuration;
 use crate::named::Named as _;
 use crate::once::{
-    JobName, JobRecord, RefusalReason, Report, RunState, StartDecision, StartRequest, Trouble, UnknownReason, rules,
+    JobName, JobRecord, RefusalReason, Report, RunState, StartDecision, StartRequest, Trouble, UnknownStartReason,
+    rules,
 };
 use crate::timestamps::{millis, seconds};
 
@@ -169,12 +170,12 @@ impl JobAnswer {
                 seconds(until)
             ),
             StartDecision::NotYours(RefusalReason::Over) => "this run has ended; each start needs a new id".into(),
-            StartDecision::Unknown(UnknownReason::MayStillRun(after)) => format!(
+            StartDecision::Unknown(UnknownStartReason::MayStillRun(after)) => format!(
                 "{by} started the last run at {since}, and may still run it or may have died; ask again in {} with the \
                  same id",
                 HumanDuration(after)
             ),
-            StartDecision::Unknown(UnknownReason::InFuture) => format!(
+            StartDecision::Unknown(UnknownStartReason::InFuture) => format!(
                 "the last run, by {by}, was for {}, which is in the future: the clock of {by} or of this \
                  machine is wrong; correct it, then delete the record with bellwether once --forget",
                 seconds(*slot)

@@ -6,8 +6,8 @@ use tokio::sync::oneshot;
 
 use super::state::SharedLocks;
 use super::{
-    Counts, Doubt, Failure, GroupCounts, GroupName, GroupsJson, HoldersJson, LockEvent, LockName, REPLY_TIMEOUT, Reply,
-    Request, ShardReply, ShardRequest, Ticket, list_groups, list_holders,
+    Counts, Failure, GroupCounts, GroupName, GroupsJson, HoldersJson, LockEvent, LockName, REPLY_TIMEOUT, Reply,
+    Request, ShardReply, ShardRequest, Ticket, UnknownReason, list_groups, list_holders,
 };
 use crate::clock;
 
@@ -33,7 +33,7 @@ impl LockClient {
             self.0.turn(&mut state, LockEvent::Request(ticket, request));
             OpenRequest { shared: &self.0, ticket, cancel: LockEvent::Cancel(ticket, name) }
         });
-        reply.await.unwrap_or(Reply::Unknown(Doubt::Stopping))
+        reply.await.unwrap_or(Reply::Unknown(UnknownReason::Stopping))
     }
 
     /// The same about shards.
@@ -46,7 +46,7 @@ impl LockClient {
             self.0.turn(&mut state, LockEvent::ShardRequest(ticket, request));
             OpenRequest { shared: &self.0, ticket, cancel: LockEvent::CancelShards(ticket, group) }
         });
-        reply.await.unwrap_or(ShardReply::Unknown(Doubt::Stopping))
+        reply.await.unwrap_or(ShardReply::Unknown(UnknownReason::Stopping))
     }
 
     /// Begins the end. The driver ends when no answer is valid any more.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Claim, Doubt, Grant, LockName, Slot};
+use super::{Claim, Grant, LockName, Slot, UnknownReason};
 use crate::ids::{Epoch, Identity, Revision, Term};
 use crate::timestamps::{millis, seconds};
 
@@ -38,10 +38,10 @@ pub struct HeldJson {
 
 /// 503: it is not known who holds the lock. It also reads the body of every other refusal.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
-pub struct DoubtJson {
+pub struct UnknownJson {
     /// Why, in one sentence.
     pub error: String,
-    /// The doubt ends after this time without anybody's help.
+    /// The result is known after this time without anybody's help.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known_in_ms: Option<u64>,
 }
@@ -103,10 +103,10 @@ impl HeldJson {
     }
 }
 
-impl DoubtJson {
-    /// Makes the body from the doubt.
-    pub fn of(doubt: &Doubt) -> Self {
-        Self { error: doubt.to_string(), known_in_ms: doubt.ends_in().map(millis) }
+impl UnknownJson {
+    /// Makes the body from the reason.
+    pub fn of(reason: &UnknownReason) -> Self {
+        Self { error: reason.to_string(), known_in_ms: reason.ends_in().map(millis) }
     }
 }
 

@@ -21,7 +21,7 @@ pub use self::client::LockClient;
 pub use self::driver::LockDriver;
 pub use self::epochs::{EpochGuard, IfBehind};
 pub use self::holders::{list_groups, list_holders};
-pub use self::json::{DoubtJson, GrantJson, HeldJson, HolderJson, HoldersJson};
+pub use self::json::{GrantJson, HeldJson, HolderJson, HoldersJson, UnknownJson};
 pub use self::shards_json::{GroupJson, GroupsJson, MemberJson, ShardJson, ShardListJson};
 use self::state::SharedLocks;
 use crate::input::HumanDuration;

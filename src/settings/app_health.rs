@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::listen::check_socket_path;
 use super::pod_health::{is_pod, parse_pod};
-use crate::health::{AppHealthConfig, HostPort, PodHealthConfig, PodOptions, ProbeConfig, Target, Thresholds};
+use crate::health::{AppHealthConfig, HostPort, PodHealthConfig, PodOptions, ProbeConfig, ProbeTarget, Thresholds};
 use crate::input::{
     FaultPhrase, Faults, Flag, Flags as _, HumanDuration, Takes, clean, flags, parse_duration, whole_number,
 };
@@ -125,7 +125,7 @@ fn parse_count(text: &str) -> Result<u32, FaultPhrase> {
     count.ok_or_else(|| format!("is not a whole number from 1 to {COUNT_MAX}; write for example 3").into())
 }
 
-fn parse_target(text: &str, shell: bool) -> Result<Target, FaultPhrase> {
+fn parse_target(text: &str, shell: bool) -> Result<ProbeTarget, FaultPhrase> {
     if let Some(command) = text.strip_prefix("exec:") {
         return match command.trim() {
             "" => Err("has no command; write for example exec:pg_isready".into()),
@@ -134,7 +134,7 @@ fn parse_target(text: &str, shell: bool) -> Result<Target, FaultPhrase> {
                  application's container; use http://, tcp://, unix: or file:"
             )
             .into()),
-            _ => Ok(Target::Exec(command.to_owned())),
+            _ => Ok(ProbeTarget::Exec(command.to_owned())),
         };
     }
     if let Some(rest) = text.strip_prefix("file:") {
@@ -147,14 +147,14 @@ fn parse_target(text: &str, shell: bool) -> Result<Target, FaultPhrase> {
         Some(("http", rest)) => {
             let (host, port, uri) = parse_url(text, rest)?;
             let path = uri.path_and_query().map_or("/", hyper::http::uri::PathAndQuery::as_str).to_owned();
-            Ok(Target::Http { host: HostPort { host, port: port.unwrap_or(HTTP_PORT) }, path })
+            Ok(ProbeTarget::Http { host: HostPort { host, port: port.unwrap_or(HTTP_PORT) }, path })
         }
         Some(("tcp", rest)) => {
             let (host, port, uri) = parse_url(text, rest)?;
             if !matches!(uri.path(), "" | "/") || uri.query().is_some() {
                 return Err("has a path, but tcp:// only connects; end it with the port".into());
             }
-            Ok(Target::Tcp(HostPort { host, port: port.ok_or(NO_PORT)? }))
+            Ok(ProbeTarget::Tcp(HostPort { host, port: port.ok_or(NO_PORT)? }))
         }
         Some(("https", _)) => {
             Err("is https, which is not supported; serve the application's health without TLS on a loopback \
@@ -201,7 +201,7 @@ fn parse_option<'a>(rest: &'a str, name: &'static str) -> Result<(&'a str, Optio
     }
 }
 
-fn parse_file(rest: &str) -> Result<Target, FaultPhrase> {
+fn parse_file(rest: &str) -> Result<ProbeTarget, FaultPhrase> {
     let (path, max_age) = parse_option(rest, "max-age")?;
     if !path.starts_with('/') {
         return Err("has no absolute path; write for example file:/run/app/alive".into());
@@ -210,10 +210,10 @@ fn parse_file(rest: &str) -> Result<Target, FaultPhrase> {
     if max_age == Some(Duration::ZERO) {
         return Err("has a max-age of 0s, so every file would be too old; write for example ?max-age=10s".into());
     }
-    Ok(Target::File { path: path.into(), max_age })
+    Ok(ProbeTarget::File { path: path.into(), max_age })
 }
 
-fn parse_unix(rest: &str) -> Result<Target, FaultPhrase> {
+fn parse_unix(rest: &str) -> Result<ProbeTarget, FaultPhrase> {
     let (socket, path) = parse_option(rest, "path")?;
     if !socket.starts_with('/') {
         return Err("has no absolute path; write for example unix:/run/app.sock?path=/healthz".into());
@@ -225,7 +225,7 @@ fn parse_unix(rest: &str) -> Result<Target, FaultPhrase> {
                     ?path=/healthz"
             .into());
     }
-    Ok(Target::Unix { socket: socket.into(), path: path.to_owned() })
+    Ok(ProbeTarget::Unix { socket: socket.into(), path: path.to_owned() })
 }
 
 #[cfg(test)]

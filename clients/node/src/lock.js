@@ -7,10 +7,10 @@ import { checkDuration, checkName, checkOf, checkOptions, checkWork, VALID_FOR }
 
 /** The sidecar's own limits. */
 const [OF_MAX, VALID_FOR_MIN] = [1024, 10];
-/** How often a doubt may prolong the wait. A dead holder and a failover of the store can follow each other. */
-const DOUBTS = 2;
-/** When a doubt ends, the sidecar still has to write to the store. */
-const AFTER_DOUBT = 3000;
+/** How often an unknown result may prolong the wait. A dead holder and a failover of the store can follow each other. */
+const EXTENSIONS_MAX = 2;
+/** When the result is known, the sidecar still has to write to the store. */
+const AFTER_KNOWN = 3000;
 
 /**
  * @typedef {object} LockOptions
@@ -63,7 +63,7 @@ export async function withLock(client, name, work, options = {}) {
 async function take(call, request, limit, startTimeout) {
   const left = () => Math.max(0, call.began + limit - now());
   let patience = Math.max(limit, startTimeout);
-  let [doubts, lateAnswers] = [0, 0];
+  let [extensions, lateAnswers] = [0, 0];
   for (;;) {
     // A long first request would hide a wrong address that never answers.
     const wait = call.isAnswered ? Math.min(left(), LONG_POLL) : 0;
@@ -82,8 +82,8 @@ async function take(call, request, limit, startTimeout) {
       if (lateAnswers === 2) call.warn(`answers come too late for a validity of ${grant.validFor} ms; raise validFor`);
     }
     if (now() >= call.giveUpAt(patience)) {
-      if (answer?.body.known_in_ms === undefined || doubts++ === DOUBTS) throw call.unavailable();
-      patience = now() - call.began + answer.number("known_in_ms") + AFTER_DOUBT;
+      if (answer?.body.known_in_ms === undefined || extensions++ === EXTENSIONS_MAX) throw call.unavailable();
+      patience = now() - call.began + answer.number("known_in_ms") + AFTER_KNOWN;
     }
     await sleepUntil(now() + RETRY, call.signal);
   }

@@ -3,7 +3,7 @@ import { crc32 } from "node:zlib";
 import { Call, LONG_POLL, RETRY, WARN_EVERY } from "./call.js";
 import { HOUR, now, sleepUntil } from "./clock.js";
 import { duration } from "./connection.js";
-import { Crew } from "./crew.js";
+import { WorkerPool } from "./worker-pool.js";
 import { grantOf, isLate, RENEW_MIN } from "./hold.js";
 import { check, checkDuration, checkName, checkOf, checkOptions, checkWork, VALID_FOR } from "./settings.js";
 
@@ -50,22 +50,22 @@ export async function ownShards(client, group, options, work) {
   checkDuration("validFor", validFor, VALID_FOR_MIN, HOUR);
 
   const call = new Call(client, `shards ${JSON.stringify(group)}`, signal);
-  const crew = new Crew(call, work);
-  const member = new Member(call, crew, `/shards/${encodeURIComponent(group)}`, of, validFor);
-  const cancel = () => crew.leave(signal?.reason);
+  const pool = new WorkerPool(call, work);
+  const member = new Member(call, pool, `/shards/${encodeURIComponent(group)}`, of, validFor);
+  const cancel = () => pool.leave(signal?.reason);
   signal?.addEventListener("abort", cancel);
   // It goes on while the call ends, so that work which stops slowly still keeps others out.
-  while (!crew.finished.aborted) await member.ask().catch((error) => crew.leave(error));
+  while (!pool.finished.aborted) await member.ask().catch((error) => pool.leave(error));
   signal?.removeEventListener("abort", cancel);
   await member.giveBack();
   call.close();
-  throw crew.finished.reason;
+  throw pool.finished.reason;
 }
 
 /** The requests of one member of a group. */
 class Member {
   #call;
-  #crew;
+  #pool;
   #path;
   #settings;
   /** @type {string | undefined} */
@@ -76,23 +76,23 @@ class Member {
 
   /**
    * @param {Call} call
-   * @param {Crew} crew
+   * @param {WorkerPool} pool
    * @param {string} path
    * @param {number} of
    * @param {number} validFor
    */
-  constructor(call, crew, path, of, validFor) {
+  constructor(call, pool, path, of, validFor) {
     this.#call = call;
-    this.#crew = crew;
+    this.#pool = pool;
     this.#path = path;
     this.#settings = { of, valid_for: duration(validFor) };
   }
 
   /** Sends one request when it is due, and passes its list on. */
   async ask() {
-    const [call, crew] = [this.#call, this.#crew];
-    await sleepUntil(this.#notBefore, crew.finished);
-    const hasStopped = await crew.hasStopped(Math.min(Math.max(this.#renewAt - now(), RENEW_MIN), PATIENCE_MAX));
+    const [call, pool] = [this.#call, this.#pool];
+    await sleepUntil(this.#notBefore, pool.finished);
+    const hasStopped = await pool.hasStopped(Math.min(Math.max(this.#renewAt - now(), RENEW_MIN), PATIENCE_MAX));
     // Also if nothing seems to be left out: an answer that never arrived may have listed more.
     const stopped = hasStopped ? this.#version : undefined;
     const wait = stopped ? Math.min(Math.max(this.#renewAt - now(), 0), LONG_POLL) : 0;
@@ -100,7 +100,7 @@ class Member {
     // After a failure there is no time left to wait.
     this.#renewAt = 0;
     const answer = await call
-      .ask({ method: "POST", path: this.#path, query, wait }, [200, 409, 412, 503], crew.finished)
+      .ask({ method: "POST", path: this.#path, query, wait }, [200, 409, 412, 503], pool.finished)
       .finally(() => {
         this.#notBefore = now() + RETRY;
       });
@@ -113,14 +113,14 @@ class Member {
       if (fences.size > 0 && isLate(grant)) {
         this.#warn("an answer has ended before work could start on it; if this repeats, raise validFor");
       }
-      crew.accept(fences, grant);
+      pool.accept(fences, grant);
     } else if (answer?.status === 409) {
       this.#warn(`${answer.text("error")}; this process gets no shard until all members use the same of`);
       this.#notBefore = now() + CONFLICT_PAUSE * (0.5 + Math.random());
     } else if (answer?.status === 412) {
       // Somebody has sent DELETE with this id, so its shards are released already.
       [call.id, this.#version] = [randomUUID(), undefined];
-      crew.accept(new Map(), grantOf({ from: 0, validFor: 0 }));
+      pool.accept(new Map(), grantOf({ from: 0, validFor: 0 }));
     } else if (now() >= call.giveUpAt(Infinity)) {
       throw call.unavailable();
     }

@@ -17,7 +17,7 @@ const LATE = "has not returned in time, and another owner may have started; make
  */
 
 /** Decides when the work of each shard starts and must stop. */
-export class Crew {
+export class WorkerPool {
   #call;
   #work;
   /** @type {import("./hold.js").Grant} */

@@ -159,7 +159,7 @@ test("a lock that others hold is busy after the wait, in requests of at most 30 
   assert.deepEqual([...new Set(requests.map(({ query }) => query.wait))], [undefined, "30000ms", "15000ms"]);
 });
 
-test("a doubt about the holder prolongs the wait, but not for ever", async (t) => {
+test("an unknown holder prolongs the wait, but not for ever", async (t) => {
   let knownAt = 20_000;
   const { sidecar } = await stage(t, (request, clock) => {
     clock.now += 10_000;

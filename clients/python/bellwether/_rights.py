@@ -152,10 +152,10 @@ class Leader(Right):
 
 
 class NamedLock(Right):
-    # One doubt can follow another, such as a dead holder after a failover of the store.
+    # One unknown result can follow another, such as a dead holder after a failover of the store.
     EXTENSIONS = 3
-    # The sidecar needs a call to the store after a doubt has ended.
-    AFTER_DOUBT = 1
+    # The sidecar needs a call to the store once the result is known.
+    AFTER_KNOWN = 1
 
     def __init__(self, contact: Contact, name: str, wait: float, of: int, valid_for: float) -> None:
         super().__init__(contact, f"lock {name!r}", "/locks/" + in_path(name))
@@ -178,16 +178,16 @@ class NamedLock(Right):
                     raise busy
                 self.requests.pause(min(answer.sent + min(wait, self.RETRY), wait_ends) - now)
                 continue
-            cause, doubt = answer.error, answer.seconds("known_in_ms") if "known_in_ms" in answer.body else None
+            cause, known_in = answer.error, answer.seconds("known_in_ms") if "known_in_ms" in answer.body else None
             if answer.status == 200:
                 grant = _grant(answer, answer.field("index", int))
                 if grant.is_fresh():
                     return grant
-                cause, doubt = "the answers expire before they arrive; raise valid_for", 0
+                cause, known_in = "the answers expire before they arrive; raise valid_for", 0
             if now >= give_up:
-                if doubt is None or not extensions:
+                if known_in is None or not extensions:
                     raise Unavailable(f"{self.label}: {cause}")
-                give_up, extensions = now + doubt + self.AFTER_DOUBT, extensions - 1
+                give_up, extensions = now + known_in + self.AFTER_KNOWN, extensions - 1
             self.requests.pause(self.RETRY)
 
     def renew(self, last: Grant) -> Grant:

@@ -11,7 +11,7 @@ from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Any, Callable, overload
 
 from ._blocks import join, set_current
-from ._crew import Crew, Turn
+from ._worker_pool import WorkerPool, Turn
 from ._membership import Membership
 from ._settings import check_result, check_work
 from ._waits import wait_for
@@ -46,22 +46,22 @@ class Shards:
 
 class Threads:
     def __init__(self, membership: Membership, stop: threading.Event | None, work: functools.partial[Any]) -> None:
-        self._crew, self._work = Crew(membership, stop, self._dispatch), work
+        self._pool, self._work = WorkerPool(membership, stop, self._dispatch), work
         self._context = contextvars.copy_context()
 
     def run(self) -> None:
-        crew = self._crew
+        pool = self._pool
         try:
-            crew.thread.start()
-            wait_for(crew.finished)
+            pool.thread.start()
+            wait_for(pool.finished)
         finally:
-            crew.leave()
+            pool.leave()
             # A second Ctrl-C ends this wait too.
-            if crew.thread.is_alive():
-                wait_for(crew.finished)
-                crew.thread.join()
-        if crew.error:
-            raise crew.error
+            if pool.thread.is_alive():
+                wait_for(pool.finished)
+                pool.thread.join()
+        if pool.error:
+            raise pool.error
 
     def _dispatch(self, new: list[Turn], lost: list[Turn]) -> None:
         for turn in new:
@@ -71,7 +71,7 @@ class Threads:
                     target=self._context.copy().run, args=(self._call, turn), name=name, daemon=True
                 ).start()
             except RuntimeError as error:  # The process has too many threads.
-                self._crew.returned(turn, error)
+                self._pool.returned(turn, error)
 
     def _call(self, turn: Turn) -> None:
         set_current(turn.hold)
@@ -84,23 +84,23 @@ class Threads:
             check_result(self._work.func, result)
         except BaseException as error:
             # In a thread, `sys.exit` would end nothing else.
-            self._crew.leave(error)
-        self._crew.returned(turn, failure)
+            self._pool.leave(error)
+        self._pool.returned(turn, failure)
 
 
 class Tasks:
     def __init__(self, membership: Membership, stop: threading.Event | None, work: Callable[[], Any]) -> None:
-        self._crew, self._work = Crew(membership, stop, self._dispatch), work
+        self._pool, self._work = WorkerPool(membership, stop, self._dispatch), work
         self._context = contextvars.copy_context()
         self._loop = asyncio.get_running_loop()
         self._tasks: dict[Turn, asyncio.Task[None]] = {}
 
     async def run(self) -> None:
-        crew = self._crew
-        crew.thread.start()
-        await join(crew.thread, crew.finished, crew.leave)
-        if crew.error:
-            raise crew.error
+        pool = self._pool
+        pool.thread.start()
+        await join(pool.thread, pool.finished, pool.leave)
+        if pool.error:
+            raise pool.error
 
     def _dispatch(self, new: list[Turn], lost: list[Turn]) -> None:
         # One call for all turns: thousands would fill the pipe through which the loop also gets its signals.
@@ -130,5 +130,5 @@ class Tasks:
         except Exception as error:
             failure = error
         except BaseException as error:
-            self._crew.leave(error)
-        self._crew.returned(turn, failure)
+            self._pool.leave(error)
+        self._pool.returned(turn, failure)

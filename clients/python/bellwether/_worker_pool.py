@@ -53,7 +53,7 @@ class Turn:
     is_calling_back: bool = False
 
 
-class Crew:
+class WorkerPool:
     """`dispatch` gets the turns to start and those that are lost. Each turn that starts must end with `returned`."""
 
     def __init__(
@@ -166,13 +166,13 @@ class Crew:
                 return False
             self._look_at = math.inf
             lost, new = self._find_lost(), self._begin_turns()
-            is_news = not self._has_warned and any(turn.hold._why_ended == EXPIRED for turn in lost)
-            self._has_warned |= is_news
+            is_first = not self._has_warned and any(turn.hold._why_ended == EXPIRED for turn in lost)
+            self._has_warned |= is_first
         for turn in lost:
             self._tell(turn)
         if new or lost:
             self._dispatch(new, lost)
-        if is_news:
+        if is_first:
             log.warning("%s: a hold has ended: %s", self._membership.label, EXPIRED)
         return True
 

@@ -141,14 +141,14 @@ class Locks(Case):
         self.assertEqual(busy.exception.holder, "b")
         self.assertEqual([request.query["wait"] for request in self.requests], ["0ms", "30000ms", "30000ms"])
 
-    def test_only_a_doubt_extends_the_wait_and_not_for_ever(self) -> None:
-        doubt = self.after(LONG * 2, (503, {"error": "b may be dead", "known_in_ms": LONG * 1000}))
+    def test_only_an_unknown_holder_extends_the_wait_and_not_for_ever(self) -> None:
+        unknown = self.after(LONG * 2, (503, {"error": "b may be dead", "known_in_ms": LONG * 1000}))
         work: Any = self.sidecar.lock("a", wait=0)(lambda: bellwether.current().index)
-        self.script = [AWAY, doubt, yes()]
+        self.script = [AWAY, unknown, yes()]
         self.assertEqual(work(), 2)
         self.script = [self.after(LONG, AWAY), yes()]
         self.assertRaisesRegex(bellwether.Unavailable, "the store is away", work)
-        self.script = [doubt] * 9 + [yes()]
+        self.script = [unknown] * 9 + [yes()]
         self.assertRaisesRegex(bellwether.Unavailable, "b may be dead", work)
 
     def test_giving_back_is_tried_twice_and_raises_nothing(self) -> None:
@@ -164,8 +164,8 @@ class Jobs(Case):
         return job()
 
     def test_retries_and_renewals_repeat_the_first_request(self) -> None:
-        doubt = 503, {"error": "b may still run", "by": "b", "ask_again_in_ms": 1, "report": "a run was lost"}
-        self.script = [doubt, doubt, self.after(LONG / 4, yes())]
+        unknown = 503, {"error": "b may still run", "by": "b", "ask_again_in_ms": 1, "report": "a run was lost"}
+        self.script = [unknown, unknown, self.after(LONG / 4, yes())]
         self.run_job(self.silence)
         first, *_, take, renewal, end = (request.query for request in self.requests)
         self.assertEqual((take, renewal), (first, {**first, "by": "a"}))

@@ -189,7 +189,7 @@ class Threads(Member):
         self.assertFalse(hold.valid())
 
     def test_work_rests_after_a_return_and_longer_after_each_failure(self) -> None:
-        self.patch("bellwether._crew.TICK", 0.001)
+        self.patch("bellwether._worker_pool.TICK", 0.001)
         self.patch("time.monotonic", lambda: LONG + self.skipped)
         fails = [True] * 7 + [False, True, False]
         outcomes = iter(fails)
@@ -267,7 +267,7 @@ class Tasks(Member):
         self.assertEqual([thread for thread in threading.enumerate() if "bellwether" in thread.name], [])
 
     def test_an_error_and_a_cancellation_of_its_own_are_failures(self) -> None:
-        self.patch("bellwether._crew.REST", 0.001)
+        self.patch("bellwether._worker_pool.REST", 0.001)
         errors = [KeyError(), asyncio.CancelledError()]
 
         async def work() -> None:

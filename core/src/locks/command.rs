@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::messages::{Grant, REPLY_TIMEOUT, Reply, Wish};
+use super::messages::{Grant, REPLY_TIMEOUT, Reply, RequestKind};
 use crate::command::{ActionOf, CommandAction, CommandEnd, CommandMachine, StopTimes};
 use crate::ids::Revision;
 use crate::time::{ClockReading, Instant, Until};
@@ -26,7 +26,7 @@ const WARN_AFTER: Duration = Duration::from_secs(5);
 
 /// A reply, from a sidecar or from the own session.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Heard {
+pub enum CommandReply {
     /// The lock is held.
     Granted(Grant),
     /// This replica holds it.
@@ -39,13 +39,13 @@ pub enum Heard {
     Refused(String),
 }
 
-impl From<Reply> for Heard {
+impl From<Reply> for CommandReply {
     fn from(reply: Reply) -> Self {
         match reply {
             Reply::Granted(grant) => Self::Granted(grant),
             Reply::Held(holder) => Self::Held(holder.to_string()),
             Reply::Over | Reply::Released => Self::Over,
-            Reply::Unknown(doubt) => Self::Unknown(doubt.to_string(), doubt.ends_in()),
+            Reply::Unknown(reason) => Self::Unknown(reason.to_string(), reason.ends_in()),
             Reply::Refused(why) => Self::Refused(why.to_string()),
         }
     }
@@ -116,7 +116,7 @@ struct Running {
 struct Taking {
     /// The end of `--wait`.
     deadline: Option<Instant>,
-    /// A doubt that ends by itself is awaited until then, even beyond `--wait`. Otherwise no short start would ever see
+    /// A result that will be known is awaited until then, even beyond `--wait`. Otherwise no short start would ever see
     /// a dead holder for a whole lease.
     settled_by: Option<Instant>,
     /// Since when nothing has been known.
@@ -141,10 +141,10 @@ impl LockCommand {
         command
     }
 
-    fn on_reply_to_take(&mut self, now: ClockReading, sent: ClockReading, mut taking: Taking, heard: Heard) {
+    fn on_reply_to_take(&mut self, now: ClockReading, sent: ClockReading, mut taking: Taking, reply: CommandReply) {
         let is_over = taking.deadline.is_some_and(|at| now.boot >= at);
-        let (why, ends_in) = match heard {
-            Heard::Granted(grant) => {
+        let (why, ends_in) = match reply {
+            CommandReply::Granted(grant) => {
                 let times = stop_times(sent, &grant, Duration::ZERO);
                 if grant.valid_for >= VALID_FOR_START && !times.until.passed(now) {
                     self.phase =
@@ -154,16 +154,18 @@ impl LockCommand {
                 }
                 ("the answer was valid for too short a time to start the command".into(), Some(Duration::ZERO))
             }
-            Heard::Held(holder) if is_over => {
+            CommandReply::Held(holder) if is_over => {
                 return self.actions.push_back(CommandAction::Exit(CommandResult::Held(holder)));
             }
-            Heard::Refused(why) => return self.actions.push_back(CommandAction::Exit(CommandResult::Refused(why))),
-            Heard::Held(holder) => {
+            CommandReply::Refused(why) => {
+                return self.actions.push_back(CommandAction::Exit(CommandResult::Refused(why)));
+            }
+            CommandReply::Held(holder) => {
                 self.tell_wait(&mut taking, format!("{holder} holds the lock"));
                 return self.ask_again(sent, Taking { unknown_since: None, ..taking });
             }
-            Heard::Over => return self.ask_again(sent, taking),
-            Heard::Unknown(why, ends_in) => (why, ends_in),
+            CommandReply::Over => return self.ask_again(sent, taking),
+            CommandReply::Unknown(why, ends_in) => (why, ends_in),
         };
         if let Some(time) = ends_in.filter(|_| is_over) {
             taking.settled_by.get_or_insert(now.boot.after(time + REPLY_TIMEOUT));
@@ -199,8 +201,8 @@ impl LockCommand {
 }
 
 impl CommandMachine for LockCommand {
-    type Request = Wish;
-    type Reply = Heard;
+    type Request = RequestKind;
+    type Reply = CommandReply;
     type Grant = Grant;
     type End = CommandEnd;
     type Notice = Delay;
@@ -222,33 +224,33 @@ impl CommandMachine for LockCommand {
         self.actions.push_back(CommandAction::Ask(match self.phase {
             Phase::Taking(Taking { deadline, .. }) => {
                 let wait = deadline.map_or(WAIT_MAX, |at| at.since(now.boot).min(WAIT_MAX));
-                Wish::Take { of: self.of, wait, valid_for: VALID_FOR }
+                RequestKind::Take { of: self.of, wait, valid_for: VALID_FOR }
             }
-            Phase::Running(Running { token, .. }) => Wish::Keep { token, valid_for: VALID_FOR },
-            Phase::Releasing(_) => Wish::Release,
+            Phase::Running(Running { token, .. }) => RequestKind::Keep { token, valid_for: VALID_FOR },
+            Phase::Releasing(_) => RequestKind::Release,
         }));
     }
 
-    fn handle_reply(&mut self, now: ClockReading, heard: Heard) {
+    fn handle_reply(&mut self, now: ClockReading, reply: CommandReply) {
         let RequestState::Sent(sent) = std::mem::replace(&mut self.request, RequestState::None) else { return };
         match &mut self.phase {
             Phase::Taking(taking) => {
                 let taking = *taking;
-                self.on_reply_to_take(now, sent, taking, heard);
+                self.on_reply_to_take(now, sent, taking, reply);
             }
             Phase::Running(running) => {
-                match heard {
-                    Heard::Granted(grant) => {
+                match reply {
+                    CommandReply::Granted(grant) => {
                         running.times = stop_times(sent, &grant, running.times.stop_time);
                         // An answer that leaves no time to work must not hide why.
                         running.trouble.take_if(|_| !running.times.until.passed(now));
                         self.actions.push_back(CommandAction::Extend(running.times));
                     }
-                    Heard::Held(_) | Heard::Over => {
+                    CommandReply::Held(_) | CommandReply::Over => {
                         running.is_lost = true;
                         return self.actions.push_back(CommandAction::Stop);
                     }
-                    Heard::Unknown(why, _) | Heard::Refused(why) => running.trouble = Some(why),
+                    CommandReply::Unknown(why, _) | CommandReply::Refused(why) => running.trouble = Some(why),
                 }
                 self.request = RequestState::Due(sent.boot.after(running.times.stop_time / KEEPS_PER_STOP_TIME));
             }
@@ -298,21 +300,21 @@ mod tests {
         ClockReading { boot, wall: WallTime::from_unix_nanos(boot.nanos().cast_signed()) }
     }
 
-    fn granted(waited: u64, valid_for: u64) -> Heard {
+    fn granted(waited: u64, valid_for: u64) -> CommandReply {
         let (waited, valid_for) = (Duration::from_millis(waited), Duration::from_millis(valid_for));
-        Heard::Granted(Grant { index: 0, term: Term { epoch: Epoch(0), token: Revision(7) }, waited, valid_for })
+        CommandReply::Granted(Grant { index: 0, term: Term { epoch: Epoch(0), token: Revision(7) }, waited, valid_for })
     }
 
     /// Sends the request that is due, and returns the last action after its reply.
-    fn hear(command: &mut LockCommand, millis: u64, heard: Heard) -> Option<ActionOf<LockCommand>> {
+    fn answer(command: &mut LockCommand, millis: u64, reply: CommandReply) -> Option<ActionOf<LockCommand>> {
         command.handle_timeout(at(millis));
         command.actions.clear();
-        command.handle_reply(at(millis), heard);
+        command.handle_reply(at(millis), reply);
         command.actions.drain(..).next_back()
     }
 
-    fn kill_time(command: &mut LockCommand, millis: u64, heard: Heard) -> (Instant, Duration) {
-        let action = hear(command, millis, heard);
+    fn kill_time(command: &mut LockCommand, millis: u64, reply: CommandReply) -> (Instant, Duration) {
+        let action = answer(command, millis, reply);
         let Some(CommandAction::Start(_, times) | CommandAction::Extend(times)) = action else { panic!("{action:?}") };
         (times.until.boot().after(times.stop_time), times.stop_time)
     }
@@ -326,8 +328,8 @@ mod tests {
 
     #[test]
     fn an_answer_that_is_short_or_late_starts_no_command() {
-        for (millis, heard) in [(0, granted(0, 400)), (9000, granted(0, 10_000))] {
-            let action = hear(&mut LockCommand::new(at(0), 1, None), millis, heard);
+        for (millis, reply) in [(0, granted(0, 400)), (9000, granted(0, 10_000))] {
+            let action = answer(&mut LockCommand::new(at(0), 1, None), millis, reply);
             assert!(!matches!(action, Some(CommandAction::Start(..))), "{action:?}");
         }
     }
@@ -335,20 +337,20 @@ mod tests {
     #[test]
     fn a_lost_lock_is_the_result_whatever_the_command_exits_with() {
         let mut command = LockCommand::new(at(0), 1, None);
-        hear(&mut command, 0, granted(0, 10_000));
-        assert_eq!(hear(&mut command, 1000, Heard::Over), Some(CommandAction::Stop));
+        answer(&mut command, 0, granted(0, 10_000));
+        assert_eq!(answer(&mut command, 1000, CommandReply::Over), Some(CommandAction::Stop));
         command.handle_end(at(1001), CommandEnd::Exited(0));
         let lost = CommandResult::Lost("its lock was lost".into());
-        assert_eq!(hear(&mut command, 1002, Heard::Over), Some(CommandAction::Exit(lost)));
+        assert_eq!(answer(&mut command, 1002, CommandReply::Over), Some(CommandAction::Exit(lost)));
     }
 
     #[test]
-    fn without_a_wait_it_still_awaits_a_doubt_that_ends_but_not_for_ever() {
+    fn without_a_wait_it_still_awaits_a_result_that_will_be_known_but_not_for_ever() {
         let mut command = LockCommand::new(at(0), 1, Some(Duration::ZERO));
-        let doubt = || Heard::Unknown("silent".into(), Some(Duration::from_secs(15)));
-        assert_eq!(hear(&mut command, 0, doubt()), Some(CommandAction::Tell(Delay::Waits("silent".into()))));
-        assert_eq!(hear(&mut command, 15_000, doubt()), None);
-        assert_eq!(hear(&mut command, 18_000, doubt()), Some(CommandAction::Ask(Wish::Release)));
+        let unknown = || CommandReply::Unknown("silent".into(), Some(Duration::from_secs(15)));
+        assert_eq!(answer(&mut command, 0, unknown()), Some(CommandAction::Tell(Delay::Waits("silent".into()))));
+        assert_eq!(answer(&mut command, 15_000, unknown()), None);
+        assert_eq!(answer(&mut command, 18_000, unknown()), Some(CommandAction::Ask(RequestKind::Release)));
     }
 
     #[test]
@@ -357,10 +359,10 @@ mod tests {
         for (end, result) in [(CommandEnd::CutShort, CommandResult::NotRenewed(None)), (CommandEnd::GuardianDied, died)]
         {
             let mut command = LockCommand::new(at(0), 1, None);
-            hear(&mut command, 0, granted(0, 5000));
-            hear(&mut command, 4000, granted(0, 5000));
+            answer(&mut command, 0, granted(0, 5000));
+            answer(&mut command, 4000, granted(0, 5000));
             command.handle_end(at(4500), end);
-            assert_eq!(hear(&mut command, 4500, Heard::Over), Some(CommandAction::Exit(result)));
+            assert_eq!(answer(&mut command, 4500, CommandReply::Over), Some(CommandAction::Exit(result)));
         }
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::calls::{Call, Operation, Subject};
 use super::deletion::DeletionWait;
 use super::ids::{SessionId, Slot, Ticket};
-use super::messages::{Counts, Doubt, LockEffect, LockNotice, LockSettings, Reply};
+use super::messages::{Counts, LockEffect, LockNotice, LockSettings, Reply, UnknownReason};
 use super::peers::Peers;
 use super::schedule::Schedule;
 use super::session::Session;
@@ -34,7 +34,7 @@ pub(super) struct Context {
     /// The text of the last failure, until the session gets an answer.
     pub(super) failure: Option<Arc<str>>,
     /// The memberships and shards whose groups must look at them, each with the reason if its claim was refused.
-    pub(super) group_news: VecDeque<(Slot, Option<Arc<str>>)>,
+    pub(super) group_changes: VecDeque<(Slot, Option<Arc<str>>)>,
     pub(super) effects: VecDeque<LockEffect>,
 }
 
@@ -59,7 +59,7 @@ impl Context {
             moving: 0,
             highest_token: Revision(0),
             failure: None,
-            group_news: VecDeque::new(),
+            group_changes: VecDeque::new(),
             effects: VecDeque::new(),
             settings,
         }
@@ -128,17 +128,17 @@ impl Context {
     }
 
     /// Why no claim may be sent for a known time.
-    pub(super) fn claim_doubt(&self, now: ClockReading) -> Option<Doubt> {
+    pub(super) fn why_no_claim(&self, now: ClockReading) -> Option<UnknownReason> {
         let (for_server, for_deletion) =
             (self.server_wait(now).unwrap_or_default(), self.deletion.until.since(now.boot));
         if for_deletion > for_server {
-            return Some(Doubt::Deletion(for_deletion));
+            return Some(UnknownReason::Deletion(for_deletion));
         }
-        (!for_server.is_zero()).then_some(Doubt::NewServer(for_server))
+        (!for_server.is_zero()).then_some(UnknownReason::NewServer(for_server))
     }
 
     /// Why a request has had no result in time.
-    pub(super) fn store_doubt(&self) -> Doubt {
-        Doubt::Store(self.failure.clone().unwrap_or_else(|| "the store has not answered in time".into()))
+    pub(super) fn why_no_answer(&self) -> UnknownReason {
+        UnknownReason::Store(self.failure.clone().unwrap_or_else(|| "the store has not answered in time".into()))
     }
 }

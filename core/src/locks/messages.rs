@@ -44,12 +44,12 @@ pub struct Request {
     /// Who asks.
     pub owner: Owner,
     /// What it wants.
-    pub wish: Wish,
+    pub kind: RequestKind,
 }
 
 /// What a client wants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Wish {
+pub enum RequestKind {
     /// To get the lock. An owner that holds it gets the same term again.
     Take {
         /// Any one of this many slots: 1 to [`SLOTS_MAX`](super::SLOTS_MAX).
@@ -95,14 +95,14 @@ pub enum Reply {
     /// The owner holds the lock no more.
     Released,
     /// The client must not act on this reply, and may ask again.
-    Unknown(Doubt),
+    Unknown(UnknownReason),
     /// It is useless to ask again until a person has acted. The text says why, and what to do.
     Refused(Arc<str>),
 }
 
 /// Why it is not known whether an owner can have a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
-pub enum Doubt {
+pub enum UnknownReason {
     /// The store has not answered in time. This is its last failure.
     #[error("{0}")]
     Store(Arc<str>),
@@ -123,8 +123,8 @@ pub enum Doubt {
     Stopping,
 }
 
-impl Doubt {
-    /// The time after which the doubt ends without anybody's help.
+impl UnknownReason {
+    /// The time after which the result is known without anybody's help.
     pub const fn ends_in(&self) -> Option<Duration> {
         match self {
             Self::SilentHolder(_, time) | Self::NewServer(time) | Self::Deletion(time) => Some(*time),

@@ -50,17 +50,17 @@ pub use calls::{
     Purpose, Raise, ServerRecord, SessionRecord, Subject, WatchReport,
 };
 pub use capabilities::{Capabilities, Limits, Sessions};
-pub use command::{CommandResult, Delay, Heard, LockCommand};
+pub use command::{CommandReply, CommandResult, Delay, LockCommand};
 pub use ids::{
     GroupName, LockName, NAME_BYTES_MAX, OWNER_BYTES_MAX, Owner, SHARDS_MAX, SLOTS_MAX, SessionId, Slot, Space, Ticket,
 };
 pub use messages::{
-    Counts, Doubt, Grant, LockEffect, LockEvent, LockNotice, LockSettings, REPLY_TIMEOUT, Reply, Request,
-    VALID_FOR_DEFAULT, VALID_FOR_MAX, VALID_FOR_MIN, WAITERS_MAX, Wish,
+    Counts, Grant, LockEffect, LockEvent, LockNotice, LockSettings, REPLY_TIMEOUT, Reply, Request, RequestKind,
+    UnknownReason, VALID_FOR_DEFAULT, VALID_FOR_MAX, VALID_FOR_MIN, WAITERS_MAX,
 };
 pub use process::Locks;
 pub use shard_messages::{
-    GROUPS_MAX, GroupCounts, ListVersion, ListWish, OWNERS_MAX, SHARDS_VALID_FOR_MIN, SHARED_OWNER, ShardList,
-    ShardReply, ShardRequest, ShardWish,
+    GROUPS_MAX, GroupCounts, ListParameters, ListVersion, OWNERS_MAX, SHARDS_VALID_FOR_MIN, SHARED_OWNER, ShardList,
+    ShardReply, ShardRequest, ShardRequestKind,
 };
 pub use shards::assign;

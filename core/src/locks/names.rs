@@ -45,7 +45,7 @@ impl Turn<'_> {
             cx.counts.held = cx.counts.held + name.held().count() - held;
             cx.counts.waiting = cx.counts.waiting + name.waiting() - waiting;
         } else if name.progress() != progress {
-            cx.group_news.push_back((key.clone(), None));
+            cx.group_changes.push_back((key.clone(), None));
         }
         if !stays {
             self.names.remove(key);

@@ -56,7 +56,7 @@ enum SeenState {
 
 /// What is known about a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum SessionState {
     /// The next answer will tell.
     Unchecked,
     Alive,
@@ -66,7 +66,7 @@ pub(super) enum Standing {
 
 /// What an answer means for the names.
 #[derive(Debug)]
-pub(super) struct News {
+pub(super) struct PeerChange {
     pub(super) names: BTreeSet<Slot>,
     pub(super) has_ended: bool,
     /// This process has ended the session of that replica.
@@ -74,11 +74,11 @@ pub(super) struct News {
 }
 
 impl Peers {
-    pub(super) fn standing(&self, id: SessionId, now: Instant) -> Standing {
+    pub(super) fn state_of(&self, id: SessionId, now: Instant) -> SessionState {
         match self.0.get(&id).and_then(|peer| peer.seen.as_ref()).filter(|seen| now < seen.outdated) {
-            Some(Seen { state: SeenState::Alive, .. }) => Standing::Alive,
-            Some(Seen { state: SeenState::LooksOld, expires, .. }) => Standing::Silent(*expires),
-            Some(Seen { state: SeenState::Expired, .. }) | None => Standing::Unchecked,
+            Some(Seen { state: SeenState::Alive, .. }) => SessionState::Alive,
+            Some(Seen { state: SeenState::LooksOld, expires, .. }) => SessionState::Silent(*expires),
+            Some(Seen { state: SeenState::Expired, .. }) | None => SessionState::Unchecked,
         }
     }
 
@@ -130,11 +130,16 @@ impl Peers {
         self.0.get_mut(&id).expect("it has had a next call").call = CallState::Open;
     }
 
-    pub(super) fn on_result(&mut self, now: ClockReading, id: SessionId, result: Result<Answer, Failure>) -> News {
+    pub(super) fn on_result(
+        &mut self,
+        now: ClockReading,
+        id: SessionId,
+        result: Result<Answer, Failure>,
+    ) -> PeerChange {
         let mut peer = self.0.remove(&id).expect("a peer stays while its call is open");
-        let mut news = News { names: std::mem::take(&mut peer.names), has_ended: false, ended_here: None };
+        let mut change = PeerChange { names: std::mem::take(&mut peer.names), has_ended: false, ended_here: None };
         let is_void = std::mem::replace(&mut peer.call, CallState::NotBefore(now.boot)) == CallState::Void;
-        let mut stays = !news.names.is_empty();
+        let mut stays = !change.names.is_empty();
         match result {
             _ if is_void => {}
             Err(failure) => peer.call = CallState::NotBefore(now.boot.after(failure.pause())),
@@ -142,20 +147,20 @@ impl Peers {
                 Some((_, stored)) => {
                     stays |= peer.observe(now, stored);
                     let is_expired = peer.seen.as_ref().is_some_and(|seen| seen.state == SeenState::Expired);
-                    news.has_ended = is_expired && Protection::NoSessionEnd.is_off();
+                    change.has_ended = is_expired && Protection::NoSessionEnd.is_off();
                 }
-                None => news.has_ended = true,
+                None => change.has_ended = true,
             },
             Ok(Answer::Deleted { .. }) => {
-                (news.has_ended, news.ended_here) = (true, peer.seen.take().map(|it| it.identity));
+                (change.has_ended, change.ended_here) = (true, peer.seen.take().map(|it| it.identity));
             }
             // It was renewed, or another process has ended it.
             Ok(_conflict) => peer.seen = None,
         }
-        if stays && !news.has_ended {
+        if stays && !change.has_ended {
             self.0.insert(id, peer);
         }
-        news
+        change
     }
 }
 

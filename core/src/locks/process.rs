@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::calls::{Answer, Failure, LISTED_MAX, Operation, Subject, WatchReport};
 use super::context::{Context, Phase};
 use super::ids::{SessionId, Slot, Space, Ticket};
-use super::messages::{Counts, LockEffect, LockEvent, LockNotice, LockSettings, Reply, Request, Wish};
+use super::messages::{Counts, LockEffect, LockEvent, LockNotice, LockSettings, Reply, Request, RequestKind};
 use super::name::Name;
 use super::names::{Names, Turn, locate};
 use super::session::{Change, Need};
@@ -112,15 +112,15 @@ impl Locks {
         self.turn(now).update_all(change);
     }
 
-    fn on_request(&mut self, now: ClockReading, ticket: Ticket, Request { name, owner, wish }: Request) {
+    fn on_request(&mut self, now: ClockReading, ticket: Ticket, Request { name, owner, kind }: Request) {
         let key = Slot { name, index: 0 };
         if self.turn(now).remember(&key) {
-            return self.update(now, &key, |name, cx| name.on_request(now, cx, ticket, owner, wish));
+            return self.update(now, &key, |name, cx| name.on_request(now, cx, ticket, owner, kind));
         }
-        let reply = match wish {
-            Wish::Take { .. } => Reply::Unknown(self.cx.store_doubt()),
-            Wish::Keep { .. } => Reply::Over,
-            Wish::Release => Reply::Released,
+        let reply = match kind {
+            RequestKind::Take { .. } => Reply::Unknown(self.cx.why_no_answer()),
+            RequestKind::Keep { .. } => Reply::Over,
+            RequestKind::Release => Reply::Released,
         };
         self.cx.reply(ticket, reply);
     }
@@ -214,19 +214,19 @@ impl Locks {
 
     fn on_peer_result(&mut self, now: ClockReading, id: SessionId, result: Result<Answer, Failure>) {
         self.cx.schedule.load -= self.cx.settings.store.limits.shards_per_write;
-        let news = self.cx.peers.on_result(now, id, result);
-        if let Some(identity) = news.ended_here {
+        let change = self.cx.peers.on_result(now, id, result);
+        if let Some(identity) = change.ended_here {
             self.cx.upkeep.sweep_soon(now.boot);
             self.cx.tell(LockNotice::PeerEnded(identity));
         }
-        for name in &news.names {
+        for name in &change.names {
             self.update(now, name, |name, _| {
-                if news.has_ended {
+                if change.has_ended {
                     name.on_peer_ended(id);
                 }
             });
         }
-        if news.has_ended {
+        if change.has_ended {
             self.with_groups(now, |groups, turn| groups.on_peer_ended(turn, id));
         }
         self.cx.settle_peer(now.boot, id);

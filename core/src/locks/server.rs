@@ -28,11 +28,11 @@ pub(super) enum KnownServer {
     /// The store loses no writes.
     Only,
     Unread,
-    Read(Reading),
+    Read(ServerView),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Reading {
+pub(super) struct ServerView {
     found: Lookup<ServerRecord>,
     /// When this server first answered.
     since: Instant,
@@ -56,7 +56,7 @@ impl KnownServer {
     }
 
     pub(super) const fn server(&self) -> Server {
-        if let Self::Read(reading) = self { reading.found.server } else { Server::ONLY }
+        if let Self::Read(view) = self { view.found.server } else { Server::ONLY }
     }
 
     /// Whether a session with this lease may begin: after the next change of server, the others wait long enough for it.
@@ -64,7 +64,7 @@ impl KnownServer {
         match self {
             Self::Only => true,
             Self::Unread => false,
-            Self::Read(reading) => reading.record().is_some_and(|record| record.longest_lease >= lease),
+            Self::Read(view) => view.record().is_some_and(|record| record.longest_lease >= lease),
         }
     }
 
@@ -72,7 +72,7 @@ impl KnownServer {
         match self {
             Self::Only => true,
             Self::Unread => false,
-            Self::Read(reading) => reading.record().is_some_and(|record| record.open_on == reading.found.server),
+            Self::Read(view) => view.record().is_some_and(|record| record.open_on == view.found.server),
         }
     }
 
@@ -83,25 +83,25 @@ impl KnownServer {
 
     /// When claims will be allowed, if they must wait for that.
     pub(super) fn opens_at(&self, lease: Duration) -> Option<Instant> {
-        let Self::Read(reading) = self else { return None };
-        let open_on = reading.record().map_or(reading.found.server.of_new_record(), |record| record.open_on);
-        let longest = reading.record().filter(|_| !Protection::NoLongestLease.is_off()).map(|it| it.longest_lease);
+        let Self::Read(view) = self else { return None };
+        let open_on = view.record().map_or(view.found.server.of_new_record(), |record| record.open_on);
+        let longest = view.record().filter(|_| !Protection::NoLongestLease.is_off()).map(|it| it.longest_lease);
         // A record that was created after a promotion may stand in the place of a lost one.
         let of_lost = (open_on == Server::ONLY && !Protection::NoFirstLease.is_off()).then_some(FIRST_LEASE);
         let wait = longest.into_iter().chain(of_lost).fold(lease, Duration::max);
         let wait = if Protection::NoServerWait.is_off() { Duration::ZERO } else { wait };
-        (open_on != reading.found.server).then(|| reading.since.after(wait))
+        (open_on != view.found.server).then(|| view.since.after(wait))
     }
 
     /// The raise that limits a session with this lease, if there is one.
     pub(super) fn limit(&self, now: Instant, lease: Duration) -> Option<Raise> {
-        let Self::Read(reading) = self else { return None };
-        reading.raise(now).filter(|raise| raise.from < lease && !Protection::NoShortestLease.is_off())
+        let Self::Read(view) = self else { return None };
+        view.raise(now).filter(|raise| raise.from < lease && !Protection::NoShortestLease.is_off())
     }
 
     pub(super) fn witness(&self) -> Option<Witness> {
-        let Self::Read(reading) = self else { return None };
-        let Stored { version, content } = reading.found.stored.clone()?;
+        let Self::Read(view) = self else { return None };
+        let Stored { version, content } = view.found.stored.clone()?;
         Some(Witness { version, longest_lease: content.longest_lease, allows_claims: self.allows_claims() })
     }
 
@@ -118,26 +118,26 @@ impl KnownServer {
     }
 
     pub(super) const fn is_outdated(&self) -> bool {
-        matches!(self, Self::Unread | Self::Read(Reading { read: None, .. }))
+        matches!(self, Self::Unread | Self::Read(ServerView { read: None, .. }))
     }
 
     /// The next call, and when it is due.
     pub(super) fn next_call(&self, now: Instant, lease: Duration) -> Option<(Instant, Operation)> {
-        let (reading, read) = match self {
+        let (view, read) = match self {
             Self::Only => return None,
-            Self::Unread | Self::Read(Reading { read: None, .. }) => {
+            Self::Unread | Self::Read(ServerView { read: None, .. }) => {
                 return Some((now, Operation::Failover(ReadServer)));
             }
-            Self::Read(reading @ Reading { read: Some(read), .. }) => (reading, read),
+            Self::Read(view @ ServerView { read: Some(read), .. }) => (view, read),
         };
-        let (server, record) = (reading.found.server, reading.record());
+        let (server, record) = (view.found.server, view.record());
         let write = |open_on| {
             let longest_lease = record.map_or(lease, |record| record.longest_lease.max(lease));
-            let (before, earlier) = (record.map_or(FIRST_LEASE, |record| record.longest_lease), reading.raise(now));
+            let (before, earlier) = (record.map_or(FIRST_LEASE, |record| record.longest_lease), view.raise(now));
             let from = earlier.map_or(before, |raise| raise.from);
             let raise = (before < lease).then_some(Raise { from, remaining: RAISE_REMEMBERED_FOR }).or(earlier);
             Operation::Failover(WriteServer(
-                reading.found.unchanged().version,
+                view.found.unchanged().version,
                 ServerRecord { open_on, longest_lease, raise },
             ))
         };
@@ -150,26 +150,27 @@ impl KnownServer {
 
     /// Returns whether another server has answered before.
     pub(super) fn on_read(&mut self, now: Instant, found: Lookup<ServerRecord>) -> bool {
-        let before = if let Self::Read(reading) = self { Some((reading.found.server, reading.since)) } else { None };
+        let before = if let Self::Read(view) = self { Some((view.found.server, view.since)) } else { None };
         let same = before.filter(|(server, _)| *server == found.server);
-        *self = Self::Read(Reading { found, since: same.map_or(now, |(_, since)| since), seen: now, read: Some(now) });
+        *self =
+            Self::Read(ServerView { found, since: same.map_or(now, |(_, since)| since), seen: now, read: Some(now) });
         before.is_some() && same.is_none()
     }
 
     pub(super) fn on_written(&mut self, now: Instant, version: Version, content: ServerRecord) {
-        if let Self::Read(reading) = self {
-            (reading.found.stored, reading.seen) = (Some(Stored { version, content }), now);
+        if let Self::Read(view) = self {
+            (view.found.stored, view.seen) = (Some(Stored { version, content }), now);
         }
     }
 
     pub(super) const fn read_again(&mut self) {
-        if let Self::Read(reading) = self {
-            reading.read = None;
+        if let Self::Read(view) = self {
+            view.read = None;
         }
     }
 }
 
-impl Reading {
+impl ServerView {
     fn raise(&self, now: Instant) -> Option<Raise> {
         let raise = self.record()?.raise?;
         let remaining = raise.remaining.saturating_sub(now.since(self.seen));

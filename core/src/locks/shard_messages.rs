@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::ids::{GroupName, Owner};
-use super::messages::Doubt;
+use super::messages::UnknownReason;
 use crate::ids::{Epoch, Revision};
 
 /// How many groups one process may have members in. Each is a label of the metrics, and is read at each renewal.
@@ -26,21 +26,21 @@ pub struct ShardRequest {
     /// Who asks.
     pub owner: Owner,
     /// What it wants.
-    pub wish: ShardWish,
+    pub kind: ShardRequestKind,
 }
 
 /// What a client wants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum ShardWish {
+pub enum ShardRequestKind {
     /// To be a member, and to learn its shards.
-    List(ListWish),
+    List(ListParameters),
     /// To give up its membership, its shards and all its answers.
     Leave,
 }
 
-/// The parameters of [`ShardWish::List`].
+/// The parameters of [`ShardRequestKind::List`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct ListWish {
+pub struct ListParameters {
     /// How many shards the group has: at least 1.
     pub of: u16,
     /// The owner stays a member for this long after the reply.
@@ -101,7 +101,7 @@ pub enum ShardReply {
     /// The owner has left the group.
     Left,
     /// Earlier answers stay valid, and the client may ask again.
-    Unknown(Doubt),
+    Unknown(UnknownReason),
     /// It is useless to ask again until a person has acted. The text says why, and what to do.
     Refused(Arc<str>),
 }

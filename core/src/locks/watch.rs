@@ -15,9 +15,9 @@ pub(super) enum Watch {
     Closed {
         not_before: Instant,
     },
-    /// `heard` is the time of its last report.
+    /// `reported_at` is the time of its last report.
     Open {
-        heard: Option<Instant>,
+        reported_at: Option<Instant>,
         idle_at: Instant,
     },
 }
@@ -26,29 +26,29 @@ impl Watch {
     pub(super) const UNUSED: Self = Self::Closed { not_before: Instant::from_nanos(0) };
 
     pub(super) const fn has_begun(self) -> bool {
-        matches!(self, Self::Open { heard: Some(_), .. })
+        matches!(self, Self::Open { reported_at: Some(_), .. })
     }
 
     /// A request waits for another process.
     pub(super) fn need(&mut self, now: Instant) -> Option<LockEffect> {
-        let (heard, effect) = match *self {
+        let (reported_at, effect) = match *self {
             Self::Closed { not_before } if now < not_before => return None,
             Self::Closed { .. } => (None, Some(LockEffect::Watch)),
-            Self::Open { heard, .. } => (heard, None),
+            Self::Open { reported_at, .. } => (reported_at, None),
         };
-        *self = Self::Open { heard, idle_at: now.after(IDLE_MAX) };
+        *self = Self::Open { reported_at, idle_at: now.after(IDLE_MAX) };
         effect
     }
 
     pub(super) const fn on_report(&mut self, now: Instant) {
-        if let Self::Open { heard, .. } = self {
-            *heard = Some(now);
+        if let Self::Open { reported_at, .. } = self {
+            *reported_at = Some(now);
         }
     }
 
     /// A read has shown a release. A watch that has not reported it, nor anything else lately, is replaced.
     pub(super) fn on_missed_release(&mut self, now: Instant) -> Option<LockEffect> {
-        matches!(*self, Self::Open { heard: Some(at), .. } if now.since(at) >= PAUSE).then(|| {
+        matches!(*self, Self::Open { reported_at: Some(at), .. } if now.since(at) >= PAUSE).then(|| {
             *self = Self::UNUSED;
             LockEffect::Unwatch
         })

@@ -115,7 +115,7 @@ mod tests {
             ..StartRequest::every(RunId::random(number.into()), every)
         };
         let verdict =
-            rules::ask(&Identity::new("a"), &ask, rules::ObservedRecord::default(), WallTime::from_unix_nanos(0));
+            rules::ask(&Identity::new("a"), &ask, rules::ObservedJob::default(), WallTime::from_unix_nanos(0));
         let StartVerdict::Begin(content) = verdict else { panic!("the first run begins") };
         Stored { version: Version::numbered(Revision(number.into())), content }
     }

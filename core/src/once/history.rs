@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::job::{JobName, RunId};
 use super::record::{JobRecord, RunState};
-use super::rules::ObservedRecord;
+use super::rules::ObservedJob;
 use super::trouble::Report;
 use crate::time::Instant;
 
@@ -79,7 +79,7 @@ impl History {
     }
 
     /// Notes the record as it is now, and adds what earlier reads show about it.
-    pub fn observe<'a>(&mut self, job: &JobName, record: &'a JobRecord, now: Instant) -> ObservedRecord<'a> {
+    pub fn observe<'a>(&mut self, job: &JobName, record: &'a JobRecord, now: Instant) -> ObservedJob<'a> {
         let fresh = |renewed| LastRead {
             record: record.clone(),
             since: now,
@@ -107,7 +107,7 @@ impl History {
                 self.0.entry(job.clone()).or_insert(fresh(false))
             }
         };
-        ObservedRecord { record: Some(record), unchanged_for: now.since(look.since), renewed: look.renewed }
+        ObservedJob { record: Some(record), unchanged_for: now.since(look.since), renewed: look.renewed }
     }
 }
 
@@ -151,7 +151,7 @@ mod tests {
     fn time_counts_from_the_first_read_of_an_unchanged_record() {
         let (mut history, job) = (History::default(), JobName::parse("nightly").expect("the job name is valid"));
         let mut look = |record: &JobRecord, seconds| {
-            let ObservedRecord { unchanged_for, renewed, .. } = history.observe(&job, record, at(seconds));
+            let ObservedJob { unchanged_for, renewed, .. } = history.observe(&job, record, at(seconds));
             (unchanged_for.as_secs(), renewed)
         };
         assert_eq!(look(&record(1, 0), 100), (0, false));

@@ -20,9 +20,9 @@ pub use record::{JobRecord, RunState, STARTS_MAX};
 pub use request::{
     JobAnswer, JobMemory, JobObstacle, JobRequest, JobStep, JobTask, JobWrite, StartDecision, TRIES_MAX,
 };
-pub use rules::{Ending, ObservedRecord, RefusalReason, StartVerdict, UnknownReason};
+pub use rules::{Ending, ObservedJob, RefusalReason, StartVerdict, UnknownStartReason};
 pub use runner::{
-    CommandOutcome, Grant, OnceResult, Reply, RunLimits, Runner, RunnerAction, RunnerReply, RunnerRequest,
-    RunnerWarning,
+    CommandOutcome, OnceResult, RunGrant, RunLimits, Runner, RunnerAction, RunnerReply, RunnerRequest, RunnerWarning,
+    StartReply,
 };
 pub use trouble::{Report, Trouble};

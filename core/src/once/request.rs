@@ -5,7 +5,7 @@ use super::failovers::Failovers;
 use super::history::{History, JOBS_MAX};
 use super::job::{JobName, RunId, StartRequest};
 use super::record::JobRecord;
-use super::rules::{self, Ending, RefusalReason, StartVerdict, UnknownReason};
+use super::rules::{self, Ending, RefusalReason, StartVerdict, UnknownStartReason};
 use super::trouble::Report;
 use crate::ids::Identity;
 use crate::records::{Lookup, Stored, Unchanged, Version};
@@ -117,7 +117,7 @@ pub enum StartDecision {
     /// It must not run the command.
     NotYours(RefusalReason),
     /// It must ask again.
-    Unknown(UnknownReason),
+    Unknown(UnknownStartReason),
 }
 
 /// Why a request has ended without an answer.

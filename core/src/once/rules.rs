@@ -18,7 +18,7 @@ const SAME_TIME_WITHIN: Duration = Duration::from_secs(30);
 
 /// The record of a job as it was read, and what earlier reads show about it.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct ObservedRecord<'a> {
+pub struct ObservedJob<'a> {
     /// The record; `None`: the job has never run.
     pub record: Option<&'a JobRecord>,
     /// For how long the run has not changed, by the clock of this process, counted from its own first read.
@@ -41,7 +41,7 @@ pub enum StartVerdict {
     /// Do not start, and tell the report in this record after it has been written.
     Report(JobRecord, RefusalReason),
     /// Do not start, and ask again.
-    Unknown(UnknownReason),
+    Unknown(UnknownStartReason),
 }
 
 /// Why a start is refused.
@@ -61,7 +61,7 @@ pub enum RefusalReason {
 
 /// Why it is not known yet whether to start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum UnknownReason {
+pub enum UnknownStartReason {
     /// The last run has not ended, but its machine may be dead. Ask again after this time.
     MayStillRun(Duration),
     /// The last run is for a time in the future. So this clock is wrong, or the clock of the machine that ran it.
@@ -79,7 +79,7 @@ impl RefusalReason {
     }
 }
 
-impl UnknownReason {
+impl UnknownStartReason {
     /// When to ask again.
     #[must_use]
     pub const fn ask_again_in(self) -> Duration {
@@ -103,7 +103,7 @@ pub enum Ending {
 /// Decides whether a start may begin. A second request with the same id gets the same answer. While a command runs,
 /// such requests renew its run.
 #[must_use]
-pub fn ask(me: &Identity, ask: &StartRequest, seen: ObservedRecord<'_>, now: WallTime) -> StartVerdict {
+pub fn ask(me: &Identity, ask: &StartRequest, seen: ObservedJob<'_>, now: WallTime) -> StartVerdict {
     let me = ask.taken_by.as_ref().unwrap_or(me);
     // A repeated run must not count for the next scheduled time, even if there is no record.
     let last_time = || seen.record.map_or(now.before(ask.every.half()), |last| last.slot);
@@ -120,7 +120,7 @@ struct Question<'a> {
     ask: &'a StartRequest,
     slot: WallTime,
     last: &'a JobRecord,
-    seen: ObservedRecord<'a>,
+    seen: ObservedJob<'a>,
     now: WallTime,
 }
 
@@ -140,7 +140,7 @@ impl Question<'_> {
             }
         }
         if last.slot.since(self.now) > ask.every.half() {
-            return StartVerdict::Unknown(UnknownReason::InFuture);
+            return StartVerdict::Unknown(UnknownStartReason::InFuture);
         }
         match order {
             Ordering::Greater => self.next_time(),
@@ -187,7 +187,7 @@ impl Question<'_> {
             RunState::Running { keep_alive, .. }
                 if !self.is_lost(keep_alive) || self.may_run_until(keep_alive).is_some() =>
             {
-                return StartVerdict::Unknown(UnknownReason::MayStillRun(self.look_again_in(keep_alive)));
+                return StartVerdict::Unknown(UnknownStartReason::MayStillRun(self.look_again_in(keep_alive)));
             }
             RunState::Running { .. } => Some(Trouble::Lost),
             RunState::Taken | RunState::Ended { .. } | RunState::Lost { .. } => self.last.trouble(),
@@ -230,7 +230,7 @@ impl Question<'_> {
                 return StartVerdict::NotYours(RefusalReason::MayRunUntil(until));
             }
             if !self.is_lost(keep_alive) {
-                return StartVerdict::Unknown(UnknownReason::MayStillRun(self.look_again_in(keep_alive)));
+                return StartVerdict::Unknown(UnknownStartReason::MayStillRun(self.look_again_in(keep_alive)));
             }
         }
         StartVerdict::Begin(self.begin(self.slot.max(self.last.slot)))

@@ -15,7 +15,7 @@ use axum::http::request::Parts;
 use axum::http::{Response, StatusCode, Uri, header};
 use axum::response::IntoResponse as _;
 
-use self::parameters::{read_nothing, read_release, read_wish};
+use self::parameters::{read_nothing, read_release, read_request};
 use super::Shared;
 use super::detached::{Detached, WaitingTake};
 use super::local_api::{AnswerExtension, with_term};
@@ -23,7 +23,7 @@ use super::query::{bad_request, truncated};
 use super::refusal::{RETRY_AFTER, Refusal, json, whole_seconds};
 use super::sender::Allowed;
 use crate::election::NotLeading;
-use crate::locks::{Doubt, DoubtJson, Failure, GrantJson, HeldJson, LockName, Reply, Request, Wish};
+use crate::locks::{Failure, GrantJson, HeldJson, LockName, Reply, Request, RequestKind, UnknownJson, UnknownReason};
 use crate::telemetry::metrics::PushKind;
 
 const NO_PLACE: &str = "the lock is held, and this sidecar has no place for another request that waits; let fewer \
@@ -54,9 +54,9 @@ pub(super) async fn take_or_keep(
     Extension(answer): AnswerExtension,
     http: axum::http::Request<Body>,
 ) -> Result<Response<Body>, Refusal> {
-    let (owner, wish) = read_wish(http.uri())?;
-    let request = Request { name: name.clone(), owner, wish };
-    let Wish::Take { of, wait, valid_for } = wish else {
+    let (owner, kind) = read_request(http.uri())?;
+    let request = Request { name: name.clone(), owner, kind };
+    let RequestKind::Take { of, wait, valid_for } = kind else {
         return Ok(respond(&shared, &name, shared.locks.ask(request).await));
     };
     if wait.is_zero() {
@@ -65,7 +65,7 @@ pub(super) async fn take_or_keep(
     let Some(slot) = shared.push_slots.take(PushKind::Locks) else {
         // A free lock needs no place to wait.
         let reply =
-            take(&shared, Request { wish: Wish::Take { of, wait: Duration::ZERO, valid_for }, ..request }).await;
+            take(&shared, Request { kind: RequestKind::Take { of, wait: Duration::ZERO, valid_for }, ..request }).await;
         let reply = if matches!(reply, Reply::Held(_)) { Reply::Refused(NO_PLACE.into()) } else { reply };
         return Ok(respond(&shared, &name, reply));
     };
@@ -80,7 +80,7 @@ pub(super) async fn release(
     Name(name): Name,
     uri: Uri,
 ) -> Result<Response<Body>, Refusal> {
-    let request = Request { name: name.clone(), owner: read_release(&uri)?, wish: Wish::Release };
+    let request = Request { name: name.clone(), owner: read_release(&uri)?, kind: RequestKind::Release };
     Ok(respond(&shared, &name, shared.locks.ask(request).await))
 }
 
@@ -113,8 +113,8 @@ fn unreadable(what: &str, failure: &Failure) -> Refusal {
 /// The obstacle is checked again after the reply, because it may have appeared while the request waited. Such a lock
 /// then ends like that of a silent owner: to release it could end an answer that the owner already has.
 async fn take(shared: &Shared, request: Request) -> Reply {
-    if let Some(doubt) = obstacle(shared) {
-        return Reply::Unknown(doubt);
+    if let Some(reason) = obstacle(shared) {
+        return Reply::Unknown(reason);
     }
     let reply = shared.locks.ask(request).await;
     obstacle(shared).map_or(reply, Reply::Unknown)
@@ -122,13 +122,13 @@ async fn take(shared: &Shared, request: Request) -> Reply {
 
 /// Nothing is taken while this sidecar may be using another store or lock than the other replicas. The state of the
 /// application is no obstacle: a migration runs before it starts, and it may need a lock while it ends.
-fn obstacle(shared: &Shared) -> Option<Doubt> {
+fn obstacle(shared: &Shared) -> Option<UnknownReason> {
     let why = shared.obstacle(|why| {
         why.forbids_jobs()
             && !matches!(why, NotLeading::StandingDown | NotLeading::AppStarting(_) | NotLeading::AppUnhealthy(_))
     })?;
     let why = format!("this sidecar takes no locks now: {why}");
-    Some(Doubt::Store(why.into()))
+    Some(UnknownReason::Store(why.into()))
 }
 
 fn respond(shared: &Shared, name: &LockName, reply: Reply) -> Response<Body> {
@@ -141,13 +141,13 @@ fn respond(shared: &Shared, name: &LockName, reply: Reply) -> Response<Body> {
             Refusal::new(StatusCode::PRECONDITION_FAILED, why).into_response()
         }
         Reply::Released => StatusCode::NO_CONTENT.into_response(),
-        Reply::Unknown(doubt) => unknown(&doubt),
+        Reply::Unknown(reason) => unknown(&reason),
         Reply::Refused(why) => Refusal::new(StatusCode::FORBIDDEN, &*why).into_response(),
     }
 }
 
-fn unknown(doubt: &Doubt) -> Response<Body> {
-    let mut response = json(StatusCode::SERVICE_UNAVAILABLE, &DoubtJson::of(doubt));
+fn unknown(reason: &UnknownReason) -> Response<Body> {
+    let mut response = json(StatusCode::SERVICE_UNAVAILABLE, &UnknownJson::of(reason));
     response.headers_mut().insert(header::RETRY_AFTER, whole_seconds(RETRY_AFTER));
     response
 }

@@ -10,8 +10,8 @@ use crate::api::refusal::Refusal;
 use crate::ids::Revision;
 use crate::input::{FaultPhrase, HumanDuration, parse_duration};
 use crate::locks::{
-    ListVersion, ListWish, Owner, SHARDS_MAX, SHARDS_VALID_FOR_MIN, SLOTS_MAX, VALID_FOR_DEFAULT, VALID_FOR_MAX,
-    VALID_FOR_MIN, Wish,
+    ListParameters, ListVersion, Owner, RequestKind, SHARDS_MAX, SHARDS_VALID_FOR_MIN, SLOTS_MAX, VALID_FOR_DEFAULT,
+    VALID_FOR_MAX, VALID_FOR_MIN,
 };
 
 /// A client that wants to wait longer sends a new request, and so learns whether the sidecar is still alive.
@@ -21,7 +21,7 @@ const EXAMPLE_OF_A_RELEASE: &str = "?owner=<the id that took the lock>";
 const EXAMPLE_OF_A_MEMBER: &str = "?owner=$(uuidgen)&of=256";
 
 /// Reads the query of `POST /locks/<name>`.
-pub(super) fn read_wish(uri: &Uri) -> Result<(Owner, Wish), Refusal> {
+pub(super) fn read_request(uri: &Uri) -> Result<(Owner, RequestKind), Refusal> {
     let query = Parameters::of(uri, &["owner", "wait", "valid_for", "term", "of"], EXAMPLE)?.each_once()?;
     let owner = read_owner(&query)?;
     let wait = query.read("wait", |text| read_duration(text, Duration::ZERO..=WAIT_MAX))?;
@@ -33,14 +33,14 @@ pub(super) fn read_wish(uri: &Uri) -> Result<(Owner, Wish), Refusal> {
         let token = text.parse().ok().filter(|token| *token >= 0);
         token.map(Revision).ok_or("is not a term; send the number in the field term of the answer")
     })?;
-    let wish = match (term, wait) {
-        (None, _) => Wish::Take { of: of.unwrap_or(1), wait: wait.unwrap_or_default(), valid_for },
-        (Some(token), None) => Wish::Keep { token, valid_for },
+    let kind = match (term, wait) {
+        (None, _) => RequestKind::Take { of: of.unwrap_or(1), wait: wait.unwrap_or_default(), valid_for },
+        (Some(token), None) => RequestKind::Keep { token, valid_for },
         (Some(_), Some(_)) => {
             return Err(bad_request("wait: a request with term keeps a lock and never waits; leave wait out".into()));
         }
     };
-    Ok((owner, wish))
+    Ok((owner, kind))
 }
 
 /// Reads the query of `DELETE /locks/<name>`.
@@ -49,7 +49,7 @@ pub(super) fn read_release(uri: &Uri) -> Result<Owner, Refusal> {
 }
 
 /// Reads the query of `POST /shards/<group>`.
-pub(super) fn read_list_wish(uri: &Uri) -> Result<(Owner, ListWish), Refusal> {
+pub(super) fn read_list_request(uri: &Uri) -> Result<(Owner, ListParameters), Refusal> {
     let names = ["owner", "of", "valid_for", "wait", "seen", "stopped"];
     let query = Parameters::of(uri, &names, EXAMPLE_OF_A_MEMBER)?.each_once()?;
     let owner = read_owner(&query)?;
@@ -57,14 +57,14 @@ pub(super) fn read_list_wish(uri: &Uri) -> Result<(Owner, ListWish), Refusal> {
     let valid_for = query.read("valid_for", |text| read_duration(text, SHARDS_VALID_FOR_MIN..=VALID_FOR_MAX))?;
     // A client keeps its last version while the sidecar is updated, so any text is only an unknown version.
     let version = |name| query.read(name, |text| Ok::<_, &str>(ListVersion::parse(text))).map(Option::flatten);
-    let wish = ListWish {
+    let parameters = ListParameters {
         of: of.ok_or_else(|| query.missing("of", "how many shards the group has"))?,
         valid_for: valid_for.unwrap_or(VALID_FOR_DEFAULT),
         wait: query.read("wait", |text| read_duration(text, Duration::ZERO..=WAIT_MAX))?.unwrap_or_default(),
         seen: version("seen")?,
         stopped: version("stopped")?,
     };
-    Ok((owner, wish))
+    Ok((owner, parameters))
 }
 
 /// Reads the query of `DELETE /shards/<group>`.

@@ -10,7 +10,7 @@ use axum::http::{Request, Response, StatusCode, Uri};
 use axum::response::IntoResponse as _;
 use serde_json::json;
 
-use super::parameters::{read_leave, read_list_wish, read_nothing};
+use super::parameters::{read_leave, read_list_request, read_nothing};
 use super::{name_in_path, obstacle, unknown, unreadable};
 use crate::api::Shared;
 use crate::api::detached::{Detached, WaitingTake};
@@ -18,7 +18,7 @@ use crate::api::local_api::AnswerExtension;
 use crate::api::query::{bad_request, truncated};
 use crate::api::refusal::{Refusal, json};
 use crate::api::sender::Allowed;
-use crate::locks::{GroupName, GroupsJson, ShardListJson, ShardReply, ShardRequest, ShardWish};
+use crate::locks::{GroupName, GroupsJson, ShardListJson, ShardReply, ShardRequest, ShardRequestKind};
 use crate::telemetry::metrics::PushKind;
 
 /// The group in the path of a request.
@@ -40,18 +40,18 @@ pub(in crate::api) async fn ask(
     Extension(answer): AnswerExtension,
     http: Request<Body>,
 ) -> Result<Response<Body>, Refusal> {
-    let (owner, wish) = read_list_wish(http.uri())?;
+    let (owner, parameters) = read_list_request(http.uri())?;
     // Without a place it waits as an ordinary request. That is short, and an answer at once would make the client spin.
-    let slot = (!wish.wait.is_zero()).then(|| shared.push_slots.take(PushKind::Locks)).flatten();
-    let response = list_shards(shared, ShardRequest { group, owner, wish: ShardWish::List(wish) });
+    let slot = (!parameters.wait.is_zero()).then(|| shared.push_slots.take(PushKind::Locks)).flatten();
+    let response = list_shards(shared, ShardRequest { group, owner, kind: ShardRequestKind::List(parameters) });
     let Some(slot) = slot else { return Ok(response.await) };
     match answer.detach(Detached::WaitingTake(WaitingTake::new(&http, "/shards/", response), slot)).await {}
 }
 
 /// As with a lock, the obstacle may appear while the request waits.
 async fn list_shards(shared: Arc<Shared>, request: ShardRequest) -> Response<Body> {
-    if let Some(doubt) = obstacle(&shared) {
-        return unknown(&doubt);
+    if let Some(reason) = obstacle(&shared) {
+        return unknown(&reason);
     }
     let reply = shared.locks.ask_for_shards(request).await;
     match obstacle(&shared).map_or(reply, ShardReply::Unknown) {
@@ -64,7 +64,7 @@ async fn list_shards(shared: Arc<Shared>, request: ShardRequest) -> Response<Bod
             let why = "this owner has left the group; to join again, use a new id";
             Refusal::new(StatusCode::PRECONDITION_FAILED, why).into_response()
         }
-        ShardReply::Unknown(doubt) => unknown(&doubt),
+        ShardReply::Unknown(reason) => unknown(&reason),
         ShardReply::Refused(why) => Refusal::new(StatusCode::FORBIDDEN, &*why).into_response(),
     }
 }
@@ -75,7 +75,7 @@ pub(in crate::api) async fn leave(
     Group(group): Group,
     uri: Uri,
 ) -> Result<StatusCode, Refusal> {
-    shared.locks.ask_for_shards(ShardRequest { group, owner: read_leave(&uri)?, wish: ShardWish::Leave }).await;
+    shared.locks.ask_for_shards(ShardRequest { group, owner: read_leave(&uri)?, kind: ShardRequestKind::Leave }).await;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -16,8 +16,8 @@ use crate::clock;
 use crate::ids::Epoch;
 use crate::input::printable;
 use crate::locks::{
-    self, DoubtJson, EpochGuard, GrantJson, Heard, HeldJson, IfBehind, LockClient, LockDriver, LockName, LockNotice,
-    LockSettings, Owner, REPLY_TIMEOUT, Reply, Request, Wish,
+    self, CommandReply, EpochGuard, GrantJson, HeldJson, IfBehind, LockClient, LockDriver, LockName, LockNotice,
+    LockSettings, Owner, REPLY_TIMEOUT, Reply, Request, RequestKind, UnknownJson,
 };
 use crate::settings::wanted::WantedSidecar;
 use crate::settings::{ApiAddress, LockConfig, Target};
@@ -86,31 +86,31 @@ impl LockAsker {
         (Self { name: config.name.clone(), owner, backend, causes: Rc::clone(&causes) }, OwnSession(driver, causes))
     }
 
-    pub(super) async fn ask(&self, wish: Wish) -> Heard {
-        if wish == Wish::Release {
+    pub(super) async fn ask(&self, kind: RequestKind) -> CommandReply {
+        if kind == RequestKind::Release {
             self.causes.borrow_mut().on_release();
         }
-        let heard = match &self.backend {
+        let reply = match &self.backend {
             Backend::Store(client, claims) => {
-                let mut reply = client.ask(Request { name: self.name.clone(), owner: self.owner.clone(), wish }).await;
+                let mut reply = client.ask(Request { name: self.name.clone(), owner: self.owner.clone(), kind }).await;
                 if let Reply::Granted(grant) = &mut reply {
                     grant.term.epoch = claims.epoch();
-                    if matches!(wish, Wish::Take { .. }) {
+                    if matches!(kind, RequestKind::Take { .. }) {
                         self.causes.borrow_mut().on_grant();
                     }
                 }
                 reply.into()
             }
-            Backend::Sidecar(address, wanted) => match self.ask_sidecar(address, wanted, wish).await {
-                Ok(answer) => heard(address, &answer),
-                Err(AskFault::NotKnown(why)) => Heard::Unknown(why, None),
-                Err(AskFault::Refused(why)) => Heard::Refused(why),
+            Backend::Sidecar(address, wanted) => match self.ask_sidecar(address, wanted, kind).await {
+                Ok(answer) => reply_of(address, &answer),
+                Err(AskFault::NotKnown(why)) => CommandReply::Unknown(why, None),
+                Err(AskFault::Refused(why)) => CommandReply::Refused(why),
             },
         };
-        if let Heard::Unknown(why, _) | Heard::Refused(why) = &heard {
+        if let CommandReply::Unknown(why, _) | CommandReply::Refused(why) = &reply {
             self.causes.borrow_mut().on_failed_request(why.clone());
         }
-        heard
+        reply
     }
 
     /// Why the last request, which was the release, may have had no effect.
@@ -135,19 +135,19 @@ impl LockAsker {
         &self,
         address: &ApiAddress,
         wanted: &WantedSidecar,
-        wish: Wish,
+        kind: RequestKind,
     ) -> Result<HttpAnswer, AskFault> {
-        let (method, query, wait) = match wish {
-            Wish::Take { of, wait, valid_for } => {
+        let (method, query, wait) = match kind {
+            RequestKind::Take { of, wait, valid_for } => {
                 check_sidecar(address, wanted).await?;
                 // The reply must not come before the end of `--wait`.
                 let millis = wait.as_nanos().div_ceil(1_000_000);
                 (Method::POST, format!("&of={of}&wait={millis}ms&valid_for={}ms", valid_for.as_millis()), wait)
             }
-            Wish::Keep { token, valid_for } => {
+            RequestKind::Keep { token, valid_for } => {
                 (Method::POST, format!("&term={token}&valid_for={}ms", valid_for.as_millis()), Duration::ZERO)
             }
-            Wish::Release => (Method::DELETE, String::new(), Duration::ZERO),
+            RequestKind::Release => (Method::DELETE, String::new(), Duration::ZERO),
         };
         // In a path, `+` is no space.
         let name =
@@ -169,21 +169,21 @@ impl LockAsker {
     }
 }
 
-fn heard(address: &ApiAddress, answer: &HttpAnswer) -> Heard {
+fn reply_of(address: &ApiAddress, answer: &HttpAnswer) -> CommandReply {
     let body = answer.body.as_str();
-    let heard = match answer.status {
-        StatusCode::OK => serde_json::from_str(body).ok().map(|json: GrantJson| Heard::Granted(json.grant())),
-        StatusCode::CONFLICT => serde_json::from_str(body).ok().map(|json: HeldJson| Heard::Held(json.holder)),
-        StatusCode::NO_CONTENT | StatusCode::PRECONDITION_FAILED => Some(Heard::Over),
+    let reply = match answer.status {
+        StatusCode::OK => serde_json::from_str(body).ok().map(|json: GrantJson| CommandReply::Granted(json.grant())),
+        StatusCode::CONFLICT => serde_json::from_str(body).ok().map(|json: HeldJson| CommandReply::Held(json.holder)),
+        StatusCode::NO_CONTENT | StatusCode::PRECONDITION_FAILED => Some(CommandReply::Over),
         StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => None,
         status if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS => {
-            let known_in = serde_json::from_str(body).ok().and_then(|json: DoubtJson| json.known_in_ms);
-            Some(Heard::Unknown(refusal(address, answer), known_in.map(Duration::from_millis)))
+            let known_in = serde_json::from_str(body).ok().and_then(|json: UnknownJson| json.known_in_ms);
+            Some(CommandReply::Unknown(refusal(address, answer), known_in.map(Duration::from_millis)))
         }
-        _refused => Some(Heard::Refused(refusal(address, answer))),
+        _refused => Some(CommandReply::Refused(refusal(address, answer))),
     };
-    heard.unwrap_or_else(|| {
-        Heard::Refused(format!(
+    reply.unwrap_or_else(|| {
+        CommandReply::Refused(format!(
             "{address} has no locks by name; name the local API (port 4040) of a sidecar of version 0.3.0 or later"
         ))
     })

@@ -17,7 +17,7 @@ use super::run::sabotage;
 use super::standalone::{StartError, finish, prepare, random};
 use crate::clock;
 use crate::input::{ConfigFault, printable};
-use crate::locks::{CommandResult, Delay, Grant, Heard, LockCommand, Wish};
+use crate::locks::{CommandReply, CommandResult, Delay, Grant, LockCommand, RequestKind};
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{LockConfig, NamedLockFlags};
 use crate::work::{CommandAdapter, Leftovers, StandaloneCommand, supervise};
@@ -85,8 +85,8 @@ struct LockAdapter<'a> {
 }
 
 impl CommandAdapter<LockCommand> for LockAdapter<'_> {
-    fn ask<'a>(&'a self, _: &LockCommand, wish: Wish) -> LocalBoxFuture<'a, Heard> {
-        self.asker.ask(wish).boxed_local()
+    fn ask<'a>(&'a self, _: &LockCommand, kind: RequestKind) -> LocalBoxFuture<'a, CommandReply> {
+        self.asker.ask(kind).boxed_local()
     }
 
     fn start(&self, grant: Grant, times: &StopTimes) -> io::Result<StandaloneCommand> {

@@ -9,7 +9,7 @@ use crate::cli::sidecar_client::{AskFault, SIDECAR_TIMEOUT, check_sidecar, expla
 use crate::ids::Identity;
 use crate::input::HumanDuration;
 use crate::jobs::{ASK_AGAIN, AnswerJson, JobError, Jobs, STILL_RUNNING};
-use crate::once::{Ending, Grant, JobName, KeepAlive, Reply, StartDecision, StartRequest};
+use crate::once::{Ending, JobName, KeepAlive, RunGrant, StartDecision, StartReply, StartRequest};
 use crate::settings::wanted::WantedSidecar;
 use crate::settings::{ApiAddress, OnceConfig, Target};
 use crate::timestamps::{parse_time, timestamp};
@@ -35,7 +35,7 @@ impl From<JobError> for AskFault {
 }
 
 /// A reply, with its body if the record could be read.
-type JobReply = (Reply, Option<Box<AnswerJson>>);
+type JobReply = (StartReply, Option<Box<AnswerJson>>);
 
 impl JobClient {
     pub(super) fn new(config: &OnceConfig) -> Self {
@@ -183,16 +183,16 @@ fn reply(question: &StartRequest, is_known: bool, body: AnswerJson) -> JobReply 
     let reply = if !is_known {
         // A sidecar of version 0.2.0 does not name the TTL. Usually all machines have the same one.
         let own_ttl = question.keep_alive.filter(|_| run.state == "running").map(KeepAlive::ttl);
-        Reply::Unknown {
+        StartReply::Unknown {
             ask_again_in: again.unwrap_or(RETRY_INTERVAL),
             why: body.error.clone().unwrap_or_default(),
             watched_ttl: run.ttl_ms.map(Duration::from_millis).or(own_ttl),
         }
     } else if body.yours {
         let Some(slot) = parse_time(&run.slot) else { return refused("the answer has no scheduled time".into()) };
-        Reply::Yours(Grant { by: Identity::new(&run.by), slot, starts: run.starts })
+        StartReply::Yours(RunGrant { by: Identity::new(&run.by), slot, starts: run.starts })
     } else {
-        Reply::NotYours { look_again_in: again }
+        StartReply::NotYours { look_again_in: again }
     };
     (reply, Some(Box::new(body)))
 }
@@ -205,11 +205,11 @@ fn failed(fault: AskFault) -> JobReply {
 }
 
 fn unknown(why: String) -> JobReply {
-    (Reply::Unknown { ask_again_in: RETRY_INTERVAL, why, watched_ttl: None }, None)
+    (StartReply::Unknown { ask_again_in: RETRY_INTERVAL, why, watched_ttl: None }, None)
 }
 
 fn refused(why: String) -> JobReply {
-    (Reply::Refused(why), None)
+    (StartReply::Refused(why), None)
 }
 
 /// Removes the job's name and the advice to ask again, which is for applications: this program asks again by itself.

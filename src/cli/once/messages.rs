@@ -8,7 +8,7 @@ use crate::cli::exit::Exit;
 use crate::cli::output::print_error;
 use crate::input::{HumanDuration, printable};
 use crate::jobs::{AnswerJson, RunJson};
-use crate::once::{JobName, OnceResult, Reply, RunnerWarning};
+use crate::once::{JobName, OnceResult, RunnerWarning, StartReply};
 use crate::settings::{JobTimes, OnceRun};
 use crate::time::WallTime;
 use crate::timestamps::parse_time;
@@ -53,15 +53,15 @@ impl<'a> Messages<'a> {
     }
 
     /// Prints what is new in an answer.
-    pub(super) fn answered(&mut self, reply: &Reply, body: Option<Box<AnswerJson>>) {
-        if let (Reply::Unknown { why, .. }, None, None, None) = (reply, &body, &self.answer, &self.fault)
+    pub(super) fn answered(&mut self, reply: &StartReply, body: Option<Box<AnswerJson>>) {
+        if let (StartReply::Unknown { why, .. }, None, None, None) = (reply, &body, &self.answer, &self.fault)
             && io::stderr().is_terminal()
         {
             self.say(&format!("trying again for --wait {}: {why}", HumanDuration(self.run.limits.wait)));
         }
         self.fault = match reply {
-            Reply::Unknown { why, .. } | Reply::Refused(why) => Some(why.clone()),
-            Reply::Yours(_) | Reply::NotYours { .. } => None,
+            StartReply::Unknown { why, .. } | StartReply::Refused(why) => Some(why.clone()),
+            StartReply::Yours(_) | StartReply::NotYours { .. } => None,
         };
         let Some(body) = body else { return };
         if let Some(warning) = &body.warning

@@ -44,7 +44,7 @@ struct Answer {
 }
 
 /// An answer with a new version.
-struct News {
+struct NewList {
     replica: usize,
     received: Moment,
     shards: Vec<Shard>,
@@ -76,8 +76,8 @@ pub(super) struct Replicas<'a> {
     quiet: Duration,
     live: Vec<Replica>,
     started: usize,
-    sender: Sender<Result<News>>,
-    news: Receiver<Result<News>>,
+    sender: Sender<Result<NewList>>,
+    lists: Receiver<Result<NewList>>,
 }
 
 impl<'a> Replicas<'a> {
@@ -88,8 +88,8 @@ impl<'a> Replicas<'a> {
         flags: &'a [&'a str],
         quiet: Duration,
     ) -> Self {
-        let (sender, news) = channel();
-        Self { programs, store, of, flags, quiet, live: Vec::new(), started: 0, sender, news }
+        let (sender, lists) = channel();
+        Self { programs, store, of, flags, quiet, live: Vec::new(), started: 0, sender, lists }
     }
 
     /// The time begins with the first request to a sidecar that already runs.
@@ -157,15 +157,15 @@ impl<'a> Replicas<'a> {
     fn wait_for_balance(&mut self, began: Moment) -> Result<Moved> {
         let (mut balanced, mut shards) = (None::<Moment>, 0);
         loop {
-            let Ok(news) = self.news.recv_timeout(if balanced.is_some() { self.quiet } else { WAIT_TIMEOUT }) else {
+            let Ok(lists) = self.lists.recv_timeout(if balanced.is_some() { self.quiet } else { WAIT_TIMEOUT }) else {
                 let balanced = balanced.with_context(|| self.why_unbalanced())?;
                 return Ok(Moved { took: balanced.since(began), shards });
             };
-            let news = news?;
-            let Some(replica) = self.live.iter_mut().find(|it| it.number == news.replica) else { continue };
-            shards += news.shards.iter().filter(|it| replica.shards.binary_search(it).is_err()).count();
-            if std::mem::replace(&mut replica.shards, news.shards) != replica.shards {
-                balanced = self.is_balanced().then_some(news.received);
+            let lists = lists?;
+            let Some(replica) = self.live.iter_mut().find(|it| it.number == lists.replica) else { continue };
+            shards += lists.shards.iter().filter(|it| replica.shards.binary_search(it).is_err()).count();
+            if std::mem::replace(&mut replica.shards, lists.shards) != replica.shards {
+                balanced = self.is_balanced().then_some(lists.received);
             }
         }
     }
@@ -188,7 +188,7 @@ impl<'a> Replicas<'a> {
 }
 
 /// Waits for changes until its sidecar has gone. It has no work, so it says `stopped` at once.
-fn own(replica: usize, sidecar: SocketAddr, of: u16, news: &Sender<Result<News>>) -> Result<()> {
+fn own(replica: usize, sidecar: SocketAddr, of: u16, lists: &Sender<Result<NewList>>) -> Result<()> {
     let mut sidecar = HttpClient::new(sidecar, WAIT_TIMEOUT);
     let join = format!("/shards/tenants?owner=worker-{replica}&of={of}");
     let mut path = join.clone();
@@ -198,7 +198,7 @@ fn own(replica: usize, sidecar: SocketAddr, of: u16, news: &Sender<Result<News>>
                 let Answer { shards, version } = serde_json::from_slice(&response.body)?;
                 let next = format!("{join}&wait=5s&seen={version}&stopped={version}");
                 if std::mem::replace(&mut path, next) != path {
-                    news.send(Ok(News { replica, received: response.received, shards })).ok();
+                    lists.send(Ok(NewList { replica, received: response.received, shards })).ok();
                 }
             }
             503 => thread::sleep(RETRY_INTERVAL),

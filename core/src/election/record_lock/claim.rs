@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::confirmation::Timeliness;
 use super::observed::Source;
-use super::{Purpose, RecordLock};
+use super::{RecordLock, WriteKind};
 use crate::election::contract::LockTask;
 use crate::election::record::SharedRecord;
 use crate::election::succession::successor_timeout;
@@ -64,7 +64,7 @@ impl RecordLock {
     /// Sends the write that is due, if any.
     pub(super) fn advance_writes(&mut self, now: ClockReading) {
         self.choose_delays(now);
-        let Some((purpose, _)) = self.allowed_write().filter(|(_, at)| now.boot >= *at) else { return };
+        let Some((write_kind, _)) = self.allowed_write().filter(|(_, at)| now.boot >= *at) else { return };
         if self.has_no_recent_answer(now) {
             // The store may get the requests although its answers do not arrive. Then each write would hold the
             // lock without a leader.
@@ -72,17 +72,17 @@ impl RecordLock {
             return self.advance_watch(now);
         }
         let record = self.observed.record().cloned();
-        match (purpose, record) {
-            (Purpose::Create, None) => self.create(now),
-            (Purpose::Acquire, Some(record)) => {
+        match (write_kind, record) {
+            (WriteKind::Create, None) => self.create(now),
+            (WriteKind::Acquire, Some(record)) => {
                 self.free_from_before_claim = self.observed.free_from();
                 self.acquire(now, &record);
             }
-            (Purpose::Renew, Some(record)) => self.renew(now, &record),
-            (Purpose::Resume, Some(record)) => self.write_resume(now, &record),
-            (Purpose::Release, Some(record)) => self.write_release(now, &record),
-            (Purpose::UpdateStandbys, Some(record)) => self.write_standbys(now, &record),
-            (purpose, record) => unreachable!("{purpose:?} of {record:?}"),
+            (WriteKind::Renew, Some(record)) => self.renew(now, &record),
+            (WriteKind::Resume, Some(record)) => self.write_resume(now, &record),
+            (WriteKind::Release, Some(record)) => self.write_release(now, &record),
+            (WriteKind::UpdateStandbys, Some(record)) => self.write_standbys(now, &record),
+            (write_kind, record) => unreachable!("{write_kind:?} of {record:?}"),
         }
     }
 
@@ -92,7 +92,7 @@ impl RecordLock {
     }
 
     /// The next write, and when it is due.
-    fn next_write(&self) -> Option<(Purpose, Instant)> {
+    fn next_write(&self) -> Option<(WriteKind, Instant)> {
         let at_once = self.observed.since();
         if let Some(inherited) = self.inherited_write() {
             return Some(inherited);
@@ -100,25 +100,25 @@ impl RecordLock {
         if self.is_held() {
             return if self.observed.record().is_none() {
                 // The record is old, and its creation was lost.
-                Some((Purpose::Create, at_once))
+                Some((WriteKind::Create, at_once))
             } else if self.release_by.is_some() {
-                Some((Purpose::Release, at_once))
+                Some((WriteKind::Release, at_once))
             } else if self.has_term() {
-                Some((Purpose::Renew, if self.has_outdated_note() { at_once } else { self.renew_at }))
+                Some((WriteKind::Renew, if self.has_outdated_note() { at_once } else { self.renew_at }))
             } else if self.wants_to_claim() && self.link.not_before().is_none() && self.timeliness != Timeliness::GaveUp
             {
                 // An earlier claim was confirmed too late, or a release failed: claim the lock again.
-                Some((Purpose::Acquire, at_once))
+                Some((WriteKind::Acquire, at_once))
             } else {
-                (!self.is_in_use()).then_some((Purpose::Release, self.inherited_answers_until))
+                (!self.is_in_use()).then_some((WriteKind::Release, self.inherited_answers_until))
             };
         }
         if self.release_by.is_some() {
-            return self.may_change_standbys().then_some((Purpose::UpdateStandbys, at_once));
+            return self.may_change_standbys().then_some((WriteKind::UpdateStandbys, at_once));
         }
-        let purpose = if self.observed.record().is_some() { Purpose::Acquire } else { Purpose::Create };
-        let claim = self.claim_at().map(|at| (purpose, at));
-        let enter = self.is_invited().then_some(at_once).or(self.enter_at).map(|at| (Purpose::UpdateStandbys, at));
+        let write_kind = if self.observed.record().is_some() { WriteKind::Acquire } else { WriteKind::Create };
+        let claim = self.claim_at().map(|at| (write_kind, at));
+        let enter = self.is_invited().then_some(at_once).or(self.enter_at).map(|at| (WriteKind::UpdateStandbys, at));
         claim.into_iter().chain(enter).min_by_key(|(_, at)| *at)
     }
 
@@ -164,11 +164,11 @@ impl RecordLock {
     }
 
     /// The next write, and when it may be sent. While the known record is probably outdated, nothing is written.
-    fn allowed_write(&self) -> Option<(Purpose, Instant)> {
+    fn allowed_write(&self) -> Option<(WriteKind, Instant)> {
         if self.writing.is_some() || !self.observed.is_known() || self.read_at.is_some() || self.is_barred {
             return None;
         }
-        self.next_write().map(|(purpose, at)| (purpose, at.max(self.pause_until)))
+        self.next_write().map(|(write_kind, at)| (write_kind, at.max(self.pause_until)))
     }
 
     pub(super) fn write_deadline(&self) -> Option<Instant> {

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::{Purpose, RecordLock};
+use super::{RecordLock, WriteKind};
 use crate::election::notice::Notice;
 use crate::election::reason::Reason;
 use crate::election::record::RecordWrite;
@@ -19,7 +19,7 @@ const UNCONFIRMED_MAX: usize = 32;
 #[derive(Debug)]
 pub(super) struct UnconfirmedWrite {
     sent: ClockReading,
-    purpose: Purpose,
+    write_kind: WriteKind,
     write: RecordWrite,
 }
 
@@ -34,11 +34,11 @@ pub(super) enum Timeliness {
 }
 
 impl RecordLock {
-    pub(super) fn await_confirmation(&mut self, sent: ClockReading, purpose: Purpose, write: &RecordWrite) {
+    pub(super) fn await_confirmation(&mut self, sent: ClockReading, write_kind: WriteKind, write: &RecordWrite) {
         if self.unconfirmed.len() == UNCONFIRMED_MAX {
             self.unconfirmed.pop_front();
         }
-        self.unconfirmed.push_back(UnconfirmedWrite { sent, purpose, write: write.clone() });
+        self.unconfirmed.push_back(UnconfirmedWrite { sent, write_kind, write: write.clone() });
     }
 
     /// After a change of the record: accepts the write that it shows. All others have failed or will fail, because the
@@ -52,7 +52,7 @@ impl RecordLock {
         };
         // Each write of this process has another time.
         let is_shown = |one: &UnconfirmedWrite| one.write.uid == record.uid && one.write.spec == record.spec;
-        let Some(UnconfirmedWrite { sent, purpose, write }) = unconfirmed.into_iter().find(is_shown) else { return };
+        let Some(UnconfirmedWrite { sent, write_kind, write }) = unconfirmed.into_iter().find(is_shown) else { return };
         // The answer to the write under way can say nothing new. If it is slow, it must not delay the next write.
         self.writing = None;
         self.note_answer(now);
@@ -64,11 +64,13 @@ impl RecordLock {
         let Ok(timings) = self.timings_for(&record) else { return self.give_up(now) };
         self.held_timings = timings;
         let sent = if Protection::LatestSend.is_off() { now } else { sent };
-        match purpose {
-            Purpose::Acquire => self.on_acquired(now, sent, &write, &record),
-            Purpose::Renew => self.on_renewed(now, sent),
-            Purpose::Resume => self.on_resumed(now, sent, &record),
-            Purpose::Create | Purpose::Release | Purpose::UpdateStandbys => unreachable!("{purpose:?} holds no lock"),
+        match write_kind {
+            WriteKind::Acquire => self.on_acquired(now, sent, &write, &record),
+            WriteKind::Renew => self.on_renewed(now, sent),
+            WriteKind::Resume => self.on_resumed(now, sent, &record),
+            WriteKind::Create | WriteKind::Release | WriteKind::UpdateStandbys => {
+                unreachable!("{write_kind:?} holds no lock")
+            }
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Purpose, RecordLock, WonClaim};
+use super::{RecordLock, WonClaim, WriteKind};
 use crate::election::contract::RightToLead;
 use crate::election::notice::{ClaimResult, Notice};
 use crate::election::reason::Reason;
@@ -88,7 +88,7 @@ impl RecordLock {
         write.note.standbys = self.standbys_after_me();
         // If a claim is lost, the next one replaces the same version. Only an API server cannot write its own version.
         write.begins_term = !self.kind.is_lease() && !Protection::TermOfReplacedVersion.is_off();
-        self.write(now, Purpose::Acquire, write);
+        self.write(now, WriteKind::Acquire, write);
     }
 
     pub(super) fn renew(&mut self, now: ClockReading, record: &SharedRecord) {
@@ -107,7 +107,7 @@ impl RecordLock {
             // Somebody has removed it. Without it, an emptied holder would count as a release.
             write.note.term = Some(self.noted_term(now, won.token, &write.spec));
         }
-        self.write(now, Purpose::Renew, write);
+        self.write(now, WriteKind::Renew, write);
     }
 
     pub(super) fn write_release(&mut self, now: ClockReading, record: &SharedRecord) {
@@ -119,7 +119,7 @@ impl RecordLock {
             won.released_on.get_or_insert(self.observed.server());
         }
         let note = RecordNote { successor: self.successor_to_write(), ..record.note.clone() };
-        self.write(now, Purpose::Release, RecordWrite { spec, note, ..self.write_over(record) });
+        self.write(now, WriteKind::Release, RecordWrite { spec, note, ..self.write_over(record) });
     }
 
     /// A write that was sent at `sent` made this process the holder. Sets until when it may lead, and when to renew.
@@ -219,7 +219,7 @@ impl RecordLock {
     }
 
     fn is_claiming(&self) -> bool {
-        self.writing.as_ref().is_some_and(|writing| writing.purpose == Purpose::Acquire)
+        self.writing.as_ref().is_some_and(|writing| writing.write_kind == WriteKind::Acquire)
     }
 
     /// Waits for a claim that is under way, because it may still succeed.

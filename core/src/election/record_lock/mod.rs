@@ -54,7 +54,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// What a write is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Purpose {
+enum WriteKind {
     /// To create the record.
     Create,
     /// To claim the lock.

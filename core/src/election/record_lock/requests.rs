@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::observed::Source;
 use super::restore::Floor;
-use super::{Purpose, RecordLock};
+use super::{RecordLock, WriteKind};
 use crate::backoff::Backoff;
 use crate::election::effect::Effect;
 use crate::election::notice::{ClaimResult, Notice, RenewalFailure};
@@ -39,7 +39,7 @@ pub(super) struct InFlight {
 #[derive(Debug)]
 pub(super) struct WriteInFlight {
     request: InFlight,
-    pub(super) purpose: Purpose,
+    pub(super) write_kind: WriteKind,
     /// The version that it replaces.
     replaces: Revision,
 }
@@ -68,16 +68,16 @@ impl RecordLock {
     pub(super) fn create(&mut self, now: ClockReading) {
         let creation = RecordCreation { server: self.observed.server(), duration: self.lease_ttl() };
         let request = self.send(now, RecordCall::Create(creation));
-        self.writing = Some(WriteInFlight { request, purpose: Purpose::Create, replaces: NO_RECORD });
+        self.writing = Some(WriteInFlight { request, write_kind: WriteKind::Create, replaces: NO_RECORD });
     }
 
-    pub(super) fn write(&mut self, now: ClockReading, purpose: Purpose, write: RecordWrite) {
-        if matches!(purpose, Purpose::Acquire | Purpose::Renew | Purpose::Resume) {
-            self.await_confirmation(now, purpose, &write);
+    pub(super) fn write(&mut self, now: ClockReading, write_kind: WriteKind, write: RecordWrite) {
+        if matches!(write_kind, WriteKind::Acquire | WriteKind::Renew | WriteKind::Resume) {
+            self.await_confirmation(now, write_kind, &write);
         }
         let replaces = write.version;
         let request = self.send(now, RecordCall::Write(Box::new(write)));
-        self.writing = Some(WriteInFlight { request, purpose, replaces });
+        self.writing = Some(WriteInFlight { request, write_kind, replaces });
     }
 
     pub(super) fn on_answered(&mut self, now: ClockReading, id: OpId, result: Result<RecordAnswer, RecordError>) {
@@ -142,10 +142,14 @@ impl RecordLock {
             return self.finish_release_if_done();
         }
         let is_conflict = matches!(error.kind, RecordErrorKind::Conflict | RecordErrorKind::NotFound);
-        match writing.purpose {
-            Purpose::Acquire if is_conflict => self.out.report(Notice::ClaimAnswered(ClaimResult::Lost)),
-            Purpose::Renew => self.out.report(Notice::RenewalFailed(RenewalFailure::Error)),
-            Purpose::Acquire | Purpose::Create | Purpose::Release | Purpose::UpdateStandbys | Purpose::Resume => {}
+        match writing.write_kind {
+            WriteKind::Acquire if is_conflict => self.out.report(Notice::ClaimAnswered(ClaimResult::Lost)),
+            WriteKind::Renew => self.out.report(Notice::RenewalFailed(RenewalFailure::Error)),
+            WriteKind::Acquire
+            | WriteKind::Create
+            | WriteKind::Release
+            | WriteKind::UpdateStandbys
+            | WriteKind::Resume => {}
         }
         if !is_conflict {
             return self.on_failed(now, error);

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::{Purpose, RecordLock, WonClaim};
+use super::{RecordLock, WonClaim, WriteKind};
 use crate::election::contract::{LockStatus, LockTask, LockUpdate};
 use crate::election::notice::Notice;
 use crate::election::reason::Reason;
@@ -71,11 +71,11 @@ impl RecordLock {
     }
 
     /// The write that replaces or removes an earlier process as the holder, and when it is due.
-    pub(super) fn inherited_write(&self) -> Option<(Purpose, Instant)> {
+    pub(super) fn inherited_write(&self) -> Option<(WriteKind, Instant)> {
         match &self.recovery {
             Recovery::Nothing => None,
-            Recovery::Resume(_) => Some((Purpose::Resume, self.observed.since())),
-            Recovery::Release { not_before, .. } => Some((Purpose::Release, *not_before)),
+            Recovery::Resume(_) => Some((WriteKind::Resume, self.observed.since())),
+            Recovery::Release { not_before, .. } => Some((WriteKind::Release, *not_before)),
         }
     }
 
@@ -85,7 +85,7 @@ impl RecordLock {
         self.link.notify(LockUpdate::Resuming { validity });
         let mut write = self.write_as_holder(now, record);
         write.note.term = Some(self.noted_term(now, term.token, &write.spec));
-        self.write(now, Purpose::Resume, write);
+        self.write(now, WriteKind::Resume, write);
     }
 
     /// This process now holds the lock, and the term continues.

@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use super::{Purpose, RecordLock};
+use super::{RecordLock, WriteKind};
 use crate::election::readiness::Readiness;
 use crate::election::record::{NotedStandby, RecordWrite, STANDBYS_MAX, SharedRecord};
 use crate::ids::Priority;
@@ -149,7 +149,7 @@ impl RecordLock {
             return;
         }
         self.enter_at = None;
-        self.write(now, Purpose::UpdateStandbys, RecordWrite { note, ..self.write_over(record) });
+        self.write(now, WriteKind::UpdateStandbys, RecordWrite { note, ..self.write_over(record) });
     }
 
     fn own_entry(&self) -> NotedStandby {

@@ -18,7 +18,7 @@ use super::calls::{Claim, Purpose, Subject};
 use super::context::Context;
 use super::ids::{Owner, SessionId, Slot, Ticket};
 use super::messages::{LockNotice, REPLY_TIMEOUT, Reply};
-use super::peers::Standing;
+use super::peers::SessionState;
 use crate::ids::{Identity, Revision};
 use crate::protections::Protection;
 use crate::records::{Stored, Version};
@@ -220,7 +220,7 @@ impl Name {
             cx.effects.extend(cx.watch.need(now.boot));
         }
         sessions.retain(|id| {
-            !cx.settings.store.ends_sessions() && (waits || cx.peers.standing(*id, now.boot) == Standing::Unchecked)
+            !cx.settings.store.ends_sessions() && (waits || cx.peers.state_of(*id, now.boot) == SessionState::Unchecked)
         });
         sessions.sort_unstable();
         sessions.dedup();

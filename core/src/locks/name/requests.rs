@@ -6,8 +6,8 @@ use super::{HeldRecord, Hold, Name, SlotState, Tenure, User, Waiter};
 use crate::ids::{Revision, Term};
 use crate::locks::context::Context;
 use crate::locks::ids::{Owner, Ticket};
-use crate::locks::messages::{Doubt, Grant, REPLY_TIMEOUT, Reply, WAITERS_MAX, Wish};
-use crate::locks::peers::Standing;
+use crate::locks::messages::{Grant, REPLY_TIMEOUT, Reply, RequestKind, UnknownReason, WAITERS_MAX};
+use crate::locks::peers::SessionState;
 use crate::protections::Protection;
 use crate::records::Version;
 use crate::time::{ClockReading, Instant};
@@ -19,23 +19,25 @@ impl Name {
         cx: &mut Context,
         ticket: Ticket,
         owner: Owner,
-        wish: Wish,
+        kind: RequestKind,
     ) {
-        if matches!(wish, Wish::Keep { .. }) && self.waiters.is_empty() {
+        if matches!(kind, RequestKind::Keep { .. }) && self.waiters.is_empty() {
             // Otherwise each such request would make the process read the sessions that hold the other slots.
             self.slots.retain(|(_, state)| !matches!(state, SlotState::Foreign { .. }));
         }
-        let reply = match (wish, self.hold_mut(|_, hold| hold.belongs_to(&owner))) {
-            (Wish::Release, held) => {
+        let reply = match (kind, self.hold_mut(|_, hold| hold.belongs_to(&owner))) {
+            (RequestKind::Release, held) => {
                 let held = held.map(|(index, _)| index);
                 return self.release(now.boot, cx, ticket, &owner, held);
             }
-            (Wish::Keep { token, valid_for }, Some((index, hold))) if hold.token == token => {
+            (RequestKind::Keep { token, valid_for }, Some((index, hold))) if hold.token == token => {
                 hold.answer(now, cx, index, now.boot, valid_for)
             }
-            (Wish::Keep { .. }, _) => Reply::Over,
-            (Wish::Take { valid_for, .. }, Some((index, hold))) => hold.answer(now, cx, index, now.boot, valid_for),
-            (Wish::Take { of, wait, valid_for }, None) => {
+            (RequestKind::Keep { .. }, _) => Reply::Over,
+            (RequestKind::Take { valid_for, .. }, Some((index, hold))) => {
+                hold.answer(now, cx, index, now.boot, valid_for)
+            }
+            (RequestKind::Take { of, wait, valid_for }, None) => {
                 let Some(refusal) = refusal(cx) else {
                     let (arrived, deadline) = (now.boot, now.boot.after(wait));
                     self.waiters.push_back(Waiter { ticket, owner, of, valid_for, arrived, deadline });
@@ -68,7 +70,7 @@ impl Name {
 
     /// From now on a lock is kept only while its answers are valid.
     pub(in crate::locks) fn on_stop(&mut self, cx: &mut Context) {
-        self.reply_to_all(cx, &Reply::Unknown(Doubt::Stopping));
+        self.reply_to_all(cx, &Reply::Unknown(UnknownReason::Stopping));
         for (_, state) in &mut self.slots {
             if let SlotState::Held(Hold { user: User::Owner(tenure), .. }) = state {
                 tenure.kept_until = tenure.promised_until;
@@ -79,7 +81,7 @@ impl Name {
     pub(in crate::locks) fn reply_to_all(&mut self, cx: &mut Context, reply: &Reply) {
         self.reply_to_waiters(cx, |_| Some(reply.clone()));
         if let (Some(_), Reply::Refused(why)) = (self.wanted_for.take(), reply) {
-            cx.group_news.push_back((self.key.clone(), Some(why.clone())));
+            cx.group_changes.push_back((self.key.clone(), Some(why.clone())));
         }
     }
 
@@ -112,7 +114,7 @@ impl Name {
         waiters.retain(|waiter| {
             let is_late = now.boot >= waiter.deadline.after(REPLY_TIMEOUT);
             let reply = (now.boot >= waiter.deadline).then(|| self.verdict(now, cx, waiter)).flatten();
-            let reply = reply.or_else(|| is_late.then(|| Reply::Unknown(cx.store_doubt())));
+            let reply = reply.or_else(|| is_late.then(|| Reply::Unknown(cx.why_no_answer())));
             reply.map(|reply| cx.reply(waiter.ticket, reply)).is_none()
         });
         // An empty queue keeps its memory.
@@ -123,8 +125,8 @@ impl Name {
 
     /// Why this request cannot have the lock. `None`: it may still get it, or a call will tell.
     fn verdict(&self, now: ClockReading, cx: &Context, waiter: &Waiter) -> Option<Reply> {
-        if let Some(doubt) = cx.claim_doubt(now) {
-            return Some(Reply::Unknown(doubt));
+        if let Some(reason) = cx.why_no_claim(now) {
+            return Some(Reply::Unknown(reason));
         }
         cx.session.valid(now)?;
         let taken = self.slots.iter().take_while(|(index, state)| *index < waiter.of && !state.is_unused());
@@ -133,12 +135,12 @@ impl Name {
         }
         for (session, identity) in self.foreign(waiter.of) {
             self.last_read.filter(|sent| *sent >= waiter.arrived)?;
-            match cx.peers.standing(session, now.boot) {
+            match cx.peers.state_of(session, now.boot) {
                 _ if cx.settings.store.ends_sessions() => {}
-                Standing::Alive => {}
-                Standing::Unchecked => return None,
-                Standing::Silent(ends) => {
-                    return Some(Reply::Unknown(Doubt::SilentHolder(identity.clone(), ends.since(now.boot))));
+                SessionState::Alive => {}
+                SessionState::Unchecked => return None,
+                SessionState::Silent(ends) => {
+                    return Some(Reply::Unknown(UnknownReason::SilentHolder(identity.clone(), ends.since(now.boot))));
                 }
             }
         }
@@ -154,7 +156,7 @@ impl Hold {
     /// Keeps the lock for `valid_for`, and promises as much of that as the right allows.
     fn answer(&mut self, now: ClockReading, cx: &Context, index: u16, arrived: Instant, valid_for: Duration) -> Reply {
         if !cx.is_running() {
-            return Reply::Unknown(Doubt::Stopping);
+            return Reply::Unknown(UnknownReason::Stopping);
         }
         let promised = self.right(now, cx).min(valid_for);
         let User::Owner(tenure) = &mut self.user else { unreachable!("no owner asks for the slot of a group") };
@@ -164,7 +166,7 @@ impl Hold {
             tenure.kept_until = tenure.kept_until.max(tenure.promised_until);
         }
         if promised < Duration::from_millis(1) {
-            return Reply::Unknown(Doubt::Jeopardy);
+            return Reply::Unknown(UnknownReason::Jeopardy);
         }
         let term = Term { epoch: cx.settings.epoch, token: self.token };
         Reply::Granted(Grant { index, term, waited: now.boot.since(arrived), valid_for: promised })
@@ -175,7 +177,7 @@ impl Hold {
 fn refusal(cx: &Context) -> Option<Reply> {
     let held_max = cx.settings.store.limits.held_max;
     let why = if !cx.is_running() {
-        return Some(Reply::Unknown(Doubt::Stopping));
+        return Some(Reply::Unknown(UnknownReason::Stopping));
     } else if cx.counts.waiting >= WAITERS_MAX {
         format!("{WAITERS_MAX} requests already wait for locks in this sidecar, the maximum; send fewer at a time")
     } else if cx.counts.held + cx.counts.waiting >= held_max {

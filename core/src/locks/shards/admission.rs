@@ -52,7 +52,7 @@ impl Admission {
 
 impl Member {
     /// Returns whether the members must be read.
-    pub(super) fn on_membership_news(&mut self, turn: &mut Turn<'_>, index: u16) -> bool {
+    pub(super) fn on_membership_change(&mut self, turn: &mut Turn<'_>, index: u16) -> bool {
         self.admission = match (self.admission, turn.progress(&self.group.members().slot(index))) {
             (admission, _) if admission.index() != Some(index) => return false,
             (Admission::Claiming(_), Progress::Held(token)) => Admission::Written(Membership { index, token }),

@@ -6,9 +6,9 @@ use super::admission::Admission;
 use super::member::Member;
 use super::reply;
 use crate::locks::ids::Ticket;
-use crate::locks::messages::{Doubt, LockNotice, REPLY_TIMEOUT};
+use crate::locks::messages::{LockNotice, REPLY_TIMEOUT, UnknownReason};
 use crate::locks::names::Turn;
-use crate::locks::shard_messages::{ListVersion, ListWish, SHARED_OWNER, ShardList, ShardReply};
+use crate::locks::shard_messages::{ListParameters, ListVersion, SHARED_OWNER, ShardList, ShardReply};
 use crate::protections::Protection;
 use crate::time::Instant;
 
@@ -23,7 +23,7 @@ const OVERLAPS_MAX: u8 = 8;
 pub(super) struct Answers {
     /// The number of the last answer's version.
     version: Option<u64>,
-    pub(super) news: News,
+    pub(super) change: ListChange,
     waiting: Option<Waiting>,
     /// How many requests in a row have arrived while another one waited.
     overlaps: u8,
@@ -39,7 +39,7 @@ pub(super) struct Answers {
 
 /// How the list differs from the last answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum News {
+pub(super) enum ListChange {
     Nothing,
     /// The owner must be told at this time, even if more shards follow.
     Gain(Instant),
@@ -58,7 +58,7 @@ impl Answers {
     pub(super) const fn new(now: Instant) -> Self {
         Self {
             version: None,
-            news: News::Nothing,
+            change: ListChange::Nothing,
             waiting: None,
             overlaps: 0,
             half_at: now,
@@ -70,14 +70,14 @@ impl Answers {
     }
 
     pub(super) fn on_gain(&mut self, now: Instant) {
-        if self.news == News::Nothing {
-            self.news = News::Gain(now.after(GATHER));
+        if self.change == ListChange::Nothing {
+            self.change = ListChange::Gain(now.after(GATHER));
         }
     }
 
     pub(super) const fn on_admitted(&mut self, now: Instant) {
         if self.version.is_none() {
-            self.news = News::Gain(now.after(GATHER_FIRST));
+            self.change = ListChange::Gain(now.after(GATHER_FIRST));
         }
     }
 
@@ -106,7 +106,13 @@ impl Answers {
 }
 
 impl Member {
-    pub(super) fn on_request(&mut self, turn: &mut Turn<'_>, versions: &mut u64, ticket: Ticket, wish: ListWish) {
+    pub(super) fn on_request(
+        &mut self,
+        turn: &mut Turn<'_>,
+        versions: &mut u64,
+        ticket: Ticket,
+        parameters: ListParameters,
+    ) {
         let now = turn.now.boot;
         self.answers.overlaps = self.answers.waiting.map_or(0, |_| self.answers.overlaps.saturating_add(1));
         if self.answers.overlaps >= OVERLAPS_MAX {
@@ -114,7 +120,7 @@ impl Member {
             return reply(turn, ticket, ShardReply::Refused(SHARED_OWNER.into()));
         }
         let number = |version: ListVersion| (version.process == turn.cx.settings.seed).then_some(version.number);
-        let (seen, stopped) = (wish.seen.and_then(number), wish.stopped.and_then(number));
+        let (seen, stopped) = (parameters.seen.and_then(number), parameters.stopped.and_then(number));
         if let Some(stopped) = stopped.filter(|stopped| Some(*stopped) <= self.answers.version) {
             self.on_stopped(now, stopped);
         }
@@ -122,20 +128,20 @@ impl Member {
         self.answer(turn, versions);
         let answers = &mut self.answers;
         let waits = seen.is_some() && seen == answers.version;
-        let deadline = if waits { now.after(wish.wait).min(answers.half_at).max(now) } else { now };
-        answers.waiting = Some(Waiting { ticket, valid_for: wish.valid_for, arrived: now, deadline });
-        (answers.kept_until, answers.last_asked) = (now.after(wish.valid_for), now);
+        let deadline = if waits { now.after(parameters.wait).min(answers.half_at).max(now) } else { now };
+        answers.waiting = Some(Waiting { ticket, valid_for: parameters.valid_for, arrived: now, deadline });
+        (answers.kept_until, answers.last_asked) = (now.after(parameters.valid_for), now);
     }
 
     /// When the request that waits is answered. `is_planned`: the member has started all claims that it can start.
     pub(super) fn answer_at(&self, turn: &Turn<'_>, is_planned: bool) -> Option<Instant> {
-        let Answers { version, news, waiting, .. } = self.answers;
+        let Answers { version, change, waiting, .. } = self.answers;
         let Waiting { arrived, deadline, .. } = waiting?;
-        Some(match (news, self.admission) {
-            (News::Loss, _) => arrived,
+        Some(match (change, self.admission) {
+            (ListChange::Loss, _) => arrived,
             _ if !turn.cx.is_running() && self.leaving.is_empty() => arrived,
-            (News::Gain(_), Admission::Admitted(_)) if self.shards.len() >= self.quota => arrived,
-            (News::Gain(at), Admission::Admitted(_)) => match version {
+            (ListChange::Gain(_), Admission::Admitted(_)) if self.shards.len() >= self.quota => arrived,
+            (ListChange::Gain(at), Admission::Admitted(_)) => match version {
                 None if is_planned && self.claiming.is_empty() => arrived,
                 None => at.min(deadline.after(REPLY_TIMEOUT)),
                 Some(_) => at.min(deadline),
@@ -152,14 +158,14 @@ impl Member {
         let Some(Waiting { ticket, valid_for, arrived, .. }) = self.answers.waiting else { return };
         let promised = match self.right(turn) {
             Ok(right) => right.min(valid_for),
-            Err(doubt) => return self.answers.refuse(turn, ShardReply::Unknown(doubt)),
+            Err(reason) => return self.answers.refuse(turn, ShardReply::Unknown(reason)),
         };
         let (now, answers) = (turn.now.boot, &mut self.answers);
-        let number = answers.version.filter(|_| answers.news == News::Nothing).unwrap_or_else(|| {
+        let number = answers.version.filter(|_| answers.change == ListChange::Nothing).unwrap_or_else(|| {
             *versions += 1;
             *versions
         });
-        (answers.version, answers.news, answers.waiting) = (Some(number), News::Nothing, None);
+        (answers.version, answers.change, answers.waiting) = (Some(number), ListChange::Nothing, None);
         (answers.half_at, answers.kept_until) = (now.after(promised / 2), now.after(valid_for));
         answers.promised_until = answers.promised_until.max(now.after(promised));
         for leaving in &mut self.leaving {
@@ -179,24 +185,26 @@ impl Member {
     }
 
     /// For how long its list may be valid.
-    fn right(&self, turn: &Turn<'_>) -> Result<Duration, Doubt> {
+    fn right(&self, turn: &Turn<'_>) -> Result<Duration, UnknownReason> {
         let membership = match self.admission {
             // An empty list promises nothing.
-            _ if self.shards.is_empty() && self.answers.news == News::Loss => return Ok(Duration::MAX),
+            _ if self.shards.is_empty() && self.answers.change == ListChange::Loss => return Ok(Duration::MAX),
             Admission::Delayed(_) if turn.cx.is_running() => return Ok(Duration::MAX),
             Admission::Admitted(membership) => membership,
-            _ if !turn.cx.is_running() => return Err(Doubt::Stopping),
+            _ if !turn.cx.is_running() => return Err(UnknownReason::Stopping),
             Admission::Delayed(_)
             | Admission::New
             | Admission::Claiming(_)
             | Admission::Written(_)
             | Admission::Checking(_) => {
-                return Err(turn.cx.claim_doubt(turn.now).unwrap_or_else(|| turn.cx.store_doubt()));
+                return Err(turn.cx.why_no_claim(turn.now).unwrap_or_else(|| turn.cx.why_no_answer()));
             }
         };
         let shards = self.group.shards();
         let of_shards = self.shards.iter().map(|(index, shard)| turn.right(&shards.slot(*index), shard.token));
         let of_membership = turn.right(&self.group.members().slot(membership.index), membership.token);
-        Some(of_shards.fold(of_membership, Duration::min)).filter(|it| it.as_millis() > 0).ok_or(Doubt::Jeopardy)
+        Some(of_shards.fold(of_membership, Duration::min))
+            .filter(|it| it.as_millis() > 0)
+            .ok_or(UnknownReason::Jeopardy)
     }
 }

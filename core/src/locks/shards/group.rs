@@ -13,7 +13,7 @@ use crate::locks::calls::Subject;
 use crate::locks::ids::{GroupName, Owner, Slot, Space, Ticket};
 use crate::locks::messages::{LockNotice, LockSettings};
 use crate::locks::names::Turn;
-use crate::locks::shard_messages::{GroupCounts, ListWish, OWNERS_MAX, ShardReply};
+use crate::locks::shard_messages::{GroupCounts, ListParameters, OWNERS_MAX, ShardReply};
 use crate::time::Instant;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -68,7 +68,7 @@ impl Group {
     }
 
     pub(super) fn counts(&self, now: Instant, settings: &LockSettings) -> GroupCounts {
-        let is_current = self.reads.heard.is_some_and(|at| now.since(at) < settings.timings.lease_ttl());
+        let is_current = self.reads.answered_at.is_some_and(|at| now.since(at) < settings.timings.lease_ttl());
         let held = self.members.values().map(|member| member.shards.len()).sum();
         GroupCounts { group: self.name.clone(), of: self.of, held, unowned: self.unowned.filter(|_| is_current) }
     }
@@ -79,7 +79,7 @@ impl Group {
         versions: &mut u64,
         ticket: Ticket,
         owner: Owner,
-        wish: ListWish,
+        parameters: ListParameters,
     ) {
         let now = turn.now.boot;
         if !self.has_member(&owner) && self.members.len() >= OWNERS_MAX {
@@ -94,10 +94,10 @@ impl Group {
                 Admission::Delayed(now.after(delay))
             });
             self.reads.members_by(now);
-            Member::new(self.name.clone(), wish.of, admission, now)
+            Member::new(self.name.clone(), parameters.of, admission, now)
         });
-        if member.of == wish.of {
-            member.on_request(turn, versions, ticket, wish);
+        if member.of == parameters.of {
+            member.on_request(turn, versions, ticket, parameters);
         } else {
             reply(turn, ticket, ShardReply::OtherOf(member.of));
         }
@@ -143,17 +143,17 @@ impl Group {
     }
 
     /// A claim has succeeded or failed, or a term has ended.
-    pub(super) fn on_news(&mut self, turn: &mut Turn<'_>, slot: &Slot, refusal: Option<Arc<str>>) {
+    pub(super) fn on_change(&mut self, turn: &mut Turn<'_>, slot: &Slot, refusal: Option<Arc<str>>) {
         // The same claim would be refused again, so that is left to the next regular read.
         let pause = refusal.as_ref().map(|_| turn.cx.settings.timings.keepalive_interval());
         let at = turn.now.boot.after(pause.unwrap_or_default());
         self.reads.on_progress(turn.now.boot);
         for member in self.members.values_mut() {
             if slot.name.space() == Space::Members {
-                if member.on_membership_news(turn, slot.index) {
+                if member.on_membership_change(turn, slot.index) {
                     self.reads.members_by(at);
                 }
-            } else if member.on_shard_news(turn, slot.index) {
+            } else if member.on_shard_change(turn, slot.index) {
                 self.reads.table_by(at);
             }
         }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::admission::Admission;
-use super::answers::{Answers, News};
+use super::answers::{Answers, ListChange};
 use crate::ids::Revision;
 use crate::locks::calls::Purpose;
 use crate::locks::ids::{GroupName, LockName};
@@ -97,12 +97,12 @@ impl Member {
     }
 
     /// Returns whether it has lost the shard, or has failed to get it.
-    pub(super) fn on_shard_news(&mut self, turn: &mut Turn<'_>, index: u16) -> bool {
+    pub(super) fn on_shard_change(&mut self, turn: &mut Turn<'_>, index: u16) -> bool {
         let slot = self.group.shards().slot(index);
         let progress = turn.progress(&slot);
         if self.shards.get(&index).is_some_and(|shard| progress != Progress::Held(shard.token)) {
             self.shards.remove(&index);
-            self.answers.news = News::Loss;
+            self.answers.change = ListChange::Loss;
             return true;
         }
         if progress == Progress::Claiming || !self.claiming.remove(&index) {
@@ -142,7 +142,7 @@ impl Member {
         if !known.is_empty() {
             let until = if Protection::NoShardWait.is_off() { turn.now.boot } else { self.answers.promised_until };
             self.leaving.push(Leaving { terms: terms(known), until, left_out_in: None });
-            self.answers.news = News::Loss;
+            self.answers.change = ListChange::Loss;
         }
         if !unknown.is_empty() {
             self.leaving.push(Leaving { terms: terms(unknown), until: turn.now.boot, left_out_in: None });

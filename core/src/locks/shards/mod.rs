@@ -25,9 +25,9 @@ pub use self::balance::assign;
 use self::group::Group;
 use super::calls::{Answer, Failure};
 use super::ids::{GroupName, Owner, SessionId, Slot, Ticket};
-use super::messages::{Doubt, LockEffect, LockSettings};
+use super::messages::{LockEffect, LockSettings, UnknownReason};
 use super::names::Turn;
-use super::shard_messages::{GROUPS_MAX, GroupCounts, ShardReply, ShardRequest, ShardWish};
+use super::shard_messages::{GROUPS_MAX, GroupCounts, ShardReply, ShardRequest, ShardRequestKind};
 use crate::time::Instant;
 
 /// A request can arrive after its owner has left. If that is forgotten, shards go to nobody for one `valid_for`.
@@ -64,7 +64,7 @@ impl Groups {
     pub(super) fn on_request(&mut self, turn: &mut Turn<'_>, ticket: Ticket, request: ShardRequest) {
         let key = (request.group, request.owner);
         let has_left = self.left.contains(&key);
-        let ShardWish::List(wish) = request.wish else {
+        let ShardRequestKind::List(parameters) = request.kind else {
             self.change(&key.0, |group| group.on_leave(turn, &key.1));
             if !has_left {
                 self.left.drain(..usize::from(self.left.len() == LEFT_MAX));
@@ -77,19 +77,19 @@ impl Groups {
             return reply(turn, ticket, ShardReply::Left);
         }
         if !self.by_name.get(&name).is_some_and(|group| group.has_member(&owner))
-            && let Err(refusal) = self.make_room(turn, &name, wish.of)
+            && let Err(refusal) = self.make_room(turn, &name, parameters.of)
         {
             return reply(turn, ticket, refusal);
         }
-        let group = self.by_name.entry(name).or_insert_with_key(|name| Group::new(name.clone(), wish.of));
+        let group = self.by_name.entry(name).or_insert_with_key(|name| Group::new(name.clone(), parameters.of));
         group.is_due = true;
-        group.on_request(turn, &mut self.versions, ticket, owner, wish);
+        group.on_request(turn, &mut self.versions, ticket, owner, parameters);
     }
 
     /// Checks whether a new member is within the limits.
     fn make_room(&mut self, turn: &Turn<'_>, name: &GroupName, of: u16) -> Result<(), ShardReply> {
         if !turn.cx.is_running() {
-            return Err(ShardReply::Unknown(Doubt::Stopping));
+            return Err(ShardReply::Unknown(UnknownReason::Stopping));
         }
         let others = self.by_name.iter().filter(|(other, _)| *other != name);
         let shards = usize::from(of) + others.map(|(_, group)| usize::from(group.largest_of())).sum::<usize>();
@@ -167,9 +167,9 @@ impl Groups {
     /// Tells the groups what has happened to their names, gives the replies that are due, and plans the next steps.
     pub(super) fn settle(&mut self, turn: &mut Turn<'_>) {
         loop {
-            while let Some((slot, refusal)) = turn.cx.group_news.pop_front() {
-                let group = slot.name.group().expect("locks have no news for groups");
-                self.change(&group, |group| group.on_news(turn, &slot, refusal));
+            while let Some((slot, refusal)) = turn.cx.group_changes.pop_front() {
+                let group = slot.name.group().expect("locks have no change for groups");
+                self.change(&group, |group| group.on_change(turn, &slot, refusal));
             }
             let Some(group) = self.by_name.values_mut().find(|group| group.is_due) else { return };
             group.is_due = false;

@@ -36,7 +36,7 @@ pub(super) struct Reads {
     /// After the last failure. It doubles until a round succeeds, because reads that time out still load the store.
     pause: Duration,
     /// When the members were read last.
-    pub(super) heard: Option<Instant>,
+    pub(super) answered_at: Option<Instant>,
     /// What that read has shown.
     pub(super) members: Vec<(Slot, Stored<Claim>)>,
     /// The other sessions that have had a membership or a shard since the last plan, and whether each has ended.
@@ -76,7 +76,7 @@ impl Reads {
             progress_at: None,
             pause_until: at,
             pause: Duration::ZERO,
-            heard: None,
+            answered_at: None,
             members: Vec::new(),
             sessions: BTreeMap::new(),
         }
@@ -265,11 +265,11 @@ impl Group {
             all.filter(|(session, _)| !turn.cx.is_own(*session)).collect()
         };
         let others = of_others(&members);
-        if reads.heard.is_some() && others != of_others(&reads.members) {
+        if reads.answered_at.is_some() && others != of_others(&reads.members) {
             turn.cx.effects.extend(turn.cx.watch.on_missed_release(now));
         }
         self.follow(turn, others.into_iter().map(|(session, _)| session));
-        (self.reads.members, self.reads.heard) = (members, Some(now));
+        (self.reads.members, self.reads.answered_at) = (members, Some(now));
         let has_changed = self.find_live(turn, me);
         self.admit(turn, me);
         self.set_quotas(turn, has_changed);

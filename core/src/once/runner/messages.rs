@@ -23,7 +23,7 @@ pub struct RunLimits {
 
 /// The run that a start has got.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Grant {
+pub struct RunGrant {
     /// The replica that took it.
     pub by: Identity,
     /// Its scheduled time.
@@ -34,9 +34,9 @@ pub struct Grant {
 
 /// Whether to start or to go on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reply {
+pub enum StartReply {
     /// Start, or go on.
-    Yours(Grant),
+    Yours(RunGrant),
     /// Do not start, or stop.
     NotYours {
         /// When to ask again; `None`: never.
@@ -80,7 +80,7 @@ pub enum RunnerRequest {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RunnerReply {
     /// Whether to start or to go on.
-    Start(Reply),
+    Start(StartReply),
     /// Whether the end is recorded.
     End {
         /// `false` if it must be reported again.

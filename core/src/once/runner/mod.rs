@@ -7,7 +7,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 pub use self::messages::{
-    CommandOutcome, Grant, OnceResult, Reply, RunLimits, RunnerAction, RunnerReply, RunnerRequest, RunnerWarning,
+    CommandOutcome, OnceResult, RunGrant, RunLimits, RunnerAction, RunnerReply, RunnerRequest, RunnerWarning,
+    StartReply,
 };
 use super::job::StartRequest;
 use super::record::STARTS_MAX;
@@ -67,7 +68,7 @@ enum RunnerPhase {
 
 #[derive(Clone, Copy, Debug)]
 struct Asking {
-    purpose: Purpose,
+    kind: StartKind,
     /// Since when the answer has been unknown.
     unknown_since: Option<Instant>,
     /// The TTL of the last run, if it is not known whether that run is alive.
@@ -76,7 +77,7 @@ struct Asking {
 
 /// Why this process asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Purpose {
+enum StartKind {
     FirstStart,
     /// Another machine has the run, and may lose it.
     StandBy,
@@ -101,8 +102,8 @@ enum MaxRun {
 }
 
 impl RunnerPhase {
-    const fn asking(purpose: Purpose) -> Self {
-        Self::Asking(Asking { purpose, unknown_since: None, watched_ttl: Duration::ZERO })
+    const fn asking(kind: StartKind) -> Self {
+        Self::Asking(Asking { kind, unknown_since: None, watched_ttl: Duration::ZERO })
     }
 }
 
@@ -129,7 +130,7 @@ impl Runner {
             ask: StartRequest { slot, keep_alive: Some(limits.keep_alive), ..ask },
             limits,
             request: RequestState::Sent(now),
-            phase: RunnerPhase::asking(Purpose::FirstStart),
+            phase: RunnerPhase::asking(StartKind::FirstStart),
             signal: None,
             actions: [RunnerAction::Ask(RunnerRequest::Start)].into(),
         }
@@ -141,7 +142,7 @@ impl Runner {
         &self.ask
     }
 
-    fn on_start_reply(&mut self, now: ClockReading, reply: Reply) {
+    fn on_start_reply(&mut self, now: ClockReading, reply: StartReply) {
         let RequestState::Sent(sent) = self.request else { return };
         match self.phase {
             RunnerPhase::Asking(asking) => self.answered_before(now, sent, asking, reply),
@@ -150,22 +151,22 @@ impl Runner {
         }
     }
 
-    fn answered_before(&mut self, now: ClockReading, sent: ClockReading, mut asking: Asking, reply: Reply) {
+    fn answered_before(&mut self, now: ClockReading, sent: ClockReading, mut asking: Asking, reply: StartReply) {
         let result = match reply {
-            Reply::Yours(grant) => return self.start(now, sent, asking.purpose, grant),
-            Reply::NotYours { look_again_in: Some(after) }
-                if asking.purpose != Purpose::Resume && !self.is_over(now) =>
+            StartReply::Yours(grant) => return self.start(now, sent, asking.kind, grant),
+            StartReply::NotYours { look_again_in: Some(after) }
+                if asking.kind != StartKind::Resume && !self.is_over(now) =>
             {
-                self.phase = RunnerPhase::asking(Purpose::StandBy);
+                self.phase = RunnerPhase::asking(StartKind::StandBy);
                 self.request = RequestState::Due(now.boot.after(after));
                 return;
             }
-            Reply::NotYours { .. } => OnceResult::Elsewhere,
-            Reply::Refused(why) => OnceResult::Refused(why),
-            Reply::Unknown { ask_again_in, why, watched_ttl } => {
+            StartReply::NotYours { .. } => OnceResult::Elsewhere,
+            StartReply::Refused(why) => OnceResult::Refused(why),
+            StartReply::Unknown { ask_again_in, why, watched_ttl } => {
                 let since = *asking.unknown_since.get_or_insert(sent.boot);
                 asking.watched_ttl = watched_ttl.unwrap_or(asking.watched_ttl);
-                let wait = if asking.purpose == Purpose::FirstStart { self.limits.wait } else { self.outage_max(now) };
+                let wait = if asking.kind == StartKind::FirstStart { self.limits.wait } else { self.outage_max(now) };
                 // It takes one TTL to see that a run is lost, and another one after an outage.
                 let last = since.after(wait).after(asking.watched_ttl.saturating_mul(2));
                 if now.boot < last {
@@ -176,16 +177,16 @@ impl Runner {
                 OnceResult::Unknown(why)
             }
         };
-        self.exit(if asking.purpose == Purpose::Resume { OnceResult::CutShort } else { result });
+        self.exit(if asking.kind == StartKind::Resume { OnceResult::CutShort } else { result });
     }
 
-    fn start(&mut self, now: ClockReading, sent: ClockReading, purpose: Purpose, grant: Grant) {
+    fn start(&mut self, now: ClockReading, sent: ClockReading, kind: StartKind, grant: RunGrant) {
         self.ask.slot.get_or_insert(grant.slot);
         self.ask.again = false;
         let until = self.until(sent);
         if until.passed(now) {
             // The reply took too long. Another request renews the run.
-            self.phase = RunnerPhase::asking(purpose);
+            self.phase = RunnerPhase::asking(kind);
             self.request = RequestState::Due(now.boot);
             return;
         }
@@ -196,22 +197,28 @@ impl Runner {
         self.actions.push_back(RunnerAction::Start((), self.stop_times(until)));
     }
 
-    fn answered_while_running(&mut self, now: ClockReading, sent: ClockReading, mut running: Running, reply: &Reply) {
+    fn answered_while_running(
+        &mut self,
+        now: ClockReading,
+        sent: ClockReading,
+        mut running: Running,
+        reply: &StartReply,
+    ) {
         let interval = self.limits.timings.keepalive_interval();
         running.check_deadline(now);
         self.request = RequestState::Due(match reply {
-            Reply::Yours(_) => {
+            StartReply::Yours(_) => {
                 running.until = self.until(sent);
                 self.actions.push_back(RunnerAction::Extend(self.stop_times(running.until)));
                 sent.boot.after(interval)
             }
-            Reply::NotYours { .. } => {
+            StartReply::NotYours { .. } => {
                 if running.lapse.replace(RunnerWarning::TakenOver) != Some(RunnerWarning::TakenOver) {
                     self.actions.push_back(RunnerAction::Stop);
                 }
                 now.boot.after(interval)
             }
-            Reply::Unknown { .. } | Reply::Refused(_) => now.boot.after(RETRY_AFTER),
+            StartReply::Unknown { .. } | StartReply::Refused(_) => now.boot.after(RETRY_AFTER),
         });
         self.phase = RunnerPhase::Running(running);
     }
@@ -237,7 +244,7 @@ impl Runner {
     /// Asks for the second start, like any other machine. There may be no other one.
     fn resume(&mut self, now: ClockReading) {
         (self.ask.run, self.ask.taken_by) = (self.ask.run.successor(), None);
-        self.phase = RunnerPhase::asking(Purpose::Resume);
+        self.phase = RunnerPhase::asking(StartKind::Resume);
         self.send(now, RunnerRequest::Start);
     }
 

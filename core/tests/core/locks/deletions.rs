@@ -5,7 +5,7 @@ use std::time::Duration;
 use bellwether_core::ids::Revision;
 use bellwether_core::locks::ExpiryOperation::ReplaceSession;
 use bellwether_core::locks::FailoverOperation::{ReadServer, WriteServer};
-use bellwether_core::locks::{Answer, Call, Doubt, Operation, Reply};
+use bellwether_core::locks::{Answer, Call, Operation, Reply, UnknownReason};
 use bellwether_core::model::{ClaimStore, StoreKind};
 
 use super::stage::{LEASE, Life, Route, SECOND, Stage, rule, take_within, write_server};
@@ -37,7 +37,9 @@ rule!(it_waits_for_the_longest_lease, OwnLeaseAfterDeletion, outlasts_a_deletion
 fn a_request_learns_how_long_that_wait_lasts() {
     let (mut stage, _) = Stage::held(StoreKind::File, 1);
     stage.store.wipe();
-    let Reply::Unknown(why @ Doubt::Deletion(_)) = stage.ask(0, "other", take_within(SECOND * 5)) else { panic!() };
+    let Reply::Unknown(why @ UnknownReason::Deletion(_)) = stage.ask(0, "other", take_within(SECOND * 5)) else {
+        panic!()
+    };
     assert!(why.to_string().ends_with("within 11s"), "{why}");
     stage.play(why.ends_in().unwrap());
     assert!(stage.take(0, "other").waited < SECOND);

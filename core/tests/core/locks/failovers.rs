@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::locks::FailoverOperation::Rewrite;
-use bellwether_core::locks::{Call, Doubt, Grant, LockEvent, LockNotice, Operation, Reply, Wish};
+use bellwether_core::locks::{Call, Grant, LockEvent, LockNotice, Operation, Reply, RequestKind, UnknownReason};
 use bellwether_core::model::StoreKind;
 
 use super::stage::{LEASE, Life, RIGHT, Route, SECOND, Stage, lock, rule, take_within, write_server};
@@ -55,7 +55,7 @@ fn a_late_rewrite_brings_no_old_term_back() -> bool {
     let waiter = stage.send(1, "n", take_within(LEASE * 2));
     stage.play_with(LEASE + SECOND, slow);
     assert!(matches!(stage.reply(waiter), Some(Reply::Granted(later)) if later.term > grant.term));
-    stage.send(1, "n", Wish::Release);
+    stage.send(1, "n", RequestKind::Release);
     stage.play_with(SECOND, slow);
     stage.play(SECOND / 1000);
     !stage.store.claims().contains_key(&lock("n").slot(0))
@@ -67,7 +67,9 @@ rule!(that_write_is_refused_once_claims_are_allowed, RewriteOnOpenServer, a_late
 fn a_request_learns_how_long_the_wait_lasts() {
     let (mut stage, _) = Stage::held(StoreKind::Postgres, 2);
     stage.store.restart();
-    let Reply::Unknown(why @ Doubt::NewServer(_)) = stage.ask(1, "free", take_within(SECOND * 5)) else { panic!() };
+    let Reply::Unknown(why @ UnknownReason::NewServer(_)) = stage.ask(1, "free", take_within(SECOND * 5)) else {
+        panic!()
+    };
     assert_eq!(why.to_string(), "PostgreSQL has restarted or failed over; locks can be taken again within 11s");
     let told: Vec<_> = stage[1].notices.iter().filter(|it| matches!(it, LockNotice::NewServer(_))).collect();
     assert_eq!(told, [&LockNotice::NewServer(LEASE)]);

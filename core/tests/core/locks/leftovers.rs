@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::locks::PeerOperation::ListSessions;
-use bellwether_core::locks::{LockNotice, Operation, Reply, Wish};
+use bellwether_core::locks::{LockNotice, Operation, Reply, RequestKind};
 use bellwether_core::model::StoreKind;
 
 use super::stage::{LEASE, Life, Route, SECOND, Stage, WITHOUT_EXPIRY, lock, rule, take_within};
@@ -53,7 +53,7 @@ fn a_claim_whose_answer_is_lost_still_gives_the_lock() {
 fn a_release_that_fails_is_repeated() {
     for kind in StoreKind::ALL {
         let (mut stage, _) = Stage::held(kind, 1);
-        let ticket = stage.send(0, "n", Wish::Release);
+        let ticket = stage.send(0, "n", RequestKind::Release);
         stage.play_with(SECOND, |_, _, _| Route::Lost);
         assert_eq!(stage.wait_for(ticket), Reply::Released);
         stage.play(SECOND);
@@ -67,7 +67,7 @@ fn a_sweep_removes_what_a_dead_process_has_left_although_nobody_wants_its_lock()
         let (mut stage, _) = Stage::held(kind, 2);
         stage[0].life = Life::Frozen;
         stage.take(1, "other");
-        stage.ask(1, "other", Wish::Release);
+        stage.ask(1, "other", RequestKind::Release);
         stage.play(SECOND * 100);
         assert!(stage.store.claims().is_empty() && stage.sessions().len() == 1, "{kind:?}");
         stage.calls.clear();

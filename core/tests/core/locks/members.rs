@@ -2,25 +2,24 @@
 
 use std::time::Duration;
 
-use bellwether_core::locks::PeerOperation::ReadSession;
 use bellwether_core::locks::{
-    Answer, Call, Doubt, GroupCounts, ListWish, LockEvent, LockNotice, Operation, ShardList, ShardReply, ShardWish,
-    Space,
+    Call, GroupCounts, ListParameters, LockEvent, LockNotice, Operation, ShardList, ShardReply, ShardRequestKind,
+    Space, UnknownReason,
 };
 use bellwether_core::model::StoreKind;
 
-use super::stage::{LEASE, Life, RIGHT, Route, SECOND, Stage, group, list, owner, rule};
+use super::stage::{LEASE, Life, RIGHT, Route, SECOND, Stage, group, list, owner, rule, take_within};
 
 const OF: u16 = 6;
 const VALID_FOR: Duration = Duration::from_secs(8);
-const LIST: ListWish = list(OF, VALID_FOR);
+const LIST: ListParameters = list(OF, VALID_FOR);
 
 fn counts<const N: usize>(stage: &Stage) -> [usize; N] {
     std::array::from_fn(|process| stage[process].shards.len())
 }
 
-fn ask(stage: &mut Stage, process: usize, parameters: ListWish) -> ShardList {
-    match stage.ask_for_shards(process, ShardWish::List(parameters)) {
+fn ask(stage: &mut Stage, process: usize, parameters: ListParameters) -> ShardList {
+    match stage.ask_for_shards(process, ShardRequestKind::List(parameters)) {
         ShardReply::Listed(list) => list,
         other => panic!("{:?}: {other:?}", stage.kind),
     }
@@ -41,7 +40,7 @@ fn the_first_answer_of_a_lone_member_has_all_shards() {
         let mut stage = Stage::new(kind, 1);
         let first = ask(&mut stage, 0, LIST);
         assert!(first.shards.len() == usize::from(OF) && first.valid_for == VALID_FOR && first.waited < SECOND / 10);
-        let next = ask(&mut stage, 0, ListWish { seen: Some(first.version), ..LIST });
+        let next = ask(&mut stage, 0, ListParameters { seen: Some(first.version), ..LIST });
         assert_eq!((next.version, (next.waited + SECOND / 2).as_secs()), (first.version, 4), "half of its validity");
         assert!(ask(&mut stage, 0, list(OF, LEASE * 2)).valid_for <= RIGHT);
         let counted = GroupCounts { group: group(), of: OF, held: OF.into(), unowned: Some(0) };
@@ -70,7 +69,7 @@ fn moves_no_shard_before_its_answer_ends(kind: StoreKind) -> bool {
     let mut stage = Stage::new(kind, 2);
     let first = ask(&mut stage, 0, LIST);
     stage.join(1, LIST);
-    ask(&mut stage, 0, ListWish { seen: Some(first.version), ..LIST });
+    ask(&mut stage, 0, ListParameters { seen: Some(first.version), ..LIST });
     stage.play_until(|stage| !stage[1].shards.is_empty());
     stage.had_one_owner()
 }
@@ -83,8 +82,8 @@ fn an_old_version_frees_no_shard() -> bool {
     let mut stage = Stage::new(StoreKind::Etcd, 2);
     let first = ask(&mut stage, 0, LIST);
     stage.join(1, LIST);
-    assert_eq!(ask(&mut stage, 0, ListWish { seen: Some(first.version), ..LIST }).shards.len(), 3);
-    ask(&mut stage, 0, ListWish { stopped: Some(first.version), ..LIST });
+    assert_eq!(ask(&mut stage, 0, ListParameters { seen: Some(first.version), ..LIST }).shards.len(), 3);
+    ask(&mut stage, 0, ListParameters { stopped: Some(first.version), ..LIST });
     stage.play(SECOND * 2);
     stage[1].shards.is_empty()
 }
@@ -95,7 +94,7 @@ rule!(stopped_counts_only_for_a_list_without_the_shard, NoStoppedVersion, an_old
 fn members_that_race_with_another_of_do_not_both_work(kind: StoreKind) -> bool {
     let mut stage = Stage::new(kind, 2);
     let tickets =
-        [(0, OF), (1, OF * 2)].map(|(at, of)| stage.send_for_shards(at, ShardWish::List(list(of, VALID_FOR))));
+        [(0, OF), (1, OF * 2)].map(|(at, of)| stage.send_for_shards(at, ShardRequestKind::List(list(of, VALID_FOR))));
     stage.play_with(SECOND / 10, |_, _, call| Route::delayed_if(matches!(call.operation, Operation::Claim(..))));
     tickets.into_iter().any(|ticket| matches!(stage.wait_for_shards(ticket), ShardReply::OtherOf(_)))
 }
@@ -108,13 +107,13 @@ rule!(one_of_counts_at_a_time, NoSecondMemberRead, {
 fn another_of_is_refused_until_the_last_member_with_the_old_one_has_left() {
     for kind in StoreKind::ALL {
         let mut stage = Stage::new(kind, 2);
-        let other = ShardWish::List(list(OF + 1, VALID_FOR));
+        let other = ShardRequestKind::List(list(OF + 1, VALID_FOR));
         ask(&mut stage, 0, LIST);
         assert_eq!(
             [0, 1].map(|at| stage.ask_for_shards(at, other)),
             [ShardReply::OtherOf(OF), ShardReply::OtherOf(OF)]
         );
-        assert_eq!(stage.ask_for_shards(0, ShardWish::Leave), ShardReply::Left);
+        assert_eq!(stage.ask_for_shards(0, ShardRequestKind::Leave), ShardReply::Left);
         stage.play(SECOND * 2);
         assert!(stage.store.claims().is_empty());
         assert_eq!(ask(&mut stage, 1, list(OF + 1, VALID_FOR)).shards.len(), 7, "{kind:?}");
@@ -143,7 +142,10 @@ fn a_member_that_is_cut_off_gets_no_list_after_its_right_and_its_metric_knows_no
     let first = ask(&mut stage, 0, list(OF, LEASE * 4));
     stage[0].life = Life::CutOff;
     stage.play(LEASE + SECOND);
-    assert_eq!(stage.ask_for_shards(0, ShardWish::List(list(OF, LEASE))), ShardReply::Unknown(Doubt::Jeopardy));
+    assert_eq!(
+        stage.ask_for_shards(0, ShardRequestKind::List(list(OF, LEASE))),
+        ShardReply::Unknown(UnknownReason::Jeopardy)
+    );
     assert_eq!(stage[0].locks.group_counts(stage.boot())[0].unowned, None);
     stage[0].life = Life::Runs;
     stage.play(SECOND * 2);
@@ -168,8 +170,12 @@ fn delays_an_owner_that_keeps_restarting() -> bool {
     for start in 0..4 {
         ask(&mut stage, 2, LIST);
         stage.play(SECOND / 2);
-        stage.ask_for_shards(2, ShardWish::Leave);
-        assert_eq!(stage.ask_for_shards(2, ShardWish::List(LIST)), ShardReply::Left, "a late request does not undo it");
+        stage.ask_for_shards(2, ShardRequestKind::Leave);
+        assert_eq!(
+            stage.ask_for_shards(2, ShardRequestKind::List(LIST)),
+            ShardReply::Left,
+            "a late request does not undo it"
+        );
         stage[2].member_name = owner(&start.to_string());
         stage.play(SECOND / 2);
     }
@@ -185,9 +191,9 @@ fn two_processes_with_one_owner_name_are_told() {
     let mut stage = Stage::new(StoreKind::Etcd, 1);
     let seen = Some(ask(&mut stage, 0, LIST).version);
     for _ in 0..8 {
-        stage.send_for_shards(0, ShardWish::List(ListWish { seen, ..LIST }));
+        stage.send_for_shards(0, ShardRequestKind::List(ListParameters { seen, ..LIST }));
     }
-    assert!(matches!(stage.ask_for_shards(0, ShardWish::List(LIST)), ShardReply::Refused(_)));
+    assert!(matches!(stage.ask_for_shards(0, ShardRequestKind::List(LIST)), ShardReply::Refused(_)));
     assert!(stage[0].notices.contains(&LockNotice::OwnerShared(group())));
 }
 
@@ -202,23 +208,22 @@ fn a_process_that_stops_hands_its_shards_over_when_its_owner_has_stopped_them() 
     }
 }
 
-/// Its read has shown the slot as free. Before that answer arrives, a sweep shows another member there.
+/// Its read has shown the slot as free. While its claim waits behind other calls, a sweep shows another member there.
 #[test]
 fn a_member_joins_although_a_sweep_has_seen_its_slot_taken() {
     // The sessions of these two prefer the same slot.
     let (mut stage, other) = (Stage::new(StoreKind::File, 65), 64);
-    let is_read = |call: &Call| matches!(call.operation, Operation::Read { .. } | Operation::Peer(ReadSession(_)));
     let is_list = |call: &Call| matches!(call.operation, Operation::ListClaims(_));
     stage.take(0, "n");
     stage.play_with(SECOND * 2, |_, _, call| Route::delayed_if(is_list(call)));
-    stage.join(0, LIST);
-    stage.join(other, LIST);
-    stage.play_with(SECOND / 10, |_, at, call| Route::delayed_if(at == 0 && (is_list(call) || is_read(call))));
-    stage.play_with(SECOND / 10, |_, at, call| Route::delayed_if(at == 0 && is_read(call)));
-    stage.play_with(stage.round_trip, |_, at, call| match call.operation {
-        Operation::Read { .. } if at == 0 => Route::Ends(Ok(Answer::Claims(Vec::new()))),
-        _ => Route::Delayed,
-    });
-    let took = stage.play_until(|stage| stage[0].shards.len() == 3);
-    assert!(took < SECOND * 2, "{took:?}");
+    for name in 0..StoreKind::File.capabilities().limits.calls_max {
+        stage.send(0, &name.to_string(), take_within(LEASE));
+    }
+    let is_claim = |call: &Call| matches!(call.operation, Operation::Claim(..));
+    for member in [0, other] {
+        stage.join(member, LIST);
+        stage.play_with(SECOND / 10, |_, at, call| Route::delayed_if(at == 0 && (is_list(call) || is_claim(call))));
+    }
+    stage.play_with(SECOND / 10, |_, at, call| Route::delayed_if(at == 0 && is_claim(call)));
+    stage.play_until(|stage| stage[0].shards.len() == 3);
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bellwether_core::ids::Revision;
 use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceSession};
-use bellwether_core::locks::{Answer, Call, Failure, LockNotice, Operation, SHARDS_MAX, Space, Wish};
+use bellwether_core::locks::{Answer, Call, Failure, LockNotice, Operation, RequestKind, SHARDS_MAX, Space};
 use bellwether_core::model::{ClaimStore, StoreKind};
 
 use super::stage::{LEASE, RIGHT, Route, Stage, list, reads_shards, rule};
@@ -141,7 +141,7 @@ rule!(nor_does_it_end_one_whose_claims_move, NoEndConfirm, outlasts_a_former_lea
 #[test]
 fn the_claims_of_a_lost_session_are_left_to_its_lease() {
     let (mut stage, _) = after_election(4);
-    let take = Wish::Take { of: 1, wait: Duration::ZERO, valid_for: LEASE };
+    let take = RequestKind::Take { of: 1, wait: Duration::ZERO, valid_for: LEASE };
     stage.play(LEASE);
     stage.send(0, "n", take);
     let lost = stage.sessions()[0];

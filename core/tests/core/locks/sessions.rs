@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive};
 use bellwether_core::locks::PeerOperation::RenewSession;
-use bellwether_core::locks::{Answer, Doubt, Failure, LockEvent, LockNotice, Operation, Reply};
+use bellwether_core::locks::{Answer, Failure, LockEvent, LockNotice, Operation, Reply, UnknownReason};
 use bellwether_core::model::StoreKind;
 
 use super::stage::{LEASE, Life, RIGHT, Route, SECOND, Stage, WITHOUT_EXPIRY, rule, take_within};
@@ -40,7 +40,7 @@ fn gets_no_right_from_a_former_leader() -> bool {
         Operation::Expiry(KeepAlive(_)) => Route::Ends(Ok(alive.clone())),
         _ => Route::Lost,
     });
-    stage.keep(0, grant) == Reply::Unknown(Doubt::Jeopardy)
+    stage.keep(0, grant) == Reply::Unknown(UnknownReason::Jeopardy)
 }
 
 rule!(a_keep_alive_counts_only_with_its_confirm, NoConfirm, gets_no_right_from_a_former_leader());
@@ -79,7 +79,7 @@ fn a_jump_of_the_wall_clock_shortens_the_right_and_causes_a_renewal() {
     for kind in StoreKind::ALL {
         let (mut stage, grant) = Stage::held(kind, 1);
         stage[0].wall_ahead = LEASE;
-        assert_eq!(stage.keep(0, grant), Reply::Unknown(Doubt::Jeopardy), "the machine may have been paused");
+        assert_eq!(stage.keep(0, grant), Reply::Unknown(UnknownReason::Jeopardy), "the machine may have been paused");
         stage.play(SECOND / 10);
         assert_eq!(stage.count(is_renewal), 1, "{kind:?}");
         assert!(valid_for(&stage.keep(0, grant)) > Some(RIGHT - SECOND));
@@ -92,8 +92,11 @@ fn after_an_outage_the_holder_resumes_its_term_if_nobody_has_ended_its_session()
         let (mut stage, grant) = Stage::held(kind, 1);
         stage[0].life = Life::CutOff;
         stage.play(LEASE * 2);
-        assert_eq!(stage.keep(0, grant), Reply::Unknown(Doubt::Jeopardy));
-        assert_eq!(stage.ask(0, "other", take_within(SECOND)), Reply::Unknown(Doubt::Store("no answer".into())));
+        assert_eq!(stage.keep(0, grant), Reply::Unknown(UnknownReason::Jeopardy));
+        assert_eq!(
+            stage.ask(0, "other", take_within(SECOND)),
+            Reply::Unknown(UnknownReason::Store("no answer".into()))
+        );
         assert!(stage.count(is_renewal) < 200, "a store in trouble gets few calls");
         stage[0].life = Life::Runs;
         stage.play(SECOND);
@@ -133,7 +136,7 @@ fn a_process_that_stops_exits_when_its_answers_have_ended_and_leaves_nothing() {
         let (mut stage, grant) = Stage::held(kind, 1);
         let waiter = stage.send_as(0, "b", "n", take_within(LEASE));
         stage.tell(0, LockEvent::Stop);
-        let stopping = Reply::Unknown(Doubt::Stopping);
+        let stopping = Reply::Unknown(UnknownReason::Stopping);
         assert_eq!(stage.reply(waiter), Some(&stopping));
         assert_eq!([stage.keep(0, grant), stage.ask(0, "other", take_within(LEASE))], [stopping.clone(), stopping]);
         let took = stage.play_until(|stage| stage[0].life == Life::Exited);

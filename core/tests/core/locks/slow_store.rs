@@ -1,6 +1,6 @@
 //! A store that renews sessions, but is too slow for long reads. The simulation's groups are too small for that.
 
-use bellwether_core::locks::{Operation, ShardWish, Space, VALID_FOR_MAX};
+use bellwether_core::locks::{Operation, ShardRequestKind, Space, VALID_FOR_MAX};
 use bellwether_core::model::StoreKind;
 
 use super::stage::{Route, SECOND, Stage, list, reads_shards};
@@ -10,7 +10,7 @@ const OF: u16 = 1024;
 /// Plays a minute with one member. Returns how many shards it has, and how many calls have failed.
 fn play(mut fails: impl FnMut(&Operation) -> bool) -> (usize, usize) {
     let (mut stage, mut failures) = (Stage::new(StoreKind::File, 1), 0);
-    stage.send_for_shards(0, ShardWish::List(list(OF, VALID_FOR_MAX)));
+    stage.send_for_shards(0, ShardRequestKind::List(list(OF, VALID_FOR_MAX)));
     while stage.now < SECOND * 60 {
         stage.play_with(SECOND / 100, |_, _, call| {
             let is_lost = fails(&call.operation);

@@ -8,9 +8,9 @@ use std::time::Duration;
 use bellwether_core::ids::{Epoch, Identity, Revision, Server};
 use bellwether_core::locks::FailoverOperation::{ReadServer, WriteServer};
 use bellwether_core::locks::{
-    Answer, Call, Failure, Grant, GroupName, ListVersion, ListWish, LockEffect, LockEvent, LockName, LockNotice,
-    LockSettings, Locks, Operation, Owner, Reply, Request, ServerRecord, SessionId, ShardList, ShardReply,
-    ShardRequest, ShardWish, Slot, Space, Subject, Ticket, VALID_FOR_MAX, WatchReport, Wish,
+    Answer, Call, Failure, Grant, GroupName, ListParameters, ListVersion, LockEffect, LockEvent, LockName, LockNotice,
+    LockSettings, Locks, Operation, Owner, Reply, Request, RequestKind, ServerRecord, SessionId, ShardList, ShardReply,
+    ShardRequest, ShardRequestKind, Slot, Space, Subject, Ticket, VALID_FOR_MAX, WatchReport,
 };
 use bellwether_core::model::{ClaimStore, StoreKind};
 use bellwether_core::time::{ClockReading, Instant, WallTime};
@@ -77,7 +77,7 @@ pub struct Process {
     pub notices: Vec<LockNotice>,
     pub is_watching: bool,
     /// The owner asks for its shards again after each reply, with these parameters.
-    pub member: Option<ListWish>,
+    pub member: Option<ListParameters>,
     /// The name under which it asks for shards.
     pub member_name: Owner,
     /// The owner's last list, and the end of its answers.
@@ -120,12 +120,12 @@ pub fn owner(name: &str) -> Owner {
     Owner::parse(name).expect("it is short")
 }
 
-pub const fn take_within(wait: Duration) -> Wish {
-    Wish::Take { of: 1, wait, valid_for: VALID_FOR_MAX }
+pub const fn take_within(wait: Duration) -> RequestKind {
+    RequestKind::Take { of: 1, wait, valid_for: VALID_FOR_MAX }
 }
 
-pub const fn list(of: u16, valid_for: Duration) -> ListWish {
-    ListWish { of, valid_for, wait: valid_for, seen: None, stopped: None }
+pub const fn list(of: u16, valid_for: Duration) -> ListParameters {
+    ListParameters { of, valid_for, wait: valid_for, seen: None, stopped: None }
 }
 
 pub fn reads_shards(operation: &Operation) -> bool {
@@ -233,16 +233,16 @@ impl Stage {
     }
 
     /// The owner `a` of this process sends a request.
-    pub fn send(&mut self, process: usize, name: &str, wish: Wish) -> Ticket {
-        self.send_as(process, "a", name, wish)
+    pub fn send(&mut self, process: usize, name: &str, kind: RequestKind) -> Ticket {
+        self.send_as(process, "a", name, kind)
     }
 
-    pub fn send_as(&mut self, process: usize, by: &str, name: &str, wish: Wish) -> Ticket {
+    pub fn send_as(&mut self, process: usize, by: &str, name: &str, kind: RequestKind) -> Ticket {
         let ticket = self.ticket(lock(name), owner(by));
-        if wish == Wish::Release {
+        if kind == RequestKind::Release {
             self.rights.retain(|slot, (at, who, _)| (&slot.name, *at, who.as_str()) != (&lock(name), process, by));
         }
-        self.tell(process, LockEvent::Request(ticket, Request { name: lock(name), owner: owner(by), wish }));
+        self.tell(process, LockEvent::Request(ticket, Request { name: lock(name), owner: owner(by), kind }));
         ticket
     }
 
@@ -255,8 +255,8 @@ impl Stage {
         self.replies[&ticket].clone()
     }
 
-    pub fn ask(&mut self, process: usize, name: &str, wish: Wish) -> Reply {
-        let ticket = self.send(process, name, wish);
+    pub fn ask(&mut self, process: usize, name: &str, kind: RequestKind) -> Reply {
+        let ticket = self.send(process, name, kind);
         self.wait_for(ticket)
     }
 
@@ -269,32 +269,32 @@ impl Stage {
     }
 
     pub fn keep(&mut self, process: usize, grant: Grant) -> Reply {
-        self.ask(process, "n", Wish::Keep { token: grant.term.token, valid_for: VALID_FOR_MAX })
+        self.ask(process, "n", RequestKind::Keep { token: grant.term.token, valid_for: VALID_FOR_MAX })
     }
 
     /// The owner becomes a member of the group, and keeps asking.
-    pub fn join(&mut self, process: usize, parameters: ListWish) {
+    pub fn join(&mut self, process: usize, parameters: ListParameters) {
         self[process].member = Some(parameters);
         self.ask_again(process, None);
     }
 
-    pub fn send_for_shards(&mut self, process: usize, wish: ShardWish) -> Ticket {
+    pub fn send_for_shards(&mut self, process: usize, kind: ShardRequestKind) -> Ticket {
         let owner = self[process].member_name.clone();
         let ticket = self.ticket(group().shards(), owner.clone());
         // The work on the other shards has stopped.
-        let stopped = if let ShardWish::List(list) = wish { list.stopped.is_some() } else { true };
+        let stopped = if let ShardRequestKind::List(list) = kind { list.stopped.is_some() } else { true };
         if stopped {
-            let kept = if wish == ShardWish::Leave { &[][..] } else { &self.processes[process].shards };
+            let kept = if kind == ShardRequestKind::Leave { &[][..] } else { &self.processes[process].shards };
             let is_kept = |slot: &Slot| kept.binary_search_by_key(&slot.index, |(index, _)| *index).is_ok();
             self.rights.retain(|slot, (at, ..)| *at != process || slot.name != group().shards() || is_kept(slot));
         }
-        let request = ShardRequest { group: group(), owner, wish };
+        let request = ShardRequest { group: group(), owner, kind };
         self[process].inbox.push_back(LockEvent::ShardRequest(ticket, request));
         ticket
     }
 
-    pub fn ask_for_shards(&mut self, process: usize, wish: ShardWish) -> ShardReply {
-        let ticket = self.send_for_shards(process, wish);
+    pub fn ask_for_shards(&mut self, process: usize, kind: ShardRequestKind) -> ShardReply {
+        let ticket = self.send_for_shards(process, kind);
         self.wait_for_shards(ticket)
     }
 
@@ -305,7 +305,7 @@ impl Stage {
 
     fn ask_again(&mut self, process: usize, seen: Option<ListVersion>) {
         if let Some(parameters) = self[process].member {
-            self.send_for_shards(process, ShardWish::List(ListWish { seen, stopped: seen, ..parameters }));
+            self.send_for_shards(process, ShardRequestKind::List(ListParameters { seen, stopped: seen, ..parameters }));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use bellwether_core::ids::Identity;
 use bellwether_core::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
-use bellwether_core::locks::{Call, Doubt, LockNotice, Operation, Reply};
+use bellwether_core::locks::{Call, LockNotice, Operation, Reply, UnknownReason};
 use bellwether_core::model::StoreKind;
 
 use super::stage::{LEASE, Life, Route, SECOND, Stage, WITHOUT_EXPIRY, rule, take_within};
@@ -98,7 +98,7 @@ fn a_holder_that_looks_dead_is_named_with_the_time_that_is_left() {
         let (mut stage, _) = Stage::held(kind, 2);
         stage[0].life = Life::Frozen;
         stage.play(LEASE * 2);
-        let Reply::Unknown(why @ Doubt::SilentHolder(..)) = stage.ask(1, "n", take_within(SECOND * 5)) else {
+        let Reply::Unknown(why @ UnknownReason::SilentHolder(..)) = stage.ask(1, "n", take_within(SECOND * 5)) else {
             panic!()
         };
         assert_eq!(why.to_string(), "its holder p0 may have died; that is known within 11s");

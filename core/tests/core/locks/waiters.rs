@@ -1,6 +1,6 @@
 //! How a request that waits learns of a release, and whose turn it is.
 
-use bellwether_core::locks::{Operation, Reply, Ticket, Wish};
+use bellwether_core::locks::{Operation, Reply, RequestKind, Ticket};
 use bellwether_core::model::StoreKind;
 
 use super::stage::{LEASE, SECOND, Stage, Watch, take_within};
@@ -22,7 +22,7 @@ fn a_waiter_gets_a_released_lock_at_once_by_its_watch_and_soon_without_one() {
             [(Watch::Works, SECOND / 100), (Watch::NeverBegins, poll_interval), (Watch::LosesReleases, LEASE / 3)]
         {
             let (mut stage, ticket) = waiting(kind, watch);
-            stage.ask(0, "n", Wish::Release);
+            stage.ask(0, "n", RequestKind::Release);
             let took = stage.play_until(|stage| stage.reply(ticket).is_some());
             assert!(took <= most + SECOND / 100, "{kind:?}: {took:?}");
             assert!(matches!(stage.reply(ticket), Some(Reply::Granted(_))));
@@ -57,7 +57,7 @@ fn the_owners_of_one_process_get_a_lock_in_the_order_of_their_requests() {
     let (mut stage, _) = Stage::held(StoreKind::Postgres, 1);
     let tickets = ["b", "c", "d"].map(|owner| stage.send_as(0, owner, "n", take_within(LEASE)));
     for (place, owner) in ["a", "b", "c"].into_iter().enumerate() {
-        stage.send_as(0, owner, "n", Wish::Release);
+        stage.send_as(0, owner, "n", RequestKind::Release);
         stage.play(SECOND);
         assert_eq!(tickets.map(|ticket| stage.reply(ticket).is_some()), [0, 1, 2].map(|at| at <= place));
     }
@@ -68,7 +68,7 @@ fn a_process_that_releases_and_takes_again_lets_a_waiter_go_first() {
     for kind in StoreKind::ALL {
         let (mut stage, ticket) = waiting(kind, Watch::Works);
         let again = stage.send_as(0, "b", "n", take_within(LEASE));
-        stage.ask(0, "n", Wish::Release);
+        stage.ask(0, "n", RequestKind::Release);
         stage.play(SECOND);
         assert!(matches!(stage.reply(ticket), Some(Reply::Granted(_))) && stage.reply(again).is_none(), "{kind:?}");
     }
@@ -77,7 +77,8 @@ fn a_process_that_releases_and_takes_again_lets_a_waiter_go_first() {
 /// In the stage the process with the lower number wins each race, so only a pause of the others helps the waiter.
 #[test]
 fn a_waiter_gets_a_turn_although_other_processes_share_all_slots() {
-    let (mut stage, take) = (Stage::new(StoreKind::Etcd, 3), Wish::Take { of: 2, wait: LEASE, valid_for: LEASE });
+    let (mut stage, take) =
+        (Stage::new(StoreKind::Etcd, 3), RequestKind::Take { of: 2, wait: LEASE, valid_for: LEASE });
     for process in 0..2 {
         let ticket = stage.send_as(process, "0", "n", take);
         stage.wait_for(ticket);
@@ -87,7 +88,7 @@ fn a_waiter_gets_a_turn_although_other_processes_share_all_slots() {
         for process in 0..2 {
             stage.send_as(process, &(round + 1).to_string(), "n", take);
             stage.play(SECOND / 20);
-            stage.send_as(process, &round.to_string(), "n", Wish::Release);
+            stage.send_as(process, &round.to_string(), "n", RequestKind::Release);
             stage.play(SECOND / 20);
         }
     }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use bellwether_core::ids::Identity;
 use bellwether_core::once::rules::{ask, end, schedules_differ};
 use bellwether_core::once::{
-    Ending, History, JobInterval, JobName, JobRecord, KeepAlive, Neighbours, ObservedRecord, RefusalReason, RunId,
-    RunState, StartRequest, StartVerdict, Trouble, UnknownReason,
+    Ending, History, JobInterval, JobName, JobRecord, KeepAlive, Neighbours, ObservedJob, RefusalReason, RunId,
+    RunState, StartRequest, StartVerdict, Trouble, UnknownStartReason,
 };
 use bellwether_core::time::{Instant, WallTime};
 
@@ -32,8 +32,8 @@ fn kept(run: u128, take_over: bool) -> StartRequest {
     StartRequest { keep_alive: Some(KeepAlive::new(TTL, take_over).expect("the TTL is valid")), ..plain(run) }
 }
 
-fn first_look(record: &JobRecord) -> ObservedRecord<'_> {
-    ObservedRecord { record: Some(record), unchanged_for: Duration::ZERO, renewed: false }
+fn first_look(record: &JobRecord) -> ObservedJob<'_> {
+    ObservedJob { record: Some(record), unchanged_for: Duration::ZERO, renewed: false }
 }
 
 /// The record that is written if this verdict starts the job.
@@ -63,13 +63,13 @@ fn failed(by: &StartRequest) -> JobRecord {
     end(&host(1), by.run, Ending::Exited(3), Some(&taken(by)), at(5)).expect("a host can end its own run")
 }
 
-fn silent_for_a_ttl(record: &JobRecord) -> ObservedRecord<'_> {
-    ObservedRecord { unchanged_for: TTL, ..first_look(record) }
+fn silent_for_a_ttl(record: &JobRecord) -> ObservedJob<'_> {
+    ObservedJob { unchanged_for: TTL, ..first_look(record) }
 }
 
 /// host-1 takes the run of second 0.
 fn taken(by: &StartRequest) -> JobRecord {
-    begun(ask(&host(1), by, ObservedRecord::default(), at(0)))
+    begun(ask(&host(1), by, ObservedJob::default(), at(0)))
 }
 
 #[test]
@@ -136,11 +136,11 @@ fn a_repeated_request_keeps_a_run_alive_and_its_end_is_recorded_once() {
 fn the_next_run_is_skipped_while_the_last_one_still_runs() {
     let (record, next_day) = (taken(&kept(1, false)), at(24 * HOUR));
     let look = |unchanged_for: u64, renewed: bool| {
-        let seen = ObservedRecord { record: Some(&record), unchanged_for: Duration::from_secs(unchanged_for), renewed };
+        let seen = ObservedJob { record: Some(&record), unchanged_for: Duration::from_secs(unchanged_for), renewed };
         ask(&host(2), &kept(2, false), seen, next_day)
     };
-    assert_eq!(look(0, false), StartVerdict::Unknown(UnknownReason::MayStillRun(Duration::from_secs(5))));
-    assert_eq!(look(12, false), StartVerdict::Unknown(UnknownReason::MayStillRun(Duration::from_secs(3))));
+    assert_eq!(look(0, false), StartVerdict::Unknown(UnknownStartReason::MayStillRun(Duration::from_secs(5))));
+    assert_eq!(look(12, false), StartVerdict::Unknown(UnknownStartReason::MayStillRun(Duration::from_secs(3))));
     reported(look(0, true), Trouble::Hangs);
     assert!(matches!(look(15, false), StartVerdict::Begin(_)), "the run was not renewed within its TTL");
     assert!(matches!(look(15, true), StartVerdict::Begin(_)), "the run was not renewed again within its TTL");
@@ -149,7 +149,7 @@ fn the_next_run_is_skipped_while_the_last_one_still_runs() {
 #[test]
 fn a_running_command_prevents_another_with_a_shorter_interval_or_a_future_time() {
     let record = taken(&kept(1, false));
-    let seen = ObservedRecord { record: Some(&record), unchanged_for: Duration::from_hours(3), renewed: false };
+    let seen = ObservedJob { record: Some(&record), unchanged_for: Duration::from_hours(3), renewed: false };
     let hourly = StartRequest {
         every: JobInterval::new(Duration::from_hours(1)).expect("an hour is a valid interval"),
         ..kept(2, false)
@@ -157,7 +157,7 @@ fn a_running_command_prevents_another_with_a_shorter_interval_or_a_future_time()
     let early = StartRequest { slot: Some(at(12 * HOUR)), ..kept(2, false) };
     for question in [hourly, early] {
         let verdict = ask(&host(2), &question, seen, at(3 * HOUR));
-        assert!(matches!(verdict, StartVerdict::Unknown(UnknownReason::MayStillRun(_))), "{verdict:?}");
+        assert!(matches!(verdict, StartVerdict::Unknown(UnknownStartReason::MayStillRun(_))), "{verdict:?}");
         assert!(matches!(ask(&host(2), &question, seen, at(12 * HOUR)), StartVerdict::Begin(_)));
     }
 }
@@ -167,7 +167,7 @@ fn a_run_is_taken_over_once_after_its_ttl_without_a_renewal() {
     let record = taken(&kept(1, true));
     let look = |record: &JobRecord, by: u8, question: &StartRequest, unchanged_for: u64| {
         let seen =
-            ObservedRecord { record: Some(record), unchanged_for: Duration::from_secs(unchanged_for), renewed: false };
+            ObservedJob { record: Some(record), unchanged_for: Duration::from_secs(unchanged_for), renewed: false };
         ask(&host(by), question, seen, at(60))
     };
     let wait = StartVerdict::NotYours(RefusalReason::TakenForNow(Duration::from_secs(5)));
@@ -194,15 +194,15 @@ fn a_run_that_was_stopped_gracefully_is_taken_over_at_once() {
 fn a_host_that_waited_until_the_next_scheduled_time_does_not_get_the_old_run() {
     let record = taken(&kept(1, true));
     let old = StartRequest { slot: Some(at(-24 * HOUR)), ..kept(2, true) };
-    let seen = ObservedRecord { record: Some(&record), unchanged_for: Duration::from_mins(1), renewed: false };
+    let seen = ObservedJob { record: Some(&record), unchanged_for: Duration::from_mins(1), renewed: false };
     assert_eq!(ask(&host(2), &old, seen, at(60)), StartVerdict::NotYours(RefusalReason::Taken));
 }
 
 #[test]
 fn a_record_from_the_far_future_is_reported_at_once() {
-    let record = begun(ask(&host(1), &plain(1), ObservedRecord::default(), at(365 * 24 * HOUR)));
+    let record = begun(ask(&host(1), &plain(1), ObservedJob::default(), at(365 * 24 * HOUR)));
     let verdict = ask(&host(2), &plain(2), first_look(&record), at(24 * HOUR));
-    assert_eq!(verdict, StartVerdict::Unknown(UnknownReason::InFuture));
+    assert_eq!(verdict, StartVerdict::Unknown(UnknownStartReason::InFuture));
 }
 
 #[test]
@@ -228,7 +228,7 @@ fn a_missed_time_is_reported_and_a_changed_schedule_is_not() {
 #[test]
 fn a_repeated_run_never_uses_up_the_next_one() {
     let record = failed(&plain(1));
-    for seen in [first_look(&record), ObservedRecord::default()] {
+    for seen in [first_look(&record), ObservedJob::default()] {
         let repeated = begun(ask(&host(2), &StartRequest { again: true, ..plain(2) }, seen, at(23 * HOUR)));
         assert_eq!(begun(ask(&host(3), &plain(3), first_look(&repeated), at(24 * HOUR))).report, None);
     }
@@ -261,7 +261,7 @@ fn a_run_that_hangs_is_reported_once_for_each_time_that_it_prevents() {
     let mut record = taken(&kept(1, false));
     for day in [1, 2] {
         let verdict = |record: &JobRecord, run| {
-            ask(&host(2), &plain(run), ObservedRecord { renewed: true, ..first_look(record) }, at(day * 24 * HOUR))
+            ask(&host(2), &plain(run), ObservedJob { renewed: true, ..first_look(record) }, at(day * 24 * HOUR))
         };
         record = reported(verdict(&record, 2), Trouble::Hangs);
         assert_eq!(verdict(&record, 3), StartVerdict::NotYours(RefusalReason::StillRunning));
@@ -279,7 +279,7 @@ fn a_machine_that_was_only_cut_off_keeps_the_run_that_was_reported_as_lost() {
 fn a_start_looks_again_only_while_the_run_may_be_lost_or_taken_over() {
     for (take_over, renewed, looks_again) in [(false, true, false), (false, false, true), (true, true, true)] {
         let record = taken(&kept(1, take_over));
-        let seen = ObservedRecord { renewed, ..first_look(&record) };
+        let seen = ObservedJob { renewed, ..first_look(&record) };
         let StartVerdict::NotYours(why) = ask(&host(2), &kept(2, true), seen, at(HOUR)) else { panic!("it is taken") };
         assert_eq!(why.look_again_in().is_some_and(|after| !after.is_zero()), looks_again, "{take_over}, {renewed}");
     }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use bellwether_core::command::CommandMachine as _;
 use bellwether_core::ids::Identity;
 use bellwether_core::once::{
-    CommandOutcome, Ending, Grant, JobInterval, KeepAlive, OnceResult, Reply, RunId, RunLimits, Runner, RunnerAction,
-    RunnerReply, RunnerRequest, RunnerWarning, StartRequest,
+    CommandOutcome, Ending, JobInterval, KeepAlive, OnceResult, RunGrant, RunId, RunLimits, Runner, RunnerAction,
+    RunnerReply, RunnerRequest, RunnerWarning, StartReply, StartRequest,
 };
 use bellwether_core::time::{ClockReading, Instant, Until, WallTime};
 use bellwether_core::timings::{StopTime, Timings, TimingsRequest};
@@ -61,16 +61,16 @@ fn started(runner: &mut Runner) -> Until {
     }
 }
 
-fn unknown() -> Reply {
-    Reply::Unknown { ask_again_in: Duration::from_secs(1), why: "no answer".into(), watched_ttl: None }
+fn unknown() -> StartReply {
+    StartReply::Unknown { ask_again_in: Duration::from_secs(1), why: "no answer".into(), watched_ttl: None }
 }
 
-fn yours() -> Reply {
-    Reply::Yours(Grant { by: Identity::new("a"), slot: at(0).wall, starts: 1 })
+fn yours() -> StartReply {
+    StartReply::Yours(RunGrant { by: Identity::new("a"), slot: at(0).wall, starts: 1 })
 }
 
 /// Answers the request that is due at this time. Returns what the runner does then.
-fn answer(runner: &mut Runner, millis: u64, reply: Reply) -> Vec<RunnerAction> {
+fn answer(runner: &mut Runner, millis: u64, reply: StartReply) -> Vec<RunnerAction> {
     runner.handle_timeout(at(millis));
     acts(runner);
     runner.handle_reply(at(millis), RunnerReply::Start(reply));
@@ -80,7 +80,7 @@ fn answer(runner: &mut Runner, millis: u64, reply: Reply) -> Vec<RunnerAction> {
 #[test]
 fn a_host_that_does_not_get_the_run_ends_without_output() {
     let mut runner = runner(false);
-    runner.handle_reply(at(10), RunnerReply::Start(Reply::NotYours { look_again_in: None }));
+    runner.handle_reply(at(10), RunnerReply::Start(StartReply::NotYours { look_again_in: None }));
     assert_eq!(acts(&mut runner), [RunnerAction::Exit(OnceResult::Elsewhere)]);
 }
 
@@ -116,7 +116,7 @@ fn a_run_that_was_taken_over_is_stopped_at_once() {
     started(&mut runner);
     runner.handle_timeout(at(5_000));
     assert_eq!(acts(&mut runner), [ASK]);
-    runner.handle_reply(at(5_010), RunnerReply::Start(Reply::NotYours { look_again_in: None }));
+    runner.handle_reply(at(5_010), RunnerReply::Start(StartReply::NotYours { look_again_in: None }));
     assert_eq!(acts(&mut runner), [RunnerAction::Stop]);
     runner.handle_end(at(6_000), CommandOutcome::Exited(143));
     assert_eq!(
@@ -147,7 +147,7 @@ fn a_runner_without_an_answer_fails_after_its_wait_with_the_reason() {
 #[test]
 fn a_runner_that_may_take_over_waits_until_the_next_scheduled_time() {
     let mut runner = runner(true);
-    let again = Reply::NotYours { look_again_in: Some(Duration::from_secs(5)) };
+    let again = StartReply::NotYours { look_again_in: Some(Duration::from_secs(5)) };
     runner.handle_reply(at(10), RunnerReply::Start(again.clone()));
     assert_eq!(runner.poll_timeout(), Some(at(5_010).boot));
     runner.handle_timeout(at(24 * 3_600_000));
@@ -197,7 +197,7 @@ fn a_runner_watches_a_run_for_its_whole_ttl_even_with_a_shorter_wait() {
     let mut runner = runner(false);
     let watched_ttl = Some(Duration::from_mins(2));
     assert_eq!(
-        answer(&mut runner, 10, Reply::Unknown { ask_again_in: Duration::ZERO, why: String::new(), watched_ttl }),
+        answer(&mut runner, 10, StartReply::Unknown { ask_again_in: Duration::ZERO, why: String::new(), watched_ttl }),
         []
     );
     assert_eq!(answer(&mut runner, 121_000, unknown()), []);
@@ -207,7 +207,7 @@ fn a_runner_watches_a_run_for_its_whole_ttl_even_with_a_shorter_wait() {
 #[test]
 fn a_runner_that_stands_by_waits_an_hour_for_the_store() {
     let mut runner = runner(true);
-    answer(&mut runner, 10, Reply::NotYours { look_again_in: Some(Duration::from_secs(5)) });
+    answer(&mut runner, 10, StartReply::NotYours { look_again_in: Some(Duration::from_secs(5)) });
     for millis in [6_000, 81_000] {
         assert_eq!(answer(&mut runner, millis, unknown()), []);
     }

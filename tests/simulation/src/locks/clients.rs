@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bellwether_core::ids::Revision;
-use bellwether_core::locks::{Grant, LockEvent, Owner, Reply, Request, Slot, Ticket, Wish};
+use bellwether_core::locks::{Grant, LockEvent, Owner, Reply, Request, RequestKind, Slot, Ticket};
 use bellwether_core::time::Instant;
 
 use super::phases::Phase;
@@ -104,8 +104,8 @@ impl World<'_> {
                 return self.hand_in(at, Some(LockEvent::Cancel(ticket, name)));
             }
         } else if let Some(held) = held.filter(|held| self.now < held.work_ends && is_rough) {
-            let wish = Wish::Keep { token: held.token, valid_for: self.valid_for() };
-            return if self.random.chance(90) { self.ask(client, wish) } else { self.take(client) };
+            let kind = RequestKind::Keep { token: held.token, valid_for: self.valid_for() };
+            return if self.random.chance(90) { self.ask(client, kind) } else { self.take(client) };
         } else if is_rough && self.random.chance(15) {
             self.rest(client);
             return Ok(());
@@ -115,7 +115,7 @@ impl World<'_> {
         self.rest(client);
         self.rights.give_up(&owner);
         let ticket = Ticket(self.number());
-        self.hand_in(at, Some(LockEvent::Request(ticket, Request { name, owner, wish: Wish::Release })))
+        self.hand_in(at, Some(LockEvent::Request(ticket, Request { name, owner, kind: RequestKind::Release })))
     }
 
     fn begin_task(&mut self, client: usize) -> Verdict {
@@ -143,15 +143,15 @@ impl World<'_> {
             self.act_in(client, patience);
         }
         let valid_for = self.valid_for();
-        self.ask(client, Wish::Take { of, wait, valid_for })
+        self.ask(client, RequestKind::Take { of, wait, valid_for })
     }
 
-    fn ask(&mut self, client: usize, wish: Wish) -> Verdict {
+    fn ask(&mut self, client: usize, kind: RequestKind) -> Verdict {
         let (ticket, at) = (Ticket(self.number()), self.clients[client].machine);
         let now = self.reading(at).boot;
         let task = self.clients[client].task.as_mut().expect("it has a task");
         task.asked = Some((ticket, now));
-        let request = Request { name: self.plan.names[task.name].0.clone(), owner: task.owner.clone(), wish };
+        let request = Request { name: self.plan.names[task.name].0.clone(), owner: task.owner.clone(), kind };
         self.hand_in(at, Some(LockEvent::Request(ticket, request)))
     }
 

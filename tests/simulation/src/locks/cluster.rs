@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bellwether_core::election::etcd::CallErrorKind;
-use bellwether_core::election::{self};
+use bellwether_core::election::etcd::{self, CallErrorKind};
 use bellwether_core::ids::{LeaseId, RaftTerm, Server};
 use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive, ReplaceSession};
 use bellwether_core::locks::{Answer, Call, Operation, Subject, WatchReport};
@@ -71,7 +70,7 @@ fn request_of(Sent { call, step, .. }: &Sent) -> ClientRequest {
             Operation::OpenSession(id, record) | Operation::Expiry(ReplaceSession { id, record, .. }),
             CallStep::Grant(_),
         ) => {
-            let call = election::Call::Grant { lease: LeaseId(id.0), ttl: record.lease };
+            let call = etcd::Call::Grant { lease: LeaseId(id.0), ttl: record.lease };
             ClientRequest::Call { identity: record.identity.clone(), queued: None, call }
         }
         _ => ClientRequest::Claims(Call::clone(call)),

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bellwether_core::locks::{
-    Limits, LockEffect, LockEvent, LockSettings, Locks, Operation, REPLY_TIMEOUT, Reply, ShardReply, ShardWish, Space,
-    Subject, Ticket, Wish,
+    Limits, LockEffect, LockEvent, LockSettings, Locks, Operation, REPLY_TIMEOUT, Reply, RequestKind, ShardReply,
+    ShardRequestKind, Space, Subject, Ticket,
 };
 use bellwether_core::time::{ClockReading, Instant};
 
@@ -27,8 +27,8 @@ pub struct Process {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Asked {
-    Lock(Wish),
-    Shards(ShardWish),
+    Lock(RequestKind),
+    Shards(ShardRequestKind),
 }
 
 impl Process {
@@ -48,7 +48,7 @@ impl Process {
         let mut is_only_keep = false;
         if let Some(event) = event {
             if let LockEvent::Request(_, request) = &event {
-                is_only_keep = matches!(request.wish, Wish::Keep { .. }) && !is_due(&self.locks);
+                is_only_keep = matches!(request.kind, RequestKind::Keep { .. }) && !is_due(&self.locks);
             }
             self.note(reading.boot, &event);
             self.locks.handle_event(reading, event);
@@ -90,18 +90,18 @@ impl Process {
     fn note(&mut self, now: Instant, event: &LockEvent) {
         match event {
             LockEvent::Request(ticket, request) => {
-                let limit = match request.wish {
-                    Wish::Take { wait, .. } => wait + REPLY_TIMEOUT,
-                    Wish::Keep { .. } | Wish::Release => REPLY_TIMEOUT,
+                let limit = match request.kind {
+                    RequestKind::Take { wait, .. } => wait + REPLY_TIMEOUT,
+                    RequestKind::Keep { .. } | RequestKind::Release => REPLY_TIMEOUT,
                 };
-                self.requests.insert(*ticket, (Asked::Lock(request.wish), now.after(limit)));
+                self.requests.insert(*ticket, (Asked::Lock(request.kind), now.after(limit)));
             }
             LockEvent::ShardRequest(ticket, request) => {
-                let limit = match request.wish {
-                    ShardWish::List(wish) => wish.wait + REPLY_TIMEOUT,
-                    ShardWish::Leave => Duration::ZERO,
+                let limit = match request.kind {
+                    ShardRequestKind::List(parameters) => parameters.wait + REPLY_TIMEOUT,
+                    ShardRequestKind::Leave => Duration::ZERO,
                 };
-                self.requests.insert(*ticket, (Asked::Shards(request.wish), now.after(limit)));
+                self.requests.insert(*ticket, (Asked::Shards(request.kind), now.after(limit)));
             }
             LockEvent::Cancel(ticket, _) | LockEvent::CancelShards(ticket, _) => drop(self.requests.remove(ticket)),
             LockEvent::Answered(subject, _) => drop(self.calls.remove(subject)),
@@ -110,32 +110,32 @@ impl Process {
     }
 
     fn judge_reply(&mut self, ticket: Ticket, reply: &Reply) -> Verdict {
-        let wish = if let Some((Asked::Lock(wish), _)) = self.requests.remove(&ticket) { Some(wish) } else { None };
-        let fits = wish.is_some_and(|wish| match (wish, reply) {
-            (Wish::Take { of, valid_for, .. }, Reply::Granted(grant)) => {
+        let kind = if let Some((Asked::Lock(kind), _)) = self.requests.remove(&ticket) { Some(kind) } else { None };
+        let fits = kind.is_some_and(|kind| match (kind, reply) {
+            (RequestKind::Take { of, valid_for, .. }, Reply::Granted(grant)) => {
                 grant.index < of && (Duration::from_millis(1)..=valid_for).contains(&grant.valid_for)
             }
-            (Wish::Keep { token, valid_for }, Reply::Granted(grant)) => {
+            (RequestKind::Keep { token, valid_for }, Reply::Granted(grant)) => {
                 grant.term.token == token && (Duration::from_millis(1)..=valid_for).contains(&grant.valid_for)
             }
-            (Wish::Take { .. }, Reply::Held(_) | Reply::Over)
-            | (Wish::Keep { .. }, Reply::Over)
-            | (Wish::Release, Reply::Released)
+            (RequestKind::Take { .. }, Reply::Held(_) | Reply::Over)
+            | (RequestKind::Keep { .. }, Reply::Over)
+            | (RequestKind::Release, Reply::Released)
             | (_, Reply::Unknown(_)) => true,
             _ => false,
         });
-        Promise::OneReply.unless(fits, || format!("{ticket:?} with {wish:?} gets {reply:?}"))
+        Promise::OneReply.unless(fits, || format!("{ticket:?} with {kind:?} gets {reply:?}"))
     }
 
     fn judge_shard_reply(&mut self, ticket: Ticket, reply: &ShardReply) -> Verdict {
         let asked = self.requests.remove(&ticket).map(|(asked, _)| asked);
         let fits = match (asked, reply) {
-            (Some(Asked::Shards(ShardWish::List(wish))), ShardReply::Listed(list)) => {
-                list.shards.iter().all(|(index, _)| *index < wish.of)
-                    && (Duration::from_millis(1)..=wish.valid_for).contains(&list.valid_for)
+            (Some(Asked::Shards(ShardRequestKind::List(parameters))), ShardReply::Listed(list)) => {
+                list.shards.iter().all(|(index, _)| *index < parameters.of)
+                    && (Duration::from_millis(1)..=parameters.valid_for).contains(&list.valid_for)
             }
-            (Some(Asked::Shards(ShardWish::List(wish))), ShardReply::OtherOf(of)) => *of != wish.of,
-            (Some(Asked::Shards(ShardWish::List(_))), ShardReply::Unknown(_))
+            (Some(Asked::Shards(ShardRequestKind::List(parameters))), ShardReply::OtherOf(of)) => *of != parameters.of,
+            (Some(Asked::Shards(ShardRequestKind::List(_))), ShardReply::Unknown(_))
             | (Some(Asked::Shards(_)), ShardReply::Left) => true,
             _ => false,
         };

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use bellwether_core::ids::Term;
 use bellwether_core::locks::{
-    GroupName, ListVersion, ListWish, LockEvent, Owner, ShardList, ShardReply, ShardRequest, ShardWish, Slot, Ticket,
+    GroupName, ListParameters, ListVersion, LockEvent, Owner, ShardList, ShardReply, ShardRequest, ShardRequestKind,
+    Slot, Ticket,
 };
 use bellwether_core::time::Instant;
 
@@ -161,7 +162,7 @@ impl World<'_> {
         self.send_request(
             worker,
             ticket,
-            ShardRequest { group: self.workers.group.clone(), owner, wish: ShardWish::Leave },
+            ShardRequest { group: self.workers.group.clone(), owner, kind: ShardRequestKind::Leave },
         )
     }
 
@@ -186,8 +187,8 @@ impl World<'_> {
             life.stopped = life.seen;
         }
         let wait = if life.stopping.is_empty() { wait } else { Duration::ZERO };
-        let wish = ListWish { of: life.of, valid_for, wait, seen: life.seen, stopped: life.stopped };
-        let request = ShardRequest { group, owner: life.owner.clone(), wish: ShardWish::List(wish) };
+        let parameters = ListParameters { of: life.of, valid_for, wait, seen: life.seen, stopped: life.stopped };
+        let request = ShardRequest { group, owner: life.owner.clone(), kind: ShardRequestKind::List(parameters) };
         life.asked = Some((ticket, sent));
         if is_rough && self.random.chance(5) {
             let patience = self.random.up_to(wait / 4 + self.plan.latency * 3);

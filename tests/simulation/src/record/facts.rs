@@ -12,7 +12,7 @@ use super::rules::{
     observers_write_nothing, renewals_differ_by_a_second, work_runs_on_one_machine,
 };
 use crate::clock::nanos;
-use crate::world::{Answering, InvariantResult, Judge, LockFacts, Node, Standing};
+use crate::world::{Answering, InvariantResult, Judge, LeaderKind, LockFacts, Node};
 
 /// A lease, and the time that work may take to stop.
 const LOSER_STOP_TIME_MAX: Duration = Duration::from_secs(25);
@@ -85,13 +85,13 @@ pub(crate) struct RecordFacts {
 }
 
 impl LockFacts for RecordFacts {
-    fn standing(&self, one: Answering) -> Standing {
+    fn leader_kind(&self, one: Answering) -> LeaderKind {
         if self.excuses[one.node].is_some() {
-            Standing::Excused
+            LeaderKind::Excused
         } else if self.revived.contains(&one.term.token) {
-            Standing::Revived
+            LeaderKind::Revived
         } else {
-            Standing::Holder
+            LeaderKind::Holder
         }
     }
 
@@ -134,7 +134,7 @@ impl RecordJudge {
             let early = self.answering().iter().find(|one| loss.must_wait.contains(&(one.node, one.life)));
             answers_outlast_a_deletion(early.copied(), Duration::from_nanos(loss.promised_until.saturating_sub(now)))?;
         }
-        for &one in self.answering().iter().filter(|one| self.facts.standing(**one) == Standing::Holder) {
+        for &one in self.answering().iter().filter(|one| self.facts.leader_kind(**one) == LeaderKind::Holder) {
             nobody_leads_below_what_it_has_named(one, self.facts.named.get(&(one.node, one.life)).copied())?;
         }
         self.look_at_work(now, machines)

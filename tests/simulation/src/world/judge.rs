@@ -28,7 +28,7 @@ struct Promise {
 
 /// Which invariants apply to a process that answers 200.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum LeaderKind {
     /// It has no excuse, so all three apply.
     Holder,
     /// An operator has put its term back. It cannot know of later terms, but it must be the only leader.
@@ -41,7 +41,7 @@ pub(crate) enum Standing {
 
 /// What a lock has recorded about a run, as far as it makes exceptions from the three invariants.
 pub(crate) trait LockFacts {
-    fn standing(&self, one: Answering) -> Standing;
+    fn leader_kind(&self, one: Answering) -> LeaderKind;
 
     /// Whether `other` knew the excused leader, and so must wait for the end of its lease nevertheless.
     fn must_wait(&self, _other: Answering, _excused: Answering) -> bool {
@@ -91,14 +91,14 @@ impl<F: LockFacts> Judge<F> {
         self.at_most_one_leader_answers()?;
         for place in 0..self.answering.len() {
             let one = self.answering[place];
-            match self.facts.standing(one) {
-                Standing::Holder => {
+            match self.facts.leader_kind(one) {
+                LeaderKind::Holder => {
                     self.terms_only_grow(one, nodes)?;
                     self.answers_hold_for_their_validity(now, one)?;
                 }
-                Standing::Revived => self.answers_hold_for_their_validity(now, one)?,
-                Standing::Excused => {}
-                Standing::Superseded => continue,
+                LeaderKind::Revived => self.answers_hold_for_their_validity(now, one)?,
+                LeaderKind::Excused => {}
+                LeaderKind::Superseded => continue,
             }
             self.record_promise(now, Promise { by: one, until: nodes[one.node].promise(now) });
         }
@@ -151,9 +151,9 @@ impl<F: LockFacts> Judge<F> {
 
     /// Whether `other` may lead although `one` answers 200, or has just done so.
     fn gives_way(&self, one: Answering, other: Answering) -> bool {
-        match self.facts.standing(one) {
-            Standing::Holder | Standing::Revived => false,
-            Standing::Excused | Standing::Superseded => !self.facts.must_wait(other, one),
+        match self.facts.leader_kind(one) {
+            LeaderKind::Holder | LeaderKind::Revived => false,
+            LeaderKind::Excused | LeaderKind::Superseded => !self.facts.must_wait(other, one),
         }
     }
 

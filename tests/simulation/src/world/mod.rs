@@ -21,7 +21,7 @@ pub(crate) use faults::MachineFault;
 #[cfg(test)]
 pub(crate) use guardian::{Guardian, GuardianInstant};
 pub(crate) use invariants::{InvariantResult, broken};
-pub(crate) use judge::{Answering, Judge, LockFacts, Standing};
+pub(crate) use judge::{Answering, Judge, LeaderKind, LockFacts};
 pub(crate) use node::{CandidateFeatures, Node, PausePoint};
 #[cfg(test)]
 pub(crate) use node::{NodeProcess, Pause};

@@ -11,7 +11,7 @@ use bellwether_core::locks::ExpiryOperation::Move;
 use bellwether_core::locks::FailoverOperation::Rewrite;
 use bellwether_core::locks::{
     Answer, Call, Failure, LockEffect, LockEvent, LockName, LockNotice, LockSettings, Operation, Owner, Reply, Request,
-    Slot, Ticket, VALID_FOR_MAX, VALID_FOR_MIN, WatchReport, Wish,
+    RequestKind, Slot, Ticket, VALID_FOR_MAX, VALID_FOR_MIN, WatchReport,
 };
 use bellwether_core::model::{ClaimStore, StoreKind};
 use bellwether_core::records::Stored;
@@ -177,7 +177,7 @@ impl State {
             Step::Release(at) => {
                 self.sides[at].edit().client = Client::Idle;
                 self.rights.edit().give_up(&self.sides[at].owner);
-                self.ask(at, AT_ONCE, Wish::Release)?;
+                self.ask(at, AT_ONCE, RequestKind::Release)?;
                 self.hand_in(at, Some(LockEvent::Cancel(AT_ONCE, self.sides[at].name.clone())))?;
             }
             Step::FallSilent(at) => {
@@ -316,19 +316,21 @@ impl State {
         let side = self.sides[at].edit();
         side.owner = Owner::parse(&format!("{}{}", ["a", "b"][at], self.left.takes[at])).expect("it is short");
         side.client = Client::Waits(self.now);
-        self.ask(at, WAITING, Wish::Take { of: 1, wait: VALID_FOR_MAX, valid_for: VALID_FOR_MAX })
+        self.ask(at, WAITING, RequestKind::Take { of: 1, wait: VALID_FOR_MAX, valid_for: VALID_FOR_MAX })
     }
 
     fn keep(&mut self, at: usize, valid_for: Duration) -> Verdict {
         match self.sides[at].client {
-            Client::Holds(token) if !self.sides[at].is_frozen => self.ask(at, AT_ONCE, Wish::Keep { token, valid_for }),
+            Client::Holds(token) if !self.sides[at].is_frozen => {
+                self.ask(at, AT_ONCE, RequestKind::Keep { token, valid_for })
+            }
             Client::Holds(_) | Client::Idle | Client::Waits(_) => Ok(()),
         }
     }
 
-    fn ask(&mut self, at: usize, ticket: Ticket, wish: Wish) -> Verdict {
+    fn ask(&mut self, at: usize, ticket: Ticket, kind: RequestKind) -> Verdict {
         let (name, owner) = (self.sides[at].name.clone(), self.sides[at].owner.clone());
-        self.hand_in(at, Some(LockEvent::Request(ticket, Request { name, owner, wish })))
+        self.hand_in(at, Some(LockEvent::Request(ticket, Request { name, owner, kind })))
     }
 
     fn hand_in(&mut self, at: usize, event: Option<LockEvent>) -> Verdict {

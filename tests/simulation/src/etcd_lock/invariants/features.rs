@@ -7,7 +7,7 @@ use bellwether_core::election::etcd::{Call, LockKey};
 use bellwether_core::ids::{Revision, Term};
 
 use super::{Answering, EtcdJudge, InvariantResult, broken, lead_time_max};
-use crate::world::{LockFacts as _, Node, Standing};
+use crate::world::{LeaderKind, LockFacts as _, Node};
 
 /// A command that exists at this instant, or a part of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +59,7 @@ impl EtcdJudge {
         let later = self
             .answering()
             .iter()
-            .find(|other| other.term != one.term && self.facts.standing(**other) == Standing::Holder);
+            .find(|other| other.term != one.term && self.facts.leader_kind(**other) == LeaderKind::Holder);
         if let Some(later) = later {
             return broken(CHILD_INVARIANT, format!("{one:?} beside {later:?}"));
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bellwether_core::election::etcd::{Call, Layout, LockKey, WatchedChange};
 use bellwether_core::ids::{LeaseId, Revision, Term};
 
-use crate::world::{Answering, InvariantResult, Judge, LockFacts, Node, Standing, broken};
+use crate::world::{Answering, InvariantResult, Judge, LeaderKind, LockFacts, Node, broken};
 
 mod deletions;
 #[cfg(test)]
@@ -59,13 +59,13 @@ pub(crate) struct EtcdFacts {
 }
 
 impl LockFacts for EtcdFacts {
-    fn standing(&self, one: Answering) -> Standing {
+    fn leader_kind(&self, one: Answering) -> LeaderKind {
         if self.superseded[one.node].is_some() {
-            Standing::Superseded
+            LeaderKind::Superseded
         } else if self.taken_away.contains_key(&one.term.token) {
-            Standing::Excused
+            LeaderKind::Excused
         } else {
-            Standing::Holder
+            LeaderKind::Holder
         }
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bellwether_core::command::CommandMachine as _;
 use bellwether_core::once::{
-    Grant, JobAnswer, JobRequest, JobStep, JobTask, JobWrite, Reply, RunState, RunnerReply, StartDecision,
+    JobAnswer, JobRequest, JobStep, JobTask, JobWrite, RunGrant, RunState, RunnerReply, StartDecision, StartReply,
 };
 use bellwether_core::records::Stored;
 use bellwether_core::time::ClockReading;
@@ -141,12 +141,12 @@ impl JobWorld {
         }
         let reply = match decision {
             StartDecision::Yours => {
-                Reply::Yours(Grant { by: record.by.clone(), slot: record.slot, starts: record.starts })
+                StartReply::Yours(RunGrant { by: record.by.clone(), slot: record.slot, starts: record.starts })
             }
-            StartDecision::NotYours(why) => Reply::NotYours { look_again_in: why.look_again_in() },
+            StartDecision::NotYours(why) => StartReply::NotYours { look_again_in: why.look_again_in() },
             StartDecision::Unknown(why) => {
                 let watched_ttl = matches!(record.state, RunState::Running { .. }).then_some(self.plan.lease_ttl);
-                Reply::Unknown { ask_again_in: why.ask_again_in(), why: String::new(), watched_ttl }
+                StartReply::Unknown { ask_again_in: why.ask_again_in(), why: String::new(), watched_ttl }
             }
         };
         it.runner.handle_reply(now, RunnerReply::Start(reply));
@@ -166,7 +166,7 @@ impl JobWorld {
         let now = self.closes_call(run);
         let runner = &mut self.runs[run].runner;
         let why = "no answer".into();
-        let unknown = Reply::Unknown { ask_again_in: Duration::from_secs(1), why, watched_ttl: None };
+        let unknown = StartReply::Unknown { ask_again_in: Duration::from_secs(1), why, watched_ttl: None };
         runner.handle_reply(now, RunnerReply::Start(unknown));
         runner.handle_reply(now, RunnerReply::End { is_written: false });
     }
