@@ -22,6 +22,7 @@ use crate::clock;
 use crate::contract::{Answers, ClaimsUser, Releases};
 use crate::input::HumanDuration;
 use crate::locks::FailoverOperation::{ReadServer, WriteServer};
+use crate::locks::PeerOperation::RenewSession;
 use crate::locks::{Answer, Call, Failure, Limits, Operation, Slot, Space, Subject, WatchReport};
 use crate::random::random;
 
@@ -118,11 +119,6 @@ impl PostgresClaims {
         for Call { operation, .. } in calls {
             let job = shard_of(operation).map(slot_job);
             answers.push(match (operation, found.iter().find(|row| row["job"].as_str() == job.as_deref())) {
-                (Operation::Release(_, version), None) => {
-                    let (alone, expected) = (Statement::of(operation), Expected::of(version));
-                    alone.check_not_dropped(link, server, expected, rest(limit, began)).await?;
-                    Answer::Conflict
-                }
                 (_, None) => Answer::Conflict,
                 (Operation::Release(slot, _), Some(row)) => {
                     payloads.push(release_payload(row["holder"].as_str().unwrap_or_default(), slot));
@@ -132,6 +128,10 @@ impl PostgresClaims {
             });
         }
         self.notify(link, &payloads, rest(limit, began)).await;
+        // What drops one delete drops them all, so one read is enough.
+        if let (release @ Operation::Release(_, version), true) = (&calls[0].operation, payloads.is_empty()) {
+            Statement::of(release).check_not_dropped(link, server, Expected::of(version), rest(limit, began)).await?;
+        }
         Ok(answers)
     }
 
@@ -158,8 +158,7 @@ impl PostgresClaims {
             (Operation::Claim(slot, by), Some(Value::Object(_))) => {
                 payload = by.purpose.of().and(slot.name.group()).as_ref().map(join_payload);
             }
-            // Each process begins with these two and ends with the next two. They rarely conflict, so only they look
-            // for the cause.
+            // Claims often conflict, so only the other writes look for the cause.
             (Operation::OpenSession(..) | Operation::Failover(WriteServer(..)), None) => {
                 let expected = if let Operation::Failover(WriteServer(Some(replaced), _)) = operation {
                     Expected::Uid(&replaced.uid.0)
@@ -168,7 +167,12 @@ impl PostgresClaims {
                 };
                 statement.check_not_dropped(link, server, expected, rest(limit, began)).await?;
             }
-            (Operation::Release(_, version) | Operation::EndSession(_, version), None) => {
+            (
+                Operation::Release(_, version)
+                | Operation::EndSession(_, version)
+                | Operation::Peer(RenewSession(_, version, _)),
+                None,
+            ) => {
                 statement.check_not_dropped(link, server, Expected::of(version), rest(limit, began)).await?;
             }
             _ => {}

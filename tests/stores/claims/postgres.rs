@@ -5,6 +5,7 @@ use std::process::Command;
 use anyhow::{Result, bail, ensure};
 use bellwether::ids::Server;
 use bellwether_core::locks::FailoverOperation::{ReadServer, Rewrite};
+use bellwether_core::locks::PeerOperation::RenewSession;
 use bellwether_core::locks::{Answer, Claim, Failure, GroupName, Operation, SLOTS_MAX, SessionId, WatchReport};
 use futures_util::StreamExt as _;
 use support::PATIENCE;
@@ -111,23 +112,31 @@ async fn edits_of_the_table_are_noticed(server: &Postgres) -> Result<()> {
     ensure!(a.claims(Operation::ListClaims(Vec::new())).await?.is_empty());
 
     let kept = a.claim(&slot("kept", 0)).await?;
-    let session = a.written(Operation::OpenSession(SessionId(5), session_record(&a.by.identity, 0))).await?;
+    let record = session_record(&a.by.identity, 0);
+    let session = a.written(Operation::OpenSession(SessionId(5), record.clone())).await?;
+    let mut writes = Vec::new();
+    // A client repeats a refusal for a while, so each write gets one of its own.
+    for (id, operation) in (10..).zip([
+        Operation::OpenSession(SessionId(4), record.clone()),
+        Operation::Release(slot("kept", 0), kept.version),
+        Operation::Peer(RenewSession(SessionId(5), session.clone(), record)),
+        Operation::EndSession(SessionId(5), session),
+    ]) {
+        writes.push((client(server, &server.url(), id).await?, operation));
+    }
     server.sql(
         "CREATE FUNCTION drops() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
-         CREATE TRIGGER drops BEFORE INSERT OR DELETE ON bellwether FOR EACH ROW EXECUTE FUNCTION drops()",
+         CREATE TRIGGER drops BEFORE INSERT OR UPDATE OR DELETE ON bellwether FOR EACH ROW EXECUTE FUNCTION drops()",
     )?;
-    for operation in [
-        Operation::OpenSession(SessionId(4), session_record(&a.by.identity, 0)),
-        Operation::Release(slot("kept", 0), kept.version),
-        Operation::EndSession(SessionId(5), session),
-    ] {
-        let result = a.try_on(a.server, operation.clone()).await;
+    for (writer, operation) in writes {
+        let result = writer.try_on(a.server, operation.clone()).await;
         let is_told = matches!(&result, Err(Failure::Refused(why)) if why.contains("has dropped a write"));
         ensure!(is_told, "{operation:?}: {result:?}");
     }
 
     server.sql("TRUNCATE bellwether")?;
-    ensure!(a.try_on(a.server, Operation::Claim(slot("a", 0), a.by.clone())).await == Err(Failure::OtherServer));
+    let result = a.try_on(a.server, Operation::Claim(slot("a", 0), a.by.clone())).await;
+    ensure!(result == Err(Failure::OtherServer), "{result:?}");
     Ok(())
 }
 
