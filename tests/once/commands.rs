@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{Write as _, pipe};
-use std::os::unix::process::CommandExt as _;
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
@@ -82,7 +82,7 @@ fn on_a_terminal_the_command_reads_what_is_typed_and_ctrl_c_ends_it() -> Result<
     ensure!(fixture.book() == ["yes"]);
     keyboard.write_all(b"\x03")?;
     wait_for("the end after Ctrl-C", || Ok(once.try_wait()?.is_some()))?;
-    ensure!(once.wait()?.code() == Some(130));
+    ensure!(once.wait()?.signal() == Some(Signal::SIGINT as i32));
     Ok(())
 }
 
