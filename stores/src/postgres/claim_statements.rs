@@ -125,13 +125,15 @@ fn claim_shards(name: &LockName, by: &Claimant, records: String) -> Statement {
 
 /// The token is the next version of the server row. That row stays locked until the commit, so claims have an order.
 /// No indexed column of it changes. The answer is `false` if there is no such row, and `true` if the session has none.
+/// It is the uid of that row if the update should have changed it and has not.
 fn claim_rows(job: String, jobs_and_records: &str, condition: &str, values: Vec<String>) -> Statement {
     let is_counter = format!("{IN_ELECTION} AND r.job = '{SERVER_JOB}'");
+    let may_count = format!("{is_counter} AND {IS_SERVER} AND EXISTS (SELECT FROM session) AND {condition}");
     let queries = format!(
         "session AS (SELECT FROM {TABLE} r
            WHERE r.namespace = $1 AND r.election = left($2, -length('{LOCKS}')) || '{SESSIONS}' AND r.job = '/' || $7),
          counter AS (UPDATE {TABLE} r SET version = {NEXT_VERSION}, {WRITTEN_HERE} FROM s
-           WHERE {is_counter} AND {IS_SERVER} AND EXISTS (SELECT FROM session) AND {condition} RETURNING r.version, s.timeline, s.started),
+           WHERE {may_count} RETURNING r.version, s.timeline, s.started),
          claimed AS (INSERT INTO {TABLE} AS r ({COLUMNS})
            SELECT $1, $2, c.job, gen_random_uuid(), s.timeline, s.started, s.version, c.record, $7, $8::bigint, s.version
            FROM counter s, ({jobs_and_records}) c (job, record) {IF_MISSING} {RETURNING})"
@@ -139,7 +141,8 @@ fn claim_rows(job: String, jobs_and_records: &str, condition: &str, values: Vec<
     let found = format!(
         "SELECT row FROM claimed UNION ALL SELECT to_json(has_counter)
          FROM (SELECT EXISTS (SELECT FROM {TABLE} r WHERE {is_counter})) it (has_counter)
-         WHERE NOT has_counter OR NOT EXISTS (SELECT FROM session)"
+         WHERE NOT has_counter OR NOT EXISTS (SELECT FROM session)
+         UNION ALL SELECT to_json(r.uid::text) FROM {TABLE} r, s WHERE {may_count} AND NOT EXISTS (SELECT FROM counter)"
     );
     Statement::new(LOCKS, job, &found, values).after(&queries)
 }

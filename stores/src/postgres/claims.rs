@@ -10,7 +10,7 @@ use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
-use super::claim_rows::{LOCKS, answer, join_payload, read_payload, release_payload, slot_job};
+use super::claim_rows::{LOCKS, SERVER_JOB, answer, join_payload, read_payload, release_payload, slot_job};
 use super::claim_statements::LIMITS;
 use super::database::Database;
 use super::link::{IDLE_MAX, Link, LinkUse};
@@ -20,6 +20,7 @@ use super::statement::{Expected, Statement, rest};
 use crate::claim_access::{ClaimAccess, WithFailovers};
 use crate::clock;
 use crate::contract::{Answers, ClaimsUser, Releases};
+use crate::ids::Server;
 use crate::input::HumanDuration;
 use crate::locks::FailoverOperation::{ReadServer, WriteServer};
 use crate::locks::PeerOperation::RenewSession;
@@ -115,6 +116,9 @@ impl PostgresClaims {
         if found.first() == Some(&Value::Bool(true)) {
             return Ok(vec![Answer::NoSession; calls.len()]);
         }
+        if let Some(Value::String(uid)) = found.first() {
+            check_counter(link, server, uid, rest(limit, began)).await?;
+        }
         let (mut answers, mut payloads) = (Vec::new(), Vec::new());
         for Call { operation, .. } in calls {
             let job = shard_of(operation).map(slot_job);
@@ -158,7 +162,10 @@ impl PostgresClaims {
             (Operation::Claim(slot, by), Some(Value::Object(_))) => {
                 payload = by.purpose.of().and(slot.name.group()).as_ref().map(join_payload);
             }
-            // Claims often conflict, so only the other writes look for the cause.
+            (Operation::Claim(..), Some(Value::String(uid))) => {
+                return check_counter(link, server, uid, rest(limit, began)).await.map(|()| Answer::Conflict);
+            }
+            // Claims often conflict, so only the other writes look for the cause of each conflict.
             (Operation::OpenSession(..) | Operation::Failover(WriteServer(..)), None) => {
                 let expected = if let Operation::Failover(WriteServer(Some(replaced), _)) = operation {
                     Expected::Uid(&replaced.uid.0)
@@ -180,6 +187,12 @@ impl PostgresClaims {
         self.notify(link, payload.as_slice(), rest(limit, began)).await;
         answer(operation, server, &found)
     }
+}
+
+/// A claim has not changed the server row. That is a conflict only if somebody has just deleted the row.
+async fn check_counter(link: &Link, server: Server, uid: &str, limit: Duration) -> Result<(), Failure> {
+    let counter = Statement::read_row(LOCKS, SERVER_JOB.to_owned());
+    Ok(counter.check_not_dropped(link, server, Expected::Uid(uid), limit).await?)
 }
 
 /// The shard that an operation claims or releases.

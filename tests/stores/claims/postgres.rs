@@ -118,6 +118,7 @@ async fn edits_of_the_table_are_noticed(server: &Postgres) -> Result<()> {
     // A client repeats a refusal for a while, so each write gets one of its own.
     for (id, operation) in (10..).zip([
         Operation::OpenSession(SessionId(4), record.clone()),
+        Operation::Claim(slot("free", 0), a.by.clone()),
         Operation::Release(slot("kept", 0), kept.version),
         Operation::Peer(RenewSession(SessionId(5), session.clone(), record)),
         Operation::EndSession(SessionId(5), session),
