@@ -100,3 +100,16 @@ fn a_wrong_setting_is_named() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn an_end_that_cannot_be_recorded_is_reported_with_its_cause() -> Result<()> {
+    let folder = tempfile::TempDir::new()?;
+    let mut once = Command::new(BINARY);
+    once.env_clear().current_dir(&folder).args(["once", "report", "--every=24h", "--wait=5s", "--election=test"]);
+    once.args(["--lock=file", "--lock-dir"]).arg(folder.path().join("locks"));
+    once.args(["--", "/bin/sh", "-c", "/bin/mv locks gone; : >locks"]);
+    let said = String::from_utf8(once.output()?.stderr)?;
+    let cause = said.split_once("will take it as lost: ").map(|(_, cause)| cause);
+    ensure!(cause.is_some_and(|cause| cause.contains("locks")), "{said}");
+    Ok(())
+}

@@ -100,11 +100,11 @@ impl JobClient {
         }
     }
 
-    /// Reports that the run of this start has ended. `false`: it must be reported again.
-    pub(super) async fn end(&self, start: StartRequest, ending: Ending) -> bool {
+    /// Reports that the run of this start has ended. After an error it must be reported again.
+    pub(super) async fn end(&self, start: StartRequest, ending: Ending) -> Result<(), String> {
         let StartRequest { run, taken_by, .. } = start;
         match &self.backend {
-            JobBackend::Sidecar(address, _) => {
+            JobBackend::Sidecar(address, wanted) => {
                 let exit_code = match ending {
                     Ending::Exited(code) => format!("&exit_code={code}"),
                     Ending::Stopped => String::new(),
@@ -115,9 +115,15 @@ impl JobClient {
                 if is_of_an_old_sidecar(&answer) {
                     answer = post(address, &path).await;
                 }
-                answer.is_ok_and(|answer| answer.status != StatusCode::SERVICE_UNAVAILABLE)
+                let answer = answer.map_err(|error| explain(wanted, &error))?;
+                if answer.status == StatusCode::SERVICE_UNAVAILABLE {
+                    return Err(reason(&self.job, &refusal(address, &answer)).to_owned());
+                }
+                Ok(())
             }
-            JobBackend::Store(jobs) => jobs.end(&self.job, run, taken_by.as_ref(), ending).await.is_ok(),
+            JobBackend::Store(jobs) => {
+                jobs.end(&self.job, run, taken_by.as_ref(), ending).await.map(drop).map_err(|it| it.to_string())
+            }
         }
     }
 

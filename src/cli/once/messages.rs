@@ -79,6 +79,10 @@ impl<'a> Messages<'a> {
         self.answer = Some(body);
     }
 
+    pub(super) fn end_failed(&mut self, why: String) {
+        self.fault = Some(why);
+    }
+
     /// Notes that the command starts, and returns its run.
     pub(super) fn starts(&mut self) -> &RunJson {
         let run = &self.answer.as_ref().expect("a command starts only after an answer").run;
@@ -91,10 +95,9 @@ impl<'a> Messages<'a> {
     }
 
     pub(super) fn warn(&self, warning: RunnerWarning) {
+        let fault = self.fault.as_deref().unwrap_or("no answer came in time");
         let because = match warning {
-            RunnerWarning::NotRenewed => {
-                format!("its run could not be renewed: {}", self.fault.as_deref().unwrap_or("no answer came in time"))
-            }
+            RunnerWarning::NotRenewed => format!("its run could not be renewed: {fault}"),
             RunnerWarning::ClockJumped(gain) => format!(
                 "the clock jumped forward by {}, as it does after a pause of the machine; a longer --lease-ttl allows \
                  a longer jump",
@@ -107,7 +110,8 @@ impl<'a> Messages<'a> {
                 return self.say(&format!("the command has reached --max-run {most}, and is stopped"));
             }
             RunnerWarning::EndNotWritten => {
-                return self.say("the end of the run could not be recorded, so other starts will take it as lost");
+                let lost = "the end of the run could not be recorded, so other starts will take it as lost";
+                return self.say(&format!("{lost}: {fault}"));
             }
         };
         self.say(&format!("the command was stopped, because {because}"));

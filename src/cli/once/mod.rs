@@ -125,7 +125,11 @@ impl CommandAdapter<Runner> for JobAdapter<'_> {
                     self.messages.borrow_mut().answered(&reply, body);
                     RunnerReply::Start(reply)
                 }
-                RunnerRequest::End(ending) => RunnerReply::End { is_written: self.client.end(start, ending).await },
+                RunnerRequest::End(ending) => {
+                    let written = self.client.end(start, ending).await;
+                    let is_written = written.map_err(|why| self.messages.borrow_mut().end_failed(why)).is_ok();
+                    RunnerReply::End { is_written }
+                }
             }
         })
     }
