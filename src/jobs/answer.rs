@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::JobAnswer;
+use super::StartAnswer;
 use crate::input::HumanDuration;
 use crate::named::Named as _;
 use crate::once::{
@@ -118,7 +118,7 @@ impl RunJson {
 impl AnswerJson {
     /// Makes the body from the answer.
     #[must_use]
-    pub fn of(job: &JobName, job_answer: &JobAnswer) -> Self {
+    pub fn of(job: &JobName, job_answer: &StartAnswer) -> Self {
         Self {
             yours: job_answer.answer == StartDecision::Yours,
             error: job_answer.why_not(),
@@ -130,7 +130,7 @@ impl AnswerJson {
     }
 }
 
-impl JobAnswer {
+impl StartAnswer {
     /// When it makes sense to ask again.
     #[must_use]
     pub const fn ask_again_in(&self) -> Option<Duration> {

@@ -75,7 +75,7 @@ impl JobError {
 
 /// An answer, with the record that it is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct JobAnswer {
+pub struct StartAnswer {
     /// Whether the start may begin.
     pub answer: StartDecision,
     /// The last run: that of this start, or the one that has the run.
@@ -105,7 +105,12 @@ impl Jobs {
     /// # Errors
     /// When the job is refused, or the store does not answer. In the second case the run may have been given out
     /// nevertheless: ask again with the same id.
-    pub async fn ask(&self, job: &JobName, ask: &StartRequest, obstacle: Option<&str>) -> Result<JobAnswer, JobError> {
+    pub async fn ask(
+        &self,
+        job: &JobName,
+        ask: &StartRequest,
+        obstacle: Option<&str>,
+    ) -> Result<StartAnswer, JobError> {
         let task = JobTask::Start { ask: ask.clone(), may_begin: obstacle.is_none() };
         let answer = self.request(job, task, obstacle.unwrap_or_default()).await?.expect("each start gets an answer");
         let once::JobAnswer { decision, record, read, reports, written_report } = *answer;
@@ -117,7 +122,7 @@ impl Jobs {
         if let (Some(warning), StartDecision::Yours) = (&warning, decision) {
             warn!(%job, warning, "a scheduled job differs from its last run");
         }
-        Ok(JobAnswer { answer: decision, report: report_text(&reports, &record), record, warning })
+        Ok(StartAnswer { answer: decision, report: report_text(&reports, &record), record, warning })
     }
 
     /// Writes how a run ended. `None`: the run does not belong to this start, or its end was already written.
