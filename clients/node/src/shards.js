@@ -3,9 +3,9 @@ import { crc32 } from "node:zlib";
 import { Call, LONG_POLL, RETRY, WARN_EVERY } from "./call.js";
 import { HOUR, now, sleepUntil } from "./clock.js";
 import { duration } from "./connection.js";
-import { WorkerPool } from "./worker-pool.js";
 import { grantOf, isLate, RENEW_MIN } from "./hold.js";
 import { check, checkDuration, checkName, checkOf, checkOptions, checkWork, VALID_FOR } from "./settings.js";
+import { WorkerPool } from "./worker-pool.js";
 
 /** The sidecar's own limits. */
 const [OF_MAX, VALID_FOR_MIN] = [10_240, 1000];

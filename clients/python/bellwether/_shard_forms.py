@@ -11,10 +11,10 @@ from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Any, Callable, overload
 
 from ._blocks import join, set_current
-from ._worker_pool import WorkerPool, Turn
 from ._membership import Membership
 from ._settings import check_result, check_work
 from ._waits import wait_for
+from ._worker_pool import Turn, WorkerPool
 
 if TYPE_CHECKING:
     from typing_extensions import ParamSpec

@@ -11,7 +11,7 @@ use election::Election;
 use nix::sys::signal::Signal;
 use support::postgres::{Postgres, url_of};
 use support::rig::stores::postgres::WRITTEN_HERE;
-use support::{Audit, Moment, PATIENCE, Proxy};
+use support::{Audit, Moment, Proxy};
 
 use crate::harness::sidecar;
 
@@ -89,7 +89,7 @@ fn a_leader_whose_claim_was_lost_stays_the_only_one_and_keeps_its_term() -> Resu
 #[cfg(feature = "sabotage")]
 #[test]
 fn control_if_the_row_of_another_server_counts_as_it_is_two_lead() -> Result<()> {
-    let audit = lose_a_claim("no-old-records", PATIENCE)?;
+    let audit = lose_a_claim("no-old-records", support::PATIENCE)?;
     assert!(!audit.overlaps.is_empty(), "{audit}");
     Ok(())
 }
