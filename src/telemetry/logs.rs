@@ -46,7 +46,7 @@ pub fn init(config: LogConfig) {
 }
 
 /// cron sends a mail for every line of output. So a job logs only what needs a person: errors, the warnings about the
-/// table and the encryption in PostgreSQL, and that about a missing permission for locks in etcd.
+/// table and the encryption in PostgreSQL, and those about an old etcd or a missing permission in it.
 pub fn init_for_job() {
     let warnings =
         ["bellwether_stores::postgres", "bellwether_stores::etcd::claims::layouts", "bellwether_stores::etcd::version"];

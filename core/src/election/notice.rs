@@ -1,4 +1,4 @@
-//! What the core reports for the log and the metrics. `report.rs` and `metrics.rs` turn it into log lines and numbers.
+//! What the core reports for the log and the metrics. `src/telemetry/` turns it into log lines and numbers.
 
 use std::sync::Arc;
 use std::time::Duration;
