@@ -99,6 +99,7 @@ fn serve() -> Result<()> {
             identity: Identity::new("web-1"),
             election: "default/web".into(),
             part: Participation::Candidate,
+            is_copy: false,
             timings: Timings::new(TimingsRequest::default()).map_err(|faults| anyhow::anyhow!("{faults:?}"))?,
             endpoints: vec!["http://localhost:2379".into()],
             record: None,

@@ -219,6 +219,18 @@ pub enum Protection {
     NoSecondMemberRead,
     /// An owner that restarts again and again gets shards at once each time.
     NoRestartDelay,
+    /// A shard under `stopping` is released when the last answer that had it under `shards` ends.
+    NoStopWithin,
+    /// `stopped` also releases the shards that are `busy`.
+    NoBusy,
+    /// A member that leaves or is unhealthy gives up its membership before its last shard.
+    EarlyMembershipRelease,
+    /// A replica whose sidecar crashes again and again gets shards at once each time.
+    NoCrashDelay,
+    /// Free shards wait for the member of the plan, although it claims none.
+    NoStallCheck,
+    /// A member tells no other that it leaves or is unhealthy.
+    NoNotes,
 
     /// An event is sent although its term has ended while it waited for the socket.
     StaleEvents,

@@ -80,3 +80,7 @@ pub(super) fn bad_request(error: String) -> Refusal {
 pub(super) fn truncated(text: &str) -> String {
     text.chars().take(40).collect()
 }
+
+pub(super) fn read_switch(text: &str) -> Result<bool, &'static str> {
+    text.parse().map_err(|_other| "is neither true nor false")
+}

@@ -60,6 +60,8 @@ pub struct SidecarInfo {
     pub election: String,
     /// Whether it is a candidate or an observer.
     pub part: Participation,
+    /// Its pod is a copy by `kubectl debug`, which must do no work.
+    pub is_copy: bool,
     /// The timings.
     pub timings: Timings,
     /// The URLs of `--etcd-endpoints`, without credentials.
@@ -75,11 +77,12 @@ pub struct SidecarInfo {
 impl SidecarInfo {
     /// Takes these parts from the configuration.
     #[must_use]
-    pub fn of(config: &ElectionConfig, http: &HttpConfig, compat: Option<Compat>) -> Self {
+    pub fn of(config: &ElectionConfig, http: &HttpConfig, compat: Option<Compat>, is_copy: bool) -> Self {
         Self {
             identity: config.identity.clone(),
             election: config.name().to_string(),
             part: config.part,
+            is_copy,
             timings: config.timings,
             endpoints: config.lock().endpoints().iter().map(|url| without_credentials(url)).collect(),
             record: config.lock().record().map(|(lock, place)| (lock, place.to_owned())),

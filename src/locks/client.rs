@@ -64,6 +64,13 @@ impl LockClient {
         }
     }
 
+    /// An application that is not healthy gets no shards while another one is.
+    pub fn set_health(&self, is_healthy: bool) {
+        if let Some(mut state) = self.0.state() {
+            self.0.turn(&mut state, LockEvent::Health(is_healthy));
+        }
+    }
+
     /// For the metrics. `None` before the first request, and after the driver's end.
     pub fn counts(&self) -> Option<Counts> {
         self.0.state().filter(|state| state.tickets > 0).map(|state| state.locks.counts())

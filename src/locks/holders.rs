@@ -45,7 +45,8 @@ pub async fn list_groups(
     let known = known.iter().filter(|it| only.is_none_or(|only| *only == it.group));
     let mut groups: BTreeMap<_, _> = known.map(|it| (it.group.clone(), it.of)).collect();
     let of_oldest = |members: &[(Slot, Claim)]| -> Vec<_> {
-        members.iter().rev().filter_map(|(slot, claim)| slot.name.group().zip(claim.by.purpose.of())).collect()
+        let memberships = members.iter().rev().filter(|(_, claim)| claim.by.purpose.note().is_none());
+        memberships.filter_map(|(slot, claim)| slot.name.group().zip(claim.by.purpose.of())).collect()
     };
     groups.extend(of_oldest(&members));
     // If all replicas have died, none ends the sessions of the others.

@@ -22,7 +22,7 @@ pub use self::driver::LockDriver;
 pub use self::epochs::{EpochGuard, IfBehind};
 pub use self::holders::{list_groups, list_holders};
 pub use self::json::{GrantJson, HeldJson, HolderJson, HoldersJson, UnknownJson};
-pub use self::shards_json::{GroupJson, GroupsJson, MemberJson, ShardJson, ShardListJson};
+pub use self::shards_json::{GroupJson, GroupsJson, MemberJson, ShardJson, ShardListJson, StoppingJson};
 use self::state::SharedLocks;
 use crate::input::HumanDuration;
 use crate::stores::contract::Claims;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Capabilities, Claim, GroupName, ShardList, Slot};
+use super::{Capabilities, Claim, GroupName, MemberState, ShardList, Slot, StoppingShard};
 use crate::timestamps::{millis, seconds};
 
 /// 200: the owner's shards. Both times are rounded down.
@@ -12,6 +12,9 @@ use crate::timestamps::{millis, seconds};
 pub struct ShardListJson {
     /// Sorted by index.
     pub shards: Vec<ShardJson>,
+    /// The shards that must move, and are still the owner's. Older sidecars lack it.
+    #[serde(default)]
+    pub stopping: Vec<StoppingJson>,
     /// The epoch of all terms.
     pub epoch: u64,
     /// From the arrival of the request to the reply.
@@ -29,6 +32,17 @@ pub struct ShardJson {
     pub index: u16,
     /// The token of the term.
     pub term: i64,
+}
+
+/// One shard whose work must stop.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub struct StoppingJson {
+    /// Below `of`.
+    pub index: u16,
+    /// The token of the term.
+    pub term: i64,
+    /// It counts like that of the list.
+    pub valid_for_ms: u64,
 }
 
 /// The body of `GET /shards`.
@@ -64,12 +78,28 @@ pub struct MemberJson {
     pub since: String,
     /// Sorted by index.
     pub shards: Vec<ShardJson>,
+    /// `working`, `leaving` or `unhealthy`. Older sidecars lack it, and the next two.
+    #[serde(default = "working")]
+    pub state: String,
+    /// The lowest of its shards whose work fails or cannot start.
+    #[serde(default)]
+    pub failing: Vec<u16>,
+    /// How many there are.
+    #[serde(default)]
+    pub failing_count: u16,
+}
+
+fn working() -> String {
+    <&str>::from(MemberState::Working).into()
 }
 
 impl ShardListJson {
     /// Makes the body from the list.
     pub fn of(list: &ShardList) -> Self {
+        let stopping =
+            |it: &StoppingShard| StoppingJson { index: it.index, term: it.token.0, valid_for_ms: millis(it.valid_for) };
         Self {
+            stopping: list.stopping.iter().map(stopping).collect(),
             shards: list.shards.iter().map(|&(index, token)| ShardJson { index, term: token.0 }).collect(),
             epoch: list.epoch.0,
             waited_ms: millis(list.waited),
@@ -80,7 +110,7 @@ impl ShardListJson {
 }
 
 impl GroupJson {
-    /// `members` can also have those of other groups.
+    /// `members` has the oldest record first, and can also have those of other groups.
     pub(super) fn of(
         group: &GroupName,
         of: u16,
@@ -93,7 +123,10 @@ impl GroupJson {
             by_member.entry(shard.by.purpose.member()).or_default().push((slot.index, shard));
         }
         let name = group.members();
-        let member = |(slot, member): &(Slot, Claim)| {
+        let records: Vec<_> = members.iter().filter(|(slot, _)| slot.name == name).collect();
+        let member = |(at, (slot, member)): (usize, &&(Slot, Claim))| {
+            let note = member.note_in(slot.index, records[at..].iter().map(|(_, later)| later));
+            let (state, failing) = note.map(|note| (note.state, note.failing)).unwrap_or_default();
             let shards = by_member.remove(&Some(slot.index)).into_iter().flatten();
             let own = shards.filter(|(_, shard)| member.is_of_process_of(shard, store));
             MemberJson {
@@ -101,9 +134,13 @@ impl GroupJson {
                 epoch: member.by.epoch.0,
                 since: seconds(member.by.since),
                 shards: own.map(|(index, shard)| ShardJson { index, term: shard.token.0 }).collect(),
+                state: <&str>::from(state).into(),
+                failing: failing.named().collect(),
+                failing_count: failing.count,
             }
         };
-        let members: Vec<_> = members.iter().filter(|(slot, _)| slot.name == name).map(member).collect();
+        let members: Vec<_> =
+            records.iter().enumerate().filter(|(_, (_, it))| it.by.purpose.note().is_none()).map(member).collect();
         let owned: BTreeSet<_> = members.iter().flat_map(|member| &member.shards).map(|shard| shard.index).collect();
         Self { group: group.to_string(), of, members, unowned: (0..of).filter(|it| !owned.contains(it)).collect() }
     }

@@ -9,7 +9,7 @@ use crate::driver::ElectionConfig;
 use crate::health::AppHealthConfig;
 use crate::ids::Priority;
 use crate::leader_port::LeaderPortConfig;
-use crate::pod::PodLabelConfig;
+use crate::pod::{LabelOffReason, PodLabelConfig};
 use crate::telemetry::logs::LogConfig;
 use crate::work::WorkConfig;
 
@@ -43,6 +43,12 @@ pub struct Config {
 }
 
 impl Config {
+    /// Whether the pod is a copy by `kubectl debug`.
+    #[must_use]
+    pub const fn is_copy(&self) -> bool {
+        matches!(self.pod_label, PodLabelConfig::Off(LabelOffReason::NoElectionLabel))
+    }
+
     /// Whether this is `bellwether exec`. Then stdout and the signals are for the command.
     #[must_use]
     pub fn runs_a_command(&self) -> bool {

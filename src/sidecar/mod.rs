@@ -24,7 +24,7 @@ use self::state_dir::StateDir;
 use crate::api::{HttpError, Shared};
 use crate::clock;
 use crate::driver::{Election, TURN_INTERVAL_MAX, Turn};
-use crate::election::{Effect, Event, Notice};
+use crate::election::{AppHealth, Effect, Event, Notice};
 use crate::health::{AppHealthReport, AppProbes, StopReason};
 use crate::ids::OpId;
 use crate::leader_port::{LeaderPort, Observer};
@@ -167,6 +167,9 @@ impl Process {
             Input::Event(event) => {
                 if matches!(event, Event::Stop | Event::WorkFinished { .. }) {
                     self.app_probes.stopping(StopReason::Finished);
+                }
+                if let Event::AppHealth(health) = event {
+                    self.locks.client.set_health(health == AppHealth::Healthy);
                 }
                 Turn::Event(event)
             }

@@ -57,8 +57,12 @@ pub(super) async fn start(config: &Config) -> Result<Process, SidecarError> {
     let metrics = Metrics::new(&me.name().name, &me.timings, api_server_use(config, &pod_label));
     let metrics = Arc::new(metrics.expect("each metric has a name of its own"));
     let (commander, commands) = mpsc::channel(COMMANDS_MAX);
-    let (info, jobs) = (SidecarInfo::of(me, &config.http, config.compat), Jobs::of_sidecar(&*me.store, &me.identity));
+    let (info, jobs) = (
+        SidecarInfo::of(me, &config.http, config.compat, config.is_copy()),
+        Jobs::of_sidecar(&*me.store, &me.identity),
+    );
     let locks = SidecarLocks::start(me, random()?, Arc::clone(&metrics));
+    locks.client.set_health(config.app_health.is_none());
     let shared =
         Shared::new(info, clock::now, election.views(), commander, Arc::clone(&metrics), jobs, locks.client.clone());
     shared.promises().inherit(&recovery);

@@ -155,6 +155,7 @@ impl Sidecar {
             identity: Identity::new(ME),
             election: "default/web".into(),
             part: Participation::Candidate,
+            is_copy: false,
             timings,
             endpoints: vec!["https://etcd-0:2379".into(), "https://etcd-1:2379".into()],
             record: None,

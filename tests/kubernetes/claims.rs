@@ -72,7 +72,7 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
     let by = Claimant { session: ID, identity, epoch: Epoch(0), lease: None, since: NOW, purpose: Purpose::Lock };
     let of = StoreKind::Lease.capabilities().limits.shards_max;
     for (space, index, purpose) in
-        [(Space::Members, 0, Purpose::Member { of }), (Space::Shards, of - 1, Purpose::Shard { member: 0 })]
+        [(Space::Members, 0, Purpose::Member { of, mark: None }), (Space::Shards, of - 1, Purpose::Shard { member: 0 })]
     {
         let slot = slot.name.clone().in_space(space).slot(index);
         let claimed = call(Operation::Claim(slot.clone(), Claimant { purpose, ..by.clone() }))?;

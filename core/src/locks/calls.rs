@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::capabilities::Capabilities;
 use super::ids::{GroupName, LockName, SessionId, Slot, Space};
+use super::member_records::{Mark, Note, SHORT_LIFE};
 use crate::ids::{Epoch, Identity, RaftTerm, Revision, Server};
 use crate::records::{Lookup, Stored, Version};
 use crate::time::WallTime;
@@ -42,6 +43,17 @@ pub enum Purpose {
     Member {
         /// How many shards the group has for this member.
         of: u16,
+        /// Older programs write none.
+        mark: Option<Mark>,
+    },
+    /// A note about a member.
+    Note {
+        /// As in a membership.
+        of: u16,
+        /// As in a membership.
+        mark: Mark,
+        /// What it says.
+        note: Note,
     },
     /// A shard.
     Shard {
@@ -55,14 +67,28 @@ impl Purpose {
     pub const fn space(self) -> Space {
         match self {
             Self::Lock => Space::Locks,
-            Self::Member { .. } => Space::Members,
+            Self::Member { .. } | Self::Note { .. } => Space::Members,
             Self::Shard { .. } => Space::Shards,
         }
     }
 
-    /// The `of` of a membership.
+    /// The `of` of a membership or a note.
     pub const fn of(self) -> Option<u16> {
-        if let Self::Member { of } = self { Some(of) } else { None }
+        if let Self::Member { of, .. } | Self::Note { of, .. } = self { Some(of) } else { None }
+    }
+
+    /// The `mark` of a membership or a note.
+    pub const fn mark(self) -> Option<Mark> {
+        match self {
+            Self::Member { mark, .. } => mark,
+            Self::Note { mark, .. } => Some(mark),
+            Self::Lock | Self::Shard { .. } => None,
+        }
+    }
+
+    /// What a note says.
+    pub const fn note(self) -> Option<Note> {
+        if let Self::Note { note, .. } = self { Some(note) } else { None }
     }
 
     /// The `member` of a shard.
@@ -85,6 +111,19 @@ impl Claim {
     pub fn is_of_process_of(&self, shard: &Self, store: Capabilities) -> bool {
         let may_move = store.ends_sessions() && self.by.identity == shard.by.identity && self.token < shard.token;
         self.by.session == shard.by.session || may_move
+    }
+
+    /// The newest note about the membership in this slot. `later` has the group's later records, oldest first.
+    pub fn note_in<'a>(&self, index: u16, later: impl DoubleEndedIterator<Item = &'a Self>) -> Option<Note> {
+        let process = self.by.purpose.mark()?.process;
+        let own = later.map(|it| it.by.purpose).filter(|it| it.mark().is_some_and(|mark| mark.process == process));
+        own.filter_map(Purpose::note).rfind(|note| note.member == Some(index))
+    }
+
+    /// Whether this membership or note was written a moment ago. If its process has died, the replica's next process
+    /// must still find it, to know of a crash loop. The time can be from another clock, and decides only about a delay.
+    pub(super) fn is_recent(&self, now: WallTime) -> bool {
+        self.by.purpose.mark().is_some() && now.since(self.by.since).max(self.by.since.since(now)) < SHORT_LIFE
     }
 }
 

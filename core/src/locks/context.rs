@@ -22,6 +22,8 @@ pub(super) struct Context {
     pub(super) phase: Phase,
     /// No further answer is valid beyond this instant.
     pub(super) ends_by: Option<Instant>,
+    /// What `--app-health` says.
+    pub(super) is_healthy: bool,
     pub(super) session: Session,
     pub(super) deletion: DeletionWait,
     pub(super) peers: Peers,
@@ -52,6 +54,7 @@ impl Context {
         Self {
             phase: Phase::Running,
             ends_by: None,
+            is_healthy: true,
             session: Session::new(&settings),
             deletion: DeletionWait::new(settings.timings.lease_ttl()),
             peers: Peers::default(),

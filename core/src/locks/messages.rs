@@ -6,7 +6,8 @@ use std::time::Duration;
 use super::calls::{Answer, Call, Failure, Raise, Subject, WatchReport};
 use super::capabilities::Capabilities;
 use super::ids::{GroupName, LockName, Owner, SessionId, Slot, Ticket};
-use super::shard_messages::{ShardReply, ShardRequest};
+use super::member_records::Failing;
+use super::shard_messages::{NoShare, ShardReply, ShardRequest};
 use crate::ids::{Epoch, Identity, Revision, Term};
 use crate::time::Instant;
 use crate::timings::Timings;
@@ -149,6 +150,8 @@ pub enum LockEvent {
     Answered(Subject, Result<Answer, Failure>),
     /// From the watch that is open.
     Watch(WatchReport),
+    /// Whether the application is healthy. Without this event it is.
+    Health(bool),
     /// The process is to end. It grants nothing new. Owners can keep what they have for `--drain-timeout`.
     Stop,
     /// The owners are killed at this instant. So no answer outlasts it, and the process stops then.
@@ -199,8 +202,14 @@ pub enum LockNotice {
     NotRewritten(Slot),
     /// A member of this group has neither asked again nor left, so this many shards were released.
     MemberSilent(GroupName, usize),
-    /// Members of this group have ended soon after their start, so a new one gets no shards for this long.
-    MemberDelayed(GroupName, Duration),
+    /// The members of this group here get no shards.
+    MemberDelayed(GroupName, NoShare),
+    /// This replica has not claimed the free shards of its share, so others get them.
+    MemberStalled(GroupName, Identity),
+    /// The work of this many shards has not stopped within `stop_within`, so they were released.
+    StopOverdue(GroupName, usize),
+    /// An owner reports more shards as failing. These are all that it reports.
+    ShardsFailing(GroupName, Failing),
     /// Requests of one member of this group keep arriving while another one waits.
     OwnerShared(GroupName),
     /// A call has failed.

@@ -32,6 +32,7 @@ mod context;
 mod deletion;
 mod former;
 mod ids;
+mod member_records;
 mod messages;
 mod name;
 mod names;
@@ -54,13 +55,14 @@ pub use command::{CommandReply, CommandResult, Delay, LockCommand};
 pub use ids::{
     GroupName, LockName, NAME_BYTES_MAX, OWNER_BYTES_MAX, Owner, SHARDS_MAX, SLOTS_MAX, SessionId, Slot, Space, Ticket,
 };
+pub use member_records::{FAILING_NAMED_MAX, Failing, Mark, MemberState, Note};
 pub use messages::{
     Counts, Grant, LockEffect, LockEvent, LockNotice, LockSettings, REPLY_TIMEOUT, Reply, Request, RequestKind,
     UnknownReason, VALID_FOR_DEFAULT, VALID_FOR_MAX, VALID_FOR_MIN, WAITERS_MAX,
 };
 pub use process::Locks;
 pub use shard_messages::{
-    GROUPS_MAX, GroupCounts, ListParameters, ListVersion, OWNERS_MAX, SHARDS_VALID_FOR_MIN, SHARED_OWNER, ShardList,
-    ShardReply, ShardRequest, ShardRequestKind,
+    GROUPS_MAX, GroupCounts, INDEXES_MAX, ListParameters, ListVersion, NoShare, OWNERS_MAX, SHARDS_VALID_FOR_MIN,
+    SHARED_OWNER, ShardList, ShardReply, ShardRequest, ShardRequestKind, StoppingShard,
 };
-pub use shards::assign;
+pub use shards::{Weights, assign};

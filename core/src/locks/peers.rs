@@ -15,6 +15,8 @@ use crate::time::{ClockReading, Instant};
 
 /// A session that a request waits for is read so often in each lease. A takeover is late by one such interval at most.
 const READS_PER_LEASE: u32 = 10;
+/// A session is overdue after so many tenths of its lease. By default it has missed a renewal then, and half of the next.
+const OVERDUE_TENTHS: u32 = 6;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Peers(BTreeMap<SessionId, Peer>);
@@ -44,6 +46,8 @@ struct Seen {
     /// When the last read is too old to answer a request.
     outdated: Instant,
     state: SeenState,
+    /// A read has shown this version for most of its lease.
+    is_overdue: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -80,6 +84,10 @@ impl Peers {
             Some(Seen { state: SeenState::LooksOld, expires, .. }) => SessionState::Silent(*expires),
             Some(Seen { state: SeenState::Expired, .. }) | None => SessionState::Unchecked,
         }
+    }
+
+    pub(super) fn is_overdue(&self, id: SessionId) -> bool {
+        self.0.get(&id).and_then(|peer| peer.seen.as_ref()).is_some_and(|seen| seen.is_overdue)
     }
 
     /// Watches the session until it is renewed or ended. `name` is told the next answer.
@@ -176,7 +184,8 @@ impl Peer {
         };
         let state = if now.boot >= expires { SeenState::Expired } else { state };
         let outdated = now.boot.after(content.lease / READS_PER_LEASE);
-        self.seen = Some(Seen { version, identity: content.identity, expires, outdated, state });
+        let is_overdue = expires.since(now.boot) <= content.lease * (10 - OVERDUE_TENTHS) / 10;
+        self.seen = Some(Seen { version, identity: content.identity, expires, outdated, state, is_overdue });
         !is_renewed
     }
 }

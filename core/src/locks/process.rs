@@ -39,6 +39,11 @@ impl Locks {
             LockEvent::CancelShards(ticket, group) => self.groups.on_cancel(&group, ticket),
             LockEvent::Answered(subject, result) => self.on_result(now, subject, result),
             LockEvent::Watch(report) => self.on_watch(now, report),
+            LockEvent::Health(is_healthy) => {
+                if std::mem::replace(&mut self.cx.is_healthy, is_healthy) != is_healthy {
+                    self.with_groups(now, Groups::on_health);
+                }
+            }
             LockEvent::Stop => self.stop(now),
             LockEvent::EndBy(deadline) => self.cx.end_by(deadline),
         }
@@ -256,7 +261,7 @@ impl Locks {
                 if claims.len() >= LISTED_MAX {
                     self.cx.upkeep.sweep_soon(now.boot);
                 }
-                for (slot, claim) in claims {
+                for (slot, claim) in claims.into_iter().filter(|(_, claim)| !claim.content.is_recent(now.wall)) {
                     let (key, index) = locate(slot);
                     self.turn(now).remember(&key);
                     self.update(now, &key, |name, cx| name.on_swept(cx, index, claim));
@@ -300,7 +305,7 @@ impl Locks {
                 self.update(now, &key, |name, cx| name.on_released(now, cx, index, by));
                 self.with_groups(now, |groups, turn| groups.on_released(turn, &key));
             }
-            WatchReport::Joined(group) => self.groups.on_joined(now.boot, &group),
+            WatchReport::Joined(group) => self.with_groups(now, |groups, turn| groups.on_joined(turn, &group)),
             WatchReport::Ended => {
                 self.cx.watch.on_ended(now.boot);
                 self.groups.wake_all();

@@ -1,5 +1,6 @@
 //! The requests about shards, and their replies.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,11 +10,13 @@ use super::messages::UnknownReason;
 use crate::ids::{Epoch, Revision};
 
 /// How many groups one process may have members in. Each is a label of the metrics, and is read at each renewal.
-pub const GROUPS_MAX: usize = 32;
+pub const GROUPS_MAX: usize = 64;
 /// How many members one process may have in one group. A machine has no more worker processes.
 pub const OWNERS_MAX: usize = 128;
 /// An owner asks twice in each `valid_for`, and each answer lists all its shards.
 pub const SHARDS_VALID_FOR_MIN: Duration = Duration::from_secs(1);
+/// The longest `busy` and `failing`. Both together fit into the head of a request.
+pub const INDEXES_MAX: usize = 256;
 /// For the client and for the log.
 pub const SHARED_OWNER: &str = "owner: several processes seem to use one id, so they all work on the same shards; make a \
                                 random id in each process, after any fork, and have one request open";
@@ -30,7 +33,7 @@ pub struct ShardRequest {
 }
 
 /// What a client wants.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ShardRequestKind {
     /// To be a member, and to learn its shards.
     List(ListParameters),
@@ -39,7 +42,7 @@ pub enum ShardRequestKind {
 }
 
 /// The parameters of [`ShardRequestKind::List`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ListParameters {
     /// How many shards the group has: at least 1.
     pub of: u16,
@@ -49,8 +52,33 @@ pub struct ListParameters {
     pub wait: Duration,
     /// The version of the owner's last answer.
     pub seen: Option<ListVersion>,
-    /// The work has stopped for all terms that this version has left out.
+    /// The work has stopped for all terms that this version has left out, except for the `busy` ones.
     pub stopped: Option<ListVersion>,
+    /// The shards for which `stopped` does not count.
+    pub busy: BTreeSet<u16>,
+    /// A shard that must move stays the owner's for up to this long, while the owner asks and has not stopped it.
+    pub stop_within: Option<Duration>,
+    /// All its shards must move, and it never gets one again.
+    pub is_leaving: bool,
+    /// The shards whose work fails again and again, or cannot start.
+    pub failing: BTreeSet<u16>,
+}
+
+impl ListParameters {
+    /// A request that does not wait, and reports nothing.
+    pub const fn new(of: u16, valid_for: Duration) -> Self {
+        Self {
+            of,
+            valid_for,
+            wait: Duration::ZERO,
+            seen: None,
+            stopped: None,
+            busy: BTreeSet::new(),
+            stop_within: None,
+            is_leaving: false,
+            failing: BTreeSet::new(),
+        }
+    }
 }
 
 /// Names one list of one owner. Requests can arrive late and twice, also at the next process of a sidecar.
@@ -81,6 +109,8 @@ impl fmt::Display for ListVersion {
 pub struct ShardList {
     /// Each index with the token of its term, sorted by index.
     pub shards: Vec<(u16, Revision)>,
+    /// The shards that must move, and are still the owner's. Sorted by index.
+    pub stopping: Vec<StoppingShard>,
     /// The epoch of all terms.
     pub epoch: Epoch,
     /// From the arrival of the request to the reply.
@@ -89,6 +119,30 @@ pub struct ShardList {
     pub valid_for: Duration,
     /// It changes when `shards` does.
     pub version: ListVersion,
+}
+
+/// A shard whose work must stop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct StoppingShard {
+    /// Below `of`.
+    pub index: u16,
+    /// The token of its term.
+    pub token: Revision,
+    /// It counts like that of its list, and is not longer.
+    pub valid_for: Duration,
+}
+
+/// Why the owners of this process get no shards while others can work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum NoShare {
+    /// Owners have ended soon after their start, so a new one waits for this long.
+    OwnersRestart(Duration),
+    /// Earlier processes of this replica have crashed, so this one waits for this long.
+    SidecarCrashes(Duration),
+    /// The application was healthy only for short times, so it waits for this long.
+    HealthChanges(Duration),
+    /// The application is not healthy.
+    Unhealthy,
 }
 
 /// The reply to a request. Each request gets exactly one, unless it is cancelled.
@@ -115,6 +169,8 @@ pub struct GroupCounts {
     pub of: u16,
     /// The shards that owners have through this process.
     pub held: usize,
-    /// The shards that no live member had at the last reads. `None` if the store has not answered for a lease.
+    /// Those of them that their owners report as failing.
+    pub failing: usize,
+    /// The shards that no member had at the last reads, or one that seems dead. `None` if the store has not answered for a lease.
     pub unowned: Option<usize>,
 }

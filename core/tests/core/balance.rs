@@ -1,6 +1,6 @@
 //! Who should have which shard.
 
-use bellwether_core::locks::assign;
+use bellwether_core::locks::{GroupName, Weights, assign};
 use proptest::prelude::*;
 use proptest::sample::Index;
 
@@ -17,50 +17,60 @@ fn moves(owners: &[Option<usize>], targets: &[usize]) -> usize {
     owners.iter().zip(targets).filter(|(owner, target)| **owner != Some(**target)).count()
 }
 
-/// No even distribution needs fewer: it gives the larger shares to those who have most.
-fn fewest_moves(members: usize, owners: &[Option<usize>]) -> usize {
-    let (of, mut held) = (owners.len(), counts(members, &owners.iter().flatten().copied().collect::<Vec<_>>()));
-    held.sort_unstable_by(|one, other| other.cmp(one));
-    of - held
-        .iter()
-        .enumerate()
-        .map(|(at, held)| (of / members + usize::from(at < of % members)).min(*held))
-        .sum::<usize>()
+/// Members with hashes, or those of the old plan. They are in the order of their places.
+fn weights(members: usize, seed: Option<u64>) -> Vec<Weights> {
+    let group = GroupName::parse("g").expect("it is short");
+    let weights = |index| seed.map_or(Weights::ByIndex, |seed| Weights::of_member(&group, seed, index));
+    let mut all: Vec<_> = (0..).map(weights).take(members).collect();
+    all.sort();
+    all
 }
 
 #[test]
 fn a_group_without_members_has_no_owners() {
-    assert!(assign(0, &[None, Some(3)]).is_empty());
+    assert!(assign(&[], &[None, Some(3)]).is_empty());
+}
+
+/// Versions that share a group must agree.
+#[test]
+fn both_plans_stay_as_they_were_released() {
+    let owners = [Some(1), Some(1), None, Some(1), Some(1), Some(1), None, Some(0)];
+    assert_eq!(assign(&weights(3, None), &owners), [1, 1, 0, 1, 0, 2, 2, 0]);
+    assert_eq!(assign(&weights(3, Some(7)), &owners), [0, 1, 0, 2, 1, 1, 2, 0]);
 }
 
 proptest! {
     #[test]
-    fn each_shard_gets_an_owner_and_the_counts_differ_by_one_at_most((members, owners) in any_group()) {
-        let counts = counts(members, &assign(members, &owners));
+    fn each_shard_gets_an_owner_and_the_counts_differ_by_one_at_most((members, owners) in any_group(), seed: Option<u64>) {
+        let counts = counts(members, &assign(&weights(members, seed), &owners));
         prop_assert_eq!(counts.iter().sum::<usize>(), owners.len());
         prop_assert!(counts.iter().all(|count| count.abs_diff(counts[0]) <= 1), "{counts:?}");
     }
 
     #[test]
-    fn the_result_stays_the_same_while_members_carry_it_out((members, mut owners) in any_group(), steps: Vec<Index>) {
-        let targets = assign(members, &owners);
+    fn the_result_stays_the_same_while_members_carry_it_out(
+        (members, mut owners) in any_group(),
+        seed: Option<u64>,
+        steps: Vec<Index>,
+    ) {
+        let members = weights(members, seed);
+        let targets = assign(&members, &owners);
         for index in steps.iter().map(|step| step.index(targets.len())) {
             owners[index] = Some(targets[index]).filter(|target| owners[index].is_none_or(|owner| owner == *target));
-            prop_assert_eq!(&assign(members, &owners), &targets);
+            prop_assert_eq!(&assign(&members, &owners), &targets);
         }
     }
 
     #[test]
-    fn members_that_join_and_leave_move_the_fewest_shards(
-        (mut members, mut owners) in any_group(),
-        changes in prop::collection::vec((prop::option::of(any::<Index>()), 0..3_usize), 1..10),
-    ) {
-        for (leaver, joiners) in changes {
-            let leaver = leaver.filter(|_| members > 1).map_or(members, |leaver| leaver.index(members));
-            let place = |old: usize| (old != leaver).then_some(old - usize::from(old > leaver));
-            owners = assign(members, &owners).into_iter().map(place).collect();
-            members = members + joiners - usize::from(leaver < members);
-            prop_assert_eq!(moves(&owners, &assign(members, &owners)), fewest_moves(members, &owners));
-        }
+    fn only_the_share_of_a_member_that_leaves_or_joins_moves((members, owners) in any_group(), seed: Option<u64>, one: Index) {
+        let (all, one) = (weights(members + 1, seed), one.index(members + 1));
+        let (before, mut others) = (assign(&all, &owners), all.clone());
+        others.remove(one);
+        let share = counts(all.len(), &before)[one];
+        let owners: Vec<_> = before.iter().map(|old| (*old != one).then(|| old - usize::from(*old > one))).collect();
+        let without = assign(&others, &owners);
+        prop_assert_eq!(moves(&owners, &without), share);
+        let owners: Vec<_> = without.iter().map(|old| Some(old + usize::from(*old >= one))).collect();
+        prop_assert_eq!(moves(&owners, &assign(&all, &owners)), share);
     }
 }

@@ -68,6 +68,7 @@ impl PartlySentEvent {
             identity: Identity::new("web-1"),
             election: "default/web".into(),
             part: Participation::Candidate,
+            is_copy: false,
             timings: Timings::new(validity).expect("the timings are valid"),
             endpoints: Vec::new(),
             record: None,

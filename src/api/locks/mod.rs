@@ -123,6 +123,11 @@ async fn take(shared: &Shared, request: Request) -> Reply {
 /// Nothing is taken while this sidecar may be using another store or lock than the other replicas. The state of the
 /// application is no obstacle: a migration runs before it starts, and it may need a lock while it ends.
 fn obstacle(shared: &Shared) -> Option<UnknownReason> {
+    if shared.info.is_copy {
+        let why = "this pod lacks the election's label, as a copy by kubectl debug does, so it takes no locks and no \
+                   shards; to let it work, create it with that label";
+        return Some(UnknownReason::Store(why.into()));
+    }
     let why = shared.obstacle(|why| {
         why.forbids_jobs()
             && !matches!(why, NotLeading::StandingDown | NotLeading::AppStarting(_) | NotLeading::AppUnhealthy(_))

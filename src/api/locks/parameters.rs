@@ -1,17 +1,18 @@
 //! The query parameters of `/locks` and `/shards`.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use axum::http::Uri;
 
-use crate::api::query::{Parameters, bad_request, query_pairs, read_owner};
+use crate::api::query::{Parameters, bad_request, query_pairs, read_owner, read_switch};
 use crate::api::refusal::Refusal;
 use crate::ids::Revision;
 use crate::input::{FaultPhrase, HumanDuration, parse_duration};
 use crate::locks::{
-    ListParameters, ListVersion, Owner, RequestKind, SHARDS_MAX, SHARDS_VALID_FOR_MIN, SLOTS_MAX, VALID_FOR_DEFAULT,
-    VALID_FOR_MAX, VALID_FOR_MIN,
+    INDEXES_MAX, ListParameters, ListVersion, Owner, RequestKind, SHARDS_MAX, SHARDS_VALID_FOR_MIN, SLOTS_MAX,
+    VALID_FOR_DEFAULT, VALID_FOR_MAX, VALID_FOR_MIN,
 };
 
 /// A client that wants to wait longer sends a new request, and so learns whether the sidecar is still alive.
@@ -50,19 +51,29 @@ pub(super) fn read_release(uri: &Uri) -> Result<Owner, Refusal> {
 
 /// Reads the query of `POST /shards/<group>`.
 pub(super) fn read_list_request(uri: &Uri) -> Result<(Owner, ListParameters), Refusal> {
-    let names = ["owner", "of", "valid_for", "wait", "seen", "stopped"];
+    let names = ["owner", "of", "valid_for", "wait", "seen", "stopped", "busy", "stop_within", "leaving", "failing"];
     let query = Parameters::of(uri, &names, EXAMPLE_OF_A_MEMBER)?.each_once()?;
     let owner = read_owner(&query)?;
     let of = query.read("of", |text| read_of(text, SHARDS_MAX))?;
     let valid_for = query.read("valid_for", |text| read_duration(text, SHARDS_VALID_FOR_MIN..=VALID_FOR_MAX))?;
     // A client keeps its last version while the sidecar is updated, so any text is only an unknown version.
     let version = |name| query.read(name, |text| Ok::<_, &str>(ListVersion::parse(text))).map(Option::flatten);
+    let of = of.ok_or_else(|| query.missing("of", "how many shards the group has"))?;
+    let indexes = |name| query.read(name, |text| read_indexes(text, of));
+    let busy = indexes("busy")?;
+    if busy.is_some() && query.read("stopped", |_| Ok::<_, &str>(()))?.is_none() {
+        return Err(bad_request("busy: names the exceptions to stopped; send both, or neither".into()));
+    }
     let parameters = ListParameters {
-        of: of.ok_or_else(|| query.missing("of", "how many shards the group has"))?,
+        of,
         valid_for: valid_for.unwrap_or(VALID_FOR_DEFAULT),
         wait: query.read("wait", |text| read_duration(text, Duration::ZERO..=WAIT_MAX))?.unwrap_or_default(),
         seen: version("seen")?,
         stopped: version("stopped")?,
+        busy: busy.unwrap_or_default(),
+        stop_within: query.read("stop_within", |text| read_duration(text, Duration::ZERO..=VALID_FOR_MAX))?,
+        is_leaving: query.read("leaving", read_switch)?.unwrap_or(false),
+        failing: indexes("failing")?.unwrap_or_default(),
     };
     Ok((owner, parameters))
 }
@@ -79,6 +90,15 @@ pub(super) fn read_nothing(uri: &Uri, why: &str) -> Result<(), Refusal> {
 
 fn read_of(text: &str, max: u16) -> Result<u16, String> {
     text.parse().ok().filter(|of| (1..=max).contains(of)).ok_or_else(|| format!("is not a number from 1 to {max}"))
+}
+
+fn read_indexes(text: &str, of: u16) -> Result<BTreeSet<u16>, String> {
+    let all = text.split_terminator(',').map(|index| index.parse().ok().filter(|index| *index < of));
+    let all: BTreeSet<_> =
+        all.collect::<Option<_>>().ok_or_else(|| format!("is not a list of indexes below {of}, such as 0,3"))?;
+    Some(all)
+        .filter(|all| all.len() <= INDEXES_MAX)
+        .ok_or_else(|| format!("has more than {INDEXES_MAX} indexes, the maximum"))
 }
 
 fn read_duration(text: &str, allowed: RangeInclusive<Duration>) -> Result<Duration, FaultPhrase> {

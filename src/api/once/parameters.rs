@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use axum::http::Uri;
 
-use crate::api::query::{Parameters, bad_request};
+use crate::api::query::{Parameters, bad_request, read_switch};
 use crate::api::refusal::Refusal;
 use crate::ids::Identity;
 use crate::input::{HumanDuration, parse_duration};
@@ -109,10 +109,6 @@ fn read_time(text: &str) -> Result<WallTime, &'static str> {
 
 fn read_name(text: &str) -> Result<&str, &'static str> {
     if (1..=NAME_CHARS_MAX).contains(&text.chars().count()) { Ok(text) } else { Err("must have 1 to 255 characters") }
-}
-
-fn read_switch(text: &str) -> Result<bool, &'static str> {
-    text.parse().map_err(|_other| "is neither true nor false")
 }
 
 /// Reads the query of `POST /once/<job>/end`: the run, the replica that took it, and how it ended.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::report::{StatusReport, columns};
 use crate::input::printable;
-use crate::locks::{GroupJson, GroupsJson};
+use crate::locks::{GroupJson, GroupsJson, MemberJson, MemberState};
 
 /// More would not fit on a line. The JSON has all.
 const RANGES_MAX: usize = 6;
@@ -14,6 +14,8 @@ impl StatusReport {
     pub fn add_groups(&mut self, groups: Result<GroupsJson, String>) {
         match groups {
             Ok(GroupsJson { groups, is_cut }) => {
+                self.notes.extend(groups.iter().flat_map(|group| group.members.iter().flat_map(|it| notes(group, it))));
+                self.notes.dedup();
                 self.shards = groups;
                 self.notes
                     .extend(is_cut.then(|| "the list of shards is cut; ask for one group at /shards/<group>".into()));
@@ -21,6 +23,27 @@ impl StatusReport {
             Err(note) => self.notes.push(note),
         }
     }
+}
+
+/// What is wrong with a member.
+fn notes(group: &GroupJson, member: &MemberJson) -> impl Iterator<Item = String> {
+    let (name, replica, count) = (printable(&group.group), printable(&member.holder), member.failing_count);
+    let state = match member.state.parse() {
+        Ok(MemberState::Leaving) => {
+            Some(format!("{replica} is leaving the group {name}, and waits for its work to stop"))
+        }
+        Ok(MemberState::Unhealthy) => Some(format!(
+            "{replica} is unhealthy, and keeps shards of the group {name} only while no member is healthy"
+        )),
+        Ok(MemberState::Working) | Err(_) => None,
+    };
+    let more = if usize::from(count) > member.failing.len() { " and more" } else { "" };
+    let failing = format!(
+        "on {replica}, the work fails or cannot start for {count} of the shards of the group {name}: {}{more}; see the \
+         application's log",
+        ranges(&member.failing)
+    );
+    state.into_iter().chain((count > 0).then_some(failing))
 }
 
 /// One row for each replica in each group, and one for the shards without an owner.
@@ -62,7 +85,7 @@ fn ranges(sorted: &[u16]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::locks::{MemberJson, ShardJson};
+    use crate::locks::ShardJson;
 
     #[test]
     fn the_table_has_each_replica_once_and_the_shards_without_an_owner() {
@@ -71,6 +94,9 @@ mod tests {
             epoch: 0,
             since: String::new(),
             shards: indexes.iter().map(|&index| ShardJson { index, term: 1 }).collect(),
+            state: "working".into(),
+            failing: Vec::new(),
+            failing_count: 0,
         };
         let members = vec![member("web-1", &[]), member("web-0", &[2, 4]), member("web-0", &[0, 1])];
         let unowned = (3..20).step_by(2).collect();

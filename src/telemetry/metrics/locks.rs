@@ -6,7 +6,7 @@ use super::{MetricFactory, Metrics};
 use crate::locks::{Counts, GroupCounts, LockNotice, Reply};
 
 const RESULTS: [&str; 6] = ["granted", "held", "over", "released", "unknown", "refused"];
-const LOSSES: [&str; 4] = ["session_lost", "owner_silent", "claim_deleted", "not_rewritten"];
+const LOSSES: [&str; 5] = ["session_lost", "owner_silent", "claim_deleted", "not_rewritten", "stop_overdue"];
 
 #[derive(Debug)]
 pub(super) struct LockMetrics {
@@ -19,6 +19,7 @@ pub(super) struct LockMetrics {
     failures: IntCounter,
     shards: IntGaugeVec,
     shards_held: IntGaugeVec,
+    shards_failing: IntGaugeVec,
     shards_unowned: IntGaugeVec,
 }
 
@@ -50,9 +51,14 @@ impl LockMetrics {
                 "Shards that owners have through this sidecar.",
                 "group",
             )?,
+            shards_failing: factory.gauges(
+                "bellwether_shards_failing",
+                "Shards of this sidecar whose work fails again and again, or cannot start.",
+                "group",
+            )?,
             shards_unowned: factory.gauges(
                 "bellwether_shards_unowned",
-                "Shards that no member of the group has.",
+                "Shards that no live member of the group has.",
                 "group",
             )?,
         })
@@ -78,6 +84,7 @@ impl Metrics {
         let metrics = self.lock_metrics();
         set(&metrics.shards, |group| Some(group.of.into()));
         set(&metrics.shards_held, |group| Some(group.held));
+        set(&metrics.shards_failing, |group| Some(group.failing));
         set(&metrics.shards_unowned, |group| group.unowned);
     }
 
@@ -97,14 +104,18 @@ impl Metrics {
 
     /// Counts a notice of the locks.
     pub fn observe_locks(&self, notice: &LockNotice) {
-        let LockMetrics { lost: [session_lost, owner_silent, claim_deleted, not_rewritten], failures, .. } =
-            self.lock_metrics();
+        let LockMetrics {
+            lost: [session_lost, owner_silent, claim_deleted, not_rewritten, stop_overdue],
+            failures,
+            ..
+        } = self.lock_metrics();
         match notice {
             LockNotice::SessionLost(locks) => session_lost.inc_by((*locks).try_into().unwrap_or(u64::MAX)),
             LockNotice::OwnerSilent(_) => owner_silent.inc(),
             LockNotice::MemberSilent(_, shards) => owner_silent.inc_by((*shards).try_into().unwrap_or(u64::MAX)),
             LockNotice::ClaimDeleted(_) => claim_deleted.inc(),
             LockNotice::NotRewritten(_) => not_rewritten.inc(),
+            LockNotice::StopOverdue(_, shards) => stop_overdue.inc_by((*shards).try_into().unwrap_or(u64::MAX)),
             LockNotice::Failed(_) => failures.inc(),
             LockNotice::SessionOpened(_)
             | LockNotice::SessionMoved(_)
@@ -113,6 +124,8 @@ impl Metrics {
             | LockNotice::Deletion(_)
             | LockNotice::LeaseLimited(_)
             | LockNotice::MemberDelayed(..)
+            | LockNotice::MemberStalled(..)
+            | LockNotice::ShardsFailing(..)
             | LockNotice::OwnerShared(_) => {}
         }
     }

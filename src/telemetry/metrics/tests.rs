@@ -53,7 +53,7 @@ fn all_metrics() -> Metrics {
     metrics.observe_job(&JobName::parse("nightly").expect("the name is valid"), &record, None);
     metrics.set_lock_counts(Counts::default());
     let group = GroupName::parse("tenants").expect("the name is valid");
-    metrics.set_group_counts(&[GroupCounts { group, of: 4, held: 1, unowned: Some(0) }]);
+    metrics.set_group_counts(&[GroupCounts { group, of: 4, held: 1, failing: 0, unowned: Some(0) }]);
     metrics.observe_api_server(&KubernetesReport::PodReady(Some(true)));
     metrics.render(&View::starting(Epoch(0), now.wall), now).expect("the metrics can be written");
     metrics

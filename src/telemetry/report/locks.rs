@@ -7,7 +7,7 @@ use tracing::{debug, info, warn};
 
 use super::{FAULT_LOG_INTERVAL, millis};
 use crate::input::{HumanDuration, printable};
-use crate::locks::{LockNotice, SHARED_OWNER, Slot, Space, why_deleted, why_limited};
+use crate::locks::{LockNotice, NoShare, SHARED_OWNER, Slot, Space, why_deleted, why_limited};
 use crate::time::Instant;
 
 /// How many lines of one kind are written in a [`FAULT_LOG_INTERVAL`]. They show examples, and the metrics count all.
@@ -92,15 +92,51 @@ fn log(notice: &LockNotice, left_out: Option<u64>) {
             "released the shards of an owner that has neither asked nor left in time; if it still works, it must ask \
              more often or raise valid_for"
         ),
-        LockNotice::MemberDelayed(group, delay) => warn!(
+        LockNotice::MemberDelayed(group, why) => {
+            warn!(group = printable(group.as_str()), left_out, "{}", why_no_share(*why))
+        }
+        LockNotice::MemberStalled(group, replica) => warn!(
             group = printable(group.as_str()),
+            replica = printable(replica.as_str()),
             left_out,
-            "owners here end soon after their start, so a new one gets no shards for {}; unless you have just reloaded \
-             the application, check whether it crashes, or sends a new owner with each request",
-            HumanDuration(*delay)
+            "a replica does not claim its free shards, so others take them; it may be dead, cut off or overloaded"
+        ),
+        LockNotice::StopOverdue(group, shards) => warn!(
+            group = printable(group.as_str()),
+            shards,
+            left_out,
+            "released shards whose work has not stopped in time, so it may run beside that of the next owner; make it \
+             stop sooner, or raise stop_within"
+        ),
+        LockNotice::ShardsFailing(group, failing) => warn!(
+            group = printable(group.as_str()),
+            shards = failing.count,
+            first = ?failing.named().collect::<Vec<_>>(),
+            left_out,
+            "the work of some shards fails again and again, or cannot start; see the application's log"
         ),
         LockNotice::OwnerShared(group) => warn!(group = printable(group.as_str()), left_out, "{SHARED_OWNER}"),
         LockNotice::Failed(error) => warn!(error = %printable(error), left_out, "a call for locks by name has failed"),
+    }
+}
+
+fn why_no_share(why: NoShare) -> String {
+    match why {
+        NoShare::OwnersRestart(delay) => format!(
+            "owners here end soon after their start, so a new one gets no shards for {}; unless you have just reloaded \
+             the application, check whether it crashes, or sends a new owner with each request",
+            HumanDuration(delay)
+        ),
+        NoShare::SidecarCrashes(delay) => format!(
+            "the sidecar of this replica has crashed again, so its owners get no shards for {} while others can work; \
+             check its last log, its memory limit, and that no other replica has its --identity",
+            HumanDuration(delay)
+        ),
+        NoShare::HealthChanges(delay) => format!(
+            "the application was healthy only for short times, so its owners get no shards for {} while others can work",
+            HumanDuration(delay)
+        ),
+        NoShare::Unhealthy => "--app-health: the application is not healthy, so healthy replicas get its shards".into(),
     }
 }
 

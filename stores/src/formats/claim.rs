@@ -9,7 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use super::version::format_version;
 use crate::ids::{Epoch, Identity};
-use crate::locks::{Claimant, LockName, Purpose, SHARDS_MAX, SLOTS_MAX, SessionId, SessionRecord, Slot, Space};
+use crate::locks::{
+    Claimant, Failing, LockName, Mark, MemberState, Note, Purpose, SHARDS_MAX, SLOTS_MAX, SessionId, SessionRecord,
+    Slot, Space,
+};
 use crate::timestamps::{millis, timestamp, wall_time};
 use crate::timings::{LEASE_TTL_MAX, LEASE_TTL_MIN};
 
@@ -38,12 +41,45 @@ struct ClaimJson {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     lease_ms: Option<u64>,
     since: Timestamp,
-    /// Only a membership has it.
+    /// Only a membership and a note have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     of: Option<u16>,
     /// Only a shard has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     member: Option<u16>,
+    /// A membership of a newer program has it, and so has a note. It is hexadecimal, because not all readers of JSON keep 64 bits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    process: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    crashes: Option<u8>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    note: Option<NoteJson>,
+}
+
+#[derive(Deserialize, Serialize)]
+struct NoteJson {
+    member: Option<u16>,
+    state: String,
+    failing: Vec<u16>,
+    failing_count: u16,
+}
+
+impl NoteJson {
+    fn of(Note { member, state, failing }: Note) -> Self {
+        Self {
+            member,
+            state: <&str>::from(state).into(),
+            failing: failing.named().collect(),
+            failing_count: failing.count,
+        }
+    }
+
+    /// A state of a later version counts as `working`. Its member still loses the shards that it does not claim.
+    fn read(self) -> Note {
+        let mut failing: Failing = self.failing.into_iter().collect();
+        failing.count = self.failing_count;
+        Note { member: self.member, state: self.state.parse().unwrap_or(MemberState::Working), failing }
+    }
 }
 
 #[derive(Deserialize, Serialize)]
@@ -66,15 +102,23 @@ pub(crate) fn claim_json(slot: &Slot, by: &Claimant) -> String {
         since: timestamp(by.since),
         of: by.purpose.of(),
         member: by.purpose.member(),
+        process: by.purpose.mark().map(|mark| format!("{:x}", mark.process)),
+        crashes: by.purpose.mark().map(|mark| mark.crashes).filter(|crashes| *crashes > 0),
+        note: by.purpose.note().map(NoteJson::of),
     };
     serde_json::to_string(&json).expect("numbers, texts and timestamps can be written")
 }
 
 pub(crate) fn read_claim(text: &[u8]) -> Result<(Slot, Claimant), Unreadable> {
     read(text, |json: ClaimJson| {
+        let process = json.process.map(|text| u64::from_str_radix(&text, 16)).transpose().ok()?;
+        let mark = process.map(|process| Mark { process, crashes: json.crashes.unwrap_or(0) });
         let purpose = match (json.of, json.member) {
             (None, None) => Purpose::Lock,
-            (Some(of @ 1..=SHARDS_MAX), None) => Purpose::Member { of },
+            (Some(of @ 1..=SHARDS_MAX), None) => match json.note {
+                None => Purpose::Member { of, mark },
+                Some(note) => Purpose::Note { of, mark: mark?, note: note.read() },
+            },
             (None, Some(member @ ..SLOTS_MAX)) => Purpose::Shard { member },
             _ => return None,
         };

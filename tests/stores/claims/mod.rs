@@ -18,8 +18,8 @@ use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceS
 use bellwether_core::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
 use bellwether_core::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
 use bellwether_core::locks::{
-    Answer, Call, Claim, Claimant, Failure, GroupName, LockName, Operation, Purpose, Raise, SLOTS_MAX, ServerRecord,
-    SessionId, SessionRecord, Slot, Space, Subject, WatchReport,
+    Answer, Call, Claim, Claimant, Failure, GroupName, LockName, Mark, Operation, Purpose, Raise, SLOTS_MAX,
+    ServerRecord, SessionId, SessionRecord, Slot, Space, Subject, WatchReport,
 };
 use bellwether_core::model::StoreKind;
 use futures_util::StreamExt as _;
@@ -112,7 +112,7 @@ impl Client {
     fn claimant(&self, slot: &Slot) -> Claimant {
         let purpose = match slot.name.space() {
             Space::Locks => Purpose::Lock,
-            Space::Members => Purpose::Member { of: 256 },
+            Space::Members => Purpose::Member { of: 256, mark: Some(Mark { process: u64::MAX, crashes: 2 }) },
             Space::Shards => Purpose::Shard { member: 5 },
         };
         Claimant { purpose, ..self.by.clone() }

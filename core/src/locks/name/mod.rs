@@ -171,15 +171,15 @@ impl Name {
 
     /// Gives the replies that are due, and plans the next step. Returns whether the name must be remembered.
     pub(super) fn settle(&mut self, now: ClockReading, cx: &mut Context) -> bool {
+        if self.has_foreign(1) {
+            // One read of the group replaces the polls of all its names.
+            self.wanted_for = None;
+        }
         if !cx.is_running() {
             // Other processes delete the rest.
             let can_delete = cx.session.valid(now).is_some() && self.pause_until.max(cx.deletion.until) <= now.boot;
             self.slots.retain(|(_, it)| matches!(it, SlotState::Held(_)) || (can_delete && it.is_unused()));
-            self.must_read = self.must_read && self.held().count() > 0;
-        }
-        if self.has_foreign(1) {
-            // One read of the group replaces the polls of all its names.
-            self.wanted_for = None;
+            self.must_read = self.must_read && (self.held().count() > 0 || self.wanted_for.is_some());
         }
         self.answer_waiters(now, cx);
         for (ticket, index, at) in std::mem::take(&mut self.releases) {

@@ -1,24 +1,25 @@
 //! How an owner becomes a member. Of two members with different values of `of`, the later one reads the earlier one.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::balance::hash;
 use super::group::Group;
 use super::member::{Member, give_up};
+use super::quotas::Yielding;
 use crate::ids::Revision;
 use crate::locks::calls::Purpose;
-use crate::locks::ids::{SLOTS_MAX, SessionId};
+use crate::locks::ids::{Owner, SLOTS_MAX};
+use crate::locks::messages::LockNotice;
 use crate::locks::name::Progress;
 use crate::locks::names::Turn;
-use crate::locks::shard_messages::ShardReply;
+use crate::locks::shard_messages::{NoShare, ShardReply};
 use crate::protections::Protection;
 use crate::time::Instant;
 
-/// Each session begins its search for a free slot at one of so many, so that replicas that start together rarely collide.
-const FIRST_SLOTS: u16 = 64;
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Admission {
-    /// It joins at this time, or when the group has no member.
+    /// It has no membership. It joins from this time on if it is healthy, or as soon as no other member can work.
     Delayed(Instant),
     /// The next read of the members gives it a slot.
     New,
@@ -57,12 +58,32 @@ impl Member {
             (admission, _) if admission.index() != Some(index) => return false,
             (Admission::Claiming(_), Progress::Held(token)) => Admission::Written(Membership { index, token }),
             (_, Progress::Nothing) => {
-                self.set_quota(turn, 0);
+                self.stop_all(turn);
                 Admission::New
             }
             (_, Progress::Claiming | Progress::Held(_)) => return false,
         };
         true
+    }
+
+    fn set_admission(&mut self, now: Instant, admission: Admission) {
+        match (std::mem::replace(&mut self.admission, admission), admission) {
+            (Admission::Checking(_), Admission::Admitted(_)) => self.answers.on_admitted(now),
+            (Admission::Delayed(_) | Admission::New, Admission::Claiming(_)) => self.freed.clear(),
+            _ => {}
+        }
+    }
+
+    /// A member that gets no share gives up its membership, which older programs see too. It does so only with its last
+    /// shard, because the membership keeps another `of` out. Returns whether it has.
+    pub(super) fn withdraw(&mut self, turn: &mut Turn<'_>) -> bool {
+        let has_stopped = self.has_stopped(turn.now.boot) || Protection::EarlyMembershipRelease.is_off();
+        let is_due = has_stopped && self.withdraws() && self.admission.index().is_some();
+        if is_due {
+            self.release_membership(turn);
+            (self.admission, self.yielding) = (Admission::Delayed(turn.now.boot), Yielding::No);
+        }
+        is_due
     }
 
     pub(super) fn release_membership(&mut self, turn: &mut Turn<'_>) {
@@ -81,41 +102,61 @@ impl Group {
         }
     }
 
+    /// The slots that this process has or claims.
+    pub(super) fn own_slots(&self) -> BTreeSet<u16> {
+        self.members.values().filter_map(|member| member.admission.index()).chain(self.notes.slots()).collect()
+    }
+
+    /// Any slot that the last read has shown free. So replicas that start together rarely collide.
+    pub(super) fn free_slot(&mut self, turn: &Turn<'_>) -> Option<u16> {
+        let mut taken = self.own_slots();
+        taken.extend(self.reads.members.iter().map(|(slot, _)| slot.index));
+        let free: Vec<_> = (0..SLOTS_MAX).filter(|index| !taken.contains(index)).collect();
+        self.slots_chosen += 1;
+        let choice = hash(turn.cx.settings.seed, self.slots_chosen).checked_rem(free.len() as u64)?;
+        free.get(usize::try_from(choice).ok()?).copied()
+    }
+
+    /// The next step of an owner, now that the members were read.
+    fn next_admission(&mut self, turn: &mut Turn<'_>, owner: &Owner) -> Result<Admission, ShardReply> {
+        let (now, Member { admission, of, leaves_since, .. }) = (turn.now.boot, &self.members[owner]);
+        let (admission, of) = (*admission, *of);
+        let other_of = self.live.iter().filter(|live| live.state.is_some()).map(|live| live.of).find(|it| *it != of);
+        let joins_at = match admission {
+            Admission::Claiming(_) | Admission::Written(_) | Admission::Admitted(_) => return Ok(admission),
+            Admission::Checking(membership) => {
+                let other_of = other_of.filter(|_| !Protection::NoSecondMemberRead.is_off());
+                return other_of.map_or(Ok(Admission::Admitted(membership)), |of| Err(ShardReply::OtherOf(of)));
+            }
+            Admission::Delayed(at) => at.max(self.restarts.not_before),
+            Admission::New => self.restarts.not_before,
+        };
+        if leaves_since.is_some() || (!self.places.is_empty() && (now < joins_at || !turn.cx.is_healthy)) {
+            if now < joins_at {
+                self.reads.members_by(joins_at);
+            } else if admission == Admission::New && leaves_since.is_none() {
+                turn.cx.tell(LockNotice::MemberDelayed(self.name.clone(), NoShare::Unhealthy));
+            }
+            return Ok(Admission::Delayed(joins_at));
+        }
+        if let Some(of) = other_of {
+            return Err(ShardReply::OtherOf(of));
+        }
+        let why = || format!("the group already has {SLOTS_MAX} members, the maximum; run fewer");
+        let index = self.free_slot(turn).ok_or_else(|| ShardReply::Refused(why().into()))?;
+        turn.claim(&self.name.members().slot(index), Purpose::Member { of, mark: Some(self.restarts.mark(turn)) });
+        Ok(Admission::Claiming(index))
+    }
+
     /// The members were read, so each owner that is not admitted can take its next step.
-    pub(super) fn admit(&mut self, turn: &mut Turn<'_>, me: SessionId) {
-        let mut taken: Vec<_> = self.reads.members.iter().map(|(slot, _)| slot.index).collect();
-        taken.extend(self.members.values().filter_map(|member| member.admission.index()));
-        let first = u16::try_from(me.0 % i64::from(FIRST_SLOTS)).unwrap_or_default();
-        let mut free = (first..SLOTS_MAX).chain(0..first).filter(|index| !taken.contains(index));
+    pub(super) fn admit(&mut self, turn: &mut Turn<'_>) {
         let mut refused = Vec::new();
-        for (owner, member) in &mut self.members {
-            let other_of = self.live.iter().map(|live| live.of).find(|of| *of != member.of);
-            let step = match member.admission {
-                Admission::Delayed(at) if turn.now.boot < at && !self.live.is_empty() => {
-                    self.reads.members_by(at);
-                    continue;
-                }
-                Admission::Claiming(_) | Admission::Written(_) | Admission::Admitted(_) => continue,
-                Admission::Checking(membership) if other_of.is_none() || Protection::NoSecondMemberRead.is_off() => {
-                    member.answers.on_admitted(turn.now.boot);
-                    Ok(Admission::Admitted(membership))
-                }
-                Admission::Delayed(_) | Admission::New | Admission::Checking(_) => match (other_of, free.next()) {
-                    (Some(of), _) => Err(ShardReply::OtherOf(of)),
-                    (None, Some(index)) => {
-                        member.freed.clear();
-                        turn.claim(&self.name.members().slot(index), Purpose::Member { of: member.of });
-                        Ok(Admission::Claiming(index))
-                    }
-                    (None, None) => {
-                        let why = format!("the group already has {SLOTS_MAX} members, the maximum; run fewer");
-                        Err(ShardReply::Refused(why.into()))
-                    }
-                },
-            };
+        for owner in self.members.keys().cloned().collect::<Vec<_>>() {
+            let step = self.next_admission(turn, &owner);
+            let member = self.members.get_mut(&owner).expect("it was just seen");
             match step {
-                Ok(admission) => member.admission = admission,
-                Err(refusal) => refused.push((owner.clone(), refusal)),
+                Ok(admission) => member.set_admission(turn.now.boot, admission),
+                Err(refusal) => refused.push((owner, refusal)),
             }
         }
         for (owner, refusal) in refused {

@@ -28,7 +28,7 @@ pub(super) struct Answers {
     /// How many requests in a row have arrived while another one waited.
     overlaps: u8,
     /// The owner has sent `stopped`. Without that, nothing shows whether its work goes on.
-    reports_stops: bool,
+    pub(super) reports_stops: bool,
     /// When half of the last answer's validity has passed.
     half_at: Instant,
     /// When the last valid answer ends.
@@ -125,8 +125,13 @@ impl Member {
         let number = |version: ListVersion| (version.process == turn.cx.settings.seed).then_some(version.number);
         let (seen, stopped) = (parameters.seen.and_then(number), parameters.stopped.and_then(number));
         if let Some(stopped) = stopped.filter(|stopped| Some(*stopped) <= self.answers.version) {
-            self.on_stopped(now, stopped);
+            self.on_stopped(now, stopped, &parameters.busy);
         }
+        self.stop_within = parameters.stop_within;
+        if parameters.is_leaving {
+            self.begin_to_leave(turn);
+        }
+        self.on_failing(turn, parameters.failing);
         // One of the two requests is late, and its client drops the answer.
         self.answer(turn, versions);
         let answers = &mut self.answers;
@@ -135,9 +140,7 @@ impl Member {
         answers.waiting = Some(Waiting { ticket, valid_for: parameters.valid_for, arrived: now, deadline });
         (answers.kept_until, answers.last_asked) = (now.after(parameters.valid_for), now);
         answers.reports_stops |= stopped.is_some();
-        if answers.reports_stops && !turn.cx.is_running() {
-            self.keep_leaving(now, now.after(parameters.valid_for.min(turn.cx.time_left(now))));
-        }
+        self.keep_stopping(turn, parameters.valid_for);
     }
 
     /// When the request that waits is answered. `is_planned`: the member has started all claims that it can start.
@@ -146,7 +149,7 @@ impl Member {
         let Waiting { arrived, deadline, .. } = waiting?;
         Some(match (change, self.admission) {
             (ListChange::Loss, _) => arrived,
-            _ if !turn.cx.is_running() && self.leaving.is_empty() => arrived,
+            _ if !turn.cx.is_running() && self.stopping.is_empty() => arrived,
             (ListChange::Gain(_), Admission::Admitted(_)) if self.shards.len() >= self.quota => arrived,
             (ListChange::Gain(at), Admission::Admitted(_)) => match version {
                 None if is_planned && self.claiming.is_empty() => arrived,
@@ -167,6 +170,7 @@ impl Member {
             Ok(right) => right.min(valid_for),
             Err(reason) => return self.answers.refuse(turn, ShardReply::Unknown(reason)),
         };
+        self.keep_stopping(turn, promised);
         let (now, answers) = (turn.now.boot, &mut self.answers);
         let number = answers.version.filter(|_| answers.change == ListChange::Nothing).unwrap_or_else(|| {
             *versions += 1;
@@ -175,14 +179,15 @@ impl Member {
         (answers.version, answers.change, answers.waiting) = (Some(number), ListChange::Nothing, None);
         (answers.half_at, answers.kept_until) = (now.after(promised / 2), now.after(valid_for));
         answers.promised_until = answers.promised_until.max(now.after(promised));
-        for leaving in &mut self.leaving {
-            leaving.left_out_in.get_or_insert(number);
+        for stopping in &mut self.stopping {
+            stopping.left_out_in.get_or_insert(number);
         }
         for shard in self.shards.values_mut() {
             shard.is_known = true;
         }
         let list = ShardList {
             shards: self.shards.iter().map(|(index, shard)| (*index, shard.token)).collect(),
+            stopping: self.list_stopping(turn, promised),
             epoch: turn.cx.settings.epoch,
             waited: now.since(arrived),
             valid_for: promised,
@@ -193,11 +198,15 @@ impl Member {
 
     /// For how long its list may be valid.
     fn right(&self, turn: &Turn<'_>) -> Result<Duration, UnknownReason> {
-        let membership = match self.admission {
+        let of_membership = self.right_of_membership(turn);
+        let can_keep_stopping = !self.stopping.is_empty() && of_membership.as_millis() > 0;
+        match self.admission {
             // An empty list promises nothing.
-            _ if self.shards.is_empty() && self.answers.change == ListChange::Loss => return Ok(Duration::MAX),
+            _ if self.shards.is_empty() && self.answers.change == ListChange::Loss && !can_keep_stopping => {
+                return Ok(Duration::MAX);
+            }
             Admission::Delayed(_) if turn.cx.is_running() => return Ok(Duration::MAX),
-            Admission::Admitted(membership) => membership,
+            Admission::Admitted(_) => {}
             _ if !turn.cx.is_running() => return Err(UnknownReason::Stopping),
             Admission::Delayed(_)
             | Admission::New
@@ -206,13 +215,17 @@ impl Member {
             | Admission::Checking(_) => {
                 return Err(turn.cx.why_no_claim(turn.now).unwrap_or_else(|| turn.cx.why_no_answer()));
             }
-        };
+        }
         let shards = self.group.shards();
         let of_shards = self.shards.iter().map(|(index, shard)| turn.right(&shards.slot(*index), shard.token));
-        let of_membership = turn.right(&self.group.members().slot(membership.index), membership.token);
         let time_left = if self.shards.is_empty() { Duration::MAX } else { turn.cx.time_left(turn.now.boot) };
         Some(of_shards.fold(of_membership.min(time_left), Duration::min))
             .filter(|it| it.as_millis() > 0)
             .ok_or(UnknownReason::Jeopardy)
+    }
+
+    pub(super) fn right_of_membership(&self, turn: &Turn<'_>) -> Duration {
+        let Admission::Admitted(membership) = self.admission else { return Duration::ZERO };
+        turn.right(&self.group.members().slot(membership.index), membership.token)
     }
 }

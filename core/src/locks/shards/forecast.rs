@@ -2,7 +2,7 @@
 //! forecast they need not read all shards for that. A wrong forecast costs a failed claim or a short wait, and then a read.
 
 use super::balance::assign;
-use super::plan::{MemberId, Places};
+use super::places::{MemberId, Places};
 use crate::locks::calls::Claim;
 use crate::records::Stored;
 
@@ -35,18 +35,20 @@ pub(super) enum Stage {
 
 impl Forecast {
     pub(super) fn new(places: &Places, shards: Vec<Expected>) -> Option<Self> {
-        (!shards.is_empty()).then(|| Self { members: places.members(), shards })
+        (!shards.is_empty()).then(|| Self { members: places.members.clone(), shards })
     }
 
     pub(super) fn shards(&self) -> impl Iterator<Item = (u16, &Expected)> {
         (0..).zip(&self.shards)
     }
 
-    pub(super) fn on_released(&mut self, index: u16) {
-        if let Some(shard) = self.shards.get_mut(usize::from(index)) {
+    /// Returns whether that was expected.
+    pub(super) fn on_released(&mut self, index: u16) -> bool {
+        self.shards.get_mut(usize::from(index)).is_none_or(|shard| {
             shard.stage = if shard.stage == Stage::Moving { Stage::Settled } else { Stage::Released };
             shard.claim = None;
-        }
+            shard.stage == Stage::Settled
+        })
     }
 
     pub(super) fn knows_all(&self, places: &Places) -> bool {
@@ -57,7 +59,7 @@ impl Forecast {
     pub(super) fn for_members(mut self, places: &Places) -> Option<Self> {
         let new_places: Vec<_> = self.members.iter().map(|member| places.get(*member)).collect();
         let owners: Vec<_> = self.shards.iter().map(|shard| new_places[shard.place]).collect();
-        let targets = assign(places.len(), &owners);
+        let targets = assign(&places.weights, &owners);
         self.shards.truncate(targets.len());
         for ((shard, owner), target) in self.shards.iter_mut().zip(owners).zip(targets) {
             shard.place = target;

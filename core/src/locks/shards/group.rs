@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::admission::Admission;
+use super::doubts::Doubts;
 use super::member::Member;
-use super::plan::Live;
+use super::notes::Notes;
+use super::places::{Live, Places};
+use super::quotas::Yielding;
 use super::reads::Reads;
 use super::reply;
 use super::restarts::Restarts;
@@ -13,7 +16,7 @@ use crate::locks::calls::Subject;
 use crate::locks::ids::{GroupName, Owner, Slot, Space, Ticket};
 use crate::locks::messages::{LockNotice, LockSettings};
 use crate::locks::names::Turn;
-use crate::locks::shard_messages::{GroupCounts, ListParameters, OWNERS_MAX, ShardReply};
+use crate::locks::shard_messages::{GroupCounts, ListParameters, NoShare, OWNERS_MAX, ShardReply};
 use crate::time::Instant;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -23,30 +26,41 @@ pub(super) struct Group {
     pub(super) of: u16,
     /// The members in this process.
     pub(super) members: BTreeMap<Owner, Member>,
-    /// The members in all processes, oldest first.
+    /// The memberships and notes of all processes, oldest first.
     pub(super) live: Vec<Live>,
+    pub(super) doubts: Doubts,
+    /// Those of the last quotas.
+    pub(super) places: Places,
+    pub(super) notes: Notes,
+    /// How often this process has chosen a slot for a membership or a note.
+    pub(super) slots_chosen: u64,
     pub(super) reads: Reads,
     /// The shards that had no owner at the last plan, and since when.
     pub(super) free_since: BTreeMap<u16, Instant>,
-    /// How many of them had none half a renewal interval earlier. So shards that are only moving raise no alert.
+    /// How many of them had none half a renewal interval earlier, so that moves raise no alert. The shards of members that
+    /// seem dead count too.
     pub(super) unowned: Option<usize>,
-    restarts: Restarts,
+    pub(super) restarts: Restarts,
     /// Something has happened since it has [settled](Self::settle).
     pub(super) is_due: bool,
 }
 
 impl Group {
-    pub(super) fn new(name: GroupName, of: u16) -> Self {
+    pub(super) fn new(name: GroupName, of: u16, now: Instant) -> Self {
         let (members, live, reads) = (BTreeMap::new(), Vec::new(), Reads::new());
         Self {
             name,
             of,
             members,
             live,
+            doubts: Doubts::default(),
+            places: Places::default(),
+            notes: Notes::default(),
+            slots_chosen: 0,
             reads,
             free_since: BTreeMap::new(),
             unowned: None,
-            restarts: Restarts::NONE,
+            restarts: Restarts::new(now),
             is_due: false,
         }
     }
@@ -70,7 +84,14 @@ impl Group {
     pub(super) fn counts(&self, now: Instant, settings: &LockSettings) -> GroupCounts {
         let is_current = self.reads.answered_at.is_some_and(|at| now.since(at) < settings.timings.lease_ttl());
         let held = self.members.values().map(|member| member.shards.len()).sum();
-        GroupCounts { group: self.name.clone(), of: self.of, held, unowned: self.unowned.filter(|_| is_current) }
+        let failing = self.members.values().map(|member| member.failing().count()).sum();
+        GroupCounts {
+            group: self.name.clone(),
+            of: self.of,
+            held,
+            failing,
+            unowned: self.unowned.filter(|_| is_current),
+        }
     }
 
     pub(super) fn on_request(
@@ -89,8 +110,8 @@ impl Group {
             return reply(turn, ticket, ShardReply::Refused(why.into()));
         }
         let member = self.members.entry(owner).or_insert_with(|| {
-            let admission = self.restarts.delay(now).map_or(Admission::New, |delay| {
-                turn.cx.tell(LockNotice::MemberDelayed(self.name.clone(), delay));
+            let admission = self.restarts.delay_of_owner(now).map_or(Admission::New, |delay| {
+                turn.cx.tell(LockNotice::MemberDelayed(self.name.clone(), NoShare::OwnersRestart(delay)));
                 Admission::Delayed(now.after(delay))
             });
             self.reads.members_by(now);
@@ -118,17 +139,29 @@ impl Group {
 
     pub(super) fn on_stop(&mut self, turn: &mut Turn<'_>) {
         for member in self.members.values_mut() {
-            member.set_quota(turn, 0);
+            member.begin_to_leave(turn);
         }
+    }
+
+    /// The next read of the members shows whether others can work.
+    pub(super) fn on_health(&mut self, turn: &mut Turn<'_>) {
+        if let Some(why) = self.restarts.on_health(turn.now.boot, turn.cx.is_healthy).filter(|_| self.has_members()) {
+            turn.cx.tell(LockNotice::MemberDelayed(self.name.clone(), why));
+        }
+        for member in self.members.values_mut() {
+            member.yielding = Yielding::No;
+        }
+        self.reads.members_by(turn.now.boot);
     }
 
     /// The watch has reported the release of a shard, or of a membership that is not known to be of this session.
     pub(super) fn on_released(&mut self, turn: &mut Turn<'_>, slot: &Slot) {
         if slot.name.space() == Space::Members {
-            return self.reads.members_by(turn.now.boot);
+            return self.reads.on_report(turn);
         }
-        self.reads.on_shard_released(slot.index);
-        self.reads.on_progress(turn.now.boot);
+        self.reads.on_shard_released(turn.now.boot, slot.index);
+        self.reads.on_progress(turn);
+        self.free_since.remove(&slot.index);
         for member in self.members.values_mut().filter(|member| member.admission.is_joining()) {
             member.freed.insert(slot.index);
         }
@@ -147,7 +180,10 @@ impl Group {
         // The same claim would be refused again, so that is left to the next regular read.
         let pause = refusal.as_ref().map(|_| turn.cx.settings.timings.keepalive_interval());
         let at = turn.now.boot.after(pause.unwrap_or_default());
-        self.reads.on_progress(turn.now.boot);
+        if slot.name.space() == Space::Members && self.on_note_change(turn, slot.index, pause) {
+            return;
+        }
+        self.reads.on_progress(turn);
         for member in self.members.values_mut() {
             if slot.name.space() == Space::Members {
                 if member.on_membership_change(turn, slot.index) {
@@ -179,23 +215,28 @@ impl Group {
             }
             self.end(turn, member);
         }
+        for member in self.members.values_mut() {
+            if member.withdraw(turn) {
+                self.reads.members_by(now);
+            }
+        }
         for index in self.members.values_mut().flat_map(|member| member.release_stopped(turn)).collect::<Vec<_>>() {
             self.on_free(turn, index);
         }
         if is_running && self.has_members() && turn.cx.session.id().is_some() {
             turn.cx.effects.extend(turn.cx.watch.need(now));
         }
-        let read_at = [self.check_progress(turn), self.read(turn)].into_iter().flatten();
+        let of_group = [self.settle_notes(turn), self.check_progress(turn), self.read(turn)].into_iter().flatten();
         let of_members = self.members.values().flat_map(|member| {
-            let leaving = member.leaving.iter().map(|leaving| leaving.until);
-            leaving.chain(member.answer_at(turn, is_planned)).chain(member.answers.silent_at())
+            let stopping = member.stopping.iter().map(|stopping| stopping.until);
+            stopping.chain(member.answer_at(turn, is_planned)).chain(member.answers.silent_at())
         });
-        let at = of_members.chain(read_at).min();
+        let at = of_members.chain(of_group).min();
         turn.cx.schedule.wake(Subject::Group(self.name.clone()), at);
     }
 
     fn end(&mut self, turn: &mut Turn<'_>, member: Member) {
-        self.restarts.on_ended(turn.now.boot, member.answers.life());
+        self.restarts.on_owner_ended(turn.now.boot, member.answers.life());
         // The release of an own membership is not reported.
         self.reads.members_by(turn.now.boot);
         for index in member.end(turn) {

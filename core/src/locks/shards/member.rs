@@ -1,12 +1,17 @@
 //! One owner in one group: the shards that it has, gets and gives up.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::admission::Admission;
 use super::answers::{Answers, ListChange};
+use super::balance::Weights;
+use super::quotas::Yielding;
+use super::stopping::Stopping;
 use crate::ids::Revision;
 use crate::locks::calls::Purpose;
 use crate::locks::ids::{GroupName, LockName};
+use crate::locks::messages::LockNotice;
 use crate::locks::name::{Name, Progress};
 use crate::locks::names::Turn;
 use crate::protections::Protection;
@@ -27,7 +32,14 @@ pub(super) struct Member {
     /// The shards that were released while it joined. Others can learn of it sooner than it is admitted.
     pub(super) freed: BTreeSet<u16>,
     /// Oldest first.
-    pub(super) leaving: Vec<Leaving>,
+    pub(super) stopping: Vec<Stopping>,
+    /// From its owner's last request.
+    pub(super) stop_within: Option<Duration>,
+    /// From its owner's last request.
+    failing: BTreeSet<u16>,
+    /// Its owner has sent `leaving`, or the process stops.
+    pub(super) leaves_since: Option<Instant>,
+    pub(super) yielding: Yielding,
     pub(super) answers: Answers,
 }
 
@@ -36,16 +48,6 @@ pub(super) struct Shard {
     pub(super) token: Revision,
     /// An answer has listed it.
     pub(super) is_known: bool,
-}
-
-/// Terms that no further answer lists.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Leaving {
-    terms: Vec<(u16, Revision)>,
-    /// When they are released. The last answer that lists them has ended by then.
-    pub(super) until: Instant,
-    /// The number of the first version without them.
-    pub(super) left_out_in: Option<u64>,
 }
 
 impl Member {
@@ -59,20 +61,29 @@ impl Member {
             claiming: BTreeSet::new(),
             awaited: BTreeSet::new(),
             freed: BTreeSet::new(),
-            leaving: Vec::new(),
+            stopping: Vec::new(),
+            stop_within: None,
+            failing: BTreeSet::new(),
+            leaves_since: None,
+            yielding: Yielding::No,
             answers: Answers::new(now),
         }
     }
 
     /// Whether its owner may be working on a shard.
     pub(super) fn has_shards(&self) -> bool {
-        !self.shards.is_empty() || !self.leaving.is_empty()
+        !self.shards.is_empty() || !self.stopping.is_empty()
+    }
+
+    /// Whether it gives up all its shards, and then its membership.
+    pub(super) fn withdraws(&self) -> bool {
+        self.leaves_since.is_some() || self.yielding == Yielding::Now
     }
 
     /// All terms that it has not released.
     pub(super) fn terms(&self) -> impl Iterator<Item = (u16, Revision)> {
-        let leaving = self.leaving.iter().flat_map(|leaving| leaving.terms.iter().copied());
-        self.shards.iter().map(|(index, shard)| (*index, shard.token)).chain(leaving)
+        let stopping = self.stopping.iter().flat_map(|stopping| stopping.terms.iter().copied());
+        self.shards.iter().map(|(index, shard)| (*index, shard.token)).chain(stopping)
     }
 
     /// Claims a shard that it awaits, unless a member of this process still has it.
@@ -130,51 +141,52 @@ impl Member {
         }
     }
 
-    /// Leaves the highest shards above this number out of its answers, as [`assign`](super::assign) expects.
-    pub(super) fn set_quota(&mut self, turn: &mut Turn<'_>, quota: usize) {
+    /// Leaves the shards above this number out of its answers, those that [`assign`](super::assign) expects.
+    pub(super) fn set_quota(&mut self, turn: &mut Turn<'_>, quota: usize, weights: Weights) {
         self.quota = quota;
         if self.shards.len() >= quota {
             self.stop_claiming(turn, |_| false);
         }
-        let Some(&first) = self.shards.keys().nth(quota) else { return };
-        let (known, unknown): (Vec<_>, _) = self.shards.split_off(&first).into_iter().partition(|(_, it)| it.is_known);
+        if self.shards.len() <= quota {
+            return;
+        }
+        let mut indexes: Vec<_> = self.shards.keys().copied().collect();
+        indexes.sort_unstable_by_key(|index| weights.order(*index));
+        let surplus: BTreeMap<_, _> = indexes[quota..].iter().filter_map(|it| self.shards.remove_entry(it)).collect();
+        let (known, unknown): (Vec<_>, _) = surplus.into_iter().partition(|(_, it)| it.is_known);
         let terms = |shards: Vec<(u16, Shard)>| shards.into_iter().map(|(index, it)| (index, it.token)).collect();
+        let now = turn.now.boot;
         if !known.is_empty() {
-            let until = if Protection::NoShardWait.is_off() { turn.now.boot } else { self.answers.promised_until };
-            self.leaving.push(Leaving { terms: terms(known), until, left_out_in: None });
+            let until = if Protection::NoShardWait.is_off() { now } else { self.answers.promised_until };
+            self.stopping.push(Stopping::new(terms(known), until, self.stop_within.map(|time| now.after(time))));
             self.answers.change = ListChange::Loss;
         }
         if !unknown.is_empty() {
-            self.leaving.push(Leaving { terms: terms(unknown), until: turn.now.boot, left_out_in: None });
+            self.stopping.push(Stopping::new(terms(unknown), now, None));
         }
     }
 
-    /// The owner has stopped the work that this version has left out.
-    pub(super) fn on_stopped(&mut self, now: Instant, version: u64) {
-        for leaving in &mut self.leaving {
-            if leaving.left_out_in.is_some_and(|first| first <= version) || Protection::NoStoppedVersion.is_off() {
-                leaving.until = now;
-            }
+    pub(super) fn stop_all(&mut self, turn: &mut Turn<'_>) {
+        self.set_quota(turn, 0, Weights::ByIndex);
+    }
+
+    /// It never gets a shard again.
+    pub(super) fn begin_to_leave(&mut self, turn: &mut Turn<'_>) {
+        self.leaves_since.get_or_insert(turn.now.boot);
+        self.stop_all(turn);
+    }
+
+    /// Those of its shards that its owner has reported. Sorted.
+    pub(super) fn failing(&self) -> impl Iterator<Item = u16> {
+        let is_stopping = |index| self.stopping.iter().flat_map(|it| &it.terms).any(|(its, _)| *its == index);
+        self.failing.iter().copied().filter(move |index| self.shards.contains_key(index) || is_stopping(*index))
+    }
+
+    pub(super) fn on_failing(&mut self, turn: &mut Turn<'_>, reported: BTreeSet<u16>) {
+        let before = std::mem::replace(&mut self.failing, reported);
+        if self.failing().any(|index| !before.contains(&index)) {
+            turn.cx.tell(LockNotice::ShardsFailing(self.group.clone(), self.failing().collect()));
         }
-    }
-
-    /// The owner lives, and has not said that its work has stopped. So the shards that leave stay its own until then.
-    pub(super) fn keep_leaving(&mut self, now: Instant, until: Instant) {
-        for leaving in self.leaving.iter_mut().filter(|leaving| leaving.until > now) {
-            leaving.until = leaving.until.max(until);
-        }
-    }
-
-    /// Whether no answer that lists a shard is valid any more.
-    pub(super) fn has_stopped(&self, now: Instant) -> bool {
-        self.shards.is_empty() && self.leaving.iter().all(|leaving| leaving.until <= now)
-    }
-
-    /// Releases the shards whose work has stopped, and returns them.
-    pub(super) fn release_stopped(&mut self, turn: &mut Turn<'_>) -> Vec<u16> {
-        let now = turn.now.boot;
-        let stopped = self.leaving.extract_if(.., |leaving| leaving.until <= now);
-        release(turn, &self.group.shards(), stopped.flat_map(|leaving| leaving.terms))
     }
 
     /// Releases everything, and returns the shards. The membership goes first, so the others plan while the rest follows.
@@ -193,7 +205,11 @@ pub(super) fn give_up(name: &mut Name) {
     }
 }
 
-fn release(turn: &mut Turn<'_>, shards: &LockName, terms: impl Iterator<Item = (u16, Revision)>) -> Vec<u16> {
+pub(super) fn release(
+    turn: &mut Turn<'_>,
+    shards: &LockName,
+    terms: impl Iterator<Item = (u16, Revision)>,
+) -> Vec<u16> {
     let release = |(index, token)| {
         turn.update(&shards.slot(index), |name, _| name.end_term(token));
         index

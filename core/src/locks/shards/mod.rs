@@ -4,24 +4,33 @@
 //! written at rest. Two more rules keep a key from having two owners:
 //!
 //! 1. A shard that must move is left out of its owner's answers. It is released when the answers that list it have expired,
-//!    or when the owner says that it has stopped (`member.rs`).
+//!    or when the owner says that it has stopped (`stopping.rs`).
 //! 2. A member claims shards only after it has written its membership, and has then read no live one with another `of`.
 //!    Its answers end with its membership at the latest (`admission.rs`).
+//!
+//! A share goes only to a member that can work. A process says that of its own members in notes (`notes.rs`), lets none join
+//! after crashes (`restarts.rs`), and leaves out the members of others that seem dead (`doubts.rs`).
 
 mod admission;
 mod answers;
 mod balance;
+mod doubts;
 mod forecast;
 mod group;
 mod member;
+mod notes;
+mod pace;
+mod places;
 mod plan;
+mod quotas;
 mod reads;
 mod restarts;
+mod stopping;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-pub use self::balance::assign;
+pub use self::balance::{Weights, assign};
 use self::group::Group;
 use super::calls::{Answer, Failure};
 use super::ids::{GroupName, Owner, SessionId, Slot, Ticket};
@@ -81,7 +90,8 @@ impl Groups {
         {
             return reply(turn, ticket, refusal);
         }
-        let group = self.by_name.entry(name).or_insert_with_key(|name| Group::new(name.clone(), parameters.of));
+        let group =
+            self.by_name.entry(name).or_insert_with_key(|name| Group::new(name.clone(), parameters.of, turn.now.boot));
         group.is_due = true;
         group.on_request(turn, &mut self.versions, ticket, owner, parameters);
     }
@@ -124,8 +134,12 @@ impl Groups {
         }
     }
 
-    pub(super) fn on_joined(&mut self, now: Instant, group: &GroupName) {
-        self.change(group, |group| group.reads.members_by(now));
+    pub(super) fn on_joined(&mut self, turn: &Turn<'_>, group: &GroupName) {
+        self.change(group, |group| group.reads.on_report(turn));
+    }
+
+    pub(super) fn on_health(&mut self, turn: &mut Turn<'_>) {
+        self.change_all(|group| group.on_health(turn));
     }
 
     /// The watch may have missed anything.

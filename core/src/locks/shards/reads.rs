@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use super::forecast::Forecast;
 use super::group::Group;
+use super::pace::Pace;
 use crate::locks::calls::PeerOperation::ListSessions;
 use crate::locks::calls::{Answer, Claim, Failure, LISTED_MAX, Operation, SessionRecord, Subject};
 use crate::locks::ids::{SLOTS_MAX, SessionId, Slot};
+use crate::locks::messages::LockNotice;
 use crate::locks::names::Turn;
 use crate::records::Stored;
 use crate::time::Instant;
@@ -17,6 +19,8 @@ use crate::time::Instant;
 const TABLE_INTERVAL: Duration = Duration::from_mins(1);
 /// How often the members are read without a watch, as behind a pooler. The shards of one that leaves have no owner that long.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A busy process needs this long to claim its first free shard.
+const PATIENCE_MIN: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Reads {
@@ -27,6 +31,13 @@ pub(super) struct Reads {
     table_at: Instant,
     /// When the shards are read after a change. Each further change puts it off, so the reads do not slow down a rollout.
     review_at: Option<Instant>,
+    /// A member has gone since the last read of the shards. Some of them may be planned for one that is dead.
+    is_review_urgent: bool,
+    pace: Pace,
+    /// The watch has reported a member since the last read of the members was sent.
+    has_report: bool,
+    /// That read followed a report, so the changes that it shows are no sign of a silent watch.
+    follows_report: bool,
     /// After a failure the next round goes on with it, so a slow store still makes progress.
     table: Option<Table>,
     pub(super) forecast: Option<Forecast>,
@@ -39,8 +50,17 @@ pub(super) struct Reads {
     pub(super) answered_at: Option<Instant>,
     /// What that read has shown.
     pub(super) members: Vec<(Slot, Stored<Claim>)>,
-    /// The other sessions that have had a membership or a shard since the last plan, and whether each has ended.
-    pub(super) sessions: BTreeMap<SessionId, bool>,
+    /// The other sessions that have had a membership or a shard since the last plan.
+    pub(super) sessions: BTreeMap<SessionId, Followed>,
+}
+
+/// What the last list has shown of a session.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) enum Followed {
+    #[default]
+    Alive,
+    Overdue,
+    Ended,
 }
 
 /// The call that is open, or is next.
@@ -55,6 +75,7 @@ enum Step {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Table {
     pub(super) of: u16,
+    pub(super) began: Instant,
     /// The first shard that is not read yet.
     next: u16,
     pub(super) claims: BTreeMap<u16, Stored<Claim>>,
@@ -71,6 +92,10 @@ impl Reads {
             members_at: at,
             table_at: at,
             review_at: None,
+            is_review_urgent: false,
+            pace: Pace::NEW,
+            has_report: false,
+            follows_report: false,
             table: None,
             forecast: None,
             progress_at: None,
@@ -90,8 +115,34 @@ impl Reads {
         self.table_at = self.table_at.min(at);
     }
 
+    /// The watch has reported a membership or a note.
+    pub(super) fn on_report(&mut self, turn: &Turn<'_>) {
+        self.members_by(self.pace.allows(turn.now.boot));
+        self.has_report = true;
+    }
+
+    /// How long another process may need to learn of a free shard, and to claim it.
+    pub(super) fn patience(&self, turn: &Turn<'_>) -> Duration {
+        let to_learn = if turn.cx.watch.has_begun() { self.pace.gap } else { POLL_INTERVAL };
+        to_learn + PATIENCE_MIN.max(turn.cx.settings.timings.keepalive_interval() / 5)
+    }
+
+    pub(super) const fn on_member_gone(&mut self) {
+        self.is_review_urgent = true;
+    }
+
     pub(super) fn on_change(&mut self, turn: &Turn<'_>) {
-        self.review_at = Some(turn.now.boot.after(turn.cx.settings.timings.keepalive_interval()));
+        let interval = turn.cx.settings.timings.keepalive_interval();
+        let delay = if self.is_review_urgent { interval.min(self.patience(turn) / 2) } else { interval };
+        self.review_at = Some(turn.now.boot.after(delay));
+    }
+
+    pub(super) fn has_ended(&self, session: SessionId) -> bool {
+        self.sessions.get(&session) == Some(&Followed::Ended)
+    }
+
+    pub(super) fn is_overdue(&self, session: SessionId) -> bool {
+        self.sessions.get(&session) == Some(&Followed::Overdue)
     }
 
     pub(super) const fn awaits_review(&self) -> bool {
@@ -128,13 +179,17 @@ impl Reads {
         self.on_change(turn);
     }
 
-    pub(super) fn on_progress(&mut self, now: Instant) {
-        self.progress_at = self.progress_at.and(Some(now));
+    pub(super) fn on_progress(&mut self, turn: &Turn<'_>) {
+        self.progress_at = self.progress_at.and(Some(turn.now.boot));
+        if self.is_review_urgent {
+            self.on_change(turn);
+        }
     }
 
-    pub(super) fn on_shard_released(&mut self, index: u16) {
-        if let Some(forecast) = &mut self.forecast {
-            forecast.on_released(index);
+    pub(super) fn on_shard_released(&mut self, now: Instant, index: u16) {
+        // A member that lacks shards may be waiting for another one in vain.
+        if self.forecast.as_mut().is_some_and(|forecast| !forecast.on_released(index)) {
+            self.progress_at = Some(now);
         }
         if let Some(table) = &mut self.table {
             table.released.insert(index);
@@ -144,8 +199,9 @@ impl Reads {
     /// Goes on to the shards if they are due, or ends the round.
     fn after_sessions(&mut self, now: Instant, of: u16, is_joining: bool) {
         if self.table.is_none() && self.table_due() <= now && !is_joining {
-            (self.table_at, self.review_at) = (now.after(TABLE_INTERVAL), None);
-            self.table = Some(Table { of, next: 0, claims: BTreeMap::new(), released: BTreeSet::new() });
+            (self.table_at, self.review_at, self.is_review_urgent) = (now.after(TABLE_INTERVAL), None, false);
+            self.pace.on_read(now);
+            self.table = Some(Table { of, began: now, next: 0, claims: BTreeMap::new(), released: BTreeSet::new() });
         }
         if self.table.is_some() {
             self.step = Step::Table;
@@ -195,13 +251,18 @@ impl Group {
         let me = cx.session.valid(turn.now).filter(|_| may_read)?;
         let operation = match (reads.step, &reads.table) {
             (Step::Members, _) => {
-                let due = if is_joining { reads.members_at } else { reads.members_at.min(reads.table_due()) };
+                let for_table = reads.pace.allows(reads.table_due());
+                let due = if is_joining { reads.members_at } else { reads.members_at.min(for_table) };
                 let at = due.max(reads.pause_until);
                 if now < at {
                     return Some(at);
                 }
                 let interval = cx.settings.timings.keepalive_interval();
                 reads.members_at = now.after(if cx.watch.has_begun() { interval } else { interval.min(POLL_INTERVAL) });
+                reads.follows_report = std::mem::take(&mut reads.has_report);
+                if reads.follows_report {
+                    reads.pace.on_read(now);
+                }
                 self.on_members_read_sent();
                 Operation::Read { name: self.name.members(), slots: 0..SLOTS_MAX, waits: false }
             }
@@ -224,7 +285,7 @@ impl Group {
             _ if !turn.cx.is_running() => {}
             (Step::Members, Ok(Answer::Claims(members))) => {
                 self.on_members(turn, me, members);
-                if self.reads.sessions.values().all(|has_ended| *has_ended) {
+                if self.reads.sessions.values().all(|session| *session == Followed::Ended) {
                     self.reads.after_sessions(now, self.of, self.is_joining());
                 } else {
                     self.reads.step = Step::Sessions;
@@ -254,6 +315,7 @@ impl Group {
 
     fn on_members(&mut self, turn: &mut Turn<'_>, me: SessionId, mut members: Vec<(Slot, Stored<Claim>)>) {
         let (now, reads) = (turn.now.boot, &mut self.reads);
+        reads.pace.on_members(members.len(), turn.cx.settings.timings.keepalive_interval());
         // A membership that has not moved yet keeps its place.
         for (_, claim) in members.iter_mut().filter(|(_, claim)| turn.cx.is_own(claim.content.by.session)) {
             claim.content.by.session = me;
@@ -265,13 +327,16 @@ impl Group {
             all.filter(|(session, _)| !turn.cx.is_own(*session)).collect()
         };
         let others = of_others(&members);
-        if reads.answered_at.is_some() && others != of_others(&reads.members) {
+        if reads.answered_at.is_some() && !reads.follows_report && others != of_others(&reads.members) {
             turn.cx.effects.extend(turn.cx.watch.on_missed_release(now));
         }
         self.follow(turn, others.into_iter().map(|(session, _)| session));
         (self.reads.members, self.reads.answered_at) = (members, Some(now));
-        let has_changed = self.find_live(turn, me);
-        self.admit(turn, me);
+        if let Some(why) = self.restarts.on_members(turn, self.reads.members.iter().map(|(_, it)| &it.content)) {
+            turn.cx.tell(LockNotice::MemberDelayed(self.name.clone(), why));
+        }
+        let has_changed = self.find_live(turn, me) | self.update_places(turn);
+        self.admit(turn);
         self.set_quotas(turn, has_changed);
     }
 
@@ -289,19 +354,26 @@ impl Group {
         let is_whole = listed.len() < LISTED_MAX;
         let mut listed: BTreeMap<_, _> = listed.into_iter().collect();
         let mut ended = Vec::new();
-        for (&id, _) in self.reads.sessions.iter().filter(|(_, has_ended)| !**has_ended) {
+        let mut has_changed = false;
+        for (&id, session) in self.reads.sessions.iter_mut().filter(|(_, session)| **session != Followed::Ended) {
             match listed.remove(&id) {
                 Some(stored) => turn.cx.peers.on_listed(turn.now, id, stored),
                 None if is_whole => ended.push(id),
                 None => turn.cx.peers.follow(id, None),
             }
             turn.cx.settle_peer(turn.now.boot, id);
+            let state = if turn.cx.peers.is_overdue(id) { Followed::Overdue } else { Followed::Alive };
+            has_changed |= std::mem::replace(session, state) != state;
+        }
+        if has_changed && ended.is_empty() {
+            self.set_quotas(turn, false);
         }
         self.on_sessions_ended(turn, ended);
     }
 
     pub(super) fn on_sessions_ended(&mut self, turn: &mut Turn<'_>, ended: impl IntoIterator<Item = SessionId>) {
-        let mark = |id: &SessionId| self.reads.sessions.get_mut(id).is_some_and(|it| !std::mem::replace(it, true));
+        let end = |session: &mut Followed| std::mem::replace(session, Followed::Ended) != Followed::Ended;
+        let mark = |id: &SessionId| self.reads.sessions.get_mut(id).is_some_and(end);
         let is_news = ended.into_iter().filter(mark).count() > 0;
         if let Some(me) = turn.cx.session.id().filter(|_| is_news && turn.cx.is_running()) {
             self.find_live(turn, me);

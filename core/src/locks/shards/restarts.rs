@@ -1,39 +1,105 @@
-//! Delays the new members of a process whose members end soon after they start. Each of them would move shards twice.
+//! Delays the members of a replica that works only for short times. Each of them would move shards twice, and one whose
+//! sidecar crashes would leave them without an owner for a lease.
 
 use std::time::Duration;
 
+use crate::locks::calls::Claim;
+use crate::locks::member_records::{Mark, SHORT_LIFE};
+use crate::locks::names::Turn;
+use crate::locks::shard_messages::NoShare;
 use crate::protections::Protection;
 use crate::time::Instant;
 
-/// A member that has asked for a shorter time has not run. It is also the longest delay, so such a member never joins.
-const SHORT_LIFE: Duration = Duration::from_secs(30);
 /// After the second short life. One is no pattern. Each further one doubles the delay.
 const FIRST_DELAY: Duration = Duration::from_secs(2);
-/// Short lives are forgotten when there was none for so long.
+/// Short lives and crashes are forgotten when there was none for so long.
 const MEMORY: Duration = Duration::from_mins(1);
+const NEVER: Instant = Instant::from_nanos(0);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Restarts {
-    short_lives: u32,
+    owners: ShortLives,
+    health: ShortLives,
+    healthy_since: Instant,
+    /// The count of earlier processes that have crashed, and when the first read of the members has shown it.
+    crashes: Option<(u8, Instant)>,
+    /// No member joins before this instant while others can work.
+    pub(super) not_before: Instant,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct ShortLives {
+    count: u32,
     forget_at: Instant,
 }
 
 impl Restarts {
-    pub(super) const NONE: Self = Self { short_lives: 0, forget_at: Instant::from_nanos(0) };
+    pub(super) const fn new(now: Instant) -> Self {
+        let none = ShortLives { count: 0, forget_at: NEVER };
+        Self { owners: none, health: none, healthy_since: now, crashes: None, not_before: NEVER }
+    }
 
-    pub(super) fn on_ended(&mut self, now: Instant, life: Duration) {
+    pub(super) fn on_owner_ended(&mut self, now: Instant, life: Duration) {
+        self.owners.on_ended(now, life);
+    }
+
+    /// How long a new owner must ask before it joins.
+    pub(super) fn delay_of_owner(&self, now: Instant) -> Option<Duration> {
+        self.owners.delay(now)
+    }
+
+    /// An application can be healthy only because it has no work.
+    pub(super) fn on_health(&mut self, now: Instant, is_healthy: bool) -> Option<NoShare> {
+        if !is_healthy {
+            self.health.on_ended(now, now.since(self.healthy_since.max(self.not_before)));
+            return None;
+        }
+        self.healthy_since = now;
+        let delay = self.health.delay(now)?;
+        self.not_before = self.not_before.max(now.after(delay));
+        Some(NoShare::HealthChanges(delay))
+    }
+
+    /// A process that stops releases its records. So one that the first read shows of this replica is from a crash.
+    pub(super) fn on_members<'a>(
+        &mut self,
+        turn: &Turn<'_>,
+        mut oldest_first: impl DoubleEndedIterator<Item = &'a Claim>,
+    ) -> Option<NoShare> {
+        let (now, None) = (turn.now, self.crashes) else { return None };
+        let crashes = oldest_first.rfind(|claim| claim.by.identity == turn.cx.settings.identity).map_or(0, |last| {
+            last.by.purpose.mark().filter(|_| last.is_recent(now.wall)).map_or(0, |mark| mark.crashes).saturating_add(1)
+        });
+        self.crashes = Some((crashes, now.boot));
+        self.not_before = self.not_before.max(self.waits_after_crashes(now.boot)?);
+        Some(NoShare::SidecarCrashes(SHORT_LIFE))
+    }
+
+    /// The end of that wait, while it lasts.
+    pub(super) fn waits_after_crashes(&self, now: Instant) -> Option<Instant> {
+        let (_, at) = self.crashes.filter(|(count, _)| *count > 1 && !Protection::NoCrashDelay.is_off())?;
+        Some(at.after(SHORT_LIFE)).filter(|end| now < *end)
+    }
+
+    pub(super) fn mark(&self, turn: &Turn<'_>) -> Mark {
+        let recent = self.crashes.filter(|(_, at)| turn.now.boot.since(*at) < MEMORY);
+        Mark { process: turn.cx.settings.seed, crashes: recent.map_or(0, |(count, _)| count) }
+    }
+}
+
+impl ShortLives {
+    fn on_ended(&mut self, now: Instant, life: Duration) {
         if life < SHORT_LIFE {
-            *self = Self { short_lives: self.count(now).saturating_add(1), forget_at: now.after(MEMORY) };
+            *self = Self { count: self.at(now).saturating_add(1), forget_at: now.after(MEMORY) };
         }
     }
 
-    /// How long a new member must ask before it joins.
-    pub(super) fn delay(self, now: Instant) -> Option<Duration> {
-        let doublings = self.count(now).checked_sub(2).filter(|_| !Protection::NoRestartDelay.is_off())?;
+    fn delay(self, now: Instant) -> Option<Duration> {
+        let doublings = self.at(now).checked_sub(2).filter(|_| !Protection::NoRestartDelay.is_off())?;
         Some(FIRST_DELAY.saturating_mul(2_u32.saturating_pow(doublings)).min(SHORT_LIFE))
     }
 
-    fn count(self, now: Instant) -> u32 {
-        if now < self.forget_at { self.short_lives } else { 0 }
+    fn at(self, now: Instant) -> u32 {
+        if now < self.forget_at { self.count } else { 0 }
     }
 }

@@ -14,10 +14,6 @@ const OF: u16 = 6;
 const VALID_FOR: Duration = Duration::from_secs(8);
 const LIST: ListParameters = list(OF, VALID_FOR);
 
-fn counts<const N: usize>(stage: &Stage) -> [usize; N] {
-    std::array::from_fn(|process| stage[process].shards.len())
-}
-
 fn ask(stage: &mut Stage, process: usize, parameters: ListParameters) -> ShardList {
     match stage.ask_for_shards(process, ShardRequestKind::List(parameters)) {
         ShardReply::Listed(list) => list,
@@ -30,7 +26,7 @@ fn two_members(kind: StoreKind) -> Stage {
     stage.join(0, LIST);
     stage.join(1, LIST);
     stage.play(LEASE);
-    assert_eq!(counts(&stage), [3, 3]);
+    assert_eq!(stage.shares(), [3, 3]);
     stage
 }
 
@@ -43,7 +39,7 @@ fn the_first_answer_of_a_lone_member_has_all_shards() {
         let next = ask(&mut stage, 0, ListParameters { seen: Some(first.version), ..LIST });
         assert_eq!((next.version, (next.waited + SECOND / 2).as_secs()), (first.version, 4), "half of its validity");
         assert!(ask(&mut stage, 0, list(OF, LEASE * 2)).valid_for <= RIGHT);
-        let counted = GroupCounts { group: group(), of: OF, held: OF.into(), unowned: Some(0) };
+        let counted = GroupCounts { group: group(), of: OF, held: OF.into(), failing: 0, unowned: Some(0) };
         assert_eq!(stage[0].locks.group_counts(stage.boot()), [counted]);
     }
 }
@@ -54,7 +50,7 @@ fn a_new_member_gets_its_share_and_the_other_shards_keep_their_terms() {
         let mut stage = two_members(kind);
         let before = [stage[0].shards.clone(), stage[1].shards.clone()];
         stage.join(2, LIST);
-        assert!(stage.play_until(|stage| counts(stage) == [2, 2, 2]) < SECOND * 2, "{kind:?}");
+        assert!(stage.play_until(|stage| stage.shares() == [2, 2, 2]) < SECOND * 2, "{kind:?}");
         assert!((0..2).all(|at| stage[at].shards.iter().all(|shard| before[at].contains(shard))));
         stage.play(LEASE);
         stage.calls.clear();
@@ -110,7 +106,7 @@ fn another_of_is_refused_until_the_last_member_with_the_old_one_has_left() {
         let other = ShardRequestKind::List(list(OF + 1, VALID_FOR));
         ask(&mut stage, 0, LIST);
         assert_eq!(
-            [0, 1].map(|at| stage.ask_for_shards(at, other)),
+            [0, 1].map(|at| stage.ask_for_shards(at, other.clone())),
             [ShardReply::OtherOf(OF), ShardReply::OtherOf(OF)]
         );
         assert_eq!(stage.ask_for_shards(0, ShardRequestKind::Leave), ShardReply::Left);
@@ -211,8 +207,9 @@ fn a_process_that_stops_hands_its_shards_over_when_its_owner_has_stopped_them() 
 /// Its read has shown the slot as free. While its claim waits behind other calls, a sweep shows another member there.
 #[test]
 fn a_member_joins_although_a_sweep_has_seen_its_slot_taken() {
-    // The sessions of these two prefer the same slot.
-    let (mut stage, other) = (Stage::new(StoreKind::File, 65), 64);
+    let mut stage = Stage::new(StoreKind::File, 1);
+    // With this seed both choose the same slot.
+    let other = stage.start_with_seed(1, LEASE, 1417 * 0x1_0004);
     let is_list = |call: &Call| matches!(call.operation, Operation::ListClaims(_));
     stage.take(0, "n");
     stage.play_with(SECOND * 2, |_, _, call| Route::delayed_if(is_list(call)));

@@ -1,16 +1,21 @@
 //! Locks by name and shards. All scenarios run on one [`stage`], against the model of each store.
 
+mod dead_members;
 mod deletions;
 mod failovers;
 mod few_reads;
 mod leftovers;
 mod members;
 mod new_raft_term;
+mod old_members;
 mod raised_lease;
 mod requests;
 mod sessions;
 mod slow_store;
+mod slow_work;
+mod spread;
 mod stage;
 mod stops;
 mod takeovers;
+mod unhealthy;
 mod waiters;

@@ -12,8 +12,7 @@ use super::stage::{Life, SECOND, Stage, lock, take_within};
 /// The default of `--drain-timeout`.
 const DRAIN: Duration = Duration::from_secs(10);
 const VALID_FOR: Duration = Duration::from_secs(4);
-const ASK: ListParameters =
-    ListParameters { of: 2, valid_for: VALID_FOR, wait: Duration::ZERO, seen: None, stopped: None };
+const ASK: ListParameters = ListParameters::new(2, VALID_FOR);
 
 fn list(stage: &mut Stage, parameters: ListParameters) -> ShardList {
     let ShardReply::Listed(list) = stage.ask_for_shards(0, ShardRequestKind::List(parameters)) else {
@@ -57,7 +56,7 @@ fn after_a_stop_shards_stay_while_their_owner_asks_and_has_not_stopped_their_wor
             stage.play(SECOND);
             assert_eq!(list(&mut stage, ASK).shards, []);
         }
-        assert_eq!(stage.store.claims().len(), 3, "two shards and the membership");
+        assert_eq!(stage.store.claims().len(), 4, "two shards, the membership and its note");
         if says_stopped {
             let stopped = Some(list(&mut stage, ASK).version);
             list(&mut stage, ListParameters { stopped, ..ASK });

@@ -19,6 +19,10 @@ const WALL_JUMPS_MILLIS: [u64; 4] = [100, 700, 5000, 30_000];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     Kill,
+    /// The process is killed, and so is each next one soon after its start.
+    CrashLoop,
+    /// `--app-health` fails.
+    Unhealthy,
     Stop,
     Freeze,
     /// The hypervisor stops the machine with its boot clock, and corrects the wall clock afterwards.
@@ -74,6 +78,8 @@ impl Fault {
     const fn kind(self) -> &'static str {
         match self {
             Self::Kill => "process killed",
+            Self::CrashLoop => "crash loop",
+            Self::Unhealthy => "application unhealthy",
             Self::Stop => "SIGTERM",
             Self::Freeze => "process stopped",
             Self::StopGuest => "guest stopped with its clock",
@@ -110,6 +116,8 @@ impl World<'_> {
         self.note(format_args!("fault {number}: {fault:?}, p{at}, until {until:.4?}"));
         match fault {
             Fault::Kill => self.end_process(at),
+            Fault::CrashLoop => self.troubles[at].crashes_until = until,
+            Fault::Unhealthy => self.troubles[at].unhealthy_until = until,
             Fault::Stop => self.stop(at)?,
             Fault::Freeze => self.freeze(at, until),
             Fault::StopGuest => self.stop_guest(at, lasts),

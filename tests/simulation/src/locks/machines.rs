@@ -15,12 +15,17 @@ use crate::{Control, Lock};
 
 /// Shorter than many answers, so that it limits them.
 const GRACE_PERIOD: Duration = Duration::from_secs(3);
+/// How long a process lives in a crash loop, and how soon the next one starts. Both are less than the shortest lease.
+const CRASH_LOOP: [Duration; 2] = [Duration::from_millis(1500), Duration::from_millis(200)];
 
 #[derive(Default)]
 pub(super) struct Machine {
     pub process: Option<Process>,
     /// Tells its process from the earlier ones.
     pub life: u64,
+    started: Duration,
+    /// What its process was told last.
+    is_unhealthy: bool,
     pub frozen_until: Option<Duration>,
     /// It cannot reach the store until then.
     pub cut_until: Duration,
@@ -43,6 +48,13 @@ pub(super) struct Machine {
     timeout: Option<Duration>,
 }
 
+/// What outlasts the processes of a machine.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Troubles {
+    pub crashes_until: Duration,
+    pub unhealthy_until: Duration,
+}
+
 impl Machine {
     pub fn wakes_at(&self) -> Option<Duration> {
         self.timeout.filter(|_| self.frozen_until.is_none())
@@ -62,7 +74,7 @@ impl World<'_> {
         };
         let member = if let Store::Cluster(it) = &self.store { self.random.below(it.options.members) } else { 0 };
         let process = Some(Process::new(settings, self.reading(at)));
-        self.machines[at] = Machine { process, life, member, ..Machine::default() };
+        self.machines[at] = Machine { process, life, started: self.now, member, ..Machine::default() };
         self.note(format_args!("p{at} starts"));
         self.begin_clients(at);
         self.connect_workers(at);
@@ -78,8 +90,23 @@ impl World<'_> {
         }
         if self.phase != Phase::Stops {
             let time = self.now + self.random.up_to(self.plan.longest_lease);
-            self.schedule(time, Event::Starts(at));
+            let is_in_loop = self.now < self.troubles[at].crashes_until;
+            self.schedule(if is_in_loop { self.now + CRASH_LOOP[1] } else { time }, Event::Starts(at));
         }
+    }
+
+    pub fn apply_troubles(&mut self, at: usize) -> Verdict {
+        let (Troubles { crashes_until, unhealthy_until }, machine) = (self.troubles[at], &mut self.machines[at]);
+        if machine.process.is_none() || self.clocks[at].is_stopped() {
+            return Ok(());
+        }
+        let is_unhealthy = self.now < unhealthy_until;
+        if self.now < crashes_until && self.now >= machine.started + CRASH_LOOP[0] {
+            self.end_process(at);
+        } else if std::mem::replace(&mut machine.is_unhealthy, is_unhealthy) != is_unhealthy {
+            self.hand_in(at, Some(LockEvent::Health(!is_unhealthy)))?;
+        }
+        Ok(())
     }
 
     pub fn stop(&mut self, at: usize) -> Verdict {
@@ -193,6 +220,9 @@ const fn name_of(notice: &LockNotice) -> &'static str {
         LockNotice::NotRewritten(_) => "claims not written again in time",
         LockNotice::MemberSilent(..) => "silent members ended",
         LockNotice::MemberDelayed(..) => "members delayed",
+        LockNotice::MemberStalled(..) => "stalled members left out",
+        LockNotice::StopOverdue(..) => "overdue stops ended",
+        LockNotice::ShardsFailing(..) => "failing shards reported",
         LockNotice::OwnerShared(_) => "overlapping requests refused",
         LockNotice::Failed(_) => "failed calls reported",
     }

@@ -31,6 +31,7 @@ pub(super) enum Phase {
 impl World<'_> {
     pub fn review(&mut self) -> Verdict {
         self.schedule(self.now + REVIEW_INTERVAL, Event::Review);
+        (0..self.machines.len()).try_for_each(|at| self.apply_troubles(at))?;
         let (lasted, lease) = (self.now - self.phase_began, self.plan.longest_lease);
         let next = match self.phase {
             Phase::Faults if lasted < FAULTS_LAST => None,

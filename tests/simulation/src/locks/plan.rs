@@ -141,6 +141,9 @@ impl Plan {
         // An operator who deletes a membership can let two values in.
         let has_two = random.chance(40) && !self.faults.contains(&Fault::DeleteClaim);
         self.shards = Some([of, of + u16::from(has_two)]);
+        if self.faults.contains(&Fault::Kill) {
+            self.faults.extend([Fault::CrashLoop, Fault::Unhealthy]);
+        }
         for machine in &mut self.machines {
             (machine.clients, machine.is_command) = (1, false);
         }

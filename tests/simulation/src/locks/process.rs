@@ -25,7 +25,7 @@ pub struct Process {
     requests: BTreeMap<Ticket, (Asked, Instant)>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Asked {
     Lock(RequestKind),
     Shards(ShardRequestKind),
@@ -97,15 +97,15 @@ impl Process {
                 self.requests.insert(*ticket, (Asked::Lock(request.kind), now.after(limit)));
             }
             LockEvent::ShardRequest(ticket, request) => {
-                let limit = match request.kind {
+                let limit = match &request.kind {
                     ShardRequestKind::List(parameters) => parameters.wait + REPLY_TIMEOUT,
                     ShardRequestKind::Leave => Duration::ZERO,
                 };
-                self.requests.insert(*ticket, (Asked::Shards(request.kind), now.after(limit)));
+                self.requests.insert(*ticket, (Asked::Shards(request.kind.clone()), now.after(limit)));
             }
             LockEvent::Cancel(ticket, _) | LockEvent::CancelShards(ticket, _) => drop(self.requests.remove(ticket)),
             LockEvent::Answered(subject, _) => drop(self.calls.remove(subject)),
-            LockEvent::Watch(_) | LockEvent::Stop | LockEvent::EndBy(_) => {}
+            LockEvent::Watch(_) | LockEvent::Health(_) | LockEvent::Stop | LockEvent::EndBy(_) => {}
         }
     }
 
@@ -129,7 +129,7 @@ impl Process {
 
     fn judge_shard_reply(&mut self, ticket: Ticket, reply: &ShardReply) -> Verdict {
         let asked = self.requests.remove(&ticket).map(|(asked, _)| asked);
-        let fits = match (asked, reply) {
+        let fits = match (&asked, reply) {
             (Some(Asked::Shards(ShardRequestKind::List(parameters))), ShardReply::Listed(list)) => {
                 list.shards.iter().all(|(index, _)| *index < parameters.of)
                     && (Duration::from_millis(1)..=parameters.valid_for).contains(&list.valid_for)

@@ -43,6 +43,8 @@ pub enum Promise {
     Calm,
     /// A member that joins or leaves moves no more shards than it must. One that restarts every second moves none.
     FewMoves,
+    /// The other members get the shards of one that keeps crashing, is unhealthy, or leaves with one shard that hangs.
+    HealthyWork,
 }
 
 impl Promise {

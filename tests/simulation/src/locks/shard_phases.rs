@@ -7,8 +7,10 @@ use bellwether_core::locks::ExpiryOperation::Move;
 use bellwether_core::locks::FailoverOperation::Rewrite;
 use bellwether_core::locks::{Call, Operation, Space};
 
+use super::machines::Troubles;
 use super::phases::Phase;
 use super::plan::FAULTS_LAST;
+use super::workers::Worker;
 use super::world::World;
 use super::{Promise, Verdict};
 use crate::Violation;
@@ -17,6 +19,8 @@ use crate::Violation;
 const BALANCE_TIME: Duration = Duration::from_mins(1);
 /// The delay of a worker that restarts has begun by then, and the members that it has left behind have ended.
 const FLAPS_SETTLE: Duration = Duration::from_secs(25);
+/// The other shards of a worker that leaves have moved by then.
+const HANG_MAX: Duration = Duration::from_secs(4);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ShardPhase {
@@ -30,6 +34,12 @@ pub(super) enum ShardPhase {
     Joins(usize),
     /// It restarts every second. From a time on, the count of moves stays the same.
     Flaps(Option<usize>),
+    /// Or its sidecar keeps crashing. From a time on, the others have all shards, and the count stays the same.
+    Crashes(Option<usize>),
+    /// Or its application is unhealthy.
+    Unhealthy,
+    /// Or it leaves again, and the work of one shard hangs.
+    Hangs,
 }
 
 impl World<'_> {
@@ -39,6 +49,63 @@ impl World<'_> {
 
     pub fn flaps(&self, worker: usize) -> bool {
         matches!(self.phase, Phase::Shards(ShardPhase::Flaps(_))) && worker == self.leaver()
+    }
+
+    /// Whether the phase gives this worker no share, although it asks.
+    pub fn is_sick(&self, worker: usize) -> bool {
+        let machine = |worker: usize| self.workers.all[worker].machine;
+        matches!(self.phase, Phase::Shards(ShardPhase::Crashes(_) | ShardPhase::Unhealthy))
+            && machine(worker) == machine(self.leaver())
+    }
+
+    /// How many shards the workers that should get a share have valid answers for.
+    fn shards_of_healthy(&self) -> usize {
+        let healthy = self.workers.all.iter().enumerate().filter(|(at, _)| self.is_wanted(*at) && !self.is_sick(*at));
+        healthy
+            .filter_map(|(_, it)| it.life.as_ref())
+            .filter(|life| self.now < life.until)
+            .map(|life| life.works.len())
+            .sum()
+    }
+
+    /// Each run ends with one way in which a replica is sick.
+    fn begin_sickness(&mut self) -> ShardPhase {
+        let Worker { machine, stop_within, .. } = self.workers.all[self.leaver()];
+        match self.random.below(4) {
+            0 => {
+                self.troubles[machine].crashes_until = Duration::MAX;
+                ShardPhase::Crashes(None)
+            }
+            1 => {
+                self.troubles[machine].unhealthy_until = Duration::MAX;
+                ShardPhase::Unhealthy
+            }
+            2 if stop_within > Some(HANG_MAX) => ShardPhase::Hangs,
+            _ => ShardPhase::Flaps(None),
+        }
+    }
+
+    fn review_sickness(&mut self, phase: ShardPhase, of: usize, lasted: Duration) -> Result<Option<Phase>, Violation> {
+        let (count, moves) = (self.shards_of_healthy(), self.workers.moves);
+        let limit = match phase {
+            ShardPhase::Hangs => HANG_MAX,
+            ShardPhase::Crashes(Some(_)) => Duration::ZERO,
+            _ => FLAPS_SETTLE,
+        };
+        let has_moved = count + usize::from(phase == ShardPhase::Hangs) >= of;
+        Promise::HealthyWork
+            .unless(has_moved || lasted < limit, || format!("they have {count} of {of} in {phase:?}"))?;
+        let is_over = match phase {
+            ShardPhase::Crashes(None) => {
+                return Ok((lasted > FLAPS_SETTLE).then_some(Phase::Shards(ShardPhase::Crashes(Some(moves)))));
+            }
+            ShardPhase::Crashes(_) => lasted > Duration::from_secs(10),
+            _ => has_moved,
+        };
+        if is_over {
+            self.troubles.fill(Troubles::default());
+        }
+        Ok(is_over.then_some(Phase::Rest))
     }
 
     /// How many valid shards each member has, if they are balanced.
@@ -62,7 +129,8 @@ impl World<'_> {
         if let ShardPhase::Elects(most)
         | ShardPhase::Leaves(most)
         | ShardPhase::Joins(most)
-        | ShardPhase::Flaps(Some(most)) = phase
+        | ShardPhase::Flaps(Some(most))
+        | ShardPhase::Crashes(Some(most)) = phase
         {
             Promise::FewMoves.unless(moves <= most, || format!("{moves} moves in {phase:?}"))?;
         }
@@ -85,8 +153,11 @@ impl World<'_> {
                     ShardPhase::Leaves(moves + counts.unwrap_or_default()[self.leaver()])
                 }
             }
-            (ShardPhase::Leaves(_), Some(counts)) => ShardPhase::Joins(moves + of / (counts.len() + 1)),
-            (ShardPhase::Joins(_), Some(_)) => ShardPhase::Flaps(None),
+            (ShardPhase::Leaves(_), Some(counts)) => ShardPhase::Joins(moves + of.div_ceil(counts.len() + 1)),
+            (ShardPhase::Joins(_), Some(_)) => self.begin_sickness(),
+            (ShardPhase::Crashes(_) | ShardPhase::Unhealthy | ShardPhase::Hangs, _) => {
+                return self.review_sickness(phase, of, lasted);
+            }
             (ShardPhase::Flaps(None), _) if lasted > FLAPS_SETTLE => ShardPhase::Flaps(Some(moves)),
             (ShardPhase::Flaps(Some(_)), _) if lasted > Duration::from_secs(10) => return Ok(Some(Phase::Rest)),
             _ => return Ok(None),

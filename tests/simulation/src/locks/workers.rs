@@ -1,4 +1,4 @@
-//! The applications that own shards. During the faults they freeze, crash, stop slowly, and repeat old requests.
+//! The applications that own shards. During the faults they freeze, crash, stop slowly, fail, and repeat old requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,6 +20,8 @@ use crate::random::SeededRandom;
 
 /// A worker asks again at once. This much time passes, so that the run goes on.
 const AT_ONCE: Duration = Duration::from_millis(1);
+/// Longer than each `stop_within`.
+const HANG: Duration = Duration::from_secs(20);
 
 pub(super) struct Workers {
     pub group: GroupName,
@@ -31,8 +33,10 @@ pub(super) struct Workers {
 }
 
 pub(super) struct Worker {
-    machine: usize,
+    pub machine: usize,
     says_stopped: bool,
+    /// With it, the worker also sends `busy` and `leaving`.
+    pub stop_within: Option<Duration>,
     /// The number of its next [`Event::Works`].
     plan: u64,
     pub life: Option<Life>,
@@ -56,6 +60,7 @@ pub(super) struct Life {
     /// The terms that an answer has left out, and when their work stops.
     stopping: BTreeMap<(u16, Term), Duration>,
     ended: BTreeSet<(u16, Term)>,
+    is_leaving: bool,
 }
 
 impl Workers {
@@ -63,7 +68,9 @@ impl Workers {
         let mut all = Vec::new();
         for machine in (0..plan.machines.len()).filter(|_| plan.shards.is_some()) {
             for _ in 0..random.pick(&[1, 1, 2, 3]) {
-                all.push(Worker { machine, says_stopped: random.chance(80), plan: 0, life: None, sent: Vec::new() });
+                let says_stopped = random.chance(80);
+                let stop_within = Some(random.millis(&[0, 3000, 12_000])).filter(|_| says_stopped && random.chance(70));
+                all.push(Worker { machine, says_stopped, stop_within, plan: 0, life: None, sent: Vec::new() });
             }
         }
         Self { group: GroupName::parse("g").expect("it is short"), all, ofs: BTreeMap::new(), moves: 0 }
@@ -90,7 +97,7 @@ impl World<'_> {
     /// Whether the phase has this worker as a member.
     pub fn is_wanted(&self, worker: usize) -> bool {
         match self.phase {
-            Phase::Shards(ShardPhase::Leaves(_)) => worker != self.leaver(),
+            Phase::Shards(ShardPhase::Leaves(_) | ShardPhase::Hangs) => worker != self.leaver(),
             Phase::Faults | Phase::Shards(_) => true,
             Phase::Turns(_) | Phase::Rest | Phase::Stops | Phase::Over => false,
         }
@@ -120,7 +127,14 @@ impl World<'_> {
         let flaps = self.flaps(worker) && self.now >= began + Duration::from_secs(1);
         if !self.is_wanted(worker) || flaps || if is_rough { self.random.chance(6) } else { its_of != of } {
             let leaves = !(is_rough || flaps) || self.random.chance(50);
-            return self.end_life(worker, leaves);
+            if !leaves || flaps || self.workers.all[worker].stop_within.is_none() {
+                return self.end_life(worker, leaves);
+            }
+            self.life(worker).is_leaving = true;
+        }
+        let life = self.life(worker);
+        if life.is_leaving && life.works.is_empty() && life.stopping.is_empty() {
+            return self.end_life(worker, true);
         }
         if is_rough && self.random.chance(10) {
             self.repeat_old_request(worker)?;
@@ -146,6 +160,7 @@ impl World<'_> {
             until: self.now,
             stopping: BTreeMap::new(),
             ended: BTreeSet::new(),
+            is_leaving: false,
         });
     }
 
@@ -175,7 +190,8 @@ impl World<'_> {
 
     fn ask_for_shards(&mut self, worker: usize) -> Verdict {
         let (now, is_rough, group) = (self.now, self.phase == Phase::Faults, self.workers.group.clone());
-        let (ticket, says_stopped) = (Ticket(self.number()), self.workers.all[worker].says_stopped);
+        let (ticket, &Worker { says_stopped, stop_within, .. }) = (Ticket(self.number()), &self.workers.all[worker]);
+        let fails = is_rough && self.random.chance(20);
         let valid_for = self.random.millis(if is_rough { &[1000, 5000, 10_000] } else { &[5000] });
         let wait = if self.flaps(worker) { Duration::from_millis(500) } else { valid_for };
         let sent = self.reading(self.workers.all[worker].machine).boot;
@@ -183,11 +199,20 @@ impl World<'_> {
         for ((index, term), _) in life.stopping.extract_if(.., |_, stops| *stops <= now) {
             self.rights.excuse(&group.shards().slot(index), term);
         }
-        if life.stopping.is_empty() && says_stopped {
+        if (life.stopping.is_empty() && says_stopped) || stop_within.is_some() {
             life.stopped = life.seen;
         }
         let wait = if life.stopping.is_empty() { wait } else { Duration::ZERO };
-        let parameters = ListParameters { of: life.of, valid_for, wait, seen: life.seen, stopped: life.stopped };
+        let parameters = ListParameters {
+            wait,
+            seen: life.seen,
+            stopped: life.stopped,
+            busy: life.stopping.keys().filter(|_| stop_within.is_some()).map(|(index, _)| *index).collect(),
+            stop_within,
+            is_leaving: life.is_leaving,
+            failing: life.works.iter().filter(|_| fails).map(|(index, _)| *index).collect(),
+            ..ListParameters::new(life.of, valid_for)
+        };
         let request = ShardRequest { group, owner: life.owner.clone(), kind: ShardRequestKind::List(parameters) };
         life.asked = Some((ticket, sent));
         if is_rough && self.random.chance(5) {
@@ -223,23 +248,41 @@ impl World<'_> {
     /// Returns the time until its next request.
     fn accept_shards(&mut self, worker: usize, sent: Instant, list: &ShardList) -> Result<Duration, Violation> {
         let (now, is_rough) = (self.now, self.phase == Phase::Faults);
-        let until = self.clocks[self.workers.all[worker].machine].reaches(sent.after(list.waited + list.valid_for));
-        let time_to_stop = self.random.millis(if is_rough { &[0, 50, 700, 20_000] } else { &[0, 50] });
-        let is_calm = matches!(self.phase, Phase::Shards(phase) if phase != ShardPhase::Heals);
-        let works: BTreeSet<_> =
-            list.shards.iter().map(|&(index, token)| (index, Term { epoch: list.epoch, token })).collect();
+        let &Worker { machine, stop_within, .. } = &self.workers.all[worker];
+        let end_of = |valid_for| self.clocks[machine].reaches(sent.after(list.waited + valid_for));
+        let (until, term) = (end_of(list.valid_for), |token| Term { epoch: list.epoch, token });
+        let stopping: Vec<_> =
+            list.stopping.iter().map(|it| (it.index, term(it.token), end_of(it.valid_for))).collect();
+        let times_to_stop =
+            [(); 2].map(|()| self.random.millis(if is_rough { &[0, 50, 700, 20_000] } else { &[0, 50] }));
+        let is_calm = matches!(self.phase, Phase::Shards(phase) if phase != ShardPhase::Heals) && !self.is_sick(worker);
+        let hangs = self.phase == Phase::Shards(ShardPhase::Hangs) && worker == self.leaver();
+        let works: BTreeSet<_> = list.shards.iter().map(|&(index, token)| (index, term(token))).collect();
         let life = self.life(worker);
         Promise::HolderKeeps
             .unless(!is_calm || life.works.is_empty() || now < life.until, || format!("{list:?} is late"))?;
         Promise::TermsGrow
             .unless(works.is_disjoint(&life.ended), || format!("{list:?} has a term that was left out"))?;
         for left_out in life.works.difference(&works) {
-            life.stopping.insert(*left_out, (now + time_to_stop).min(life.until));
+            let time =
+                if hangs && life.stopping.is_empty() { HANG } else { times_to_stop[usize::from(left_out.0 % 2)] };
+            let stops = now + time;
+            life.stopping.insert(*left_out, if stop_within.is_some() { stops } else { stops.min(life.until) });
             life.ended.insert(*left_out);
         }
         let new = &works - &life.works;
         (life.works, life.until, life.seen) = (works.clone(), until, Some(list.version));
         let (owner, stops) = (life.owner.clone(), life.stopping.values().min().copied());
+        let busy: Vec<_> =
+            stopping.into_iter().filter(|(index, term, _)| life.stopping.contains_key(&(*index, *term))).collect();
+        for (index, term, until) in busy {
+            self.count("answers for shards that stop");
+            self.judge_shard(
+                worker,
+                self.workers.group.shards().slot(index),
+                Right { owner: owner.clone(), term, until },
+            )?;
+        }
         self.workers.moves += new.len();
         for (index, term) in works {
             let (slot, right) = (self.workers.group.shards().slot(index), Right { owner: owner.clone(), term, until });

@@ -12,7 +12,7 @@ use bellwether_core::time::ClockReading;
 use super::clients::Client;
 use super::cluster::Cluster;
 use super::faults::PlannedLockFault;
-use super::machines::Machine;
+use super::machines::{Machine, Troubles};
 use super::network::Sent;
 use super::phases::Phase;
 use super::plan::{MachinePlan, Plan};
@@ -94,6 +94,7 @@ pub(super) struct World<'a> {
     pub clocks: Vec<MachineClock>,
     /// For each clock: it gets no further fault until then.
     pub clock_trouble_until: Vec<Duration>,
+    pub troubles: Vec<Troubles>,
     pub clients: Vec<Client>,
     pub workers: Workers,
     pub rights: Rights,
@@ -131,6 +132,7 @@ impl<'a> World<'a> {
             machines: plan.machines.iter().map(|_| Machine::default()).collect(),
             clocks: plan.machines.iter().map(MachinePlan::clock).collect(),
             clock_trouble_until: vec![Duration::ZERO; plan.machines.len()],
+            troubles: vec![Troubles::default(); plan.machines.len()],
             clients: of_machines.flat_map(|(at, it)| (0..it.clients).map(move |_| Client::on(at))).collect(),
             workers: Workers::draw(&plan, &mut random),
             plan,

@@ -166,6 +166,10 @@ pub const TRIALS: &[ControlTrial] = &[
     trial(Lease, Core(Protection::NoSecondMemberRead), Storm, 6..2000).of(Shards),
     trial(File, Core(Protection::NoRestartDelay), Storm, 1..2000).of(Shards),
     trial(File, Core(Protection::NoAnswerWait), Storm, 10..2000).of(Shards),
+    trial(Lease, Core(Protection::NoStopWithin), Storm, 0..2000).of(Shards),
+    trial(File, Core(Protection::NoBusy), Storm, 0..2000).of(Shards),
+    trial(Lease, Core(Protection::NoCrashDelay), Storm, 0..2000).of(Shards),
+    trial(File, Core(Protection::NoNotes), Storm, 0..2000).of(Shards),
     trial(Postgres, Core(Protection::NoRewrite), Storm, 2..2000).of(Shards),
     trial(Etcd, Core(Protection::NoSessionMove), Storm, 8..2000).of(Shards),
     trial(Etcd, Core(Protection::RightBeforeMove), Storm, 348..3000).of(Shards),
@@ -249,6 +253,7 @@ impl FailedRun {
             (_, Some(Control::ReplicaIsUsed)) => &["somebody_leads_after_the_heal"],
             (_, Some(Control::NoSignOfLife)) => &["a_dead_holder_is_replaced_soon"],
             (_, Some(Core(Protection::NoRestartDelay))) => &[Promise::FewMoves.name()],
+            (_, Some(Core(Protection::NoCrashDelay | Protection::NoNotes))) => &[Promise::HealthyWork.name()],
             _ => return self.violation.is_unsafe(),
         };
         proofs.contains(&self.violation.invariant)

@@ -1,6 +1,8 @@
 //! Processes with [`Locks`], their owners, and one modelled store, under one clock. A test fails if two owners ever
 //! have valid answers for one slot.
 
+mod members;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::{Index, IndexMut};
 use std::time::Duration;
@@ -8,9 +10,9 @@ use std::time::Duration;
 use bellwether_core::ids::{Epoch, Identity, Revision, Server};
 use bellwether_core::locks::FailoverOperation::{ReadServer, WriteServer};
 use bellwether_core::locks::{
-    Answer, Call, Failure, Grant, GroupName, ListParameters, ListVersion, LockEffect, LockEvent, LockName, LockNotice,
-    LockSettings, Locks, Operation, Owner, Reply, Request, RequestKind, ServerRecord, SessionId, ShardList, ShardReply,
-    ShardRequest, ShardRequestKind, Slot, Space, Subject, Ticket, VALID_FOR_MAX, WatchReport,
+    Answer, Call, Failure, Grant, GroupName, ListParameters, LockEffect, LockEvent, LockName, LockNotice, LockSettings,
+    Locks, Operation, Owner, Reply, Request, RequestKind, ServerRecord, SessionId, ShardReply, Slot, Space, Subject,
+    Ticket, VALID_FOR_MAX, WatchReport,
 };
 use bellwether_core::model::{ClaimStore, StoreKind};
 use bellwether_core::time::{ClockReading, Instant, WallTime};
@@ -83,6 +85,8 @@ pub struct Process {
     /// The owner's last list, and the end of its answers.
     pub shards: Vec<(u16, Revision)>,
     pub until: Duration,
+    /// The indexes under `stopping` in that list.
+    pub stopping: Vec<u16>,
     /// A list has come after the end of the one before.
     pub has_lapsed: bool,
     inbox: VecDeque<LockEvent>,
@@ -91,6 +95,7 @@ pub struct Process {
 
 pub struct Stage {
     pub kind: StoreKind,
+    pub group: GroupName,
     pub store: ClaimStore,
     pub now: Duration,
     pub round_trip: Duration,
@@ -125,7 +130,9 @@ pub const fn take_within(wait: Duration) -> RequestKind {
 }
 
 pub const fn list(of: u16, valid_for: Duration) -> ListParameters {
-    ListParameters { of, valid_for, wait: valid_for, seen: None, stopped: None }
+    let mut parameters = ListParameters::new(of, valid_for);
+    parameters.wait = valid_for;
+    parameters
 }
 
 pub fn reads_shards(operation: &Operation) -> bool {
@@ -148,6 +155,7 @@ impl Stage {
     pub fn new(kind: StoreKind, processes: usize) -> Self {
         let mut stage = Self {
             kind,
+            group: group(),
             store: ClaimStore::new(kind),
             now: Duration::ZERO,
             round_trip: Duration::from_millis(1),
@@ -176,15 +184,38 @@ impl Stage {
 
     /// Returns the number of the new process.
     pub fn start(&mut self, lease: Duration) -> usize {
+        self.start_as(self.processes.len(), lease)
+    }
+
+    /// The process dies, and so do its owners. With files the others learn of that at once.
+    pub fn kill(&mut self, process: usize) {
+        self[process].life = Life::Frozen;
+        self.rights.retain(|_, (at, ..)| *at != process);
+        if self.kind == StoreKind::File {
+            for notice in self[process].notices.clone() {
+                if let LockNotice::SessionOpened(id) = notice {
+                    self.store.mark_gone(id);
+                }
+            }
+            self.send_report(&WatchReport::Began);
+        }
+    }
+
+    /// Starts a process with the name of this one.
+    pub fn start_as(&mut self, replica: usize, lease: Duration) -> usize {
+        // The sessions then have the order of their processes.
+        self.start_with_seed(replica, lease, (self.processes.len() as u64 + 1) * 0x1_0004)
+    }
+
+    pub fn start_with_seed(&mut self, replica: usize, lease: Duration, seed: u64) -> usize {
         let number = self.processes.len();
         let timings = Timings::new(TimingsRequest { lease_ttl: Some(lease), ..TimingsRequest::default() });
         let settings = LockSettings {
-            identity: Identity::new(&format!("p{number}")),
+            identity: Identity::new(&format!("p{replica}")),
             epoch: Epoch(0),
             timings: timings.expect("the defaults fit"),
             store: self.kind.capabilities(),
-            // The sessions then have this order, and prefer different slots as members.
-            seed: (number as u64 + 1) * 0x1_0004,
+            seed,
         };
         self.processes.push(Process {
             locks: Locks::new(settings),
@@ -196,6 +227,7 @@ impl Stage {
             member_name: owner("a"),
             shards: Vec::new(),
             until: Duration::ZERO,
+            stopping: Vec::new(),
             has_lapsed: false,
             inbox: VecDeque::new(),
             open: Vec::new(),
@@ -272,43 +304,6 @@ impl Stage {
         self.ask(process, "n", RequestKind::Keep { token: grant.term.token, valid_for: VALID_FOR_MAX })
     }
 
-    /// The owner becomes a member of the group, and keeps asking.
-    pub fn join(&mut self, process: usize, parameters: ListParameters) {
-        self[process].member = Some(parameters);
-        self.ask_again(process, None);
-    }
-
-    pub fn send_for_shards(&mut self, process: usize, kind: ShardRequestKind) -> Ticket {
-        let owner = self[process].member_name.clone();
-        let ticket = self.ticket(group().shards(), owner.clone());
-        // The work on the other shards has stopped.
-        let stopped = if let ShardRequestKind::List(list) = kind { list.stopped.is_some() } else { true };
-        if stopped {
-            let kept = if kind == ShardRequestKind::Leave { &[][..] } else { &self.processes[process].shards };
-            let is_kept = |slot: &Slot| kept.binary_search_by_key(&slot.index, |(index, _)| *index).is_ok();
-            self.rights.retain(|slot, (at, ..)| *at != process || slot.name != group().shards() || is_kept(slot));
-        }
-        let request = ShardRequest { group: group(), owner, kind };
-        self[process].inbox.push_back(LockEvent::ShardRequest(ticket, request));
-        ticket
-    }
-
-    pub fn ask_for_shards(&mut self, process: usize, kind: ShardRequestKind) -> ShardReply {
-        let ticket = self.send_for_shards(process, kind);
-        self.wait_for_shards(ticket)
-    }
-
-    pub fn wait_for_shards(&mut self, ticket: Ticket) -> ShardReply {
-        self.play_until(|stage| stage.shard_replies.contains_key(&ticket));
-        self.shard_replies[&ticket].clone()
-    }
-
-    fn ask_again(&mut self, process: usize, seen: Option<ListVersion>) {
-        if let Some(parameters) = self[process].member {
-            self.send_for_shards(process, ShardRequestKind::List(ListParameters { seen, stopped: seen, ..parameters }));
-        }
-    }
-
     fn ticket(&mut self, name: LockName, owner: Owner) -> Ticket {
         self.asked.push((name, owner));
         Ticket(self.asked.len() as u64 - 1)
@@ -381,10 +376,14 @@ impl Stage {
         for report in self.store.take_reports() {
             let is_release = matches!(&report, WatchReport::Released(slot, _) if slot.name.space() != Space::Members);
             if !is_release || self.watch != Watch::LosesReleases {
-                for process in self.processes.iter_mut().filter(|it| it.is_watching && it.life != Life::CutOff) {
-                    process.inbox.push_back(LockEvent::Watch(report.clone()));
-                }
+                self.send_report(&report);
             }
+        }
+    }
+
+    fn send_report(&mut self, report: &WatchReport) {
+        for process in self.processes.iter_mut().filter(|it| it.is_watching && it.life != Life::CutOff) {
+            process.inbox.push_back(LockEvent::Watch(report.clone()));
         }
     }
 
@@ -423,15 +422,6 @@ impl Stage {
                 LockEffect::Exit => self[at].life = Life::Exited,
             }
         }
-    }
-
-    fn on_list(&mut self, at: usize, ticket: Ticket, list: &ShardList) {
-        for (index, _) in &list.shards {
-            self.grant(at, ticket, *index, list.valid_for);
-        }
-        let (now, process) = (self.now, &mut self[at]);
-        process.has_lapsed |= !process.shards.is_empty() && now >= process.until;
-        (process.shards, process.until) = (list.shards.clone(), now + list.valid_for);
     }
 
     fn grant(&mut self, at: usize, Ticket(ticket): Ticket, index: u16, valid_for: Duration) {

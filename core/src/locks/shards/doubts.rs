@@ -1,0 +1,116 @@
+//! The members of other processes that get no share for a while, although their sessions live.
+//!
+//! Each process judges by itself. A doubt only lets it take more, so a wrong one costs balance, and no shard its owner.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::places::{Live, MemberId};
+use crate::locks::ids::SessionId;
+use crate::locks::member_records::MemberState;
+use crate::locks::names::Turn;
+use crate::protections::Protection;
+use crate::time::Instant;
+
+/// A membership and its note are released side by side, so one outlasts the other by less than this.
+const NOTE_ENDS_EARLY: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Doubts {
+    /// Each with its end.
+    members: BTreeMap<(MemberId, Doubt), Instant>,
+    /// The sessions that had free shards in their share at the last read.
+    lags: BTreeMap<SessionId, Lag>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Doubt {
+    /// Its replica has a newer process.
+    Replaced,
+    /// It has claimed nothing while shards of its share were free.
+    Stalled,
+    /// It did not want shards a moment ago.
+    NoteEnded,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Lag {
+    since: Instant,
+    /// How many shards the session had then.
+    held: usize,
+}
+
+/// The session of a dead process has ended by then. A member that is still there is alive.
+fn after_a_lease(turn: &Turn<'_>) -> Instant {
+    let timings = turn.cx.settings.timings;
+    turn.now.boot.after(timings.lease_ttl() + timings.keepalive_interval())
+}
+
+impl Doubts {
+    pub(super) fn has_any(&self, member: MemberId) -> bool {
+        self.members.range((member, Doubt::Replaced)..=(member, Doubt::NoteEnded)).next().is_some()
+    }
+
+    pub(super) fn has_stalled(&self, member: MemberId) -> bool {
+        self.members.contains_key(&(member, Doubt::Stalled))
+    }
+
+    pub(super) fn is_replaced(&self, member: MemberId) -> bool {
+        self.members.contains_key(&(member, Doubt::Replaced))
+    }
+
+    /// Ends the doubts whose time is over. Returns when the next one ends.
+    pub(super) fn expire(&mut self, now: Instant) -> Option<Instant> {
+        self.members.retain(|_, until| now < *until);
+        self.members.values().min().copied()
+    }
+
+    /// Both lists have the oldest record first.
+    pub(super) fn on_change(&mut self, turn: &Turn<'_>, before: &[Live], after: &[Live]) {
+        let known: BTreeSet<_> = before.iter().filter_map(|live| live.process).collect();
+        let states: BTreeMap<_, _> = before.iter().filter_map(|live| Some((live.id, live.state?))).collect();
+        let ids: BTreeSet<_> = after.iter().map(|live| live.id).collect();
+        self.members.retain(|(member, _), _| ids.contains(member));
+        let mut new_processes = BTreeMap::new();
+        for live in after.iter().rev() {
+            if live.process.is_some_and(|process| !known.contains(&process)) {
+                new_processes.entry(&live.identity).or_insert(live.process);
+            }
+            if turn.cx.is_own(live.id.0) {
+                continue;
+            }
+            if new_processes.get(&live.identity).is_some_and(|process| *process != live.process) {
+                self.members.entry((live.id, Doubt::Replaced)).or_insert_with(|| after_a_lease(turn));
+            }
+            let works = |state: Option<MemberState>| state.is_none_or(|state| state == MemberState::Working);
+            if works(live.state) && !works(states.get(&live.id).copied()) {
+                self.members.insert((live.id, Doubt::NoteEnded), turn.now.boot.after(NOTE_ENDS_EARLY));
+            }
+        }
+    }
+
+    /// A read of all shards has shown free ones in the shares of the `lagging` sessions, each with the count that it has.
+    /// Returns the sessions that have claimed none since `long_ago`.
+    pub(super) fn find_stalled(
+        &mut self,
+        now: Instant,
+        long_ago: impl Fn(Instant) -> bool,
+        lagging: impl Iterator<Item = (SessionId, usize)>,
+    ) -> BTreeSet<SessionId> {
+        let lag = |(id, held)| {
+            let known = self.lags.get(&id).filter(|lag| held <= lag.held);
+            (id, Lag { since: known.map_or(now, |lag| lag.since), held })
+        };
+        self.lags = lagging.filter(|_| !Protection::NoStallCheck.is_off()).map(lag).collect();
+        self.lags.extract_if(.., |_, lag| long_ago(lag.since)).map(|(id, _)| id).collect()
+    }
+
+    /// Since when a session has not claimed its free shards.
+    pub(super) fn oldest_lag(&self) -> Option<Instant> {
+        self.lags.values().map(|lag| lag.since).min()
+    }
+
+    pub(super) fn on_stalled(&mut self, turn: &Turn<'_>, member: MemberId) {
+        self.members.insert((member, Doubt::Stalled), after_a_lease(turn));
+    }
+}

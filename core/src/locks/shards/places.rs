@@ -1,0 +1,142 @@
+//! Which members share the shards, and in which order.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::admission::Admission;
+use super::balance::Weights;
+use super::group::Group;
+use super::member::Member;
+use crate::ids::Identity;
+use crate::locks::calls::{Claim, Claimant};
+use crate::locks::ids::{SessionId, Slot};
+use crate::locks::member_records::MemberState;
+use crate::locks::names::Turn;
+use crate::records::Stored;
+
+/// The session and the slot of a membership.
+pub(super) type MemberId = (SessionId, u16);
+
+/// A membership or a note whose session is not known to have ended.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Live {
+    pub(super) id: MemberId,
+    pub(super) identity: Identity,
+    pub(super) of: u16,
+    /// That of its mark.
+    pub(super) process: Option<u64>,
+    /// `None` for a note.
+    pub(super) state: Option<MemberState>,
+}
+
+/// The members that get a share.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Places {
+    /// By place.
+    pub(super) members: Vec<MemberId>,
+    /// By place.
+    pub(super) weights: Vec<Weights>,
+    of_members: BTreeMap<MemberId, usize>,
+    /// The member that has joined last.
+    pub(super) newest: Option<MemberId>,
+}
+
+impl Places {
+    /// The oldest member comes first in `sharing`. Equal weights keep that order.
+    fn new(mut sharing: Vec<(MemberId, Weights)>) -> Self {
+        let newest = sharing.last().map(|(id, _)| *id);
+        sharing.sort_by_key(|(_, weights)| *weights);
+        let (members, weights): (Vec<_>, _) = sharing.into_iter().unzip();
+        Self { of_members: members.iter().copied().zip(0..).collect(), members, weights, newest }
+    }
+
+    pub(super) const fn len(&self) -> usize {
+        self.members.len()
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.members.is_empty()
+    }
+
+    pub(super) fn get(&self, member: MemberId) -> Option<usize> {
+        self.of_members.get(&member).copied()
+    }
+
+    pub(super) fn of(&self, me: Option<SessionId>, member: &Member) -> Option<usize> {
+        let Admission::Admitted(membership) = member.admission else { return None };
+        self.get((me?, membership.index))
+    }
+}
+
+fn working(all: &[Live]) -> BTreeSet<MemberId> {
+    all.iter().filter(|live| live.state == Some(MemberState::Working)).map(|live| live.id).collect()
+}
+
+impl Group {
+    /// Whether a record gives nobody a right.
+    pub(super) fn is_dead(&self, turn: &Turn<'_>, claim: &Stored<Claim>) -> bool {
+        claim.version.written_on != turn.cx.session.server.server() || self.reads.has_ended(claim.content.by.session)
+    }
+
+    /// Whether an older program has a member. All must then plan as it does, or two could each leave a shard to the other.
+    pub(super) fn has_old_member(&self) -> bool {
+        self.live.iter().any(|live| live.process.is_none())
+    }
+
+    /// Deletes the records that are dead, and lists the others. Returns whether that list has changed.
+    pub(super) fn find_live(&mut self, turn: &mut Turn<'_>, me: SessionId) -> bool {
+        let (own, records) = (self.own_slots(), &self.reads.members);
+        // This process knows better than the read which records it still has.
+        let counts = |slot: &Slot, by: &Claimant| by.session != me || own.contains(&slot.index);
+        let is_note = |slot, by: &Claimant| by.purpose.note().is_some() && counts(slot, by);
+        let notes: Vec<_> =
+            records.iter().enumerate().filter(|(_, (slot, it))| is_note(slot, &it.content.by)).collect();
+        let (mut live, mut replicas) = (Vec::new(), BTreeSet::new());
+        for (at, (slot, claim)) in records.iter().enumerate().rev() {
+            let by = &claim.content.by;
+            let is_newest_of_replica = replicas.insert(&by.identity);
+            if self.is_dead(turn, claim) {
+                if !(is_newest_of_replica && claim.content.is_recent(turn.now.wall)) {
+                    turn.delete_dead(slot, claim.clone());
+                }
+            } else if let Some(of) = by.purpose.of().filter(|_| counts(slot, by)) {
+                let later = notes.iter().filter(|(its, _)| *its > at).map(|(_, (_, note))| &note.content);
+                let state = claim.content.note_in(slot.index, later).map(|note| note.state).unwrap_or_default();
+                live.push(Live {
+                    id: (by.session, slot.index),
+                    identity: by.identity.clone(),
+                    of,
+                    process: by.purpose.mark().map(|mark| mark.process),
+                    state: by.purpose.note().is_none().then_some(state),
+                });
+            }
+        }
+        live.reverse();
+        let has_changed = live != self.live;
+        if has_changed {
+            self.doubts.on_change(turn, &self.live, &live);
+            if !working(&self.live).is_subset(&working(&live)) {
+                self.reads.on_member_gone();
+            }
+        }
+        self.live = live;
+        has_changed
+    }
+
+    /// A member with another `of` is about to be refused.
+    pub(super) fn find_places(&self) -> Places {
+        let live = self.live.iter().filter(|live| live.of == self.of);
+        if self.has_old_member() {
+            let sharing = live.filter(|live| !self.doubts.has_stalled(live.id));
+            return Places::new(sharing.map(|live| (live.id, Weights::ByIndex)).collect());
+        }
+        let with = |state| -> Vec<_> {
+            let sharing = live.clone().filter(|live| live.state == Some(state));
+            let sharing = sharing.filter(|live| !self.doubts.has_any(live.id) && !self.reads.is_overdue(live.id.0));
+            sharing
+                .filter_map(|live| Some((live.id, Weights::of_member(&self.name, live.process?, live.id.1))))
+                .collect()
+        };
+        let working = with(MemberState::Working);
+        Places::new(if working.is_empty() { with(MemberState::Unhealthy) } else { working })
+    }
+}

@@ -1,0 +1,72 @@
+//! An unhealthy application has shards only while no healthy one is a member.
+
+use std::time::Duration;
+
+use bellwether_core::locks::{ListParameters, LockEvent, LockNotice, NoShare, Space};
+use bellwether_core::model::StoreKind;
+
+use super::stage::{LEASE, SECOND, Stage, group, list};
+
+const LIST: ListParameters = list(12, Duration::from_secs(5));
+
+fn is_told(stage: &Stage, process: usize) -> bool {
+    stage[process].notices.contains(&LockNotice::MemberDelayed(group(), NoShare::Unhealthy))
+}
+
+#[test]
+fn the_healthy_members_get_its_shards_until_it_recovers() {
+    for kind in StoreKind::ALL {
+        let mut stage = Stage::with_three_members(kind, &LIST);
+        stage.tell(0, LockEvent::Health(false));
+        assert!(stage.play_until(|stage| stage.shares() == [0, 6, 6]) < SECOND * 4, "{kind:?}");
+        stage.play(LEASE * 2);
+        assert_eq!(stage.store.claims().keys().filter(|slot| slot.name.space() == Space::Members).count(), 2);
+        assert!(is_told(&stage, 0));
+        stage.tell(0, LockEvent::Health(true));
+        assert!(stage.play_until(|stage| stage.shares() == [4; 3]) < SECOND, "{kind:?}");
+    }
+}
+
+#[test]
+fn no_shard_moves_if_all_get_unhealthy_and_recover_one_probe_apart() {
+    for (kind, apart) in StoreKind::ALL.into_iter().flat_map(|kind| [(kind, Duration::ZERO), (kind, SECOND)]) {
+        let mut stage = Stage::with_three_members(kind, &LIST);
+        let before = [0, 1, 2].map(|process| stage[process].shards.clone());
+        for is_healthy in [false, true] {
+            for process in 0..3 {
+                stage.tell(process, LockEvent::Health(is_healthy));
+                stage.play(apart);
+            }
+            stage.play(LEASE * 2);
+            assert!((0..3).all(|at| stage[at].shards == before[at] && !stage[at].has_lapsed), "{kind:?}, {apart:?}");
+        }
+    }
+}
+
+#[test]
+fn an_unhealthy_newcomer_gets_shards_only_when_the_healthy_have_gone() {
+    for kind in StoreKind::ALL {
+        let mut stage = Stage::new(kind, 2);
+        stage.join(0, LIST);
+        stage.play(SECOND);
+        stage.tell(1, LockEvent::Health(false));
+        stage.join(1, LIST);
+        stage.play(LEASE);
+        assert!(stage.shares() == [12, 0] && is_told(&stage, 1));
+        stage.tell(0, LockEvent::Stop);
+        assert!(stage.play_until(|stage| stage[1].shards.len() == 12) < SECOND, "{kind:?}");
+    }
+}
+
+#[test]
+fn an_application_that_is_healthy_only_without_work_waits_longer_each_time() {
+    let mut stage = Stage::with_three_members(StoreKind::Etcd, &LIST);
+    let waits = [(); 4].map(|()| {
+        stage.tell(0, LockEvent::Health(false));
+        stage.play_until(|stage| stage[0].shards.is_empty());
+        stage.play(SECOND);
+        stage.tell(0, LockEvent::Health(true));
+        stage.play_until(|stage| stage[0].shards.len() == 4).as_secs()
+    });
+    assert_eq!(waits[1..], [2, 4, 8]);
+}
