@@ -1181,7 +1181,7 @@ paths:
         sidecars that were asked about it.
       responses:
         '200':
-          description: Up to 32 groups, sorted by name.
+          description: Up to 64 groups, sorted by name.
           headers: *plain_headers
           content:
             application/json:
@@ -1273,6 +1273,29 @@ paths:
             released at once. An unknown version releases nothing.
           schema:
             type: string
+        - name: busy
+          in: query
+          description: The shards for which `stopped` does not count, because their work goes on. Up to 256 indexes, such as `3,7`.
+          schema: &indexes
+            type: string
+            pattern: '^([0-9]+,?)*$'
+        - name: stop_within
+          in: query
+          description: >-
+            A shard that must move stays this owner's while it keeps asking, until `stopped` covers it, or for this long at most: up to `1h`.
+            Answers list it under `stopping`.
+          schema: *job_interval
+        - name: leaving
+          in: query
+          description: All shards of this owner must move, and it never gets one again.
+          schema:
+            type: boolean
+        - name: failing
+          in: query
+          description: >-
+            The shards whose work fails again and again, or cannot start. Send the whole list with each request, up to 256 indexes. Shards
+            that the owner does not have do not count.
+          schema: *indexes
       responses:
         '200':
           description: The owner's shards. A sidecar that stops answers with an empty list.
@@ -1285,6 +1308,7 @@ paths:
                 one:
                   value:
                     shards: [{index: 3, term: 48213}]
+                    stopping: [{index: 7, term: 48209, valid_for_ms: 5000}]
                     epoch: 0
                     waited_ms: 2500
                     valid_for_ms: 5000
@@ -1373,7 +1397,13 @@ paths:
                     group: tenants
                     of: 2
                     members:
-                      - {holder: web-0, epoch: 0, since: '2026-12-20T02:00:00Z', shards: [{index: 0, term: 48213}]}
+                      - holder: web-0
+                        epoch: 0
+                        since: '2026-12-20T02:00:00Z'
+                        shards: [{index: 0, term: 48213}]
+                        state: working
+                        failing: [0]
+                        failing_count: 1
                     unowned: [1]
         '400': *bad_group
         '404':
@@ -2113,7 +2143,7 @@ components:
           description: Whether more locks may be held than this answer lists.
     ShardList:
       type: object
-      required: [shards, epoch, waited_ms, valid_for_ms, version]
+      required: [shards, stopping, epoch, waited_ms, valid_for_ms, version]
       additionalProperties: false
       properties:
         shards: &shards
@@ -2128,12 +2158,25 @@ components:
                 type: integer
                 minimum: 0
               term: *lock_term
+        stopping:
+          type: array
+          description: With `stop_within`, the shards that must move and are still this owner's, each for its own `valid_for_ms`.
+          items:
+            type: object
+            required: [index, term, valid_for_ms]
+            additionalProperties: false
+            properties:
+              index:
+                type: integer
+                minimum: 0
+              term: *lock_term
+              valid_for_ms: *grant_validity
         epoch: *lock_epoch
         waited_ms: *waited_ms
         valid_for_ms: *grant_validity
         version:
           type: string
-          description: For `seen` and `stopped`. It changes when the list does. Do not parse it.
+          description: For `seen` and `stopped`. It changes when `shards` does. Do not parse it.
     ShardGroups:
       type: object
       required: [groups, is_cut]
@@ -2161,7 +2204,7 @@ components:
           description: Oldest first.
           items:
             type: object
-            required: [holder, epoch, since, shards]
+            required: [holder, epoch, since, shards, state, failing, failing_count]
             additionalProperties: false
             properties:
               holder:
@@ -2173,6 +2216,16 @@ components:
                 pattern: *time
                 description: When it joined, by its replica's clock.
               shards: *shards
+              state:
+                enum: [working, leaving, unhealthy]
+                description: While a sidecar of 0.3.0 has a member, this is `working`, and no shard is shown as failing.
+              failing:
+                type: array
+                description: The lowest 16 of its shards whose work fails or cannot start.
+                items:
+                  type: integer
+              failing_count:
+                type: integer
         unowned:
           type: array
           description: The shards that no member has.

@@ -92,6 +92,10 @@ fn log(notice: &LockNotice, left_out: Option<u64>) {
             "released the shards of an owner that has neither asked nor left in time; if it still works, it must ask \
              more often or raise valid_for"
         ),
+        // That is usual at a start, and the probe warns of its own failures.
+        LockNotice::MemberDelayed(group, why @ NoShare::Unhealthy) => {
+            info!(group = printable(group.as_str()), left_out, "{}", why_no_share(*why));
+        }
         LockNotice::MemberDelayed(group, why) => {
             warn!(group = printable(group.as_str()), left_out, "{}", why_no_share(*why))
         }

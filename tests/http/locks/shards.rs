@@ -31,12 +31,13 @@ struct Member<'a> {
     version: String,
     /// The term of each shard.
     shards: BTreeMap<u16, i64>,
+    stopping: Vec<u16>,
 }
 
 impl<'a> Member<'a> {
     fn join(sidecar: &'a Sidecar, owner: &str, of: u16) -> Result<Self> {
         let query = format!("g?owner={owner}&of={of}&valid_for=2m");
-        let mut member = Self { sidecar, query, version: String::new(), shards: BTreeMap::new() };
+        let mut member = Self { sidecar, query, version: String::new(), shards: BTreeMap::new(), stopping: Vec::new() };
         member.ask("")?;
         Ok(member)
     }
@@ -44,6 +45,7 @@ impl<'a> Member<'a> {
     fn ask(&mut self, more: &str) -> Result<()> {
         let list: ShardListJson =
             serde_json::from_value(ask(self.sidecar, "POST", &format!("{}{more}", self.query), 200)?)?;
+        self.stopping = list.stopping.iter().map(|it| it.index).collect();
         (self.version, self.shards) = (list.version, list.shards.iter().map(|it| (it.index, it.term)).collect());
         Ok(())
     }
@@ -67,11 +69,11 @@ impl<'a> Member<'a> {
 fn shards_move_when_their_owner_has_stopped_and_not_before() -> Result<()> {
     let store = LockStore::file()?;
     let (mut first, second) = (start(&store, "first", &LONG)?, start(&store, "second", &LONG)?);
-    let mut a = Member::join(&first, "a", 5)?;
-    a.wait_for(5)?;
+    let mut a = Member::join(&first, "a", 4)?;
+    a.wait_for(4)?;
     let (before, old_version) = (a.shards.clone(), a.version.clone());
-    let mut b = Member::join(&second, "b", 5)?;
-    a.wait_for(3)?;
+    let mut b = Member::join(&second, "b", 4)?;
+    a.wait_for(2)?;
     ensure!(a.shards.iter().all(|(index, term)| before[index] == *term));
     let (process, number) =
         a.version.split_once('-').map(|(one, other)| (one.to_owned(), other.to_owned())).unwrap_or_default();
@@ -86,12 +88,67 @@ fn shards_move_when_their_owner_has_stopped_and_not_before() -> Result<()> {
 
     kill(Pid::from_raw(first.pid().cast_signed()), Signal::SIGTERM)?;
     a.wait_for(0)?;
-    ask(&first, "POST", "g?owner=new&of=5", 503)?;
+    ask(&first, "POST", "g?owner=new&of=4", 503)?;
     b.ask(&format!("&wait=300ms&seen={}", b.version))?;
     assert_eq!(b.shards.len(), 2);
     a.say_stopped()?;
-    b.wait_for(5)?;
+    b.wait_for(4)?;
     assert!(first.wait_exit()?.success());
+    Ok(())
+}
+
+#[test]
+fn a_member_that_leaves_keeps_only_its_busy_shard_and_another_replica_shows_that_it_fails() -> Result<()> {
+    let store = LockStore::file()?;
+    let (first, second) = (start(&store, "first", &LONG)?, start(&store, "second", &LONG)?);
+    let mut a = Member::join(&first, "a", 4)?;
+    a.wait_for(4)?;
+    a.query += "&stop_within=1h&failing=2";
+    a.ask("&leaving=true")?;
+    assert_eq!((a.shards.len(), &a.stopping[..]), (0, &[0, 1, 2, 3][..]));
+    let mut b = Member::join(&second, "b", 4)?;
+    a.ask(&format!("&stopped={}&busy=2", a.version))?;
+    b.wait_for(3)?;
+    assert_eq!(a.stopping, [2]);
+    first.wait_for_log("fails again and again")?;
+    assert_eq!(first.metric("bellwether_shards_failing{group=\"g\"}")?, Some(1.0));
+    let api = format!("http://{}", second.http());
+    Wait::SELDOM.until("status shows it", || {
+        let text = status(&["--api", &api, "--timeout", "1m"])?;
+        Ok(text.contains("first is leaving the group g") && text.contains("for 1 of the shards of the group g: 2;"))
+    })?;
+    a.say_stopped()?;
+    b.wait_for(4)
+}
+
+#[test]
+fn an_unhealthy_replica_gets_no_shard_beside_a_healthy_one() -> Result<()> {
+    let (store, folder) = (LockStore::file()?, tempfile::tempdir()?);
+    let alive = folder.path().join("alive");
+    let target = format!("file:{}", alive.display());
+    let probes = ["--app-health", &target, "--app-health-interval", "200ms", "--app-health-timeout", "200ms"];
+    let (first, second) = (start(&store, "first", &LONG)?, start(&store, "second", &[&LONG[..], &probes].concat())?);
+    let mut a = Member::join(&first, "a", 4)?;
+    a.wait_for(4)?;
+    let mut b = Member::join(&second, "b", 4)?;
+    second.wait_for_log("healthy replicas get its shards")?;
+    assert_eq!(ask(&first, "GET", "g", 200)?["members"].as_array().map(Vec::len), Some(1));
+    std::fs::write(&alive, "")?;
+    a.wait_for(2)?;
+    a.say_stopped()?;
+    b.wait_for(2)
+}
+
+#[test]
+fn a_copy_of_a_pod_takes_no_shard_and_no_lock_but_another_observer_does() -> Result<()> {
+    let store = LockStore::file()?;
+    let options = store.sidecar(env!("CARGO_BIN_EXE_bellwether"), "copy").with_env("BELLWETHER_POD_ELECTION", "");
+    let (copy, observer) = (Sidecar::start(&options)?, start(&store, "observer", &["--never-lead"])?);
+    for path in ["/shards/g?owner=a&of=4", "/locks/n?owner=a"] {
+        let refusal = copy.request("POST", path, &[])?;
+        assert!(refusal.status == 503 && refusal.text().contains("kubectl debug"), "{}", refusal.text());
+        wait_for("the observer gets it", || Ok(observer.request("POST", path, &[])?.status == 200))?;
+    }
     Ok(())
 }
 
@@ -103,12 +160,13 @@ fn one_shard_serves_many_members_and_another_of_waits_until_all_have_left() -> R
     a.wait_for(1)?;
     let (mut b, c) = (Member::join(&second, "b", 1)?, Member::join(&first, "c", 1)?);
     assert!(b.shards.is_empty() && c.shards.is_empty());
-    ask(&first, "DELETE", "g?owner=a", 204)?;
-    b.wait_for(1)?;
-    for (sidecar, owner) in [(&second, "b"), (&first, "c")] {
+    for (sidecar, owner) in [(&first, "a"), (&first, "c")] {
         assert_eq!(ask(&second, "POST", "g?owner=new&of=2", 409)?["of"], 1);
         ask(sidecar, "DELETE", &format!("g?owner={owner}"), 204)?;
     }
+    b.wait_for(1)?;
+    ask(&second, "POST", "g?owner=new&of=2", 409)?;
+    ask(&second, "DELETE", "g?owner=b", 204)?;
     wait_for("the old value goes", || Ok(second.request("POST", "/shards/g?owner=new&of=2", &[])?.status == 200))?;
     Member::join(&second, "new", 2)?.wait_for(2)
 }
@@ -171,9 +229,10 @@ fn status_metrics_and_log_show_a_group_whose_owners_have_gone() -> Result<()> {
 fn bad_input_and_limits_get_a_refusal_that_names_the_fault() -> Result<()> {
     let store = LockStore::file()?;
     let sidecar = start(&store, "first", &LONG)?;
-    for group in 0..32 {
+    for group in 0..64 {
         ask(&sidecar, "POST", &format!("g{group}?owner=a&of=1&valid_for=2m"), 200)?;
     }
+    let too_many = (0..257).map(|index| index.to_string()).collect::<Vec<_>>().join(",");
     for (rest, status, words) in [
         ("?owner=a&of=1", 400, "not a group's name"),
         ("a%FF?owner=a&of=1", 400, "not UTF-8"),
@@ -182,9 +241,14 @@ fn bad_input_and_limits_get_a_refusal_that_names_the_fault() -> Result<()> {
         ("g?owner=a&of=0", 400, "from 1 to 10240"),
         ("g?owner=a&of=10241", 400, "from 1 to 10240"),
         ("g?owner=a&of=1&valid_for=999ms", 400, "from 1s to 1h"),
+        ("g?owner=a&of=1&stop_within=2h", 400, "from 0s to 1h"),
+        ("g?owner=a&of=1&leaving=yes", 400, "neither true nor false"),
+        ("g?owner=a&of=1&busy=0", 400, "send both"),
+        ("g?owner=a&of=4&failing=1,4", 400, "indexes below 4"),
+        (&format!("g?owner=a&of=999&failing={too_many}"), 400, "more than 256"),
         ("g?owner=a&of=1&term=7", 400, "the parameters are owner, of"),
-        ("g?owner=a&of=10240", 403, "would have 10272 shards"),
-        ("g?owner=a&of=1", 403, "32 groups"),
+        ("g?owner=a&of=10240", 403, "would have 10304 shards"),
+        ("g?owner=a&of=1", 403, "64 groups"),
         ("g0?owner=a&of=2", 409, "of=1"),
     ] {
         let error = ask(&sidecar, "POST", rest, status)?["error"].to_string();

@@ -149,10 +149,14 @@ impl World<'_> {
                 if phase == ShardPhase::Calm && self.plan.lock.is_in_etcd() {
                     assert!(self.move_leader(), "all members are repaired");
                     ShardPhase::Elects(moves)
+                } else if self.machines.iter().filter_map(|it| it.watch.as_ref()).any(|watch| watch.is_silent) {
+                    // Such a process claims late, so others take its shards first.
+                    ShardPhase::Leaves(usize::MAX)
                 } else {
                     ShardPhase::Leaves(moves + counts.unwrap_or_default()[self.leaver()])
                 }
             }
+            (ShardPhase::Leaves(usize::MAX), Some(_)) => ShardPhase::Joins(usize::MAX),
             (ShardPhase::Leaves(_), Some(counts)) => ShardPhase::Joins(moves + of.div_ceil(counts.len() + 1)),
             (ShardPhase::Joins(_), Some(_)) => self.begin_sickness(),
             (ShardPhase::Crashes(_) | ShardPhase::Unhealthy | ShardPhase::Hangs, _) => {
