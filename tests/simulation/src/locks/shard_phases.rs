@@ -25,6 +25,8 @@ const HANG_MAX: Duration = Duration::from_secs(4);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ShardPhase {
     Heals,
+    /// The counts are even. A member that has just joined may still get a shard of the remainder.
+    Settles,
     Calm,
     /// etcd has a new leader. The count of all moves between members stays this.
     Elects(usize),
@@ -137,8 +139,9 @@ impl World<'_> {
         let next = match (phase, counts) {
             // Until then a call from the time of the faults can land, and a repeated request can keep a member alive.
             (ShardPhase::Heals, Some(_)) if self.now > FAULTS_LAST + lease * 6 + Duration::from_secs(30) => {
-                ShardPhase::Calm
+                ShardPhase::Settles
             }
+            (ShardPhase::Settles, Some(_)) if lasted > Duration::from_secs(1) => ShardPhase::Calm,
             (ShardPhase::Calm | ShardPhase::Elects(_), counts) if lasted > lease => {
                 let processes =
                     self.machines.iter().enumerate().filter_map(|(at, it)| Some((at, it.process.as_ref()?)));
