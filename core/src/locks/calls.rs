@@ -35,7 +35,7 @@ pub struct Claimant {
 }
 
 /// What a claim is for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Purpose {
     /// A lock by name.
     Lock,
@@ -52,8 +52,8 @@ pub enum Purpose {
         of: u16,
         /// As in a membership.
         mark: Mark,
-        /// What it says.
-        note: Note,
+        /// What it says. It is in a box, because each shard has the room for a purpose.
+        note: Box<Note>,
     },
     /// A shard.
     Shard {
@@ -64,7 +64,7 @@ pub enum Purpose {
 
 impl Purpose {
     /// Where such claims are.
-    pub const fn space(self) -> Space {
+    pub const fn space(&self) -> Space {
         match self {
             Self::Lock => Space::Locks,
             Self::Member { .. } | Self::Note { .. } => Space::Members,
@@ -73,13 +73,13 @@ impl Purpose {
     }
 
     /// The `of` of a membership or a note.
-    pub const fn of(self) -> Option<u16> {
-        if let Self::Member { of, .. } | Self::Note { of, .. } = self { Some(of) } else { None }
+    pub const fn of(&self) -> Option<u16> {
+        if let Self::Member { of, .. } | Self::Note { of, .. } = self { Some(*of) } else { None }
     }
 
     /// The `mark` of a membership or a note.
-    pub const fn mark(self) -> Option<Mark> {
-        match self {
+    pub const fn mark(&self) -> Option<Mark> {
+        match *self {
             Self::Member { mark, .. } => mark,
             Self::Note { mark, .. } => Some(mark),
             Self::Lock | Self::Shard { .. } => None,
@@ -87,13 +87,13 @@ impl Purpose {
     }
 
     /// What a note says.
-    pub const fn note(self) -> Option<Note> {
-        if let Self::Note { note, .. } = self { Some(note) } else { None }
+    pub fn note(&self) -> Option<Note> {
+        if let Self::Note { note, .. } = self { Some(**note) } else { None }
     }
 
     /// The `member` of a shard.
-    pub const fn member(self) -> Option<u16> {
-        if let Self::Shard { member } = self { Some(member) } else { None }
+    pub const fn member(&self) -> Option<u16> {
+        if let Self::Shard { member } = self { Some(*member) } else { None }
     }
 }
 
@@ -116,7 +116,7 @@ impl Claim {
     /// The newest note about the membership in this slot. `later` has the group's later records, oldest first.
     pub fn note_in<'a>(&self, index: u16, later: impl DoubleEndedIterator<Item = &'a Self>) -> Option<Note> {
         let process = self.by.purpose.mark()?.process;
-        let own = later.map(|it| it.by.purpose).filter(|it| it.mark().is_some_and(|mark| mark.process == process));
+        let own = later.map(|it| &it.by.purpose).filter(|it| it.mark().is_some_and(|mark| mark.process == process));
         own.filter_map(Purpose::note).rfind(|note| note.member == Some(index))
     }
 

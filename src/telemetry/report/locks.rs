@@ -92,13 +92,7 @@ fn log(notice: &LockNotice, left_out: Option<u64>) {
             "released the shards of an owner that has neither asked nor left in time; if it still works, it must ask \
              more often or raise valid_for"
         ),
-        // That is usual at a start, and the probe warns of its own failures.
-        LockNotice::MemberDelayed(group, why @ NoShare::Unhealthy) => {
-            info!(group = printable(group.as_str()), left_out, "{}", why_no_share(*why));
-        }
-        LockNotice::MemberDelayed(group, why) => {
-            warn!(group = printable(group.as_str()), left_out, "{}", why_no_share(*why))
-        }
+        LockNotice::MemberDelayed(group, why) => log_no_share(&printable(group.as_str()), *why, left_out),
         LockNotice::MemberStalled(group, replica) => warn!(
             group = printable(group.as_str()),
             replica = printable(replica.as_str()),
@@ -124,24 +118,32 @@ fn log(notice: &LockNotice, left_out: Option<u64>) {
     }
 }
 
-fn why_no_share(why: NoShare) -> String {
-    match why {
-        NoShare::OwnersRestart(delay) => format!(
-            "owners here end soon after their start, so a new one gets no shards for {}; unless you have just reloaded \
-             the application, check whether it crashes, or sends a new owner with each request",
-            HumanDuration(delay)
+fn log_no_share(group: &str, why: NoShare, left_out: Option<u64>) {
+    let (cause, delay, advice) = match why {
+        NoShare::OwnersRestart(delay) => (
+            "owners here end soon after their start, so a new one gets",
+            delay,
+            "unless you have just reloaded the application, check whether it crashes, or sends a new owner with each request",
         ),
-        NoShare::SidecarCrashes(delay) => format!(
-            "the sidecar of this replica has crashed again, so its owners get no shards for {} while others can work; \
-             check its last log, its memory limit, and that no other replica has its --identity",
-            HumanDuration(delay)
+        NoShare::SidecarCrashes(delay) => (
+            "the sidecar of this replica has crashed again, so its owners get",
+            delay,
+            "check its last log, its memory limit, and that no other replica has its --identity",
         ),
-        NoShare::HealthChanges(delay) => format!(
-            "the application was healthy only for short times, so its owners get no shards for {} while others can work",
-            HumanDuration(delay)
+        NoShare::HealthChanges(delay) => (
+            "the application was healthy only for short times, so its owners get",
+            delay,
+            "check why --app-health fails while it works",
         ),
-        NoShare::Unhealthy => "--app-health: the application is not healthy, so healthy replicas get its shards".into(),
-    }
+        // That is usual at a start, and the probe warns of its own failures.
+        NoShare::Unhealthy => {
+            return info!(
+                group,
+                left_out, "--app-health: the application is not healthy, so healthy replicas get its shards"
+            );
+        }
+    };
+    warn!(group, left_out, "{cause} no shards for {}; {advice}", HumanDuration(delay));
 }
 
 #[cfg(test)]

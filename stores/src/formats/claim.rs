@@ -117,7 +117,7 @@ pub(crate) fn read_claim(text: &[u8]) -> Result<(Slot, Claimant), Unreadable> {
             (None, None) => Purpose::Lock,
             (Some(of @ 1..=SHARDS_MAX), None) => match json.note {
                 None => Purpose::Member { of, mark },
-                Some(note) => Purpose::Note { of, mark: mark?, note: note.read() },
+                Some(note) => Purpose::Note { of, mark: mark?, note: Box::new(note.read()) },
             },
             (None, Some(member @ ..SLOTS_MAX)) => Purpose::Shard { member },
             _ => return None,
@@ -125,7 +125,7 @@ pub(crate) fn read_claim(text: &[u8]) -> Result<(Slot, Claimant), Unreadable> {
         let (session, since) = (SessionId::parse(&json.session)?, wall_time(json.since)?);
         let (identity, lease) = (Identity::new(&json.identity), json.lease_ms.and_then(lease_of));
         let by = Claimant { session, identity, epoch: Epoch(json.epoch), lease, since, purpose };
-        Some((slot_of(purpose.space(), &json.name, json.index)?, by))
+        Some((slot_of(by.purpose.space(), &json.name, json.index)?, by))
     })
 }
 

@@ -20,14 +20,14 @@ const TERMS_WENT_BACK: &str = "the store gives lower terms than before, so it wa
 /// learn of that only a second later.
 const REWRITE_PAUSE: Duration = Duration::from_millis(200);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct OpenCall {
     step: Step,
     /// The answer counts only while this session is [the process's own](Context::is_own).
     session: SessionId,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Step {
     Read {
         slots: u16,
@@ -68,7 +68,7 @@ impl Name {
             (None, None) if !cx.session.server.is_ready_for_claims() => return None,
             (None, None) => match self.free_slot() {
                 Some(index) => {
-                    let purpose = self.wanted_for.unwrap_or(Purpose::Lock);
+                    let purpose = self.wanted_for.clone().unwrap_or(Purpose::Lock);
                     (self.line.claim_at, Step::Claim { index, floor: cx.highest_token, purpose })
                 }
                 None => (self.next_poll(cx)?, read),
@@ -81,7 +81,7 @@ impl Name {
 
     /// The lowest slot that may be free, if a request can use it.
     fn free_slot(&self) -> Option<u16> {
-        let of = self.waiters.iter().map(|waiter| waiter.of).max().or(self.wanted_for.map(|_| 1))?;
+        let of = self.waiters.iter().map(|waiter| waiter.of).max().or(self.wanted_for.as_ref().map(|_| 1))?;
         (0..of).find(|index| self.slots.get(usize::from(*index)).is_none_or(|(known, _)| known != index))
     }
 
@@ -107,7 +107,7 @@ impl Name {
                 let slots = self.key.index..self.key.index + slots;
                 Operation::Read { name: self.key.name.clone(), slots, waits: self.waits(now.boot) }
             }
-            Step::Claim { index, purpose, .. } => Operation::Claim(self.slot(index), by(now.wall, purpose)),
+            Step::Claim { index, ref purpose, .. } => Operation::Claim(self.slot(index), by(now.wall, purpose.clone())),
             Step::Release(index) | Step::Rewrite(index) | Step::Move(index) => match self.get(index) {
                 Some(SlotState::Unused { version, .. }) => Operation::Release(self.slot(index), version.clone()),
                 Some(SlotState::Held(hold @ Hold { record: HeldRecord::Old { found, .. }, .. })) => {
@@ -120,19 +120,19 @@ impl Name {
                 state => unreachable!("{step:?} is not for {state:?}"),
             },
         };
+        cx.schedule.load += self.load(&step, cx);
         self.call = Some(OpenCall { step, session });
-        cx.schedule.load += self.load(step, cx);
         cx.send(Subject::Name(self.key.clone()), operation);
     }
 
-    fn load(&self, step: Step, cx: &Context) -> usize {
+    fn load(&self, step: &Step, cx: &Context) -> usize {
         let is_write = matches!(step, Step::Claim { .. } | Step::Release(_));
         if is_write && self.key.name.space() == Space::Shards { 1 } else { cx.settings.store.limits.shards_per_write }
     }
 
     pub(in crate::locks) fn on_result(&mut self, now: ClockReading, cx: &mut Context, result: Result<Answer, Failure>) {
         let OpenCall { step, session } = self.call.take().expect("a name stays while its call is open");
-        cx.schedule.load -= self.load(step, cx);
+        cx.schedule.load -= self.load(&step, cx);
         if !cx.is_own(session) {
             return;
         }
@@ -180,7 +180,7 @@ impl Name {
                 (self.must_read, self.pause_until) = (true, now.boot.after(REWRITE_PAUSE));
             }
             (_, Ok(_conflict)) => self.must_read = true,
-            (_, Err(failure)) => {
+            (step, Err(failure)) => {
                 self.pause_until = now.boot.after(failure.pause());
                 self.must_read |= !matches!(step, Step::Release(_) | Step::Move(_));
                 cx.upkeep.expects_late_claim |= matches!(step, Step::Claim { .. } | Step::Rewrite(_) | Step::Move(_));

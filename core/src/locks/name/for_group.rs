@@ -19,7 +19,7 @@ pub(in crate::locks) enum Progress {
 
 impl Name {
     pub(in crate::locks) fn progress(&self) -> Progress {
-        match (self.get(0), self.wanted_for) {
+        match (self.get(0), &self.wanted_for) {
             (Some(SlotState::Held(Hold { user: User::Group(_), token, .. })), _) => Progress::Held(*token),
             (_, Some(_)) => Progress::Claiming,
             (_, None) => Progress::Nothing,
@@ -40,7 +40,7 @@ impl Name {
         self.wanted_for = Some(purpose);
     }
 
-    pub(in crate::locks) const fn stop_claiming(&mut self) {
+    pub(in crate::locks) fn stop_claiming(&mut self) {
         self.wanted_for = None;
     }
 

@@ -398,8 +398,8 @@ impl Hold {
         until.map_or(Duration::ZERO, |until| until.remaining(now))
     }
 
-    const fn purpose(&self) -> Purpose {
-        if let User::Group(purpose) = self.user { purpose } else { Purpose::Lock }
+    fn purpose(&self) -> Purpose {
+        if let User::Group(purpose) = &self.user { purpose.clone() } else { Purpose::Lock }
     }
 }
 

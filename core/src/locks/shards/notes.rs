@@ -97,7 +97,10 @@ impl Group {
             if let Some(at) = retry_at.max(quiet_until.filter(|_| !is_urgent)).filter(|at| now < *at) {
                 due.push(at);
             } else if let Some(index) = self.free_slot(turn) {
-                turn.claim(&members.slot(index), Purpose::Note { of: self.of, mark: self.restarts.mark(turn), note });
+                turn.claim(
+                    &members.slot(index),
+                    Purpose::Note { of: self.of, mark: self.restarts.mark(turn), note: Box::new(note) },
+                );
                 self.notes.own.push((index, note));
                 self.notes.quiet_until = Some(now.after(turn.cx.settings.timings.keepalive_interval()));
             }
