@@ -13,7 +13,7 @@ const READS_AT_ONCE: u32 = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Pace {
     pub(super) gap: Duration,
-    /// Each read moves this on by one gap.
+    /// Each read moves this on by one gap, but never so far that the next one waits for more than a gap.
     gaps_end: Instant,
 }
 
@@ -26,7 +26,7 @@ impl Pace {
     }
 
     pub(super) fn on_read(&mut self, now: Instant) {
-        self.gaps_end = self.gaps_end.max(now).after(self.gap);
+        self.gaps_end = self.gaps_end.max(now).after(self.gap).min(now.after(self.gap * READS_AT_ONCE));
     }
 
     /// When a read can be sent that is due at this instant.

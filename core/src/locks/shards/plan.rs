@@ -10,6 +10,7 @@ use super::places::MemberId;
 use super::reads::Table;
 use crate::locks::ids::SessionId;
 use crate::locks::messages::LockNotice;
+use crate::locks::name::Progress;
 use crate::locks::names::Turn;
 
 /// Who has a shard.
@@ -82,7 +83,9 @@ impl Group {
                 _ => Holder::NoMember,
             };
             // The others see a shard that is stopping as this member's, and all must plan alike.
-            for (index, _) in member.terms().filter(|(index, _)| *index < table.of) {
+            // One that was lost with a session stays under `stopping`, and may have another owner by now.
+            let is_held = |index, token| turn.progress(&self.name.shards().slot(index)) == Progress::Held(token);
+            for (index, _) in member.terms().filter(|&(index, token)| index < table.of && is_held(index, token)) {
                 holders[usize::from(index)] = holder;
             }
         }

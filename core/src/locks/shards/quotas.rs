@@ -7,6 +7,8 @@ use super::admission::Admission;
 use super::balance::quota;
 use super::forecast::Stage;
 use super::group::Group;
+use super::places::Live;
+use crate::locks::member_records::MemberState;
 use crate::locks::messages::LockNotice;
 use crate::locks::names::Turn;
 use crate::locks::shard_messages::NoShare;
@@ -73,7 +75,12 @@ impl Group {
         let mut needs_plan = false;
         for member in self.members.values_mut().filter(|member| !matches!(member.yielding, Yielding::From(_))) {
             let Some(place) = places.of(me, member).filter(|_| !member.withdraws()) else {
-                member.stop_all(turn);
+                // Its note is about to be replaced, or those of the other members here are not written yet.
+                let id = me.zip(member.admission.index());
+                let is_noted = |live: &Live| Some(live.id) == id && live.state == Some(MemberState::Unhealthy);
+                if member.withdraws() || !self.live.iter().any(is_noted) {
+                    member.stop_all(turn);
+                }
                 if places.is_empty()
                     && member.leaves_since.is_none()
                     && matches!(member.admission, Admission::Delayed(_))

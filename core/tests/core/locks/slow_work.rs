@@ -124,3 +124,28 @@ fn failing_shards_stay_and_are_told_counted_and_noted_at_most_once_in_an_interva
         assert_eq!(stage.notes(), []);
     }
 }
+
+#[test]
+fn a_stopping_shard_that_was_lost_with_the_session_is_not_claimed_again_and_again() {
+    for kind in StoreKind::ALL {
+        let slow = ListParameters { stop_within: Some(STOP_WITHIN * 2), ..list(60, SECOND * 5) };
+        let mut stage = Stage::with_three_members(kind, &slow);
+        stage.say(0, |it| it.busy = (0..60).collect());
+        stage.join(3, slow);
+        stage.play(SECOND);
+        // Its owner asks again at once after each refusal, so the steps are longer meanwhile.
+        (stage[0].life, stage.round_trip) = (Life::CutOff, SECOND / 50);
+        stage.play(SECOND * 25);
+        (stage[0].life, stage.round_trip) = (Life::Runs, SECOND / 1000);
+        stage.play(SECOND * 8);
+        stage.tell(3, LockEvent::Stop);
+        stage.play(SECOND * 2);
+        stage.calls.clear();
+        stage.play(SECOND * 10);
+        assert_eq!(
+            (stage.count(|it| matches!(it, Operation::Claim(..))), stage.shares()),
+            (0, [20, 20, 20, 0]),
+            "{kind:?}"
+        );
+    }
+}

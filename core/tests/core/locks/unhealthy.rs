@@ -70,3 +70,17 @@ fn an_application_that_is_healthy_only_without_work_waits_longer_each_time() {
     });
     assert_eq!(waits[1..], [2, 4, 8]);
 }
+
+#[test]
+fn a_member_with_failing_shards_keeps_all_when_it_recovers_in_time() {
+    for kind in StoreKind::ALL {
+        let mut stage = Stage::with_three_members(kind, &LIST);
+        let before = stage[0].shards.clone();
+        stage.say(0, |it| it.failing = [before[0].0].into());
+        for (is_healthy, lasts) in [(true, LEASE), (false, SECOND * 2), (true, LEASE)] {
+            stage.tell(0, LockEvent::Health(is_healthy));
+            stage.play(lasts);
+        }
+        assert_eq!(stage[0].shards, before, "{kind:?}");
+    }
+}
