@@ -163,10 +163,14 @@ class Link(Transport):
                 status, body = self._replica.answer(self, method, path, query)
                 now = Clock.now()
                 has_news = body.get("version") != query["seen"] if "seen" in query else status != 409
-                if has_news or now >= until or self._to_tell:
+                if has_news or now >= until or self._to_tell or self._is_interrupted:
                     self._told, self._to_tell = self._to_tell, []
                     return status, b"", json.dumps({**body, "waited_ms": int((now - began) * 1000)}).encode()
             self.pause(until - now)
+
+    def interrupt(self) -> None:
+        super().interrupt()
+        self.woken.set()
 
     def pause(self, duration: float) -> None:
         while self._told:

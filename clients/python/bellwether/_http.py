@@ -15,12 +15,16 @@ from ._clock import Clock
 from ._settings import Address
 from ._threads import Flag, real_lock
 
-# The sidecar's longest answer lists 10,240 shards, in about 450 kB.
+# The sidecar's longest answer lists 10,240 shards as stopping, in about 700 kB.
 LONGEST_ANSWER = 1024 * 1024
 
 
 class Aborted(Exception):
     """The requests are no longer wanted."""
+
+
+class Interrupted(Exception):
+    """This request is no longer wanted."""
 
 
 class Foreign(Exception):
@@ -30,7 +34,7 @@ class Foreign(Exception):
 class Transport(ABC):
     def __init__(self) -> None:
         self.woken = Flag()
-        self._is_aborted = False
+        self._is_aborted = self._is_interrupted = False
 
     @abstractmethod
     def request(self, method: str, target: str, timeout: float) -> tuple[int, bytes, bytes]:
@@ -49,6 +53,13 @@ class Transport(ABC):
         """Makes the current and every later request or pause raise Aborted."""
         self._is_aborted = True
         self.woken.set()
+
+    def interrupt(self) -> None:
+        """Ends the current and every later request until `resume`, with an early answer or with Interrupted."""
+        self._is_interrupted = True
+
+    def resume(self) -> None:
+        self._is_interrupted = False
 
     def _check(self) -> None:
         if self._is_aborted:
@@ -76,14 +87,22 @@ class Connection(Transport):
         except BaseException:
             # A late answer must not pass for that of the next request.
             self.close()
-            self._check()
+            self._check_request()
             raise
 
     def abort(self) -> None:
         super().abort()
-        with self._closing, suppress(OSError):
-            if self._socket:
-                self._socket.shutdown(socket.SHUT_RDWR)
+        self._hang_up()
+
+    def interrupt(self) -> None:
+        super().interrupt()
+        self._hang_up()
+
+    def resume(self) -> None:
+        # The answer may have come first, and then the connection is still there.
+        if self._is_interrupted:
+            self.close()
+        super().resume()
 
     def close(self) -> None:
         with self._closing:
@@ -91,8 +110,18 @@ class Connection(Transport):
                 self._socket.close()
             self._socket = None
 
-    def _ready(self, until: float) -> _socket.socket:
+    def _hang_up(self) -> None:
+        with self._closing, suppress(OSError):
+            if self._socket:
+                self._socket.shutdown(socket.SHUT_RDWR)
+
+    def _check_request(self) -> None:
         self._check()
+        if self._is_interrupted:
+            raise Interrupted
+
+    def _ready(self, until: float) -> _socket.socket:
+        self._check_request()
         assert self._socket
         left = until - Clock.now()
         if left <= 0:

@@ -23,10 +23,11 @@ NEXT_WARNING = 60
 
 NO_ANSWER = 0
 TOO_OLD = "is too old or no sidecar: this package needs Bellwether 0.3.0 or newer"
-# The parameters that a released sidecar refuses, and what happens without each.
+# The parameters that a released sidecar refuses, and what happens without them. A sidecar knows all of a row, or none.
 NEWER = {
-    "outcome": "the lead stays on a replica whose work has failed",
-    "retry_failed": "a run that has failed is not repeated",
+    ("outcome",): "the lead stays on a replica whose work has failed",
+    ("retry_failed",): "a run that has failed is not repeated",
+    ("stop_within", "busy", "leaving", "failing"): "a move waits only for valid_for, and status shows no failing shard",
 }
 # Those of them that this process has warned of.
 _missed: dict[str, object] = {}
@@ -73,6 +74,7 @@ class Requests:
     def __init__(self, contact: Contact, label: str) -> None:
         self._transport = transport = contact.connect(contact.address)
         self.pause, self.abort, self.close = transport.pause, transport.abort, transport.close
+        self.interrupt, self.resume = transport.interrupt, transport.resume
         self._contact = contact
         self._label = label
         self._began = Clock.now()
@@ -94,11 +96,13 @@ class Requests:
             raise Foreign
         answer = Answer(status, body, sent, b"\nretry-after:" in head)
         # Nothing is remembered, because the next request may reach a newer sidecar.
-        for name in NEWER.keys() & query.keys():
-            if status == 400 and answer.error.startswith(f'"{name}" is not a parameter'):
-                if _missed.setdefault(name, answer) is answer:
-                    warn("%s: %s is too old for %s, so %s; upgrade it", self._label, sidecar, name, NEWER[name])
-                return self.send(method, path, {key: query[key] for key in query if key != name}, timeout)
+        for names, effect in NEWER.items() if status == 400 else ():
+            if any(answer.error.startswith(f'"{name}" is not a parameter') for name in query.keys() & names):
+                if _missed.setdefault(names[0], answer) is answer:
+                    warn("%s: %s is too old for %s, so %s; upgrade it", self._label, sidecar, names[0], effect)
+                # Without its exceptions, `stopped` would release shards whose work still runs.
+                dropped = {*names, "stopped"} if "busy" in query else names
+                return self.send(method, path, {key: query[key] for key in query if key not in dropped}, timeout)
         if status in (400, 403):
             raise SettingError(f"{self._label}: {sidecar} refuses: {answer.field('error', str)}")
         if status in (404, 405):

@@ -14,6 +14,9 @@ from ._stop import Event
 T = TypeVar("T")
 Duration = Union[float, timedelta]
 
+# The sidecar's limit for `valid_for`, `ttl` and `stop_within`.
+HOUR = 3600
+
 
 class Address(NamedTuple):
     text: str
@@ -100,6 +103,14 @@ def count(of: object, most: int) -> int:
     if isinstance(of, int) and not isinstance(of, bool) and 1 <= of <= most:
         return of
     raise SettingError(f"of: {of!r} is not allowed; give a whole number from 1 to {most}")
+
+
+def limit(setting: str, value: object) -> float:
+    if value is None:
+        return math.inf
+    if isinstance(value, int) and not isinstance(value, bool) and value >= 1:
+        return value
+    raise SettingError(f"{setting}: {value!r} is not allowed; give a whole number from 1, or None for no limit")
 
 
 def job_name(name: object) -> str:

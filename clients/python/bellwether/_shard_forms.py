@@ -13,23 +13,26 @@ from typing import TYPE_CHECKING, Any, Callable, overload
 from ._blocks import join, set_current
 from ._exits import is_failure
 from ._membership import Membership
+from ._schedule import Turn
 from ._settings import check_result, check_work
 from ._stop import Event
 from ._tasks import Canceller
 from ._waits import wait_for
-from ._worker_pool import Turn, WorkerPool
+from ._worker_pool import Dispatch, WorkerPool
 
 if TYPE_CHECKING:
     from typing_extensions import ParamSpec
 
     P = ParamSpec("P")
 
+NewPool = Callable[[Dispatch], WorkerPool]
+
 
 class Shards:
     """A decorator. Each call of the work gets the arguments of the decorated function's call."""
 
-    def __init__(self, new_membership: Callable[[], Membership], stop: Event | None) -> None:
-        self._new_membership, self._stop = new_membership, stop
+    def __init__(self, new_membership: Callable[[], Membership], max_concurrent: float, stop: Event | None) -> None:
+        self._new_pool: NewPool = lambda dispatch: WorkerPool(new_membership(), max_concurrent, stop, dispatch)
 
     @overload
     def __call__(self, work: Callable[P, Coroutine[Any, Any, object]]) -> Callable[P, Coroutine[Any, Any, None]]: ...  # type: ignore[overload-overlap]
@@ -39,17 +42,17 @@ class Shards:
         check_work(work)
 
         def call(*args: Any, **kwargs: Any) -> None:
-            Threads(self._new_membership(), self._stop, functools.partial(work, *args, **kwargs)).run()
+            Threads(self._new_pool, functools.partial(work, *args, **kwargs)).run()
 
         async def call_async(*args: Any, **kwargs: Any) -> None:
-            await Tasks(self._new_membership(), self._stop, functools.partial(work, *args, **kwargs)).run()
+            await Tasks(self._new_pool, functools.partial(work, *args, **kwargs)).run()
 
         return functools.wraps(work)(call_async if inspect.iscoroutinefunction(work) else call)
 
 
 class Threads:
-    def __init__(self, membership: Membership, stop: Event | None, work: functools.partial[Any]) -> None:
-        self._pool, self._work = WorkerPool(membership, stop, self._dispatch), work
+    def __init__(self, new_pool: NewPool, work: functools.partial[Any]) -> None:
+        self._pool, self._work = new_pool(self._dispatch), work
         self._context = contextvars.copy_context()
 
     def run(self) -> None:
@@ -95,12 +98,12 @@ class Threads:
 
 
 class Tasks:
-    def __init__(self, membership: Membership, stop: Event | None, work: Callable[[], Any]) -> None:
-        self._pool, self._work = WorkerPool(membership, stop, self._dispatch), work
+    def __init__(self, new_pool: NewPool, work: Callable[[], Any]) -> None:
+        self._pool, self._work = new_pool(self._dispatch), work
         self._context = contextvars.copy_context()
         self._loop = asyncio.get_running_loop()
         self._tasks: dict[Turn, Canceller] = {}
-        self._label, self._is_cancelled = membership.label, False
+        self._is_cancelled = False
 
     async def run(self) -> None:
         pool = self._pool
@@ -128,7 +131,7 @@ class Tasks:
                 canceller.tell_loss()
         for turn in new:
             task = asyncio.create_task(self._call(turn), name=f"shard {turn.hold.index}")
-            self._tasks[turn] = Canceller(task, turn.hold, f"{self._label}, shard {turn.hold.index}")
+            self._tasks[turn] = Canceller(task, turn.hold, f"{self._pool.label}, shard {turn.hold.index}")
             # A task that is cancelled before its first step runs no `finally`.
             task.add_done_callback(functools.partial(self._done, turn))
 

@@ -12,13 +12,11 @@ from ._forms import Job, Leadership, Lock
 from ._membership import Membership
 from ._requests import Contact
 from ._rights import Leader, NamedLock, Repeat, Run
-from ._settings import Duration
+from ._settings import HOUR, Duration
 from ._shard_forms import Shards
 from ._stop import Event
 
 DEFAULT_API = "http://127.0.0.1:4040"
-# The sidecar's limit for `valid_for` and `ttl`.
-HOUR = 3600
 # The sidecar's limits for `of`.
 MOST_HOLDERS, MOST_SHARDS = 1024, 10_240
 
@@ -100,15 +98,29 @@ class Sidecar:
         usual = Repeat.FAILED if check.switch("retry_failed", retry_failed) else None
         return Job(lambda repeat: Run(self._contact(), name, times, validity, repeat), usual, check.event(stop))
 
-    def shards(self, group: str, of: int, valid_for: Duration = 5, *, stop: Event | None = None) -> Shards:
+    def shards(
+        self,
+        group: str,
+        of: int,
+        valid_for: Duration = 5,
+        *,
+        stop_within: Duration = 30,
+        max_concurrent: int | None = None,
+        stop: Event | None = None,
+    ) -> Shards:
         """Decorates the work for one shard. A call runs it for each shard that this process owns, in a thread or task.
 
         `current().index` is the shard. Work that returns or fails is called again after a pause. The call ends when
         `stop` is set, or when it is interrupted or cancelled. It then ends all holds, and waits for the work.
+
+        A shard that must move waits for its work for up to `stop_within`. With `max_concurrent`, at most so many calls
+        of the work run at once and the shards take turns, so the work must return after each round.
         """
         group, of = check.free_name("group", group), check.count(of, MOST_SHARDS)
         validity = check.seconds("valid_for", valid_for, 1, HOUR)
-        return Shards(lambda: Membership(self._contact(), group, of, validity), check.event(stop))
+        to_stop = check.seconds("stop_within", stop_within, 0, HOUR)
+        most = check.limit("max_concurrent", max_concurrent)
+        return Shards(lambda: Membership(self._contact(), group, of, validity, to_stop), most, check.event(stop))
 
     def _contact(self) -> Contact:
         if self._stand_in:

@@ -4,85 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import functools
-import inspect
-import queue
 import sys
 import threading
 import time
-from concurrent.futures import Future
-from typing import Any, Callable
+from typing import Any
 
+from member import Member, listing
 from scripted import AWAY, LONG, OVER, PATIENCE, Case, Reply, yes
 
 import bellwether
-from bellwether import Hold, SettingError
+from bellwether import SettingError
 
 CONFLICT: Reply = 409, {"error": "others use of=128", "of": 128}
 
 
-def listing(version: str, terms: dict[int, int], **fields: Any) -> Reply:
-    return yes(version=version, shards=[{"index": index, "term": term} for index, term in terms.items()], **fields)
-
-
-class Member(Case):
-    """The test answers each request. Work ignores the end of its hold, and returns when the test lets it."""
-
-    def setUp(self) -> None:
-        super().setUp()
-        self.patch("bellwether._membership.LONGEST_PATIENCE", 0.001)
-        self.patch("bellwether._membership.CONFLICT_PAUSE", 0.001)
-        self.stop = threading.Event()
-        self.starts: queue.Queue[Hold] = queue.Queue()
-        self.may_return: dict[Hold, threading.Event] = {}
-        self.ended: Future[None] = Future()
-        self.open: Callable[[Reply], None] | None = None
-
-    def stubborn(self) -> None:
-        hold = bellwether.current()
-        self.may_return[hold] = threading.Event()
-        self.starts.put(hold)
-        self.may_return[hold].wait(PATIENCE)
-
-    def join(self, work: Callable[[], Any] | None = None, of: int = 8) -> None:
-        call: Any = self.sidecar.shards("a/b", of, stop=self.stop)(work or self.stubborn)
-
-        def run() -> None:
-            try:
-                self.ended.set_result(asyncio.run(call()) if inspect.iscoroutinefunction(call) else call())
-            except BaseException as error:
-                self.ended.set_exception(error)
-
-        threading.Thread(target=run, daemon=True).start()
-
-    def tearDown(self) -> None:
-        self.stop.set()
-        for event in self.may_return.values():
-            event.set()
-        self.ended.exception(PATIENCE)
-        self.until(lambda: not any("bellwether" in thread.name for thread in threading.enumerate()))
-
-    def answer(self, reply: Reply) -> dict[str, str]:
-        """Returns the query of the next request. So the answer has taken effect."""
-        (self.open or self.silence())(reply)
-        self.open = self.silence()
-        return self.requests[-1].query
-
-    def started(self, count: int = 1) -> list[Hold]:
-        return sorted((self.starts.get(timeout=PATIENCE) for _ in range(count)), key=lambda hold: hold.index)
-
-    def until(self, is_true: Callable[[], object]) -> None:
-        give_up = time.perf_counter() + PATIENCE
-        while not is_true():
-            self.assertLess(time.perf_counter(), give_up)
-            time.sleep(0.001)
-
-    def assert_stays_stopping(self, reply: Reply) -> None:
-        for _ in range(5):
-            self.assertEqual(self.answer(reply).keys(), {"owner", "of", "valid_for"})
-
-
 class Threads(Member):
-    def test_stopped_is_sent_only_after_all_work_that_is_left_out_has_returned(self) -> None:
+    def test_a_shard_that_is_left_out_is_busy_until_its_work_has_returned(self) -> None:
         self.join()
         query = self.answer(listing("v1", {0: 10, 1: 11, 2: 2**64 - 1}))
         self.assertEqual(
@@ -90,36 +27,36 @@ class Threads(Member):
         )
         first, second, kept = self.started(3)
         self.assertEqual((kept.index, kept.term, kept.epoch), (2, 2**64 - 1, 1))
-        self.assert_stays_stopping(listing("v2", {1: 11, 2: kept.term}))
+        self.assert_stays_busy(listing("v2", {1: 11, 2: kept.term}), "0")
         self.assertEqual([first.valid(), second.valid()], [False, True])
-        self.answer(listing("v3", {2: kept.term}))
+        last = listing("v3", {2: kept.term})
+        self.assert_stays_busy(last, "0,1")
         self.may_return[second].set()
-        for _ in range(2):
-            self.skipped += LONG / 2
-            self.assert_stays_stopping(listing("v3", {2: kept.term}))
+        self.until(lambda: self.answer(last)["busy"] == "0")
         self.assertTrue(kept.valid())
         self.may_return[first].set()
-        self.until(lambda: self.answer(listing("v3", {2: kept.term})).get("stopped") == "v3")
-        self.assertEqual((self.requests[0].path, self.starts.qsize()), ("/shards/a%2Fb", 0))
-        self.assertEqual(["work for shard 0 has not returned in time" in it for it in self.warnings], [True])
+        self.until(lambda: "busy" not in self.answer(last))
+        self.assertEqual(self.requests[-1].query["stopped"], "v3")
+        self.assertEqual((self.requests[0].path, self.starts.qsize(), self.warnings), ("/shards/a%2Fb", 0, []))
 
     def test_the_return_of_the_work_ends_the_wait_for_it(self) -> None:
         def work() -> None:
             self.starts.put(bellwether.current())
             bellwether.current().wait()
 
-        self.patch("bellwether._membership.LONGEST_PATIENCE", LONG)
+        self.patch("bellwether._worker_pool.PROMPT_STOP", LONG)
         self.join(work)
         self.answer(listing("v1", {0: 10}))
         self.started()
-        self.assertEqual(self.answer(listing("v2", {}))["stopped"], "v2")
+        query = self.answer(listing("v2", {}))
+        self.assertEqual((query["stopped"], query.get("busy")), ("v2", None))
 
     def test_a_new_term_or_epoch_starts_when_the_old_work_has_returned(self) -> None:
         self.join()
         self.answer(listing("v1", {0: 10}))
         (hold,) = self.started()
         for epoch in (1, 2):
-            self.assert_stays_stopping(listing("v2", {0: 11}, epoch=epoch))
+            self.assert_stays_busy(listing("v2", {0: 11}, epoch=epoch), "0")
             self.assertEqual((hold.valid(), self.starts.qsize()), (False, 0))
             self.may_return[hold].set()
             (hold,) = self.started()
@@ -133,7 +70,7 @@ class Threads(Member):
         self.assertTrue(back.valid())
         self.skipped += LONG * 3 / 4
         self.answer(AWAY)
-        self.assert_stays_stopping(listing("v2", {0: 10}))
+        self.assert_stays_busy(listing("v2", {0: 10}), "1")
         self.assertEqual((back.valid(), gone.valid(), self.starts.qsize()), (False, False, 0))
         self.may_return[back].set()
         self.assertEqual([(hold.term, hold.valid()) for hold in self.started()], [(10, True)])
@@ -150,7 +87,7 @@ class Threads(Member):
         self.until(lambda: self.answer(short) and self.may_return)
         self.assertTrue(self.stop.wait(PATIENCE))
 
-    def test_a_slow_callback_delays_stopped_but_no_other_shard(self) -> None:
+    def test_a_slow_callback_keeps_its_shard_busy_and_delays_no_other_shard(self) -> None:
         may_end = threading.Event()
         self.addCleanup(may_end.set)
         self.join()
@@ -159,10 +96,10 @@ class Threads(Member):
         hold.on_lost(lambda: may_end.wait(2 * PATIENCE))
         self.answer(listing("v2", {}))
         self.may_return[hold].set()
-        self.assert_stays_stopping(listing("v3", {1: 11}))
+        self.assert_stays_busy(listing("v3", {1: 11}), "0")
         self.started()
         may_end.set()
-        self.until(lambda: "stopped" in self.answer(listing("v3", {1: 11})))
+        self.until(lambda: "busy" not in self.answer(listing("v3", {1: 11})))
 
     def test_no_work_starts_on_a_late_or_short_answer(self) -> None:
         self.join()
@@ -189,7 +126,7 @@ class Threads(Member):
         self.assertFalse(hold.valid())
 
     def test_work_rests_after_a_return_and_longer_after_each_failure(self) -> None:
-        self.patch("bellwether._worker_pool.TICK", 0.001)
+        self.patch("bellwether._schedule.TICK", 0.001)
         self.patch("bellwether._clock.Clock.now", lambda: LONG + self.skipped)
         fails = [True] * 7 + [False, True, False]
         outcomes = iter(fails)
@@ -238,7 +175,7 @@ class Tasks(Member):
         terms = {index: 2**64 - 1 - index for index in range(10_240)}
         self.answer(listing("v1", terms))
         self.assertEqual({hold.index: hold.term for hold in self.started(10_240)}, terms)
-        self.until(lambda: self.answer(listing("v2", {})).get("stopped"))
+        self.until(lambda: self.answer(listing("v2", {})).keys() & {"stopped", "busy"} == {"stopped"})
         self.assertEqual(self.warnings, [])
 
     def test_a_cancellation_leaves_only_after_the_work_has_returned(self) -> None:
@@ -267,7 +204,7 @@ class Tasks(Member):
         self.assertEqual([thread for thread in threading.enumerate() if "bellwether" in thread.name], [])
 
     def test_an_error_and_a_cancellation_of_its_own_are_failures(self) -> None:
-        self.patch("bellwether._worker_pool.REST", 0.001)
+        self.patch("bellwether._schedule.REST", 0.001)
         errors = [KeyError(), asyncio.CancelledError()]
 
         async def work() -> None:
@@ -294,6 +231,8 @@ class Settings(Case):
             (shards, "of", [0, 10_241, 1.5, True]),
             (shards, "valid_for", [0.9, 5000]),
             (shards, "stop", [True]),
+            (shards, "stop_within", [-1, 3601, None, "30s"]),
+            (shards, "max_concurrent", [0, -1, 1.5, True]),
             (shard_of, "key", [7, b"a", "\ud800"]),
             (shard_of, "of", [0, 10_241]),
         ]

@@ -91,7 +91,7 @@ class Greenlets(Programs):
 
             logging.basicConfig(stream=sys.stdout, format="%(levelname)s")
             logging.Formatter.formatException = lambda *_: ""
-            bellwether._worker_pool.REST = 0.001
+            bellwether._schedule.REST = 0.001
             for decorate in bellwether.leadership(), bellwether.once("a", every=60), bellwether.shards("a", 1):
                 errors = [greenlet.GreenletExit(), Timeout()]
                 while errors:
