@@ -9,6 +9,8 @@ export function noSidecar(address, why) {
   return new SettingError(`${address} is no Bellwether sidecar: ${why}; set BELLWETHER_API to the sidecar's --http`);
 }
 
+/** @typedef {{ term: bigint, epoch: bigint }} Fence */
+
 /** What the sidecar has answered. To read a field that it lacks is a SettingError. */
 export class Answer {
   /**
@@ -55,8 +57,8 @@ export class Answer {
    * @param {string} field
    * @param {number} [ifMissing]
    */
-  number(field, ifMissing) {
-    const value = this.body[field] ?? ifMissing;
+  number(field, ifMissing, object = this.body) {
+    const value = object[field] ?? ifMissing;
     if (typeof value !== "number" || value < 0) throw this.wrong(field);
     return Math.min(value, HOUR);
   }
@@ -69,8 +71,8 @@ export class Answer {
   }
 
   /** The term and the epoch. */
-  fence() {
-    return { term: this.#bigint("term"), epoch: this.#bigint("epoch") };
+  fence(object = this.body) {
+    return { term: this.#bigint("term", object), epoch: this.#bigint("epoch") };
   }
 
   /**
@@ -78,16 +80,37 @@ export class Answer {
    * @param {number} of
    */
   shards(of) {
-    const { shards } = this.body;
-    if (!Array.isArray(shards)) throw this.wrong("shards");
-    const epoch = this.#bigint("epoch");
-    /** @type {Map<number, { term: bigint, epoch: bigint }>} */
-    const fences = new Map();
-    for (const shard of shards) {
-      if (!Number.isInteger(shard?.index) || shard.index < 0 || shard.index >= of) throw this.wrong("index");
-      fences.set(shard.index, { term: this.#bigint("term", shard), epoch });
+    return this.#list("shards", of, (entry) => this.fence(entry));
+  }
+
+  /**
+   * The same for the shards that must move, each with its own validity. An old sidecar has no such list.
+   * @param {number} of
+   */
+  stopping(of) {
+    if (this.body.stopping === undefined) return undefined;
+    return this.#list("stopping", of, (entry) => ({
+      ...this.fence(entry),
+      validFor: this.number("valid_for_ms", undefined, entry),
+    }));
+  }
+
+  /**
+   * @template T
+   * @param {string} field
+   * @param {number} of
+   * @param {(entry: Record<string, unknown>) => T} read
+   */
+  #list(field, of, read) {
+    const entries = this.body[field];
+    if (!Array.isArray(entries)) throw this.wrong(field);
+    /** @type {Map<number, T>} */
+    const list = new Map();
+    for (const entry of entries) {
+      if (!Number.isInteger(entry?.index) || entry.index < 0 || entry.index >= of) throw this.wrong("index");
+      list.set(entry.index, read(entry));
     }
-    return fences;
+    return list;
   }
 
   /** From when and for how long a 200 of /leader, /locks or /shards is valid. */

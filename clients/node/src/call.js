@@ -15,11 +15,15 @@ export const WARN_EVERY = 60_000;
 export const LONG_POLL = 30_000;
 /** Several retries fit into an answer of one second, and cost the sidecar nothing. */
 export const RETRY = 100;
-/** The parameters that older sidecars refuse, and what is missing without each. */
-const NEWER_PARAMETERS = new Map([
-  ["outcome", "no other replica takes over when the leader's work fails"],
-  ["retry_failed", "a failed run is not repeated"],
-]);
+/** The parameters that older sidecars refuse, and what is missing without them. Those of one entry came together. */
+const NEWER_PARAMETERS = [
+  { names: ["outcome"], effect: "no other replica takes over when the leader's work fails" },
+  { names: ["retry_failed"], effect: "a failed run is not repeated" },
+  {
+    names: ["stop_within", "busy", "leaving", "failing"],
+    effect: "a shard that must move waits only for its last answer, and no alert shows shards that fail",
+  },
+];
 /** Those of them that this process has warned of. */
 const refusedParameters = new Set();
 
@@ -113,13 +117,17 @@ export class Call {
   async #send(request, timeout, signal) {
     const answer = await this.#transport.send(request, timeout, signal);
     const [, name = ""] = (answer.status === 400 && /^"(\w+)" is not a parameter/.exec(`${answer.body.error}`)) || [];
-    const effect = NEWER_PARAMETERS.get(name);
-    if (!effect || request.query[name] === undefined) return answer;
-    if (!refusedParameters.has(name)) {
-      refusedParameters.add(name);
-      this.warn(`the sidecar at ${answer.address} does not know ${name}, so ${effect}; upgrade it`);
+    const newer = NEWER_PARAMETERS.find(({ names }) => names.includes(name));
+    if (!newer || request.query[name] === undefined) return answer;
+    if (!refusedParameters.has(newer)) {
+      refusedParameters.add(newer);
+      this.warn(`the sidecar at ${answer.address} does not know ${newer.names[0]}, so ${newer.effect}; upgrade it`);
     }
-    return this.#send({ ...request, query: { ...request.query, [name]: undefined } }, timeout, signal);
+    const query = { ...request.query };
+    // Without its exceptions, `stopped` would release shards whose work still runs.
+    if (query.busy !== undefined) delete query.stopped;
+    for (const name of newer.names) delete query[name];
+    return this.#send({ ...request, query }, timeout, signal);
   }
 
   /**

@@ -2,7 +2,7 @@ import { Agent, ClientRequest } from "node:http";
 import { Answer, noSidecar } from "./answer.js";
 import { now } from "./clock.js";
 
-/** The sidecar's longest answer lists 10,240 shards, in about 450 kB. */
+/** The sidecar's longest answer lists 10,240 stopping shards, in about 700 kB. */
 const BODY_BYTES = 1_048_576;
 
 /**

@@ -110,9 +110,9 @@ export function once(name, options, work) {
 }
 
 /**
- * Runs the work for each shard that this process owns, all at a time. `hold.index` is the shard. When `hold.signal`
- * aborts, the work must stop. Work that returns or throws is called again after a pause. The call never resolves: it
- * rejects when `options.signal` aborts or a setting is wrong, after all work has returned.
+ * Runs the work for each shard that this process owns, up to `maxConcurrent` at a time. `hold.index` is the shard. When
+ * `hold.signal` aborts, the work must stop. Work that returns or throws is called again after a pause. The call never
+ * resolves: it rejects when `options.signal` aborts or a setting is wrong, after all work has returned.
  * @param {string} group
  * @param {ShardsOptions} options
  * @param {(hold: Hold) => unknown} work

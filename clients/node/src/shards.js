@@ -9,8 +9,10 @@ import { WorkerPool } from "./worker-pool.js";
 
 /** The sidecar's own limits. */
 const [OF_MAX, VALID_FOR_MIN] = [10_240, 1000];
-/** No request is open while the member waits for work to stop, so it hears of other changes this much later. */
-const PATIENCE_MAX = 250;
+/** The default, which is also the time that Kubernetes gives a pod to stop. */
+const STOP_WITHIN = 30_000;
+/** Most work stops within this time. One request then reports all of it, and no long poll is cut. */
+const PATIENCE = 10;
 /** A conflict lasts as long as a rollout, and each try is a write to the store. */
 const CONFLICT_PAUSE = 1000;
 
@@ -19,6 +21,10 @@ const CONFLICT_PAUSE = 1000;
  * @property {number} of How many shards the group has. All members must give the same number.
  * @property {number} [validFor] For how many milliseconds the shards stay taken if this process dies. By default 5000.
  *   The holds end if the event loop is blocked for about half as long.
+ * @property {number} [stopWithin] For how many milliseconds a shard that must move waits for its work to return. By
+ *   default 30000, and at most an hour.
+ * @property {number} [maxConcurrent] How many calls of the work may run at a time. By default there is no limit. The
+ *   shards take turns, so the work must return after each round.
  * @property {AbortSignal} [signal] Ends all holds. The call rejects with its reason.
  */
 
@@ -43,10 +49,10 @@ export function shardOf(key, of) {
  */
 export async function ownShards(client, group, options, work) {
   const subject = `shards ${JSON.stringify(String(group))}`;
-  const { of, validFor, signal } = prepare(client, subject, () => readOptions(group, options, work));
+  const { signal, ...settings } = prepare(client, subject, () => readOptions(group, options, work));
   const call = new Call(client, subject, signal);
-  const pool = new WorkerPool(call, work);
-  const member = new Member(call, pool, `/shards/${encodeURIComponent(group)}`, of, validFor);
+  const pool = new WorkerPool(call, work, settings);
+  const member = new Member(call, pool, `/shards/${encodeURIComponent(group)}`, settings);
   const cancel = () => pool.leave(signal?.reason);
   signal?.addEventListener("abort", cancel);
   call.onLoss?.(() => pool.dropAll());
@@ -66,12 +72,15 @@ export async function ownShards(client, group, options, work) {
  */
 function readOptions(group, options, work) {
   checkName("the group's name", group);
-  checkOptions(options, ["of", "validFor", "signal"]);
-  const { of, validFor = VALID_FOR, signal } = options;
+  checkOptions(options, ["of", "validFor", "stopWithin", "maxConcurrent", "signal"]);
+  const { of, validFor = VALID_FOR, stopWithin = STOP_WITHIN, maxConcurrent = Infinity, signal } = options;
   checkWork(work, signal);
   checkOf(of, OF_MAX);
   checkDuration("validFor", validFor, VALID_FOR_MIN, HOUR);
-  return { of, validFor, signal };
+  checkDuration("stopWithin", stopWithin, 0, HOUR);
+  const isLimit = maxConcurrent === Infinity || (Number.isInteger(maxConcurrent) && maxConcurrent >= 1);
+  check(isLimit, "maxConcurrent", maxConcurrent, "a whole number from 1, or leave it out for no limit");
+  return { of, validFor, stopWithin, maxConcurrent, signal };
 }
 
 /** The requests of one member of a group. */
@@ -90,43 +99,49 @@ class Member {
    * @param {Call} call
    * @param {WorkerPool} pool
    * @param {string} path
-   * @param {number} of
-   * @param {number} validFor
+   * @param {{ of: number, validFor: number, stopWithin: number }} settings
    */
-  constructor(call, pool, path, of, validFor) {
+  constructor(call, pool, path, settings) {
     this.#call = call;
     this.#pool = pool;
     this.#path = path;
-    this.#settings = { of, valid_for: duration(validFor) };
+    this.#settings = settings;
   }
 
   /** Sends one request when it is due, and passes its list on. */
   async ask() {
     const [call, pool] = [this.#call, this.#pool];
     await call.pauseUntil(this.#notBefore, pool.finished);
-    const hasStopped = await pool.hasStopped(Math.min(Math.max(this.#renewAt - now(), RENEW_MIN), PATIENCE_MAX));
-    // Also if nothing seems to be left out: an answer that never arrived may have listed more.
-    const stopped = hasStopped ? this.#version : undefined;
-    const untilRenewal = call.isDouble ? Infinity : Math.max(this.#renewAt - now(), 0);
-    const wait = stopped ? Math.min(untilRenewal, LONG_POLL) : 0;
-    const query = { owner: call.id, ...this.#settings, stopped, seen: wait ? stopped : undefined };
-    // After a failure there is no time left to wait.
+    await pool.awaitStops(PATIENCE);
+    pool.finished.throwIfAborted();
+    const [seen, report] = [this.#version, pool.report()];
+    const untilNews = call.isDouble ? Infinity : Math.max(Math.min(this.#renewAt, report.until) - now(), 0);
+    const wait = seen ? Math.min(untilNews, LONG_POLL) : 0;
+    const query = { ...this.#query(report), seen: wait ? seen : undefined };
+    // After a failure there is no time left to wait. Nor does a request wait after one that was cut: the sidecar takes
+    // many in a row that meet a waiting one for two processes with one id.
     this.#renewAt = 0;
-    const answer = await call
-      .ask({ method: "POST", path: this.#path, query, wait }, [200, 409, 412, 503], pool.finished)
-      .finally(() => {
-        this.#notBefore = now() + RETRY;
-      });
+    const signal = wait ? report.outdated : pool.finished;
+    let answer;
+    try {
+      answer = await call.ask({ method: "POST", path: this.#path, query, wait }, [200, 409, 412, 503], signal);
+    } catch (error) {
+      if (error === signal.reason) return;
+      this.#notBefore = now() + RETRY;
+      throw error;
+    }
+    this.#notBefore = now() + RETRY;
     if (answer?.status === 200) {
-      const [fences, grant] = [answer.shards(this.#settings.of), grantOf(answer.validity())];
+      const { of } = this.#settings;
+      const [fences, stopping, grant] = [answer.shards(of), answer.stopping(of), grantOf(answer.validity())];
       this.#version = answer.text("version");
       this.#renewAt = grant.renewAt;
       // A sidecar with too many waiting requests answers at once, with the same version.
-      this.#notBefore = this.#version === stopped ? answer.sent + Math.min(Math.max(wait, RENEW_MIN), RETRY) : 0;
+      this.#notBefore = this.#version === seen ? answer.sent + Math.min(Math.max(wait, RENEW_MIN), RETRY) : 0;
       if (fences.size > 0 && isLate(grant)) {
         this.#warn("an answer has ended before work could start on it; if this repeats, raise validFor");
       }
-      pool.accept(fences, grant);
+      pool.accept(fences, grant, stopping);
     } else if (answer?.status === 409) {
       this.#warn(`${answer.text("error")}; this process gets no shard until all members use the same of`);
       this.#notBefore = now() + CONFLICT_PAUSE * (0.5 + Math.random());
@@ -137,6 +152,24 @@ class Member {
     } else if (now() >= call.giveUpAt(Infinity)) {
       throw call.unavailable();
     }
+  }
+
+  /** @param {import("./worker-pool.js").Report} report */
+  #query({ isLeaving, busy, failing }) {
+    const { of, validFor, stopWithin } = this.#settings;
+    // Also if nothing seems to be left out: an answer that never arrived may have listed more.
+    const stopped = busy && this.#version;
+    return {
+      owner: this.#call.id,
+      of,
+      valid_for: duration(validFor),
+      // A call that ends keeps each shard until its work has returned.
+      stop_within: duration(isLeaving ? HOUR : stopWithin),
+      leaving: isLeaving ? "true" : undefined,
+      stopped,
+      busy: (stopped && busy.join()) || undefined,
+      failing: failing.join() || undefined,
+    };
   }
 
   async giveBack() {

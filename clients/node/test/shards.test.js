@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { getEventListeners, once } from "node:events";
+import { getEventListeners } from "node:events";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { LostError, SettingError, shardOf, shards } from "../src/index.js";
@@ -7,11 +7,15 @@ import { givesBack, stage, told, VALID_FOR } from "./stage.js";
 
 const AWAY = [503, { error: "the store is away" }];
 const REASON = new Error("shutting down");
+/** No hold ends while a test moves the clock by minutes. */
+const LONG = { validFor: 3_600_000 };
 
-/** Text, because JSON.stringify has no 64-bit numbers. */
-function listing(version, terms, { epoch = 1, validFor = VALID_FOR } = {}) {
-  const list = Object.entries(terms).map(([index, term]) => `{"index":${index},"term":${term}}`);
-  return [200, `{"shards":[${list}],"epoch":${epoch},"waited_ms":0,"valid_for_ms":${validFor},"version":"${version}"}`];
+/** Text, because JSON.stringify has no 64-bit numbers. Without `stopping` it is the answer of an old sidecar. */
+function listing(version, terms, { epoch = 1, validFor = VALID_FOR, stopping, stopsIn = validFor } = {}) {
+  const list = (terms, more = "") =>
+    Object.entries(terms).map(([index, term]) => `{"index":${index},"term":${term}${more}}`);
+  const lists = `"shards":[${list(terms)}]${stopping ? `,"stopping":[${list(stopping, `,"valid_for_ms":${stopsIn}`)}]` : ""}`;
+  return [200, `{${lists},"epoch":${epoch},"waited_ms":0,"valid_for_ms":${validFor},"version":"${version}"}`];
 }
 
 async function until(isTrue) {
@@ -19,7 +23,7 @@ async function until(isTrue) {
 }
 
 /** The test answers each request. By default the work ignores its signal, and returns when the test lets it. */
-async function join(t, work, of = 8) {
+async function join(t, work, options) {
   const [open, starts, caller] = [[], [], new AbortController()];
   // It comes first, so that the call ends while its sidecar is still there.
   t.after(() => {
@@ -34,7 +38,9 @@ async function join(t, work, of = 8) {
       starts.push({ hold, end });
       if (work) end((async () => work(hold))());
     });
-  const ended = staged.sidecar.shards("a/b", { of, signal: caller.signal }, record).catch((error) => error);
+  const ended = staged.sidecar
+    .shards("a/b", { of: 8, signal: caller.signal, ...options }, record)
+    .catch((error) => error);
   /** Returns the query of the next request. So the answer has taken effect. */
   const answer = async (reply) => {
     await until(() => open.length);
@@ -42,56 +48,182 @@ async function join(t, work, of = 8) {
     await until(() => open.length);
     return staged.requests.at(-1).query;
   };
-  const staysStopping = async (reply) => {
-    assert.deepEqual(Object.keys(await answer(reply)), ["owner", "of", "valid_for"]);
+  /** Returns the query of the request that replaces the open one. */
+  const interrupted = async (cause) => {
+    open.shift();
+    cause();
+    await until(() => open.length);
+    return staged.requests.at(-1).query;
   };
-  return { ...staged, starts, caller, ended, answer, staysStopping };
+  return { ...staged, starts, caller, ended, answer, interrupted };
 }
 
-test("stopped is sent only after all work that is left out has returned", async (t) => {
-  const { answer, staysStopping, starts, clock, requests, warnings } = await join(t);
-  const { of, valid_for, seen, wait } = await answer(listing("v1", { 0: 10, 1: 11, 2: 12 }));
+/** Makes the rests of shards end at once, and returns their lengths in seconds. */
+function skipRests(t) {
+  const [real, rests] = [setTimeout, []];
+  t.mock.method(globalThis, "setTimeout", (run, time) => {
+    const isRest = time % 1000 === 0 && time !== 5000 && time <= 30_000;
+    return real(run, isRest && rests.push(time / 1000) ? 0 : time);
+  });
+  return rests;
+}
+
+test("a shard that must move is busy until its work has returned, which ends the long poll", async (t) => {
+  const { answer, interrupted, starts, requests, warnings } = await join(t);
+  const { of, valid_for, stop_within, seen, wait } = await answer(listing("v1", { 0: 10, 1: 11, 2: 12 }));
   assert.deepEqual([requests[0].path, of, valid_for, seen, wait], ["/shards/a%2Fb", "8", "5000ms", "v1", "25ms"]);
+  assert.equal(stop_within, "30000ms");
   const [first, second, kept] = starts;
   assert.deepEqual([kept.hold.index, kept.hold.term, kept.hold.epoch], [2, 12n, 1n]);
-  await staysStopping(listing("v2", { 1: 11, 2: 12 }));
+  const moving = listing("v2", { 2: 12 }, { ...LONG, stopping: { 0: 10, 1: 11 } });
+  let query = await answer(moving);
+  assert.deepEqual([query.stopped, query.busy, query.wait], ["v2", "0,1", "30000ms"]);
   assert.ok(first.hold.signal.reason instanceof LostError);
-  assert.deepEqual([first.hold.valid(), second.hold.valid()], [false, true]);
-  await answer(listing("v3", { 2: 12 }));
-  second.end();
-  for (let round = 0; round < 4; round++) {
-    clock.now += VALID_FOR / 4;
-    await staysStopping(listing("v3", { 2: 12 }));
-  }
-  assert.equal(kept.hold.valid(), true);
-  first.end();
-  assert.equal((await answer(listing("v3", { 2: 12 }))).stopped, "v3");
-  assert.deepEqual([starts.length, warnings.length], [3, 1]);
-  assert.match(warnings[0], /work for shard 0 has not returned in time/);
+  assert.deepEqual([first.hold.valid(), second.hold.valid(), kept.hold.valid()], [false, false, true]);
+  query = await interrupted(second.end);
+  // The sidecar takes many requests in a row that meet a waiting one for two processes with one id.
+  assert.deepEqual([query.stopped, query.busy, query.wait], ["v2", "0", undefined]);
+  await answer(moving);
+  query = await interrupted(first.end);
+  assert.deepEqual([query.stopped, query.busy, starts.length, warnings], ["v2", undefined, 3, []]);
 });
 
-test("the return of the work ends the wait for it, also with the longest list", async (t) => {
-  const real = setTimeout;
-  // Only the work can end a wait that has no timer.
-  t.mock.method(globalThis, "setTimeout", (run, time) => real(time === 250 ? () => {} : run, time));
-  const { answer, starts, warnings } = await join(t, ({ signal }) => once(signal, "abort"), 10_240);
+test("work is late only when the last answer for its stopping shard has ended", async (t) => {
+  const { answer, clock, warnings } = await join(t);
+  await answer(listing("v1", { 0: 10 }));
+  for (clock.now of [0, 90, 180]) await answer(listing("v2", {}, { stopping: { 0: 10 } }));
+  // It counts from the sending of the request.
+  await answer(listing("v2", {}, { ...LONG, stopping: { 0: 10 }, stopsIn: 500 }));
+  const gone = listing("v2", {}, { ...LONG, stopping: {} });
+  clock.now = 679;
+  const { busy, wait } = await answer(gone);
+  assert.deepEqual([busy, wait, warnings], ["0", "1ms", []]);
+  clock.now = 680;
+  await answer(gone);
+  const query = await answer(gone);
+  assert.deepEqual([query.stopped, query.busy, query.wait, warnings.length], ["v2", undefined, "30000ms", 1]);
+  assert.match(warnings[0], /work for shard 0 has not returned in time.*raise stopWithin/);
+});
+
+test("an old sidecar hears of no stop while a shard is busy, and a new one hears everything again", async (t) => {
+  const { answer, interrupted, starts, clock, warnings } = await join(t);
+  const refusal = [400, { error: '"stop_within" is not a parameter of this call; the parameters are owner' }];
+  await answer(listing("v1", { 0: 10 }));
+  // An old sidecar that stops keeps the shard beyond its answers, and does not say so.
+  clock.now = VALID_FOR;
+  assert.equal((await answer(listing("v2", {}, LONG))).busy, "0");
+  assert.deepEqual(Object.keys(await answer(refusal)), ["wait", "owner", "of", "valid_for", "seen"]);
+  assert.equal((await answer(listing("v2", {}, LONG))).busy, "0");
+  await interrupted(starts[0].end);
+  assert.equal((await answer(refusal)).stopped, "v2");
+  assert.equal(warnings.filter((warning) => /upgrade it/.test(warning)).length, 1);
+});
+
+test("the longest list arrives whole, and no request has more indexes than the sidecar takes", async (t) => {
+  const { answer, interrupted, starts, caller, clock, warnings } = await join(t, undefined, { of: 10_240 });
   const terms = Array.from({ length: 10_240 }, (_, index) => 2n ** 64n - 1n - BigInt(index));
-  await answer(listing("v1", terms, { validFor: 5000 }));
+  await answer(listing("v1", terms, LONG));
   assert.deepEqual(
     starts.map(({ hold }) => hold.term),
     terms,
   );
-  assert.equal((await answer(listing("v2", {}, { validFor: 5000 }))).stopped, "v2");
-  assert.deepEqual(warnings, []);
+  await interrupted(() => caller.abort());
+  clock.now = 30_000;
+  const lowest = [...Array(256).keys()].join();
+  let query = await answer(listing("v2", {}, { ...LONG, stopping: terms }));
+  assert.deepEqual([query.stopped, query.busy, query.failing], [undefined, undefined, lowest]);
+  query = await interrupted(() => starts.slice(256).map(({ end }) => end()));
+  assert.deepEqual([query.stopped, query.busy, warnings.length], ["v2", lowest, 1]);
+});
+
+test("an aborted call says at once that it leaves, and its slow shards are failing after stopWithin", async (t) => {
+  const { answer, interrupted, starts, caller, clock, warnings } = await join(t, undefined, { stopWithin: 7000 });
+  await answer(listing("v1", { 0: 10, 1: 11 }, LONG));
+  let query = await interrupted(() => caller.abort());
+  assert.deepEqual([query.leaving, query.stop_within], ["true", "3600000ms"]);
+  starts[0].end();
+  const leaving = listing("v2", {}, { ...LONG, stopping: { 0: 10, 1: 11 } });
+  query = await answer(leaving);
+  assert.deepEqual([query.busy, query.failing, query.wait, warnings], ["1", undefined, "7000ms", []]);
+  clock.now = 7000;
+  await answer(leaving);
+  assert.deepEqual([(await answer(leaving)).failing, warnings.length], ["1", 1]);
+  assert.match(warnings[0], /shard 1 has not returned within stopWithin/);
+});
+
+test("a shard is failing while its last call keeps it from starting", async (t) => {
+  const { answer, starts, clock, warnings } = await join(t);
+  await answer(listing("v1", { 0: 10, 1: 11 }));
+  // Shard 0 comes back in a new term. The hold of shard 1 has expired, and its term goes on.
+  clock.now = VALID_FOR;
+  const back = listing("v2", { 0: 12, 1: 11 }, { ...LONG, stopping: {} });
+  const blocked = () => warnings.filter((warning) => /shard 0 cannot start/.test(warning)).length;
+  assert.deepEqual([(await answer(back)).failing, blocked()], ["0", 0]);
+  clock.now += 5000;
+  await answer(back);
+  assert.deepEqual([(await answer(back)).failing, blocked()], ["0,1", 1]);
+  for (const { end } of starts) end();
+  await until(() => starts.length === 4);
+  assert.equal((await answer(back)).failing, undefined);
+});
+
+test("three failures in a row are reported until a call returns or lasts, or the shard moves", async (t) => {
+  skipRests(t);
+  const { answer, starts, clock } = await join(t);
+  const failingAfter = async (results, term = 10) => {
+    for (const isFailure of results) {
+      const count = starts.length;
+      starts.at(-1).end(isFailure ? Promise.reject(new RangeError()) : undefined);
+      await until(() => starts.length > count);
+    }
+    return (await answer(listing(`v${term}`, { 0: term }, LONG))).failing;
+  };
+  await failingAfter([]);
+  assert.deepEqual([await failingAfter([1, 1]), await failingAfter([1])], [undefined, "0"]);
+  assert.deepEqual([await failingAfter([0]), await failingAfter([1, 1, 1])], [undefined, "0"]);
+  clock.now = 59_999;
+  assert.equal(await failingAfter([]), "0");
+  clock.now = 60_000;
+  assert.deepEqual([await failingAfter([]), await failingAfter([1, 1])], [undefined, undefined]);
+  assert.equal(await failingAfter([1]), "0");
+  assert.equal((await answer(listing("v11", {}, LONG))).failing, undefined);
+});
+
+test("a call that hangs counts for maxConcurrent, and a shard that waits in vain is failing", async (t) => {
+  const { answer, starts, clock, warnings } = await join(t, undefined, { maxConcurrent: 1 });
+  await answer(listing("v1", { 0: 10, 1: 11, 2: 12, 3: 13 }, LONG));
+  const rest = listing("v2", { 2: 12, 3: 13 }, { ...LONG, stopping: { 0: 10, 1: 11 } });
+  clock.now = 59_999;
+  const { busy, failing } = await answer(rest);
+  assert.deepEqual([busy, failing, starts.length], ["0", undefined, 1]);
+  clock.now = 60_000;
+  await answer(rest);
+  assert.deepEqual([(await answer(rest)).failing, warnings.length], ["2,3", 1]);
+  assert.match(warnings[0], /maxConcurrent/);
+  starts[0].end();
+  await until(() => starts.length === 2);
+  assert.deepEqual([starts[1].hold.index, (await answer(rest)).failing], [2, undefined]);
+});
+
+test("rounds that never await leave the event loop to the renewals between their turns", async (t) => {
+  const events = [];
+  const work = () => {
+    events.push("round");
+    setImmediate(() => events.push("loop"));
+  };
+  const { answer } = await join(t, work, { maxConcurrent: 1 });
+  await answer(listing("v1", { 0: 10, 1: 11, 2: 12 }, LONG));
+  await until(() => events.length >= 6);
+  assert.deepEqual(events.slice(0, 6), ["round", "loop", "round", "loop", "round", "loop"]);
 });
 
 test("a new term or epoch starts when the old work has returned", async (t) => {
-  const { answer, staysStopping, starts } = await join(t);
+  const { answer, interrupted, starts } = await join(t);
   await answer(listing("v1", { 0: 10 }));
   for (const epoch of [1, 2]) {
-    await staysStopping(listing("v2", { 0: 11 }, { epoch }));
+    assert.equal((await answer(listing("v2", { 0: 11 }, { epoch }))).busy, "0");
     assert.deepEqual([starts.length, starts.at(-1).hold.valid()], [epoch, false]);
-    starts.at(-1).end();
+    await interrupted(starts.at(-1).end);
     await until(() => starts.length > epoch);
     const { hold } = starts.at(-1);
     assert.deepEqual([hold.term, hold.epoch, hold.valid()], [11n, BigInt(epoch), true]);
@@ -99,7 +231,7 @@ test("a new term or epoch starts when the old work has returned", async (t) => {
 });
 
 test("a hold expires during an outage, and its term can come back", async (t) => {
-  const { answer, staysStopping, starts, clock, warnings } = await join(t);
+  const { answer, starts, clock, warnings } = await join(t);
   await answer(listing("v1", { 0: 10, 1: 11 }));
   assert.equal((await answer(AWAY)).wait, undefined);
   const { signal } = starts[0].hold;
@@ -107,7 +239,7 @@ test("a hold expires during an outage, and its term can come back", async (t) =>
   clock.now = (VALID_FOR * 3) / 4;
   await until(() => signal.aborted);
   await answer(AWAY);
-  await staysStopping(listing("v2", { 0: 10 }));
+  assert.equal((await answer(listing("v2", { 0: 10 }))).busy, "1");
   assert.deepEqual([starts.length, starts[0].hold.valid()], [2, false]);
   starts[0].end();
   await until(() => starts.length === 3);
@@ -146,11 +278,7 @@ test("an id that has left loses its holds, and is replaced", async (t) => {
 });
 
 test("work rests after a return, and longer after each failure", async (t) => {
-  const [real, rests, fails] = [setTimeout, [], [1, 1, 1, 1, 1, 1, 1, 0, 1]];
-  t.mock.method(globalThis, "setTimeout", (run, time) => {
-    const isRest = time % 1000 === 0 && time !== 5000;
-    return real(run, isRest && rests.push(time / 1000) ? 0 : time);
-  });
+  const [rests, fails] = [skipRests(t), [1, 1, 1, 1, 1, 1, 1, 0, 1]];
   const work = (hold) => {
     if (hold.index === 1 || fails.length === 0) return told(hold);
     if (fails.shift()) throw new RangeError("a bad tenant");
@@ -171,12 +299,13 @@ test("an answer does not end a rest", async (t) => {
   assert.deepEqual([starts.length, starts[1].hold.term], [2, 11n]);
 });
 
-test("the holds of an aborted call get its reason, and it leaves no listener", async (t) => {
-  const { answer, starts, caller, ended } = await join(t, told);
+test("the holds of an aborted call get its reason, and a prompt stop leaves no listener and only sends DELETE", async (t) => {
+  const { answer, starts, caller, ended, requests } = await join(t, told);
   await answer(listing("v1", { 0: 10 }));
   caller.abort(REASON);
   await ended;
   assert.deepEqual([starts[0].hold.signal.reason, getEventListeners(caller.signal, "abort")], [REASON, []]);
+  assert.deepEqual(requests.slice(2).map(givesBack), [true]);
 });
 
 test("a call that is aborted during its first request leaves", async (t) => {
@@ -201,11 +330,13 @@ test("what can never work ends a call of shards", async (t) => {
     [200, { version: "v1" }],
     listing("v1", { 8: 1 }),
     listing("v1", { 0: null }),
+    listing("v1", {}, { stopping: { 8: 1 } }),
+    listing("v1", {}, { stopping: { 0: 1 }, stopsIn: null }),
     [404, { error: "?" }],
   ];
   const { sidecar, requests } = await stage(t, () => replies.shift());
   while (replies.length) await assert.rejects(sidecar.shards("a", { of: 8 }, assert.fail), SettingError);
-  assert.equal(requests.length, 4);
+  assert.equal(requests.length, 6);
 });
 
 test("wrong arguments of shards are named", async () => {
@@ -215,6 +346,8 @@ test("wrong arguments of shards are named", async () => {
     [/^of is/, "a", {}],
     [/^of is/, "a", { of: 10_241 }],
     [/^validFor/, "a", { of: 8, validFor: 999 }],
+    [/^stopWithin/, "a", { of: 8, stopWithin: -1 }],
+    [/^maxConcurrent/, "a", { of: 8, maxConcurrent: 1.5 }],
     [/^an option/, "a", { of: 8, wait: 1 }],
     [/^work/, "a", { of: 8 }, null],
   ];
