@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -60,6 +61,7 @@ type answer struct {
 	Report     string
 	Warning    string
 	Shards     []listed
+	Stopping   []listed
 	Waited     milliseconds  `json:"waited_ms"`
 	ValidFor   milliseconds  `json:"valid_for_ms"`
 	KnownIn    *milliseconds `json:"known_in_ms"`
@@ -102,10 +104,17 @@ func (s *Sidecar) newCall(what string, work Work) (*call, error) {
 
 func (c *call) givesUp(err error) error { return c.sidecar.givesUp(c.what, err) }
 
-// The parameters that older sidecars refuse, and what is missing without each.
-var newerParameters = map[string]string{
-	"outcome":      "no other replica takes over when the leader's work fails",
-	"retry_failed": "a failed run is not repeated",
+// The parameters that older sidecars refuse, and what is missing without them. Those of one entry came together.
+var newerParameters = []struct {
+	names  []string
+	effect string
+}{
+	{[]string{"outcome"}, "no other replica takes over when the leader's work fails"},
+	{[]string{"retry_failed"}, "a failed run is not repeated"},
+	{
+		[]string{"stop_within", "busy", "leaving", "failing"},
+		"a shard that must move waits only for its last answer, and no alert shows shards that fail",
+	},
 }
 
 // Those of them that this process has warned of.
@@ -121,14 +130,23 @@ func (c *call) send(ctx context.Context, method, target string, timeout time.Dur
 	}
 	path, encoded, _ := strings.Cut(target, "?")
 	query, _ := url.ParseQuery(encoded)
-	for name, effect := range newerParameters {
-		if !query.Has(name) || !strings.HasPrefix(refusal.Error, `"`+name+`" is not a parameter`) {
+	isRefused := func(name string) bool {
+		return query.Has(name) && strings.HasPrefix(refusal.Error, `"`+name+`" is not a parameter`)
+	}
+	for _, newer := range newerParameters {
+		if !slices.ContainsFunc(newer.names, isRefused) {
 			continue
 		}
-		if _, hasWarned := refusedParameters.LoadOrStore(name, nil); !hasWarned {
-			c.log.Warn("bellwether: the sidecar does not know " + name + ", so " + effect + "; upgrade it")
+		if _, hasWarned := refusedParameters.LoadOrStore(newer.names[0], nil); !hasWarned {
+			c.log.Warn("bellwether: the sidecar does not know " + newer.names[0] + ", so " + newer.effect + "; upgrade it")
 		}
-		query.Del(name)
+		// Without its exceptions, stopped would release shards whose work still runs.
+		if query.Has("busy") {
+			query.Del("stopped")
+		}
+		for _, name := range newer.names {
+			query.Del(name)
+		}
 		return c.send(ctx, method, path+"?"+query.Encode(), timeout)
 	}
 	return response, body, nil

@@ -13,7 +13,7 @@ import (
 	"bellwether.dev/clients/go/internal/double"
 )
 
-// The sidecar's longest answer lists 10,240 shards, in about 450 kB.
+// The sidecar's longest answer lists 10,240 stopping shards, in about 700 kB.
 const longestAnswer = 1 << 20
 
 var (

@@ -67,7 +67,7 @@ func ExampleShards() {
 			}
 		}
 		return nil // It is called again after 1 s.
-	})
+	}, bellwether.MaxConcurrent(8))
 	if ctx.Err() == nil {
 		log.Print(err)
 	}

@@ -23,37 +23,6 @@ const (
 // After a holder is known to be dead, the sidecar still has to write to the store.
 const doubtSlack = time.Second
 
-// LockOption is a setting of [Lock].
-type LockOption interface{ applyTo(*lock) }
-
-// Option is a setting of both [Lock] and [Shards].
-type Option interface {
-	LockOption
-	validity() time.Duration
-}
-
-type lockOption func(*lock)
-
-func (o lockOption) applyTo(l *lock) { o(l) }
-
-type validFor time.Duration
-
-func (v validFor) validity() time.Duration { return time.Duration(v) }
-
-func (v validFor) applyTo(l *lock) { l.validFor = v.validity() }
-
-// Wait limits how long [Lock] waits while others hold the lock. With 0 it does not wait. The default is no limit.
-// If a holder may have died, Lock waits until that is known, which can take one lease longer.
-func Wait(limit time.Duration) LockOption { return lockOption(func(l *lock) { l.wait = &limit }) }
-
-// Of lets up to this many hold the lock at a time, each with its own index. Use the same number everywhere.
-// It is 1 to 1,024, by default 1.
-func Of(holders int) LockOption { return lockOption(func(l *lock) { l.of = holders }) }
-
-// ValidFor says how long a lock or a shard stays taken after this process has died. It is 10 ms to 1 h, for shards at
-// least 1 s, and by default 5 s. The sidecar grants no more than its lease.
-func ValidFor(validity time.Duration) Option { return validFor(validity) }
-
 // Lock waits for the lock with this name, runs work, and releases the lock. Any replica can take it, leader or not.
 // The name has 1 to 200 bytes. The lock is not re-entrant.
 //
@@ -88,6 +57,8 @@ type lock struct {
 	wait     *time.Duration
 	of       int
 	validFor time.Duration
+	// The name of an option that is only for shards.
+	wrongOption string
 }
 
 const wrongName = "the name is not valid; use 1 to 200 bytes of UTF-8 without control characters"
@@ -106,6 +77,8 @@ func (l *lock) validate(name string) error {
 	switch {
 	case !isName(name):
 		why = wrongName
+	case l.wrongOption != "":
+		why = l.wrongOption + " is only for Shards; leave it out"
 	case l.wait != nil && *l.wait < 0:
 		why = fmt.Sprintf("Wait: %v is negative; use 0 for no wait, or leave it out for no limit", *l.wait)
 	case l.of < 1 || l.of > mostHolders:

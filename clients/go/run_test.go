@@ -201,8 +201,8 @@ func TestEachCallLogsThatItGivesUp(t *testing.T) {
 }
 
 func TestAnOldSidecarIsAskedAgainWithoutWhatItDoesNotKnow(t *testing.T) {
-	for name := range newerParameters {
-		refusedParameters.Delete(name)
+	for _, newer := range newerParameters {
+		refusedParameters.Delete(newer.names[0])
 	}
 	s := serve(t, lasting)
 	s.unknown.Store([]string{"outcome", "retry_failed"})

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -15,11 +16,15 @@ import (
 const (
 	mostShards             = 10240
 	shortestShardsValidFor = time.Second
+	longestStopWithin      = time.Hour
+	mostIndexes            = 256
 )
 
 const (
-	// No request is open while the member waits for work to stop, so it hears of other changes this much later.
-	longestPatience = 250 * time.Millisecond
+	// It is also the time that Kubernetes gives a pod to stop.
+	defaultStopWithin = 30 * time.Second
+	// Most work stops within this time. One request then reports all of it, and no long poll is cut.
+	stopPatience = 10 * time.Millisecond
 	// A conflict lasts as long as a rollout, and each try is a write to the store.
 	conflictPause = time.Second
 )
@@ -41,10 +46,11 @@ func validateShards(what string, of int) error {
 }
 
 // Shards runs work for each shard of the group that this process owns, each on a goroutine of its own. [Hold.Index] is
-// the shard. All members must give the same number of shards, from 1 to 10,240.
+// the shard. All members must give the same number of shards, from 1 to 10,240. [MaxConcurrent] limits how
+// many calls run at a time.
 //
 // Work that returns is called again after 1 s. Work that fails or panics is logged, and called again after 1 s to 30 s.
-// To lose a shard is no error: the context of its work is cancelled.
+// To lose a shard is no error: the context of its work is cancelled, and the move waits for the work ([StopWithin]).
 //
 // Shards returns only after all work has returned, and never nil. The error is that of ctx, [ErrSetting], or
 // [ErrUnavailable] if the sidecar has never answered.
@@ -59,9 +65,10 @@ func (s *Sidecar) Shards(ctx context.Context, group string, of int, work Work, o
 		return err
 	}
 	m := &member{call: c, path: "/shards/" + inPath(group), owner: newUUID(), of: of, validFor: defaultValidFor}
+	m.limits = limits{stopWithin: defaultStopWithin, maxConcurrent: mostShards}
 	for _, option := range options {
 		if option != nil {
-			m.validFor = option.validity()
+			option.applyToMember(m)
 		}
 	}
 	switch err = validateShards(c.what, of); {
@@ -69,6 +76,11 @@ func (s *Sidecar) Shards(ctx context.Context, group string, of int, work Work, o
 		err = newError(ErrSetting, "%s: %s", c.what, wrongName)
 	case m.validFor < shortestShardsValidFor || m.validFor > longestValidFor:
 		err = newError(ErrSetting, "%s: ValidFor: %v is out of range; use 1 s to 1 h", c.what, m.validFor)
+	case m.stopWithin < 0 || m.stopWithin > longestStopWithin:
+		err = newError(ErrSetting, "%s: StopWithin: %v is out of range; use 0 to 1 h", c.what, m.stopWithin)
+	case m.maxConcurrent < 1:
+		err = newError(ErrSetting, "%s: MaxConcurrent: %d is out of range; use 1 or more, or leave it out for no limit",
+			c.what, m.maxConcurrent)
 	case err == nil:
 		err = m.run(ctx, work)
 	}
@@ -78,6 +90,7 @@ func (s *Sidecar) Shards(ctx context.Context, group string, of int, work Work, o
 // member sends the requests of one call of Shards.
 type member struct {
 	*call
+	limits
 	path, owner string
 	of          int
 	validFor    time.Duration
@@ -90,6 +103,8 @@ type member struct {
 type listed struct {
 	Index int
 	Term  *uint64
+	// Only a shard that is stopping has its own.
+	ValidFor *milliseconds `json:"valid_for_ms"`
 }
 
 func (m *member) run(ctx context.Context, work Work) (err error) {
@@ -100,9 +115,9 @@ func (m *member) run(ctx context.Context, work Work) (err error) {
 	leaving, leave := context.WithCancelCause(ctx)
 	defer leave(nil)
 	// The requests go on while the call ends, so that work that stops slowly still keeps others out.
-	working, pool := newWorkerPool(leaving, m.call, work)
+	working, pool := newWorkerPool(leaving, m.call, work, m.limits)
 	if m.double != nil {
-		m.double.OnLoss(func() { pool.accept(nil, grant{}) })
+		m.double.OnLoss(pool.dropAll)
 	}
 	for working.Err() == nil {
 		failure := m.poll(working, pool)
@@ -131,35 +146,39 @@ func (m *member) run(ctx context.Context, work Work) (err error) {
 
 // poll sends one request, passes its list on, and pauses if the next one must not follow at once.
 func (m *member) poll(ctx context.Context, pool *workerPool) error {
-	query := url.Values{"owner": {m.owner}, "of": {strconv.Itoa(m.of)}, "valid_for": {inQuery(m.validFor)}}
-	var wait time.Duration
-	// Also if nothing seems to be left out: an answer that never arrived may have listed more.
-	if pool.hasStopped(min(max(time.Until(m.renewAt), shortestRenewal), longestPatience)) && m.version != "" {
-		query.Set("stopped", m.version)
-		wait = min(max(time.Until(m.renewAt), 0), longestWait)
-	}
-	if wait > 0 {
-		query.Set("seen", m.version)
+	pool.awaitStops(stopPatience)
+	seen, r := m.version, pool.report(time.Now())
+	query, until := m.query(r), ctx
+	wait := min(time.Until(m.renewAt), time.Until(r.until))
+	if wait > 0 && seen != "" {
+		query.Set("seen", seen)
 		query.Set("wait", inQuery(wait))
+		until = r.current
+	} else {
+		wait = 0
 	}
-	m.renewAt = time.Time{} // After a failure there is no time left to wait.
-	a, err := m.ask(ctx, http.MethodPost, m.path+"?"+query.Encode(), wait+answerTimeout)
-	if err != nil {
+	// After a failure there is no time left to wait. Nor does a request wait after one that was cut: the sidecar takes
+	// many in a row that meet a waiting one for two processes with one id.
+	m.renewAt = time.Time{}
+	a, err := m.ask(until, http.MethodPost, m.path+"?"+query.Encode(), wait+answerTimeout)
+	if err != nil && until.Err() != nil {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	var pause time.Duration
+	stopping, makesSense := a.stopping(m.of)
 	switch terms, isList := a.terms(m.of); {
-	case a.status == http.StatusOK && isList:
+	case a.status == http.StatusOK && isList && makesSense:
 		g := grant{epoch: a.Epoch, from: a.sent.Add(a.Waited.duration()), validity: a.ValidFor.duration()}
 		m.version, m.renewAt = a.Version, time.Now().Add(g.untilRenewal())
-		pool.accept(terms, g)
-		pool.warnOfLateWork()
+		pool.accept(terms, g, stopping)
 		// A short answer comes just before a lease ends, and a higher ValidFor would not change it.
 		if len(terms) > 0 && g.validity >= shortestStart && !g.isUsable() {
 			m.warn("bellwether: an answer has ended before work could start on it; if this repeats, raise ValidFor")
 		}
 		// A sidecar with too many waiting requests answers at once, with the same version.
-		if a.Version == query.Get("stopped") {
+		if a.Version == seen {
 			pause = min(max(wait, shortestRenewal), retryPause) - time.Since(a.sent)
 		}
 	case a.status == http.StatusConflict && a.Error != "":
@@ -168,7 +187,7 @@ func (m *member) poll(ctx context.Context, pool *workerPool) error {
 	case a.status == http.StatusPreconditionFailed && a.Error != "":
 		// Somebody has sent DELETE with this id, so its shards are released already.
 		m.owner, m.version, pause = newUUID(), "", retryPause
-		pool.accept(nil, grant{})
+		pool.dropAll()
 	default:
 		return m.failure(a)
 	}
@@ -176,11 +195,59 @@ func (m *member) poll(ctx context.Context, pool *workerPool) error {
 	return sleep(ctx, pause)
 }
 
+func (m *member) query(r report) url.Values {
+	query := url.Values{
+		"owner": {m.owner}, "of": {strconv.Itoa(m.of)}, "valid_for": {inQuery(m.validFor)},
+		"stop_within": {inQuery(m.stopWithin)},
+	}
+	if r.isLeaving {
+		query.Set("leaving", "true")
+		// A call that ends keeps each shard until its work has returned.
+		query.Set("stop_within", inQuery(longestStopWithin))
+	}
+	// Also if nothing seems to be left out: an answer that never arrived may have listed more.
+	if m.version != "" && !r.isTooBusy {
+		query.Set("stopped", m.version)
+		if len(r.busy) > 0 {
+			query.Set("busy", joined(r.busy))
+		}
+	}
+	if len(r.failing) > 0 {
+		query.Set("failing", joined(r.failing))
+	}
+	return query
+}
+
+func joined(indexes []int) string {
+	texts := make([]string, len(indexes))
+	for at, index := range indexes {
+		texts[at] = strconv.Itoa(index)
+	}
+	return strings.Join(texts, ",")
+}
+
+func (l listed) isOneOf(of int) bool { return l.Term != nil && l.Index >= 0 && l.Index < of }
+
+// stopping returns the shards that must move, or nil for an old sidecar, and whether they make sense.
+func (a answer) stopping(of int) (map[int]kept, bool) {
+	if a.Stopping == nil {
+		return nil, true
+	}
+	stopping := make(map[int]kept, len(a.Stopping))
+	for _, shard := range a.Stopping {
+		if !shard.isOneOf(of) || shard.ValidFor == nil {
+			return nil, false
+		}
+		stopping[shard.Index] = kept{*shard.Term, shard.ValidFor.duration()}
+	}
+	return stopping, true
+}
+
 // terms returns the term of each listed shard by its index, and whether the answer is such a list.
 func (a answer) terms(of int) (map[int]uint64, bool) {
 	terms := make(map[int]uint64, len(a.Shards))
 	for _, shard := range a.Shards {
-		if shard.Term == nil || shard.Index < 0 || shard.Index >= of {
+		if !shard.isOneOf(of) {
 			return nil, false
 		}
 		terms[shard.Index] = *shard.Term

@@ -17,13 +17,24 @@ import (
 
 type terms = map[int]uint64
 
-func listingFor(validMS, epoch int, version string, shards terms) reply {
+func entries(shards terms, more string) string {
 	var list []string
 	for index, term := range shards {
-		list = append(list, fmt.Sprintf(`{"index":%d,"term":%d}`, index, term))
+		list = append(list, fmt.Sprintf(`{"index":%d,"term":%d%s}`, index, term, more))
 	}
+	return strings.Join(list, ",")
+}
+
+// listingFor is the answer of an old sidecar.
+func listingFor(validMS, epoch int, version string, shards terms) reply {
 	return reply{200, fmt.Sprintf(`{"shards":[%s],"epoch":%d,"waited_ms":0,"valid_for_ms":%d,"version":%q}`,
-		strings.Join(list, ","), epoch, validMS, version)}
+		entries(shards, ""), epoch, validMS, version)}
+}
+
+// stopping makes it the answer of a new one.
+func (r reply) stopping(validMS int, shards terms) reply {
+	list := entries(shards, fmt.Sprintf(`,"valid_for_ms":%d`, validMS))
+	return reply{r.status, `{"stopping":[` + list + "]," + r.body[1:]}
 }
 
 func listing(version string, shards terms) reply { return listingFor(3_600_000, 1, version, shards) }
@@ -44,13 +55,19 @@ type group struct {
 	ended  chan error
 }
 
-func join(t *testing.T, first reply, work Work) *group {
+func join(t *testing.T, first reply, work Work, options ...Option) *group {
 	t.Parallel()
 	g := &group{starts: make(chan started, mostShards), ended: make(chan error, 1)}
 	g.reply.Store(&first)
 	g.script = serve(t, func(r *http.Request) reply {
+		wait, _ := time.ParseDuration(r.FormValue("wait"))
+		if wait == longestWait {
+			wait = time.Hour // So a client that sits it out fails the test.
+		}
+		ctx, cancel := context.WithTimeout(r.Context(), wait)
+		defer cancel()
 		for strings.HasSuffix(g.reply.Load().body, fmt.Sprintf(`"version":%q}`, r.FormValue("seen"))) {
-			if sleep(r.Context(), time.Millisecond) != nil {
+			if sleep(ctx, time.Millisecond) != nil {
 				break
 			}
 		}
@@ -78,7 +95,7 @@ func join(t *testing.T, first reply, work Work) *group {
 			case <-over:
 				return nil
 			}
-		})
+		}, options...)
 	}()
 	return g
 }
@@ -113,63 +130,78 @@ func (g *group) answer(r reply) url.Values {
 	return query
 }
 
-func (g *group) staysStopping(r reply) {
+// asks waits for a request with these parameters. An empty value means that it lacks one.
+func (g *group) asks(wanted string) {
 	g.t.Helper()
-	if query := g.answer(r); len(query) != len([]string{"owner", "of", "valid_for"}) || len(g.starts) > 0 {
-		g.t.Fatalf("it asks with %v, and has started %d more", query, len(g.starts))
-	}
+	query, _ := url.ParseQuery(wanted)
+	eventually(g.t, wanted, func() bool {
+		return slices.ContainsFunc(g.seen("POST"), func(request string) bool {
+			for name := range query {
+				if parameter(request, name) != query.Get(name) {
+					return false
+				}
+			}
+			return true
+		})
+	})
 }
 
-// change sets a reply, and waits until the client has confirmed its version.
-func (g *group) change(version string, shards terms) {
+// change sets a reply, and waits for a request with these parameters.
+func (g *group) change(r reply, wanted string) {
 	g.t.Helper()
-	r := listing(version, shards)
 	g.reply.Store(&r)
-	g.await("stopped=" + version)
+	g.asks(wanted)
 }
 
-func TestStoppedIsSentOnlyAfterAllWorkThatIsLeftOutHasReturned(t *testing.T) {
+func TestAShardThatMustMoveIsBusyUntilItsWorkHasReturnedWhichEndsTheLongPoll(t *testing.T) {
 	g := join(t, listing("v1", terms{0: 10, 1: 11, 2: 12}), nil)
 	s := g.started(3)
-	if request := g.await("POST /shards/a%2Fb?of=10240&"); parameter(request, "valid_for") != "5000ms" {
-		t.Error(request)
-	}
-	g.await("&seen=v1&stopped=v1&valid_for=5000ms&wait=30000ms")
-	g.staysStopping(listing("v2", terms{1: 11, 2: 12}))
-	wantError(t, context.Cause(s[0].ctx), ErrLost)
-	if s[0].Valid() || !s[1].Valid() {
-		t.Error("the wrong hold has ended")
-	}
+	g.await("POST /shards/a%2Fb?of=10240&")
+	g.await("&seen=v1&stop_within=30000ms&stopped=v1&valid_for=5000ms&wait=30000ms")
 	s[2].pass(30 * time.Minute)
-	g.answer(listing("v3", terms{2: 12}))
-	s[1].end <- s[1].ctx.Err()
-	g.staysStopping(listing("v3", terms{2: 12}))
-	if s[2].Remaining() <= 30*time.Minute || s[2].Term != 12 || s[2].Epoch != 1 {
+	g.change(listing("v2", terms{2: 12}).stopping(3_600_000, terms{0: 10, 1: 11}), "stopped=v2&busy=0,1&wait=30000ms")
+	wantError(t, context.Cause(s[0].ctx), ErrLost)
+	if s[1].Valid() || s[2].Remaining() <= 30*time.Minute || s[2].Term != 12 || s[2].Epoch != 1 {
 		t.Errorf("term %d of epoch %d remains for %v", s[2].Term, s[2].Epoch, s[2].Remaining())
 	}
+	s[1].end <- s[1].ctx.Err()
+	// The sidecar takes many requests in a row that meet a waiting one for two processes with one id.
+	g.asks("stopped=v2&busy=0&wait=")
 	s[0].end <- nil
-	g.await("stopped=v3")
+	g.asks("stopped=v2&busy=")
 	if warnings := g.seen("WARN"); len(warnings) > 0 {
 		t.Error(warnings)
 	}
 }
 
-func TestTheReturnOfTheWorkEndsTheWaitForIt(t *testing.T) {
-	c, _ := (&Sidecar{API: "unix:/unused"}).newCall("a", nothing)
-	ctx, cancel := context.WithCancel(background)
-	defer cancel()
-	running := make(chan struct{})
-	_, pool := newWorkerPool(ctx, c, func(ctx context.Context, hold *Hold) error {
-		close(running)
-		<-ctx.Done()
-		return sleep(background, 10*time.Millisecond)
-	})
-	pool.accept(terms{0: 10}, grant{from: time.Now(), validity: time.Hour})
-	receive(t, running)
-	pool.accept(nil, grant{})
-	if !pool.hasStopped(patience) {
-		t.Error("it has waited in vain")
+func TestAnOldSidecarHearsOfNoStopWhileAShardIsBusyAndANewOneHearsEverythingAgain(t *testing.T) {
+	refusedParameters.Delete("stop_within")
+	g := join(t, listing("v1", terms{0: 10, 1: 11}), nil)
+	s := g.started(2)
+	g.unknown.Store([]string{"busy", "stop_within"})
+	g.change(listing("v2", nil), "seen=v2&stop_within=&busy=&stopped=")
+	if requests := g.seen("stopped=v2"); len(requests) != len(g.seen("busy=0%2C1")) || len(g.seen("upgrade it")) != 1 {
+		t.Error(g.seen(""))
 	}
+	g.unknown.Store([]string{})
+	s[1].end <- nil
+	g.asks("stopped=v2&busy=0&stop_within=30000ms&wait=30000ms")
+	g.unknown.Store([]string{"busy", "stop_within"})
+	s[0].end <- nil
+	if g.asks("stopped=v2&busy=&stop_within="); len(g.seen("upgrade it")) != 1 {
+		t.Error(g.seen("WARN"))
+	}
+}
+
+func TestACancelledCallSaysAtOnceThatItLeavesAndItsSlowShardsAreFailingAfterStopWithin(t *testing.T) {
+	g := join(t, listing("v1", terms{0: 10, 1: 11}), nil, StopWithin(0))
+	s := g.started(2)
+	g.asks("wait=30000ms&stop_within=0ms")
+	g.cancel()
+	g.asks("leaving=true&stop_within=3600000ms&wait=")
+	s[0].end <- nil
+	g.change(listing("v2", nil).stopping(3_600_000, terms{0: 10, 1: 11}), "leaving=true&stopped=v2&busy=1&failing=1")
+	g.await("within StopWithin")
 }
 
 func TestTheLongestListArrivesWhole(t *testing.T) {
@@ -183,7 +215,7 @@ func TestTheLongestListArrivesWhole(t *testing.T) {
 			t.Fatalf("shard %d has term %d", s.Index, s.Term)
 		}
 	}
-	g.change("v2", nil)
+	g.change(listing("v2", nil).stopping(3_600_000, all), "stopped=v2&busy=")
 }
 
 func TestANewTermOrEpochStartsWhenTheOldWorkHasReturned(t *testing.T) {
@@ -191,12 +223,14 @@ func TestANewTermOrEpochStartsWhenTheOldWorkHasReturned(t *testing.T) {
 	s := g.started(1)[0]
 	for _, epoch := range []int{1, 2} {
 		version := fmt.Sprint("e", epoch)
-		g.staysStopping(listingFor(3_600_000, epoch, version, terms{0: 11}))
+		if g.change(listingFor(3_600_000, epoch, version, terms{0: 11}), "busy=0&stopped="+version); len(g.starts) > 0 {
+			t.Fatal("two calls overlap")
+		}
 		s.end <- nil
 		if s = g.started(1)[0]; s.Term != 11 || s.Epoch != uint64(epoch) || !s.Valid() {
 			t.Errorf("term %d of epoch %d", s.Term, s.Epoch)
 		}
-		g.await("stopped=" + version)
+		g.asks("busy=&stopped=" + version)
 	}
 }
 
@@ -208,7 +242,7 @@ func TestAShardExpiresDuringAnOutageAndItsTermCanComeBack(t *testing.T) {
 	}
 	s[0].pass(45 * time.Minute)
 	s[1].pass(45 * time.Minute)
-	g.staysStopping(listing("v2", terms{0: 10}))
+	g.change(listing("v2", terms{0: 10}), "stopped=v2&busy=1")
 	wantError(t, context.Cause(s[0].ctx), ErrLost, "not renewed in time")
 	s[0].end <- nil
 	if again := g.started(1)[0]; again.Term != 10 || !again.Valid() {
@@ -221,12 +255,12 @@ func TestAShardExpiresDuringAnOutageAndItsTermCanComeBack(t *testing.T) {
 
 func TestNoShardStartsOnALateOrShortAnswer(t *testing.T) {
 	c, _ := (&Sidecar{API: "unix:/unused"}).newCall("a", nothing)
-	_, pool := newWorkerPool(background, c, untilDone)
+	_, pool := newWorkerPool(background, c, untilDone, limits{maxConcurrent: 1})
 	for _, g := range []grant{
 		{from: time.Now().Add(-46 * time.Minute), validity: time.Hour},
 		{from: time.Now().Add(time.Hour), validity: 99 * time.Millisecond},
 	} {
-		pool.accept(terms{0: 10}, g)
+		pool.accept(terms{0: 10}, g, nil)
 		pool.locked(func() {
 			if len(pool.turns) > 0 {
 				t.Errorf("work has started on %+v", g)
@@ -271,10 +305,9 @@ func TestWorkThatEndsInAnyWayIsCalledAgainAfterARest(t *testing.T) {
 }
 
 func TestTheRestGrowsWithEachFailure(t *testing.T) {
-	var s shard
-	for call, want := range []time.Duration{1, 2, 4, 8, 16, 30, 30, 1, 1} {
-		if rest := s.nextRest(call != 7); rest != want*time.Second {
-			t.Errorf("%v after call %d", rest, call)
+	for failures, want := range []time.Duration{1, 1, 2, 4, 8, 16, 30, 30} {
+		if rest := restAfter(failures); rest != want*time.Second {
+			t.Errorf("%v after %d failures", rest, failures)
 		}
 	}
 }
@@ -292,7 +325,8 @@ func TestARefusalEndsShardsAfterTheWork(t *testing.T) {
 
 func TestWhatCanNeverWorkEndsShards(t *testing.T) {
 	noTerm := reply{200, `{"version":"v1","shards":[{"index":0}]}`}
-	for _, r := range []reply{{200, `{"version":"v1"}`}, noTerm, listing("v1", terms{8: 1}), {404, "{}"}} {
+	outOfRange := listing("v1", nil).stopping(1, terms{8: 1})
+	for _, r := range []reply{{200, `{"version":"v1"}`}, noTerm, listing("v1", terms{8: 1}), outOfRange, {404, "{}"}} {
 		s := serve(t, always(r))
 		ctx, cancel := context.WithTimeout(background, patience)
 		wantError(t, s.Shards(ctx, "a", 8, never(t)), ErrSetting)
@@ -309,6 +343,10 @@ func TestWrongArgumentsOfShardsAreNamed(t *testing.T) {
 	wantError(t, s.Shards(background, "a", 10241, nothing), ErrSetting, "of: 10241")
 	wantError(t, s.Shards(background, "a", 8, nil), ErrSetting, "the work")
 	wantError(t, s.Shards(background, "a", 8, nothing, nil, ValidFor(time.Second-1)), ErrSetting, "ValidFor")
+	wantError(t, s.Shards(background, "a", 8, nothing, StopWithin(-1)), ErrSetting, "StopWithin")
+	wantError(t, s.Shards(background, "a", 8, nothing, MaxConcurrent(0)), ErrSetting, "MaxConcurrent")
+	wantError(t, s.Lock(background, "a", nothing, StopWithin(0)), ErrSetting, "StopWithin", "only for Shards")
+	wantError(t, s.Lock(background, "a", nothing, MaxConcurrent(1)), ErrSetting, "MaxConcurrent", "only for Shards")
 	defer func() {
 		err, _ := recover().(error)
 		wantError(t, err, ErrSetting, "of: -1")

@@ -16,28 +16,45 @@ const (
 	shortestRest = time.Second
 	// Work that keeps failing fills no log, and is soon tried again after a repair.
 	longestRest = 30 * time.Second
+	// Even with a StopWithin of 0, work that stops when it is told causes no warning.
+	shortestStop = time.Second
 )
 
 var errGoexit = errors.New("it has ended its goroutine")
 
+type limits struct {
+	stopWithin    time.Duration
+	maxConcurrent int
+}
+
 // workerPool decides when the work of each shard starts and must stop.
 type workerPool struct {
+	limits
 	// When it is done, all work must stop, and no more starts.
-	leaving          context.Context
+	leaving context.Context
+	// It is done when leaving is, and all work has returned.
+	working          context.Context
 	work             Work
 	log              *slog.Logger
 	expired, leftOut error
 	isTimeless       bool
 	finish           context.CancelFunc
-	// It gets a value when stopping becomes empty.
-	stopped chan struct{}
+	// It gets a value when a call returns.
+	returns chan struct{}
 
 	mutex  sync.Mutex
 	grant  grant
 	shards map[int]*shard
-	turns  map[int]turn
-	// The indexes of the turns whose term is left out, and when each must have returned. Zero once that is logged.
-	stopping map[int]time.Time
+	// The shards that wait for a turn, in the order of their arrival.
+	due   []*shard
+	turns map[int]*turn
+	// The indexes of the turns whose term is left out, while the sidecar may keep that index for this owner.
+	busy  map[int]bool
+	stall stall
+	// When all work should have returned. It is zero until the first report that says that the call ends.
+	stopBy time.Time
+	// It ends the context of the last report.
+	outdate context.CancelFunc
 	// One timer ends all holds on time, also while a request hangs.
 	alarm *time.Timer
 	// All holds expire together, and one warning says enough.
@@ -46,27 +63,64 @@ type workerPool struct {
 
 // shard is one term of a shard, for as long as the answers list it.
 type shard struct {
-	term, epoch      uint64
-	restAfterFailure time.Duration
-	rest             *time.Timer
+	index       int
+	term, epoch uint64
+	// In a row.
+	failures int
+	rest     *time.Timer
+	// When it last began to wait for a turn, and since when it waits for a call whose hold has ended.
+	dueAt, blockedAt time.Time
+	said             said
 }
 
 // turn is one call of the work that has not returned.
 type turn struct {
 	shard *shard
 	hold  *Hold
+	// After it, another owner may have the shard.
+	deadline time.Time
+	said     said
+}
+
+// stall is the time in which no call has returned.
+type stall struct {
+	since time.Time
+	said  said
+}
+
+// kept is a term that must move, and for how long an answer keeps it for this owner.
+type kept struct {
+	term     uint64
+	validity time.Duration
+}
+
+// report is what the sidecar must be told.
+type report struct {
+	isLeaving bool
+	// More shards are busy than one request can name.
+	isTooBusy     bool
+	busy, failing []int
+	// From this time on, another report can differ.
+	until time.Time
+	// It is done when the sidecar could hand over more.
+	current context.Context
 }
 
 // newWorkerPool also returns a context that is done when leaving is, and all work has returned.
-func newWorkerPool(leaving context.Context, c *call, work Work) (context.Context, *workerPool) {
+func newWorkerPool(leaving context.Context, c *call, work Work, l limits) (context.Context, *workerPool) {
 	working, finish := context.WithCancel(context.Background())
 	w := &workerPool{
-		leaving: leaving, work: work, log: c.log, finish: finish, stopped: make(chan struct{}, 1),
+		limits: l, leaving: leaving, working: working, work: work, log: c.log, finish: finish,
 		expired: c.expiry(), leftOut: newError(ErrLost, "a shard of %s moves to another owner", c.what),
-		isTimeless: c.double != nil,
-		shards:     map[int]*shard{}, turns: map[int]turn{}, stopping: map[int]time.Time{},
+		isTimeless: c.double != nil, returns: make(chan struct{}, 1), outdate: func() {},
+		shards: map[int]*shard{}, turns: map[int]*turn{}, busy: map[int]bool{},
 	}
-	context.AfterFunc(leaving, func() { w.locked(w.finishIfIdle) })
+	context.AfterFunc(leaving, func() {
+		w.locked(func() {
+			w.outdate()
+			w.finishIfIdle()
+		})
+	})
 	return working, w
 }
 
@@ -76,27 +130,83 @@ func (w *workerPool) locked(change func()) {
 	change()
 }
 
-// hasStopped says whether all work has returned whose term an answer has left out. It waits that long for it.
-func (w *workerPool) hasStopped(patience time.Duration) (isEmpty bool) {
+// awaitStops waits until all work has returned that must stop, or for that long.
+func (w *workerPool) awaitStops(patience time.Duration) {
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
-	for {
-		if w.locked(func() { isEmpty = len(w.stopping) == 0 }); isEmpty {
-			return true
+	for isOver := false; ; {
+		if w.locked(func() { isOver = len(w.busy) == 0 && w.leaving.Err() == nil }); isOver {
+			return
 		}
 		select {
-		case <-w.stopped:
+		case <-w.returns:
+		case <-w.working.Done():
+			return
 		case <-timer.C:
-			return false
+			return
 		}
 	}
 }
 
-// accept takes all that an answer lists.
-func (w *workerPool) accept(terms map[int]uint64, g grant) {
+// report also gives the warnings that are due.
+func (w *workerPool) report(now time.Time) (r report) {
+	found := newReview(now)
+	w.locked(func() {
+		w.outdate()
+		r.current, w.outdate = context.WithCancel(w.working)
+		r.isLeaving, r.isTooBusy = w.leaving.Err() != nil, len(w.busy) > mostIndexes
+		for index := range w.busy {
+			r.busy = append(r.busy, index)
+		}
+		w.review(found, r.isLeaving)
+	})
+	for text, index := range found.warnings {
+		w.log.Warn("bellwether: the work for a shard "+text, "shard", index)
+	}
+	r.busy, r.failing, r.until = lowest(r.busy), lowest(found.failing), found.until
+	return r
+}
+
+func lowest(indexes []int) []int {
+	slices.Sort(indexes)
+	indexes = slices.Compact(indexes)
+	return indexes[:min(len(indexes), mostIndexes)]
+}
+
+// The caller has the mutex.
+func (w *workerPool) review(r *review, isLeaving bool) {
+	if isLeaving && w.stopBy.IsZero() {
+		w.stopBy = r.now.Add(max(w.stopWithin, shortestStop))
+	}
+	for index, t := range w.turns {
+		if t.shard != w.shards[index] && !w.isTimeless {
+			r.leftOut(t)
+		}
+		if isLeaving {
+			r.leaving(t, w.stopBy)
+		}
+	}
+	if isLeaving {
+		return
+	}
+	turns := w.turns
+	if !w.grant.isWorthStarting() {
+		turns = nil // In an outage no shard could start anyway.
+	}
+	for index, s := range w.shards {
+		r.listed(s, turns[index])
+	}
+	if len(w.turns) >= w.maxConcurrent {
+		for _, s := range w.due {
+			r.waiting(s, &w.stall)
+		}
+	}
+}
+
+// accept takes all that an answer lists. An old sidecar does not say what is stopping, and that map is then nil.
+func (w *workerPool) accept(terms map[int]uint64, g grant, stopping map[int]kept) {
 	w.mutex.Lock()
 	defer w.mutex.Unlock()
-	deadline := w.grant.deadline()
 	w.grant = g
 	for index, s := range w.shards {
 		if term, isListed := terms[index]; !isListed || term != s.term || g.epoch != s.epoch {
@@ -104,38 +214,36 @@ func (w *workerPool) accept(terms map[int]uint64, g grant) {
 			delete(w.shards, index)
 		}
 	}
+	w.due = slices.DeleteFunc(w.due, func(s *shard) bool { return s != w.shards[s.index] })
+	clear(w.busy)
 	for index, t := range w.turns {
 		if t.shard == w.shards[index] {
 			t.hold.extend(g)
-		} else if _, isKnown := w.stopping[index]; !isKnown {
-			t.hold.end(w.leftOut)
-			w.stopping[index] = deadline
+			t.deadline = later(t.deadline, g.deadline())
+			continue
+		}
+		t.hold.end(w.leftOut)
+		k, isKept := stopping[index]
+		if isKept && k.term == t.shard.term && g.epoch == t.shard.epoch {
+			t.deadline = later(t.deadline, g.from.Add(k.validity))
+		}
+		// Calls that hang for shards that are gone must not fill the list.
+		if isKept || stopping == nil || time.Now().Before(t.deadline) {
+			w.busy[index] = true
 		}
 	}
 	for index, term := range terms {
 		if w.shards[index] == nil {
-			w.shards[index] = &shard{term: term, epoch: g.epoch}
+			w.shards[index] = &shard{index: index, term: term, epoch: g.epoch}
+			w.queue(w.shards[index])
 		}
-		w.start(index)
 	}
+	w.startDue()
 	w.watch()
 	w.finishIfIdle()
 }
 
-func (w *workerPool) warnOfLateWork() {
-	var late []int
-	w.locked(func() {
-		for index, deadline := range w.stopping {
-			if !deadline.IsZero() && time.Now().After(deadline) {
-				late, w.stopping[index] = append(late, index), time.Time{}
-			}
-		}
-	})
-	if len(late) > 0 {
-		w.log.Warn("bellwether: the work for a shard has not returned in time, and another owner may have started; "+
-			"make it stop sooner, or raise ValidFor", "shard", slices.Min(late))
-	}
-}
+func (w *workerPool) dropAll() { w.accept(nil, grant{}, nil) }
 
 // watch ends the holds that are due, and sets the alarm for the next one. The caller has the mutex.
 func (w *workerPool) watch() {
@@ -152,16 +260,26 @@ func (w *workerPool) watch() {
 	}
 }
 
-// start does nothing unless the shard's work is due. The caller has the mutex.
-func (w *workerPool) start(index int) {
-	s, g := w.shards[index], w.grant
-	if _, isRunning := w.turns[index]; s == nil || s.rest != nil || isRunning {
-		return
+// queue does nothing unless the shard's work is due. The caller has the mutex.
+func (w *workerPool) queue(s *shard) {
+	if s != nil && s == w.shards[s.index] && s.rest == nil && w.turns[s.index] == nil {
+		s.dueAt, s.blockedAt = time.Now(), time.Time{}
+		w.due = append(w.due, s)
 	}
-	if w.leaving.Err() != nil || !g.isWorthStarting() {
-		return
+}
+
+// The caller has the mutex.
+func (w *workerPool) startDue() {
+	for len(w.due) > 0 && len(w.turns) < w.maxConcurrent && w.leaving.Err() == nil && w.grant.isWorthStarting() {
+		w.start(w.due[0])
+		w.due = w.due[1:]
 	}
-	g.term, g.index = s.term, index
+}
+
+// The caller has the mutex.
+func (w *workerPool) start(s *shard) {
+	g := w.grant
+	g.term, g.index = s.term, s.index
 	ctx, hold := newHold(w.leaving, g, w.expired)
 	hold.leaving, hold.isTimeless = w.leaving, w.isTimeless
 	began := time.Now()
@@ -170,8 +288,8 @@ func (w *workerPool) start(index int) {
 			w.warnOfExpiry(began)
 		}
 	})
-	w.turns[index] = turn{s, hold}
-	go w.run(ctx, w.turns[index])
+	w.turns[s.index] = &turn{shard: s, hold: hold, deadline: g.deadline()}
+	go w.run(ctx, w.turns[s.index])
 }
 
 // warnOfExpiry warns unless it has done so since the hold began.
@@ -187,7 +305,7 @@ func (w *workerPool) warnOfExpiry(began time.Time) {
 	}
 }
 
-func (w *workerPool) run(ctx context.Context, t turn) {
+func (w *workerPool) run(ctx context.Context, t *turn) {
 	err := errGoexit
 	defer func() {
 		// One bad shard must not stop the others.
@@ -198,42 +316,55 @@ func (w *workerPool) run(ctx context.Context, t turn) {
 		if hasFailed {
 			w.log.Warn("bellwether: the work for a shard has failed", "shard", t.hold.Index, "error", err)
 		}
-		w.locked(func() { w.returned(t, hasFailed) })
+		w.locked(func() {
+			if hasFailed {
+				t.shard.failures++
+			} else if err == nil {
+				t.shard.failures = 0
+			}
+			w.returned(t)
+		})
 	}()
 	if !t.hold.Valid() {
-		err = nil
+		err = ctx.Err()
 		return
 	}
 	err = w.work(ctx, t.hold)
 }
 
 // The caller has the mutex.
-func (w *workerPool) returned(t turn, hasFailed bool) {
-	index, s := t.hold.Index, t.shard
-	delete(w.turns, index)
-	delete(w.stopping, index)
-	if len(w.stopping) == 0 && len(w.stopped) == 0 {
-		w.stopped <- struct{}{}
+func (w *workerPool) returned(t *turn) {
+	s := t.shard
+	delete(w.turns, s.index)
+	w.stall = stall{since: time.Now()}
+	if w.busy[s.index] {
+		if delete(w.busy, s.index); len(w.busy) <= mostIndexes {
+			w.outdate()
+		}
+	}
+	if len(w.returns) == 0 {
+		w.returns <- struct{}{}
 	}
 	if t.hold.end(context.Canceled) == context.Canceled {
-		s.rest = time.AfterFunc(s.nextRest(hasFailed), func() {
+		s.rest = time.AfterFunc(restAfter(s.failures), func() {
 			w.locked(func() {
 				s.rest = nil
-				w.start(index)
+				w.queue(s)
+				w.startDue()
 			})
 		})
 	}
-	w.start(index)
+	w.queue(w.shards[s.index])
+	w.startDue()
 	w.finishIfIdle()
 }
 
-func (s *shard) nextRest(hasFailed bool) time.Duration {
-	if !hasFailed {
-		s.restAfterFailure = 0
-		return shortestRest
+func restAfter(failures int) time.Duration {
+	rest := shortestRest
+	for ; failures > 1 && rest < longestRest; failures-- {
+		rest *= 2
 	}
-	s.restAfterFailure = min(max(2*s.restAfterFailure, shortestRest), longestRest)
-	return s.restAfterFailure
+	return min(rest, longestRest)
 }
 
 // The caller has the mutex.

@@ -16,6 +16,9 @@ import (
 // All processes must use the same number.
 const shards = 16
 
+// At most so many rounds run at a time, and so need a connection to the database.
+const rounds = 4
+
 // In place of your database.
 var tenants = []string{"acme", "globex", "hooli", "initech", "stark", "tyrell", "umbrella", "wonka"}
 
@@ -31,7 +34,7 @@ func serve(_ context.Context, hold *bellwether.Hold) error {
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	err := bellwether.Shards(ctx, "tenants", shards, serve)
+	err := bellwether.Shards(ctx, "tenants", shards, serve, bellwether.MaxConcurrent(rounds))
 	stop()
 	if !errors.Is(err, context.Canceled) {
 		log.Fatal(err)
