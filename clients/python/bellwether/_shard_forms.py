@@ -72,6 +72,11 @@ class Threads:
 
     def _dispatch(self, new: list[Turn], lost: list[Turn]) -> None:
         for turn in new:
+            # Among threads that compute, these starts can take a minute, and the pool waits for them.
+            self._pool.leave_if_stopped()
+            if not turn.hold.valid():
+                self._pool.returned(turn, None)
+                continue
             name = f"shard {turn.hold.index}"
             try:
                 threading.Thread(

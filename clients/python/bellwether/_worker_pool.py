@@ -63,6 +63,10 @@ class WorkerPool:
                 self._membership.hurry()
             self._look(0)
 
+    def leave_if_stopped(self) -> None:
+        if self._must_leave():
+            self.leave()
+
     def returned(self, turn: Turn, error: BaseException | None) -> None:
         # In a forked child the lock may be taken for ever.
         if self._is_inherited():
@@ -159,8 +163,7 @@ class WorkerPool:
         # In a forked child the lock may be taken for ever.
         if self._is_inherited():
             return False
-        if self._must_leave():
-            self.leave()
+        self.leave_if_stopped()
         with self._lock:
             if self._is_over():
                 return False

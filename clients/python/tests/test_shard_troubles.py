@@ -139,3 +139,19 @@ class Limit(Member):
         self.started(32)
         self.skipped += LONG * 3 / 4
         self.assert_warned("not renewed in time.*32 calls.*max_concurrent")
+
+    def test_a_stop_does_not_wait_until_all_shards_have_a_thread(self) -> None:
+        # Among threads that compute, each start takes a good part of a second.
+        start, names = threading.Thread.start, []
+
+        def start_and_stop(thread: threading.Thread) -> None:
+            if thread.name.startswith("shard "):
+                names.append(thread.name)
+                self.stop.set()
+            start(thread)
+
+        self.patch("threading.Thread.start", start_and_stop)
+        self.script = [FOUR]
+        self.join(lambda: None)
+        self.ended.result(PATIENCE)
+        self.assertEqual(names, ["shard 0"])
