@@ -6,7 +6,7 @@ import threading
 
 import bellwether
 
-# All processes must use the same number. Each shard that a process owns has a thread while its work runs.
+# All processes must use the same number.
 SHARDS = 16
 
 stopping = threading.Event()
@@ -16,7 +16,8 @@ def tenants() -> list[str]:
     return ["acme", "globex", "hooli", "initech", "stark", "tyrell", "umbrella", "wonka"]  # In place of your database.
 
 
-@bellwether.shards("tenants", of=SHARDS, stop=stopping)
+# Each call has a thread. Too many that compute would delay the renewals, so the shards take turns.
+@bellwether.shards("tenants", of=SHARDS, max_concurrent=4, stop=stopping)
 def serve_tenants() -> None:
     """One round for one shard. The next one starts after a second, and so finds new tenants."""
     hold = bellwether.current()

@@ -305,6 +305,38 @@ fn control_the_parent_of_django_s_reloader_leads_if_ready_starts_the_thread() ->
     })
 }
 
+/// Counts the open connections at each new one. It keeps them all, so that the garbage collector closes none.
+const CONNECTIONS: &str = r"
+import tenants
+from django.db.backends.signals import connection_created
+
+opened, counts = [], []
+
+def count(connection, **_):
+    opened.append(connection)
+    counts.append(sum(it.connection is not None for it in list(opened)))
+    if len(opened) >= 256:
+        tenants.stopping.set()
+
+connection_created.connect(count)
+tenants.serve_tenants()
+assert len(opened) >= 256 and max(counts) <= 4, counts
+";
+
+#[test]
+fn django_serves_256_shards_with_four_connections_at_a_time() -> Result<()> {
+    if !has_libraries() {
+        return skip(NO_LIBRARIES);
+    }
+    Application::test("recipes/django", Timing::Long, |application| {
+        let mut rounds = python("-c");
+        rounds.arg(CONNECTIONS);
+        let exit = application.start(A, rounds)?.process.wait_exit()?;
+        ensure!(exit.success(), "the rounds have ended with {exit}");
+        Ok(())
+    })
+}
+
 #[test]
 fn two_processes_with_node_cron_run_each_tick_once() -> Result<()> {
     if !has_libraries() {
