@@ -89,6 +89,20 @@ class Fake(Case):
                     stop.set()
         self.assertEqual(self.warnings, [])
 
+    def test_shards_take_turns_and_a_slow_stop_ends_the_call(self) -> None:
+        stop, served = threading.Event(), []
+
+        @self.fake.shards("a", 3, stop_within=60, max_concurrent=1, stop=stop)
+        def serve() -> None:
+            served.append(bellwether.current().index)
+            if len(served) == 3:
+                stop.set()
+                bellwether.current().wait()
+                threading.Event().wait(0.05)
+
+        serve()
+        self.assertEqual((served, self.warnings), ([0, 1, 2], []))
+
     def test_a_wait_ends_although_the_test_has_frozen_the_clock(self) -> None:
         self.patch("time.monotonic", lambda: 0)
         self.fake.refuse()
