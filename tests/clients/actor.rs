@@ -10,8 +10,8 @@
 //! | `returned`, `skipped`, `cancelled`, `error <kind> <message>` | the call is over |
 //! | `runs <state>…` | after that, what the double says of the job |
 //!
-//! It obeys the lines `end`, `fail`, `ignore`, `heed` and `cancel` on its stdin, and with the option `double` also
-//! `refuse`, `take_away` and `grant`. SIGTERM makes it exit with 0.
+//! It obeys the lines `end`, `fail`, `ignore`, `heed`, `heed_once` and `cancel` on its stdin, and with the option
+//! `double` also `refuse`, `take_away` and `grant`. SIGTERM makes it exit with 0.
 
 use std::fmt::{self, Display};
 use std::io::Write as _;

@@ -3,8 +3,8 @@
 
 use crate::step::Kind;
 use crate::step::Step::{self, *};
-use crate::step::TWO_SHARDS;
 use crate::step::Worker::A;
+use crate::step::{FOUR_SHARDS, TWO_SHARDS};
 use crate::trial::Version;
 
 pub const WITH_THE_DOUBLE: Version = |kind, steps| {
@@ -39,7 +39,8 @@ fn map(kind: Kind, step: Step, before: &[Step]) -> Mapping {
         InEtcd | OldSidecar | OldPackage | NoSidecar | OtherElection | Flag(..) | UnixSocket(_) | ProxyVariables
         | MuchLater | Quit(_) | Double | Refuse | TakeAway | Grant | RunsAre(_) => return Mapping::Impossible,
         // It gives all shards of a group or none, and only a sidecar knows the time zones.
-        Options(text) if step == TWO_SHARDS || text.contains("timezone") => return Mapping::Impossible,
+        Options(text) if text.contains("timezone") => return Mapping::Impossible,
+        TWO_SHARDS | FOUR_SHARDS | HeedOnce(_) | MemberIs(..) | Failing(_) => return Mapping::Impossible,
 
         // A sidecar that stops lets locks and jobs go on.
         Terminate(A) if matches!(kind, Kind::Lock | Kind::Once) => Refuse,
@@ -66,10 +67,13 @@ fn map(kind: Kind, step: Step, before: &[Step]) -> Mapping {
         | WorksOn(A, _)
         | IsValid(A)
         | GoesOn(A)
+        | OutlastsARest(A)
+        | HasServed(A, _)
         | Told(A)
         | Warned(A)
         | Logged(A, _)
         | WarnedOnce(A, _)
+        | NotLogged(A, _)
         | Returns(A)
         | Cancelled(A)
         | Skips(A)
@@ -95,10 +99,13 @@ fn map(kind: Kind, step: Step, before: &[Step]) -> Mapping {
         | IsValid(_)
         | GoesOn(_)
         | GoesOnUntilNextRun(_)
+        | OutlastsARest(_)
+        | HasServed(..)
         | Told(_)
         | Warned(_)
         | Logged(..)
         | WarnedOnce(..)
+        | NotLogged(..)
         | Returns(_)
         | Cancelled(_)
         | Skips(_)

@@ -114,6 +114,8 @@ pub enum Step {
     IgnoreSignal(Worker),
     /// The work that has ignored the signal returns now, and other work when it gets the signal.
     HeedSignal(Worker),
+    /// One call of the work that has ignored the signal returns now.
+    HeedOnce(Worker),
     /// Its call is cancelled.
     Cancel(Worker),
     /// It gets SIGTERM, and its handler exits with 0.
@@ -134,6 +136,10 @@ pub enum Step {
     GoesOn(Worker),
     /// Its hold is valid until the next run of the job is due.
     GoesOnUntilNextRun(Worker),
+    /// Its hold is valid until work that has just returned is due again.
+    OutlastsARest(Worker),
+    /// Its work has started for so many different shards.
+    HasServed(Worker, usize),
     /// The signal of the loss reaches its work.
     Told(Worker),
     /// It has printed a warning.
@@ -142,6 +148,8 @@ pub enum Step {
     Logged(Worker, &'static str),
     /// It has printed exactly one warning with this text.
     WarnedOnce(Worker, &'static str),
+    /// It has printed no warning with this text.
+    NotLogged(Worker, &'static str),
     Returns(Worker),
     Cancelled(Worker),
     Skips(Worker),
@@ -150,6 +158,10 @@ pub enum Step {
     /// The call ends with the error `lost`. For leadership and shards a loss is no error, and the call waits for the next hold.
     Lost(Worker),
 
+    /// `GET /shards` comes to show the member of replica a in this state, with so many shards.
+    MemberIs(&'static str, usize),
+    /// `GET /shards` and the metric of replica a come to count so many failing shards. Its log names any.
+    Failing(u32),
     /// The state of the job's last run once it is over, and its exit code.
     JobIs(&'static str, Option<u64>),
     /// What the double says of the runs of the job.
@@ -159,3 +171,4 @@ pub enum Step {
 }
 
 pub const TWO_SHARDS: Step = Step::Options(r#"{"of": 2}"#);
+pub const FOUR_SHARDS: Step = Step::Options(r#"{"of": 4}"#);

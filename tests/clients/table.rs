@@ -10,13 +10,17 @@ use crate::double::WITH_THE_DOUBLE;
 use crate::runner::{Runner, in_parallel, with_installed};
 use crate::step::Kind::{Leadership, Lock, Once, Shards};
 use crate::step::Step::{self, *};
-use crate::step::TWO_SHARDS;
 use crate::step::Timing::{Default, Long, Short};
 use crate::step::Worker::{A, A2, B, RivalA, RivalB};
+use crate::step::{FOUR_SHARDS, TWO_SHARDS};
 use crate::trial::{AS_WRITTEN, Row, Trial, WITH_THE_OLD_PACKAGE, WITH_THE_OLD_SIDECAR, cases, play};
 
 const FAILED: &str = "the work failed";
 const RETRY_FAILED: Step = Options(r#"{"retry_failed": true}"#);
+const LATE: &str = "has not returned in time";
+const ONE_AT_A_TIME: Step = Options(r#"{"max_concurrent": 1}"#);
+/// Shorter than an answer, so the last answer decides.
+const STOP_AT_ONCE: Step = Options(r#"{"stop_within_ms": 0}"#);
 const AGAIN: Step = Options(r#"{"again": true}"#);
 
 macro_rules! scenarios {
@@ -180,21 +184,62 @@ scenarios! {
         Shards, Long: [OldPackage, Works(A), Waits(RivalB), Terminate(A), Told(A), Works(RivalB)];
         Once, Long: [OldPackage, Works(A), End(A), Returns(A), JobIs("ended", Some(0))];
     }
+    // Each language spells an option in its own way, so a text has only the end of its name.
     a_setting_that_can_never_work_is_an_error {
         Leadership, Default: [Flag("--answer-validity", "50ms"), Raises(A, "setting", "--answer-validity")];
         Lock, Long: [Options(r#"{"of": 2000}"#), Raises(A, "setting", "2000")];
         Once, Long: [Options(r#"{"every_ms": null, "schedule": "0 2 * * *", "timezone": "Mars/Olympus"}"#),
             Raises(A, "setting", "Mars/Olympus")];
         Shards, Long: [Options(r#"{"of": 20000}"#), Raises(A, "setting", "20000")];
+        Shards, Long: [NewPackage, Options(r#"{"stop_within_ms": 7200000}"#), Raises(A, "setting", "ithin")];
+        Shards, Long: [NewPackage, Options(r#"{"max_concurrent": 0}"#), Raises(A, "setting", "oncurrent")];
     }
     the_work_of_a_shard_is_called_again_after_a_return_and_after_an_error {
         Shards, Long: [Works(A), Waits(RivalB), End(A), Works(A), Fail(A), Works(A), Warned(A), Waits(RivalB)];
     }
-    a_shard_moves_when_its_work_has_returned_or_its_answer_has_expired_and_the_other_goes_on {
+    a_shard_moves_when_its_work_has_returned_or_its_time_to_stop_is_over_and_the_other_goes_on {
         Shards, Long: [TWO_SHARDS, WorksOn(A, 2), IgnoreSignal(A), Waits(RivalB), Told(A), Waits(RivalB),
             HeedSignal(A), Works(RivalB), IsValid(A)];
-        Shards, Short: [TWO_SHARDS, WorksOn(A, 2), IgnoreSignal(A), Works(RivalB), Told(A), GoesOn(A),
-            WarnedOnce(A, "has not returned in time")];
+        Shards, Short: [NewPackage, TWO_SHARDS, Options(r#"{"stop_within_ms": 3000}"#), WorksOn(A, 2), IgnoreSignal(A),
+            Works(RivalB), Told(A), OutlastsARest(A), WarnedOnce(A, LATE)];
+        Shards, Short: [OldPackage, TWO_SHARDS, WorksOn(A, 2), IgnoreSignal(A), Works(RivalB), Told(A), IsValid(A),
+            WarnedOnce(A, LATE)];
+    }
+    a_move_waits_for_work_that_outlasts_its_answer {
+        Shards, Short: [NewPackage, NewSidecar, TWO_SHARDS, WorksOn(A, 2), IgnoreSignal(A), Waits(RivalB), Told(A),
+            KeepsWaiting(RivalB), HeedSignal(A), Works(RivalB), IsValid(A), NotLogged(A, LATE)];
+    }
+    a_slow_shard_delays_no_other_and_is_never_reported_as_stopped {
+        Shards, Long: [NewPackage, NewSidecar, FOUR_SHARDS, WorksOn(A, 4), IgnoreSignal(A), Waits(RivalB), Told(A),
+            Told(A), HeedOnce(A), Works(RivalB), OutlastsARest(RivalB), HeedOnce(A), Works(RivalB)];
+        // That sidecar cannot be told which shard is slow, so both wait.
+        Shards, Long: [OldSidecar, FOUR_SHARDS, WorksOn(A, 4), IgnoreSignal(A), Waits(RivalB), Told(A), Told(A),
+            HeedOnce(A), OutlastsARest(A), Waits(RivalB), HeedOnce(A), WorksOn(RivalB, 2), WarnedOnce(A, "upgrade")];
+    }
+    a_cancelled_member_hands_over_each_finished_shard_and_keeps_only_the_one_that_hangs {
+        Shards, Short: [NewPackage, NewSidecar, Options(r#"{"of": 3}"#), STOP_AT_ONCE, WorksOn(A, 3), IgnoreSignal(A),
+            Cancel(A), Told(A), Told(A), Told(A), HeedOnce(A), Works(RivalB), HeedOnce(A), Works(RivalB),
+            GoesOn(RivalB), Failing(1), WarnedOnce(A, "ithin"), NotLogged(A, LATE),
+            Cancel(RivalB), Told(RivalB), Told(RivalB), Cancelled(RivalB), Waits(A), MemberIs("leaving", 1),
+            HeedOnce(A), Cancelled(A)];
+    }
+    a_shard_that_comes_back_to_a_call_that_hangs_is_failing_until_it_starts {
+        Shards, Short: [NewPackage, NewSidecar, TWO_SHARDS, STOP_AT_ONCE, WorksOn(A, 2), IgnoreSignal(A), Works(RivalB),
+            Told(A), Cancel(RivalB), Told(RivalB), Cancelled(RivalB), Failing(1), MemberIs("working", 2),
+            WarnedOnce(A, "cannot start"), IsValid(A), HeedSignal(A), Works(A), Failing(0)];
+    }
+    work_that_keeps_failing_is_failing_until_it_returns {
+        Shards, Short: [NewPackage, NewSidecar, Works(A), Fail(A), Works(A), Fail(A), Works(A), Failing(0), Fail(A),
+            Failing(1), Works(A), End(A), Failing(0)];
+    }
+    shards_take_turns_under_a_limit {
+        Shards, Long: [NewPackage, Options(r#"{"of": 3, "max_concurrent": 2}"#), WorksOn(A, 2), IsValid(A), End(A),
+            Works(A), OutlastsARest(A), HasServed(A, 3)];
+        // The first shard is due again, and the third has waited longer.
+        Shards, Long: [NewPackage, Options(r#"{"of": 3}"#), ONE_AT_A_TIME, Works(A), End(A), Works(A), OutlastsARest(A),
+            End(A), Works(A), HasServed(A, 3)];
+        // Two shards move, and at least one of them only waits for its turn.
+        Shards, Long: [NewPackage, NewSidecar, FOUR_SHARDS, ONE_AT_A_TIME, Works(A), IgnoreSignal(A), Works(RivalB)];
     }
     a_cancelled_member_keeps_its_shards_until_the_work_has_returned_and_starts_no_other {
         Shards, Short: [Works(A), IgnoreSignal(A), Waits(RivalB), Cancel(A), Told(A), KeepsWaiting(RivalB),

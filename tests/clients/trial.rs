@@ -1,6 +1,6 @@
 //! Plays the steps of a row with one runner and one kind.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -22,6 +22,9 @@ use crate::step::{Kind, Step, Timing, Worker};
 
 /// How long a worker is watched for what it must not do. A shorter time could only make a test pass wrongly.
 const A_WHILE: Duration = Duration::from_millis(300);
+/// The packages call the work of a shard again so long after it has returned.
+const REST: Duration = Duration::from_secs(1);
+const GROUP: &str = "mail/tenants";
 /// The shortest interval that a job may have. The next run is due after half of it.
 pub const EVERY: Duration = Duration::from_secs(10);
 
@@ -80,7 +83,7 @@ struct Unexpected(String);
 impl Unexpected {
     /// Whether it can follow from a hold that ended early, or from a renewal that arrived late.
     fn can_be_a_stall(&self) -> bool {
-        ["told", "error lost", "start", "skipped", "warned again"].iter().any(|event| self.0.starts_with(event))
+        ["told", "error lost", "start", "skipped", "warned"].iter().any(|event| self.0.starts_with(event))
     }
 }
 
@@ -102,7 +105,7 @@ impl Trial {
         let mut options = match kind {
             Kind::Leadership => json!({}),
             Kind::Lock => json!({"name": "import/customer 7", "valid_for_ms": validity_ms}),
-            Kind::Shards => json!({"name": "mail/tenants", "of": 1, "valid_for_ms": validity_ms}),
+            Kind::Shards => json!({"name": GROUP, "of": 1, "valid_for_ms": validity_ms}),
             Kind::Once => {
                 let every = if timing == Timing::Long { Duration::from_hours(1) } else { EVERY };
                 json!({"name": "report", "ttl_ms": validity_ms, "every_ms": every.as_millis()})
@@ -189,6 +192,7 @@ impl Trial {
             Step::Fail(worker) => self.actor(worker)?.order("fail"),
             Step::IgnoreSignal(worker) => self.ignore_signal(worker)?,
             Step::HeedSignal(worker) => self.actor(worker)?.order("heed"),
+            Step::HeedOnce(worker) => self.actor(worker)?.order("heed_once"),
             Step::Cancel(worker) => self.actor(worker)?.order("cancel"),
 
             Step::Waits(worker) => self.is_silent(worker, A_WHILE)?,
@@ -198,18 +202,21 @@ impl Trial {
             Step::IsValid(worker) => self.is_valid_at(worker, now() + A_WHILE)?,
             Step::GoesOn(worker) => self.is_valid_at(worker, now() + 3 * Timing::Short.validity())?,
             Step::GoesOnUntilNextRun(worker) => self.goes_on_until_next_run(worker)?,
+            Step::OutlastsARest(worker) => self.is_valid_at(worker, now() + REST + A_WHILE)?,
+            Step::HasServed(worker, shards) => self.has_served(worker, shards)?,
             Step::Told(worker) => drop(self.expect(worker, "told")?),
             Step::Warned(worker) => drop(self.warnings(worker, "")?),
             Step::Logged(worker, text) => drop(self.warnings(worker, text)?),
-            Step::WarnedOnce(worker, text) => {
-                ensure!(self.warnings(worker, text)? == 1, Unexpected("warned again".into()));
-            }
+            Step::WarnedOnce(worker, text) => self.warned_once(worker, text)?,
+            Step::NotLogged(worker, text) => self.has_not_logged(worker, text)?,
             Step::Cancelled(worker) => self.exits_after(worker, "cancelled", "")?,
             Step::Returns(worker) => self.exits_after(worker, "returned", "")?,
             Step::Skips(worker) => self.exits_after(worker, "skipped", "")?,
             Step::Raises(worker, error, text) => self.exits_after(worker, &format!("error {error}"), text)?,
             Step::Lost(_) if matches!(self.kind, Kind::Leadership | Kind::Shards) => {}
             Step::Lost(worker) => self.exits_after(worker, "error lost", "")?,
+            Step::MemberIs(state, shards) => self.member_is(state, shards)?,
+            Step::Failing(shards) => self.failing(shards)?,
             Step::JobIs(state, exit_code) => self.job_is(state, exit_code)?,
             Step::RunsAre(states) => ensure!(self.expect(Worker::A, "runs")?.text == format!("runs {states}")),
             Step::MuchLater => self.replicas.backdate_the_run()?,
@@ -230,6 +237,38 @@ impl Trial {
     fn goes_on_until_next_run(&mut self, worker: Worker) -> Result<()> {
         let due = self.started_at(worker)? + EVERY / 2;
         self.is_valid_at(worker, due)
+    }
+
+    fn has_served(&mut self, worker: Worker, shards: usize) -> Result<()> {
+        let starts = self.actor(worker)?.events.iter().filter(|event| event.is("start"));
+        let served: BTreeSet<_> = starts.filter_map(Event::index).collect();
+        ensure!(served.len() == shards, "it has served {served:?}");
+        Ok(())
+    }
+
+    /// Waits until `GET /shards` shows such a member of replica a.
+    fn wait_for_member(&mut self, is_it: impl Fn(&Value) -> bool) -> Result<()> {
+        let sidecar = self.replicas.sidecar(Worker::A)?;
+        wait_for_some("GET /shards shows that", || {
+            let groups = sidecar.request("GET", "/shards", &[])?.json();
+            let mut members = groups["groups"][0]["members"].as_array().into_iter().flatten();
+            Ok(members.any(|member| member["holder"] == "a" && is_it(member)).then_some(()))
+        })
+    }
+
+    fn member_is(&mut self, state: &str, shards: usize) -> Result<()> {
+        self.wait_for_member(|it| it["state"] == state && it["shards"].as_array().map(Vec::len) == Some(shards))
+    }
+
+    fn failing(&mut self, shards: u32) -> Result<()> {
+        self.wait_for_member(|member| member["failing_count"] == shards)?;
+        let sidecar = self.replicas.sidecar(Worker::A)?;
+        let series = format!("bellwether_shards_failing{{group={GROUP:?}}}");
+        wait_for_some("the metric has that", || Ok(sidecar.metric(&series)?.filter(|it| *it == f64::from(shards))))?;
+        if shards > 0 {
+            sidecar.wait_for_log("fail")?;
+        }
+        Ok(())
     }
 
     fn job_is(&mut self, state: &str, exit_code: Option<u64>) -> Result<()> {
@@ -290,6 +329,16 @@ impl Trial {
         let program = &self.actor(worker)?.program;
         let count = || program.stderr().lines().filter(|line| line.contains(text)).count();
         wait_for_some("a warning", || Ok(Some(count()).filter(|count| *count > 0)))
+    }
+
+    fn warned_once(&mut self, worker: Worker, text: &str) -> Result<()> {
+        ensure!(self.warnings(worker, text)? == 1, Unexpected("warned again".into()));
+        Ok(())
+    }
+
+    fn has_not_logged(&mut self, worker: Worker, text: &str) -> Result<()> {
+        ensure!(!self.actor(worker)?.program.stderr().contains(text), Unexpected(format!("warned: {text}")));
+        Ok(())
     }
 
     /// There must be only `valid` until after this time.

@@ -14,6 +14,8 @@ const say = (event, time = Date.now()) => console.log(`${time * 1000} ${event}`)
 /** `end` and `fail`, until a work obeys them. */
 const commands = [];
 let ignoresLoss = false;
+/** So many calls of the work must heed the signal that they have ignored. */
+let mustHeed = 0;
 const caller = new AbortController();
 /** One for each work that waits. */
 const sleepers = [];
@@ -29,6 +31,7 @@ const input = createInterface({ input: process.stdin });
 input.on("close", () => process.exit(0));
 input.on("line", (line) => {
   if (line === "ignore" || line === "heed") ignoresLoss = line === "ignore";
+  else if (line === "heed_once") mustHeed++;
   else if (line === "cancel") caller.abort();
   else if (line === "refuse") fake.refuse();
   else if (line === "take_away") fake.takeAway();
@@ -55,7 +58,13 @@ async function work(hold) {
   signal.addEventListener("abort", told);
   const timer = setInterval(report, VALID_EVERY);
   report();
-  while (commands.length === 0 && (!isTold || ignoresLoss)) await new Promise((resolve) => sleepers.push(resolve));
+  while (commands.length === 0 && (!isTold || ignoresLoss)) {
+    if (isTold && mustHeed > 0) {
+      mustHeed--;
+      break;
+    }
+    await new Promise((resolve) => sleepers.push(resolve));
+  }
   clearInterval(timer);
   signal.removeEventListener("abort", told);
   if (commands.shift() === "fail") throw new Error("the work failed");
@@ -65,10 +74,11 @@ async function work(hold) {
 function call() {
   const sidecar = given.double ? fake : new Sidecar({ startTimeout: given.start_timeout_ms });
   const { name, of, schedule, timezone, valid_for_ms: validFor, retry_failed: retryFailed } = given;
+  const { stop_within_ms: stopWithin, max_concurrent: maxConcurrent } = given;
   const { signal } = caller;
   if (kind === "leadership") return sidecar.leadership(work, { signal });
   if (kind === "lock") return sidecar.lock(name, work, { wait: given.wait_ms, of, validFor, signal });
-  if (kind === "shards") return sidecar.shards(name, { of, validFor, signal }, work);
+  if (kind === "shards") return sidecar.shards(name, { of, validFor, stopWithin, maxConcurrent, signal }, work);
   const options = { schedule, timezone, every: given.every_ms, ttl: given.ttl_ms, retryFailed, signal };
   const job = sidecar.once(name, options, work);
   return given.again ? job.again() : job();

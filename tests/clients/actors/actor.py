@@ -57,18 +57,25 @@ def begin() -> bellwether.Hold:
     return hold
 
 
+def takes(order: str) -> bool:
+    """Only one of several threads gets an order."""
+    try:
+        orders.remove(order)
+    except KeyError:
+        return False
+    return True
+
+
 def goes_on(hold: bellwether.Hold, is_told: bool) -> bool:
-    if "fail" in orders:
-        orders.remove("fail")
+    if takes("fail"):
         raise RuntimeError("the work failed")
-    if "end" in orders:
-        orders.remove("end")
+    if takes("end"):
         return False
     at = time.time_ns()
     # After a cancellation only the hold of a shard must end. The others may last until the work has returned.
     if hold.valid() and (sys.argv[1] == "shards" or not cancel.is_set()):
         say(f"valid {hold.index}", at)
-    return not is_told or "ignore" in orders
+    return not is_told or ("ignore" in orders and not takes("heed_once"))
 
 
 def work() -> bool:

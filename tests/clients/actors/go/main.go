@@ -30,15 +30,18 @@ type settings struct {
 	Of                       *int
 	Wait                     *int64 `json:"wait_ms"`
 	ValidFor                 *int64 `json:"valid_for_ms"`
+	StopWithin               *int64 `json:"stop_within_ms"`
+	MaxConcurrent            *int   `json:"max_concurrent"`
 	Every                    int64  `json:"every_ms"`
 	TTL                      int64  `json:"ttl_ms"`
 	StartTimeout             int64  `json:"start_timeout_ms"`
 }
 
 var (
-	results = make(chan error, 1)
-	ignores atomic.Bool
-	fake    = bellwethertest.NewFakeSidecar()
+	results  = make(chan error, 1)
+	heedOnce = make(chan struct{}, 1)
+	ignores  atomic.Bool
+	fake     = bellwethertest.NewFakeSidecar()
 )
 
 func say(at time.Time, event string) { fmt.Println(at.UnixMicro(), event) }
@@ -54,6 +57,8 @@ func obey(cancel func()) {
 			results <- errors.New("the work failed")
 		case "ignore", "heed":
 			ignores.Store(lines.Text() == "ignore")
+		case "heed_once":
+			heedOnce <- struct{}{}
 		case "cancel":
 			cancel()
 		case "refuse":
@@ -71,6 +76,7 @@ func work(ctx context.Context, hold *bellwether.Hold) error {
 	say(time.Now(), fmt.Sprint("start ", hold.Term, hold.Index))
 	ticker := time.NewTicker(validEvery)
 	defer ticker.Stop()
+	var mustHeed chan struct{}
 	for told := ctx.Done(); told != nil || ignores.Load(); {
 		// After a cancellation only the hold of a shard ends. The others last until the work has returned.
 		isCancelled := context.Cause(ctx) == context.Canceled && os.Args[1] != "shards"
@@ -81,9 +87,11 @@ func work(ctx context.Context, hold *bellwether.Hold) error {
 		case <-ticker.C:
 		case err := <-results:
 			return err
+		case <-mustHeed:
+			return ctx.Err()
 		case <-told:
 			say(time.Now(), fmt.Sprint("told ", hold.Index))
-			told = nil
+			told, mustHeed = nil, heedOnce
 		}
 	}
 	return ctx.Err()
@@ -110,7 +118,14 @@ func act(ctx context.Context, kind string, s settings) (ran bool, err error) {
 		}
 		return true, sidecar.Lock(ctx, s.Name, work, options...)
 	case "shards":
-		return true, sidecar.Shards(ctx, s.Name, *s.Of, work, bellwether.ValidFor(millis(*s.ValidFor)))
+		options := []bellwether.Option{bellwether.ValidFor(millis(*s.ValidFor))}
+		if s.StopWithin != nil {
+			options = append(options, bellwether.StopWithin(millis(*s.StopWithin)))
+		}
+		if s.MaxConcurrent != nil {
+			options = append(options, bellwether.MaxConcurrent(*s.MaxConcurrent))
+		}
+		return true, sidecar.Shards(ctx, s.Name, *s.Of, work, options...)
 	case "once":
 		return sidecar.Once(ctx, bellwether.Job{
 			Name: s.Name, Schedule: s.Schedule, Timezone: s.Timezone, Every: millis(s.Every), TTL: millis(s.TTL),
