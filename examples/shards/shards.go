@@ -20,11 +20,16 @@ const shards = 16
 const rounds = 4
 
 // In place of your database.
-var tenants = []string{"acme", "globex", "hooli", "initech", "stark", "tyrell", "umbrella", "wonka"}
+func tenants() (names []string) {
+	for number := range 40 {
+		names = append(names, fmt.Sprint("tenant-", number))
+	}
+	return names
+}
 
 // One round for one shard. The next one starts after a second.
 func serve(_ context.Context, hold *bellwether.Hold) error {
-	for _, tenant := range tenants {
+	for _, tenant := range tenants() {
 		if hold.Valid() && bellwether.ShardOf(tenant, shards) == hold.Index {
 			fmt.Println(tenant, os.Getpid(), hold.Term)
 		}

@@ -6,7 +6,7 @@ const SHARDS = 16;
 // At most so many rounds run at a time, and so need a connection to the database.
 const ROUNDS = 4;
 // In place of your database.
-const tenants = ["acme", "globex", "hooli", "initech", "stark", "tyrell", "umbrella", "wonka"];
+const tenants = Array.from({ length: 40 }, (_, number) => `tenant-${number}`);
 
 const stopping = new AbortController();
 process.once("SIGTERM", () => stopping.abort());

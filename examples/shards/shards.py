@@ -13,7 +13,7 @@ stopping = threading.Event()
 
 
 def tenants() -> list[str]:
-    return ["acme", "globex", "hooli", "initech", "stark", "tyrell", "umbrella", "wonka"]  # In place of your database.
+    return [f"tenant-{number}" for number in range(40)]  # In place of your database.
 
 
 # Each call has a thread. Too many that compute would delay the renewals, so the shards take turns.

@@ -57,6 +57,9 @@ fn the_once_examples_run_on_one_of_two_replicas() -> Result<()> {
     })
 }
 
+/// Each shard of the examples has one of them, so a process with any shard serves a tenant.
+const TENANTS: usize = 40;
+
 /// The process that has served each tenant last. Fails if a term goes back, or if two processes have had one term.
 fn servers(application: &Application) -> Result<BTreeMap<String, u32>> {
     let mut last = BTreeMap::new();
@@ -76,7 +79,7 @@ fn the_shard_examples_of_all_languages_share_the_tenants_and_hand_them_over() ->
             let wait_for_all = |application: &Application, running: &BTreeSet<u32>| {
                 RARELY.until("all processes serve tenants, and each tenant is served", || {
                     let servers = servers(application)?;
-                    Ok(servers.len() == 8 && servers.into_values().collect::<BTreeSet<_>>() == *running)
+                    Ok(servers.len() == TENANTS && servers.into_values().collect::<BTreeSet<_>>() == *running)
                 })
             };
             let mut running = BTreeSet::new();

@@ -3,6 +3,9 @@
 //!
 //! Each scenario is played with today's sidecar and packages, and then with the packages' doubles ([`crate::double`]).
 //! `make soak` also plays it with the sidecar of the latest release, and with its packages.
+//!
+//! A hash decides who of two members gets a single shard. So in a row with one shard, the second member joins after the
+//! fault, or while the first one's work ignores the signal.
 
 use anyhow::{Context as _, Result, ensure};
 
@@ -58,7 +61,7 @@ scenarios! {
     }
     a_call_waits_or_skips_while_another_process_has_the_right {
         Leadership | Lock, Long: [Works(RivalA), Waits(A), End(RivalA), Works(A)];
-        Shards, Long: [Works(RivalB), Waits(A), Cancel(RivalB), Works(A)];
+        Shards, Long: [Works(RivalB), IgnoreSignal(RivalB), Waits(A), Cancel(RivalB), HeedSignal(RivalB), Works(A)];
         Lock, Long: [Works(RivalB), Options(r#"{"wait_ms": 0}"#), Raises(A, "busy", "")];
         Once, Long: [Works(RivalB), Skips(A)];
     }
@@ -94,7 +97,8 @@ scenarios! {
             Fail(A), Lost(A), Logged(A, FAILED)];
     }
     a_call_that_waits_can_be_stopped {
-        Leadership | Lock | Shards, Long: [NewPackage, Works(RivalA), Waits(A), Cancel(A), Cancelled(A)];
+        Leadership | Lock, Long: [NewPackage, Works(RivalA), Waits(A), Cancel(A), Cancelled(A)];
+        Shards, Long: [NewPackage, Works(RivalA), IgnoreSignal(RivalA), Waits(A), Cancel(A), Cancelled(A)];
         Once, Long: [NewPackage, NoSidecar, Options(r#"{"start_timeout_ms": 600000}"#), Waits(A), Cancel(A),
             Cancelled(A)];
     }
@@ -106,8 +110,10 @@ scenarios! {
         Leadership, Long: [Works(A), Waits(B), Resign(A), Told(A), Works(B)];
     }
     sigterm_hands_the_work_over_and_the_sidecar_may_return {
-        Leadership | Shards, Long: [Works(A), Waits(RivalB), Terminate(A), Told(A), Works(RivalB),
+        Leadership, Long: [Works(A), Waits(RivalB), Terminate(A), Told(A), Works(RivalB),
             Restart(A), Terminate(RivalB), Told(RivalB), Works(A)];
+        Shards, Long: [Works(A), Terminate(A), Told(A), Works(RivalB), Restart(A), Terminate(RivalB), Told(RivalB),
+            Works(A)];
         Lock, Long: [Works(A), Terminate(A), Waits(RivalB), End(A), Returns(A), Works(RivalB)];
     }
     a_job_ends_and_is_recorded_after_its_sidecar_has_got_sigterm {
@@ -119,31 +125,34 @@ scenarios! {
         Once, Long: [OldSidecar, Works(A), Terminate(A), End(A), Restart(A), Returns(A), JobIs("ended", Some(0))];
     }
     a_killed_sidecar_ends_the_work {
-        Leadership | Lock | Shards, Short: [Works(A), Waits(B), Kill(A), Told(A), Lost(A), Works(B), Warned(A)];
+        Leadership | Lock, Short: [Works(A), Waits(B), Kill(A), Told(A), Lost(A), Works(B), Warned(A)];
+        Shards, Short: [Works(A), Kill(A), Works(B), Told(A), Warned(A)];
         Once, Short: [Works(A), GoesOnUntilNextRun(A), Kill(A), Works(B), Told(A), Lost(A), Warned(A)];
     }
     a_frozen_sidecar_ends_the_work {
         Leadership | Lock, Short: [Works(A), Waits(RivalB), FreezeSidecar(A), Told(A), Works(RivalB),
             ThawSidecar(A), Lost(A)];
-        Shards, Short: [Works(A), Waits(RivalB), GoesOn(A), FreezeSidecar(A), Told(A), Works(RivalB)];
+        Shards, Short: [Works(A), GoesOn(A), FreezeSidecar(A), Works(RivalB), Told(A)];
         Once, Short: [Works(A), GoesOnUntilNextRun(A), FreezeSidecar(A), Works(RivalB), Told(A),
             ThawSidecar(A), Lost(A)];
     }
     // The work ignores the signal, so it still calls `valid` after the thaw.
     a_frozen_application_is_replaced_and_its_hold_is_not_valid_after_the_thaw {
-        Leadership | Lock | Shards, Short: [Works(A), IgnoreSignal(A), Waits(RivalA), Freeze(A), Works(RivalA),
+        Leadership | Lock, Short: [Works(A), IgnoreSignal(A), Waits(RivalA), Freeze(A), Works(RivalA),
             Thaw(A), Told(A), Waits(A), End(A), Lost(A)];
+        Shards, Short: [Works(A), IgnoreSignal(A), Freeze(A), Works(RivalA), Thaw(A), Told(A), Waits(A)];
         // Its own sidecar has just seen a renewal, and would skip the next run.
         Once, Short: [Works(A), IgnoreSignal(A), GoesOnUntilNextRun(A), Freeze(A), Works(RivalB),
             Thaw(A), Told(A), Waits(A), End(A), Lost(A)];
     }
     a_store_that_is_away_ends_the_work {
-        Leadership | Lock | Shards, Short: [InEtcd, Works(A), Waits(RivalB), CutOffStore(A), Told(A), Lost(A),
-            Works(RivalB)];
+        Leadership | Lock, Short: [InEtcd, Works(A), Waits(RivalB), CutOffStore(A), Told(A), Lost(A), Works(RivalB)];
+        Shards, Short: [InEtcd, Works(A), CutOffStore(A), Works(RivalB), Told(A)];
         Once, Short: [InEtcd, Works(A), GoesOnUntilNextRun(A), CutOffStore(A), Works(RivalB), Told(A), Lost(A)];
     }
     work_outlasts_several_validities {
-        Leadership | Shards, Short: [Works(A), Waits(RivalA), GoesOn(A), Waits(RivalA)];
+        Leadership, Short: [Works(A), Waits(RivalA), GoesOn(A), Waits(RivalA)];
+        Shards, Short: [TWO_SHARDS, WorksOn(A, 2), Works(RivalA), Told(A), GoesOn(A), IsValid(RivalA)];
         Lock, Short: [Works(A), Waits(RivalA), GoesOn(A), End(A), Returns(A), Works(RivalA)];
         Once, Short: [Works(A), GoesOn(A), Skips(RivalA), End(A), Returns(A), JobIs("ended", Some(0))];
     }
@@ -181,7 +190,7 @@ scenarios! {
     }
     a_package_of_the_latest_release_works_with_this_sidecar {
         Leadership | Lock, Long: [OldPackage, Works(A), Waits(RivalA), Fail(A), Raises(A, "work", FAILED), Works(RivalA)];
-        Shards, Long: [OldPackage, Works(A), Waits(RivalB), Terminate(A), Told(A), Works(RivalB)];
+        Shards, Long: [OldPackage, Works(A), Terminate(A), Told(A), Works(RivalB)];
         Once, Long: [OldPackage, Works(A), End(A), Returns(A), JobIs("ended", Some(0))];
     }
     // Each language spells an option in its own way, so a text has only the end of its name.
@@ -195,7 +204,9 @@ scenarios! {
         Shards, Long: [NewPackage, Options(r#"{"max_concurrent": 0}"#), Raises(A, "setting", "oncurrent")];
     }
     the_work_of_a_shard_is_called_again_after_a_return_and_after_an_error {
-        Shards, Long: [Works(A), Waits(RivalB), End(A), Works(A), Fail(A), Works(A), Warned(A), Waits(RivalB)];
+        Shards, Long: [Works(A), End(A), Works(A), Fail(A), Works(A), Warned(A)];
+        Shards, Long: [TWO_SHARDS, WorksOn(A, 2), Works(RivalB), Told(A), End(A), Works(A), Fail(A), Works(A),
+            IsValid(RivalB)];
     }
     a_shard_moves_when_its_work_has_returned_or_its_time_to_stop_is_over_and_the_other_goes_on {
         Shards, Long: [TWO_SHARDS, WorksOn(A, 2), IgnoreSignal(A), Waits(RivalB), Told(A), Waits(RivalB),
@@ -242,7 +253,7 @@ scenarios! {
         Shards, Long: [NewPackage, NewSidecar, FOUR_SHARDS, ONE_AT_A_TIME, Works(A), IgnoreSignal(A), Works(RivalB)];
     }
     a_cancelled_member_keeps_its_shards_until_the_work_has_returned_and_starts_no_other {
-        Shards, Short: [Works(A), IgnoreSignal(A), Waits(RivalB), Cancel(A), Told(A), KeepsWaiting(RivalB),
+        Shards, Short: [NewPackage, Works(A), IgnoreSignal(A), Cancel(A), Told(A), KeepsWaiting(RivalB),
             HeedSignal(A), Cancelled(A), Works(RivalB)];
         Shards, Long: [TWO_SHARDS, WorksOn(A, 2), Works(RivalB), Told(A), IgnoreSignal(A), Cancel(A), Told(A),
             Cancel(RivalB), Told(RivalB), Cancelled(RivalB), KeepsWaiting(A), HeedSignal(A), Cancelled(A),

@@ -266,7 +266,7 @@ impl Trial {
         let series = format!("bellwether_shards_failing{{group={GROUP:?}}}");
         wait_for_some("the metric has that", || Ok(sidecar.metric(&series)?.filter(|it| *it == f64::from(shards))))?;
         if shards > 0 {
-            sidecar.wait_for_log("fail")?;
+            sidecar.wait_for_log("the work of some shards fails")?;
         }
         Ok(())
     }
