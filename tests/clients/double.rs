@@ -40,7 +40,9 @@ fn map(kind: Kind, step: Step, before: &[Step]) -> Mapping {
         | MuchLater | Quit(_) | Double | Refuse | TakeAway | Grant | RunsAre(_) => return Mapping::Impossible,
         // It gives all shards of a group or none, and only a sidecar knows the time zones.
         Options(text) if text.contains("timezone") => return Mapping::Impossible,
-        TWO_SHARDS | FOUR_SHARDS | HeedOnce(_) | MemberIs(..) | Failing(_) => return Mapping::Impossible,
+        TWO_SHARDS | FOUR_SHARDS | HeedOnce(_) | NotLogged(..) | MemberIs(..) | Failing(_) => {
+            return Mapping::Impossible;
+        }
 
         // A sidecar that stops lets locks and jobs go on.
         Terminate(A) if matches!(kind, Kind::Lock | Kind::Once) => Refuse,
@@ -68,12 +70,11 @@ fn map(kind: Kind, step: Step, before: &[Step]) -> Mapping {
         | IsValid(A)
         | GoesOn(A)
         | OutlastsARest(A)
-        | HasServed(A, _)
+        | HasServed(_)
         | Told(A)
         | Warned(A)
         | Logged(A, _)
         | WarnedOnce(A, _)
-        | NotLogged(A, _)
         | Returns(A)
         | Cancelled(A)
         | Skips(A)
@@ -100,12 +101,10 @@ fn map(kind: Kind, step: Step, before: &[Step]) -> Mapping {
         | GoesOn(_)
         | GoesOnUntilNextRun(_)
         | OutlastsARest(_)
-        | HasServed(..)
         | Told(_)
         | Warned(_)
         | Logged(..)
         | WarnedOnce(..)
-        | NotLogged(..)
         | Returns(_)
         | Cancelled(_)
         | Skips(_)

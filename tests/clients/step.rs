@@ -138,8 +138,8 @@ pub enum Step {
     GoesOnUntilNextRun(Worker),
     /// Its hold is valid until work that has just returned is due again.
     OutlastsARest(Worker),
-    /// Its work has started for so many different shards.
-    HasServed(Worker, usize),
+    /// The work of worker A has started for so many different shards.
+    HasServed(usize),
     /// The signal of the loss reaches its work.
     Told(Worker),
     /// It has printed a warning.

@@ -245,10 +245,10 @@ scenarios! {
     }
     shards_take_turns_under_a_limit {
         Shards, Long: [NewPackage, Options(r#"{"of": 3, "max_concurrent": 2}"#), WorksOn(A, 2), IsValid(A), End(A),
-            Works(A), OutlastsARest(A), HasServed(A, 3)];
+            Works(A), OutlastsARest(A), HasServed(3)];
         // The first shard is due again, and the third has waited longer.
         Shards, Long: [NewPackage, Options(r#"{"of": 3}"#), ONE_AT_A_TIME, Works(A), End(A), Works(A), OutlastsARest(A),
-            End(A), Works(A), HasServed(A, 3)];
+            End(A), Works(A), HasServed(3)];
         // Two shards move, and at least one of them only waits for its turn.
         Shards, Long: [NewPackage, NewSidecar, FOUR_SHARDS, ONE_AT_A_TIME, Works(A), IgnoreSignal(A), Works(RivalB)];
     }

@@ -203,7 +203,7 @@ impl Trial {
             Step::GoesOn(worker) => self.is_valid_at(worker, now() + 3 * Timing::Short.validity())?,
             Step::GoesOnUntilNextRun(worker) => self.goes_on_until_next_run(worker)?,
             Step::OutlastsARest(worker) => self.is_valid_at(worker, now() + REST + A_WHILE)?,
-            Step::HasServed(worker, shards) => self.has_served(worker, shards)?,
+            Step::HasServed(shards) => self.has_served(shards)?,
             Step::Told(worker) => drop(self.expect(worker, "told")?),
             Step::Warned(worker) => drop(self.warnings(worker, "")?),
             Step::Logged(worker, text) => drop(self.warnings(worker, text)?),
@@ -239,8 +239,8 @@ impl Trial {
         self.is_valid_at(worker, due)
     }
 
-    fn has_served(&mut self, worker: Worker, shards: usize) -> Result<()> {
-        let starts = self.actor(worker)?.events.iter().filter(|event| event.is("start"));
+    fn has_served(&mut self, shards: usize) -> Result<()> {
+        let starts = self.actor(Worker::A)?.events.iter().filter(|event| event.is("start"));
         let served: BTreeSet<_> = starts.filter_map(Event::index).collect();
         ensure!(served.len() == shards, "it has served {served:?}");
         Ok(())
@@ -264,7 +264,7 @@ impl Trial {
         self.wait_for_member(|member| member["failing_count"] == shards)?;
         let sidecar = self.replicas.sidecar(Worker::A)?;
         let series = format!("bellwether_shards_failing{{group={GROUP:?}}}");
-        wait_for_some("the metric has that", || Ok(sidecar.metric(&series)?.filter(|it| *it == f64::from(shards))))?;
+        wait_for_some("the metric has that", || Ok((sidecar.metric(&series)? == Some(shards.into())).then_some(())))?;
         if shards > 0 {
             sidecar.wait_for_log("the work of some shards fails")?;
         }
