@@ -36,13 +36,11 @@ fn map(kind: Kind, step: Step, before: &[Step]) -> Mapping {
     let has_lost = before.contains(&TakeAway);
     Mapping::To(match step {
         // The double has no store, address, flags or release. It keeps no times, and does not outlast its process.
-        InEtcd | OldSidecar | OldPackage | NoSidecar | OtherElection | Flag(..) | UnixSocket(_) | ProxyVariables
-        | MuchLater | Quit(_) | Double | Refuse | TakeAway | Grant | RunsAre(_) => return Mapping::Impossible,
         // It gives all shards of a group or none, and only a sidecar knows the time zones.
+        InEtcd | OldSidecar | OldPackage | NoSidecar | OtherElection | Flag(..) | UnixSocket(_) | ProxyVariables
+        | MuchLater | Quit(_) | Double | Refuse | TakeAway | Grant | RunsAre(_) | TWO_SHARDS | FOUR_SHARDS
+        | HeedOnce(_) | NotLogged(..) | MemberIs(..) | Failing(_) => return Mapping::Impossible,
         Options(text) if text.contains("timezone") => return Mapping::Impossible,
-        TWO_SHARDS | FOUR_SHARDS | HeedOnce(_) | NotLogged(..) | MemberIs(..) | Failing(_) => {
-            return Mapping::Impossible;
-        }
 
         // A sidecar that stops lets locks and jobs go on.
         Terminate(A) if matches!(kind, Kind::Lock | Kind::Once) => Refuse,
