@@ -3,8 +3,8 @@
 
 use crate::step::Kind;
 use crate::step::Step::{self, *};
-use crate::step::TWO_SHARDS;
 use crate::step::Worker::A;
+use crate::step::{FOUR_SHARDS, TWO_SHARDS};
 use crate::trial::Version;
 
 pub const WITH_THE_DOUBLE: Version = |kind, steps| {
@@ -36,10 +36,11 @@ fn map(kind: Kind, step: Step, before: &[Step]) -> Mapping {
     let has_lost = before.contains(&TakeAway);
     Mapping::To(match step {
         // The double has no store, address, flags or release. It keeps no times, and does not outlast its process.
-        InEtcd | OldSidecar | OldPackage | NoSidecar | OtherElection | Flag(..) | UnixSocket(_) | ProxyVariables
-        | MuchLater | Quit(_) | Double | Refuse | TakeAway | Grant | RunsAre(_) => return Mapping::Impossible,
         // It gives all shards of a group or none, and only a sidecar knows the time zones.
-        Options(text) if step == TWO_SHARDS || text.contains("timezone") => return Mapping::Impossible,
+        InEtcd | OldSidecar | OldPackage | NoSidecar | OtherElection | Flag(..) | UnixSocket(_) | ProxyVariables
+        | MuchLater | Quit(_) | Double | Refuse | TakeAway | Grant | RunsAre(_) | TWO_SHARDS | FOUR_SHARDS
+        | HeedOnce(_) | NotLogged(..) | MemberIs(..) | Failing(_) => return Mapping::Impossible,
+        Options(text) if text.contains("timezone") => return Mapping::Impossible,
 
         // A sidecar that stops lets locks and jobs go on.
         Terminate(A) if matches!(kind, Kind::Lock | Kind::Once) => Refuse,
@@ -66,6 +67,8 @@ fn map(kind: Kind, step: Step, before: &[Step]) -> Mapping {
         | WorksOn(A, _)
         | IsValid(A)
         | GoesOn(A)
+        | OutlastsARest(A)
+        | HasServed(_)
         | Told(A)
         | Warned(A)
         | Logged(A, _)
@@ -95,6 +98,7 @@ fn map(kind: Kind, step: Step, before: &[Step]) -> Mapping {
         | IsValid(_)
         | GoesOn(_)
         | GoesOnUntilNextRun(_)
+        | OutlastsARest(_)
         | Told(_)
         | Warned(_)
         | Logged(..)
