@@ -160,11 +160,22 @@ func (w *workerPool) report(now time.Time) (r report) {
 		}
 		w.review(found, r.isLeaving)
 	})
+	w.warnOf(found)
+	r.busy, r.failing, r.until = lowest(r.busy), lowest(found.failing), found.until
+	return r
+}
+
+func (w *workerPool) warnOf(found *review) {
 	for text, index := range found.warnings {
 		w.log.Warn("bellwether: the work for a shard "+text, "shard", index)
 	}
-	r.busy, r.failing, r.until = lowest(r.busy), lowest(found.failing), found.until
-	return r
+}
+
+// The caller has the mutex.
+func (w *workerPool) checkMove(r *review, t *turn) {
+	if t.shard != w.shards[t.shard.index] && !w.isTimeless {
+		r.leftOut(t)
+	}
 }
 
 func lowest(indexes []int) []int {
@@ -178,10 +189,8 @@ func (w *workerPool) review(r *review, isLeaving bool) {
 	if isLeaving && w.stopBy.IsZero() {
 		w.stopBy = r.now.Add(max(w.stopWithin, shortestStop))
 	}
-	for index, t := range w.turns {
-		if t.shard != w.shards[index] && !w.isTimeless {
-			r.leftOut(t)
-		}
+	for _, t := range w.turns {
+		w.checkMove(r, t)
 		if isLeaving {
 			r.leaving(t, w.stopBy)
 		}
@@ -316,6 +325,10 @@ func (w *workerPool) run(ctx context.Context, t *turn) {
 		if hasFailed {
 			w.log.Warn("bellwether: the work for a shard has failed", "shard", t.hold.Index, "error", err)
 		}
+		// No report sees the time run out while a request hangs. The process may end when the turn is over.
+		found := newReview(time.Now())
+		w.locked(func() { w.checkMove(found, t) })
+		w.warnOf(found)
 		w.locked(func() {
 			if hasFailed {
 				t.shard.failures++

@@ -87,6 +87,18 @@ func TestWorkIsLateOnlyWhenTheLastAnswerForItsStoppingShardHasEnded(t *testing.T
 	b.reports(0, "", "")
 }
 
+func TestWorkThatReturnsTooLateIsReportedAlsoIfNoRequestCameInBetween(t *testing.T) {
+	b := newBench(t, mostShards)
+	b.accept(terms{0: 10, 1: 11}, anHour(), nil)
+	s := b.started(2)
+	b.accept(nil, anHour(), map[int]kept{0: {10, time.Hour}, 1: {11, time.Hour}})
+	b.ends(s[1], nil)
+	b.hasWarned("WARN", 0)
+	b.locked(func() { b.turns[0].deadline = time.Now() })
+	b.ends(s[0], nil)
+	b.hasWarned("has not returned in time", 1)
+}
+
 func TestNoRequestHasMoreIndexesThanTheSidecarTakes(t *testing.T) {
 	b, all := newBench(t, mostShards), terms{}
 	for index := range 257 {

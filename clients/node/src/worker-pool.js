@@ -137,8 +137,8 @@ export class WorkerPool {
   report() {
     const [review, isLeaving] = [new Review(now()), this.#leaving.signal.aborted];
     this.#outdated = new AbortController();
-    for (const [index, turn] of this.#turns) {
-      if (turn.shard !== this.#shards.get(index) && !this.#call.isDouble) review.leftOut(turn);
+    for (const turn of this.#turns.values()) {
+      this.#checkMove(review, turn);
       if (isLeaving) review.leaving(turn, this.#stopBy);
     }
     // In an outage no shard could start anyway.
@@ -152,8 +152,21 @@ export class WorkerPool {
       until: review.until,
       outdated: this.#outdated.signal,
     };
-    for (const [text, index] of review.warnings) this.#call.warn(`the work for shard ${index} ${text}`);
+    this.#warnOf(review);
     return report;
+  }
+
+  /**
+   * @param {Review} review
+   * @param {Turn} turn
+   */
+  #checkMove(review, turn) {
+    if (turn.shard !== this.#shards.get(turn.shard.numbers.index) && !this.#call.isDouble) review.leftOut(turn);
+  }
+
+  /** @param {Review} review */
+  #warnOf(review) {
+    for (const [text, index] of review.warnings) this.#call.warn(`the work for shard ${index} ${text}`);
   }
 
   /**
@@ -243,7 +256,8 @@ export class WorkerPool {
     const { index } = shard.numbers;
     const lifetime = new Lifetime(this.#call, this.#grant, this.#warnOfExpiry);
     const hold = lifetime.hold(shard.numbers);
-    this.#turns.set(index, { shard, lifetime, began: now(), deadline: this.#grant.from + this.#grant.validFor });
+    const turn = { shard, lifetime, began: now(), deadline: this.#grant.from + this.#grant.validFor };
+    this.#turns.set(index, turn);
     try {
       // Work that throws at once must also keep its turn until the caller's loop is over.
       await (async () => this.#work.call(undefined, hold))();
@@ -254,6 +268,10 @@ export class WorkerPool {
         shard.failures++;
       }
     }
+    // No report sees the time run out while a request hangs, or while the work blocks the event loop.
+    const review = new Review(now());
+    this.#checkMove(review, turn);
+    this.#warnOf(review);
     const mustRest = !hold.signal.aborted;
     lifetime.end("the work has returned");
     this.#turns.delete(index);

@@ -105,6 +105,16 @@ test("work is late only when the last answer for its stopping shard has ended", 
   assert.match(warnings[0], /work for shard 0 has not returned in time.*raise stopWithin/);
 });
 
+test("work that returns too late is reported, also if no request came in between", async (t) => {
+  const { answer, interrupted, starts, clock, warnings } = await join(t);
+  await answer(listing("v1", { 0: 10 }));
+  await answer(listing("v2", {}, { ...LONG, stopping: { 0: 10 }, stopsIn: 500 }));
+  clock.now = 500;
+  await interrupted(starts[0].end);
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0], /work for shard 0 has not returned in time/);
+});
+
 test("an old sidecar hears of no stop while a shard is busy, and a new one hears everything again", async (t) => {
   const { answer, interrupted, starts, clock, warnings } = await join(t);
   const refusal = [400, { error: '"stop_within" is not a parameter of this call; the parameters are owner' }];

@@ -77,9 +77,11 @@ class Schedule:
                 continue
             if not self.is_left_out(turn):
                 turn.hold._end(LEFT_OUT)
+            # The shard may have come back in a new term, and its next owner must not meet the old call either.
+            if listing.may_wait_for(index) or now < turn.kept_until:
                 self.busy.add(index)
-            # An old sidecar that drains lists nothing, and yet keeps the shards while their work runs.
-            if until is None and turn.kept_until <= now and listing.terms:
+            else:
+                # Calls that hang for shards that are gone must not fill the list.
                 self.busy.discard(index)
         self.listing = listing
         self.shards = {index: kept.get(index) or Shard(listing.fence(index), now) for index in listing.terms}

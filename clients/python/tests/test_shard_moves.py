@@ -63,9 +63,24 @@ class Moves(Member):
         self.assertIn("wait", self.answer(listing("v2", {}, {0: 10})))
         self.skipped += LONG
         self.answer(listing("v2", {}, {}))
-        self.answer(listing("v3", {0: 12}, {}))
-        query = self.answer(listing("v4", {}, {0: 12}))
+        self.answer(listing("v3", {1: 12}, {}))
+        (hold,) = self.started()
+        self.may_return[hold].set()
+        self.until(lambda: "busy" not in self.answer(listing("v4", {}, {1: 12})))
+        query = self.answer(listing("v4", {}, {}))
         self.assertEqual((query["stopped"], query.get("busy"), "wait" in query), ("v4", None, True))
+
+    def test_a_shard_that_has_come_back_moves_again_only_when_its_old_call_has_returned(self) -> None:
+        self.join()
+        self.answer(listing("v1", {0: 10}, {}))
+        (hold,) = self.started()
+        self.answer(listing("v2", {}, {0: 10}))
+        self.skipped += LONG
+        for _ in range(2):
+            self.answer(listing("v3", {0: 12}, {}))
+        self.assert_stays_busy(listing("v4", {}, {0: 12}), "0")
+        self.may_return[hold].set()
+        self.until(lambda: "busy" not in self.answer(listing("v4", {}, {0: 12})))
 
     def test_with_too_many_busy_shards_nothing_is_said_to_have_stopped(self) -> None:
         terms = dict.fromkeys(range(257), 10)
@@ -151,6 +166,15 @@ class OldSidecars(Member):
         query = self.answer(unknown("stop_within"))
         self.assertEqual((query["stopped"], query.keys() & NEWER), ("v2", set()))
         self.assert_warned("too old for stop_within")
+
+    def test_a_shard_that_has_come_back_to_a_call_that_hangs_is_not_said_to_have_stopped(self) -> None:
+        self.join()
+        self.answer(listing("v1", {0: 10}))
+        self.started()
+        self.skipped += LONG
+        for _ in range(2):
+            self.answer(listing("v2", {0: 12}))
+        self.assert_stays_busy(listing("v3", {}), "0")
 
     def test_a_sidecar_that_drains_is_never_told_that_running_work_has_stopped(self) -> None:
         self.join()
