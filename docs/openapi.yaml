@@ -1287,7 +1287,9 @@ paths:
           schema: *job_interval
         - name: leaving
           in: query
-          description: All shards of this owner must move, and it never gets one again.
+          description: >-
+            All shards of this owner must move, and it never gets one again. If `stop_within` is higher than before, it also counts for the
+            shards that stop already.
           schema:
             type: boolean
         - name: failing

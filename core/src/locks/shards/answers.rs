@@ -127,8 +127,11 @@ impl Member {
         if let Some(stopped) = stopped.filter(|stopped| Some(*stopped) <= self.answers.version) {
             self.on_stopped(now, stopped, &parameters.busy);
         }
-        self.stop_within = parameters.stop_within;
+        let asks_for_longer = std::mem::replace(&mut self.stop_within, parameters.stop_within) < self.stop_within;
         if parameters.is_leaving {
+            if asks_for_longer {
+                self.restart_deadlines(now);
+            }
             self.begin_to_leave(turn);
         }
         self.on_failing(turn, parameters.failing);

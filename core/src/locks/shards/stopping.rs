@@ -50,6 +50,14 @@ impl Member {
         self.stopping.retain(|stopping| !stopping.terms.is_empty());
     }
 
+    /// `stop_within` counts from now for the shards that stop already. A sidecar can get SIGTERM just before its owner does.
+    pub(super) fn restart_deadlines(&mut self, now: Instant) {
+        let deadline = self.stop_within.map(|time| now.after(time));
+        for stopping in self.stopping.iter_mut().filter(|stopping| now < stopping.until) {
+            stopping.deadline = stopping.deadline.max(deadline);
+        }
+    }
+
     /// The owner lives, so the shards whose work has not stopped stay its own for another `valid_for`.
     pub(super) fn keep_stopping(&mut self, turn: &Turn<'_>, valid_for: Duration) {
         let waits_anyway = self.answers.reports_stops && !turn.cx.is_running();

@@ -149,3 +149,13 @@ fn a_stopping_shard_that_was_lost_with_the_session_is_not_claimed_again_and_agai
         );
     }
 }
+
+#[test]
+fn an_owner_that_begins_to_leave_can_ask_for_more_time_for_the_shards_that_stop_already() {
+    let mut stage = join_during_long_work(StoreKind::Etcd);
+    stage.say(0, |it| (it.is_leaving, it.stop_within) = (true, Some(STOP_WITHIN * 2)));
+    stage.play(STOP_WITHIN * 3 / 2);
+    assert_eq!(stage[0].stopping.len(), 4);
+    stage.play(STOP_WITHIN);
+    assert_eq!(stage.shares(), [0, 4, 4, 4]);
+}
