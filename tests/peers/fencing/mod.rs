@@ -6,6 +6,7 @@ mod object_storage;
 mod postgres;
 mod postgres_lock;
 mod postgres_named_lock;
+mod postgres_shards;
 
 use anyhow::{Context, Result};
 
@@ -15,7 +16,7 @@ use crate::script::{PAUSE, Script, ScriptResult};
 
 /// The examples that the tests here run. Other examples in the document would not be tested, although it says that all
 /// are.
-const RUN: [&str; 13] = [
+const RUN: [&str; 15] = [
     "etcd-write",
     "etcd-write.py",
     "pg-fence",
@@ -24,6 +25,8 @@ const RUN: [&str; 13] = [
     "pg-lock-write",
     "pg-named-write",
     "pg-options",
+    "pg-shard-fence",
+    "pg-shard-write",
     "pg-table",
     "pg-transaction",
     "pg-trigger",

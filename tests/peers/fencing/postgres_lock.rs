@@ -9,7 +9,7 @@ use super::postgres::{application, assert_refused, server};
 use crate::script::Script;
 
 /// The line with which `psql` pauses itself.
-const PAUSE: &str = "\\! kill -STOP $PPID\n";
+pub const PAUSE: &str = "\\! kill -STOP $PPID\n";
 /// Turns off the document's time limit for a paused transaction.
 pub const NO_TIME_LIMIT: &str = "SET idle_in_transaction_session_timeout = 0;\n";
 /// The totals that the old and the new leader write.
@@ -22,7 +22,7 @@ struct Election {
     postgres: Postgres,
 }
 
-fn join(postgres: &Postgres, identity: &str) -> Result<Sidecar> {
+pub fn join(postgres: &Postgres, identity: &str) -> Result<Sidecar> {
     let mut options = SidecarOptions::new(env!("CARGO_BIN_EXE_bellwether"), identity, &[]);
     "web".clone_into(&mut options.election);
     let options = options.with(&["--namespace", "default", "--lease-ttl", "3s", "--lock", "postgres"]);
