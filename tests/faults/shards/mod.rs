@@ -2,3 +2,4 @@
 
 mod random;
 mod restarts;
+mod rollout;
