@@ -14,7 +14,8 @@ use super::{client_of, for_names, release, start_sidecar, start_store, take};
 /// Each of them could be taken for a key of the election, or for a job.
 const HELD: [&str; 4] = ["test", "old-leader", "candidates/x", "../jobs/x"];
 const NAMES: usize = 200;
-const GROUP: Group = Group { name: "tenants", of: 120, validities: &["5s"], wait: Duration::from_millis(200) };
+const GROUP: Group =
+    Group { name: "tenants", of: 120, validities: &["5s"], wait: Duration::from_millis(200), stop_within: None };
 
 fn both_versions_work_together(lock: Lock) -> Result<()> {
     let Some(released) = released::program() else { return skip(released::MISSING) };

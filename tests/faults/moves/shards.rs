@@ -88,7 +88,8 @@ impl Holders {
 async fn a_session_moves_beside(other: &Path) -> Result<()> {
     let etcd = EtcdCluster::start(three_members()).await?;
     // No pause of a busy machine outlasts these answers.
-    let group = Group { name: "tenants", of: 80, validities: &["1m"], wait: Duration::from_millis(100) };
+    let group =
+        Group { name: "tenants", of: 80, validities: &["1m"], wait: Duration::from_millis(100), stop_within: None };
     let mut holders = Holders::start(&etcd, &[Path::new(BINARY), other], &STEADY, group)?;
     for _ in 0..2 {
         holders.move_unnoticed(&etcd).await?;
@@ -126,8 +127,13 @@ mod soak {
         #[tokio::test]
         async fn no_answer_lapses_while_the_most_shards_move() -> Result<()> {
             let etcd = EtcdCluster::start(EtcdOptions { members: 3, ..EtcdOptions::default() }).await?;
-            let group =
-                Group { name: "tenants", of: SHARDS_MAX.into(), validities: &["5s"], wait: Duration::from_secs(1) };
+            let group = Group {
+                name: "tenants",
+                of: SHARDS_MAX.into(),
+                validities: &["5s"],
+                wait: Duration::from_secs(1),
+                stop_within: None,
+            };
             let holders = Holders::start(&etcd, &[Path::new(BINARY)], &[], group)?;
             for _ in 0..support::amount::trials(1, 5)? {
                 holders.move_unnoticed(&etcd).await?;

@@ -33,6 +33,8 @@ fn as_make_says() -> Result<()> {
 }
 
 mod soak {
+    use support::rig::shards::BAD_DAYS;
+
     use super::{BINARY, Load, Lock, Plan, Result, SOAK_TIME, play};
 
     fn long_run(lock: Lock) -> Result<Plan> {
@@ -47,6 +49,23 @@ mod soak {
     #[test]
     fn no_shard_has_two_owners_in_the_other_stores() -> Result<()> {
         [Lock::File, Lock::Postgres, Lock::Lease].into_iter().try_for_each(|lock| play(&long_run(lock)?))
+    }
+
+    /// Each strikes once, with the default lease.
+    fn bad_days(lock: Lock) -> Result<()> {
+        let only = BAD_DAYS.map(str::to_owned).into();
+        let plan = Plan::new(BINARY, lock)?.with_load(Load::Shards);
+        play(&Plan { flags: &["--lease-ttl", "15s"], only, trials: BAD_DAYS.len(), ..plan })
+    }
+
+    #[test]
+    fn on_bad_days_shards_go_to_those_who_can_work_in_etcd() -> Result<()> {
+        bad_days(Lock::Etcd)
+    }
+
+    #[test]
+    fn on_bad_days_shards_go_to_those_who_can_work_in_the_other_stores() -> Result<()> {
+        [Lock::File, Lock::Postgres, Lock::Lease].into_iter().try_for_each(bad_days)
     }
 
     #[cfg(feature = "sabotage")]

@@ -10,7 +10,8 @@ use support::{Moment, Sidecar, figure, wait_for, wait_until};
 use crate::fixture::{BINARY, in_parallel};
 
 /// The wait is short, because an owner can die only after an answer.
-const GROUP: Group = Group { name: "tenants", of: 120, validities: &["5s"], wait: Duration::from_millis(200) };
+const GROUP: Group =
+    Group { name: "tenants", of: 120, validities: &["5s"], wait: Duration::from_millis(200), stop_within: None };
 const LIFE: Duration = Duration::from_secs(1);
 /// So many lives are enough for the sidecar to see the pattern, and for the shards to return.
 const FIRST_LIVES: usize = 25;

@@ -30,7 +30,8 @@ const COUNTED_FOR: Duration = Duration::from_secs(60);
 const SETTLED: Duration = Duration::from_secs(15);
 /// A request that each sidecar repeats can fall just inside of the counted time, or just outside.
 const EDGE: f64 = 1.05;
-const GROUP: Group = Group { name: "tenants", of: 120, validities: &["5s"], wait: Duration::from_secs(2) };
+const GROUP: Group =
+    Group { name: "tenants", of: 120, validities: &["5s"], wait: Duration::from_secs(2), stop_within: None };
 
 fn programs(released: PathBuf) -> [PathBuf; 2] {
     [released, BINARY.into()]

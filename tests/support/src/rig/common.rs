@@ -105,9 +105,12 @@ pub fn freeze<S: Scenario>(rig: &mut Rig<S>, place: usize) -> Result<()> {
 /// The sidecar must exit with 0, whatever else is broken.
 pub fn terminate<S: Scenario>(rig: &mut Rig<S>, place: usize) -> Result<()> {
     rig.sidecar(place).signal(Signal::SIGTERM)?;
+    // A leader waits until its application is gone.
+    rig.set_health(place, false)?;
     rig.repair_by(move |rig| {
         let status = rig.sidecar(place).wait_exit()?;
         ensure!(status.success(), "after SIGTERM: {status}");
+        rig.set_health(place, true)?;
         rig.candidates[place].restart()
     })
 }

@@ -60,7 +60,7 @@ pub struct Rig<S> {
     judge: Judge,
     /// For how many milliseconds the machine has let this process wait since the last review.
     held_up: Arc<AtomicU64>,
-    folder: TempDir,
+    pub(super) folder: TempDir,
 }
 
 impl<S: Scenario> Rig<S> {
@@ -108,7 +108,7 @@ impl<S: Scenario> Rig<S> {
 
     /// Starts a sidecar with the plan's flags, and polls it.
     pub fn join(&mut self, options: SidecarOptions, proxies: Vec<Proxy>) -> Result<()> {
-        let mut options = options.with(self.plan.flags);
+        let mut options = self.with_health(options.with(self.plan.flags))?;
         if let Some(protection) = self.plan.sabotage {
             options = options.with_env("BELLWETHER_SABOTAGE", protection);
         }

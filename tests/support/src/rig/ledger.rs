@@ -33,14 +33,15 @@ impl Hold {
         Self::of_entry(name, owner, answer.sent, &body, &body)
     }
 
-    /// `entry` is the part of the body with the index and the term.
+    /// `entry` is the part of the body with the index and the term. That of a stopping shard has its own validity.
     pub(super) fn of_entry(name: &str, owner: &str, sent: Moment, body: &Value, entry: &Value) -> Option<Self> {
         let field = |name: &str| body[name].as_u64();
+        let valid_for = entry["valid_for_ms"].as_u64().or_else(|| field("valid_for_ms"))?;
         Some(Self {
             slot: (name.to_owned(), entry["index"].as_u64()?),
             term: (field("epoch")?, entry["term"].as_u64()?),
             owner: owner.to_owned(),
-            until: sent.after(Duration::from_millis(field("waited_ms")? + field("valid_for_ms")?)),
+            until: sent.after(Duration::from_millis(field("waited_ms")? + valid_for)),
         })
     }
 }
@@ -61,6 +62,8 @@ pub struct Ledger {
     holds: BTreeMap<Slot, Hold>,
     /// When the last take that succeeded was sent to each sidecar.
     pub(super) last_takes: BTreeMap<String, Moment>,
+    /// Since when each dead or frozen owner does nothing. Its right lasts longer, but no work is done.
+    pub(super) idle: BTreeMap<String, Moment>,
     /// How many terms the owners have learned of in time.
     pub terms: u64,
     /// How often a slot has changed its owner.
@@ -83,7 +86,8 @@ impl Ledger {
         self.terms += u64::from(last.as_ref().is_none_or(|last| last.term != hold.term));
         if let Some(last) = &last {
             self.moves += u64::from(last.owner != hold.owner);
-            self.longest_gap = self.longest_gap.max(now.since(last.until));
+            let idle = self.idle.get(&last.owner).filter(|_| last.owner != hold.owner);
+            self.longest_gap = self.longest_gap.max(now.since(idle.map_or(last.until, |it| last.until.min(*it))));
         }
         match last {
             Some(last) if last.owner == hold.owner && last.term <= hold.term => hold.until = hold.until.max(last.until),

@@ -117,6 +117,11 @@ impl Plan {
         Self { load: Some(load), has_bounds: false, poll_interval: SLOW_POLL_INTERVAL, ..self }
     }
 
+    /// The lease of every sidecar.
+    pub(super) fn lease(&self) -> Result<Duration> {
+        duration_of(self.flags.iter().skip_while(|it| **it != "--lease-ttl").nth(1).context("the plan sets no lease")?)
+    }
+
     /// All are 0 without a load.
     pub(super) fn amounts(&self) -> Amounts {
         self.load.map(Load::amounts).unwrap_or_default()
@@ -167,7 +172,7 @@ impl Plan {
     /// The faults of this scenario that may strike.
     pub(super) fn faults<S: Scenario>(&self) -> Result<Vec<Fault<S>>> {
         let mut faults = S::faults();
-        if self.amounts().shards > 0 {
+        if self.load == Some(Load::Shards) {
             faults.extend(shards::faults());
         }
         let names: Vec<_> = faults.iter().map(|fault| fault.name.as_str()).collect();

@@ -10,7 +10,7 @@ use serde_json::Value;
 use support::Moment;
 use support::cluster::RunningProcess;
 use support::lab::NetworkNamespace;
-use support::rig::shards::{Group, Owner, SharedLedger, counts_since};
+use support::rig::shards::{Conduct, Group, Owner, SharedLedger, counts_since};
 
 use crate::watching::LEADER;
 
@@ -20,6 +20,8 @@ pub const OF: &str = "of";
 const SIGTERM_FILE: &str = "dev/shm/sigterm";
 /// The container does not end while this file exists.
 const OWNER_FILE: &str = "dev/shm/owner";
+/// The default of the packages.
+const STOP_WITHIN: Duration = Duration::from_secs(30);
 
 struct Application {
     owner: Owner,
@@ -56,10 +58,18 @@ impl Owners {
         self.living.drain(..).try_for_each(|it| it.leave())
     }
 
+    /// Changes the conduct of the owners of these pods.
+    pub fn behave(&self, pods: &[Value], conduct: Conduct) {
+        self.of(pods).for_each(|it| it.owner.behave(conduct));
+    }
+
+    fn of(&self, pods: &[Value]) -> impl Iterator<Item = &Application> {
+        self.living.iter().filter(|it| pods.iter().any(|pod| pod["metadata"]["name"] == it.owner.id()))
+    }
+
     /// Whether exactly these pods share all shards evenly, by lists that they have received after this moment.
     pub fn are_balanced(&self, pods: &[Value], since: Moment) -> bool {
-        let is_named = |it: &&Application| pods.iter().any(|pod| pod["metadata"]["name"] == it.owner.id());
-        let named: Vec<_> = self.living.iter().filter(is_named).collect();
+        let named: Vec<_> = self.of(pods).collect();
         let counts = counts_since(named.iter().map(|it| &it.owner), since);
         named.len() == pods.len() && named.iter().all(|it| it.group.is_balanced(&counts))
     }
@@ -75,7 +85,13 @@ impl Owners {
         let Ok(container) = RunningProcess::of_container(pod, "app") else { return Ok(()) };
         let network = container.network()?;
         fs::write(container.path(OWNER_FILE), "")?;
-        let group = Group { name: "tenants", of: of.parse()?, validities: &["5s"], wait: Duration::from_secs(1) };
+        let group = Group {
+            name: "tenants",
+            of: of.parse()?,
+            validities: &["5s"],
+            wait: Duration::from_secs(1),
+            stop_within: Some(STOP_WITHIN),
+        };
         let owner = within(&network, || Owner::start(LEADER, id, group, &self.ledger))??;
         self.known.insert(id.to_owned());
         self.living.push(Application { owner, group, container, network });

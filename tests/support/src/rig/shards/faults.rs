@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use super::Conduct;
+use super::{Conduct, Owner, bad_days};
+use crate::rig::common::of_sidecar;
 use crate::rig::fault::{Area, Leaderless, OUTAGE, OVER, SHORT_OR_LONG};
 use crate::rig::{Fault, Rig, Scenario};
 
@@ -15,18 +16,26 @@ pub fn faults<S: Scenario>() -> Vec<Fault<S>> {
     let fault = |name, lasts, means, strike: fn(&mut Rig<S>) -> Result<()>| {
         Fault::new(name, (Area::Sidecar, lasts, Leaderless::Unnoticed), means, strike)
     };
-    vec![
+    let mut all = vec![
         fault("owner frozen", OUTAGE, "it sends nothing while a new owner joins; it goes on with its id", freeze),
         fault("owner killed", SHORT_OR_LONG, "it dies during a request; a new owner starts", kill),
         fault("owner left", SHORT_OR_LONG, "`DELETE`; it returns with a new id", leave),
+        fault("owner leaves slowly", SHORT_OR_LONG, "`leaving`, and half of its shards need up to 5 s", leave_slowly),
         fault("owners never stop", OVER, "a new owner joins, and nobody says `stopped` until balance", never_stop),
         fault("owners stop slowly", OVER, "a new owner joins, and the others need up to 5 s to stop", stop_slowly),
-    ]
+        of_sidecar("application unhealthy", OUTAGE, Leaderless::Handover, "its `--app-health` fails", fall_ill),
+    ];
+    all.extend(bad_days::faults());
+    all
 }
 
-/// The number of an owner whose sidecar no fault has hit, and the place of that sidecar.
-fn choose<S: Scenario>(rig: &mut Rig<S>) -> Option<(usize, usize)> {
-    let free = Some(rig.members.alive(|place| rig.is_free(place))).filter(|it| !it.is_empty())?;
+/// The number of such an owner whose sidecar no fault has hit, and the place of that sidecar.
+pub(super) fn choose<S: Scenario>(rig: &mut Rig<S>, is_wanted: fn(&Owner) -> bool) -> Option<(usize, usize)> {
+    let mut free = rig.members.alive(|place| rig.is_free(place));
+    free.retain(|number| is_wanted(&rig.members.0[*number].1));
+    if free.is_empty() {
+        return None;
+    }
     let number = rig.random.one_of(&free);
     let (place, owner) = &rig.members.0[number];
     let (place, id) = (*place, owner.id().to_owned());
@@ -35,14 +44,14 @@ fn choose<S: Scenario>(rig: &mut Rig<S>) -> Option<(usize, usize)> {
 }
 
 /// Makes every owner give up shards.
-fn add_any<S: Scenario>(rig: &mut Rig<S>) -> Result<()> {
+pub(super) fn add_any<S: Scenario>(rig: &mut Rig<S>) -> Result<()> {
     let place = rig.random.below(rig.candidates.len());
     rig.note(format!("a new owner on {}", rig.candidates[place].name));
     rig.add_owner(place)
 }
 
 fn freeze<S: Scenario>(rig: &mut Rig<S>) -> Result<()> {
-    let Some((number, _)) = choose(rig) else { return rig.miss("no owner") };
+    let Some((number, _)) = choose(rig, |_| true) else { return rig.miss("no owner") };
     rig.members.0[number].1.behave(Conduct::Frozen);
     add_any(rig)?;
     rig.repair_by(move |rig| {
@@ -52,27 +61,41 @@ fn freeze<S: Scenario>(rig: &mut Rig<S>) -> Result<()> {
 }
 
 fn kill<S: Scenario>(rig: &mut Rig<S>) -> Result<()> {
-    let Some((number, place)) = choose(rig) else { return rig.miss("no owner") };
+    let Some((number, place)) = choose(rig, |_| true) else { return rig.miss("no owner") };
     rig.members.0[number].1.behave(Conduct::Killed);
     rig.repair_by(move |rig| rig.add_owner(place))
 }
 
 fn leave<S: Scenario>(rig: &mut Rig<S>) -> Result<()> {
-    let Some((number, place)) = choose(rig) else { return rig.miss("no owner") };
+    let Some((number, place)) = choose(rig, |_| true) else { return rig.miss("no owner") };
     rig.remove_owner(number)?;
     rig.repair_by(move |rig| rig.add_owner(place))
 }
 
+fn leave_slowly<S: Scenario>(rig: &mut Rig<S>) -> Result<()> {
+    let Some((number, place)) = choose(rig, Owner::has_stop_within) else { return rig.miss("no such owner") };
+    let owner = &rig.members.0[number].1;
+    owner.behave(Conduct::OddOnesStopAfter(rig.random.between(Duration::ZERO, STOP_TIME_MAX)));
+    owner.begin_to_leave();
+    rig.repair_by(move |rig| rig.add_owner(place))
+}
+
+fn fall_ill<S: Scenario>(rig: &mut Rig<S>, place: usize) -> Result<()> {
+    rig.set_health(place, false)?;
+    rig.repair_by(move |rig| rig.set_health(place, true))
+}
+
 fn never_stop<S: Scenario>(rig: &mut Rig<S>) -> Result<()> {
-    for (_, owner) in &rig.members.0 {
-        owner.behave(Conduct::NEVER_SAYS_STOPPED);
+    for number in rig.members.alive(|_| true) {
+        rig.members.0[number].1.behave(Conduct::NEVER_SAYS_STOPPED);
     }
     add_any(rig)
 }
 
 fn stop_slowly<S: Scenario>(rig: &mut Rig<S>) -> Result<()> {
     for number in rig.members.alive(|_| true) {
-        rig.members.0[number].1.behave(Conduct::StopsAfter(rig.random.between(Duration::ZERO, STOP_TIME_MAX)));
+        let conduct = rig.random.one_of(&[Conduct::StopsAfter, Conduct::OddOnesStopAfter]);
+        rig.members.0[number].1.behave(conduct(rig.random.between(Duration::ZERO, STOP_TIME_MAX)));
     }
     add_any(rig)
 }

@@ -10,6 +10,10 @@ use crate::rig::{Rig, Scenario};
 
 /// One owner in so many never says `stopped`, so that the faults of sidecars and stores also meet such owners.
 const STUBBORN_ONE_IN: usize = 4;
+/// One owner in so many has no `stop_within`, like the released packages.
+const PLAIN_ONE_IN: usize = 3;
+/// Twice the longest validity. An owner that never says `stopped` delays the balance by this much.
+const STOP_WITHIN: Duration = Duration::from_secs(10);
 
 /// All owners that the run has had, oldest first, each with the place of its sidecar.
 #[derive(Default)]
@@ -21,6 +25,11 @@ impl Members {
         (0..self.0.len()).filter(|number| is_wanted(self.0[*number].0) && self.0[*number].1.is_alive()).collect()
     }
 
+    /// How many shards each of these may work on, by a list that it has received after this moment.
+    pub(super) fn counts(&self, numbers: &[usize], since: Moment) -> Vec<usize> {
+        counts_since(numbers.iter().map(|number| &self.0[*number].1), since)
+    }
+
     pub(super) fn restore(&self, number: usize) {
         let is_stubborn = (number + 1).is_multiple_of(STUBBORN_ONE_IN);
         self.0[number].1.behave(if is_stubborn { Conduct::NEVER_SAYS_STOPPED } else { Conduct::PROMPT });
@@ -28,7 +37,7 @@ impl Members {
 }
 
 impl<S: Scenario> Rig<S> {
-    fn group(&self) -> Group {
+    pub(super) fn group(&self) -> Group {
         Group {
             name: "tenants",
             of: self.plan.amounts().shards,
@@ -36,13 +45,15 @@ impl<S: Scenario> Rig<S> {
             validities: &["5s", "2s"],
             // The time until balance can be too long by this much, because it counts only new lists.
             wait: Duration::from_millis(500),
+            stop_within: None,
         }
     }
 
     /// Starts an owner on the host of this sidecar.
     pub(super) fn add_owner(&mut self, place: usize) -> Result<()> {
         let (candidate, number, ledger) = (&self.candidates[place], self.members.0.len(), &self.ledger);
-        let group = self.group();
+        let group =
+            Group { stop_within: (!number.is_multiple_of(PLAIN_ONE_IN)).then_some(STOP_WITHIN), ..self.group() };
         let (http, id) = (candidate.sidecar.http(), format!("{}-{number}", candidate.name));
         self.members.0.push((place, candidate.sidecar.options().within(|| Owner::start(http, &id, group, ledger))??));
         self.members.restore(number);
@@ -76,7 +87,7 @@ impl<S: Scenario> Rig<S> {
         }
         let (mut counts, mut until_owned) = (Vec::new(), None);
         let waited = self.wait_for("the shards are balanced", |rig| {
-            counts = counts_since(alive.iter().map(|number| &rig.members.0[*number].1), since);
+            counts = rig.members.counts(&alive, since);
             let took = Moment::now().since(since);
             until_owned = until_owned.or((counts.iter().sum::<usize>() == group.of).then_some(took));
             Ok(group.is_balanced(&counts).then_some(took))

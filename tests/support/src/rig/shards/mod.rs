@@ -3,10 +3,14 @@
 //! [`Owner`] and [`SharedLedger`] need no rig. With [`Load::Shards`](super::Load::Shards) the rig starts owners on each
 //! sidecar, breaks them too, and waits for balance after each trial.
 
+mod bad_days;
 mod faults;
+mod health;
 mod members;
 mod owner;
+mod work;
 
+pub use bad_days::BAD_DAYS;
 pub(super) use faults::faults;
 pub(super) use members::Members;
 pub use owner::{Conduct, Group, Owner, counts_since};

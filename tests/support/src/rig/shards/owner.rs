@@ -1,20 +1,24 @@
 //! A process that follows docs/shards.md, played by a thread.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::Result;
+use serde_json::Value;
 
-use crate::rig::ledger::{Hold, Ledger, SharedLedger};
+use super::work::{List, Work};
+use crate::rig::ledger::{Hold, SharedLedger};
 use crate::{HttpClient, HttpResponse, Moment};
 
 /// Longer than most freezes of a sidecar, so that owners also get answers that have expired on the way.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// After a request without a list, and between two looks of a frozen owner.
 const PAUSE: Duration = Duration::from_millis(100);
+/// What the packages send while they leave: a shard is kept until its work has stopped.
+const STOP_WITHIN_OF_A_LEAVE: Duration = Duration::from_hours(1);
+const LEAVING: &str = "&leaving=true";
 
 /// What an owner asks for.
 #[derive(Clone, Copy, Debug)]
@@ -25,12 +29,16 @@ pub struct Group {
     /// Its requests have these values of `valid_for` in turn.
     pub validities: &'static [&'static str],
     pub wait: Duration,
+    /// With it, the owner also uses `busy` and `leaving`, unless the answers of its sidecar have no `stopping`.
+    pub stop_within: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Conduct {
     /// It works on for so long after an answer has left a shard out, and then says `stopped`.
     StopsAfter(Duration),
+    /// The same for shards with an odd index. The others stop at once.
+    OddOnesStopAfter(Duration),
     /// It sends nothing. The ledger counts it as working until its answers end.
     Frozen,
     /// The same for ever. It dies during its next request, which closes the connection.
@@ -42,25 +50,22 @@ impl Conduct {
     pub const NEVER_SAYS_STOPPED: Self = Self::StopsAfter(Duration::MAX);
 }
 
-/// An answer whose version the owner has not yet named in `stopped`.
-struct Stopping {
-    version: String,
-    since: Moment,
-    left_out: Vec<Hold>,
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Membership {
+    Stays,
+    /// It asks until all its work has stopped.
+    Leaves,
+    HasLeft,
 }
 
 struct State {
     conduct: Conduct,
-    has_left: bool,
-    /// The shards of the last list, and when it was received.
-    listed: Vec<Hold>,
+    membership: Membership,
+    work: Work,
+    /// When the last list was received.
     received: Option<Moment>,
-    /// Oldest first.
-    stopping: VecDeque<Stopping>,
-    /// The last term of each shard that a list has left out.
-    ended: BTreeMap<u64, (u64, u64)>,
-    seen: Option<String>,
-    stopped: Option<String>,
+    /// Whether that list had the field `stopping`.
+    sidecar_waits: bool,
 }
 
 struct Shared {
@@ -83,13 +88,10 @@ impl Owner {
     pub fn start(sidecar: SocketAddr, id: &str, group: Group, ledger: &SharedLedger) -> Result<Self> {
         let state = Mutex::new(State {
             conduct: Conduct::PROMPT,
-            has_left: false,
-            listed: Vec::new(),
+            membership: Membership::Stays,
+            work: Work::new(group.stop_within.is_some()),
             received: None,
-            stopping: VecDeque::new(),
-            ended: BTreeMap::new(),
-            seen: None,
-            stopped: None,
+            sidecar_waits: false,
         });
         let shared = Arc::new(Shared { sidecar, id: id.to_owned(), group, ledger: ledger.clone(), state });
         let of_thread = Arc::clone(&shared);
@@ -103,28 +105,40 @@ impl Owner {
     /// A killed owner stays dead.
     pub fn behave(&self, conduct: Conduct) {
         let mut state = self.shared.state();
-        if state.conduct != Conduct::Killed {
-            state.conduct = conduct;
+        if state.conduct == Conduct::Killed {
+            return;
+        }
+        state.conduct = conduct;
+        let idle = &mut self.shared.ledger.lock().idle;
+        match conduct {
+            Conduct::Frozen | Conduct::Killed => drop(idle.entry(self.id().to_owned()).or_insert_with(Moment::now)),
+            Conduct::StopsAfter(_) | Conduct::OddOnesStopAfter(_) => drop(idle.remove(self.id())),
         }
     }
 
+    /// One that leaves does not count.
     pub fn is_alive(&self) -> bool {
         let state = self.shared.state();
-        !state.has_left && state.conduct != Conduct::Killed
+        state.membership == Membership::Stays && state.conduct != Conduct::Killed
+    }
+
+    pub(super) fn has_stop_within(&self) -> bool {
+        self.shared.group.stop_within.is_some()
+    }
+
+    /// How many shards of its last list have an odd index.
+    pub(super) fn odd_ones(&self) -> usize {
+        self.shared.state().work.listed.iter().filter(|it| it.slot.1 % 2 == 1).count()
     }
 
     /// Stops all work, and sends `DELETE` in the network of the calling thread.
     pub fn leave(&self) {
-        let Shared { sidecar, ledger, .. } = &*self.shared;
-        let mut state = self.shared.state();
-        state.has_left = true;
-        for hold in state.listed.iter().chain(state.stopping.iter().flat_map(|it| &it.left_out)) {
-            ledger.lock().give_up(hold);
-        }
-        drop(state);
-        let path = self.shared.path();
-        let answer = HttpClient::new(*sidecar, REQUEST_TIMEOUT).request("DELETE", &path, &[]).ok();
-        ledger.lock().record("shards: leaves", &path, answer.as_ref(), &[204]);
+        self.shared.leave();
+    }
+
+    /// It says `leaving`, and sends `DELETE` when its work has stopped. It needs `stop_within` for that.
+    pub(super) fn begin_to_leave(&self) {
+        self.shared.state().membership = Membership::Leaves;
     }
 }
 
@@ -141,7 +155,8 @@ pub fn counts_since<'a>(owners: impl IntoIterator<Item = &'a Owner>, since: Mome
     // One list of each at the same time. Otherwise a shard that moves could count twice.
     let states: Vec<_> = owners.into_iter().map(|owner| owner.shared.state()).collect();
     let now = Moment::now();
-    let count = |state: &State| state.listed.iter().filter(|it| state.received > Some(since) && it.until > now).count();
+    let count =
+        |state: &State| state.work.listed.iter().filter(|it| state.received > Some(since) && it.until > now).count();
     states.iter().map(|state| count(state)).collect()
 }
 
@@ -162,28 +177,41 @@ impl Shared {
         format!("/shards/{}?owner={}", self.group.name, self.id)
     }
 
+    fn leave(&self) {
+        let mut state = self.state();
+        state.membership = Membership::HasLeft;
+        state.work.give_up_all(&mut self.ledger.lock());
+        drop(state);
+        let path = self.path();
+        let answer = HttpClient::new(self.sidecar, REQUEST_TIMEOUT).request("DELETE", &path, &[]).ok();
+        self.ledger.lock().record("shards: leaves", &path, answer.as_ref(), &[204]);
+    }
+
     fn run(&self) {
         let mut http = HttpClient::new(self.sidecar, REQUEST_TIMEOUT);
         for valid_for in self.group.validities.iter().cycle() {
             let mut state = self.state();
-            let wait = match state.conduct {
-                _ if state.has_left => return,
-                Conduct::StopsAfter(delay) => state.stop_work(delay, &mut self.ledger.lock()).min(self.group.wait),
+            let needs = match state.conduct {
+                _ if state.membership == Membership::HasLeft => return,
+                Conduct::StopsAfter(delay) => state.work.stop(delay, Duration::ZERO, &mut self.ledger.lock()),
+                Conduct::OddOnesStopAfter(delay) => state.work.stop(Duration::ZERO, delay, &mut self.ledger.lock()),
                 Conduct::Frozen => {
                     drop(state);
                     thread::sleep(PAUSE);
                     continue;
                 }
-                Conduct::Killed => self.group.wait,
+                Conduct::Killed => Duration::MAX,
             };
-            let millis = wait.as_micros().div_ceil(1000);
-            let seen = state.seen.as_ref().map(|it| format!("&wait={millis}ms&seen={it}")).unwrap_or_default();
-            let stopped = state.stopped.as_ref().map(|it| format!("&stopped={it}")).unwrap_or_default();
-            let path = format!("{}&of={}&valid_for={valid_for}{seen}{stopped}", self.path(), self.group.of);
+            let parameters = state.parameters(&self.group, needs.min(self.group.wait));
+            let path = format!("{}&of={}&valid_for={valid_for}{parameters}", self.path(), self.group.of);
             let is_killed = state.conduct == Conduct::Killed;
+            let is_done = state.membership == Membership::Leaves && state.work.is_over();
             drop(state);
             if is_killed {
                 return drop(HttpClient::new(self.sidecar, PAUSE).request("POST", &path, &[]));
+            }
+            if is_done {
+                return self.leave();
             }
             if !self.learn(&path, http.request("POST", &path, &[]).ok().as_ref()) {
                 thread::sleep(PAUSE);
@@ -194,62 +222,58 @@ impl Shared {
     /// Returns whether the answer was a list.
     fn learn(&self, path: &str, answer: Option<&HttpResponse>) -> bool {
         let mut state = self.state();
-        if state.has_left {
+        if state.membership == Membership::HasLeft {
             return true;
         }
         let mut ledger = self.ledger.lock();
         // An etcd that is full refuses with 403.
         ledger.record("shards: requests", path, answer, &[200, 403, 503]);
         let Some(answer) = answer.filter(|it| it.status == 200) else { return false };
-        let Some((version, listed)) = self.read(answer) else {
+        let body = answer.json();
+        let is_right = |list: &List| list.shards.is_empty() || !path.contains(LEAVING);
+        let Some(list) = self.read(answer.sent, &body).filter(is_right) else {
             ledger.violations.push(format!("a wrong answer to {path}: {}", answer.text()));
             return false;
         };
-        state.on_list(version, listed, &mut ledger);
-        state.received = Some(answer.received);
+        state.work.on_list(list, &mut ledger);
+        (state.received, state.sidecar_waits) = (Some(answer.received), body["stopping"].is_array());
         true
     }
 
-    /// The version and the shards. `None`: a field is missing, or the indexes are not in order and below `of`.
-    fn read(&self, answer: &HttpResponse) -> Option<(String, Vec<Hold>)> {
-        let body = answer.json();
-        let hold = |entry| Hold::of_entry(self.group.name, &self.id, answer.sent, &body, entry);
-        let listed: Vec<_> = body["shards"].as_array()?.iter().map(hold).collect::<Option<_>>()?;
-        let indexes = listed.iter().map(|it| it.slot.1).chain([u64::try_from(self.group.of).ok()?]);
-        indexes.is_sorted_by(|a, b| a < b).then_some((body["version"].as_str()?.to_owned(), listed))
+    /// `None`: a field is missing, the indexes are not in order and below `of`, or a stopping shard is also listed or
+    /// outlasts the list.
+    fn read(&self, sent: Moment, body: &Value) -> Option<List> {
+        let holds = |entries: &[Value]| -> Option<Vec<_>> {
+            entries.iter().map(|entry| Hold::of_entry(self.group.name, &self.id, sent, body, entry)).collect()
+        };
+        let entries = body["stopping"].as_array().map_or(&[][..], Vec::as_slice);
+        let (shards, stopping) = (holds(body["shards"].as_array()?)?, holds(entries)?);
+        let indexes = shards.iter().map(|it| it.slot.1).chain([u64::try_from(self.group.of).ok()?]);
+        let validity = |it: &Value| it["valid_for_ms"].as_u64();
+        let is_right = indexes.is_sorted_by(|a, b| a < b)
+            && entries.iter().all(|it| validity(it).is_some() && validity(it) <= validity(body))
+            && stopping.iter().all(|it| shards.iter().all(|listed| listed.slot != it.slot));
+        is_right.then_some(List { version: body["version"].as_str()?.to_owned(), shards, stopping })
     }
 }
 
 impl State {
-    fn on_list(&mut self, version: String, listed: Vec<Hold>, ledger: &mut Ledger) {
-        let is_listed =
-            |old: &Hold| listed.binary_search_by_key(&(old.slot.1, old.term), |new| (new.slot.1, new.term)).is_ok();
-        let left_out: Vec<_> = self.listed.drain(..).filter(|old| !is_listed(old)).collect();
-        self.ended.extend(left_out.iter().map(|hold| (hold.slot.1, hold.term)));
-        for hold in &listed {
-            if self.ended.get(&hold.slot.1) == Some(&hold.term) {
-                ledger.violations.push(format!("a term that was left out has returned: {hold:?}"));
+    /// Those that depend on earlier answers.
+    fn parameters(&self, group: &Group, wait: Duration) -> String {
+        let Work { seen, stopped, .. } = &self.work;
+        let (stop_within, busy) = (group.stop_within.filter(|_| self.sidecar_waits), self.work.busy());
+        let seen = seen.as_ref().map(|it| format!("&wait={}ms&seen={it}", wait.as_micros().div_ceil(1000)));
+        let stopped = stopped.as_ref().and_then(|version| match stop_within {
+            _ if busy.is_empty() => Some(format!("&stopped={version}")),
+            Some(_) => Some(format!("&stopped={version}&busy={busy}")),
+            None => None,
+        });
+        let stop_within = stop_within.map(|usual| match self.membership {
+            Membership::Stays => format!("&stop_within={}ms", usual.as_millis()),
+            Membership::Leaves | Membership::HasLeft => {
+                format!("&stop_within={}ms{LEAVING}", STOP_WITHIN_OF_A_LEAVE.as_millis())
             }
-            ledger.enter(hold.clone());
-        }
-        if self.seen.as_ref() != Some(&version) {
-            self.stopping.push_back(Stopping { version: version.clone(), since: Moment::now(), left_out });
-        } else if !left_out.is_empty() {
-            ledger.violations.push(format!("the same version {version} now leaves out {left_out:?}"));
-        }
-        (self.listed, self.seen) = (listed, Some(version));
-    }
-
-    /// Ends the work that has had this time to stop. Returns how long the next work still needs.
-    fn stop_work(&mut self, delay: Duration, ledger: &mut Ledger) -> Duration {
-        while let Some(first) = self.stopping.front() {
-            let needs = first.since.after(delay).remaining();
-            if !needs.is_zero() {
-                return needs;
-            }
-            first.left_out.iter().for_each(|hold| ledger.give_up(hold));
-            self.stopped = self.stopping.pop_front().map(|it| it.version);
-        }
-        Duration::MAX
+        });
+        [seen, stopped, stop_within].into_iter().flatten().collect()
     }
 }
