@@ -3,8 +3,10 @@
 use std::mem;
 
 use anyhow::{Result, ensure};
+use nix::sys::signal::Signal;
 use serde_json::{Value, json};
-use support::cluster::Cluster;
+use support::cluster::{Cluster, RunningProcess};
+use support::rig::shards::Conduct;
 use support::{Moment, skip, tools};
 
 use self::owners::{OF, Owners};
@@ -41,25 +43,23 @@ fn change_the_replicas(scenario: &Scenario) -> Result<()> {
     release.measure("3. from 6 to 2 replicas", |it| it.scale(2))?;
     release.measure("4. from 2 to 3 replicas", |it| it.scale(3))?;
 
-    // Its owners and sidecars run on, which is harder than a node that is off.
-    let node = Cluster::node(LOST_NODE)?;
-    let lost = release.measure("5. a node is lost", |it| {
-        let (cut_off, others): (Vec<_>, Vec<_>) =
-            scenario.pods()?.into_iter().partition(|pod| pod["spec"]["nodeName"] == LOST_NODE);
-        ensure!(!cut_off.is_empty() && !others.is_empty(), "one node has all pods");
-        node.unplug()?;
-        let since = Moment::now();
-        it.wait_for("all shards on the other node", |it, _| it.owners.are_balanced(&others, since))
-    });
-    node.plug_in()?;
-    lost?;
-    release.measure("6. the node is back", |it| it.wait_for_balance(3))?;
+    // Its owners and sidecars run on. That is the harder case for safety, and the easier one for time.
+    release.lose_a_node("5. a node is cut off", |_, _| Ok(()))?;
+    release.lose_a_node("6. a node is dead", |it, pods| {
+        it.owners.behave(pods, Conduct::Frozen);
+        // The kubelet starts them again, but they reach nobody.
+        pods.iter().try_for_each(|pod| RunningProcess::of_container(pod, "bellwether")?.signal(Signal::SIGKILL))
+    })?;
 
     release.measure("7. rollout with another `of`", |it| {
         it.roll_out(Some(SHARDS / 2))?;
         // Only in this step is 409 a right answer.
         let mut ledger = it.owners.ledger.lock();
-        ensure!(ledger.counts.contains_key("requests with 409"), "the two values never met: {:?}", ledger.counts);
+        ensure!(
+            ledger.counts.contains_key("shards: requests with 409"),
+            "the two values never met: {:?}",
+            ledger.counts
+        );
         ledger.violations.retain(|violation| !violation.contains(": 409 "));
         Ok(())
     })
@@ -132,6 +132,24 @@ impl<'a> Release<'a> {
         );
         played?;
         self.scenario.write_down(&format!("{what}: {moves} moves in {took:.1} s, at most {gap:.2} s without an owner"))
+    }
+
+    /// Unplugs a node, does this to its pods, and plugs it in when the other node has all shards.
+    fn lose_a_node(&mut self, what: &str, also: impl FnOnce(&Self, &[Value]) -> Result<()>) -> Result<()> {
+        let node = Cluster::node(LOST_NODE)?;
+        let (lost, others): (Vec<_>, Vec<_>) =
+            self.scenario.pods()?.into_iter().partition(|pod| pod["spec"]["nodeName"] == LOST_NODE);
+        ensure!(!lost.is_empty() && !others.is_empty(), "one node has all pods");
+        let measured = self.measure(what, |it| {
+            node.unplug()?;
+            also(it, &lost)?;
+            let since = Moment::now();
+            it.wait_for("all shards on the other node", |it, _| it.owners.are_balanced(&others, since))
+        });
+        node.plug_in()?;
+        measured?;
+        self.owners.behave(&lost, Conduct::PROMPT);
+        self.measure(&format!("{what}, and returns"), |it| it.wait_for_balance(3))
     }
 
     fn scale(&mut self, replicas: usize) -> Result<()> {
