@@ -119,7 +119,7 @@ impl Plan {
 
     /// The lease of every sidecar.
     pub(super) fn lease(&self) -> Result<Duration> {
-        duration_of(self.flags.iter().skip_while(|it| **it != "--lease-ttl").nth(1).context("the plan sets no lease")?)
+        duration_of(self.flags.iter().skip_while(|it| **it != "--lease-ttl").nth(1).unwrap_or(&"15s"))
     }
 
     /// All are 0 without a load.

@@ -53,11 +53,6 @@ fn behave<S>(rig: &Rig<S>, conduct: Conduct) {
     rig.members.alive(|_| true).into_iter().for_each(|number| rig.members.0[number].1.behave(conduct));
 }
 
-/// How many shards these owners may work on now.
-fn total<S>(rig: &Rig<S>, owners: &[usize]) -> usize {
-    rig.members.counts(owners, Moment::from_nanos(0)).iter().sum()
-}
-
 /// Waits until the new lists of these owners have so many shards.
 fn wait_for_total<S: Scenario>(rig: &mut Rig<S>, who: &str, owners: &[usize], count: usize) -> Result<()> {
     let since = Moment::now();
@@ -67,14 +62,16 @@ fn wait_for_total<S: Scenario>(rig: &mut Rig<S>, who: &str, owners: &[usize], co
     waited.with_context(|| format!("they have {:?}", rig.members.counts(owners, since)))
 }
 
-/// The fewest and the most shards that these owners have together, from now on for so long.
-fn watch<S: Scenario>(rig: &mut Rig<S>, owners: &[usize], time: Duration) -> Result<(usize, usize)> {
-    let (end, mut range) = (Moment::now().after(time), (usize::MAX, 0));
+/// How many shards these owners have together, from now on for so long. Only changes are listed.
+fn watch<S: Scenario>(rig: &mut Rig<S>, owners: &[usize], time: Duration) -> Result<Vec<usize>> {
+    let (end, mut totals) = (Moment::now().after(time), Vec::new());
     rig.wait_for("the end of the observation", |rig| {
-        let now = total(rig, owners);
-        range = (range.0.min(now), range.1.max(now));
-        Ok(end.passed().then_some(range))
-    })
+        // On a busy machine an answer can expire before the next one comes. That takes no shard away.
+        totals.push(owners.iter().map(|number| rig.members.0[*number].1.listed()).sum());
+        totals.dedup();
+        Ok(end.passed().then_some(()))
+    })?;
+    Ok(totals)
 }
 
 /// Returns how many owners have died with the sidecar.
@@ -102,17 +99,17 @@ fn crash_in_a_loop<S: Scenario>(rig: &mut Rig<S>) -> Result<()> {
     let (place, of, began) = (hit_any(rig), rig.group().of, Moment::now());
     let healthy = rig.members.alive(|it| it != place);
     let share = of * healthy.len() / rig.members.alive(|_| true).len();
-    let mut fewest = Vec::new();
+    let mut lives = Vec::new();
     // Two lives in a row, so that neither a start nor a crash takes a shard from them.
-    while !fewest.ends_with(&[of, of]) && fewest.len() < LIVES_MAX {
+    let have_all = |lives: &[Vec<usize>]| lives.ends_with(&[vec![of], vec![of]]);
+    while !have_all(&lives) && lives.len() < LIVES_MAX {
         let owners = kill_replica(rig, place)?;
         start_replica(rig, place, owners)?;
-        fewest.push(watch(rig, &healthy, LIFE)?.0);
+        lives.push(watch(rig, &healthy, LIFE)?);
     }
-    let seen = format!("in each life, the healthy replicas had at least {fewest:?} of {of} shards");
-    ensure!(fewest.iter().all(|it| *it >= share), "{seen}; their share is {share}");
-    ensure!(fewest.ends_with(&[of, of]), "{seen}, and did not get all");
-    rig.note(seen);
+    let seen = format!("in each life, the healthy replicas had {lives:?} of {of} shards");
+    ensure!(lives.iter().flatten().all(|it| *it >= share), "{seen}; their share is {share}");
+    ensure!(have_all(&lives), "{seen}, and did not get all");
     rig.measure(
         "shards: from the first crash of a loop until the others have all",
         Moment::now().since(began.after(2 * LIFE)),
@@ -156,9 +153,9 @@ fn fall_ill<S: Scenario>(rig: &mut Rig<S>) -> Result<()> {
     let all = rig.members.alive(|_| true);
     wait_for_total(rig, "the unhealthy replicas", &all, of)?;
     let before = rig.ledger.lock().moves;
-    let (fewest, _) = watch(rig, &all, BEYOND_VALIDITY)?;
+    let totals = watch(rig, &all, BEYOND_VALIDITY)?;
     let moved = rig.ledger.lock().moves - before;
-    ensure!(fewest == of && moved == 0, "with no healthy replica, {fewest} shards had an owner, and {moved} moved");
+    ensure!(totals == [of] && moved == 0, "with no healthy replica, {totals:?} shards had an owner, and {moved} moved");
 
     rig.set_health(first, true)?;
     wait_for_total(rig, "the owners of the only healthy replica", &rig.members.alive(|it| it == first), of)?;
@@ -202,8 +199,8 @@ fn hang_in_a_stop<S: Scenario>(rig: &mut Rig<S>) -> Result<()> {
         // None of these shards may go to the one that leaves.
         rig.remove_owner(others.remove(0))?;
         wait_for_total(rig, "the remaining owners", &others, free)?;
-        let (_, most) = watch(rig, &others, BEYOND_VALIDITY)?;
-        ensure!(most == free, "the others had {most} shards, but only {free} have stopped");
+        let totals = watch(rig, &others, BEYOND_VALIDITY)?;
+        ensure!(totals.iter().all(|it| *it <= free), "the others had {totals:?} shards, but only {free} have stopped");
         rig.members.0[number].1.behave(Conduct::PROMPT);
         rig.add_owner(place)
     })

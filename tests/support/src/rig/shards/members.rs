@@ -12,8 +12,8 @@ use crate::rig::{Rig, Scenario};
 const STUBBORN_ONE_IN: usize = 4;
 /// One owner in so many has no `stop_within`, like the released packages.
 const PLAIN_ONE_IN: usize = 3;
-/// Twice the longest validity. An owner that never says `stopped` delays the balance by this much.
-const STOP_WITHIN: Duration = Duration::from_secs(10);
+/// Twice the longest validity, which a shorter lease lowers. An owner that never says `stopped` delays the balance by so much.
+const STOP_WITHIN_MAX: Duration = Duration::from_secs(10);
 
 /// All owners that the run has had, oldest first, each with the place of its sidecar.
 #[derive(Default)]
@@ -52,8 +52,9 @@ impl<S: Scenario> Rig<S> {
     /// Starts an owner on the host of this sidecar.
     pub(super) fn add_owner(&mut self, place: usize) -> Result<()> {
         let (candidate, number, ledger) = (&self.candidates[place], self.members.0.len(), &self.ledger);
+        let stop_within = STOP_WITHIN_MAX.min(2 * self.plan.lease()?);
         let group =
-            Group { stop_within: (!number.is_multiple_of(PLAIN_ONE_IN)).then_some(STOP_WITHIN), ..self.group() };
+            Group { stop_within: (!number.is_multiple_of(PLAIN_ONE_IN)).then_some(stop_within), ..self.group() };
         let (http, id) = (candidate.sidecar.http(), format!("{}-{number}", candidate.name));
         self.members.0.push((place, candidate.sidecar.options().within(|| Owner::start(http, &id, group, ledger))??));
         self.members.restore(number);

@@ -126,6 +126,11 @@ impl Owner {
         self.shared.group.stop_within.is_some()
     }
 
+    /// How many shards its last list has.
+    pub(super) fn listed(&self) -> usize {
+        self.shared.state().work.listed.len()
+    }
+
     /// How many shards of its last list have an odd index.
     pub(super) fn odd_ones(&self) -> usize {
         self.shared.state().work.listed.iter().filter(|it| it.slot.1 % 2 == 1).count()
