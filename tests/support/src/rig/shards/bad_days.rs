@@ -10,7 +10,7 @@ use super::work::{STOPPED_IN_TIME, STOPPED_LATE};
 use super::{Conduct, Owner};
 use crate::rig::fault::{Area, Leaderless};
 use crate::rig::{Fault, Rig, Scenario};
-use crate::{Moment, wait_until};
+use crate::{Moment, wait_for, wait_until};
 
 /// Their names.
 pub const BAD_DAYS: [&str; 5] = [
@@ -81,6 +81,8 @@ fn kill_replica<S: Scenario>(rig: &mut Rig<S>, place: usize) -> Result<usize> {
     for number in &owners {
         rig.members.0[*number].1.behave(Conduct::Killed);
     }
+    // Their last requests would make them members of the next sidecar.
+    wait_for("the owners end", || Ok(owners.iter().all(|number| rig.members.0[*number].1.has_ended())))?;
     Ok(owners.len())
 }
 

@@ -122,6 +122,11 @@ impl Owner {
         state.membership == Membership::Stays && state.conduct != Conduct::Killed
     }
 
+    /// Whether it has sent its last request.
+    pub(super) fn has_ended(&self) -> bool {
+        self.thread.as_ref().is_none_or(JoinHandle::is_finished)
+    }
+
     pub(super) fn has_stop_within(&self) -> bool {
         self.shared.group.stop_within.is_some()
     }
