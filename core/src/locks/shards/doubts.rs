@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::places::{Live, MemberId};
+use crate::ids::Revision;
 use crate::locks::ids::SessionId;
 use crate::locks::member_records::MemberState;
 use crate::locks::names::Turn;
@@ -34,10 +35,11 @@ enum Doubt {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Lag {
-    since: Instant,
-    /// How many shards the session had then.
-    held: usize,
+pub(super) struct Lag {
+    /// Since when one of these shards is free, and the session has claimed none.
+    pub(super) since: Instant,
+    /// That of its newest shard.
+    pub(super) token: Revision,
 }
 
 /// The session of a dead process has ended by then. A member that is still there is alive.
@@ -89,19 +91,19 @@ impl Doubts {
         }
     }
 
-    /// A read of all shards has shown free ones in the shares of the `lagging` sessions, each with the count that it has.
+    /// A read of all shards has shown free ones in the shares of the `lagging` sessions.
     /// Returns the sessions that have claimed none since `long_ago`.
     pub(super) fn find_stalled(
         &mut self,
         now: Instant,
         long_ago: impl Fn(Instant) -> bool,
-        lagging: impl Iterator<Item = (SessionId, usize)>,
+        lagging: BTreeMap<SessionId, Lag>,
     ) -> BTreeSet<SessionId> {
-        let lag = |(id, held)| {
-            let known = self.lags.get(&id).filter(|lag| held <= lag.held);
-            (id, Lag { since: known.map_or(now, |lag| lag.since), held })
+        let lag = |(id, Lag { since, token })| {
+            let known = self.lags.get(&id).filter(|known| token <= known.token);
+            (id, Lag { since: known.map_or(now, |known| known.since.max(since)), token })
         };
-        self.lags = lagging.filter(|_| !Protection::NoStallCheck.is_off()).map(lag).collect();
+        self.lags = lagging.into_iter().filter(|_| !Protection::NoStallCheck.is_off()).map(lag).collect();
         self.lags.extract_if(.., |_, lag| long_ago(lag.since)).map(|(id, _)| id).collect()
     }
 

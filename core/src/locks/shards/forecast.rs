@@ -42,13 +42,11 @@ impl Forecast {
         (0..).zip(&self.shards)
     }
 
-    /// Returns whether that was expected.
-    pub(super) fn on_released(&mut self, index: u16) -> bool {
-        self.shards.get_mut(usize::from(index)).is_none_or(|shard| {
+    pub(super) fn on_released(&mut self, index: u16) {
+        if let Some(shard) = self.shards.get_mut(usize::from(index)) {
             shard.stage = if shard.stage == Stage::Moving { Stage::Settled } else { Stage::Released };
             shard.claim = None;
-            shard.stage == Stage::Settled
-        })
+        }
     }
 
     pub(super) fn knows_all(&self, places: &Places) -> bool {

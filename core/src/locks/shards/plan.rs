@@ -4,10 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::admission::Admission;
 use super::balance::assign;
+use super::doubts::Lag;
 use super::forecast::{Expected, Forecast, Stage};
 use super::group::Group;
 use super::places::MemberId;
 use super::reads::Table;
+use crate::ids::Revision;
+use crate::locks::calls::Claim;
 use crate::locks::ids::SessionId;
 use crate::locks::messages::LockNotice;
 use crate::locks::name::Progress;
@@ -103,15 +106,22 @@ impl Group {
 
     /// Doubts the other processes that do not claim the free shards of their shares. Returns whether there is a new one.
     fn find_stalled(&mut self, turn: &mut Turn<'_>, table: &Table, holders: &[Holder], targets: &[usize]) -> bool {
-        let free = holders.iter().zip(targets).filter(|(holder, _)| **holder == Holder::Nobody);
-        let lagging = free.map(|(_, place)| self.places.members[*place].0).filter(|id| !turn.cx.is_own(*id));
-        let mut held: BTreeMap<_, _> = lagging.map(|id| (id, 0)).collect();
-        for (session, _) in holders.iter().filter_map(|holder| holder.member()) {
-            held.entry(session).and_modify(|count| *count += 1);
+        let mut lagging = BTreeMap::new();
+        for (index, since) in
+            self.free_since.iter().filter(|(index, _)| holders[usize::from(**index)] == Holder::Nobody)
+        {
+            let session = targets.get(usize::from(*index)).map(|place| self.places.members[*place].0);
+            if let Some(session) = session.filter(|session| !turn.cx.is_own(*session)) {
+                let lag = lagging.entry(session).or_insert(Lag { since: *since, token: Revision(0) });
+                lag.since = lag.since.min(*since);
+            }
+        }
+        for Claim { by, token } in table.claims.values().map(|claim| &claim.content) {
+            lagging.entry(by.session).and_modify(|lag: &mut Lag| lag.token = lag.token.max(*token));
         }
         let patience = self.reads.patience(turn);
         let long_ago = |since| table.began.since(since) >= patience;
-        let stalled = self.doubts.find_stalled(turn.now.boot, long_ago, held.into_iter());
+        let stalled = self.doubts.find_stalled(turn.now.boot, long_ago, lagging);
         let mut replicas = BTreeSet::new();
         for live in self.live.iter().filter(|live| stalled.contains(&live.id.0)) {
             self.doubts.on_stalled(turn, live.id);

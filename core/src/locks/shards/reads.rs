@@ -187,8 +187,9 @@ impl Reads {
     }
 
     pub(super) fn on_shard_released(&mut self, now: Instant, index: u16) {
-        // A member that lacks shards may be waiting for another one in vain.
-        if self.forecast.as_mut().is_some_and(|forecast| !forecast.on_released(index)) {
+        if let Some(forecast) = &mut self.forecast {
+            forecast.on_released(index);
+            // If a member here still lacks shards after that, its plan may be outdated. It must know before others doubt it.
             self.progress_at = Some(now);
         }
         if let Some(table) = &mut self.table {

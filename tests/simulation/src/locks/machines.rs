@@ -186,6 +186,7 @@ impl World<'_> {
                     self.machines[at].inbox.retain(|event| !matches!(event, LockEvent::Watch(_)));
                 }
                 LockEffect::Tell(notice) => {
+                    self.judge_notice(&notice)?;
                     self.count(name_of(&notice));
                     self.note(format_args!("p{at}: {notice:?}"));
                 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bellwether_core::locks::ExpiryOperation::Move;
 use bellwether_core::locks::FailoverOperation::Rewrite;
-use bellwether_core::locks::{Call, Operation, Space};
+use bellwether_core::locks::{Call, LockNotice, Operation, Space};
 
 use super::machines::Troubles;
 use super::phases::Phase;
@@ -152,8 +152,7 @@ impl World<'_> {
                 if phase == ShardPhase::Calm && self.plan.lock.is_in_etcd() {
                     assert!(self.move_leader(), "all members are repaired");
                     ShardPhase::Elects(moves)
-                } else if self.machines.iter().filter_map(|it| it.watch.as_ref()).any(|watch| watch.is_silent) {
-                    // Such a process claims late, so others take its shards first.
+                } else if self.has_silent_watch() {
                     ShardPhase::Leaves(usize::MAX)
                 } else {
                     ShardPhase::Leaves(moves + counts.unwrap_or_default()[self.leaver()])
@@ -170,6 +169,19 @@ impl World<'_> {
             _ => return Ok(None),
         };
         Ok(Some(Phase::Shards(next)))
+    }
+
+    /// Such a process claims late, so others take its shards first.
+    fn has_silent_watch(&self) -> bool {
+        self.machines.iter().filter_map(|it| it.watch.as_ref()).any(|watch| watch.is_silent)
+    }
+
+    /// To leave out a member that works costs moves.
+    pub fn judge_notice(&self, notice: &LockNotice) -> Verdict {
+        let all_work =
+            matches!(self.phase, Phase::Shards(ShardPhase::Flaps(_) | ShardPhase::Unhealthy | ShardPhase::Hangs));
+        let is_wrong = all_work && matches!(notice, LockNotice::MemberStalled(..)) && !self.has_silent_watch();
+        Promise::FewMoves.unless(!is_wrong, || format!("{notice:?} in {:?}", self.phase))
     }
 
     pub fn judge_calm(&self, call: &Call) -> Verdict {
