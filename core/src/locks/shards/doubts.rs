@@ -20,8 +20,8 @@ const NOTE_ENDS_EARLY: Duration = Duration::from_secs(1);
 pub(super) struct Doubts {
     /// Each with its end.
     members: BTreeMap<(MemberId, Doubt), Instant>,
-    /// The sessions that had free shards in their share at the last read.
-    lags: BTreeMap<SessionId, Lag>,
+    /// The sessions that had free shards in their share at the last read, and whether that had lasted too long.
+    lags: BTreeMap<SessionId, (Lag, bool)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -92,24 +92,35 @@ impl Doubts {
     }
 
     /// A read of all shards has shown free ones in the shares of the `lagging` sessions.
-    /// Returns the sessions that have claimed none since `long_ago`.
+    /// Returns the sessions that have claimed none since `long_ago`, by two reads in a row.
     pub(super) fn find_stalled(
         &mut self,
         now: Instant,
         long_ago: impl Fn(Instant) -> bool,
         lagging: BTreeMap<SessionId, Lag>,
     ) -> BTreeSet<SessionId> {
-        let lag = |(id, Lag { since, token })| {
-            let known = self.lags.get(&id).filter(|known| token <= known.token);
-            (id, Lag { since: known.map_or(now, |known| known.since.max(since)), token })
-        };
-        self.lags = lagging.into_iter().filter(|_| !Protection::NoStallCheck.is_off()).map(lag).collect();
-        self.lags.extract_if(.., |_, lag| long_ago(lag.since)).map(|(id, _)| id).collect()
+        let (mut before, mut stalled) = (std::mem::take(&mut self.lags), BTreeSet::new());
+        for (id, Lag { since, token }) in lagging.into_iter().filter(|_| !Protection::NoStallCheck.is_off()) {
+            let known = before.remove(&id).filter(|(known, _)| token <= known.token);
+            let since = known.map_or(now, |(known, _)| known.since.max(since));
+            // A shard can be claimed and released between two reads, and the report of that can come after the second.
+            if long_ago(since) && known.is_some_and(|(_, was_late)| was_late) {
+                stalled.insert(id);
+            } else {
+                self.lags.insert(id, (Lag { since, token }, long_ago(since)));
+            }
+        }
+        stalled
+    }
+
+    /// The others need time to learn their new shares.
+    pub(super) fn on_new_plan(&mut self) {
+        self.lags.clear();
     }
 
     /// Since when a session has not claimed its free shards.
     pub(super) fn oldest_lag(&self) -> Option<Instant> {
-        self.lags.values().map(|lag| lag.since).min()
+        self.lags.values().map(|(lag, _)| lag.since).min()
     }
 
     pub(super) fn on_stalled(&mut self, turn: &Turn<'_>, member: MemberId) {

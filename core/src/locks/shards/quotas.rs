@@ -36,7 +36,11 @@ impl Group {
             self.reads.members_by(at);
         }
         let places = self.find_places();
-        std::mem::replace(&mut self.places, places) != self.places
+        let has_changed = std::mem::replace(&mut self.places, places) != self.places;
+        if has_changed {
+            self.doubts.on_new_plan();
+        }
+        has_changed
     }
 
     /// Whether the members here must leave their shards to healthy ones. If this process has notes, they decide. So of two

@@ -19,8 +19,8 @@ use crate::time::Instant;
 const TABLE_INTERVAL: Duration = Duration::from_mins(1);
 /// How often the members are read without a watch, as behind a pooler. The shards of one that leaves have no owner that long.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// A busy process needs this long to claim its first free shard.
-const PATIENCE_MIN: Duration = Duration::from_millis(500);
+/// A busy process needs this long to find that its plan is outdated, and to claim a shard.
+const PATIENCE_MIN: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Reads {
@@ -231,7 +231,8 @@ impl Group {
 
     /// Asks for a read if a member has waited in vain without one. Otherwise returns when it will.
     pub(super) fn check_progress(&mut self, turn: &Turn<'_>) -> Option<Instant> {
-        let at = self.reads.progress_at?.after(turn.cx.settings.store.limits.poll_interval);
+        let wait = turn.cx.settings.store.limits.poll_interval.min(self.reads.patience(turn) / 2);
+        let at = self.reads.progress_at?.after(wait);
         let lacks_shards = self.members.values().any(|member| member.shards.len() < member.quota);
         if lacks_shards && turn.now.boot < at {
             return Some(at);
