@@ -124,8 +124,8 @@ impl GroupJson {
         }
         let name = group.members();
         let records: Vec<_> = members.iter().filter(|(slot, _)| slot.name == name).collect();
-        let member = |(at, (slot, member)): (usize, &&(Slot, Claim))| {
-            let note = member.note_in(slot.index, records[at..].iter().map(|(_, later)| later));
+        let member = |(slot, member): &(Slot, Claim)| {
+            let note = member.note_in(slot.index, records.iter().map(|(_, record)| record));
             let (state, failing) = note.map(|note| (note.state, note.failing)).unwrap_or_default();
             let shards = by_member.remove(&Some(slot.index)).into_iter().flatten();
             let own = shards.filter(|(_, shard)| member.is_of_process_of(shard, store));
@@ -140,7 +140,7 @@ impl GroupJson {
             }
         };
         let members: Vec<_> =
-            records.iter().enumerate().filter(|(_, (_, it))| it.by.purpose.note().is_none()).map(member).collect();
+            records.iter().copied().filter(|(_, it)| it.by.purpose.note().is_none()).map(member).collect();
         let owned: BTreeSet<_> = members.iter().flat_map(|member| &member.shards).map(|shard| shard.index).collect();
         Self { group: group.to_string(), of, members, unowned: (0..of).filter(|it| !owned.contains(it)).collect() }
     }

@@ -113,10 +113,11 @@ impl Claim {
         self.by.session == shard.by.session || may_move
     }
 
-    /// The newest note about the membership in this slot. `later` has the group's later records, oldest first.
-    pub fn note_in<'a>(&self, index: u16, later: impl DoubleEndedIterator<Item = &'a Self>) -> Option<Note> {
+    /// The newest note about the membership in this slot. `records` has those of its group, oldest first.
+    /// A note can come before its membership there, because a Lease gets a higher token when another tool labels it.
+    pub fn note_in<'a>(&self, index: u16, records: impl DoubleEndedIterator<Item = &'a Self>) -> Option<Note> {
         let process = self.by.purpose.mark()?.process;
-        let own = later.map(|it| &it.by.purpose).filter(|it| it.mark().is_some_and(|mark| mark.process == process));
+        let own = records.map(|it| &it.by.purpose).filter(|it| it.mark().is_some_and(|mark| mark.process == process));
         own.filter_map(Purpose::note).rfind(|note| note.member == Some(index))
     }
 

@@ -12,6 +12,7 @@ use crate::ids::Identity;
 use crate::protections::Protection;
 use crate::records::{Stored, Version};
 use crate::time::{ClockReading, Instant};
+use crate::timings::Timings;
 
 /// A session that a request waits for is read so often in each lease. A takeover is late by one such interval at most.
 const READS_PER_LEASE: u32 = 10;
@@ -97,10 +98,10 @@ impl Peers {
     }
 
     /// A list has shown the session. Its lease counts from now, as after a read.
-    pub(super) fn on_listed(&mut self, now: ClockReading, id: SessionId, stored: Stored<SessionRecord>) {
+    pub(super) fn on_listed(&mut self, now: ClockReading, own: &Timings, id: SessionId, stored: Stored<SessionRecord>) {
         self.follow(id, None);
         if let Some(peer @ Peer { call: CallState::NotBefore(_), .. }) = self.0.get_mut(&id) {
-            peer.observe(now, stored);
+            peer.observe(now, own, stored);
         }
     }
 
@@ -141,6 +142,7 @@ impl Peers {
     pub(super) fn on_result(
         &mut self,
         now: ClockReading,
+        own: &Timings,
         id: SessionId,
         result: Result<Answer, Failure>,
     ) -> PeerChange {
@@ -153,7 +155,7 @@ impl Peers {
             Err(failure) => peer.call = CallState::NotBefore(now.boot.after(failure.pause())),
             Ok(Answer::Sessions(mut found)) => match found.pop() {
                 Some((_, stored)) => {
-                    stays |= peer.observe(now, stored);
+                    stays |= peer.observe(now, own, stored);
                     let is_expired = peer.seen.as_ref().is_some_and(|seen| seen.state == SeenState::Expired);
                     change.has_ended = is_expired && Protection::NoSessionEnd.is_off();
                 }
@@ -174,7 +176,12 @@ impl Peers {
 
 impl Peer {
     /// Returns whether it has not been seen to renew.
-    fn observe(&mut self, now: ClockReading, Stored { version, content }: Stored<SessionRecord>) -> bool {
+    fn observe(
+        &mut self,
+        now: ClockReading,
+        own: &Timings,
+        Stored { version, content }: Stored<SessionRecord>,
+    ) -> bool {
         let wait = if content.has_gone || Protection::NoSessionWait.is_off() { Duration::ZERO } else { content.lease };
         let first = if content.looks_old(now.wall) { SeenState::LooksOld } else { SeenState::Alive };
         let (expires, state, is_renewed) = match self.seen.take() {
@@ -184,7 +191,9 @@ impl Peer {
         };
         let state = if now.boot >= expires { SeenState::Expired } else { state };
         let outdated = now.boot.after(content.lease / READS_PER_LEASE);
-        let is_overdue = expires.since(now.boot) <= content.lease * (10 - OVERDUE_TENTHS) / 10;
+        // Its record has no renewal interval, which can be most of the lease. Replicas usually have the same.
+        let patience = (content.lease * OVERDUE_TENTHS / 10).max(own.keepalive_interval() + own.attempt_timeout());
+        let is_overdue = expires.since(now.boot) <= content.lease.saturating_sub(patience);
         self.seen = Some(Seen { version, identity: content.identity, expires, outdated, state, is_overdue });
         !is_renewed
     }

@@ -227,7 +227,7 @@ impl Locks {
 
     fn on_peer_result(&mut self, now: ClockReading, id: SessionId, result: Result<Answer, Failure>) {
         self.cx.schedule.load -= self.cx.settings.store.limits.shards_per_write;
-        let change = self.cx.peers.on_result(now, id, result);
+        let change = self.cx.peers.on_result(now, &self.cx.settings.timings, id, result);
         if let Some(identity) = change.ended_here {
             self.cx.upkeep.sweep_soon(now.boot);
             self.cx.tell(LockNotice::PeerEnded(identity));

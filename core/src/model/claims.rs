@@ -278,6 +278,14 @@ impl ClaimStore {
         was_wanted
     }
 
+    /// With Leases: another tool adds a label to a claim. Reads then show a higher token.
+    pub fn label_claim(&mut self, slot: &Slot) {
+        if let Some(claim) = self.claims.get_mut(slot) {
+            self.last_number += 1;
+            claim.content.token = Revision(self.last_number);
+        }
+    }
+
     /// Deletes a session without a condition, as an operator can. In etcd its claims go with it.
     pub fn delete_session(&mut self, id: SessionId) {
         self.sessions.remove(&id);

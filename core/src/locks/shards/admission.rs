@@ -111,6 +111,8 @@ impl Group {
     pub(super) fn free_slot(&mut self, turn: &Turn<'_>) -> Option<u16> {
         let mut taken = self.own_slots();
         taken.extend(self.reads.members.iter().map(|(slot, _)| slot.index));
+        // A note that outlasts its membership must not pass for that of the next one in its slot.
+        taken.extend(self.reads.members.iter().filter_map(|(_, claim)| claim.content.by.purpose.note()?.member));
         let free: Vec<_> = (0..SLOTS_MAX).filter(|index| !taken.contains(index)).collect();
         self.slots_chosen += 1;
         let choice = hash(turn.cx.settings.seed, self.slots_chosen).checked_rem(free.len() as u64)?;

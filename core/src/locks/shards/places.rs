@@ -88,10 +88,9 @@ impl Group {
         // This process knows better than the read which records it still has.
         let counts = |slot: &Slot, by: &Claimant| by.session != me || own.contains(&slot.index);
         let is_note = |slot, by: &Claimant| by.purpose.note().is_some() && counts(slot, by);
-        let notes: Vec<_> =
-            records.iter().enumerate().filter(|(_, (slot, it))| is_note(slot, &it.content.by)).collect();
+        let notes: Vec<_> = records.iter().filter(|(slot, it)| is_note(slot, &it.content.by)).collect();
         let (mut live, mut replicas) = (Vec::new(), BTreeSet::new());
-        for (at, (slot, claim)) in records.iter().enumerate().rev() {
+        for (slot, claim) in records.iter().rev() {
             let by = &claim.content.by;
             let is_newest_of_replica = replicas.insert(&by.identity);
             if self.is_dead(turn, claim) {
@@ -99,8 +98,8 @@ impl Group {
                     turn.delete_dead(slot, claim.clone());
                 }
             } else if let Some(of) = by.purpose.of().filter(|_| counts(slot, by)) {
-                let later = notes.iter().filter(|(its, _)| *its > at).map(|(_, (_, note))| &note.content);
-                let state = claim.content.note_in(slot.index, later).map(|note| note.state).unwrap_or_default();
+                let notes = notes.iter().map(|(_, note)| &note.content);
+                let state = claim.content.note_in(slot.index, notes).map(|note| note.state).unwrap_or_default();
                 live.push(Live {
                     id: (by.session, slot.index),
                     identity: by.identity.clone(),

@@ -359,7 +359,7 @@ impl Group {
         let mut has_changed = false;
         for (&id, session) in self.reads.sessions.iter_mut().filter(|(_, session)| **session != Followed::Ended) {
             match listed.remove(&id) {
-                Some(stored) => turn.cx.peers.on_listed(turn.now, id, stored),
+                Some(stored) => turn.cx.peers.on_listed(turn.now, &turn.cx.settings.timings, id, stored),
                 None if is_whole => ended.push(id),
                 None => turn.cx.peers.follow(id, None),
             }

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use bellwether_core::locks::{ListParameters, LockEvent, LockNotice, NoShare, Space};
+use bellwether_core::locks::{ListParameters, LockEvent, LockNotice, NoShare, Operation, Space};
 use bellwether_core::model::StoreKind;
+use bellwether_core::timings::TimingsRequest;
 
-use super::stage::{LEASE, SECOND, Stage, group, list};
+use super::stage::{LEASE, SECOND, Stage, Watch, group, list};
 
 const LIST: ListParameters = list(12, Duration::from_secs(5));
 
@@ -83,4 +84,45 @@ fn a_member_with_failing_shards_keeps_all_when_it_recovers_in_time() {
         }
         assert_eq!(stage[0].shards, before, "{kind:?}");
     }
+}
+
+#[test]
+fn a_note_still_counts_after_another_tool_has_labelled_the_lease_of_its_member() {
+    let mut stage = Stage::with_three_members(StoreKind::Lease, &LIST);
+    for process in 0..3 {
+        stage.tell(process, LockEvent::Health(false));
+    }
+    stage.play(LEASE);
+    for (slot, claim) in stage.store.claims().clone() {
+        if slot.name.space() == Space::Members && claim.content.by.purpose.note().is_none() {
+            stage.store.label_claim(&slot);
+        }
+    }
+    stage.tell(1, LockEvent::Health(true));
+    stage.play(LEASE);
+    assert_eq!(stage.shares(), [0, 12, 0]);
+}
+
+#[test]
+fn it_stays_out_while_a_healthy_member_renews_as_rarely_as_it_may() {
+    let mut stage = Stage::new(StoreKind::Postgres, 0);
+    stage.watch = Watch::NeverBegins;
+    let timings = TimingsRequest {
+        lease_ttl: Some(LEASE),
+        keepalive_interval: Some(SECOND * 11),
+        attempt_timeout: Some(SECOND),
+        safety_margin: Some(SECOND * 2),
+        ..TimingsRequest::default()
+    };
+    for (replica, seed) in [(0, 0x1_0004), (1, 0x2_0008)] {
+        stage.start_with_timings(replica, timings, seed);
+        stage.join(replica, LIST);
+    }
+    stage.play(LEASE);
+    stage.tell(1, LockEvent::Health(false));
+    stage.play(LEASE);
+    let claims = |stage: &Stage| stage.count(|operation| matches!(operation, Operation::Claim(..)));
+    let before = claims(&stage);
+    stage.play(LEASE * 4);
+    assert_eq!((stage.shares(), claims(&stage)), ([12, 0], before));
 }

@@ -208,8 +208,11 @@ impl Stage {
     }
 
     pub fn start_with_seed(&mut self, replica: usize, lease: Duration, seed: u64) -> usize {
-        let number = self.processes.len();
-        let timings = Timings::new(TimingsRequest { lease_ttl: Some(lease), ..TimingsRequest::default() });
+        self.start_with_timings(replica, TimingsRequest { lease_ttl: Some(lease), ..TimingsRequest::default() }, seed)
+    }
+
+    pub fn start_with_timings(&mut self, replica: usize, timings: TimingsRequest, seed: u64) -> usize {
+        let (number, timings) = (self.processes.len(), Timings::new(timings));
         let settings = LockSettings {
             identity: Identity::new(&format!("p{replica}")),
             epoch: Epoch(0),
