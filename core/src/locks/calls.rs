@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::capabilities::Capabilities;
 use super::ids::{GroupName, LockName, SessionId, Slot, Space};
-use super::member_records::{Mark, Note, SHORT_LIFE};
+use super::member_records::{Mark, Note};
 use crate::ids::{Epoch, Identity, RaftTerm, Revision, Server};
 use crate::records::{Lookup, Stored, Version};
 use crate::time::WallTime;
@@ -119,12 +119,6 @@ impl Claim {
         let process = self.by.purpose.mark()?.process;
         let own = records.map(|it| &it.by.purpose).filter(|it| it.mark().is_some_and(|mark| mark.process == process));
         own.filter_map(Purpose::note).rfind(|note| note.member == Some(index))
-    }
-
-    /// Whether this membership or note was written a moment ago. If its process has died, the replica's next process
-    /// must still find it, to know of a crash loop. The time can be from another clock, and decides only about a delay.
-    pub(super) fn is_recent(&self, now: WallTime) -> bool {
-        self.by.purpose.mark().is_some() && now.since(self.by.since).max(self.by.since.since(now)) < SHORT_LIFE
     }
 }
 

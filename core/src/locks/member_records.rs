@@ -1,11 +1,7 @@
 //! What the records of a group's members say, besides who wrote them.
 
-use std::time::Duration;
-
 use strum::{EnumString, IntoStaticStr};
 
-/// A member that has ended sooner has not run. It is also the longest delay of a new member, so such a one never joins.
-pub(super) const SHORT_LIFE: Duration = Duration::from_secs(30);
 /// How many failing shards a note names. All members read all notes, so these must stay small.
 pub const FAILING_NAMED_MAX: usize = 16;
 

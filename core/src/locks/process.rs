@@ -261,7 +261,7 @@ impl Locks {
                 if claims.len() >= LISTED_MAX {
                     self.cx.upkeep.sweep_soon(now.boot);
                 }
-                for (slot, claim) in claims.into_iter().filter(|(_, claim)| !claim.content.is_recent(now.wall)) {
+                for (slot, claim) in claims {
                     let (key, index) = locate(slot);
                     self.turn(now).remember(&key);
                     self.update(now, &key, |name, cx| name.on_swept(cx, index, claim));

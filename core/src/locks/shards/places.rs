@@ -89,14 +89,11 @@ impl Group {
         let counts = |slot: &Slot, by: &Claimant| by.session != me || own.contains(&slot.index);
         let is_note = |slot, by: &Claimant| by.purpose.note().is_some() && counts(slot, by);
         let notes: Vec<_> = records.iter().filter(|(slot, it)| is_note(slot, &it.content.by)).collect();
-        let (mut live, mut replicas) = (Vec::new(), BTreeSet::new());
-        for (slot, claim) in records.iter().rev() {
+        let mut live = Vec::new();
+        for (slot, claim) in records {
             let by = &claim.content.by;
-            let is_newest_of_replica = replicas.insert(&by.identity);
             if self.is_dead(turn, claim) {
-                if !(is_newest_of_replica && claim.content.is_recent(turn.now.wall)) {
-                    turn.delete_dead(slot, claim.clone());
-                }
+                turn.delete_dead(slot, claim.clone());
             } else if let Some(of) = by.purpose.of().filter(|_| counts(slot, by)) {
                 let notes = notes.iter().map(|(_, note)| &note.content);
                 let state = claim.content.note_in(slot.index, notes).map(|note| note.state).unwrap_or_default();
@@ -109,12 +106,17 @@ impl Group {
                 });
             }
         }
-        live.reverse();
         let has_changed = live != self.live;
         if has_changed {
             self.doubts.on_change(turn, &self.live, &live);
-            if !working(&self.live).is_subset(&working(&live)) {
-                self.reads.on_member_gone();
+            // In etcd a member that has died looks like one that has left.
+            let may_have_died = |(session, _): &MemberId| {
+                turn.cx.settings.store.ends_sessions()
+                    || self.reads.has_ended(*session)
+                    || self.reads.is_overdue(*session)
+            };
+            if working(&self.live).difference(&working(&live)).any(may_have_died) {
+                self.reads.on_death();
             }
         }
         self.live = live;

@@ -31,7 +31,7 @@ pub(super) struct Reads {
     table_at: Instant,
     /// When the shards are read after a change. Each further change puts it off, so the reads do not slow down a rollout.
     review_at: Option<Instant>,
-    /// A member has gone since the last read of the shards. Some of them may be planned for one that is dead.
+    /// A member has died since the last read of the shards. Some of them may be planned for another one that is dead.
     is_review_urgent: bool,
     pace: Pace,
     /// The watch has reported a member since the last read of the members was sent.
@@ -127,7 +127,7 @@ impl Reads {
         to_learn + PATIENCE_MIN.max(turn.cx.settings.timings.keepalive_interval() / 5)
     }
 
-    pub(super) const fn on_member_gone(&mut self) {
+    pub(super) const fn on_death(&mut self) {
         self.is_review_urgent = true;
     }
 

@@ -4,12 +4,14 @@
 use std::time::Duration;
 
 use crate::locks::calls::Claim;
-use crate::locks::member_records::{Mark, SHORT_LIFE};
+use crate::locks::member_records::Mark;
 use crate::locks::names::Turn;
 use crate::locks::shard_messages::NoShare;
 use crate::protections::Protection;
 use crate::time::Instant;
 
+/// A member that has ended sooner has not run. It is also the longest delay, so such a member never joins.
+const SHORT_LIFE: Duration = Duration::from_secs(30);
 /// After the second short life. One is no pattern. Each further one doubles the delay.
 const FIRST_DELAY: Duration = Duration::from_secs(2);
 /// Short lives and crashes are forgotten when there was none for so long.
@@ -68,7 +70,12 @@ impl Restarts {
     ) -> Option<NoShare> {
         let (now, None) = (turn.now, self.crashes) else { return None };
         let crashes = oldest_first.rfind(|claim| claim.by.identity == turn.cx.settings.identity).map_or(0, |last| {
-            last.by.purpose.mark().filter(|_| last.is_recent(now.wall)).map_or(0, |mark| mark.crashes).saturating_add(1)
+            last.by
+                .purpose
+                .mark()
+                .filter(|_| now.wall.since(last.by.since) < SHORT_LIFE)
+                .map_or(0, |mark| mark.crashes)
+                .saturating_add(1)
         });
         self.crashes = Some((crashes, now.boot));
         self.not_before = self.not_before.max(self.waits_after_crashes(now.boot)?);

@@ -44,7 +44,7 @@ fn after_one_crash_a_replica_gets_its_shards_back_and_no_other_moves() {
         let before = [stage[0].shards.clone(), stage[1].shards.clone()];
         let next = crash(&mut stage, 2);
         assert!(stage.play_until(|stage| stage[next].shards.len() == 20) <= LEASE * 4 / 3, "{kind:?}");
-        assert!(kind == StoreKind::File || (0..2).all(|at| stage[at].shards == before[at]), "{kind:?}");
+        assert!((0..2).all(|at| stage[at].shards == before[at]), "{kind:?}");
     }
 }
 

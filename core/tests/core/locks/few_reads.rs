@@ -6,7 +6,7 @@ use std::time::Duration;
 use bellwether_core::locks::{Answer, LockEvent, Operation, Space};
 use bellwether_core::model::StoreKind;
 
-use super::stage::{Life, SECOND, Stage, Watch, list, reads_shards};
+use super::stage::{Life, SECOND, Stage, WITHOUT_EXPIRY, Watch, list, reads_shards};
 
 const OF: u16 = 60;
 /// Each process reads all shards once after a change. The end of a session that has left is a change too.
@@ -94,5 +94,27 @@ fn without_a_watch_a_member_that_comes_or_goes_is_noticed_within_a_second() {
         let mut stage = three_members(kind, Watch::NeverBegins);
         let times = [join(&mut stage, 3), leave(&mut stage)];
         assert!(times.iter().all(|time| *time < SECOND * 2), "{kind:?}: {times:?}");
+    }
+}
+
+#[test]
+fn all_members_take_the_shards_of_a_dead_one_as_soon_as_its_session_has_ended() {
+    for kind in StoreKind::ALL {
+        let mut stage = three_members(kind, Watch::Works);
+        join(&mut stage, 3);
+        stage[3].life = Life::Frozen;
+        stage.play_until(|stage| stage.sessions().len() < 4);
+        assert!(balance(&mut stage, 0..3) < SECOND / 5, "{kind:?}");
+    }
+}
+
+#[test]
+fn a_leave_is_followed_by_no_read_of_shards_while_a_rollout_goes_on() {
+    for kind in WITHOUT_EXPIRY {
+        let mut stage = three_members(kind, Watch::Works);
+        join(&mut stage, 3);
+        leave(&mut stage);
+        stage.play(SECOND * 2);
+        assert_eq!(wasted_calls(&stage), 0, "{kind:?}");
     }
 }

@@ -187,18 +187,10 @@ impl Stage {
         self.start_as(self.processes.len(), lease)
     }
 
-    /// The process dies, and so do its owners. With files the others learn of that at once.
+    /// The process dies, and so do its owners.
     pub fn kill(&mut self, process: usize) {
         self[process].life = Life::Frozen;
         self.rights.retain(|_, (at, ..)| *at != process);
-        if self.kind == StoreKind::File {
-            for notice in self[process].notices.clone() {
-                if let LockNotice::SessionOpened(id) = notice {
-                    self.store.mark_gone(id);
-                }
-            }
-            self.send_report(&WatchReport::Began);
-        }
     }
 
     /// Starts a process with the name of this one.
@@ -379,14 +371,10 @@ impl Stage {
         for report in self.store.take_reports() {
             let is_release = matches!(&report, WatchReport::Released(slot, _) if slot.name.space() != Space::Members);
             if !is_release || self.watch != Watch::LosesReleases {
-                self.send_report(&report);
+                for process in self.processes.iter_mut().filter(|it| it.is_watching && it.life != Life::CutOff) {
+                    process.inbox.push_back(LockEvent::Watch(report.clone()));
+                }
             }
-        }
-    }
-
-    fn send_report(&mut self, report: &WatchReport) {
-        for process in self.processes.iter_mut().filter(|it| it.is_watching && it.life != Life::CutOff) {
-            process.inbox.push_back(LockEvent::Watch(report.clone()));
         }
     }
 
