@@ -169,7 +169,7 @@ pub struct GroupCounts {
     pub of: u16,
     /// The shards that owners have through this process.
     pub held: usize,
-    /// Those of them that their owners report as failing.
+    /// Those of them that their owners report as failing, and those that this process cannot release.
     pub failing: usize,
     /// The shards that no member had at the last reads, or one that seems dead. `None` if the store has not answered for a lease.
     pub unowned: Option<usize>,

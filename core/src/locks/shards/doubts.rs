@@ -49,8 +49,9 @@ fn after_a_lease(turn: &Turn<'_>) -> Instant {
 }
 
 impl Doubts {
-    pub(super) fn has_any(&self, member: MemberId) -> bool {
-        self.members.range((member, Doubt::Replaced)..=(member, Doubt::NoteEnded)).next().is_some()
+    /// Whether there is another doubt than a stall.
+    pub(super) fn has_other(&self, member: MemberId) -> bool {
+        self.is_replaced(member) || self.members.contains_key(&(member, Doubt::NoteEnded))
     }
 
     pub(super) fn has_stalled(&self, member: MemberId) -> bool {

@@ -40,6 +40,8 @@ pub(super) struct Group {
     /// How many of them had none half a renewal interval earlier, so that moves raise no alert. The shards of members that
     /// seem dead count too.
     pub(super) unowned: Option<usize>,
+    /// Those of them whose release by this process fails. The others count them as owned, so they are failing shards here.
+    pub(super) unreleased: usize,
     pub(super) restarts: Restarts,
     /// Something has happened since it has [settled](Self::settle).
     pub(super) is_due: bool,
@@ -60,6 +62,7 @@ impl Group {
             reads,
             free_since: BTreeMap::new(),
             unowned: None,
+            unreleased: 0,
             restarts: Restarts::new(now),
             is_due: false,
         }
@@ -84,7 +87,7 @@ impl Group {
     pub(super) fn counts(&self, now: Instant, settings: &LockSettings) -> GroupCounts {
         let is_current = self.reads.answered_at.is_some_and(|at| now.since(at) < settings.timings.lease_ttl());
         let held = self.members.values().map(|member| member.shards.len()).sum();
-        let failing = self.members.values().map(|member| member.failing().count()).sum();
+        let failing = self.unreleased + self.members.values().map(|member| member.failing().count()).sum::<usize>();
         GroupCounts {
             group: self.name.clone(),
             of: self.of,

@@ -130,14 +130,16 @@ impl Group {
             let sharing = live.filter(|live| !self.doubts.has_stalled(live.id));
             return Places::new(sharing.map(|live| (live.id, Weights::ByIndex)).collect());
         }
-        let with = |state| -> Vec<_> {
-            let sharing = live.clone().filter(|live| live.state == Some(state));
-            let sharing = sharing.filter(|live| !self.doubts.has_any(live.id) && !self.reads.is_overdue(live.id.0));
+        let with = |(state, may_stall): (MemberState, bool)| -> Vec<_> {
+            let sharing = live.clone().filter(|live| live.state == Some(state) && !self.reads.is_overdue(live.id.0));
+            let sharing = sharing
+                .filter(|live| !self.doubts.has_other(live.id) && (may_stall || !self.doubts.has_stalled(live.id)));
             sharing
                 .filter_map(|live| Some((live.id, Weights::of_member(&self.name, live.process?, live.id.1))))
                 .collect()
         };
-        let working = with(MemberState::Working);
-        Places::new(if working.is_empty() { with(MemberState::Unhealthy) } else { working })
+        // A shard that nobody can claim makes all members look stalled. That must give no work to those that cannot do it.
+        let best_first = [MemberState::Working, MemberState::Unhealthy].map(|state| [(state, false), (state, true)]);
+        Places::new(best_first.into_iter().flatten().map(with).find(|sharing| !sharing.is_empty()).unwrap_or_default())
     }
 }

@@ -15,6 +15,7 @@ use crate::locks::ids::SessionId;
 use crate::locks::messages::LockNotice;
 use crate::locks::name::Progress;
 use crate::locks::names::Turn;
+use crate::time::Instant;
 
 /// Who has a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,11 +39,10 @@ impl Group {
             return self.reads.table_by(turn.now.boot);
         }
         // This process knows better than the read what it has.
-        table
-            .claims
-            .retain(|index, claim| !turn.cx.is_own(claim.content.by.session) && !table.released.contains(index));
+        let own: Vec<_> = table.claims.extract_if(.., |_, claim| turn.cx.is_own(claim.content.by.session)).collect();
+        table.claims.retain(|index, _| !table.released.contains(index));
         let holders = self.holders(turn, &table);
-        self.count_unowned(turn, &holders);
+        self.count_unowned(turn, &holders, own.into_iter().map(|(index, _)| index));
         let owners: Vec<_> = holders.iter().map(|holder| self.places.get(holder.member()?)).collect();
         let targets = assign(&self.places.weights, &owners);
         let has_stalled = self.find_stalled(turn, &table, &holders, &targets);
@@ -95,13 +95,16 @@ impl Group {
         holders
     }
 
-    fn count_unowned(&mut self, turn: &Turn<'_>, holders: &[Holder]) {
+    /// `own` has the shards whose records name this process.
+    fn count_unowned(&mut self, turn: &Turn<'_>, holders: &[Holder], own: impl Iterator<Item = u16>) {
         let (now, patience) = (turn.now.boot, turn.cx.settings.timings.keepalive_interval() / 2);
         let free = (0..).zip(holders).filter(|(_, holder)| holder.member().is_none());
         self.free_since = free.map(|(index, _)| (index, *self.free_since.get(&index).unwrap_or(&now))).collect();
         let seems_dead = |id: &MemberId| self.reads.is_overdue(id.0) || self.doubts.is_replaced(*id);
         let of_dead = holders.iter().filter_map(|holder| holder.member()).filter(seems_dead).count();
-        self.unowned = Some(of_dead + self.free_since.values().filter(|since| now.since(**since) >= patience).count());
+        let is_long = |since: &&Instant| now.since(**since) >= patience;
+        self.unowned = Some(of_dead + self.free_since.values().filter(is_long).count());
+        self.unreleased = own.filter_map(|index| self.free_since.get(&index)).filter(is_long).count();
     }
 
     /// Doubts the other processes that do not claim the free shards of their shares. Returns whether there is a new one.
@@ -110,8 +113,8 @@ impl Group {
         for (index, since) in
             self.free_since.iter().filter(|(index, _)| holders[usize::from(**index)] == Holder::Nobody)
         {
-            let session = targets.get(usize::from(*index)).map(|place| self.places.members[*place].0);
-            if let Some(session) = session.filter(|session| !turn.cx.is_own(*session)) {
+            let member = targets.get(usize::from(*index)).map(|place| self.places.members[*place]);
+            if let Some((session, _)) = member.filter(|id| !turn.cx.is_own(id.0) && !self.doubts.has_stalled(*id)) {
                 let lag = lagging.entry(session).or_insert(Lag { since: *since, token: Revision(0) });
                 lag.since = lag.since.min(*since);
             }

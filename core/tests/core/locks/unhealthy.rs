@@ -6,7 +6,7 @@ use bellwether_core::locks::{ListParameters, LockEvent, LockNotice, NoShare, Ope
 use bellwether_core::model::StoreKind;
 use bellwether_core::timings::TimingsRequest;
 
-use super::stage::{LEASE, SECOND, Stage, Watch, group, list};
+use super::stage::{LEASE, Route, SECOND, Stage, Watch, group, list};
 
 const LIST: ListParameters = list(12, Duration::from_secs(5));
 
@@ -125,4 +125,24 @@ fn it_stays_out_while_a_healthy_member_renews_as_rarely_as_it_may() {
     let before = claims(&stage);
     stage.play(LEASE * 4);
     assert_eq!((stage.shares(), claims(&stage)), ([12, 0], before));
+}
+
+#[test]
+fn a_shard_whose_release_is_refused_counts_as_failing_and_brings_no_other_back() {
+    let mut stage = Stage::new(StoreKind::Postgres, 2);
+    for process in 0..2 {
+        stage.join(process, LIST);
+    }
+    stage.play(LEASE);
+    let stuck = group().shards().slot(stage[0].shards[0].0);
+    stage.tell(0, LockEvent::Health(false));
+    for second in 0..60 {
+        stage.play_with(SECOND, |_, _, call| {
+            Route::lost_if(matches!(&call.operation, Operation::Release(it, _) if *it == stuck))
+        });
+        assert!(second < 5 || stage.shares() == [0, 11], "{second}: {:?}", stage.shares::<2>());
+    }
+    assert_eq!(stage[0].locks.group_counts(stage.boot())[0].failing, 1);
+    stage.play(LEASE);
+    assert_eq!((stage.shares(), stage[0].locks.group_counts(stage.boot())[0].failing), ([0, 12], 0));
 }
