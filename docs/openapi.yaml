@@ -1282,8 +1282,8 @@ paths:
         - name: stop_within
           in: query
           description: >-
-            A shard that must move stays this owner's while it keeps asking, until `stopped` covers it, or for this long at most: up to `1h`.
-            Answers list it under `stopping`.
+            A shard that must move stays this owner's while it keeps asking, until `stopped` covers it, or for this long at most.
+            The maximum is `1h`. Answers list it under `stopping`.
           schema: *job_interval
         - name: leaving
           in: query

@@ -253,15 +253,16 @@ groups:
 
       # A shard that moves is not reported until it has failed again, so the last minute counts.
       - alert: BellwetherShardsFailing
-        expr: sum by (namespace, election, group) (max_over_time(bellwether_shards_failing{election!=""}[1m])) > 0
+        expr: |
+          sum by (namespace, election, group) (max_over_time(bellwether_shards_failing{election!=""}[1m])) > 0
         for: 5m
         labels:
           severity: critical
         annotations:
           summary: The group {{ $labels.group }} of {{ $labels.namespace }}/{{ $labels.election }} has shards whose work is not done.
           description: >-
-            For five minutes the work of shards of {{ $labels.group }} has failed again and again, or could not start. They have an owner,
-            and do not move.
+            For five minutes the work of shards of {{ $labels.group }} has failed again and again,
+            or could not start.
           runbook_url: docs/runbooks/BellwetherShardsFailing.md
 
       # Also fires for a sidecar that lost its registration and cannot register again, because its name is in use.

@@ -19,7 +19,6 @@ tests:
             exp_annotations:
               summary: The group tenants of shop/web has shards whose work is not done.
               description: >-
-                For five minutes the work of shards of tenants has failed again and again, or could not start. They have an owner,
-                and do not move.
+                For five minutes the work of shards of tenants has failed again and again, or could not start.
               runbook_url: docs/runbooks/BellwetherShardsFailing.md
       - {alertname: BellwetherShardsFailing, eval_time: 12m, exp_alerts: []}

@@ -87,7 +87,8 @@ impl Group {
     pub(super) fn counts(&self, now: Instant, settings: &LockSettings) -> GroupCounts {
         let is_current = self.reads.answered_at.is_some_and(|at| now.since(at) < settings.timings.lease_ttl());
         let held = self.members.values().map(|member| member.shards.len()).sum();
-        let failing = self.unreleased + self.members.values().map(|member| member.failing().count()).sum::<usize>();
+        let unreleased = if is_current { self.unreleased } else { 0 };
+        let failing = unreleased + self.members.values().map(|member| member.failing().count()).sum::<usize>();
         GroupCounts {
             group: self.name.clone(),
             of: self.of,

@@ -39,13 +39,16 @@ impl Group {
             return self.reads.table_by(turn.now.boot);
         }
         // This process knows better than the read what it has.
-        let own: Vec<_> = table.claims.extract_if(.., |_, claim| turn.cx.is_own(claim.content.by.session)).collect();
+        let own = table.claims.extract_if(.., |_, claim| turn.cx.is_own(claim.content.by.session));
+        let own: BTreeSet<_> = own.map(|(index, _)| index).collect();
         table.claims.retain(|index, _| !table.released.contains(index));
         let holders = self.holders(turn, &table);
-        self.count_unowned(turn, &holders, own.into_iter().map(|(index, _)| index));
+        self.count_unowned(turn, &holders, &own);
         let owners: Vec<_> = holders.iter().map(|holder| self.places.get(holder.member()?)).collect();
         let targets = assign(&self.places.weights, &owners);
-        let has_stalled = self.find_stalled(turn, &table, &holders, &targets);
+        // No other process can claim a shard whose release has not succeeded.
+        let is_free = |index: u16| holders[usize::from(index)] == Holder::Nobody && !own.contains(&index);
+        let has_stalled = self.find_stalled(turn, &table, is_free, &targets);
         let is_balanced = !targets.is_empty()
             && (0..).zip(owners.iter().zip(&targets)).all(|(index, (owner, target))| {
                 let is_kept_here = || self.members.values().any(|member| member.shards.contains_key(&index));
@@ -96,7 +99,7 @@ impl Group {
     }
 
     /// `own` has the shards whose records name this process.
-    fn count_unowned(&mut self, turn: &Turn<'_>, holders: &[Holder], own: impl Iterator<Item = u16>) {
+    fn count_unowned(&mut self, turn: &Turn<'_>, holders: &[Holder], own: &BTreeSet<u16>) {
         let (now, patience) = (turn.now.boot, turn.cx.settings.timings.keepalive_interval() / 2);
         let free = (0..).zip(holders).filter(|(_, holder)| holder.member().is_none());
         self.free_since = free.map(|(index, _)| (index, *self.free_since.get(&index).unwrap_or(&now))).collect();
@@ -104,15 +107,19 @@ impl Group {
         let of_dead = holders.iter().filter_map(|holder| holder.member()).filter(seems_dead).count();
         let is_long = |since: &&Instant| now.since(**since) >= patience;
         self.unowned = Some(of_dead + self.free_since.values().filter(is_long).count());
-        self.unreleased = own.filter_map(|index| self.free_since.get(&index)).filter(is_long).count();
+        self.unreleased = own.iter().filter_map(|index| self.free_since.get(index)).filter(is_long).count();
     }
 
     /// Doubts the other processes that do not claim the free shards of their shares. Returns whether there is a new one.
-    fn find_stalled(&mut self, turn: &mut Turn<'_>, table: &Table, holders: &[Holder], targets: &[usize]) -> bool {
+    fn find_stalled(
+        &mut self,
+        turn: &mut Turn<'_>,
+        table: &Table,
+        is_free: impl Fn(u16) -> bool,
+        targets: &[usize],
+    ) -> bool {
         let mut lagging = BTreeMap::new();
-        for (index, since) in
-            self.free_since.iter().filter(|(index, _)| holders[usize::from(**index)] == Holder::Nobody)
-        {
+        for (index, since) in self.free_since.iter().filter(|(index, _)| is_free(**index)) {
             let member = targets.get(usize::from(*index)).map(|place| self.places.members[*place]);
             if let Some((session, _)) = member.filter(|id| !turn.cx.is_own(id.0) && !self.doubts.has_stalled(*id)) {
                 let lag = lagging.entry(session).or_insert(Lag { since: *since, token: Revision(0) });

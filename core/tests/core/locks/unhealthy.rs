@@ -143,6 +143,8 @@ fn a_shard_whose_release_is_refused_counts_as_failing_and_brings_no_other_back()
         assert!(second < 5 || stage.shares() == [0, 11], "{second}: {:?}", stage.shares::<2>());
     }
     assert_eq!(stage[0].locks.group_counts(stage.boot())[0].failing, 1);
+    assert_eq!(stage[0].locks.group_counts(stage.boot().after(LEASE))[0].failing, 0, "old reads do not count");
+    assert!(!stage[0].notices.iter().any(|it| matches!(it, LockNotice::MemberStalled(..))));
     stage.play(LEASE);
     assert_eq!((stage.shares(), stage[0].locks.group_counts(stage.boot())[0].failing), ([0, 12], 0));
 }
