@@ -69,7 +69,15 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
     apply_templates(server, namespace, &[ROLE_FILE], &["--set", "lock.kind=lease,rbac.locks=true"])?;
     wait_for_right("delete")?;
     let Answer::Written(first) = call(Operation::OpenSession(ID, session.clone()))? else { bail!("no session") };
-    let by = Claimant { session: ID, identity, epoch: Epoch(0), lease: None, since: NOW, purpose: Purpose::Lock };
+    let by = Claimant {
+        session: ID,
+        identity,
+        epoch: Epoch(0),
+        lease: None,
+        since: NOW,
+        purpose: Purpose::Lock,
+        process: None,
+    };
     let of = StoreKind::Lease.capabilities().limits.shards_max;
     for (space, index, purpose) in
         [(Space::Members, 0, Purpose::Member { of, mark: None }), (Space::Shards, of - 1, Purpose::Shard { member: 0 })]

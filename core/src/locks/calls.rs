@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::capabilities::Capabilities;
-use super::ids::{GroupName, LockName, SessionId, Slot, Space};
+use super::ids::{GroupName, LockName, Process, SessionId, Slot, Space};
 use super::member_records::{Mark, Note};
 use crate::ids::{Epoch, Identity, RaftTerm, Revision, Server};
 use crate::records::{Lookup, Stored, Version};
@@ -32,6 +32,8 @@ pub struct Claimant {
     pub since: WallTime,
     /// It fits the space of the slot's name.
     pub purpose: Purpose,
+    /// The owner's process, if it has named one.
+    pub process: Option<Process>,
 }
 
 /// What a claim is for.

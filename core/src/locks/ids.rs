@@ -7,6 +7,8 @@ use std::sync::Arc;
 pub const NAME_BYTES_MAX: usize = 200;
 /// Room for a UUID after a host name.
 pub const OWNER_BYTES_MAX: usize = 128;
+/// Enough to recognise a program. Each held lock keeps the name in memory and in the store.
+const PROGRAM_BYTES_MAX: usize = 64;
 /// The largest `of` of a lock, and the most members of a group. One call reads so many slots.
 pub const SLOTS_MAX: u16 = 1024;
 /// The largest `of` of a group. One process may get all shards, and the list of them stays below half a megabyte.
@@ -148,6 +150,31 @@ impl Owner {
     /// The text as it was given.
     pub fn as_str(&self) -> &str {
         &self.0
+    }
+}
+
+/// The process that uses a lock, as it has named itself. It is only shown to people.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Process {
+    pid: u32,
+    program: Arc<str>,
+}
+
+impl Process {
+    /// Any text will do, because a program's name is no reason to refuse a lock.
+    pub fn new(pid: u32, program: &str) -> Self {
+        let program = &program[..program.floor_char_boundary(PROGRAM_BYTES_MAX)];
+        Self { pid, program: program.replace(char::is_control, "?").into() }
+    }
+
+    /// Its id in its own container, or on its machine.
+    pub const fn pid(&self) -> u32 {
+        self.pid
+    }
+
+    /// The name of its program, without arguments.
+    pub fn program(&self) -> &str {
+        &self.program
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::calls::{Answer, Call, Failure, Raise, Subject, WatchReport};
 use super::capabilities::Capabilities;
-use super::ids::{GroupName, LockName, Owner, SessionId, Slot, Ticket};
+use super::ids::{GroupName, LockName, Owner, Process, SessionId, Slot, Ticket};
 use super::member_records::Failing;
 use super::shard_messages::{NoShare, ShardReply, ShardRequest};
 use crate::ids::{Epoch, Identity, Revision, Term};
@@ -47,6 +47,8 @@ pub struct Request {
     pub owner: Owner,
     /// What it wants.
     pub kind: RequestKind,
+    /// Where the owner runs. It counts only in a take.
+    pub process: Option<Process>,
 }
 
 /// What a client wants.

@@ -53,7 +53,8 @@ pub use calls::{
 pub use capabilities::{Capabilities, Limits, Sessions};
 pub use command::{CommandReply, CommandResult, Delay, LockCommand};
 pub use ids::{
-    GroupName, LockName, NAME_BYTES_MAX, OWNER_BYTES_MAX, Owner, SHARDS_MAX, SLOTS_MAX, SessionId, Slot, Space, Ticket,
+    GroupName, LockName, NAME_BYTES_MAX, OWNER_BYTES_MAX, Owner, Process, SHARDS_MAX, SLOTS_MAX, SessionId, Slot,
+    Space, Ticket,
 };
 pub use member_records::{FAILING_NAMED_MAX, Failing, Mark, MemberState, Note};
 pub use messages::{

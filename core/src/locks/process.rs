@@ -125,12 +125,12 @@ impl Locks {
         self.turn(now).update_all(change);
     }
 
-    fn on_request(&mut self, now: ClockReading, ticket: Ticket, Request { name, owner, kind }: Request) {
-        let key = Slot { name, index: 0 };
+    fn on_request(&mut self, now: ClockReading, ticket: Ticket, request: Request) {
+        let key = request.name.slot(0);
         if self.turn(now).remember(&key) {
-            return self.update(now, &key, |name, cx| name.on_request(now, cx, ticket, owner, kind));
+            return self.update(now, &key, |name, cx| name.on_request(now, cx, ticket, request));
         }
-        let reply = match kind {
+        let reply = match request.kind {
             RequestKind::Take { .. } => Reply::Unknown(self.cx.why_no_answer()),
             RequestKind::Keep { .. } => Reply::Over,
             RequestKind::Release => Reply::Released,

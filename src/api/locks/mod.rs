@@ -55,7 +55,7 @@ pub(super) async fn take_or_keep(
     http: axum::http::Request<Body>,
 ) -> Result<Response<Body>, Refusal> {
     let (owner, kind) = read_request(http.uri())?;
-    let request = Request { name: name.clone(), owner, kind };
+    let request = Request { name: name.clone(), owner, kind, process: None };
     let RequestKind::Take { of, wait, valid_for } = kind else {
         return Ok(respond(&shared, &name, shared.locks.ask(request).await));
     };
@@ -80,7 +80,7 @@ pub(super) async fn release(
     Name(name): Name,
     uri: Uri,
 ) -> Result<Response<Body>, Refusal> {
-    let request = Request { name: name.clone(), owner: read_release(&uri)?, kind: RequestKind::Release };
+    let request = Request { name: name.clone(), owner: read_release(&uri)?, kind: RequestKind::Release, process: None };
     Ok(respond(&shared, &name, shared.locks.ask(request).await))
 }
 

@@ -92,7 +92,9 @@ impl LockAsker {
         }
         let reply = match &self.backend {
             Backend::Store(client, claims) => {
-                let mut reply = client.ask(Request { name: self.name.clone(), owner: self.owner.clone(), kind }).await;
+                let mut reply = client
+                    .ask(Request { name: self.name.clone(), owner: self.owner.clone(), kind, process: None })
+                    .await;
                 if let Reply::Granted(grant) = &mut reply {
                     grant.term.epoch = claims.epoch();
                     if matches!(kind, RequestKind::Take { .. }) {

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::version::format_version;
 use crate::ids::{Epoch, Identity};
 use crate::locks::{
-    Claimant, Failing, LockName, Mark, MemberState, Note, Purpose, SHARDS_MAX, SLOTS_MAX, SessionId, SessionRecord,
-    Slot, Space,
+    Claimant, Failing, LockName, Mark, MemberState, Note, Process, Purpose, SHARDS_MAX, SLOTS_MAX, SessionId,
+    SessionRecord, Slot, Space,
 };
 use crate::timestamps::{millis, timestamp, wall_time};
 use crate::timings::{LEASE_TTL_MAX, LEASE_TTL_MIN};
@@ -41,6 +41,11 @@ struct ClaimJson {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     lease_ms: Option<u64>,
     since: Timestamp,
+    /// A lock has both if its owner has named its process.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pid: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    program: Option<String>,
     /// Only a membership and a note have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     of: Option<u16>,
@@ -100,6 +105,8 @@ pub(crate) fn claim_json(slot: &Slot, by: &Claimant) -> String {
         epoch: by.epoch.0,
         lease_ms: by.lease.map(millis),
         since: timestamp(by.since),
+        pid: by.process.as_ref().map(Process::pid),
+        program: by.process.as_ref().map(|process| process.program().into()),
         of: by.purpose.of(),
         member: by.purpose.member(),
         process: by.purpose.mark().map(|mark| format!("{:x}", mark.process)),
@@ -124,7 +131,8 @@ pub(crate) fn read_claim(text: &[u8]) -> Result<(Slot, Claimant), Unreadable> {
         };
         let (session, since) = (SessionId::parse(&json.session)?, wall_time(json.since)?);
         let (identity, lease) = (Identity::new(&json.identity), json.lease_ms.and_then(lease_of));
-        let by = Claimant { session, identity, epoch: Epoch(json.epoch), lease, since, purpose };
+        let process = json.pid.zip(json.program).map(|(pid, program)| Process::new(pid, &program));
+        let by = Claimant { session, identity, epoch: Epoch(json.epoch), lease, since, purpose, process };
         Some((slot_of(by.purpose.space(), &json.name, json.index)?, by))
     })
 }

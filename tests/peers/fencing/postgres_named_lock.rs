@@ -41,6 +41,7 @@ fn claimant() -> Claimant {
         lease: None,
         since,
         purpose: Purpose::Lock,
+        process: None,
     }
 }
 

@@ -68,6 +68,7 @@ impl Client {
             lease: Some(LEASE),
             since,
             purpose: Purpose::Lock,
+            process: None,
         };
         let mut client = Self { claims, server: Server::ONLY, by, session: Version::numbered(Revision(0)) };
         if client.claims.capabilities().loses_writes() {

@@ -9,7 +9,7 @@ use crate::locks::calls::ExpiryOperation::Move;
 use crate::locks::calls::FailoverOperation::Rewrite;
 use crate::locks::calls::{Answer, Claim, Claimant, Failure, Operation, Purpose, Subject};
 use crate::locks::context::Context;
-use crate::locks::ids::{SessionId, Slot, Space};
+use crate::locks::ids::{Process, SessionId, Slot, Space};
 use crate::locks::messages::{LockNotice, Reply};
 use crate::records::Stored;
 use crate::time::{ClockReading, Instant};
@@ -38,6 +38,7 @@ pub(super) enum Step {
         index: u16,
         floor: Revision,
         purpose: Purpose,
+        process: Option<Process>,
     },
     Release(u16),
     Rewrite(u16),
@@ -69,7 +70,8 @@ impl Name {
             (None, None) => match self.free_slot() {
                 Some(index) => {
                     let purpose = self.wanted_for.clone().unwrap_or(Purpose::Lock);
-                    (self.line.claim_at, Step::Claim { index, floor: cx.highest_token, purpose })
+                    let process = self.waiters.iter().find(|it| index < it.of).and_then(|it| it.process.clone());
+                    (self.line.claim_at, Step::Claim { index, floor: cx.highest_token, purpose, process })
                 }
                 None => (self.next_poll(cx)?, read),
             },
@@ -100,22 +102,36 @@ impl Name {
         let (Some((_, step)), Some(session)) = (due, cx.session.id()) else { return };
         let (identity, epoch) = (&cx.settings.identity, cx.settings.epoch);
         let lease = Some(cx.settings.timings.lease_ttl());
-        let by = |since, purpose| Claimant { session, identity: identity.clone(), epoch, lease, since, purpose };
+        let by = |since, purpose, process| Claimant {
+            session,
+            identity: identity.clone(),
+            epoch,
+            lease,
+            since,
+            purpose,
+            process,
+        };
         let operation = match step {
             Step::Read { slots, .. } => {
                 self.must_read = false;
                 let slots = self.key.index..self.key.index + slots;
                 Operation::Read { name: self.key.name.clone(), slots, waits: self.waits(now.boot) }
             }
-            Step::Claim { index, ref purpose, .. } => Operation::Claim(self.slot(index), by(now.wall, purpose.clone())),
+            Step::Claim { index, ref purpose, ref process, .. } => {
+                Operation::Claim(self.slot(index), by(now.wall, purpose.clone(), process.clone()))
+            }
             Step::Release(index) | Step::Rewrite(index) | Step::Move(index) => match self.get(index) {
                 Some(SlotState::Unused { version, .. }) => Operation::Release(self.slot(index), version.clone()),
                 Some(SlotState::Held(hold @ Hold { record: HeldRecord::Old { found, .. }, .. })) => {
-                    let claim = Claim { by: by(hold.since, hold.purpose()), token: hold.token };
+                    let claim = Claim { by: by(hold.since, hold.purpose(), hold.process()), token: hold.token };
                     Operation::Failover(Rewrite(self.slot(index), found.clone(), claim))
                 }
                 Some(SlotState::Held(hold @ Hold { record: HeldRecord::Moving { version, .. }, .. })) => {
-                    Operation::Expiry(Move(self.slot(index), version.clone(), by(hold.since, hold.purpose())))
+                    Operation::Expiry(Move(
+                        self.slot(index),
+                        version.clone(),
+                        by(hold.since, hold.purpose(), hold.process()),
+                    ))
                 }
                 state => unreachable!("{step:?} is not for {state:?}"),
             },
@@ -141,7 +157,7 @@ impl Name {
                 self.last_read = Some(sent);
                 self.on_read(now.boot, cx, slots, found);
             }
-            (Step::Claim { index, floor, purpose }, Ok(Answer::Claimed(version, token))) => {
+            (Step::Claim { index, floor, purpose, process }, Ok(Answer::Claimed(version, token))) => {
                 if token <= floor {
                     self.reply_to_all(cx, &Reply::Refused(TERMS_WENT_BACK.into()));
                 }
@@ -151,7 +167,7 @@ impl Name {
                     // Its right could end at any moment, so the slot is claimed again on the new session.
                     self.set(index, Some(SlotState::Unused { version, was_held: false }));
                 } else if purpose == Purpose::Lock {
-                    self.grant(now, cx, index, version, token);
+                    self.grant(now, cx, (index, process), version, token);
                 } else {
                     self.grant_to_group(now, cx, purpose, version, token);
                 }

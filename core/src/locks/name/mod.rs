@@ -16,7 +16,7 @@ pub(super) use self::for_group::Progress;
 use self::line::Line;
 use super::calls::{Claim, Purpose, Subject};
 use super::context::Context;
-use super::ids::{Owner, SessionId, Slot, Ticket};
+use super::ids::{Owner, Process, SessionId, Slot, Ticket};
 use super::messages::{LockNotice, REPLY_TIMEOUT, Reply};
 use super::peers::SessionState;
 use crate::ids::{Identity, Revision};
@@ -86,6 +86,7 @@ enum User {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Tenure {
     owner: Owner,
+    process: Option<Process>,
     /// When the last valid answer ends.
     promised_until: Instant,
     /// When the lock is released if its owner stays silent.
@@ -107,6 +108,7 @@ enum HeldRecord {
 struct Waiter {
     ticket: Ticket,
     owner: Owner,
+    process: Option<Process>,
     of: u16,
     valid_for: Duration,
     arrived: Instant,
@@ -396,6 +398,10 @@ impl Hold {
             HeldRecord::Moving { from, .. } => cx.session.until_of_former(from),
         };
         until.map_or(Duration::ZERO, |until| until.remaining(now))
+    }
+
+    fn process(&self) -> Option<Process> {
+        if let User::Owner(tenure) = &self.user { tenure.process.clone() } else { None }
     }
 
     fn purpose(&self) -> Purpose {

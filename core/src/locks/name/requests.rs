@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::{HeldRecord, Hold, Name, SlotState, Tenure, User, Waiter};
 use crate::ids::{Revision, Term};
 use crate::locks::context::Context;
-use crate::locks::ids::{Owner, Ticket};
-use crate::locks::messages::{Grant, REPLY_TIMEOUT, Reply, RequestKind, UnknownReason, WAITERS_MAX};
+use crate::locks::ids::{Owner, Process, Ticket};
+use crate::locks::messages::{Grant, REPLY_TIMEOUT, Reply, Request, RequestKind, UnknownReason, WAITERS_MAX};
 use crate::locks::peers::SessionState;
 use crate::protections::Protection;
 use crate::records::Version;
@@ -18,8 +18,7 @@ impl Name {
         now: ClockReading,
         cx: &mut Context,
         ticket: Ticket,
-        owner: Owner,
-        kind: RequestKind,
+        Request { owner, kind, process, .. }: Request,
     ) {
         if matches!(kind, RequestKind::Keep { .. }) && self.waiters.is_empty() {
             // Otherwise each such request would make the process read the sessions that hold the other slots.
@@ -40,7 +39,7 @@ impl Name {
             (RequestKind::Take { of, wait, valid_for }, None) => {
                 let Some(refusal) = refusal(cx) else {
                     let (arrived, deadline) = (now.boot, now.boot.after(wait));
-                    self.waiters.push_back(Waiter { ticket, owner, of, valid_for, arrived, deadline });
+                    self.waiters.push_back(Waiter { ticket, owner, process, of, valid_for, arrived, deadline });
                     self.width = self.width.max(of);
                     self.must_read |= self.has_foreign(of);
                     return;
@@ -89,13 +88,20 @@ impl Name {
         self.waiters.retain(|waiter| reply(waiter).map(|reply| cx.reply(waiter.ticket, reply)).is_none());
     }
 
-    /// A claim has succeeded. It is for the oldest request that can use it, because the record names no owner.
-    pub(super) fn grant(&mut self, now: ClockReading, cx: &mut Context, index: u16, version: Version, token: Revision) {
-        let first = self.waiters.iter().find(|waiter| index < waiter.of).filter(|_| cx.session.valid(now).is_some());
-        let Some(owner) = first.map(|waiter| waiter.owner.clone()) else {
+    /// A claim has succeeded. It is for the oldest request that can use it, because the record names a process and no owner.
+    pub(super) fn grant(
+        &mut self,
+        now: ClockReading,
+        cx: &mut Context,
+        (index, process): (u16, Option<Process>),
+        version: Version,
+        token: Revision,
+    ) {
+        let first = self.waiters.iter().find(|waiter| index < waiter.of && waiter.process == process);
+        let Some(owner) = first.filter(|_| cx.session.valid(now).is_some()).map(|waiter| waiter.owner.clone()) else {
             return self.set(index, Some(SlotState::Unused { version, was_held: false }));
         };
-        let user = User::Owner(Tenure { owner, promised_until: now.boot, kept_until: now.boot });
+        let user = User::Owner(Tenure { owner, process, promised_until: now.boot, kept_until: now.boot });
         let mut hold = Hold { user, token, since: now.wall, record: HeldRecord::Written(version) };
         self.waiters.retain(|waiter| {
             let is_owner = hold.belongs_to(&waiter.owner);

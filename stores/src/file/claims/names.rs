@@ -164,5 +164,13 @@ fn stored(version: Version, by: Claimant) -> Stored<Claim> {
 
 fn nobody() -> Claimant {
     let (identity, since) = (Identity::new(""), WallTime::from_unix_nanos(0));
-    Claimant { session: NO_SESSION, identity, epoch: Epoch(0), lease: None, since, purpose: Purpose::Lock }
+    Claimant {
+        session: NO_SESSION,
+        identity,
+        epoch: Epoch(0),
+        lease: None,
+        since,
+        purpose: Purpose::Lock,
+        process: None,
+    }
 }

@@ -42,6 +42,7 @@ fn by() -> Claimant {
         lease: None,
         since: WallTime::from_unix_nanos(5),
         purpose: Purpose::Lock,
+        process: None,
     }
 }
 

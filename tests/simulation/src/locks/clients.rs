@@ -115,7 +115,10 @@ impl World<'_> {
         self.rest(client);
         self.rights.give_up(&owner);
         let ticket = Ticket(self.number());
-        self.hand_in(at, Some(LockEvent::Request(ticket, Request { name, owner, kind: RequestKind::Release })))
+        self.hand_in(
+            at,
+            Some(LockEvent::Request(ticket, Request { name, owner, kind: RequestKind::Release, process: None })),
+        )
     }
 
     fn begin_task(&mut self, client: usize) -> Verdict {
@@ -151,7 +154,8 @@ impl World<'_> {
         let now = self.reading(at).boot;
         let task = self.clients[client].task.as_mut().expect("it has a task");
         task.asked = Some((ticket, now));
-        let request = Request { name: self.plan.names[task.name].0.clone(), owner: task.owner.clone(), kind };
+        let request =
+            Request { name: self.plan.names[task.name].0.clone(), owner: task.owner.clone(), kind, process: None };
         self.hand_in(at, Some(LockEvent::Request(ticket, request)))
     }
 

@@ -269,7 +269,10 @@ impl Stage {
         if kind == RequestKind::Release {
             self.rights.retain(|slot, (at, who, _)| (&slot.name, *at, who.as_str()) != (&lock(name), process, by));
         }
-        self.tell(process, LockEvent::Request(ticket, Request { name: lock(name), owner: owner(by), kind }));
+        self.tell(
+            process,
+            LockEvent::Request(ticket, Request { name: lock(name), owner: owner(by), kind, process: None }),
+        );
         ticket
     }
 

@@ -330,7 +330,7 @@ impl State {
 
     fn ask(&mut self, at: usize, ticket: Ticket, kind: RequestKind) -> Verdict {
         let (name, owner) = (self.sides[at].name.clone(), self.sides[at].owner.clone());
-        self.hand_in(at, Some(LockEvent::Request(ticket, Request { name, owner, kind })))
+        self.hand_in(at, Some(LockEvent::Request(ticket, Request { name, owner, kind, process: None })))
     }
 
     fn hand_in(&mut self, at: usize, event: Option<LockEvent>) -> Verdict {
