@@ -190,6 +190,14 @@ pub enum Protection {
     NoAnswerWait,
     /// A process does not compare its locks with the store, so it misses deleted records and late claims.
     NoAudit,
+    /// A process that holds nothing does not look for claims that name its session.
+    NoIdleAudit,
+    /// A session looks alive until the time of its last renewal, by its own clock, is a lease ago.
+    NoStoreClock,
+    /// No waiter for a lock by name joins the line.
+    NoLine,
+    /// A process keeps its place in the line, although it lets its turn pass.
+    NoLineTimeout,
     /// Locks by name and shards have the epoch of their process, whatever epoch the election has had.
     NoEpochCheck,
     /// In etcd, a lock by name or a shard is claimed although the same lock key has claims of the other layout.

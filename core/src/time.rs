@@ -80,6 +80,11 @@ impl WallTime {
     pub const fn since(self, earlier: Self) -> Duration {
         if self.0 > earlier.0 { Duration::from_nanos(self.0.abs_diff(earlier.0)) } else { Duration::ZERO }
     }
+
+    /// The time between both, whichever is earlier.
+    pub fn distance(self, other: Self) -> Duration {
+        self.since(other).max(other.since(self))
+    }
 }
 
 /// Both clocks, read at the same moment by `clock.rs` and passed to the core with every input.

@@ -48,7 +48,8 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
         })
     };
     let identity = Identity::new("web-0");
-    let session = SessionRecord { identity: identity.clone(), lease: PATIENCE, renewed: NOW, has_gone: false };
+    let session =
+        SessionRecord { identity: identity.clone(), lease: PATIENCE, renewed: NOW, age: None, has_gone: false };
     let slot = Slot { name: LockName::parse("import").map_err(|why| anyhow!(why))?, index: 0 };
 
     // With the rights for jobs, a process could take locks and never release them.
@@ -77,6 +78,7 @@ fn claims_need_rbac_locks_and_survive_the_labels_and_finalizers_of_other_tools()
         since: NOW,
         purpose: Purpose::Lock,
         process: None,
+        from_line: false,
     };
     let of = StoreKind::Lease.capabilities().limits.shards_max;
     for (space, index, purpose) in

@@ -10,6 +10,7 @@ mod model;
 mod old_etcd;
 mod records;
 mod status;
+mod waiting;
 mod workers;
 
 use anyhow::Result;
@@ -27,6 +28,7 @@ async fn keeps_the_contract(lock: Lock) -> Result<()> {
     records::check(&store).await?;
     claims::check(&store).await?;
     epochs::check(&store, lock).await?;
+    waiting::check(&store, lock).await?;
     migration::check(&store)
 }
 

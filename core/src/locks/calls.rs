@@ -11,6 +11,7 @@ use super::capabilities::Capabilities;
 use super::ids::{GroupName, LockName, Process, SessionId, Slot, Space};
 use super::member_records::{Mark, Note};
 use crate::ids::{Epoch, Identity, RaftTerm, Revision, Server};
+use crate::protections::Protection;
 use crate::records::{Lookup, Stored, Version};
 use crate::time::WallTime;
 
@@ -34,6 +35,15 @@ pub struct Claimant {
     pub purpose: Purpose,
     /// The owner's process, if it has named one.
     pub process: Option<Process>,
+    /// It has read the line for this lock, and it is its turn. The watch must report the release. Reads show `false`.
+    pub from_line: bool,
+}
+
+impl Claimant {
+    /// Whether the store must look for a line first.
+    pub fn yields_to_line(&self) -> bool {
+        self.purpose == Purpose::Lock && !self.from_line
+    }
 }
 
 /// What a claim is for.
@@ -62,6 +72,11 @@ pub enum Purpose {
         /// The slot of its owner's membership.
         member: u16,
     },
+    /// A place in the line for a lock.
+    Waiter {
+        /// How many requests it is for. Those behind leave as many free slots to it.
+        requests: u16,
+    },
 }
 
 impl Purpose {
@@ -71,6 +86,7 @@ impl Purpose {
             Self::Lock => Space::Locks,
             Self::Member { .. } | Self::Note { .. } => Space::Members,
             Self::Shard { .. } => Space::Shards,
+            Self::Waiter { .. } => Space::Waiters,
         }
     }
 
@@ -84,13 +100,18 @@ impl Purpose {
         match *self {
             Self::Member { mark, .. } => mark,
             Self::Note { mark, .. } => Some(mark),
-            Self::Lock | Self::Shard { .. } => None,
+            Self::Lock | Self::Shard { .. } | Self::Waiter { .. } => None,
         }
     }
 
     /// What a note says.
     pub fn note(&self) -> Option<Note> {
         if let Self::Note { note, .. } = self { Some(**note) } else { None }
+    }
+
+    /// The `requests` of a place in a line.
+    pub const fn requests(&self) -> Option<u16> {
+        if let Self::Waiter { requests } = self { Some(*requests) } else { None }
     }
 
     /// The `member` of a shard.
@@ -133,14 +154,20 @@ pub struct SessionRecord {
     pub lease: Duration,
     /// By the clock of its process. It only tells others which sessions are worth watching.
     pub renewed: WallTime,
+    /// How long ago it was written, if the store can tell that by its own clock. Writes ignore this.
+    pub age: Option<Duration>,
     /// The store knows that the process and all that relied on the session have ended. Writes ignore this.
     pub has_gone: bool,
 }
 
 impl SessionRecord {
     /// Clocks differ, so this is only a reason to watch the session, or to tell people.
+    /// A renewal in the far future shows a wrong clock, and so says as little as an old one.
     pub fn looks_old(&self, now: WallTime) -> bool {
-        self.has_gone || now.since(self.renewed) > self.lease
+        if Protection::NoStoreClock.is_off() {
+            return self.has_gone || now.since(self.renewed) > self.lease;
+        }
+        self.has_gone || self.age.unwrap_or_else(|| now.distance(self.renewed)) > self.lease
     }
 }
 
@@ -201,6 +228,9 @@ pub enum Operation<Expiry = ExpiryOperation, Peer = PeerOperation, Failover = Fa
     ///
     /// Without the record of its session it changes nothing, and gets [`Answer::NoSession`]. Only Leases cannot check that.
     /// A store that ends sessions answers with a conflict instead, and attaches the claim to the session's lease.
+    ///
+    /// If the claimant [yields to the line](Claimant::yields_to_line), and the name has a record in [`Space::Waiters`], it gets
+    /// [`Answer::OthersWait`]. That check need not be atomic, and may miss the last moment.
     Claim(Slot, Claimant),
     /// Deletes this version of a slot's record: [`Answer::Deleted`].
     Release(Slot, Version),
@@ -318,6 +348,8 @@ pub enum Answer {
     Conflict,
     /// The session of a claim, or the one to be replaced, has no record.
     NoSession,
+    /// Other processes are in line for the lock. Its slot may be free or taken.
+    OthersWait,
     /// The new version. A read shows the same one until the next write of Bellwether.
     Written(Version),
     /// The version of a new session, and the raft term of a linearizable read before its lease was granted.

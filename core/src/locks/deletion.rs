@@ -30,6 +30,7 @@ impl DeletionWait {
             Answer::Server(found) => found.stored.as_ref().map(|record| record.content.longest_lease),
             Answer::Conflict
             | Answer::NoSession
+            | Answer::OthersWait
             | Answer::Written(_)
             | Answer::Granted(..)
             | Answer::Claimed(..)

@@ -23,16 +23,18 @@ pub enum Space {
     Members,
     /// Each slot is one shard of a group.
     Shards,
+    /// Each slot is the place of one process in the line for a lock.
+    Waiters,
 }
 
 impl Space {
     /// Every space.
-    pub const ALL: [Self; 3] = [Self::Locks, Self::Members, Self::Shards];
+    pub const ALL: [Self; 4] = [Self::Locks, Self::Members, Self::Shards, Self::Waiters];
 
     /// All indexes are below this.
     pub const fn slots_max(self) -> u16 {
         match self {
-            Self::Locks | Self::Members => SLOTS_MAX,
+            Self::Locks | Self::Members | Self::Waiters => SLOTS_MAX,
             Self::Shards => SHARDS_MAX,
         }
     }
@@ -66,6 +68,12 @@ impl LockName {
         Self { space, ..self }
     }
 
+    /// The name of the places in the line for this lock.
+    #[must_use]
+    pub fn line(&self) -> Self {
+        self.clone().in_space(Space::Waiters)
+    }
+
     /// What its slots are.
     pub const fn space(&self) -> Space {
         self.space
@@ -78,7 +86,7 @@ impl LockName {
 
     /// The group whose members or shards its slots are.
     pub fn group(&self) -> Option<GroupName> {
-        (self.space != Space::Locks).then(|| GroupName(Arc::clone(&self.text)))
+        matches!(self.space, Space::Members | Space::Shards).then(|| GroupName(Arc::clone(&self.text)))
     }
 
     /// The text as it was given.

@@ -23,6 +23,8 @@
 //!
 //! In all stores, a process whose session was deleted waits before it claims again: all records may be gone (`deletion.rs`).
 //!
+//! A process that has waited long joins a *line*, which only decides whose turn it is (`name/line.rs`).
+//!
 //! Shards are such locks, which the members of a group take and release for their owners (`shards/`).
 
 mod calls;

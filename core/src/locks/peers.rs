@@ -54,7 +54,7 @@ struct Seen {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum SeenState {
     Alive,
-    /// Its last renewal is older than its lease, if the clocks agree.
+    /// Its last renewal is older than its lease, if the clocks are right.
     LooksOld,
     Expired,
 }
@@ -189,6 +189,8 @@ impl Peer {
             Some(seen) if seen.version == version => (seen.expires.min(now.boot.after(wait)), seen.state, false),
             Some(_) => (now.boot.after(wait), SeenState::Alive, true),
         };
+        // A renewal that was seen says more than the clock of another process, and less than the store's.
+        let state = if content.age.is_some() { first } else { state };
         let state = if now.boot >= expires { SeenState::Expired } else { state };
         let outdated = now.boot.after(content.lease / READS_PER_LEASE);
         // Its record has no renewal interval, which can be most of the lease. Replicas usually have the same.

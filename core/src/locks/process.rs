@@ -277,6 +277,9 @@ impl Locks {
     /// Reads each slot that is only in the list, or only held.
     fn audit(&mut self, now: ClockReading, mut listed: BTreeSet<Slot>) {
         self.cx.upkeep.audit_has_failed = false;
+        for place in self.names.values().filter_map(|name| name.place_in_line()) {
+            listed.remove(&place);
+        }
         let held = self.names.values().flat_map(|name| name.held().map(|index| name.slot(index)));
         let missing: Vec<_> = held.filter(|slot| !listed.remove(slot)).collect();
         for (key, index) in missing.into_iter().chain(listed).map(locate) {

@@ -221,8 +221,13 @@ impl Session {
 
     fn next_for_right(&self, now: ClockReading, settings: &LockSettings, need: Need) -> Option<(Instant, Operation)> {
         let lease = settings.timings.lease_ttl();
-        let record =
-            || SessionRecord { identity: settings.identity.clone(), lease, renewed: now.wall, has_gone: false };
+        let record = || SessionRecord {
+            identity: settings.identity.clone(),
+            lease,
+            renewed: now.wall,
+            age: None,
+            has_gone: false,
+        };
         let of_server = self.server.next_call(now.boot, lease);
         let (at, operation) = match &self.open {
             Some(OpenSession { id, step: Step::Read, .. }) if !self.server.is_outdated() => {

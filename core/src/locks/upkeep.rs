@@ -1,7 +1,8 @@
 //! When to list records. Each list is one call, however many locks are held.
 //!
-//! The *audit* compares the own claims with the store: nothing else would find one that an operator has deleted, or that
-//! was written after its call had failed. The *sweep* finds what dead processes have left.
+//! The *audit* compares the own claims with the store: nothing else would find one that an operator has deleted, that
+//! was written after its call had failed, or that a crash or a restore has brought back. So it also runs while nothing is held.
+//! The *sweep* finds what dead processes have left.
 
 use std::time::Duration;
 
@@ -28,8 +29,6 @@ pub(super) struct Upkeep {
     audit_at: Instant,
     /// The last audit has failed.
     pub(super) audit_has_failed: bool,
-    /// A claim of this session has had no answer, so the store may write it at any time.
-    pub(super) expects_late_claim: bool,
     sweep_at: Instant,
     /// `None` in a store without a server record.
     read_server_at: Option<Instant>,
@@ -40,19 +39,11 @@ pub(super) struct Upkeep {
 impl Upkeep {
     pub(super) const fn new() -> Self {
         let at = Instant::from_nanos(0);
-        Self {
-            call: None,
-            audit_at: at,
-            audit_has_failed: false,
-            expects_late_claim: false,
-            sweep_at: at,
-            read_server_at: None,
-            listed: None,
-        }
+        Self { call: None, audit_at: at, audit_has_failed: false, sweep_at: at, read_server_at: None, listed: None }
     }
 
     pub(super) fn on_opened(&mut self, now: Instant, settings: &LockSettings) {
-        (self.audit_at, self.expects_late_claim) = (next_audit(now, settings), false);
+        self.audit_at = next_audit(now, settings);
         (self.sweep_at, self.listed) = (now.after(SWEEP_DELAY), None);
         self.read_server_at = settings.store.loses_writes().then(|| now.after(SERVER_READ_INTERVAL));
     }
@@ -77,7 +68,7 @@ impl Upkeep {
         holds: bool,
         sweeps: bool,
     ) -> Option<(Instant, Operation)> {
-        let audits = (holds || self.expects_late_claim) && !Protection::NoAudit.is_off();
+        let audits = (holds || !Protection::NoIdleAudit.is_off()) && !Protection::NoAudit.is_off();
         let audit = audits.then_some((self.audit_at, Operation::ListOwn(me)));
         let sweep = sweeps.then(|| match &self.listed {
             None => (self.sweep_at, Operation::Peer(ListSessions)),

@@ -9,8 +9,8 @@ use crate::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceSession};
 use crate::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
 use crate::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
 use crate::locks::{
-    Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, Raise, ServerRecord, SessionId, SessionRecord, Slot,
-    Space, WatchReport,
+    Answer, Call, Claim, Claimant, Failure, LISTED_MAX, Operation, Raise, SLOTS_MAX, ServerRecord, SessionId,
+    SessionRecord, Slot, Space, WatchReport,
 };
 use crate::protections::Protection;
 use crate::records::{Lookup, Stored, Version};
@@ -23,6 +23,8 @@ pub struct ClaimStore {
     server: Server,
     claims: BTreeMap<Slot, Stored<Claim>>,
     sessions: BTreeMap<SessionId, Stored<SessionRecord>>,
+    /// When each session was written, in the stores that tell its age.
+    written: BTreeMap<SessionId, Instant>,
     server_record: Option<Stored<ServerRecord>>,
     epoch: Epoch,
     /// When the raise in that record ends.
@@ -53,6 +55,7 @@ impl ClaimStore {
             server: Server { started, ..Server::ONLY },
             claims: BTreeMap::new(),
             sessions: BTreeMap::new(),
+            written: BTreeMap::new(),
             server_record: None,
             epoch: Epoch(0),
             raise_until: None,
@@ -139,11 +142,11 @@ impl ClaimStore {
             Operation::Peer(RenewSession(id, version, record)) if !is_etcd => {
                 self.write_session(now, *id, Some(version), record).map(Answer::Written)
             }
-            Operation::Peer(ReadSession(id)) if !is_etcd => {
-                Some(Answer::Sessions(self.sessions.get_key_value(id).map(owned).into_iter().collect()))
-            }
+            Operation::Peer(ReadSession(id)) if !is_etcd => Some(Answer::Sessions(
+                self.sessions.get_key_value(id).map(|it| self.shown(now, it)).into_iter().collect(),
+            )),
             Operation::Peer(ListSessions) if !is_etcd => {
-                Some(Answer::Sessions(self.sessions.iter().take(LISTED_MAX).map(owned).collect()))
+                Some(Answer::Sessions(self.sessions.iter().take(LISTED_MAX).map(|it| self.shown(now, it)).collect()))
             }
             Operation::Expiry(KeepAlive(id)) if is_etcd => {
                 self.expiries.get_mut(id).filter(|(end, _)| now < *end).map(|(end, lease)| {
@@ -179,6 +182,17 @@ impl ClaimStore {
         self.version(replaced.map_or(0, |version| version.number.0) + 1)
     }
 
+    fn shown(&self, now: Instant, session: (&SessionId, &Stored<SessionRecord>)) -> (SessionId, Stored<SessionRecord>) {
+        let (id, mut stored) = owned(session);
+        stored.content.age = self.age_of(id, now);
+        (id, stored)
+    }
+
+    /// How long ago the session was written. Only PostgreSQL and Leases tell that.
+    pub fn age_of(&self, id: SessionId, now: Instant) -> Option<Duration> {
+        self.written.get(&id).map(|written| now.since(*written))
+    }
+
     fn slots_of(&self, id: SessionId) -> Vec<Slot> {
         self.claims.iter().filter(|(_, claim)| claim.content.by.session == id).map(|(slot, _)| slot.clone()).collect()
     }
@@ -188,11 +202,17 @@ impl ClaimStore {
         if is_checked && !self.sessions.contains_key(&by.session) {
             return (self.kind != StoreKind::Etcd).then_some(Answer::NoSession);
         }
+        let line = slot.name.line();
+        if by.yields_to_line() && self.claims.range(line.slot(0)..line.slot(SLOTS_MAX)).next().is_some() {
+            return Some(Answer::OthersWait);
+        }
         let lacks_lease = self.kind == StoreKind::Etcd && !self.expiries.contains_key(&by.session);
         (!lacks_lease && !self.claims.contains_key(slot)).then(|| {
             let token = Revision(self.last_number + 1);
             self.reports.extend(WatchReport::of_claim(slot));
-            Answer::Claimed(self.write_claim(slot, Claim { by: by.clone(), token }), token)
+            self.wanted.extend((by.from_line && self.kind == StoreKind::Postgres).then(|| slot.clone()));
+            let by = Claimant { from_line: false, ..by.clone() };
+            Answer::Claimed(self.write_claim(slot, Claim { by, token }), token)
         })
     }
 
@@ -241,6 +261,8 @@ impl ClaimStore {
         self.sessions.insert(id, Stored { version: version.clone(), content });
         if self.kind == StoreKind::Etcd {
             self.expiries.insert(id, (now.after(record.lease), record.lease));
+        } else if self.kind != StoreKind::File {
+            self.written.insert(id, now);
         }
         Some(version)
     }
@@ -270,12 +292,21 @@ impl ClaimStore {
     /// Deletes a claim without a condition, as an operator can. Says whether it was wanted.
     pub fn delete_claim(&mut self, slot: &Slot) -> bool {
         let (deleted, was_wanted) = (self.claims.remove(slot), self.wanted.remove(slot));
-        let is_reported = was_wanted || self.kind != StoreKind::Postgres || slot.name.space() != Space::Locks;
+        let is_reported = match slot.name.space() {
+            Space::Locks => was_wanted || self.kind != StoreKind::Postgres,
+            Space::Members | Space::Shards => true,
+            Space::Waiters => matches!(self.kind, StoreKind::Etcd | StoreKind::Lease),
+        };
         if let Some(claim) = deleted.filter(|_| is_reported) {
             let by = (self.kind != StoreKind::File).then_some(claim.content.by.session);
             self.reports.push(WatchReport::Released(slot.clone(), by));
         }
         was_wanted
+    }
+
+    /// A crash or a restore brings a deleted claim back, unless its slot is taken. Says whether it has.
+    pub fn bring_back(&mut self, slot: &Slot, claim: &Stored<Claim>) -> bool {
+        self.claims.entry(slot.clone()).or_insert_with(|| claim.clone()) == claim
     }
 
     /// With Leases: another tool adds a label to a claim. Reads then show a higher token.
@@ -289,6 +320,7 @@ impl ClaimStore {
     /// Deletes a session without a condition, as an operator can. In etcd its claims go with it.
     pub fn delete_session(&mut self, id: SessionId) {
         self.sessions.remove(&id);
+        self.written.remove(&id);
         self.former_expiries.remove(&id);
         if self.expiries.remove(&id).is_some() {
             for slot in self.slots_of(id) {
@@ -303,6 +335,7 @@ impl ClaimStore {
             self.delete_claim(&slot);
         }
         self.sessions.clear();
+        self.written.clear();
         (self.server_record, self.raise_until, self.wipes) = (None, None, self.wipes + 1);
     }
 

@@ -51,7 +51,7 @@ impl LockReporter {
 
 fn log(notice: &LockNotice, left_out: Option<u64>) {
     let lost = |Slot { name, index }: &Slot, why: &str| match (name.space(), printable(name.as_str())) {
-        (Space::Locks, name) => warn!(name, index, left_out, "{why}"),
+        (Space::Locks | Space::Waiters, name) => warn!(name, index, left_out, "{why}"),
         (Space::Members, group) => warn!(group, member = index, left_out, "{why}"),
         (Space::Shards, group) => warn!(group, shard = index, left_out, "{why}"),
     };

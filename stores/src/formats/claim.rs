@@ -59,6 +59,9 @@ struct ClaimJson {
     crashes: Option<u8>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     note: Option<NoteJson>,
+    /// Only a place in a line has it. Older programs find that in no slot of theirs, and so ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    waiters: Option<u16>,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -112,6 +115,7 @@ pub(crate) fn claim_json(slot: &Slot, by: &Claimant) -> String {
         process: by.purpose.mark().map(|mark| format!("{:x}", mark.process)),
         crashes: by.purpose.mark().map(|mark| mark.crashes).filter(|crashes| *crashes > 0),
         note: by.purpose.note().map(NoteJson::of),
+        waiters: by.purpose.requests(),
     };
     serde_json::to_string(&json).expect("numbers, texts and timestamps can be written")
 }
@@ -121,7 +125,7 @@ pub(crate) fn read_claim(text: &[u8]) -> Result<(Slot, Claimant), Unreadable> {
         let process = json.process.map(|text| u64::from_str_radix(&text, 16)).transpose().ok()?;
         let mark = process.map(|process| Mark { process, crashes: json.crashes.unwrap_or(0) });
         let purpose = match (json.of, json.member) {
-            (None, None) => Purpose::Lock,
+            (None, None) => json.waiters.map_or(Purpose::Lock, |requests| Purpose::Waiter { requests }),
             (Some(of @ 1..=SHARDS_MAX), None) => match json.note {
                 None => Purpose::Member { of, mark },
                 Some(note) => Purpose::Note { of, mark: mark?, note: Box::new(note.read()) },
@@ -132,7 +136,8 @@ pub(crate) fn read_claim(text: &[u8]) -> Result<(Slot, Claimant), Unreadable> {
         let (session, since) = (SessionId::parse(&json.session)?, wall_time(json.since)?);
         let (identity, lease) = (Identity::new(&json.identity), json.lease_ms.and_then(lease_of));
         let process = json.pid.zip(json.program).map(|(pid, program)| Process::new(pid, &program));
-        let by = Claimant { session, identity, epoch: Epoch(json.epoch), lease, since, purpose, process };
+        let by =
+            Claimant { session, identity, epoch: Epoch(json.epoch), lease, since, purpose, process, from_line: false };
         Some((slot_of(by.purpose.space(), &json.name, json.index)?, by))
     })
 }
@@ -142,12 +147,13 @@ pub(crate) fn slot_of(space: Space, name: &str, index: u16) -> Option<Slot> {
     Some(Slot { name: LockName::parse(name).ok()?.in_space(space), index }).filter(|_| index < space.slots_max())
 }
 
-/// The [`short_hash`] of a name. No lock has a line break in its name, so none gets the hash of a group.
+/// The [`short_hash`] of a name. No lock has a line break in its name, so none gets the hash of a group or a line.
 pub(crate) fn name_hash(name: &LockName) -> String {
     match name.space() {
         Space::Locks => short_hash(name.as_str()),
         Space::Members => short_hash(&format!("members\n{name}")),
         Space::Shards => short_hash(&format!("shards\n{name}")),
+        Space::Waiters => short_hash(&format!("waiters\n{name}")),
     }
 }
 
@@ -165,7 +171,7 @@ pub(crate) fn read_session(text: &[u8]) -> Result<SessionRecord, Unreadable> {
     read(text, |json: SessionJson| {
         let lease = lease_of(json.lease_ms)?;
         let (identity, renewed) = (Identity::new(&json.identity), wall_time(json.renewed_at)?);
-        Some(SessionRecord { identity, lease, renewed, has_gone: false })
+        Some(SessionRecord { identity, lease, renewed, age: None, has_gone: false })
     })
 }
 

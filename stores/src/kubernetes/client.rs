@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use tower::{BoxError, ServiceBuilder};
 
 use super::ApiServerAccess;
+use super::server_clock::ServerClock;
 use super::token::Token;
 use crate::files::FileFault;
 
@@ -38,6 +39,8 @@ pub struct Clients {
     pub watches: Client,
     /// The default namespace.
     pub namespace: String,
+    /// The API server's clock, as the answers to `calls` show it.
+    pub clock: ServerClock,
 }
 
 /// Creates clients from the current files, and the token that they send. Reading files can block: do not call this on
@@ -49,14 +52,19 @@ pub fn make_clients(api_server: &ApiServerAccess) -> Result<(Clients, Token), Fi
     };
     let token = Token::take_from(&mut config.auth_info)?;
     config.headers.push((HeaderName::from_static("user-agent"), HeaderValue::from_static(USER_AGENT)));
-    let make = || make_client(&config, token.header()).map_err(|error| of_client(&error));
-    let (calls, watches) = (make()?, make()?);
-    Ok((Clients { calls, watches, namespace: config.default_namespace }, token))
+    let make = |clock| make_client(&config, token.header(), clock).map_err(|error| of_client(&error));
+    let clock = ServerClock::default();
+    let (calls, watches) = (make(clock.clone())?, make(ServerClock::default())?);
+    Ok((Clients { calls, watches, namespace: config.default_namespace, clock }, token))
 }
 
 /// The library's own client lacks `TCP_NODELAY`, so the first request of each connection would wait 40 ms for an
 /// acknowledgement. This one never tries again: the callers do, because they know what is still needed.
-fn make_client(config: &Config, token: watch::Receiver<Option<HeaderValue>>) -> kube::Result<Client> {
+fn make_client(
+    config: &Config,
+    token: watch::Receiver<Option<HeaderValue>>,
+    clock: ServerClock,
+) -> kube::Result<Client> {
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
@@ -71,6 +79,7 @@ fn make_client(config: &Config, token: watch::Receiver<Option<HeaderValue>>) -> 
     };
     let service = ServiceBuilder::new()
         .map_response(delay_in_body)
+        .map_response(move |response| clock.note(response))
         .map_request(authorize)
         .layer(config.base_uri_layer())
         .option_layer(config.auth_layer()?)

@@ -5,9 +5,11 @@ mod client;
 mod fault;
 mod kubeconfig;
 mod proxy;
+mod server_clock;
 mod token;
 
 pub use self::access::{ApiServerAccess, ClientCache, with_timeout};
 pub use self::client::Clients;
 pub use self::fault::{ApiCode, ApiFault, ApiOperation};
 pub use self::kubeconfig::KubeconfigFile;
+pub use server_clock::ServerClock;

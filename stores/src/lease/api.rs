@@ -1,4 +1,4 @@
-//! All requests for Leases. No read names a version, so none is older than the last write.
+//! All requests for Leases. No read but one names a version, so they are not older than the last write.
 
 use std::fmt;
 use std::ops::ControlFlow;
@@ -20,7 +20,7 @@ use super::items::Items;
 use super::{LeaseConfig, OPERATION, lease_resource};
 use crate::clock;
 use crate::input::HumanDuration;
-use crate::kubernetes::{ApiCode, ApiFault, ClientCache, Clients};
+use crate::kubernetes::{ApiCode, ApiFault, ClientCache, Clients, ServerClock};
 use crate::time::Instant;
 use crate::timestamps::millis;
 
@@ -128,6 +128,21 @@ impl Leases {
 
     pub(super) async fn list(&self, params: &ListParams) -> Result<ObjectList<DynamicObject>, LeaseError> {
         self.api().await?.list(params).await.map_err(|error| self.fail_with(&error))
+    }
+
+    /// Whether any object has these labels. The API server answers from its cache, so the last moment may be missing.
+    pub(super) async fn has_any(&self, labels: &str) -> Result<bool, LeaseError> {
+        let mut has_any = false;
+        let mut visit = |_: &DynamicObject| {
+            has_any = true;
+            ControlFlow::Continue(())
+        };
+        self.for_each(&ListParams::default().labels(labels).match_any(), &mut visit).await?;
+        Ok(has_any)
+    }
+
+    pub(super) async fn server_clock(&self) -> Result<ServerClock, LeaseError> {
+        Ok(self.clients().await?.clock)
     }
 
     /// Lists only the Lease that is the lock. The answer has the store's version even if the object does not exist.

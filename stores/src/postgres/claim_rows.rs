@@ -75,6 +75,7 @@ const fn index_prefix(space: Space) -> &'static str {
         Space::Locks => "",
         Space::Members => "member-",
         Space::Shards => "shard-",
+        Space::Waiters => "waiter-",
     }
 }
 
@@ -143,6 +144,7 @@ pub(super) fn answer(operation: &WithFailovers, server: Server, found: &[Value])
         // The core then reads the server row again, and creates it.
         (Operation::Claim(..), Some(Value::Bool(false))) => return Err(Failure::OtherServer),
         (Operation::Claim(..), Some(Value::Bool(true))) => Answer::NoSession,
+        (Operation::Claim(..), Some(Value::Number(_))) => Answer::OthersWait,
         _ => match (operation, rows.next().transpose()?) {
             (_, None) => Answer::Conflict,
             (Operation::Claim(..), Some(row)) => Answer::Claimed(row.version(), Revision(row.version)),
@@ -163,7 +165,8 @@ fn claim(row: &Row) -> Result<(Slot, Stored<Claim>), Failure> {
 fn session(row: &Row) -> Result<(SessionId, Stored<SessionRecord>), Failure> {
     content(row, |text| {
         let id = row.job.strip_prefix('/').and_then(SessionId::parse).ok_or(Unreadable::Foreign)?;
-        Ok((id, Stored { version: row.version(), content: read_session(text)? }))
+        let age = row.record.get("age_ms").and_then(Value::as_u64).map(Duration::from_millis);
+        Ok((id, Stored { version: row.version(), content: SessionRecord { age, ..read_session(text)? } }))
     })
 }
 

@@ -11,7 +11,7 @@ use super::failure::TABLE;
 use super::statement::{IS_ROW, IS_SERVER, NEXT_VERSION, RETURNING, Statement};
 use crate::claim_access::WithFailovers;
 use crate::formats::claim::{claim_json, session_json};
-use crate::ids::Epoch;
+use crate::ids::{Epoch, Server};
 use crate::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
 use crate::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
 use crate::locks::{
@@ -32,7 +32,7 @@ const WRITTEN_HERE: &str = "timeline = s.timeline, server_started = s.started";
 /// takes a connection from the other names. The time is enough for a short transaction.
 const WAITS_BRIEFLY: &str = "set_config('lock_timeout', '50ms', true) <> ''";
 /// A condition that always holds. If the mark of a waiter is lost, only a notification is missing. If a release is lost,
-/// the claim is one of an earlier server, and the commit of any later claim would have saved the release too.
+/// the slot has had no later claim, whose commit would have saved the release too. The audit of its process repeats it.
 const COMMITS_AT_ONCE: &str = "set_config('synchronous_commit', 'off', true) <> ''";
 
 impl Statement {
@@ -41,24 +41,27 @@ impl Statement {
             Operation::Claim(slot, by) => claim(slot, by),
             Operation::Release(slot, version) => delete(LOCKS, slot_job(slot), version),
             Operation::Failover(Rewrite(slot, version, claim)) => rewrite(slot, version.as_ref(), claim),
-            Operation::Read { name, slots, .. } if name.space() == Space::Members && *slots == (0..SLOTS_MAX) => {
-                read_members(name)
+            Operation::Read { name, slots, .. }
+                if matches!(name.space(), Space::Members | Space::Waiters) && *slots == (0..SLOTS_MAX) =>
+            {
+                read_all(name)
             }
             Operation::Read { name, slots, waits } => read(name, slots, *waits),
             Operation::ListOwn(session) => list_own(*session),
             Operation::ListClaims(except) => {
                 let except: Vec<_> = except.iter().map(SessionId::to_string).collect();
                 let others = "r.holder IS NOT NULL AND r.holder <> ALL (string_to_array($6, ' '))";
-                list(LOCKS, others, vec![except.join(" ")])
+                list(others, vec![except.join(" ")])
             }
             Operation::RaiseEpoch(epoch) => raise_epoch(*epoch),
             Operation::ListSpace(space) => {
                 let is_in_space = match space {
-                    Space::Locks => "r.holder IS NOT NULL AND NOT r.record ?| '{of,member}'",
+                    Space::Locks => "r.holder IS NOT NULL AND NOT r.record ?| '{of,member,waiters}'",
                     Space::Members => "r.record ? 'of'",
                     Space::Shards => "r.record ? 'member'",
+                    Space::Waiters => "r.record ? 'waiters'",
                 };
-                list(LOCKS, is_in_space, Vec::new())
+                list(is_in_space, Vec::new())
             }
             Operation::OpenSession(id, record) => create(SESSIONS, session_job(*id), "$6::jsonb", session_json(record)),
             Operation::Peer(RenewSession(id, version, record)) => {
@@ -70,8 +73,8 @@ impl Statement {
                 Self::new(SESSIONS, session_job(*id), &update, values)
             }
             Operation::EndSession(id, version) => delete(SESSIONS, session_job(*id), version),
-            Operation::Peer(ReadSession(id)) => Self::read_row(SESSIONS, session_job(*id)),
-            Operation::Peer(ListSessions) => list(SESSIONS, "true", Vec::new()),
+            Operation::Peer(ReadSession(id)) => read_sessions(session_job(*id), IS_ROW),
+            Operation::Peer(ListSessions) => read_sessions(String::new(), IN_ELECTION),
             Operation::Failover(ReadServer) => read_server(),
             Operation::Failover(WriteServer(version, record)) => write_server(version.as_ref(), record),
             Operation::Expiry(never) => match *never {},
@@ -112,26 +115,38 @@ fn raise_epoch(own: Epoch) -> Statement {
         .after(&queries)
 }
 
+/// A claim from the line gets the mark of a waiter at once, because those behind it may not read it before its release.
 fn claim(slot: &Slot, by: &Claimant) -> Statement {
     let is_free = format!("NOT EXISTS (SELECT FROM {TABLE} r WHERE {IS_ROW})");
-    claim_rows(slot_job(slot), "VALUES ($3, $6::jsonb)", &is_free, claim_values(slot, by))
+    let row = if by.from_line { "VALUES ($3, $6::jsonb || '{\"wanted\": true}')" } else { "VALUES ($3, $6::jsonb)" };
+    let mut values = claim_values(slot, by);
+    let in_line = if by.yields_to_line() {
+        values.push(job_prefix(&slot.name.line()));
+        is_slot_of("$9")
+    } else {
+        "false".to_owned()
+    };
+    claim_rows(slot_job(slot), row, [&is_free, &in_line], values)
 }
 
 /// They all get the same token.
 fn claim_shards(name: &LockName, by: &Claimant, records: String) -> Statement {
     let rows = "SELECT $3 || (record ->> 'index'), record FROM jsonb_array_elements($6::jsonb) record";
-    claim_rows(job_prefix(name), rows, "true", vec![records, by.session.to_string(), by.epoch.0.to_string()])
+    claim_rows(job_prefix(name), rows, ["true", "false"], vec![records, by.session.to_string(), by.epoch.0.to_string()])
 }
 
 /// The token is the next version of the server row. That row stays locked until the commit, so claims have an order.
 /// No indexed column of it changes. The answer is `false` if there is no such row, and `true` if the session has none.
-/// It is the uid of that row if the update should have changed it and has not.
-fn claim_rows(job: String, jobs_and_records: &str, condition: &str, values: Vec<String>) -> Statement {
+/// It is the uid of that row if the update should have changed it and has not. It is a number if a row is `in_line`.
+fn claim_rows(job: String, jobs_and_records: &str, [condition, in_line]: [&str; 2], values: Vec<String>) -> Statement {
     let is_counter = format!("{IN_ELECTION} AND r.job = '{SERVER_JOB}'");
-    let may_count = format!("{is_counter} AND {IS_SERVER} AND EXISTS (SELECT FROM session) AND {condition}");
+    let may_count = format!(
+        "{is_counter} AND {IS_SERVER} AND EXISTS (SELECT FROM session) AND NOT EXISTS (SELECT FROM line) AND {condition}"
+    );
     let queries = format!(
         "session AS (SELECT FROM {TABLE} r
            WHERE r.namespace = $1 AND r.election = left($2, -length('{LOCKS}')) || '{SESSIONS}' AND r.job = '/' || $7),
+         line AS (SELECT FROM {TABLE} r WHERE {IN_ELECTION} AND {in_line} LIMIT 1),
          counter AS (UPDATE {TABLE} r SET version = {NEXT_VERSION}, {WRITTEN_HERE} FROM s
            WHERE {may_count} RETURNING r.version, s.timeline, s.started),
          claimed AS (INSERT INTO {TABLE} AS r ({COLUMNS})
@@ -142,7 +157,8 @@ fn claim_rows(job: String, jobs_and_records: &str, condition: &str, values: Vec<
         "SELECT row FROM claimed UNION ALL SELECT to_json(has_counter)
          FROM (SELECT EXISTS (SELECT FROM {TABLE} r WHERE {is_counter})) it (has_counter)
          WHERE NOT has_counter OR NOT EXISTS (SELECT FROM session)
-         UNION ALL SELECT to_json(r.uid::text) FROM {TABLE} r, s WHERE {may_count} AND NOT EXISTS (SELECT FROM counter)"
+         UNION ALL SELECT to_json(r.uid::text) FROM {TABLE} r, s WHERE {may_count} AND NOT EXISTS (SELECT FROM counter)
+         UNION ALL SELECT to_json(1) FROM line, session"
     );
     Statement::new(LOCKS, job, &found, values).after(&queries)
 }
@@ -234,14 +250,18 @@ fn read(name: &LockName, slots: &Range<u16>, waits: bool) -> Statement {
     )
 }
 
-/// A group has few of its possible members, so one scan costs less than a lookup for each slot. The range has their rows in
-/// any collation, also in one that sorts numbers by value. It can have others too.
-fn read_members(name: &LockName) -> Statement {
-    let select = format!(
-        "SELECT to_json(r) AS row FROM {TABLE} r WHERE {IN_ELECTION} AND r.job BETWEEN $3 || '0' AND $3 || '9999'
-           AND starts_with(r.job, $3) AND substr(r.job, length($3) + 1) ~ '^[0-9]+$'"
-    );
+/// A group has few of its possible members, and a line few places. So one scan costs less than a lookup for each slot.
+fn read_all(name: &LockName) -> Statement {
+    let select = format!("SELECT to_json(r) AS row FROM {TABLE} r WHERE {IN_ELECTION} AND {}", is_slot_of("$3"));
     Statement::new(LOCKS, job_prefix(name), &select, Vec::new())
+}
+
+/// The range has the rows of a name in any collation, also in one that sorts numbers by value. It can have others too.
+fn is_slot_of(prefix: &str) -> String {
+    format!(
+        "r.job BETWEEN {prefix} || '0' AND {prefix} || '9999'
+           AND starts_with(r.job, {prefix}) AND substr(r.job, length({prefix}) + 1) ~ '^[0-9]+$'"
+    )
 }
 
 /// Only the keys, because there can be many. Claims that the core has given up can come on top of those that it holds.
@@ -253,10 +273,22 @@ fn list_own(session: SessionId) -> Statement {
     Statement::new(LOCKS, String::new(), &select, vec![session.to_string()])
 }
 
-fn list(part: &'static str, condition: &str, values: Vec<String>) -> Statement {
+fn list(condition: &str, values: Vec<String>) -> Statement {
     let select =
         format!("SELECT to_json(r) AS row FROM {TABLE} r WHERE {IN_ELECTION} AND {condition} LIMIT {LISTED_MAX}");
-    Statement::new(part, String::new(), &select, values)
+    Statement::new(LOCKS, String::new(), &select, values)
+}
+
+/// The version of a session has the server's clock at its last write, whichever release has written it. After that clock was
+/// set back, the age is negative, and counts as unknown.
+fn read_sessions(job: String, condition: &str) -> Statement {
+    let age =
+        format!("jsonb_build_object('age_ms', s.clock - (r.version & ((1::bigint << {}) - 1)))", Server::CLOCK_BITS);
+    let select = format!(
+        "SELECT jsonb_set(to_jsonb(r), '{{record}}', r.record || {age})::json AS row
+         FROM {TABLE} r, s WHERE {condition} LIMIT {LISTED_MAX}"
+    );
+    Statement::new(SESSIONS, job, &select, Vec::new())
 }
 
 /// An earlier row may have been lost, so the version counts each earlier timeline as a failover.

@@ -42,6 +42,7 @@ fn claimant() -> Claimant {
         since,
         purpose: Purpose::Lock,
         process: None,
+        from_line: false,
     }
 }
 
@@ -57,7 +58,7 @@ impl Locks {
         locks.server = found.server;
         locks.open_on(found.server).await?;
         let Claimant { session, identity, since, .. } = claimant();
-        let record = SessionRecord { identity, lease: PATIENCE, renewed: since, has_gone: false };
+        let record = SessionRecord { identity, lease: PATIENCE, renewed: since, age: None, has_gone: false };
         locks.call(Operation::OpenSession(session, record)).await.map_err(|failure| anyhow!("{failure:?}"))?;
         Ok(locks)
     }

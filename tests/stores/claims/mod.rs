@@ -18,7 +18,7 @@ use bellwether_core::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceS
 use bellwether_core::locks::FailoverOperation::{ReadServer, Rewrite, WriteServer};
 use bellwether_core::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
 use bellwether_core::locks::{
-    Answer, Call, Claim, Claimant, Failure, GroupName, LockName, Mark, Operation, Purpose, Raise, SLOTS_MAX,
+    Answer, Call, Claim, Claimant, Failure, GroupName, LockName, Mark, Operation, Process, Purpose, Raise, SLOTS_MAX,
     ServerRecord, SessionId, SessionRecord, Slot, Space, Subject, WatchReport,
 };
 use bellwether_core::model::StoreKind;
@@ -45,7 +45,7 @@ fn slot(name: &str, index: u16) -> Slot {
 
 fn session_record(identity: &Identity, second: i64) -> SessionRecord {
     let renewed = WallTime::from_unix_nanos((1_800_000_000 + second) * 1_000_000_000);
-    SessionRecord { identity: identity.clone(), lease: LEASE, renewed, has_gone: false }
+    SessionRecord { identity: identity.clone(), lease: LEASE, renewed, age: None, has_gone: false }
 }
 
 impl Client {
@@ -68,7 +68,8 @@ impl Client {
             lease: Some(LEASE),
             since,
             purpose: Purpose::Lock,
-            process: None,
+            process: Some(Process::new(4242, "it's é")),
+            from_line: false,
         };
         let mut client = Self { claims, server: Server::ONLY, by, session: Version::numbered(Revision(0)) };
         if client.claims.capabilities().loses_writes() {
@@ -115,6 +116,7 @@ impl Client {
             Space::Locks => Purpose::Lock,
             Space::Members => Purpose::Member { of: 256, mark: Some(Mark { process: u64::MAX, crashes: 2 }) },
             Space::Shards => Purpose::Shard { member: 5 },
+            Space::Waiters => Purpose::Waiter { requests: 3 },
         };
         Claimant { purpose, ..self.by.clone() }
     }
@@ -168,6 +170,7 @@ async fn check_clients(a: Client, b: Client, of_other_election: Client) -> Resul
         calls_that_are_sent_together_have_their_own_answers(&a, &b, &slots).await?;
     }
     releases_are_reported(&a, &b).await?;
+    only_claims_from_the_line_pass_it(&a, &b).await?;
     for (client, own, highest) in
         [(&a, 0, 0), (&a, 2, 2), (&b, 1, 2), (&b, 3, 3), (&a, 0, 3), (&of_other_election, 0, 0)]
     {
@@ -257,6 +260,35 @@ async fn releases_are_reported(a: &Client, b: &Client) -> Result<()> {
         }
         other => bail!("{other:?}"),
     }
+}
+
+async fn only_claims_from_the_line_pass_it(a: &Client, b: &Client) -> Result<()> {
+    let (lock, mut watch) = (slot("lined/é", 1), a.claims.watch());
+    let read_line = || a.claims(Operation::Read { name: lock.name.line(), slots: 0..SLOTS_MAX, waits: false });
+    ensure!(timeout(PATIENCE, watch.next()).await? == Some(WatchReport::Began));
+    ensure!(read_line().await?.is_empty() && a.read(&lock.name, 2).await?.is_empty());
+    let [last, first] = [0, SLOTS_MAX - 1].map(|index| lock.name.line().slot(index));
+    let (of_b, of_a) = ((first.clone(), b.claim(&first).await?), (last.clone(), a.claim(&last).await?));
+    let places = [of_a, of_b];
+    ensure!(read_line().await? == places && places[1].1.content.token < places[0].1.content.token);
+    ensure!(a.claims(Operation::ListClaims(Vec::new())).await? == places);
+    ensure!(a.claims(Operation::ListSpace(Space::Locks)).await?.is_empty());
+    ensure!(a.call(Operation::ListOwn(a.by.session)).await? == Answer::Slots(vec![last]));
+    ensure!(a.call(Operation::Claim(lock.clone(), a.by.clone())).await? == Answer::OthersWait);
+    for other in [slot("lined", 1), slot("lined/é/waiter-0", 0)] {
+        ensure!(a.release(&other, &a.claim(&other).await?).await?);
+    }
+    let from_line = Operation::Claim(lock.clone(), Claimant { from_line: true, ..b.by.clone() });
+    let Answer::Claimed(version, _) = b.call(from_line).await? else { bail!("the line has refused its own claim") };
+    b.call(Operation::Release(lock.clone(), version)).await?;
+    let is_release = |report: &WatchReport| matches!(report, WatchReport::Released(it, _) if *it == lock);
+    ensure!(timeout(PATIENCE, watch.any(|report| std::future::ready(is_release(&report)))).await?);
+    for (slot, place) in &places {
+        ensure!(a.release(slot, place).await?);
+    }
+    // On Leases, a read makes the API server's cache catch up.
+    ensure!(read_line().await?.is_empty() && a.release(&lock, &a.claim(&lock).await?).await?);
+    Ok(())
 }
 
 async fn names_stay_distinct(a: &Client, b: &Client, of_other_election: &Client) -> Result<()> {
@@ -456,9 +488,15 @@ async fn sessions_have_versions(a: &Client, b: &Client) -> Result<()> {
     let second = a.written(renew(&a.session)).await?;
     ensure!(second != a.session && a.call(renew(&a.session)).await? == Answer::Conflict);
     let stored = (id, Stored { version: second.clone(), content: session_record(&a.by.identity, 5) });
-    ensure!(b.call(Operation::Peer(ReadSession(id))).await? == Answer::Sessions(vec![stored.clone()]));
-    let Answer::Sessions(all) = b.call(Operation::Peer(ListSessions)).await? else { bail!("no sessions") };
-    ensure!(all.len() == 2 && all.contains(&stored), "{all:?}");
+    for (read, count) in [(ReadSession(id), 1), (ListSessions, 2)] {
+        let Answer::Sessions(mut all) = b.call(Operation::Peer(read)).await? else { bail!("no sessions") };
+        // The records have the time of a wrong clock.
+        let has_clock = a.claims.capabilities() != StoreKind::File.capabilities();
+        for (_, session) in all.iter_mut().filter(|_| has_clock) {
+            ensure!(session.content.age.take().is_some_and(|age| age < LEASE), "{session:?}");
+        }
+        ensure!(all.len() == count && all.contains(&stored), "{all:?}");
+    }
     // A clock that stands still must not hide a renewal.
     let third = a.written(renew(&second)).await?;
     ensure!(b.call(Operation::EndSession(id, second)).await? == Answer::Conflict);

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::line::{Action, JOIN_AFTER, LineStep};
 use super::{HeldRecord, Hold, Name, SlotState};
 use crate::ids::Revision;
 use crate::locks::calls::ExpiryOperation::Move;
 use crate::locks::calls::FailoverOperation::Rewrite;
 use crate::locks::calls::{Answer, Claim, Claimant, Failure, Operation, Purpose, Subject};
 use crate::locks::context::Context;
-use crate::locks::ids::{Process, SessionId, Slot, Space};
+use crate::locks::ids::{Process, SLOTS_MAX, SessionId, Slot, Space};
 use crate::locks::messages::{LockNotice, Reply};
 use crate::records::Stored;
 use crate::time::{ClockReading, Instant};
@@ -39,10 +40,12 @@ pub(super) enum Step {
         floor: Revision,
         purpose: Purpose,
         process: Option<Process>,
+        from_line: bool,
     },
     Release(u16),
     Rewrite(u16),
     Move(u16),
+    Line(LineStep),
 }
 
 impl OpenCall {
@@ -54,7 +57,7 @@ impl OpenCall {
 impl Name {
     /// The next call, and when it is due. A session in jeopardy sends none, so a store in trouble gets only its renewals.
     pub(super) fn next_call(&self, now: ClockReading, cx: &Context) -> Option<(Instant, Step)> {
-        cx.session.valid(now).filter(|_| self.call.is_none())?;
+        let me = cx.session.valid(now).filter(|_| self.call.is_none())?;
         let find = |is_wanted: fn(&SlotState) -> bool| {
             self.slots.iter().find(|(_, it)| is_wanted(it)).map(|(index, _)| *index)
         };
@@ -62,29 +65,67 @@ impl Name {
         let old = find(|it| matches!(it, SlotState::Held(Hold { record: HeldRecord::Old { .. }, .. })));
         let may_rewrite = cx.is_running() && !cx.session.server.allows_claims();
         let moving = find(|it| it.moves_from().is_some()).map(Step::Move);
-        let (at, step) = match (find(SlotState::is_unused), old.filter(|_| may_rewrite).map(Step::Rewrite).or(moving)) {
-            (Some(index), _) => (now.boot, Step::Release(index)),
-            (None, _) if self.must_read => (now.boot, read),
-            (None, Some(step)) => (now.boot, step),
-            (None, None) if !cx.session.server.is_ready_for_claims() => return None,
-            (None, None) => match self.free_slot() {
-                Some(index) => {
-                    let purpose = self.wanted_for.clone().unwrap_or(Purpose::Lock);
-                    let process = self.waiters.iter().find(|it| index < it.of).and_then(|it| it.process.clone());
-                    (self.line.claim_at, Step::Claim { index, floor: cx.highest_token, purpose, process })
-                }
-                None => (self.next_poll(cx)?, read),
-            },
+        let for_hold = old.filter(|_| may_rewrite).map(Step::Rewrite).or(moving);
+        let may_claim = cx.session.server.is_ready_for_claims();
+        let for_line = self.next_write_of_line(now.boot, me).filter(|_| may_claim && for_hold.is_none());
+        let for_slots = match (find(SlotState::is_unused), for_hold) {
+            (Some(index), _) => Some((now.boot, Step::Release(index))),
+            (None, _) if self.must_read => Some((now.boot, read)),
+            (None, Some(step)) => Some((now.boot, step)),
+            (None, None) => may_claim.then(|| self.next_for_waiters(now.boot, cx, read)).flatten(),
         };
+        // The line goes first. The next waiter reads it when the lock is released, and must not find this process there.
+        let (at, step) = for_line.into_iter().chain(for_slots).min_by_key(|(at, _)| now.boot.max(*at))?;
         // A holder must write its locks on a new server before their right ends.
         let at = if may_rewrite { at } else { at.max(cx.deletion.until) };
         Some((at.max(self.pause_until), step))
     }
 
-    /// The lowest slot that may be free, if a request can use it.
-    fn free_slot(&self) -> Option<u16> {
-        let of = self.waiters.iter().map(|waiter| waiter.of).max().or(self.wanted_for.as_ref().map(|_| 1))?;
-        (0..of).find(|index| self.slots.get(usize::from(*index)).is_none_or(|(known, _)| known != index))
+    fn next_write_of_line(&self, now: Instant, me: SessionId) -> Option<(Instant, Step)> {
+        let line = self.line.as_ref()?;
+        let joins_at = self.waiters.iter().find(|it| it.has_wait()).map(|it| it.since.after(JOIN_AFTER));
+        line.next_write(now, me, joins_at).map(|(at, step)| (at, Step::Line(step)))
+    }
+
+    fn next_for_waiters(&self, now: Instant, cx: &Context, read: Step) -> Option<(Instant, Step)> {
+        let read_line = (now, Step::Line(LineStep::Read { sent: now }));
+        let action = match (self.free_slots().next(), self.line.as_ref().zip(self.waiters.front())) {
+            (None, _) if self.missed_release && !self.waiters.is_empty() => return Some((now, read)),
+            (None, Some((line, _))) if line.reads_early() => return Some(read_line),
+            (None, _) => return Some((self.next_poll(cx)?, read)),
+            (Some(_), None) => Action::TryClaim,
+            (Some(_), Some((line, first))) => {
+                line.action(first.since, self.free_slots().count(), self.last_read, cx.settings.store.limits)
+            }
+        };
+        let claim = |left_free, from_line| {
+            let index = self.free_slots().nth(left_free)?;
+            let purpose = self.wanted_for.clone().unwrap_or(Purpose::Lock);
+            let process = self.waiters.iter().find(|it| index < it.of).and_then(|it| it.process.clone());
+            Some(Step::Claim { index, floor: cx.highest_token, purpose, process, from_line })
+        };
+        match action {
+            Action::TryClaim => Some((self.turns.claim_at, claim(0, false)?)),
+            Action::Claim(left_free) => Some((now, claim(left_free, true)?)),
+            Action::ReadLine => Some(read_line),
+            Action::ReadSlots(at) => Some((at, read)),
+            Action::Nothing => None,
+        }
+    }
+
+    /// The slots that may be free and that a request can use, lowest first.
+    pub(super) fn free_slots(&self) -> impl Iterator<Item = u16> {
+        let of = self.waiters.iter().map(|waiter| waiter.of).max().unwrap_or(self.wanted_for.is_some().into());
+        (0..of).filter(|index| self.get(*index).is_none())
+    }
+
+    /// The record in the line that this process has, or is about to have.
+    pub(in crate::locks) fn place_in_line(&self) -> Option<Slot> {
+        let joining = match &self.call {
+            Some(OpenCall { step: Step::Line(LineStep::Join { index, .. }), .. }) => Some(*index),
+            Some(_) | None => None,
+        };
+        joining.or(self.line.as_ref()?.own_index()).map(|index| self.key.name.line().slot(index))
     }
 
     /// Waiters also read while they have a watch, because it may have fallen silent.
@@ -110,15 +151,27 @@ impl Name {
             since,
             purpose,
             process,
+            from_line: false,
         };
         let operation = match step {
             Step::Read { slots, .. } => {
-                self.must_read = false;
+                (self.must_read, self.missed_release) = (false, false);
                 let slots = self.key.index..self.key.index + slots;
                 Operation::Read { name: self.key.name.clone(), slots, waits: self.waits(now.boot) }
             }
-            Step::Claim { index, ref purpose, ref process, .. } => {
-                Operation::Claim(self.slot(index), by(now.wall, purpose.clone(), process.clone()))
+            Step::Claim { index, ref purpose, ref process, from_line, .. } => Operation::Claim(
+                self.slot(index),
+                Claimant { from_line, ..by(now.wall, purpose.clone(), process.clone()) },
+            ),
+            Step::Line(LineStep::Join { index, .. }) => {
+                let requests = u16::try_from(self.waiters.len() + self.away.len()).unwrap_or(u16::MAX);
+                Operation::Claim(self.key.name.line().slot(index), by(now.wall, Purpose::Waiter { requests }, None))
+            }
+            Step::Line(LineStep::Read { .. }) => {
+                Operation::Read { name: self.key.name.line(), slots: 0..SLOTS_MAX, waits: false }
+            }
+            Step::Line(LineStep::Delete(index, ref version)) => {
+                Operation::Release(self.key.name.line().slot(index), version.clone())
             }
             Step::Release(index) | Step::Rewrite(index) | Step::Move(index) => match self.get(index) {
                 Some(SlotState::Unused { version, .. }) => Operation::Release(self.slot(index), version.clone()),
@@ -152,17 +205,23 @@ impl Name {
         if !cx.is_own(session) {
             return;
         }
+        if let Step::Claim { from_line, purpose: Purpose::Lock, .. } = step {
+            self.tell_line_of_claim(now.boot, from_line, result.as_ref().ok());
+        }
         match (step, result) {
+            (Step::Line(step), result) => self.on_line_result(now.boot, cx, (step, session), result),
             (Step::Read { slots, sent }, Ok(Answer::Claims(found))) => {
                 self.last_read = Some(sent);
                 self.on_read(now.boot, cx, slots, found);
+                let has_free_slot = self.free_slots().next().is_some();
+                self.line.iter_mut().for_each(|line| line.on_slots_read(has_free_slot));
             }
-            (Step::Claim { index, floor, purpose, process }, Ok(Answer::Claimed(version, token))) => {
+            (Step::Claim { index, floor, purpose, process, .. }, Ok(Answer::Claimed(version, token))) => {
                 if token <= floor {
                     self.reply_to_all(cx, &Reply::Refused(TERMS_WENT_BACK.into()));
                 }
                 cx.highest_token = cx.highest_token.max(token);
-                self.line.move_to_end(session);
+                self.turns.move_to_end(session);
                 if Some(session) != cx.session.id() {
                     // Its right could end at any moment, so the slot is claimed again on the new session.
                     self.set(index, Some(SlotState::Unused { version, was_held: false }));
@@ -181,8 +240,9 @@ impl Name {
             }
             (Step::Release(index), Ok(answer)) => {
                 if let Some(SlotState::Unused { was_held: true, .. }) = self.get(index) {
-                    let was_wanted = answer == Answer::Deleted { was_wanted: true };
-                    self.line.on_own_release(now.boot, cx.settings.store.limits, session, was_wanted);
+                    let was_wanted = answer == Answer::Deleted { was_wanted: true }
+                        && !self.line.as_ref().is_some_and(|line| line.has_claimed);
+                    self.turns.on_own_release(now.boot, cx.settings.store.limits, session, was_wanted);
                     // A move without an answer may have given it another version.
                     self.must_read |= answer == Answer::Conflict && cx.settings.store.ends_sessions();
                 }
@@ -199,13 +259,43 @@ impl Name {
             (step, Err(failure)) => {
                 self.pause_until = now.boot.after(failure.pause());
                 self.must_read |= !matches!(step, Step::Release(_) | Step::Move(_));
-                cx.upkeep.expects_late_claim |= matches!(step, Step::Claim { .. } | Step::Rewrite(_) | Step::Move(_));
                 if let Failure::Refused(why) = failure {
                     self.reply_to_all(cx, &Reply::Refused(why));
                     // A read that is refused for good must not keep the name in memory. The audit asks again.
                     self.must_read = self.must_read && self.held().count() > 0;
                 }
             }
+        }
+    }
+
+    fn tell_line_of_claim(&mut self, now: Instant, from_line: bool, answer: Option<&Answer>) {
+        if let Some(line) = &mut self.line {
+            line.on_claim(from_line, matches!(answer, Some(Answer::Claimed(..))));
+        }
+        if answer == Some(&Answer::OthersWait) {
+            self.meet_others(now).on_others_wait();
+        } else if answer == Some(&Answer::Conflict) {
+            self.meet_others(now);
+        }
+    }
+
+    fn on_line_result(
+        &mut self,
+        now: Instant,
+        cx: &Context,
+        (step, session): (LineStep, SessionId),
+        result: Result<Answer, Failure>,
+    ) {
+        match (&step, &result, &mut self.line) {
+            (LineStep::Read { .. }, Err(failure @ (Failure::OtherServer | Failure::Unavailable(_))), _) => {
+                self.pause_until = now.after(failure.pause());
+            }
+            (.., Some(line)) => line.on_result(now, cx, step, result),
+            (.., None) => {}
+        }
+        // A place does not move to a new session in etcd.
+        if Some(session) != cx.session.id() {
+            self.leave_line();
         }
     }
 
@@ -255,7 +345,7 @@ impl Name {
             if claim.version.written_on == cx.session.server.server() || cx.session.server.allows_claims() {
                 let state = SlotState::of_record(cx, claim);
                 if let SlotState::Foreign { session, .. } = state {
-                    self.line.on_other_holder(session);
+                    self.turns.on_other_holder(session);
                 }
                 self.set(index, Some(state));
             }

@@ -7,6 +7,7 @@ mod calls;
 mod for_group;
 mod line;
 mod requests;
+mod turns;
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use std::time::Duration;
 use self::calls::OpenCall;
 pub(super) use self::for_group::Progress;
 use self::line::Line;
+use self::turns::Turns;
 use super::calls::{Claim, Purpose, Subject};
 use super::context::Context;
 use super::ids::{Owner, Process, SessionId, Slot, Ticket};
@@ -32,8 +34,10 @@ pub(super) struct Name {
     slots: Vec<(u16, SlotState)>,
     /// How many slots a read covers.
     width: u16,
-    /// Oldest first.
+    /// The longest wait first.
     waiters: VecDeque<Waiter>,
+    /// Owners whose request has just ended without the lock.
+    away: Vec<Away>,
     /// What a group wants the slot for, until it is claimed or found taken.
     wanted_for: Option<Purpose>,
     /// Requests that are answered when their slot's record is deleted, or at this time.
@@ -43,11 +47,15 @@ pub(super) struct Name {
     pause_until: Instant,
     /// The records may differ from `slots`, so nothing is claimed before they are read.
     must_read: bool,
+    /// A slot was released during the last read. Waiters first try the free ones, or a distant process would only ever read.
+    missed_release: bool,
     /// When the last successful read was sent.
     last_read: Option<Instant>,
     /// A jump of the wall clock has ended a hold early. Its answers can be valid until then, so the process must not exit.
     answers_until: Instant,
-    line: Line,
+    turns: Turns,
+    /// It is in a box, because most names never meet another process.
+    line: Option<Box<Line>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -112,8 +120,18 @@ struct Waiter {
     of: u16,
     valid_for: Duration,
     arrived: Instant,
+    /// When its owner began to wait, perhaps with an earlier request.
+    since: Instant,
     /// The end of its `wait`.
     deadline: Instant,
+}
+
+/// An owner that keeps its place if it asks again in time. Clients split a long wait into short requests.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Away {
+    owner: Owner,
+    since: Instant,
+    until: Instant,
 }
 
 impl Name {
@@ -123,14 +141,17 @@ impl Name {
             slots: Vec::new(),
             width: 1,
             waiters: VecDeque::new(),
+            away: Vec::new(),
             wanted_for: None,
             releases: Vec::new(),
             call: None,
             pause_until: now,
             must_read: false,
+            missed_release: false,
             last_read: None,
             answers_until: Instant::from_nanos(0),
-            line: Line::new(now),
+            turns: Turns::new(now),
+            line: None,
         }
     }
 
@@ -182,8 +203,10 @@ impl Name {
             let can_delete = cx.session.valid(now).is_some() && self.pause_until.max(cx.deletion.until) <= now.boot;
             self.slots.retain(|(_, it)| matches!(it, SlotState::Held(_)) || (can_delete && it.is_unused()));
             self.must_read = self.must_read && (self.held().count() > 0 || self.wanted_for.is_some());
+            self.line.take_if(|_| !can_delete || !cx.session.server.is_ready_for_claims());
         }
         self.answer_waiters(now, cx);
+        self.settle_line(now.boot, cx);
         for (ticket, index, at) in std::mem::take(&mut self.releases) {
             if now.boot < at && self.pause_until <= now.boot && self.get(index).is_some_and(SlotState::is_unused) {
                 self.releases.push((ticket, index, at));
@@ -196,10 +219,35 @@ impl Name {
         let call_at = cx.queue_if_due(now.boot, &subject, self.next_call(now, cx).map(|(at, _)| at));
         let has_work = now.boot < self.answers_until
             || self.slots.iter().any(|(_, state)| !matches!(state, SlotState::Foreign { .. }));
-        let is_busy = has_work || awaits_peer || self.must_read || self.call.is_some() || self.is_wanted();
-        let forget_at = Some(self.line.keep_until).filter(|at| !is_busy && cx.is_running() && now.boot < *at);
+        let is_in_line = !self.away.is_empty() || self.line.as_ref().is_some_and(|line| line.has_records());
+        let is_busy =
+            has_work || awaits_peer || is_in_line || self.must_read || self.call.is_some() || self.is_wanted();
+        let forget_at = Some(self.turns.keep_until).filter(|at| !is_busy && cx.is_running() && now.boot < *at);
         cx.schedule.wake(subject, self.deadlines().filter(|at| *at > now.boot).chain(call_at).chain(forget_at).min());
         is_busy || forget_at.is_some()
+    }
+
+    fn settle_line(&mut self, now: Instant, cx: &mut Context) {
+        self.away.retain(|away| now < away.until && cx.is_running());
+        let oldest =
+            self.waiters.front().map(|it| it.since).into_iter().chain(self.away.iter().map(|it| it.since)).min();
+        if oldest.is_some() && self.has_foreign(self.width) {
+            self.meet_others(now);
+        }
+        let Some(mut line) = self.line.take() else { return };
+        line.settle(now, oldest, self.free_slots().next().is_some());
+        if line.has_others() && self.waits(now) {
+            cx.effects.extend(cx.watch.need(now));
+        }
+        self.line = Some(line);
+    }
+
+    fn meet_others(&mut self, now: Instant) -> &mut Line {
+        self.line.get_or_insert_with(|| Box::new(Line::new(now)))
+    }
+
+    fn leave_line(&mut self) {
+        self.line.iter_mut().for_each(|line| line.leave());
     }
 
     fn deadlines(&self) -> impl Iterator<Item = Instant> {
@@ -211,7 +259,8 @@ impl Name {
             SlotState::Foreign { .. } | SlotState::Unused { .. } => [None, None],
         });
         let waiters = self.waiters.iter().flat_map(|waiter| [waiter.deadline, waiter.deadline.after(REPLY_TIMEOUT)]);
-        holds.flatten().chain(waiters).chain(self.releases.iter().map(|(_, _, at)| *at)).chain([self.answers_until])
+        let others = self.releases.iter().map(|(_, _, at)| *at).chain(self.away.iter().map(|away| away.until));
+        holds.flatten().chain(waiters).chain(others).chain([self.answers_until])
     }
 
     /// Finds out when other processes release or die. Returns whether it awaits the read of a session.
@@ -236,6 +285,7 @@ impl Name {
     /// The session has ended. Returns how many locks have ended with it.
     pub(super) fn on_session_lost(&mut self) -> usize {
         let held = self.held().count();
+        self.leave_line();
         self.slots.retain(|(_, state)| {
             state.moves_from().is_some()
                 || (matches!(state, SlotState::Held(_)) && Protection::LocksOutliveSession.is_off())
@@ -245,6 +295,7 @@ impl Name {
 
     /// etcd is in another raft term than this session, which was the current one.
     pub(super) fn on_new_raft_term(&mut self, from: SessionId) {
+        self.leave_line();
         for (_, state) in &mut self.slots {
             if let SlotState::Held(Hold { record, .. }) = state
                 && let HeldRecord::Written(version) = record
@@ -261,6 +312,7 @@ impl Name {
 
     /// Another server answers. The right from the old one ends at `until`.
     pub(super) fn on_new_server(&mut self, until: Option<Until>) {
+        self.leave_line();
         self.slots.retain_mut(|(_, state)| {
             let SlotState::Held(Hold { record, .. }) = state else { return false };
             if let (HeldRecord::Written(_), Some(until), false) = (&record, until, Protection::NoRewrite.is_off()) {
@@ -291,9 +343,13 @@ impl Name {
         };
         self.set(index, None);
         // The answer of an open read can be older than this report.
-        self.must_read |= self.call.as_ref().is_some_and(OpenCall::is_read);
+        self.missed_release |= self.call.as_ref().is_some_and(OpenCall::is_read);
+        self.must_read |= self.missed_release && self.waiters.is_empty();
         if let Some(me) = cx.session.id() {
-            self.line.on_other_release(now.boot, cx.settings.store.limits, me, by.or(known));
+            self.turns.on_other_release(now.boot, cx.settings.store.limits, me, by.or(known));
+        }
+        if let Some(line) = &mut self.line {
+            line.on_release(now.boot, by.or(known), self.width == 1);
         }
         if self.waits(now.boot) {
             cx.effects.extend(cx.watch.need(now.boot));
@@ -381,6 +437,12 @@ impl Name {
             }
             (Err(_), None) => {}
         }
+    }
+}
+
+impl Waiter {
+    fn has_wait(&self) -> bool {
+        self.deadline > self.arrived
     }
 }
 

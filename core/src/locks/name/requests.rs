@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{HeldRecord, Hold, Name, SlotState, Tenure, User, Waiter};
+use super::{Away, HeldRecord, Hold, Name, SlotState, Tenure, User, Waiter};
 use crate::ids::{Revision, Term};
 use crate::locks::context::Context;
 use crate::locks::ids::{Owner, Process, Ticket};
@@ -11,6 +11,9 @@ use crate::locks::peers::SessionState;
 use crate::protections::Protection;
 use crate::records::Version;
 use crate::time::{ClockReading, Instant};
+
+/// An owner keeps its place for so long after a request. A free lock may wait for it, so this is less than the line's patience.
+const AWAY_MAX: Duration = Duration::from_millis(500);
 
 impl Name {
     pub(in crate::locks) fn on_request(
@@ -39,7 +42,10 @@ impl Name {
             (RequestKind::Take { of, wait, valid_for }, None) => {
                 let Some(refusal) = refusal(cx) else {
                     let (arrived, deadline) = (now.boot, now.boot.after(wait));
-                    self.waiters.push_back(Waiter { ticket, owner, process, of, valid_for, arrived, deadline });
+                    let since = self.away.extract_if(.., |it| it.owner == owner).next().map_or(arrived, |it| it.since);
+                    let place = self.waiters.partition_point(|it| it.since <= since);
+                    self.waiters
+                        .insert(place, Waiter { ticket, owner, process, of, valid_for, arrived, since, deadline });
                     self.width = self.width.max(of);
                     self.must_read |= self.has_foreign(of);
                     return;
@@ -53,6 +59,7 @@ impl Name {
     /// The reply waits for the store, so that the client can tell another one that the lock is free.
     fn release(&mut self, now: Instant, cx: &mut Context, ticket: Ticket, owner: &Owner, held: Option<u16>) {
         self.reply_to_waiters(cx, |waiter| (waiter.owner == *owner).then_some(Reply::Over));
+        self.away.retain(|away| away.owner != *owner);
         match held {
             Some(index) => {
                 self.end_hold(index);
@@ -120,13 +127,26 @@ impl Name {
         waiters.retain(|waiter| {
             let is_late = now.boot >= waiter.deadline.after(REPLY_TIMEOUT);
             let reply = (now.boot >= waiter.deadline).then(|| self.verdict(now, cx, waiter)).flatten();
-            let reply = reply.or_else(|| is_late.then(|| Reply::Unknown(cx.why_no_answer())));
+            let reply = reply.or_else(|| is_late.then(|| self.late_reply(cx)));
+            if reply.is_some() && waiter.has_wait() && self.away.len() < WAITERS_MAX {
+                self.away.push(Away {
+                    owner: waiter.owner.clone(),
+                    since: waiter.since,
+                    until: now.boot.after(AWAY_MAX),
+                });
+            }
             reply.map(|reply| cx.reply(waiter.ticket, reply)).is_none()
         });
         // An empty queue keeps its memory.
         if !waiters.is_empty() {
             self.waiters = waiters;
         }
+    }
+
+    /// A line that does not move is removed sooner than this.
+    fn late_reply(&self, cx: &Context) -> Reply {
+        let front = self.line.as_ref().and_then(|line| line.front()).filter(|_| cx.failure.is_none());
+        front.map_or_else(|| Reply::Unknown(cx.why_no_answer()), |front| Reply::Held(front.clone()))
     }
 
     /// Why this request cannot have the lock. `None`: it may still get it, or a call will tell.
@@ -136,8 +156,14 @@ impl Name {
         }
         cx.session.valid(now)?;
         let taken = self.slots.iter().take_while(|(index, state)| *index < waiter.of && !state.is_unused());
-        if taken.count() < usize::from(waiter.of) {
-            return None;
+        if let free @ 1.. = usize::from(waiter.of) - taken.count() {
+            return self
+                .line
+                .as_ref()
+                .filter(|line| line.takes_all(free, waiter.arrived))?
+                .front()
+                .cloned()
+                .map(Reply::Held);
         }
         for (session, identity) in self.foreign(waiter.of) {
             self.last_read.filter(|sent| *sent >= waiter.arrived)?;

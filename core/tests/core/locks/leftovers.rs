@@ -17,6 +17,19 @@ fn notices_a_deleted_claim(kind: StoreKind) -> bool {
 
 rule!(a_deleted_claim_is_noticed_within_a_lease, NoAudit, StoreKind::ALL.into_iter().all(notices_a_deleted_claim));
 
+fn releases_a_claim_that_has_come_back(kind: StoreKind) -> bool {
+    let (mut stage, _) = Stage::held(kind, 2);
+    let (slot, claim) = stage.store.claims().clone().pop_first().expect("it is held");
+    stage.ask(0, "n", RequestKind::Release);
+    stage.play(LEASE * 3);
+    assert!(stage.store.bring_back(&slot, &claim));
+    matches!(stage.ask(1, "n", take_within(LEASE)), Reply::Granted(_))
+}
+
+rule!(an_idle_process_releases_a_claim_that_has_come_back, NoIdleAudit, {
+    StoreKind::ALL.into_iter().all(releases_a_claim_that_has_come_back)
+});
+
 #[test]
 fn a_claim_that_is_written_long_after_its_call_has_failed_is_released() {
     for kind in StoreKind::ALL {
@@ -73,6 +86,5 @@ fn a_sweep_removes_what_a_dead_process_has_left_although_nobody_wants_its_lock()
         stage.calls.clear();
         stage.play(SECOND * 180);
         assert_eq!(stage.count(|it| *it == Operation::Peer(ListSessions)), 3, "{kind:?}");
-        assert_eq!(stage.count(|it| matches!(it, Operation::ListOwn(_))), 0, "it holds nothing");
     }
 }

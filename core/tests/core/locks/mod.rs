@@ -5,6 +5,7 @@ mod deletions;
 mod failovers;
 mod few_reads;
 mod leftovers;
+mod line;
 mod members;
 mod new_raft_term;
 mod old_members;

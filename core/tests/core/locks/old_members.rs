@@ -16,9 +16,11 @@ const LIST: ListParameters = list(12, Duration::from_secs(5));
 /// It has a membership without a mark, and a session that lasts as long as the test.
 fn add_old_member(stage: &mut Stage) {
     let (session, identity, since) = (SessionId(1), Identity::new("old"), WallTime::from_unix_nanos(1 << 60));
-    let record = SessionRecord { identity: identity.clone(), lease: LEASE * 100, renewed: since, has_gone: false };
+    let record =
+        SessionRecord { identity: identity.clone(), lease: LEASE * 100, renewed: since, age: None, has_gone: false };
     let purpose = Purpose::Member { of: LIST.of, mark: None };
-    let by = Claimant { session, identity, epoch: Epoch(0), lease: None, since, purpose, process: None };
+    let by =
+        Claimant { session, identity, epoch: Epoch(0), lease: None, since, purpose, process: None, from_line: false };
     for operation in [Operation::OpenSession(session, record), Operation::Claim(group().members().slot(0), by)] {
         let call = Call { subject: Subject::Session, server: Server::ONLY, operation };
         stage.store.apply(stage.boot(), &call).expect("the store answers");

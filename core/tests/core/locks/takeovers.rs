@@ -1,5 +1,7 @@
 //! A lock passes from a silent process to another one, in the stores that end no session by themselves.
 
+use std::time::Duration;
+
 use bellwether_core::ids::Identity;
 use bellwether_core::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
 use bellwether_core::locks::{Call, LockNotice, Operation, Reply, UnknownReason};
@@ -114,4 +116,34 @@ fn the_lock_of_a_process_that_has_gone_is_taken_at_once() {
     stage.excuse_holders();
     stage.store.mark_gone(stage.sessions()[0]);
     assert!(stage.take(1, "n").waited < SECOND);
+}
+
+/// The holder has renewed its session with a clock that is ten minutes ahead.
+fn holder_with_a_wrong_clock(kind: StoreKind) -> Stage {
+    let mut stage = Stage::new(kind, 2);
+    stage[0].wall_ahead = Duration::from_mins(10);
+    stage.take(0, "n");
+    stage
+}
+
+rule!(a_dead_holder_whose_clock_was_ahead_does_not_look_alive, NoStoreClock, {
+    WITHOUT_EXPIRY.into_iter().all(|kind| {
+        let mut stage = holder_with_a_wrong_clock(kind);
+        stage.kill(0);
+        stage.play(LEASE + SECOND);
+        matches!(stage.ask(1, "n", take_within(Duration::ZERO)), Reply::Unknown(UnknownReason::SilentHolder(..)))
+    })
+});
+
+#[test]
+fn a_live_holder_is_named_at_once_whichever_clock_is_wrong() {
+    for (kind, is_own_wrong) in
+        [StoreKind::Postgres, StoreKind::Lease].into_iter().flat_map(|it| [(it, false), (it, true)])
+    {
+        let mut stage = holder_with_a_wrong_clock(kind);
+        stage[1].wall_ahead = Duration::from_mins(20) * is_own_wrong.into();
+        let ticket = stage.send(1, "n", take_within(Duration::ZERO));
+        stage.play(SECOND / 10);
+        assert_eq!(stage.reply(ticket), Some(&Reply::Held(Identity::new("p0"))), "{kind:?}");
+    }
 }

@@ -1,9 +1,9 @@
 //! How a request that waits learns of a release, and whose turn it is.
 
-use bellwether_core::locks::{Operation, Reply, RequestKind, Ticket};
+use bellwether_core::locks::{LockEvent, Operation, Process, Reply, RequestKind, Ticket};
 use bellwether_core::model::StoreKind;
 
-use super::stage::{LEASE, SECOND, Stage, Watch, take_within};
+use super::stage::{LEASE, SECOND, Stage, Watch, lock, take_within};
 
 /// Process 0 holds the lock, and process 1 has waited for it for a while.
 fn waiting(kind: StoreKind, watch: Watch) -> (Stage, Ticket) {
@@ -93,4 +93,20 @@ fn a_waiter_gets_a_turn_although_other_processes_share_all_slots() {
         }
     }
     assert!(matches!(stage.reply(waiter), Some(Reply::Granted(_))));
+}
+
+#[test]
+fn a_claim_names_the_process_of_the_owner_that_gets_the_lock() {
+    let mut stage = Stage::new(StoreKind::Etcd, 1);
+    stage.take(0, "other");
+    let tickets = [(7, "a"), (8, "b")].map(|(pid, owner)| {
+        stage[0].client = Some(Process::new(pid, "import\u{1b}"));
+        stage.send_as(0, owner, "n", take_within(LEASE))
+    });
+    stage.tell(0, LockEvent::Cancel(tickets[0], lock("n")));
+    assert!(matches!(stage.wait_for(tickets[1]), Reply::Granted(_)));
+    stage.store.elect(stage.boot());
+    stage.play(LEASE);
+    let named = stage.store.claims()[&lock("n").slot(0)].content.by.process.clone().unwrap();
+    assert_eq!((named.pid(), named.program()), (8, "import?"));
 }

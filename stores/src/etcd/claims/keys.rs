@@ -64,6 +64,7 @@ const fn folder(space: Space) -> &'static str {
         Space::Locks => "names",
         Space::Members => "members",
         Space::Shards => "shards",
+        Space::Waiters => "waiters",
     }
 }
 
@@ -90,6 +91,7 @@ mod tests {
         let in_space = |space| keys.slot(&name.clone().in_space(space), 7);
         assert_eq!(in_space(Space::Members), "/bellwether/shop/web/locks/members/a%2F%252F é/0007");
         assert_eq!(in_space(Space::Shards), "/bellwether/shop/web/locks/shards/a%2F%252F é/00007");
+        assert_eq!(in_space(Space::Waiters), "/bellwether/shop/web/locks/waiters/a%2F%252F é/0007");
         assert_eq!(keys.slot_in(key.as_bytes()), Some(Slot { name, index: 7 }));
         assert_eq!(keys.slot_in(b"/bellwether/shop/web/locks/names/a/7"), None);
         let of_queue = ClaimKeys::new(&lock.with(Layout::Queue));

@@ -38,7 +38,8 @@ impl OtherLayout {
         let mut client = link.client().await?;
         if self.denials.load(Ordering::Relaxed) < DENIALS_MAX {
             let keys = ClaimKeys::new(&self.lock);
-            let are_missing = Space::ALL.map(|it| Compare::version(keys.space(it), CompareOp::Equal, 0).with_prefix());
+            let are_missing = [Space::Locks, Space::Members, Space::Shards]
+                .map(|it| Compare::version(keys.space(it), CompareOp::Equal, 0).with_prefix());
             match client
                 .txn(Txn::new().when(are_missing).and_then(writes.clone()))
                 .await

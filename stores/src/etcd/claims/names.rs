@@ -19,7 +19,7 @@ use crate::etcd::keys::header;
 use crate::formats::claim::claim_json;
 use crate::input::shell_word;
 use crate::locks::ExpiryOperation::Move;
-use crate::locks::{Answer, Claimant, Failure, LISTED_MAX, LockName, Operation, SessionId, Slot};
+use crate::locks::{Answer, Claimant, Failure, LISTED_MAX, LockName, Operation, SLOTS_MAX, SessionId, Slot};
 use crate::records::Version;
 
 /// This many of the largest claims are far below the 4 MiB that one answer may have.
@@ -63,6 +63,9 @@ pub(super) async fn write(
     let mut nested = done.op_responses().into_iter();
     let answer = |operation: &WithExpiry| {
         let has_succeeded = match nested.next() {
+            Some(TxnOpResponse::Txn(inner)) if !inner.succeeded() && inner.op_responses().iter().any(has_keys) => {
+                return Ok(Answer::OthersWait);
+            }
             Some(TxnOpResponse::Txn(inner)) => inner.succeeded(),
             Some(_) | None => return Err(missing_in_answer("the result of a nested transaction")),
         };
@@ -74,6 +77,10 @@ pub(super) async fn write(
         })
     };
     operations.iter().map(answer).collect::<Result<_, _>>().map(Ok)
+}
+
+fn has_keys(response: &TxnOpResponse) -> bool {
+    matches!(response, TxnOpResponse::Get(found) if found.count() > 0)
 }
 
 fn transaction(keys: &ClaimKeys, operation: &WithExpiry) -> Txn {
@@ -92,7 +99,13 @@ fn transaction(keys: &ClaimKeys, operation: &WithExpiry) -> Txn {
         let is_free = Compare::create_revision(key(slot), CompareOp::Equal, 0);
         // The lease outlasts a deletion of all keys, and then the slot only looks free.
         let has_session = Compare::lease(keys.session(by.session), CompareOp::Equal, by.session.0);
-        return Txn::new().when([is_free, has_session]).and_then([put(slot, by)]);
+        if !by.yields_to_line() {
+            return Txn::new().when([is_free, has_session]).and_then([put(slot, by)]);
+        }
+        let [first, end] = [0, SLOTS_MAX].map(|index| keys.slot(&slot.name.line(), index));
+        let has_no_line = Compare::version(first.as_str(), CompareOp::Equal, 0).with_range(end.as_str());
+        let count_line = TxnOp::get(first, Some(GetOptions::new().with_range(end).with_count_only()));
+        return Txn::new().when([is_free, has_session, has_no_line]).and_then([put(slot, by)]).or_else([count_line]);
     }
     if let Operation::Expiry(Move(slot, version, by)) = operation {
         return if_unchanged(slot, version).and_then([put(slot, by)]);

@@ -8,6 +8,8 @@ use crate::time::WallTime;
 
 /// The record whose file is named after the last token.
 pub(super) const COUNTER: &str = "term";
+/// The folder with the places of all lines. Each claim lists it, so it is apart from the claims, which can be many.
+pub(super) const LINES: &str = "waiters";
 /// An empty file. Without it the folder could be empty, and a second process that creates it would replace it.
 pub(super) const KEEP: &str = "keep";
 

@@ -2,7 +2,9 @@
 
 mod entries;
 mod epoch;
+mod lines;
 mod names;
+mod own_claims;
 mod record_folders;
 mod releases;
 mod sessions;
@@ -17,7 +19,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 
-use self::names::Claimed;
+use self::own_claims::OwnClaims;
 use self::record_folders::{Fault, RecordFolders};
 use self::releases::Wanted;
 use super::fault::{FolderFault, disturbed, no_answer};
@@ -31,7 +33,7 @@ use crate::claim_access::{ClaimAccess, WithPeers};
 use crate::contract::{ClaimsUser, Releases};
 use crate::formats::claim::Unreadable;
 use crate::locks::PeerOperation::{ListSessions, ReadSession, RenewSession};
-use crate::locks::{Answer, Call, Failure, Limits, Operation, Space, Subject, WatchReport};
+use crate::locks::{Answer, Call, Failure, LISTED_MAX, Limits, Operation, Subject, WatchReport};
 use crate::random::random;
 
 pub(super) struct FileClaims {
@@ -58,7 +60,7 @@ impl FileClaims {
             process: random(),
             sign_of_life: OnceLock::new(),
             in_use: Mutex::default(),
-            claimed: Claimed::default(),
+            own: OwnClaims::default(),
         };
         Self {
             files: Arc::new(files),
@@ -83,7 +85,7 @@ impl ClaimAccess for FileClaims {
             Subject::Peer(_) | Subject::Name(_) => &self.for_names,
         };
         if let Operation::Read { name, waits, .. } = &call.operation
-            && (*waits || name.space() != Space::Locks)
+            && (*waits || name.group().is_some())
         {
             self.wanted.add(name);
             // A new member waits for shards before it has read them.
@@ -127,7 +129,7 @@ struct ClaimFiles {
     sign_of_life: OnceLock<File>,
     /// The lock folder of the last session. systemd-tmpfiles does not clean a folder on which a process holds a `flock`.
     in_use: Mutex<Option<File>>,
-    claimed: Claimed,
+    own: OwnClaims,
 }
 
 impl ClaimFiles {
@@ -157,19 +159,35 @@ impl ClaimFiles {
         }
         let folder = if creates { Some(open_or_create(&parent, &name)?) } else { parent.open(&name)? };
         let Some(records) = folder.map(RecordFolders) else { return Ok(without_folder(operation)) };
-        let (reader, records) = (Reader { records: &records, tidies }, &records);
+        let lines = lines::folder_for(&records, operation)?;
+        if let Some(answer) = lines::answer_first(lines.as_ref(), operation)? {
+            return Ok(answer);
+        }
+        let (main, of_lines) =
+            (Reader { records: &records, tidies }, lines.as_ref().map(|records| Reader { records, tidies }));
+        let reader = of_lines.as_ref().filter(|_| lines::is_only_about_lines(operation)).unwrap_or(&main);
+        let (records, all) = (reader.records, || of_lines.iter().chain([&main]));
         match operation {
             Operation::Claim(slot, by) => {
                 let answer = names::claim(records, slot, by);
                 // Only now, or a list could forget the slot before its record exists. A process that always loses sends
                 // no list, so it must not remember those slots.
-                self.claimed.extend((answer != Ok(Answer::Conflict)).then(|| slot.clone()));
+                self.own.add((answer != Ok(Answer::Conflict)).then(|| slot.clone()));
                 answer
             }
             Operation::Release(slot, version) => names::release(records, slot, version),
             Operation::Read { name, slots, .. } => reader.read(name, slots.clone()),
-            Operation::ListOwn(id) => reader.list_own(*id, &self.claimed),
-            Operation::ListClaims(except) => reader.list_claims(|by| !except.contains(&by.session)).map(Answer::Claims),
+            Operation::ListOwn(id) => {
+                let places = of_lines.map(|lines| lines.list_claims(|by| by.session == *id)).transpose()?;
+                let places = places.into_iter().flatten().map(|(slot, _)| slot);
+                Ok(Answer::Slots(self.own.list(&main, *id)?.into_iter().chain(places).collect()))
+            }
+            Operation::ListClaims(except) => {
+                let lists = all().map(|reader| reader.list_claims(|by| !except.contains(&by.session)));
+                Ok(Answer::Claims(
+                    lists.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().take(LISTED_MAX).collect(),
+                ))
+            }
             Operation::ListSpace(space) => reader.list_claims(|by| by.purpose.space() == *space).map(Answer::Claims),
             Operation::RaiseEpoch(own) => {
                 epoch::raise(&parent.0, &self.location.names, *own)?.map(Answer::Epoch).ok_or(Fault::Disturbed)

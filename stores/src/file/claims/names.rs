@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::{Mutex, PoisonError};
 
 use super::entries::{self, COUNTER, version_in};
 use super::record_folders::{Fault, RecordFolders, TRIES_MAX};
@@ -23,21 +22,6 @@ const NO_SESSION: SessionId = SessionId(0);
 
 /// A blank file has no content.
 type ClaimFile = Stored<Option<(Slot, Claimant)>>;
-
-/// The slots that this process may have. Without them, each process would read the claims of all others again and again.
-/// A list of the own claims forgets those that it does not find.
-#[derive(Default)]
-pub(super) struct Claimed(Mutex<BTreeSet<Slot>>);
-
-impl Claimed {
-    pub(super) fn extend(&self, slots: impl IntoIterator<Item = Slot>) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).extend(slots);
-    }
-
-    pub(super) fn take(&self) -> BTreeSet<Slot> {
-        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-}
 
 /// The token is drawn while the slot is taken. So it is above those of earlier claims, however long a step takes.
 pub(super) fn claim(records: &RecordFolders<'_>, slot: &Slot, by: &Claimant) -> Result<Answer, Fault> {
@@ -95,8 +79,8 @@ impl Reader<'_> {
         let mut claims = Vec::new();
         let hash = name_hash(name);
         let mut indexes: Vec<_> = slots.clone().collect();
-        // A group has few of its possible members, so one list costs less than a look at each slot.
-        if name.space() == Space::Members && slots.len() > 1 {
+        // A group has few of its possible members, and a line few places. So one list costs less than a look at each slot.
+        if matches!(name.space(), Space::Members | Space::Waiters) && slots.len() > 1 {
             let index_in =
                 |entry: &str| entries::claim_in(entry).filter(|(its, _)| *its == hash).map(|(_, index)| index);
             let listed = self.records.0.list(|entry| index_in(entry).is_some())?;
@@ -110,17 +94,6 @@ impl Reader<'_> {
             }
         }
         Ok(Answer::Claims(claims))
-    }
-
-    pub(super) fn list_own(&self, id: SessionId, claimed: &Claimed) -> Result<Answer, Fault> {
-        let (slots, mut own) = (claimed.take(), Vec::new());
-        for slot in &slots {
-            let found = unless_foreign(self.read_claim(&entries::claim(slot)));
-            let found = found.inspect_err(|_| claimed.extend(slots.iter().cloned()))?;
-            own.extend(found.and_then(|it| it.content).filter(|(_, by)| by.session == id).map(|(slot, _)| slot));
-        }
-        claimed.extend(own.iter().cloned());
-        Ok(Answer::Slots(own))
     }
 
     /// Up to [`LISTED_MAX`] claims that `is_wanted` accepts.
@@ -145,6 +118,12 @@ impl Reader<'_> {
             }
         }
         Ok(claims)
+    }
+
+    /// The slot of this entry, if its claim names this session.
+    pub(super) fn slot_of_session(&self, entry: &str, id: SessionId) -> Result<Option<Slot>, Fault> {
+        let found = unless_foreign(self.read_claim(entry))?.and_then(|it| it.content);
+        Ok(found.filter(|(_, by)| by.session == id).map(|(slot, _)| slot))
     }
 
     fn read_claim(&self, entry: &str) -> Result<Option<ClaimFile>, Fault> {
@@ -172,5 +151,6 @@ fn nobody() -> Claimant {
         since,
         purpose: Purpose::Lock,
         process: None,
+        from_line: false,
     }
 }

@@ -66,7 +66,7 @@ impl Reader<'_> {
             (opened.identity, opened.lease)
         };
         let has_gone = life::proves_end(&self.records.0, &entries::sign_of_life(process));
-        Ok(Some((id, Stored { version, content: SessionRecord { identity, lease, renewed, has_gone } })))
+        Ok(Some((id, Stored { version, content: SessionRecord { identity, lease, renewed, age: None, has_gone } })))
     }
 
     /// It also removes the signs of life that no session needs.

@@ -43,6 +43,7 @@ fn by() -> Claimant {
         since: WallTime::from_unix_nanos(5),
         purpose: Purpose::Lock,
         process: None,
+        from_line: false,
     }
 }
 
@@ -74,7 +75,8 @@ impl FileClaims {
     }
 
     fn open(&self) -> Version {
-        let record = SessionRecord { identity: by().identity, lease: PATIENCE, renewed: by().since, has_gone: false };
+        let record =
+            SessionRecord { identity: by().identity, lease: PATIENCE, renewed: by().since, age: None, has_gone: false };
         let Answer::Written(version) = self.answer(&Operation::OpenSession(ID, record)) else { panic!("it exists") };
         version
     }
@@ -191,7 +193,19 @@ fn a_lost_claim_is_not_remembered() {
     let (tmp, winner, _records) = start();
     let loser = process(tmp.path(), ClaimsUser::Sidecar);
     assert!(winner.claim("a").is_some() && loser.claim("a").is_none());
-    assert_eq!([winner, loser].map(|it| it.files.claimed.take().len()), [1, 0]);
+    assert_eq!([winner, loser].map(|it| it.files.own.count()), [1, 0]);
+}
+
+#[test]
+fn a_released_claim_that_a_restore_has_brought_back_is_listed() {
+    let (_tmp, claims, records) = start();
+    let version = claims.claim("a").unwrap();
+    let (entry, file) = (entries::claim(&slot("a")), entries::file(&version));
+    let backup = fs::read(records.0.path().join(&entry).join(&file)).unwrap();
+    assert!(claims.release("a", &version));
+    assert_eq!(claims.answer(&Operation::ListOwn(ID)), Answer::Slots(Vec::new()));
+    assert!(records.create(&entry, &file, &backup).unwrap());
+    assert_eq!(claims.answer(&Operation::ListOwn(ID)), Answer::Slots(vec![slot("a")]));
 }
 
 #[test]

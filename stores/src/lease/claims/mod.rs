@@ -86,6 +86,9 @@ impl ClaimLeases {
             list(leases, &params, LISTED_MAX, |object| Ok(claim(object))).await.map(Answer::Claims)
         };
         Ok(match operation {
+            Operation::Claim(slot, by) if by.yields_to_line() && self.has_line(leases, &slot.name).await => {
+                Answer::OthersWait
+            }
             Operation::Claim(slot, by) => match leases.create(&objects.new_claim(&slot, &by)).await? {
                 Some(created) => Answer::Claimed(objects::version(&created), objects::token(&created)?),
                 None => Answer::Conflict,
@@ -107,16 +110,23 @@ impl ClaimLeases {
                 self.sessions.end(leases, &objects.session_name(id), &version).await?
             }
             Operation::Peer(ReadSession(id)) => {
-                let found = leases.get(&objects.session_name(id)).await?;
-                Answer::Sessions(found.map_or(Ok(None), |object| objects.session_in(&object))?.into_iter().collect())
+                let (clock, found) = (leases.server_clock().await?, leases.get(&objects.session_name(id)).await?);
+                Answer::Sessions(
+                    found.map_or(Ok(None), |object| objects.session_in(&object, &clock))?.into_iter().collect(),
+                )
             }
             // A session that cannot be read fails the list, because it must not count as missing. And the API server
             // gets no limit, because a list that is shorter than `LISTED_MAX` must be complete.
             Operation::Peer(ListSessions) => {
-                let params = with_labels(objects.all_sessions());
-                Answer::Sessions(list(leases, &params, LISTED_MAX, |object| objects.session_in(object)).await?)
+                let (clock, params) = (leases.server_clock().await?, with_labels(objects.all_sessions()));
+                Answer::Sessions(list(leases, &params, LISTED_MAX, |object| objects.session_in(object, &clock)).await?)
             }
         })
+    }
+
+    /// A failure must not keep a request from a free lock. The audit needs the same right, and reports it.
+    async fn has_line(&self, leases: &Leases, name: &LockName) -> bool {
+        leases.has_any(&self.objects.claims_on(&name.line())).await.unwrap_or(false)
     }
 
     /// The election's own Lease keeps the epoch of its last leader.

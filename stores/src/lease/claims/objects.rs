@@ -2,6 +2,7 @@
 //!
 //! They have neither the annotation of an election nor the label of a job, so no version takes them for one.
 
+use jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::api::DynamicObject;
 use serde_json::json;
@@ -9,6 +10,7 @@ use serde_json::json;
 use crate::formats::claim::{Unreadable, claim_json, name_hash, read_claim, read_session, session_json, short_hash};
 use crate::formats::epoch::{epoch_json, read_epoch};
 use crate::ids::{Epoch, Revision, Uid};
+use crate::kubernetes::ServerClock;
 use crate::lease::{lease_resource, object};
 use crate::locks::{Claim, Claimant, Failure, LockName, SessionId, SessionRecord, Slot, Space};
 use crate::records::{Stored, Version};
@@ -154,12 +156,15 @@ impl Objects {
     pub(super) fn session_in(
         &self,
         object: &DynamicObject,
+        clock: &ServerClock,
     ) -> Result<Option<(SessionId, Stored<SessionRecord>)>, Failure> {
         let name = object.name_any();
         let id = name.rsplit('.').next().and_then(SessionId::parse);
         let Some(id) = id.filter(|id| name == self.session_name(*id) && !is_deleted(object)) else { return Ok(None) };
         let content = read_session(record(object)).map_err(|why| unreadable(object, why))?;
-        Ok(Some((id, Stored { version: version(object), content })))
+        let age =
+            renewed_at(object).zip(clock.at_last_answer()).map(|(then, now)| now.duration_since(then).unsigned_abs());
+        Ok(Some((id, Stored { version: version(object), content: SessionRecord { age, ..content } })))
     }
 }
 
@@ -172,6 +177,7 @@ const fn kind(space: Space) -> &'static str {
         Space::Locks => "claim",
         Space::Members => "member",
         Space::Shards => "shard",
+        Space::Waiters => "waiter",
     }
 }
 
@@ -192,6 +198,14 @@ pub(super) fn token(object: &DynamicObject) -> Result<Revision, Failure> {
 /// Only a finalizer keeps such an object. Nobody can take the deletion back.
 fn is_deleted(object: &DynamicObject) -> bool {
     object.metadata.deletion_timestamp.is_some()
+}
+
+/// The API server notes by its own clock when each writer has last changed its fields. Other tools change other fields.
+fn renewed_at(object: &DynamicObject) -> Option<Timestamp> {
+    let renewals = object.managed_fields().iter().filter(|entry| {
+        entry.fields_v1.as_ref().is_some_and(|fields| fields.0.pointer("/f:spec/f:renewTime").is_some())
+    });
+    renewals.filter_map(|entry| Some(entry.time.as_ref()?.0)).max()
 }
 
 fn writes(object: &DynamicObject) -> i64 {

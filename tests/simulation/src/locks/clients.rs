@@ -6,10 +6,12 @@ use bellwether_core::ids::Revision;
 use bellwether_core::locks::{Grant, LockEvent, Owner, Reply, Request, RequestKind, Slot, Ticket};
 use bellwether_core::time::Instant;
 
+use super::contest::Wait;
 use super::phases::Phase;
 use super::world::{Event, World};
 use super::{Promise, Right, Verdict};
 use crate::Violation;
+use crate::clock::nanos;
 
 /// The longest `valid_for` that a client asks for.
 pub(super) const VALID_FOR_LONGEST: Duration = Duration::from_secs(10);
@@ -23,6 +25,8 @@ pub(super) struct Client {
     plan: u64,
     /// The last name that it has had in [`Phase::Turns`].
     pub had_turn: Option<usize>,
+    /// Only in [`Phase::Contest`].
+    pub wait: Option<Wait>,
 }
 
 /// One use of a lock.
@@ -45,7 +49,7 @@ struct Held {
 
 impl Client {
     pub const fn on(machine: usize) -> Self {
-        Self { machine, task: None, plan: 0, had_turn: None }
+        Self { machine, task: None, plan: 0, had_turn: None, wait: None }
     }
 
     pub const fn is_idle(&self) -> bool {
@@ -81,7 +85,7 @@ impl World<'_> {
 
     /// Ends its task. In [`Phase::Turns`] the next one begins at once, which is the hardest case for other waiters.
     fn rest(&mut self, client: usize) {
-        self.clients[client].task = None;
+        (self.clients[client].task, self.clients[client].wait) = (None, None);
         let longest = if self.phase == Phase::Faults { self.random.millis(&[0, 500, 5000]) } else { Duration::ZERO };
         let time = self.random.up_to(longest);
         self.act_in(client, time);
@@ -109,7 +113,7 @@ impl World<'_> {
         } else if is_rough && self.random.chance(15) {
             self.rest(client);
             return Ok(());
-        } else if held.is_none() && is_rough && self.random.chance(60) {
+        } else if held.is_none() && (matches!(self.phase, Phase::Contest(_)) || is_rough && self.random.chance(60)) {
             return self.take(client);
         }
         self.rest(client);
@@ -125,7 +129,11 @@ impl World<'_> {
         let name = match self.phase {
             Phase::Faults => self.random.below(self.plan.names.len()),
             Phase::Turns(name) => name,
-            Phase::Shards(_) | Phase::Rest | Phase::Stops | Phase::Over => return Ok(()),
+            Phase::Contest(_) => {
+                self.clients[client].wait = Some(Wait { since: self.now, missed: 0 });
+                0
+            }
+            Phase::Shards(_) | Phase::Rest(_) | Phase::Returned | Phase::Stops | Phase::Over => return Ok(()),
         };
         let (at, number) = (self.clients[client].machine, self.number());
         let owner = Owner::parse(&format!("p{at}-{}-{number}", self.machines[at].life)).expect("it is short");
@@ -140,6 +148,10 @@ impl World<'_> {
     fn take(&mut self, client: usize) -> Verdict {
         let of = self.plan.names[self.clients[client].task.as_ref().expect("it has a task").name].1;
         let is_rough = self.phase == Phase::Faults;
+        if let Phase::Contest(_) = self.phase {
+            let wait = self.random.millis(&[1000, 5000]);
+            return self.ask(client, RequestKind::Take { of, wait, valid_for: VALID_FOR_LONGEST });
+        }
         let wait = if is_rough { self.random.millis(&[0, 300, 5000, 20_000]) } else { WAIT_LONGEST };
         if is_rough && self.random.chance(15) {
             let patience = self.random.up_to(wait / 4 + self.plan.latency * 3);
@@ -169,6 +181,9 @@ impl World<'_> {
             let is_kept = matches!(reply, Reply::Granted(grant) if grant.term.token == held.token);
             Promise::HolderKeeps.unless(is_kept, || format!("{ticket:?} gets {reply:?}"))?;
         }
+        if let Reply::Held(_) = reply {
+            self.judge_holder(client)?;
+        }
         match reply {
             Reply::Granted(grant) => return self.accept(client, sent, *grant),
             Reply::Over => self.rest(client),
@@ -180,8 +195,21 @@ impl World<'_> {
         Ok(())
     }
 
+    /// The client was told that others hold its lock. That may rest on a read of their session that is a moment old.
+    fn judge_holder(&self, client: usize) -> Verdict {
+        let Client { machine, task, .. } = &self.clients[client];
+        let (name, _) = &self.plan.names[task.as_ref().expect("it has asked").name];
+        let (records, moment) = (self.store.records(), self.plan.longest_lease / 2);
+        let Some(by) = records.claims().get(&name.slot(0)).map(|claim| &claim.content.by) else { return Ok(()) };
+        let age = records.age_of(by.session, Instant::from_nanos(nanos(self.now)));
+        let is_dead = age.zip(by.lease).is_some_and(|(age, lease)| age > lease + moment);
+        let has_just_read = self.now > self.machines[*machine].thawed_at.max(self.claims_returned_at) + moment * 2;
+        Promise::DeadHolderNoticed.unless(!(is_dead && has_just_read), || format!("{by:?} was renewed {age:?} ago"))
+    }
+
     fn accept(&mut self, client: usize, sent: Instant, grant: Grant) -> Verdict {
-        let Client { machine, task, had_turn, .. } = &mut self.clients[client];
+        let Client { machine, task, had_turn, wait, .. } = &mut self.clients[client];
+        *wait = None;
         let (at, task) = (*machine, task.as_mut().expect("it has asked"));
         let until = self.clocks[at].reaches(sent.after(grant.waited + grant.valid_for));
         let slot = Slot { name: self.plan.names[task.name].0.clone(), index: grant.index };
@@ -203,6 +231,9 @@ impl World<'_> {
             // One client in twenty asks too late.
             let left = until.saturating_sub(self.now) * if self.random.chance(5) { 2 } else { 1 };
             self.random.up_to(left).min(work_ends.saturating_sub(self.now))
+        } else if let Phase::Contest(turn) = self.phase {
+            self.judge_turn()?;
+            turn
         } else {
             Duration::from_millis(40)
         };

@@ -12,9 +12,8 @@ use crate::Lock;
 use crate::clock::nanos;
 use crate::random::SeededRandom;
 
-/// Less than each margin, more than some, more than each margin, and more than each lease. The sweep takes a session for
-/// alive until the time in its record has passed, so a larger jump would delay the end of a run by as much.
-const WALL_JUMPS_MILLIS: [u64; 4] = [100, 700, 5000, 30_000];
+/// Less than each margin, more than some, more than each margin, and more than each lease.
+const WALL_JUMPS_MILLIS: [u64; 4] = [100, 700, 5000, 600_000];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
@@ -40,6 +39,8 @@ pub(super) enum Fault {
     MoveLeader,
     Restart,
     Failover,
+    /// A crash of the store loses its last release.
+    ClaimReturns,
     DeleteClaim,
     DeleteSession,
     /// Somebody deletes the table, the folder or the prefix.
@@ -66,8 +67,8 @@ impl Fault {
                 .into_iter()
                 .chain([Self::MoveLeader])
                 .collect(),
-            Lock::Postgres => vec![Self::Restart, Self::Failover, Self::Failover, Self::Failover],
-            Lock::Lease | Lock::File => vec![Self::Outage],
+            Lock::Postgres => vec![Self::Restart, Self::Failover, Self::Failover, Self::Failover, Self::ClaimReturns],
+            Lock::Lease | Lock::File => vec![Self::Outage, Self::ClaimReturns],
         };
         all.extend([Self::Kill, Self::Stop, Self::Freeze, Self::Partition, Self::WatchEnds, Self::WatchFallsSilent]);
         all.extend([Self::StopGuest, Self::WallJumps { is_forward: true }, Self::WallJumps { is_forward: false }]);
@@ -98,6 +99,7 @@ impl Fault {
             Self::MoveLeader => "etcd's leader moved",
             Self::Restart => "restart of the store",
             Self::Failover => "failover",
+            Self::ClaimReturns => "released claim back",
             Self::DeleteClaim => "claim deleted",
             Self::DeleteSession => "session deleted",
             Self::Wipe => "all records deleted",
@@ -138,6 +140,7 @@ impl World<'_> {
                 self.store.server().records.restart();
             }
             Fault::Failover => self.fail_over(random),
+            Fault::ClaimReturns => drop(self.undo_release()),
             Fault::Wipe => self.wipe(random),
             Fault::DeleteClaim | Fault::DeleteSession => self.delete(fault == Fault::DeleteSession, random),
         }

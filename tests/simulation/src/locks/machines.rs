@@ -27,6 +27,8 @@ pub(super) struct Machine {
     /// What its process was told last.
     is_unhealthy: bool,
     pub frozen_until: Option<Duration>,
+    /// When it last thawed. It may then act on answers from long ago.
+    pub thawed_at: Duration,
     /// It cannot reach the store until then.
     pub cut_until: Duration,
     /// The member of etcd that its process uses.
@@ -133,6 +135,7 @@ impl World<'_> {
         if machine.frozen_until.take_if(|until| *until <= self.now).is_none() {
             return Ok(());
         }
+        machine.thawed_at = self.now;
         let inbox = std::mem::take(&mut machine.inbox);
         let stood_still = self.clocks[at].resume(nanos(self.now));
         if self.scenario.control == Some(Control::NoJumpAfterStop) {

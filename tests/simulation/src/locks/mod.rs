@@ -3,10 +3,11 @@
 //!
 //! `plan` draws what the seed decides, and `world` plays the events. A call goes through `network` to `cluster`, which is
 //! etcd, or to `server`, which is any other store. [`Process`] and [`Rights`] judge each [`Promise`] of safety, also for the
-//! search in `tests/lock-proof`. `phases` and `shard_phases` judge progress.
+//! search in `tests/lock-proof`. `phases`, `contest` and `shard_phases` judge progress.
 
 mod clients;
 mod cluster;
+mod contest;
 mod faults;
 mod machines;
 mod network;

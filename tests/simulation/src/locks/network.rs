@@ -69,9 +69,10 @@ impl World<'_> {
             self.disturb_move(at);
         }
         let (loss, member) = (self.loss_of(&call), self.member_for(at, &call));
-        let (number, life, way_back) = (self.number(), self.machines[at].life, Some(self.latency()));
+        let (number, life, way_back) =
+            (self.number(), self.machines[at].life, Some(self.latency() + self.distance(at)));
         let mut sent = Sent { machine: at, life, number, call: Rc::new(call), member, step: CallStep::First, way_back };
-        let mut arrival = Some(self.now + self.latency());
+        let mut arrival = Some(self.now + self.latency() + self.distance(at));
         let mut timeout = self.clocks[at].after(self.now, self.plan.machines[at].timings.attempt_timeout());
         if matches!(sent.call.operation, Operation::Failover(Rewrite(..))) && self.goes_wrong(loss) {
             self.store.server().held_back.push(sent.clone());
@@ -193,7 +194,7 @@ impl World<'_> {
     }
 
     pub fn send_report(&mut self, at: usize, report: WatchReport) {
-        let arrival = self.now + self.latency();
+        let arrival = self.now + self.latency() + self.distance(at);
         if let Some(watch) = self.machines[at].watch.as_mut().filter(|watch| !watch.is_silent) {
             watch.has_begun |= report == WatchReport::Began;
             watch.busy_until = watch.busy_until.max(arrival);

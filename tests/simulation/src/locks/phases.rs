@@ -21,11 +21,22 @@ pub(super) enum Phase {
     Turns(usize),
     /// In a run with shards, these take the place of the turns.
     Shards(ShardPhase),
-    /// Nobody wants a lock.
-    Rest,
+    /// Nobody wants a lock, until the store is clean.
+    Rest(After),
+    /// All clients want the first name again and again, and each turn takes this long.
+    Contest(Duration),
+    /// The last claim that was released has come back.
+    Returned,
     /// All processes are told to stop.
     Stops,
     Over,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum After {
+    Turns,
+    Contest,
+    Shards,
 }
 
 impl World<'_> {
@@ -45,9 +56,15 @@ impl World<'_> {
                 Promise::Turns.unless(waiting.is_none() || self.now < limit, what)?;
                 // More names would only repeat the same.
                 let is_last = name + 1 == self.plan.names.len().min(3);
-                waiting.is_none().then_some(if is_last { Phase::Rest } else { Phase::Turns(name + 1) })
+                waiting.is_none().then_some(if is_last { Phase::Rest(After::Turns) } else { Phase::Turns(name + 1) })
             }
-            Phase::Rest => {
+            Phase::Contest(turn) => (lasted > self.contest_lasts(turn)).then_some(Phase::Rest(After::Contest)),
+            Phase::Returned => {
+                let claims = self.store.records().claims();
+                Promise::ReturnedClaimEnds.unless(claims.is_empty() || lasted < lease, || format!("{claims:?}"))?;
+                claims.is_empty().then_some(Phase::Stops)
+            }
+            Phase::Rest(after) => {
                 let is_live = |id: &SessionId| self.machines.iter().any(|it| it.sessions.last() == Some(id));
                 let is_clean =
                     self.store.records().claims().is_empty() && self.store.records().sessions().keys().all(is_live);
@@ -56,13 +73,21 @@ impl World<'_> {
                 // Until then a call from the time of the faults can still land.
                 let is_quiet = self.now > FAULTS_LAST + lease * 4 && self.clients.iter().all(Client::is_idle);
                 let all_run = self.machines.iter().all(|it| it.process.is_some() && it.stopping_since.is_none());
-                (is_clean && is_quiet && all_run).then_some(Phase::Stops)
+                (is_clean && is_quiet && all_run).then(|| self.after_rest(after))
             }
             Phase::Stops => self.machines.iter().all(|it| it.process.is_none()).then_some(Phase::Over),
             Phase::Over => None,
         };
         self.judge_stops()?;
         next.map_or(Ok(()), |next| self.begin(next))
+    }
+
+    fn after_rest(&mut self, after: After) -> Phase {
+        match after {
+            After::Turns => Phase::Contest(self.random.millis(&[40, 300, 2000])),
+            After::Contest | After::Shards if self.undo_release() => Phase::Returned,
+            After::Contest | After::Shards => Phase::Stops,
+        }
     }
 
     fn judge_stops(&self) -> Verdict {
@@ -82,7 +107,11 @@ impl World<'_> {
                 let is_empty = self.store.records().claims().is_empty() && self.store.records().sessions().is_empty();
                 Promise::NothingLeft.unless(is_empty, || format!("after all exits: {:?}", self.store.records()))
             }
-            Phase::Faults | Phase::Turns(_) | Phase::Shards(_) | Phase::Rest => Ok(()),
+            Phase::Contest(_) => {
+                self.begin_contest();
+                Ok(())
+            }
+            Phase::Faults | Phase::Turns(_) | Phase::Shards(_) | Phase::Rest(_) | Phase::Returned => Ok(()),
         }
     }
 }

@@ -91,7 +91,7 @@ impl Plan {
                     timings: Timings::new(request).expect("the defaults fit each lease"),
                     // The margin is at least a fifth of the lease, and 0.9 is more than four fifths of 1.1.
                     drift: random.pick(&[-100_000, 0, 0, 100_000]),
-                    ahead: random.millis(&[0, 300, 5000]),
+                    ahead: random.millis(&[0, 300, 5000, 600_000]),
                     clients: if is_crowded { 10 } else { 1 + random.below(3) },
                     is_command: random.chance(30),
                 }

@@ -31,6 +31,12 @@ pub enum Promise {
     HolderKeeps,
     /// After the faults, each contender gets each name.
     Turns,
+    /// Without faults, a waiter that has had the time to join the line waits for twice as many turns as there are waiters at most.
+    NoStarving,
+    /// Where the store has a clock, a holder that has not renewed for more than a lease is not reported as alive.
+    DeadHolderNoticed,
+    /// A released claim that comes back is gone within one lease.
+    ReturnedClaimEnds,
     /// After all have released, the store has no claims, and only the sessions of processes that run.
     NothingLeft,
     /// A process that is told to stop exits, but not while one of its answers is valid.

@@ -4,13 +4,15 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bellwether_core::locks::FailoverOperation::{Rewrite, WriteServer};
-use bellwether_core::locks::{Answer, Call, Failure, Operation, Slot, WatchReport};
+use bellwether_core::locks::{Answer, Call, Claim, Failure, Operation, Slot, WatchReport};
 use bellwether_core::model::{ClaimStore, StoreKind};
+use bellwether_core::records::Stored;
 use bellwether_core::time::Instant;
 
 use super::network::Sent;
+use super::phases::Phase;
 use super::plan::kind_of;
-use super::world::{Event, World};
+use super::world::{Event, Store, World};
 use super::{Outcome, Promise, Verdict};
 use crate::Lock;
 use crate::clock::nanos;
@@ -30,12 +32,14 @@ pub(super) struct SingleServer {
     pub down_until: Duration,
     /// Rewrites that arrive only after a release of their slot.
     pub held_back: Vec<Sent>,
+    /// The last claim that was released.
+    released: Option<(Slot, Stored<Claim>)>,
 }
 
 impl SingleServer {
     pub fn new(kind: StoreKind) -> Self {
         let (records, history) = (ClaimStore::new(kind), VecDeque::new());
-        Self { records, history, before_raise: None, down_until: Duration::ZERO, held_back: Vec::new() }
+        Self { records, history, before_raise: None, down_until: Duration::ZERO, held_back: Vec::new(), released: None }
     }
 }
 
@@ -78,6 +82,11 @@ impl World<'_> {
     fn apply(&mut self, now: Instant, call: &Call) -> Outcome {
         let (server, is_read) = (self.store.server(), matches!(kind_of(&call.operation), 2 | 3));
         let before = (self.plan.lock != Lock::File && !is_read).then(|| server.records.clone());
+        if let Operation::Release(slot, version) = &call.operation
+            && let Some(claim) = server.records.claims().get(slot).filter(|claim| claim.version == *version)
+        {
+            server.released = Some((slot.clone(), claim.clone()));
+        }
         let outcome = server.records.apply(now, call);
         if let Some(before) = before {
             if let (Operation::Failover(WriteServer(_, record)), Ok(Answer::Written(_))) = (&call.operation, &outcome)
@@ -101,6 +110,19 @@ impl World<'_> {
         }
     }
 
+    /// The store forgets its last release, and stays the same server. Returns whether the claim is back.
+    pub fn undo_release(&mut self) -> bool {
+        let Store::Server(server) = &mut self.store else { return false };
+        let Some((slot, claim)) = server.released.take() else { return false };
+        if !server.records.sessions().contains_key(&claim.content.by.session) && self.phase != Phase::Faults {
+            return false;
+        }
+        let is_back = server.records.bring_back(&slot, &claim);
+        self.claims_returned_at = self.now;
+        self.note(format_args!("store: {slot:?} is back: {is_back}"));
+        is_back
+    }
+
     pub fn interrupt_server(&mut self, random: &mut SeededRandom) {
         let server = self.store.server();
         server.down_until = server.down_until.max(self.now + random.millis(&[0, 0, 200, 2500]));
@@ -111,6 +133,7 @@ impl World<'_> {
 
     pub fn fail_over(&mut self, random: &mut SeededRandom) {
         self.interrupt_server(random);
+        self.claims_returned_at = self.now;
         let SingleServer { records, history, before_raise, .. } = self.store.server();
         let kept = random.below(history.len() + 1);
         let replica = history.drain(kept..).next().map_or_else(|| records.clone(), |(_, store)| store);

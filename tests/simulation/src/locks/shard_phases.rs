@@ -8,7 +8,7 @@ use bellwether_core::locks::FailoverOperation::Rewrite;
 use bellwether_core::locks::{Call, LockNotice, Operation, Space};
 
 use super::machines::Troubles;
-use super::phases::Phase;
+use super::phases::{After, Phase};
 use super::plan::FAULTS_LAST;
 use super::workers::Worker;
 use super::world::World;
@@ -107,7 +107,7 @@ impl World<'_> {
         if is_over {
             self.troubles.fill(Troubles::default());
         }
-        Ok(is_over.then_some(Phase::Rest))
+        Ok(is_over.then_some(Phase::Rest(After::Shards)))
     }
 
     /// How many valid shards each member has, if they are balanced.
@@ -165,7 +165,9 @@ impl World<'_> {
                 return self.review_sickness(phase, of, lasted);
             }
             (ShardPhase::Flaps(None), _) if lasted > FLAPS_SETTLE => ShardPhase::Flaps(Some(moves)),
-            (ShardPhase::Flaps(Some(_)), _) if lasted > Duration::from_secs(10) => return Ok(Some(Phase::Rest)),
+            (ShardPhase::Flaps(Some(_)), _) if lasted > Duration::from_secs(10) => {
+                return Ok(Some(Phase::Rest(After::Shards)));
+            }
             _ => return Ok(None),
         };
         Ok(Some(Phase::Shards(next)))
@@ -187,13 +189,20 @@ impl World<'_> {
     pub fn judge_calm(&self, call: &Call) -> Verdict {
         let writes = match &call.operation {
             // The sweep can delete the lock of a dead process at any time. That is no write of the group.
-            Operation::Release(slot, _) => slot.name.space() != Space::Locks,
+            Operation::Release(slot, _) => slot.name.group().is_some(),
             operation => matches!(operation, Operation::Claim(..) | Operation::Failover(Rewrite(..))),
         };
         let is_allowed = match self.phase {
             Phase::Shards(ShardPhase::Calm) => !writes && !matches!(call.operation, Operation::Expiry(Move(..))),
             Phase::Shards(ShardPhase::Elects(_)) => !writes,
-            Phase::Faults | Phase::Turns(_) | Phase::Shards(_) | Phase::Rest | Phase::Stops | Phase::Over => true,
+            Phase::Faults
+            | Phase::Turns(_)
+            | Phase::Shards(_)
+            | Phase::Rest(_)
+            | Phase::Contest(_)
+            | Phase::Returned
+            | Phase::Stops
+            | Phase::Over => true,
         };
         Promise::Calm.unless(is_allowed, || format!("{call:?}"))
     }

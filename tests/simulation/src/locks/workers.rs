@@ -99,7 +99,9 @@ impl World<'_> {
         match self.phase {
             Phase::Shards(ShardPhase::Leaves(_) | ShardPhase::Hangs) => worker != self.leaver(),
             Phase::Faults | Phase::Shards(_) => true,
-            Phase::Turns(_) | Phase::Rest | Phase::Stops | Phase::Over => false,
+            Phase::Turns(_) | Phase::Rest(_) | Phase::Contest(_) | Phase::Returned | Phase::Stops | Phase::Over => {
+                false
+            }
         }
     }
 

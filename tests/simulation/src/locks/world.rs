@@ -102,6 +102,8 @@ pub(super) struct World<'a> {
     pub deleted: BTreeMap<(Slot, Term), Duration>,
     /// The same for sessions. Their processes can claim until they notice it.
     pub deleted_sessions: BTreeMap<SessionId, Duration>,
+    /// When a fault has last brought claims back.
+    pub claims_returned_at: Duration,
     pub tally: RunTally,
     /// The events are large, and the agenda moves its entries often.
     agenda: Agenda<Box<Event>>,
@@ -146,6 +148,7 @@ impl<'a> World<'a> {
             rights: Rights::default(),
             deleted: BTreeMap::new(),
             deleted_sessions: BTreeMap::new(),
+            claims_returned_at: Duration::ZERO,
             tally: RunTally::default(),
             agenda: Agenda::new(),
             last_number: 0,

@@ -147,6 +147,9 @@ pub const TRIALS: &[ControlTrial] = &[
     trial(Etcd, Core(Protection::LocksOutliveSession), Storm, 3..2000).of(Locks),
     trial(File, Core(Protection::NoAnswerWait), Storm, 3..2000).of(Locks),
     trial(Etcd, Core(Protection::NoAudit), Operators, 0..2000).of(Locks),
+    trial(Postgres, Core(Protection::NoIdleAudit), Storm, 0..2000).of(Locks),
+    trial(Lease, Core(Protection::NoStoreClock), Storm, 13..2000).of(Locks),
+    trial(Etcd, Core(Protection::NoLine), Storm, 1..2000).of(Locks),
     trial(Etcd, Core(Protection::NoMargin), Storm, 4..2000).of(Locks),
     trial(Etcd, Core(Protection::LatestSend), Storm, 16..2000).of(Locks),
     trial(Etcd, Core(Protection::NoRaftTermCheck), Storm, 7..2000).of(Locks),
@@ -254,6 +257,9 @@ impl FailedRun {
             (_, Some(Control::NoSignOfLife)) => &["a_dead_holder_is_replaced_soon"],
             (_, Some(Core(Protection::NoRestartDelay))) => &[Promise::FewMoves.name()],
             (_, Some(Core(Protection::NoCrashDelay | Protection::NoNotes))) => &[Promise::HealthyWork.name()],
+            (_, Some(Core(Protection::NoIdleAudit))) => &[Promise::ReturnedClaimEnds.name()],
+            (_, Some(Core(Protection::NoStoreClock))) => &[Promise::DeadHolderNoticed.name()],
+            (_, Some(Core(Protection::NoLine))) => &[Promise::NoStarving.name()],
             _ => return self.violation.is_unsafe(),
         };
         proofs.contains(&self.violation.invariant)

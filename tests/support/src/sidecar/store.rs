@@ -191,9 +191,14 @@ impl LockStore {
     pub async fn records_of_locks(&self) -> Result<Vec<String>> {
         let mut names: Vec<String> = match &self.server {
             Server::None => {
-                let entries = fs::read_dir(self.lock_dir().join("default.test.locks"))?;
+                let folder = self.lock_dir().join("default.test.locks");
+                let entries = fs::read_dir(&folder)?.chain(fs::read_dir(folder.join("waiters")).into_iter().flatten());
                 let names = entries.map(|entry| Ok(entry?.file_name().display().to_string()));
-                names.collect::<Result<Vec<_>>>()?.into_iter().filter(|name| name != "keep" && name != "term").collect()
+                names
+                    .collect::<Result<Vec<_>>>()?
+                    .into_iter()
+                    .filter(|name| !["keep", "term", "waiters"].contains(&name.as_str()))
+                    .collect()
             }
             Server::Postgres(server) => {
                 let rows = server.sql("SELECT job FROM bellwether WHERE election <> 'test' AND job <> '/'")?;

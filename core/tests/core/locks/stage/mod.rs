@@ -76,6 +76,10 @@ pub struct Process {
     pub life: Life,
     /// How far its wall clock has been set forward.
     pub wall_ahead: Duration,
+    /// Its calls and reports take so much longer.
+    pub distance: Duration,
+    /// The process that its next requests name.
+    pub client: Option<bellwether_core::locks::Process>,
     pub notices: Vec<LockNotice>,
     pub is_watching: bool,
     /// The owner asks for its shards again after each reply, with these parameters.
@@ -90,6 +94,8 @@ pub struct Process {
     /// A list has come after the end of the one before.
     pub has_lapsed: bool,
     inbox: VecDeque<LockEvent>,
+    /// A process at a distance gets its next events then.
+    delivery: Option<Duration>,
     open: Vec<Call>,
 }
 
@@ -216,6 +222,8 @@ impl Stage {
             locks: Locks::new(settings),
             life: Life::Runs,
             wall_ahead: Duration::ZERO,
+            distance: Duration::ZERO,
+            client: None,
             notices: Vec::new(),
             is_watching: false,
             member: None,
@@ -225,6 +233,7 @@ impl Stage {
             stopping: Vec::new(),
             has_lapsed: false,
             inbox: VecDeque::new(),
+            delivery: None,
             open: Vec::new(),
         });
         number
@@ -269,10 +278,8 @@ impl Stage {
         if kind == RequestKind::Release {
             self.rights.retain(|slot, (at, who, _)| (&slot.name, *at, who.as_str()) != (&lock(name), process, by));
         }
-        self.tell(
-            process,
-            LockEvent::Request(ticket, Request { name: lock(name), owner: owner(by), kind, process: None }),
-        );
+        let request = Request { name: lock(name), owner: owner(by), kind, process: self[process].client.clone() };
+        self.tell(process, LockEvent::Request(ticket, request));
         ticket
     }
 
@@ -360,7 +367,8 @@ impl Stage {
         }
         self.report();
         for at in active {
-            for event in std::mem::take(&mut self[at].inbox) {
+            let time = self.now;
+            for event in self[at].take_events(time) {
                 self.handle(at, Some(event));
             }
             if self[at].locks.poll_timeout().is_some_and(|due| due <= now) {
@@ -435,6 +443,14 @@ impl Stage {
 impl Process {
     fn is_active(&self) -> bool {
         matches!(self.life, Life::Runs | Life::CutOff)
+    }
+
+    fn take_events(&mut self, now: Duration) -> VecDeque<LockEvent> {
+        if self.inbox.is_empty() || now < *self.delivery.get_or_insert(now + self.distance) {
+            return VecDeque::new();
+        }
+        self.delivery = None;
+        std::mem::take(&mut self.inbox)
     }
 
     fn is_busy(&self) -> bool {
