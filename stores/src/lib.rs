@@ -33,3 +33,4 @@ mod store_settings;
 
 mod pem;
 mod random;
+mod rotation;

@@ -6,6 +6,7 @@ mod failures;
 mod harness;
 mod keep_alive;
 mod resume;
+mod rotation;
 mod snapshot;
 mod status_refuser;
 mod tls;

@@ -69,6 +69,20 @@ fn a_newer_record_stays_and_an_empty_one_is_replaced_after_one_lease() -> Result
 }
 
 #[test]
+fn a_waiter_outlasts_a_full_disk_and_says_why() -> Result<()> {
+    let election = Election::new()?;
+    let script = r#"mkdir "$1"; mount -t tmpfs -o size=64k none "$1"; ! cat /dev/zero >"$1/filler" 2>/dev/null
+        "$0" lock migrate --election test --lock file --lock-dir "$1/locks" -- echo ran 2>"$1.said" &
+        until test -s "$1.said"; do sleep 0.1; done
+        rm "$1/filler"; wait $! || echo "exit $?"; cat "$1.said""#;
+    let namespaces = ["--user", "--map-root-user", "--mount"];
+    let (_, said) =
+        run("unshare", &[&namespaces[..], &["sh", "-ec", script, PROGRAM, &election.path("disk")]].concat())?;
+    assert!(said.starts_with("ran\n") && said.contains("free some space"), "{said}");
+    Ok(())
+}
+
+#[test]
 fn failed_starts_on_a_full_disk_leave_no_file() -> Result<()> {
     let election = Election::new()?;
     let script = r#"mkdir "$1"; mount -t tmpfs -o size=4k none "$1"; cd "$1"; ! cat /dev/zero >filler 2>/dev/null

@@ -1,10 +1,13 @@
 //! The real binary with `--lock postgres`.
 
+use std::fs::{self, File};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result};
 use support::postgres::{PASSWORD, Postgres, forget_pg_variables};
-use support::{Sidecar, SidecarOptions};
+use support::{Process, Sidecar, SidecarOptions, wait_for};
+use tempfile::TempDir;
 
 /// The program under test.
 pub const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
@@ -38,6 +41,55 @@ pub fn once(url: &str, identity: &str, more: &[&str]) -> Command {
     command.args(["once", "report", "--lock", "postgres", "--election", "test", "--postgres-url", url]);
     command.args(["--identity", identity]).args(more).env("PGPASSWORD", PASSWORD).stderr(Stdio::piped());
     command
+}
+
+/// A shell script under the lock `migrate`, without a sidecar and without a limit of the wait.
+pub(crate) fn lock(url: &str, script: &str) -> Command {
+    let mut command = bellwether();
+    command.args(["lock", "migrate", "--namespace", "default", "--election", "test", "--postgres-url", url]);
+    command.args(["--", "sh", "-c", script]).env("PGPASSWORD", PASSWORD);
+    command
+}
+
+/// A `bellwether lock` that runs in a folder of its own.
+pub(crate) struct LockRun {
+    process: Process,
+    folder: TempDir,
+}
+
+impl LockRun {
+    pub(crate) fn start(mut command: Command) -> Result<Self> {
+        let folder = TempDir::new()?;
+        command.current_dir(folder.path()).stderr(File::create(folder.path().join("said"))?);
+        Ok(Self { process: Process::spawn(command)?, folder })
+    }
+
+    /// Returns when it has the lock. It keeps it until [`release`](Self::release).
+    pub(crate) fn hold(url: &str) -> Result<Self> {
+        let run = Self::start(lock(url, "touch holds; until test -e release; do sleep 0.1; done"))?;
+        wait_for("it has the lock", || Ok(run.folder.path().join("holds").exists()))?;
+        Ok(run)
+    }
+
+    /// It exists from the call of [`release`](Self::release) on.
+    pub(crate) fn release_file(&self) -> PathBuf {
+        self.folder.path().join("release")
+    }
+
+    pub(crate) fn release(&mut self) -> Result<Option<i32>> {
+        fs::write(self.release_file(), "")?;
+        Ok(self.process.wait_exit()?.code())
+    }
+
+    /// Its stderr so far.
+    pub(crate) fn said(&self) -> Result<String> {
+        Ok(fs::read_to_string(self.folder.path().join("said"))?)
+    }
+
+    /// Waits for its exit code, and returns it with its stderr.
+    pub(crate) fn end(mut self) -> Result<(Option<i32>, String)> {
+        Ok((self.process.wait_exit()?.code(), self.said()?))
+    }
 }
 
 /// The sidecar is its own election, so it waits for no earlier one.

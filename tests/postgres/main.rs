@@ -9,6 +9,9 @@ mod connecting;
 pub mod harness;
 mod jobs;
 mod neighbours;
+mod passing_faults;
+mod schemas;
+mod server_settings;
 mod servers;
 mod tables;
 

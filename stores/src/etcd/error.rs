@@ -13,6 +13,9 @@ use crate::contract::StoreError;
 use crate::election::etcd::{CallError, CallErrorKind, Unsupported};
 use crate::files::FileFault;
 
+const INVALID_TOKEN: &str = "invalid auth token";
+const OLD_TOKEN: &str = "revision of auth store is old";
+
 /// Why the adapter cannot work, or cannot use new credentials.
 #[derive(Debug, thiserror::Error)]
 pub enum EtcdError {
@@ -68,6 +71,10 @@ pub(super) fn store_error(CallError { kind, message }: &CallError, prefix: &str)
              and defragment it, then run etcdctl alarm disarm. Each use of a lock adds two revisions, so set etcd's \
              --auto-compaction-retention"
         )),
+        // The new token is outdated too: a member has restarted, or a user or a role has changed again.
+        CallErrorKind::Unauthenticated if message.contains(INVALID_TOKEN) || message.contains(OLD_TOKEN) => {
+            StoreError::Unavailable(format!("etcd: {message}"))
+        }
         // The call has already tried a new token, with the current password.
         CallErrorKind::Unauthenticated | CallErrorKind::Unsupported(Unsupported::Kine | Unsupported::GrpcProxy) => {
             StoreError::Refused(format!("etcd: {message}"))
@@ -140,8 +147,8 @@ pub(super) fn kind_of(code: Code, message: &str) -> CallErrorKind {
         ("not supported for learner", CallErrorKind::Unsupported(Unsupported::Learner)),
         ("lease keep alive is not supported", CallErrorKind::Unsupported(Unsupported::Kine)),
         ("required revision has been compacted", CallErrorKind::Compacted),
-        ("invalid auth token", CallErrorKind::Unauthenticated),
-        ("revision of auth store is old", CallErrorKind::Unauthenticated),
+        (INVALID_TOKEN, CallErrorKind::Unauthenticated),
+        (OLD_TOKEN, CallErrorKind::Unauthenticated),
         ("user name is empty", CallErrorKind::Unauthenticated),
         ("authentication failed", CallErrorKind::Unauthenticated),
         ("permission denied", CallErrorKind::PermissionDenied),
@@ -265,6 +272,11 @@ mod tests {
             (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded", Some("etcdctl alarm disarm")),
             (Code::PermissionDenied, "etcdserver: permission denied", Some("keys that begin with /web/")),
             (Code::InvalidArgument, "etcdserver: user name is empty", Some("--etcd-user")),
+            (Code::InvalidArgument, "etcdserver: authentication failed, invalid user ID or password", Some("password")),
+            (Code::Unauthenticated, "etcdserver: invalid auth token", None),
+            (Code::InvalidArgument, "etcdserver: revision of auth store is old", None),
+            (Code::ResourceExhausted, "etcdserver: too many requests", None),
+            (Code::FailedPrecondition, "etcdserver: not capable", None),
             (Code::Unavailable, "etcdserver: no leader", None),
             (Code::DeadlineExceeded, "context deadline exceeded", None),
         ] {

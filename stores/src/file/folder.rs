@@ -54,6 +54,10 @@ impl<'a> Folder<'a> {
     }
 
     pub(super) fn not_writable(&self, error: &io::Error) -> FolderFault {
+        // The folder is open, so its path was right.
+        if error.kind() == io::ErrorKind::NotFound {
+            return FolderFault::disturbed(&self.path);
+        }
         FolderFault::of_system(&self.path, "cannot be written to", error)
     }
 

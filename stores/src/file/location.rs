@@ -146,7 +146,7 @@ impl Location {
     }
 
     fn refuse_default(&self, why: &str) -> FolderFault {
-        FolderFault(format!("--lock-dir: is missing, and its default {} {why}", self.path.display()))
+        FolderFault::of_setting(&format!("is missing, and its default {} {why}", self.path.display()))
     }
 }
 
@@ -178,7 +178,7 @@ mod tests {
         let tmp = tempfile::tempdir().expect("a temporary folder");
         let location =
             |name| Location { path: tmp.path().join(name), names: names("tests", "web"), origin: Origin::Default };
-        let fault = |name| location(name).open().err().map(|fault| fault.0).unwrap_or_default();
+        let fault = |name| location(name).open().err().map(|fault| fault.to_string()).unwrap_or_default();
         assert_eq!(fault("own"), "");
         symlink("own", tmp.path().join("link")).expect("the folder is writable");
         assert!(fault("link").contains("is a symbolic link; stop all replicas"), "{}", fault("link"));

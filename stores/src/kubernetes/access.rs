@@ -11,6 +11,7 @@ use super::fault::{ApiCode, ApiFault, ApiOperation};
 use super::kubeconfig::KubeconfigFile;
 use super::token::Token;
 use crate::clock;
+use crate::rotation::Rotation;
 
 /// How to reach the API server.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,12 +36,13 @@ pub struct ClientCache {
     /// The task that creates clients. Reading their files may take long, so it runs on another thread than the one that
     /// answers requests. There is only one such task at a time.
     making: Option<JoinHandle<Made>>,
+    rotation: Rotation,
 }
 
 impl ClientCache {
     /// Creates no client before the first call.
     pub const fn new(api_server: ApiServerAccess) -> Self {
-        Self { api_server, clients: None, making: None }
+        Self { api_server, clients: None, making: None, rotation: Rotation::new() }
     }
 
     /// Drops the clients if they may be the cause of the failure. Then the next call creates new ones.
@@ -68,14 +70,14 @@ impl ClientCache {
                 })
             })
         });
-        let made = match timeout(CALL_TIMEOUT, making).await {
-            Err(_) => Err(format!("its files were not read within {CALL_TIMEOUT:?}")),
-            Ok(made) => {
-                self.making = None;
-                made.unwrap_or_else(|error| Err(error.to_string()))
-            }
-        };
-        let clients = made.map_err(|message| ApiFault::new(operation, ApiCode::Unusable, message))?;
+        let made = timeout(CALL_TIMEOUT, making).await.map_err(|_elapsed| {
+            ApiFault::unusable(operation, format!("its files were not read within {CALL_TIMEOUT:?}"), true)
+        })?;
+        self.making = None;
+        let made = made.unwrap_or_else(|error| Err(error.to_string()));
+        let clients =
+            made.map_err(|why| ApiFault::unusable(operation, why, self.rotation.on_refused(clock::now().boot)))?;
+        self.rotation.on_accepted();
         Ok(self.clients.insert(clients).0.clone())
     }
 }

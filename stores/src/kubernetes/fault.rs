@@ -89,6 +89,12 @@ impl ApiCode {
 
     fn of_status(code: u16, message: &str) -> Self {
         match code {
+            // An admission plugin of an API server that has just started.
+            403 if message.contains("not yet ready to handle request") => Self::Unavailable,
+            429 => Self::Throttled,
+            408 | 504 => Self::Timeout,
+            // Also a webhook that is away, or that reports a failure of its own.
+            500.. => Self::Unavailable,
             // Not `Forbidden`, whatever the status: no Role can grant what an admission policy refuses.
             _ if message.contains("ValidatingAdmissionPolicy") || message.contains("admission webhook") => {
                 Self::Rejected
@@ -98,9 +104,6 @@ impl ApiCode {
             403 => Self::Forbidden,
             404 => Self::NotFound,
             409 => Self::Conflict,
-            429 => Self::Throttled,
-            408 | 504 => Self::Timeout,
-            500.. => Self::Unavailable,
             _ => Self::Other,
         }
     }
@@ -119,12 +122,19 @@ pub struct ApiFault {
     pub retry_after: Option<Duration>,
     /// Whether the API server sent this failure itself.
     answered: bool,
+    /// For [`ApiCode::Unusable`]: the files are slow, or are being replaced.
+    pub(crate) may_pass: bool,
 }
 
 impl ApiFault {
     /// A failure without an answer of the API server.
     pub fn new(operation: ApiOperation, code: ApiCode, message: impl Into<String>) -> Self {
-        Self { operation, code, message: message.into(), retry_after: None, answered: false }
+        Self { operation, code, message: message.into(), retry_after: None, answered: false, may_pass: false }
+    }
+
+    /// No client could be created.
+    pub(super) fn unusable(operation: ApiOperation, message: String, may_pass: bool) -> Self {
+        Self { may_pass, ..Self::new(operation, ApiCode::Unusable, message) }
     }
 
     /// Whether a new client may solve it, because it has another token, another certificate authority or another
@@ -166,6 +176,7 @@ impl ApiFault {
             message: if status.message.is_empty() { status.reason.clone() } else { status.message.clone() },
             retry_after: retry_after.map(|seconds| Duration::from_secs(seconds.into())),
             answered: true,
+            may_pass: false,
         }
     }
 }
@@ -196,6 +207,11 @@ mod tests {
             (403, "pods \"web-0\" is forbidden: User … cannot patch", ApiCode::Forbidden),
             (403, "denied request: ValidatingAdmissionPolicy 'x' with binding 'x'", ApiCode::Rejected),
             (422, "ValidatingAdmissionPolicy 'x' with binding 'x' denied request", ApiCode::Rejected),
+            (400, "admission webhook \"x\" denied the request: no", ApiCode::Rejected),
+            (500, "admission webhook \"x\" denied the request: its cache is not ready", ApiCode::Unavailable),
+            (500, "Internal error occurred: failed calling webhook \"x\"", ApiCode::Unavailable),
+            (429, "admission webhook \"x\" denied the request: slower", ApiCode::Throttled),
+            (403, "leases \"web\" is forbidden: not yet ready to handle request", ApiCode::Unavailable),
             (400, "bad", ApiCode::Rejected),
             (404, "gone", ApiCode::NotFound),
             (409, "changed", ApiCode::Conflict),

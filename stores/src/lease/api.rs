@@ -221,7 +221,7 @@ impl Leases {
         }
         if fault.code.is_ambiguous() {
             starting_until.store(u64::MAX, Ordering::Relaxed);
-        } else if fault.code == ApiCode::Forbidden {
+        } else if matches!(fault.code, ApiCode::Forbidden | ApiCode::NotFound) {
             starting_until.fetch_min(now.after(START_MAX).nanos(), Ordering::Relaxed);
         }
         // The request's time may be over, so it does not wait. One that holds the lock is reading the clients' files.

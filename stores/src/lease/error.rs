@@ -69,8 +69,8 @@ impl LeaseError {
                 fault.code = ApiCode::Unavailable;
                 (Remedy::Time, None)
             }
-            // An API server that starts refuses everybody, until it has read the roles.
-            ApiCode::Forbidden if may_be_starting => {
+            // An API server that starts refuses everybody, until it has read the roles. A proxy before it may have no route yet.
+            ApiCode::Forbidden | ApiCode::NotFound if may_be_starting => {
                 fault.code = ApiCode::Unavailable;
                 (Remedy::Time, Some("it may be starting".to_owned()))
             }
@@ -85,6 +85,7 @@ impl LeaseError {
                 };
                 (Remedy::Person, Some(fix.to_owned()))
             }
+            ApiCode::Unusable if fault.may_pass => (Remedy::TimeOrPerson, None),
             ApiCode::Unusable => (Remedy::Person, None),
             // The next request reads the token again.
             ApiCode::Unauthorized => (Remedy::TimeOrPerson, None),
@@ -143,6 +144,7 @@ mod tests {
             (ApiCode::Rejected, "denied", true, Refused, true, "admission policies"),
             (ApiCode::NotFound, "namespaces \"shop\" not found", false, Refused, true, "create the namespace"),
             (ApiCode::NotFound, "404 page not found", false, Refused, true, "the address of the API server"),
+            (ApiCode::NotFound, "404 page not found", true, Unknown, false, "may be starting"),
             (ApiCode::Unusable, "no file", false, Refused, true, ""),
             (ApiCode::Unauthorized, "old token", false, Refused, false, ""),
             (ApiCode::Conflict, "the quota has changed", false, Unknown, false, ""),

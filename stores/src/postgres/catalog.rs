@@ -4,6 +4,7 @@ use serde::Deserialize;
 
 use super::database::Database;
 use super::failure::{NOT_PRIMARY, PostgresError};
+use super::schema::MARK;
 use super::session::Session;
 
 /// The oldest version with `gen_random_uuid()`.
@@ -18,7 +19,7 @@ pub(super) const IS_OURS: &str = "c.relname = 'bellwether' AND c.relkind = 'r' A
   AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attname = 'server_started')";
 
 /// `$1` is the schema of the settings, and `$2` the table in use. `to_regclass` would find a temporary table that
-/// another client of a pooler has left.
+/// another client of a pooler has left. Each session has put `pg_catalog` before its `search_path`.
 const INSPECT: &str = "SELECT json_build_object(
   'product', CASE WHEN to_regproc('aurora_version') IS NULL AND current_setting('apg_ccm_enabled', true) IS NULL
     THEN version() ELSE 'Aurora' END,
@@ -26,7 +27,18 @@ const INSPECT: &str = "SELECT json_build_object(
   'has_synchronous_names', current_setting('synchronous_standby_names') <> '',
   'user', quote_ident(current_user),
   'schema', quote_ident(home),
-  'has_schema', EXISTS (SELECT FROM pg_namespace WHERE nspname = home AND has_schema_privilege(oid, 'USAGE')),
+  'schema_state', coalesce((SELECT CASE WHEN has_schema_privilege(oid, 'USAGE') THEN 'usable' ELSE 'forbidden' END
+    FROM pg_namespace WHERE nspname = home), 'missing'),
+  'is_schema_marked', EXISTS (SELECT FROM pg_namespace n WHERE nspname = home AND {is_marked}),
+  'table_count', (SELECT count(*) FROM pg_class c WHERE {is_ours}),
+  'marked_count', {marked_count},
+  'others', ARRAY(SELECT json_build_object(
+    'schema', quote_ident(nspname),
+    'is_schema_marked', {is_marked},
+    'is_readable', has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT') AND NOT row_security_active(c.oid),
+    'users', ARRAY(SELECT DISTINCT {grantee} FROM (SELECT relowner UNION SELECT grantee FROM aclexplode(relacl)) it (grantee))
+  ) FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname <> $1 AND {is_ours}
+    ORDER BY {is_marked} DESC, c.oid LIMIT {tables_max}),
   'elsewhere', (SELECT min(quote_ident(nspname)) FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
     WHERE nspname <> home AND {is_ours}),
   'publication', (SELECT min(quote_ident(pubname)) FROM pg_publication p WHERE puballtables OR {publishes_schema}),
@@ -47,17 +59,18 @@ const INSPECT: &str = "SELECT json_build_object(
         SELECT FROM pg_policy, unnest(polroles) role WHERE polrelid = c.oid AND polpermissive
           AND polcmd::text IN ('*', command) AND CASE WHEN role = 0 THEN true ELSE pg_has_role(role, 'USAGE') END))
         THEN 'policy' END,
-    'writers', ARRAY(SELECT DISTINCT CASE WHEN grantee = 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(grantee)) END
+    'writers', ARRAY(SELECT DISTINCT {grantee}
       FROM aclexplode(relacl) WHERE grantee <> relowner AND privilege_type IN ('INSERT', 'UPDATE', 'DELETE', 'TRUNCATE'))
   ) FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
     WHERE relname = 'bellwether' AND relpersistence <> 't'
       AND coalesce(nspname = $1, c.oid = on_path OR ({is_ours}))
     ORDER BY quote_ident(nspname) || '.bellwether' = $2 DESC, c.oid = on_path DESC, c.oid
     LIMIT {tables_max})
-  )::text FROM coalesce($1, current_schema()) home, coalesce((
+  )::text FROM coalesce($1, (array_remove(current_schemas(false), 'pg_catalog'))[1]) home, coalesce((
     SELECT c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
     WHERE relname = 'bellwether' AND nspname = ANY (current_schemas(false))
     ORDER BY array_position(current_schemas(false), nspname) LIMIT 1), 0) on_path";
+const GRANTEE: &str = "CASE WHEN grantee = 0 THEN 'PUBLIC' ELSE quote_ident(pg_get_userbyid(grantee)) END";
 const PUBLISHES_SCHEMA: &str = "EXISTS (SELECT FROM pg_publication_namespace JOIN pg_namespace n ON n.oid = pnnspid
   WHERE pnpubid = p.oid AND nspname = home)";
 
@@ -71,8 +84,15 @@ pub(super) struct Catalog {
     pub(super) user: String,
     /// Where a new table would be.
     pub(super) schema: Option<String>,
-    /// That schema exists, and the user may use it.
-    pub(super) has_schema: bool,
+    pub(super) schema_state: SchemaState,
+    /// That schema has the [`MARK`].
+    pub(super) is_schema_marked: bool,
+    /// How many tables of Bellwether the database has.
+    pub(super) table_count: usize,
+    /// How many of them are in schemas with the mark.
+    pub(super) marked_count: usize,
+    /// If the settings name a schema, the tables in the others.
+    pub(super) others: Vec<OtherTable>,
     /// Another schema that has a table of Bellwether.
     pub(super) elsewhere: Option<String>,
     /// One that would include a new table.
@@ -81,6 +101,30 @@ pub(super) struct Catalog {
     pub(super) public_roles: Vec<String>,
     /// If the settings name a schema, only the table in it.
     pub(super) tables: Vec<CatalogTable>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum SchemaState {
+    Missing,
+    Forbidden,
+    Usable,
+}
+
+#[derive(Deserialize)]
+pub(super) struct OtherTable {
+    pub(super) schema: String,
+    pub(super) is_schema_marked: bool,
+    /// The user can see all its rows.
+    pub(super) is_readable: bool,
+    /// Its owner, and the roles that have a right to it.
+    pub(super) users: Vec<String>,
+}
+
+impl OtherTable {
+    pub(super) fn name(&self) -> String {
+        format!("{}.bellwether", self.schema)
+    }
 }
 
 #[derive(Deserialize)]
@@ -113,6 +157,19 @@ impl CatalogTable {
     }
 }
 
+/// The schema `n` has the [`MARK`].
+fn is_marked() -> String {
+    format!("coalesce(obj_description(n.oid, 'pg_namespace') = '{MARK}', false)")
+}
+
+/// The SQL for [`Catalog::marked_count`].
+pub(super) fn marked_count() -> String {
+    format!(
+        "(SELECT count(*) FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE {IS_OURS} AND {})",
+        is_marked()
+    )
+}
+
 /// Fails unless the server is a primary that Bellwether supports.
 pub(super) async fn inspect(session: &mut Session, database: &Database) -> Result<Catalog, PostgresError> {
     let version = session.parameter("server_version").unwrap_or_default();
@@ -129,6 +186,9 @@ pub(super) async fn inspect(session: &mut Session, database: &Database) -> Resul
         )
         .replace("{rights}", if database.is_only_read { "'SELECT'" } else { "'SELECT', 'INSERT', 'UPDATE'" })
         .replace("{commands}", if database.is_only_read { "'r'" } else { "'r', 'a', 'w'" })
+        .replace("{marked_count}", &marked_count())
+        .replace("{is_marked}", &is_marked())
+        .replace("{grantee}", GRANTEE)
         .replace("{is_ours}", IS_OURS)
         .replace("{tables_max}", &TABLES_MAX.to_string());
     let (settings, used) = (&database.settings, database.known().table.clone());
@@ -157,6 +217,6 @@ mod tests {
     fn a_server_without_timelines_is_refused_by_name() {
         assert!(check_product("PostgreSQL 15.18 (Debian 15.18-0+deb12u1) on x86_64-pc-linux-gnu").is_ok());
         let failure = check_product("15.2-YB-2.25.0.0-b0").expect_err("it has no timelines");
-        assert!(failure.is_refused && failure.message.starts_with("it is YugabyteDB"));
+        assert!(failure.is_refused() && failure.message.starts_with("it is YugabyteDB"));
     }
 }

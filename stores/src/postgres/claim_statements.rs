@@ -156,7 +156,8 @@ fn claim_values(slot: &Slot, by: &Claimant) -> Vec<String> {
 fn rewrite(slot: &Slot, version: Option<&Version>, claim: &Claim) -> Statement {
     let is_closed = format!(
         "{IN_ELECTION} AND r.job = '{SERVER_JOB}' AND {IS_SERVER}
-           AND ((r.record ->> 'timeline')::bigint, (r.record ->> 'started')::timestamptz) <> (s.timeline, s.started)"
+           AND ((r.record ->> 'timeline')::bigint, replace(r.record ->> 'started', 'Z', '+00')::timestamptz)
+             <> (s.timeline, s.started)"
     );
     let lock_server_row = format!(
         "shared AS (SELECT FROM {TABLE} r, s WHERE {is_closed} AND r.version >= $9::bigint FOR SHARE OF r),

@@ -4,12 +4,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::settings::Settings;
 use crate::contract::ElectionName;
+use crate::rotation::Rotation;
+use crate::time::Instant;
 
 pub(super) struct Database {
     pub(super) settings: Arc<Settings>,
     pub(super) election: ElectionName,
     /// Then no table is created, and the right to read one is enough.
     pub(super) is_only_read: bool,
+    pub(super) rotation: Rotation,
     known: Mutex<Known>,
 }
 
@@ -25,16 +28,26 @@ pub(super) struct Known {
     pub(super) session_host: Option<usize>,
     /// A primary has no table, and this process creates none.
     pub(super) lacks_table: bool,
+    /// While the table is missing: how many tables the other schemas have, and since when.
+    pub(super) others_seen: Option<(usize, Instant)>,
+    /// Commits can wait for a replica server.
+    pub(super) has_synchronous_names: bool,
 }
 
 impl Database {
     pub(super) fn new(settings: Settings, election: ElectionName) -> Self {
-        Self { settings: Arc::new(settings), election, is_only_read: false, known: Mutex::default() }
+        Self {
+            settings: Arc::new(settings),
+            election,
+            is_only_read: false,
+            rotation: Rotation::new(),
+            known: Mutex::default(),
+        }
     }
 
     pub(super) fn only_to_read(&self) -> Self {
         let (settings, election) = (Arc::clone(&self.settings), self.election.clone());
-        Self { settings, election, is_only_read: true, known: Mutex::default() }
+        Self { settings, election, is_only_read: true, rotation: Rotation::new(), known: Mutex::default() }
     }
 
     pub(super) fn known(&self) -> MutexGuard<'_, Known> {

@@ -35,8 +35,8 @@ pub(super) async fn announced_process(client: &Client) -> Option<String> {
 }
 
 impl Direct {
-    pub(super) fn new(choose_commit: &str) -> Self {
-        Self { settings: format!("{SETTINGS}; {choose_commit};"), limit: 0, prepared: Vec::new() }
+    pub(super) fn new(common_settings: &str) -> Self {
+        Self { settings: format!("{SETTINGS}; {common_settings};"), limit: 0, prepared: Vec::new() }
     }
 
     /// Runs one statement in a transaction of its own, and returns after the commit. The first use of a statement takes

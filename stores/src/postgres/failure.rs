@@ -3,8 +3,6 @@
 use std::error::Error as _;
 use std::io;
 
-use tokio_postgres::error::DbError;
-
 use super::tls;
 use crate::contract::StoreError;
 use crate::election::RecordError;
@@ -16,6 +14,12 @@ pub(super) const LOCK_TIMEOUT: &str = "55P03";
 pub(super) const NO_ENTRY_IN_HBA: &str = "28000";
 pub(super) const UNTRANSLATABLE: &str = "22P05";
 const NO_TABLE: &str = "42P01";
+const WRONG_PASSWORD: &str = "28P01";
+const NO_DATABASE: &str = "3D000";
+const NOT_SUPPORTED: &str = "0A000";
+const NOT_UNIQUE: &str = "23505";
+/// A schema, a table or a type that another process has just created, and a statement that a pooler's connection has already.
+const DUPLICATES: [&str; 4] = ["42P06", "42P07", "42710", "42P05"];
 
 pub(super) const NOT_PRIMARY: &str = "it is in recovery or read-only, and only a primary is used";
 pub(super) const WAITS_FOR_REPLICA: &str = "a commit waits for a synchronous replica server, and keeps the row locked; start \
@@ -23,61 +27,101 @@ pub(super) const WAITS_FOR_REPLICA: &str = "a commit waits for a synchronous rep
 
 #[derive(Clone, Debug)]
 pub(super) struct PostgresError {
-    /// Only a person can correct it.
-    pub(super) is_refused: bool,
+    pub(super) remedy: Remedy,
     pub(super) message: String,
     /// The SQLSTATE, if the server sent the error. Otherwise empty.
     pub(super) code: String,
 }
 
+/// What ends a failure. The later ones are the more final.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Remedy {
+    Time,
+    /// It is a refusal, but it can end by itself. So nobody gives up, and a candidate shows it as its reason.
+    TimeOrPerson,
+    /// A new connection has failed in a way that a [rotation](crate::rotation) or a migration causes for a while.
+    PersonIfItLasts,
+    Person,
+}
+
+/// An error that a server or a pooler has sent. Its text is in the language of `lc_messages`, so only the errors of poolers
+/// are told apart by it: PgBouncer has one code for nearly all of them.
+#[derive(Clone, Copy)]
+struct Report<'a> {
+    code: &'a str,
+    text: &'a str,
+    /// The function of the server that has raised it.
+    routine: &'a str,
+    constraint: &'a str,
+}
+
 impl PostgresError {
+    pub(super) fn new(remedy: Remedy, message: impl Into<String>) -> Self {
+        Self { remedy, message: message.into(), code: String::new() }
+    }
+
+    /// Only a person can correct it.
     pub(super) fn refused(message: impl Into<String>) -> Self {
-        Self { is_refused: true, ..Self::passing(message) }
+        Self::new(Remedy::Person, message)
     }
 
     /// A failure that may end by itself.
     pub(super) fn passing(message: impl Into<String>) -> Self {
-        Self { is_refused: false, message: message.into(), code: String::new() }
+        Self::new(Remedy::Time, message)
     }
 
-    fn of_server(error: &DbError) -> Self {
-        let (code, text) = (error.code().code(), error.message());
-        // PgBouncer has one code for nearly all of its errors.
+    pub(super) fn is_refused(&self) -> bool {
+        self.remedy > Remedy::Time
+    }
+
+    /// Each server has its own `pg_hba.conf` and certificate, but all have the same passwords and databases.
+    pub(super) fn may_differ_on_other_host(&self) -> bool {
+        self.remedy == Remedy::PersonIfItLasts && (self.code == NO_ENTRY_IN_HBA || self.message.contains("TLS"))
+    }
+
+    fn of_server(Report { code, text, routine, constraint }: Report<'_>) -> Self {
+        use Remedy::{Person, PersonIfItLasts, Time};
         let says = |words: &str| text.contains(words);
-        // A pooler has changed to a replica server.
-        if says("read-write mode during recovery") {
+        let is_in = |classes: &[&str]| classes.iter().any(|class| code.starts_with(class));
+        // A pooler has changed to a replica server, which refuses `READ WRITE`.
+        if says("read-write mode during recovery") || (code, routine) == (NOT_SUPPORTED, "call_bool_check_hook") {
             return Self::passing(NOT_PRIMARY);
         }
-        let fix = match code {
-            LOCK_TIMEOUT => {
+        let (remedy, fix) = match code {
+            // Conflicts of transactions, a lack of resources, and a server that starts or stops.
+            _ if is_in(&["40", "53", "57"]) || DUPLICATES.contains(&code) => (Time, ""),
+            // Two transactions have inserted the same thing at the same moment.
+            NOT_UNIQUE if constraint.starts_with("pg_") || constraint.ends_with("_epoch_term_key") => (Time, ""),
+            LOCK_TIMEOUT => (
+                Time,
                 "another transaction has locked the row or the table; find it in pg_stat_activity. For example, a claim \
-                 or a release waits for each transaction that has checked the term FOR KEY SHARE"
+                 or a release waits for each transaction that has checked the term FOR KEY SHARE",
+            ),
+            NO_TABLE => (Time, "it was dropped or moved, so it is looked for again"),
+            NO_PRIVILEGE if routine == "CheckMyDatabase" => (PersonIfItLasts, &*missing_right(text)),
+            NO_PRIVILEGE => (Person, &*missing_right(text)),
+            NO_ENTRY_IN_HBA => (PersonIfItLasts, "check the user, sslmode, sslcert and the server's pg_hba.conf"),
+            _ if code == WRONG_PASSWORD || says("authentication failed") => {
+                (PersonIfItLasts, "check the user and the password")
             }
-            NO_TABLE => "it was dropped or moved, so it is looked for again",
-            NO_PRIVILEGE => &missing_right(text),
-            NO_ENTRY_IN_HBA => "check the user, sslmode, sslcert and the server's pg_hba.conf",
-            _ if code == "28P01" || says("authentication failed") => "check the user and the password",
-            _ if code == "3D000" || says("no such database") => "create the database, or name another one",
+            _ if code == NO_DATABASE || says("no such database") => {
+                (PersonIfItLasts, "create the database, or name another one")
+            }
             _ if says("unsupported startup parameter") => {
-                "a pooler does not pass on options; leave out options and PGOPTIONS, and name only one schema"
+                (Person, "a pooler does not pass on options; leave out options and PGOPTIONS, and name only one schema")
             }
-            _ if says("statement pooling mode") => "set the pooler to session or transaction mode",
-            _ if says("Aurora") || says("wal_level must be") => "Aurora has no timelines; use another --lock",
-            "22003" => "--epoch must be at most 9223372036854775807",
-            _ => "",
+            _ if says("statement pooling mode") => (Person, "set the pooler to session or transaction mode"),
+            _ if says("server_login_retry") => {
+                (Time, "if this lasts, set PgBouncer's server_login_retry to 1, or it can outlast a lease")
+            }
+            _ if says("Aurora") || says("wal_level must be") => (Person, "Aurora has no timelines; use another --lock"),
+            "22003" => (Person, "--epoch must be at most 9223372036854775807"),
+            // Unsupported features, wrong data, constraints and wrong statements.
+            _ if is_in(&["0A", "22", "23", "42"]) => (Person, ""),
+            _ => (Time, ""),
         };
-        if fix.is_empty() && says("server_login_retry") {
-            return Self::passing(format!(
-                "{text}; if this lasts, set PgBouncer's server_login_retry to 1, or it can outlast a lease"
-            ));
-        }
-        // The classes of unsupported features, wrong data, constraints and wrong statements.
-        let is_lasting = !fix.is_empty() || ["0A", "22", "23", "42"].iter().any(|class| code.starts_with(class));
-        Self {
-            is_refused: is_lasting && ![LOCK_TIMEOUT, NO_TABLE].contains(&code),
-            message: if fix.is_empty() { format!("{text} (SQLSTATE {code})") } else { format!("{text}; {fix}") },
-            code: code.to_owned(),
-        }
+        let message = if fix.is_empty() { format!("{text} (SQLSTATE {code})") } else { format!("{text}; {fix}") };
+        Self { remedy, message, code: code.to_owned() }
     }
 }
 
@@ -109,7 +153,8 @@ impl From<io::Error> for PostgresError {
 impl From<tokio_postgres::Error> for PostgresError {
     fn from(error: tokio_postgres::Error) -> Self {
         if let Some(error) = error.as_db_error() {
-            return Self::of_server(error);
+            let (routine, constraint) = (error.routine().unwrap_or_default(), error.constraint().unwrap_or_default());
+            return Self::of_server(Report { code: error.code().code(), text: error.message(), routine, constraint });
         }
         let Some(cause) = error.source() else { return Self::passing(error.to_string()) };
         let message = format!("{error}: {cause}");
@@ -120,28 +165,70 @@ impl From<tokio_postgres::Error> for PostgresError {
     }
 }
 
-impl PostgresError {
-    fn into_store_error(self, prefix: &str) -> StoreError {
-        let message = format!("{prefix}{}", self.message);
-        if self.is_refused { StoreError::Refused(message) } else { StoreError::Unavailable(message) }
-    }
-}
-
-/// The election's messages name the store themselves.
+/// The election's messages name the store themselves. It never gives up.
 impl From<PostgresError> for RecordError {
     fn from(error: PostgresError) -> Self {
-        error.into_store_error("").into()
+        if error.is_refused() { StoreError::Refused(error.message) } else { StoreError::Unavailable(error.message) }
+            .into()
     }
 }
 
 impl From<PostgresError> for StoreError {
     fn from(error: PostgresError) -> Self {
-        error.into_store_error("PostgreSQL at ")
+        let message = format!("PostgreSQL at {}", error.message);
+        match error.remedy {
+            Remedy::Time | Remedy::TimeOrPerson => Self::Unavailable(message),
+            Remedy::PersonIfItLasts | Remedy::Person => Self::Refused(message),
+        }
     }
 }
 
 impl From<PostgresError> for Failure {
     fn from(error: PostgresError) -> Self {
         StoreError::from(error).into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Remedy::{Person, PersonIfItLasts, Time};
+    use super::*;
+
+    #[test]
+    fn only_what_cannot_pass_by_itself_is_final() {
+        // The code, the text, and the routine or the constraint.
+        for (code, text, detail, remedy) in [
+            ("0A000", "Lese-/Schreibmodus", "call_bool_check_hook", Time),
+            ("0A000", "no such feature", "transformStmt", Person),
+            ("23505", "duplicate key", "pg_namespace_nspname_index", Time),
+            ("23505", "duplicate key", "bellwether_namespace_election_job_epoch_term_key", Time),
+            ("23505", "duplicate key", "one_row_for_each_holder", Person),
+            ("25006", "read-only transaction", "", Time),
+            ("28000", "no pg_hba.conf entry", "", PersonIfItLasts),
+            ("28P01", "Passwort", "", PersonIfItLasts),
+            ("3D000", "Datenbank", "", PersonIfItLasts),
+            ("40P01", "deadlock detected", "", Time),
+            ("42501", "permission denied for database shop", "CheckMyDatabase", PersonIfItLasts),
+            ("42501", "permission denied for table bellwether", "aclcheck_error", Person),
+            ("42703", "no such column", "", Person),
+            ("42P05", "prepared statement exists", "", Time),
+            ("42P06", "schema exists", "", Time),
+            ("53100", "no space left on device", "", Time),
+            ("53300", "too many connections for database \"Aurora\"", "", Time),
+            ("55000", "not currently accepting connections", "", Time),
+            ("57P03", "starting up", "", Time),
+            ("XX000", "tuple concurrently updated", "", Time),
+            ("08P01", "no more connections allowed (max_client_conn)", "", Time),
+            ("08P01", "query_wait_timeout", "", Time),
+            ("08P01", "database \"shop\" is disabled", "", Time),
+            ("08P01", "server login has been failing, cached error: connect failed (server_login_retry)", "", Time),
+            ("08P01", "SASL authentication failed", "", PersonIfItLasts),
+            ("08P01", "no such database: shop", "", PersonIfItLasts),
+            ("08P01", "unsupported startup parameter: options", "", Person),
+        ] {
+            let error = PostgresError::of_server(Report { code, text, routine: detail, constraint: detail });
+            assert_eq!(error.remedy, remedy, "{code} {text}");
+            assert_eq!(matches!(error.into(), Failure::Refused(_)), remedy != Time, "{code} {text}");
+        }
     }
 }

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use tracing::{info, warn};
 
 use super::database::Database;
-use super::failure::{LOCK_TIMEOUT, NOT_PRIMARY, PostgresError, TABLE, USER};
+use super::failure::{LOCK_TIMEOUT, NOT_PRIMARY, PostgresError, Remedy, TABLE, USER};
 use super::search::{Primary, Search, connect};
 use super::session::{Session, Values};
 use super::statement::Answer;
@@ -149,7 +149,10 @@ impl Link {
         if let Ok(result) = timeout(limit, call.boxed()).await {
             return result;
         }
-        let silent = PostgresError::passing(format!("no answer within {}", HumanDuration(limit)));
+        let mut silent = PostgresError::passing(format!("no answer within {}", HumanDuration(limit)));
+        if self.database.known().has_synchronous_names {
+            silent.message += "; if a synchronous replica server is away, each commit waits for it";
+        }
         if let Some(host) = asked {
             return Err(self.summary(&[(host, silent)]));
         }
@@ -220,7 +223,7 @@ impl Link {
 
     fn fail(&self, state: &mut State, failures: &[(usize, PostgresError)]) -> PostgresError {
         let summary = self.summary(failures);
-        if summary.is_refused {
+        if summary.is_refused() {
             state.refusal = Some((summary.clone(), clock::now().boot));
         }
         summary
@@ -249,7 +252,7 @@ impl Link {
 
     /// One failure that names each host. Refusals come last, because they may end with SQL to copy.
     fn summary(&self, failures: &[(usize, PostgresError)]) -> PostgresError {
-        let with = |is_refused| failures.iter().filter(move |(_, failure)| failure.is_refused == is_refused);
+        let with = |is_refused| failures.iter().filter(move |(_, failure)| failure.is_refused() == is_refused);
         let named = |(host, failure): &(usize, PostgresError)| {
             format!("{}: {}", self.database.settings.hosts[*host], failure.message)
         };
@@ -262,6 +265,17 @@ impl Link {
         if user.contains([':', ';', '&', '#']) {
             message = message.replace(user, "…");
         }
-        PostgresError { is_refused: with(true).next().is_some(), ..PostgresError::passing(message) }
+        PostgresError::new(self.remedy(failures), message)
+    }
+
+    /// The refusal of one host is not final while another one, which may be the primary, is away.
+    fn remedy(&self, failures: &[(usize, PostgresError)]) -> Remedy {
+        let is_one_away = failures.iter().any(|(_, it)| !it.is_refused() && it.message != NOT_PRIMARY);
+        let remedy = |it: &PostgresError| {
+            if is_one_away && it.may_differ_on_other_host() { Remedy::TimeOrPerson } else { it.remedy }
+        };
+        let worst = failures.iter().map(|(_, failure)| remedy(failure)).max().unwrap_or(Remedy::Time);
+        let may_pass = worst == Remedy::PersonIfItLasts && self.database.rotation.on_refused(clock::now().boot);
+        if may_pass { Remedy::TimeOrPerson } else { worst }
     }
 }

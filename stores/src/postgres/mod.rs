@@ -17,6 +17,7 @@ mod password;
 mod record;
 mod records;
 mod rows;
+mod schema;
 mod search;
 mod session;
 mod settings;

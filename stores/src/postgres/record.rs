@@ -154,6 +154,6 @@ mod tests {
         let handover = read(&stored).expect("the record can be read");
         assert_eq!(record_json(&handover.spec, &handover.note).parse::<Value>().ok(), Some(stored));
         assert!(read(&json!({"version": 2})).is_err_and(|failure| failure.message.contains("a newer Bellwether")));
-        assert!(read(&json!([])).is_err_and(|failure| failure.is_refused));
+        assert!(read(&json!([])).is_err_and(|failure| failure.is_refused()));
     }
 }

@@ -131,8 +131,11 @@ pub(super) fn connect(database: Arc<Database>, host: usize) -> BoxFuture<'static
                 Ok(Primary { host: position, session, table, rival: None })
             };
             match timeout(share, open.boxed()).await.unwrap_or_else(|_elapsed| Err(silent())) {
-                Ok(connected) => return Ok(connected),
-                Err(failure) => worst = worst.filter(|worst| worst.is_refused).or(Some(failure)),
+                Ok(connected) => {
+                    database.rotation.on_accepted();
+                    return Ok(connected);
+                }
+                Err(failure) => worst = worst.filter(PostgresError::is_refused).or(Some(failure)),
             }
         }
         Err(worst.unwrap_or_else(|| PostgresError::passing("its name has no address")))

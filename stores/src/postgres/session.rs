@@ -20,7 +20,7 @@ use tokio_rustls::TlsConnector;
 use super::certificate::channel_binding;
 use super::direct::{self, Direct};
 use super::encoding::{Encoding, literal};
-use super::failure::{LOCK_TIMEOUT, NO_ENTRY_IN_HBA, PostgresError, UNTRANSLATABLE, WAITS_FOR_REPLICA};
+use super::failure::{LOCK_TIMEOUT, NO_ENTRY_IN_HBA, PostgresError, Remedy, UNTRANSLATABLE, WAITS_FOR_REPLICA};
 use super::password::Found;
 use super::settings::{Host, Settings};
 use super::tls::{Outcome, SslMode};
@@ -29,6 +29,9 @@ use super::wire::{Established, Wire};
 const READ_ONLY: &str = "READ ONLY";
 /// The message that asks a server for TLS: its length, and the code 1234.5679.
 const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
+
+/// The settings that would change an answer or a stored text, with the values that all statements expect.
+const FIXED_SETTINGS: [&str; 3] = ["quote_all_identifiers = off", "TimeZone = 'UTC'", "row_security = on"];
 
 const ALWAYS_REPLICATED: &str = "'on'";
 /// An election is safe if a failover loses its writes. So it waits for a replica server only if the application does.
@@ -126,10 +129,13 @@ impl Login<'_> {
             let failure = PostgresError::from(error);
             match &self.password {
                 Err(why) if failure.message.ends_with("password missing") => {
-                    PostgresError::refused(format!("it asks for a password, but {why}"))
+                    PostgresError::new(Remedy::PersonIfItLasts, format!("it asks for a password, but {why}"))
                 }
                 Ok(password) if failure.message.ends_with("the password") && password.trim_ascii() != password => {
-                    PostgresError::refused(format!("{}: it begins or ends with white space", failure.message))
+                    PostgresError {
+                        message: format!("{}: it begins or ends with white space", failure.message),
+                        ..failure
+                    }
                 }
                 Ok(_) | Err(_) if failure.message.ends_with("channel binding") => PostgresError::refused(
                     "channel_binding=require needs TLS and a SCRAM password; set both up, or leave it out",
@@ -159,7 +165,8 @@ impl Login<'_> {
                 b'S' => {}
                 b'N' if self.settings.tls.mode < SslMode::Require => *has_tls = false,
                 b'N' => {
-                    return Err(PostgresError::refused("it offers no TLS, which sslmode demands; set ssl = on there"));
+                    let why = "it offers no TLS, which sslmode demands; set ssl = on there";
+                    return Err(PostgresError::new(Remedy::PersonIfItLasts, why));
                 }
                 _ => {
                     return Err(PostgresError::passing(
@@ -218,7 +225,7 @@ impl Session {
         let client = self.client.as_ref().expect("the session is not being dropped");
         let (process, port) = (direct::announced_process(client).await, self.port.map(|port| port.to_string()));
         if !self.run(direct::IS_DIRECT, &[process.as_deref(), port.as_deref()], limit).await?.is_empty() {
-            self.direct = Some(Direct::new(&choose_commit(self.set_commit, false)));
+            self.direct = Some(Direct::new(&settings(self.set_commit, false)));
         }
         Ok(())
     }
@@ -241,7 +248,7 @@ impl Session {
         if failure.code == LOCK_TIMEOUT
             && self.transaction(WAITING_COMMITS, &[], limit).await.is_ok_and(|it| !it.is_empty())
         {
-            return Err(PostgresError::refused(WAITS_FOR_REPLICA));
+            return Err(PostgresError::new(Remedy::TimeOrPerson, WAITS_FOR_REPLICA));
         }
         Err(failure)
     }
@@ -271,7 +278,7 @@ impl Session {
             millis / 2,
             millis.max(1000),
             if self.access == READ_ONLY { "off" } else { "DEFAULT" },
-            choose_commit(self.set_commit, true)
+            settings(self.set_commit, true)
         );
         let values: Vec<_> = values.iter().map(|value| (value as &(dyn ToSql + Sync), Type::TEXT)).collect();
         let all =
@@ -311,10 +318,15 @@ impl Session {
     }
 }
 
-/// The statement that sets `synchronous_commit`, for the transaction or else for the session.
-fn choose_commit(value: &str, is_local: bool) -> String {
+/// The statements that set what all connections need, for the transaction or else for the session. A schema before
+/// `pg_catalog` could replace functions and operators. The rest of the path stays, because triggers may need it.
+fn settings(commit: &str, is_local: bool) -> String {
+    let set = if is_local { "SET LOCAL" } else { "SET" };
+    let fixed = FIXED_SETTINGS.map(|setting| format!("{set} {setting}; ")).concat();
     format!(
-        "SELECT set_config('synchronous_commit', {value}, {is_local}) WHERE current_setting('synchronous_commit') <> 'remote_apply'"
+        "{fixed}SELECT pg_catalog.set_config('search_path', \
+           pg_catalog.rtrim(pg_catalog.concat('pg_catalog,', pg_catalog.current_setting('search_path')), ', '), {is_local}); \
+         SELECT set_config('synchronous_commit', {commit}, {is_local}) WHERE current_setting('synchronous_commit') <> 'remote_apply'"
     )
 }
 

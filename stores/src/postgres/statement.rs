@@ -164,6 +164,7 @@ pub(super) fn rest(limit: Duration, began: Instant) -> Duration {
     limit.saturating_sub(clock::now().boot.since(began))
 }
 
+/// The server knows `Z` only from its `timezone_abbreviations`.
 pub(super) fn texts(server: Server) -> [String; 2] {
-    [server.timeline.to_string(), timestamp(server.started).to_string()]
+    [server.timeline.to_string(), timestamp(server.started).to_string().replace('Z', "+00")]
 }

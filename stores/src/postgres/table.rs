@@ -1,13 +1,15 @@
 //! Chooses and checks the table on each new connection, and creates it if the database has none.
 
-use super::catalog::{Catalog, CatalogTable, IS_OURS, Right, inspect};
-use super::claim_rows::LOCKS;
+use tracing::warn;
+
+use super::catalog::{Catalog, CatalogTable, IS_OURS, Right, SchemaState, inspect, marked_count};
 use super::database::Database;
 use super::encoding::literal;
-use super::failure::{NO_PRIVILEGE, PostgresError};
+use super::failure::{NO_PRIVILEGE, PostgresError, Remedy};
 use super::session::Session;
-use super::statement;
+use super::{schema, statement};
 use crate::ids::Server;
+use crate::input::printable;
 use crate::table_choice::{FoundTable, TableChoice};
 
 /// Each column with its type as PostgreSQL names it, and whether it can be NULL. The table may have more columns.
@@ -31,6 +33,11 @@ const TERM_KEY: &str = "UNIQUE (namespace, election, job, epoch, term)";
 /// The advisory lock of a transaction that creates a table: "bellweth" in ASCII. All versions must agree on it.
 const CREATION_LOCK: i64 = 0x6265_6c6c_7765_7468;
 
+/// A migration tool takes a schema for empty if only extensions have tables in it. `$1` is the new table.
+const IS_ALONE: &str = "SELECT '' FROM pg_class own WHERE own.oid = to_regclass($1) AND NOT EXISTS (
+  SELECT FROM pg_class c WHERE c.relnamespace = own.relnamespace AND c.oid <> own.oid AND c.relkind NOT IN ('i', 'I')
+    AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e'))";
+
 const IS_COPY: &str = "a subscription writes this table. If the election also runs on the publisher, each has a leader, and \
                        the subscription can stop; use only the publisher, or drop the subscription";
 
@@ -47,6 +54,7 @@ pub(super) async fn prepare(session: &mut Session, database: &Database) -> Resul
         session.only_read();
     }
     let mut catalog = inspect(session, database).await?;
+    database.known().has_synchronous_names = catalog.has_synchronous_names;
     if !database.is_only_read {
         session.insist_on_writing();
     }
@@ -57,6 +65,11 @@ pub(super) async fn prepare(session: &mut Session, database: &Database) -> Resul
         database.known().lacks_table = true;
         return Err(PostgresError::refused("there is no table bellwether"));
     }
+    if let TableChoice::Use(at) = choice {
+        check(&catalog.tables[at], &catalog.user, database.is_only_read)?;
+    }
+    let rival =
+        if database.is_only_read { None } else { schema::check_only_table(session, database, &catalog).await? };
     if is_new {
         create(session, database, &catalog).await?;
         catalog = inspect(session, database).await?;
@@ -73,10 +86,12 @@ pub(super) async fn prepare(session: &mut Session, database: &Database) -> Resul
             )));
         }
     };
-    check(table, &catalog.user, database.is_only_read)?;
+    if is_new {
+        check(table, &catalog.user, database.is_only_read)?;
+    }
     database.known().table = Some(table.name());
-    let mut warnings: Vec<_> = [choice_warning(table, &catalog), rights_warning(table, &catalog, is_new)].into();
-    warnings.push(second_table_warning(&catalog).filter(|_| is_new));
+    let mut warnings: Vec<_> = [choice_warning(table, &catalog), rights_warning(table, &catalog, is_new), rival].into();
+    warnings.push(second_table_warning(&catalog).filter(|_| is_new && !catalog.is_schema_marked));
     warnings.push(table.is_copy.then(|| IS_COPY.to_owned()));
     if catalog.has_synchronous_names {
         warnings.push(replica_warning(session, database).await);
@@ -89,25 +104,15 @@ async fn choose(session: &mut Session, database: &Database, catalog: &Catalog) -
     let used = tables.iter().position(|table| Some(table.name()) == used);
     let mut with_election = Vec::new();
     if used.is_none() && tables.len() > 1 {
-        let ask = |(at, table): (usize, &CatalogTable)| {
-            let select = format!(
-                "(SELECT '{at}' FROM {} WHERE namespace = $1 AND election IN ($2, $2 || '{LOCKS}') LIMIT 1)",
-                table.name()
-            );
-            (table.lacks.is_none() && missing_column(table).is_none()).then_some(select)
-        };
-        let selects: Vec<_> = tables.iter().enumerate().filter_map(ask).collect();
-        if !selects.is_empty() {
-            let election = [Some(database.election.namespace.as_str()), Some(database.election.name.as_str())];
-            with_election =
-                session.run(&selects.join(" UNION ALL "), &election, database.settings.connect_timeout).await?;
-        }
+        let usable = tables.iter().filter(|table| table.lacks.is_none() && missing_column(table).is_none());
+        with_election =
+            schema::with_election(session, database, &usable.map(CatalogTable::name).collect::<Vec<_>>()).await?;
     }
-    let found = |(at, table): (usize, &CatalogTable)| FoundTable {
+    let found = |table: &CatalogTable| FoundTable {
         is_on_path: table.is_on_path,
-        has_election: with_election.contains(&at.to_string()),
+        has_election: with_election.contains(&table.name()),
     };
-    Ok(TableChoice::among(&tables.iter().enumerate().map(found).collect::<Vec<_>>(), used))
+    Ok(TableChoice::among(&tables.iter().map(found).collect::<Vec<_>>(), used))
 }
 
 fn missing_column(table: &CatalogTable) -> Option<&'static str> {
@@ -200,46 +205,82 @@ async fn replica_warning(session: &mut Session, database: &Database) -> Option<S
 
 /// Two processes may want to create a table in different schemas. They take turns, and the second finds the first's.
 async fn create(session: &mut Session, database: &Database, catalog: &Catalog) -> Result<(), PostgresError> {
-    let Catalog { user, public_roles, .. } = catalog;
     let Some(schema) = &catalog.schema else {
-        return Err(PostgresError::refused(
-            "the user may use no schema of its search_path; grant it USAGE on one, or name one with ?schema= in the URL",
-        ));
+        let why = "the user may use no schema of its search_path; grant it USAGE on one, or name one with ?schema= in the URL";
+        return Err(PostgresError::new(Remedy::PersonIfItLasts, why));
     };
-    let name = format!("{schema}.bellwether");
-    let sql = format!("{}; REVOKE ALL ON {name} FROM {};", definition(&name), public_roles.join(", "));
-    let mut by_hand = format!("{sql} {}", grant(&name, user));
-    if !catalog.has_schema {
-        by_hand = format!("CREATE SCHEMA IF NOT EXISTS {schema}; GRANT USAGE ON SCHEMA {schema} TO {user}; {by_hand}");
+    let (name, limit) = (format!("{schema}.bellwether"), database.settings.connect_timeout);
+    let mut sql = format!("{}; REVOKE ALL ON {name} FROM {};", definition(&name), catalog.public_roles.join(", "));
+    if catalog.schema_state == SchemaState::Missing {
+        sql = format!("{} {sql}", schema::definition(schema));
     }
-    let forbidden = || {
-        let why = "the table bellwether is missing, and the user may not create it";
-        let other = second_table_warning(catalog).map(|other| format!(". But {other}. Otherwise"));
-        PostgresError::refused(format!("{why}{} let an administrator run: {by_hand}", other.as_deref().unwrap_or(";")))
+    check_may_create(database, catalog, schema, &sql)?;
+    // A table that has appeared since the catalog was read may have rows of this election.
+    let is_overtaken = if database.settings.schema.is_none() {
+        format!("EXISTS (SELECT FROM pg_class c WHERE {IS_OURS})")
+    } else if catalog.schema_state == SchemaState::Missing || catalog.is_schema_marked {
+        format!("(SELECT count(*) FROM pg_class c WHERE {IS_OURS}) <> {}", catalog.table_count)
+    } else {
+        format!("{} <> {}", marked_count(), catalog.marked_count)
     };
+    let block = format!(
+        "BEGIN PERFORM pg_advisory_xact_lock({CREATION_LOCK});
+         IF {is_overtaken} THEN RAISE duplicate_table USING MESSAGE = 'another process has just created a table bellwether'; END IF;
+         {} END",
+        sql.replace("CREATE TABLE IF NOT EXISTS", "CREATE TABLE")
+    );
+    match session.run(&format!("DO {}", literal(&block)), &[], limit).await {
+        Ok(_) => {
+            // Only this process says it, and at once: its connection may not be the one that is kept.
+            if !schema::is_named_for_table(schema) && !session.run(IS_ALONE, &[Some(&name)], limit).await?.is_empty() {
+                warn!("{}", printable(&schema::empty_schema_warning(schema, &catalog.user)));
+            }
+            Ok(())
+        }
+        // Another process was faster.
+        Err(_) if !inspect(session, database).await?.tables.is_empty() => Ok(()),
+        Err(failure) if failure.code == NO_PRIVILEGE => Err(forbidden(catalog, schema, &sql)),
+        Err(failure) => Err(failure),
+    }
+}
+
+fn check_may_create(database: &Database, catalog: &Catalog, schema: &str, sql: &str) -> Result<(), PostgresError> {
+    // A migration that drops its schema creates it again, and would fail if this process were faster.
+    let is_of_application =
+        schema == "public" || database.known().table.is_some() && !schema::is_named_for_table(schema);
+    if catalog.schema_state == SchemaState::Missing && is_of_application {
+        let why =
+            format!("the schema {schema} was dropped; create it again, and grant the user USAGE and CREATE on it");
+        return Err(PostgresError::new(Remedy::PersonIfItLasts, why));
+    }
     if let Some(publication) = &catalog.publication {
         return Err(PostgresError::refused(format!(
             "the table bellwether is missing. It is not created, because the publication {publication} would include it, \
              and each subscriber that lacks it would stop. Use another database, or let an administrator create the table \
-             on each subscriber first, and then here: {by_hand}"
+             on each subscriber first, and then here: {}",
+            by_hand(catalog, schema, sql)
         )));
     }
-    if !catalog.has_schema {
-        return Err(forbidden());
-    }
-    let exists = if database.settings.schema.is_some() {
-        format!("to_regclass({}) IS NOT NULL", literal(&name))
+    if catalog.schema_state == SchemaState::Forbidden { Err(forbidden(catalog, schema, sql)) } else { Ok(()) }
+}
+
+/// A migration that creates its schema again grants the rights a moment later.
+fn forbidden(catalog: &Catalog, schema: &str, sql: &str) -> PostgresError {
+    let why = if catalog.schema_state == SchemaState::Missing {
+        format!("the schema {schema} is missing, and the user lacks the right CREATE on the database;")
     } else {
-        format!("EXISTS (SELECT FROM pg_class c WHERE {IS_OURS})")
+        let other = second_table_warning(catalog).map(|other| format!(". But {other}. Otherwise"));
+        format!("the table bellwether is missing, and the user may not create it{}", other.as_deref().unwrap_or(";"))
     };
-    let block = format!("BEGIN PERFORM pg_advisory_xact_lock({CREATION_LOCK}); IF NOT {exists} THEN {sql} END IF; END");
-    match session.run(&format!("DO {}", literal(&block)), &[], database.settings.connect_timeout).await {
-        Ok(_) => Ok(()),
-        // An older sidecar takes no turn, and may have been faster.
-        Err(_) if !inspect(session, database).await?.tables.is_empty() => Ok(()),
-        Err(failure) if failure.code == NO_PRIVILEGE => Err(forbidden()),
-        Err(failure) => Err(failure),
-    }
+    PostgresError::new(
+        Remedy::PersonIfItLasts,
+        format!("{why} let an administrator run: {}", by_hand(catalog, schema, sql)),
+    )
+}
+
+fn by_hand(Catalog { user, schema_state, .. }: &Catalog, schema: &str, sql: &str) -> String {
+    let sql = format!("{sql} {}", grant(&format!("{schema}.bellwether"), user));
+    if *schema_state == SchemaState::Usable { sql } else { format!("{sql} GRANT USAGE ON SCHEMA {schema} TO {user};") }
 }
 
 fn definition(name: &str) -> String {

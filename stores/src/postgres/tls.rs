@@ -8,11 +8,11 @@ use std::sync::{Arc, Mutex};
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{CertificateError, ClientConfig};
+use rustls::{AlertDescription, CertificateError, ClientConfig};
 use tracing::{info, warn};
 
 use super::certificate::Verifier;
-use super::failure::PostgresError;
+use super::failure::{PostgresError, Remedy};
 use super::parameters::Parameters;
 use super::settings::Host;
 use crate::files::FileFault;
@@ -130,7 +130,10 @@ impl TlsSettings {
     /// The configuration for one connection. It reads files, so it blocks.
     pub(super) fn config(&self) -> Result<Arc<ClientConfig>, PostgresError> {
         self.read().map_err(|(file, fault)| {
-            PostgresError::refused(format!("{}: {} {fault}", file.setting, redacted_path(&file.path)))
+            PostgresError::new(
+                Remedy::PersonIfItLasts,
+                format!("{}: {} {fault}", file.setting, redacted_path(&file.path)),
+            )
         })
     }
 
@@ -220,5 +223,16 @@ pub(super) fn explain(error: &io::Error) -> Option<PostgresError> {
         }
         _ => "check host, port and sslnegotiation",
     };
-    Some(PostgresError::refused(format!("TLS failed: {error}; {fix}")))
+    let remedy = match error {
+        // The server is in trouble, the network has damaged a message, or a new certificate is ahead of this clock.
+        rustls::Error::AlertReceived(
+            AlertDescription::InternalError | AlertDescription::BadRecordMac | AlertDescription::UserCanceled,
+        )
+        | rustls::Error::DecryptError
+        | rustls::Error::InvalidCertificate(
+            CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. },
+        ) => Remedy::TimeOrPerson,
+        _ => Remedy::PersonIfItLasts,
+    };
+    Some(PostgresError::new(remedy, format!("TLS failed: {error}; {fix}")))
 }

@@ -30,6 +30,7 @@ use crate::input::HumanDuration;
 use crate::lock_key::LockKeyName;
 use crate::locks::ExpiryOperation::{Confirm, KeepAlive, Move, ReplaceSession};
 use crate::locks::{Answer, Call, Failure, Limits, Operation, Subject};
+use crate::rotation::Rotation;
 use crate::timestamps::millis;
 
 /// One request costs etcd more than one write in it. This is far below its default `--max-txn-ops` of 128.
@@ -51,6 +52,7 @@ pub(super) struct EtcdClaims {
     user: ClaimsUser,
     for_session: Arc<Pool>,
     for_names: Arc<Pool>,
+    rotation: Rotation,
 }
 
 impl std::fmt::Debug for EtcdClaims {
@@ -115,6 +117,7 @@ impl EtcdClaims {
             user,
             for_session,
             for_names,
+            rotation: Rotation::new(),
         }
     }
 
@@ -136,7 +139,8 @@ impl EtcdClaims {
             Failure::Unavailable(
                 format!("etcd: the files of the credentials were not read within {}", HumanDuration(timeout)).into(),
             )
-        })??;
+        })?;
+        let known = known.map_err(|error| self.rotation.judge(error))?;
         // Whole milliseconds, so that a message usually shows the whole limit.
         let timeout = timeout.saturating_sub(Duration::from_millis(millis(clock::now().boot.since(began))));
         let granted_in = OnceLock::new();
@@ -150,13 +154,18 @@ impl EtcdClaims {
             }
         };
         match result {
-            Ok(outcome) => outcome,
+            Ok(outcome) => {
+                self.rotation.on_accepted();
+                outcome
+            }
             Err(error) if error.kind == CallErrorKind::LeaseNotFound => Ok(vec![Answer::Conflict; operations.len()]),
             Err(error) => {
                 pool.handle_failure(&known, &error).await;
                 // Names follow the session, but not the reverse: a flood of them must not move it.
                 self.for_names.leave(&known);
-                Err(store_error(&known.with_url(&error), &self.keys.prefix).into())
+                let failure = store_error(&known.with_url(&error), &self.keys.prefix);
+                Err(if error.kind == CallErrorKind::Unauthenticated { self.rotation.judge(failure) } else { failure }
+                    .into())
             }
         }
     }

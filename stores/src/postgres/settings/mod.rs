@@ -24,6 +24,8 @@ const HOSTS_MAX: usize = 16;
 /// The values of `target_session_attrs` that allow a primary, in psql and in JDBC. Only a primary is used.
 const WITH_PRIMARY: &[&str] =
     &["any", "read-write", "primary", "prefer-standby", "master", "preferPrimary", "preferSecondary", "preferSlave"];
+/// PostgreSQL cuts longer names.
+const NAME_BYTES_MAX: usize = 63;
 /// The name of a server's Unix socket, before its port.
 const SOCKET_NAME: &str = ".s.PGSQL.";
 /// psql waits for ever. A connection that takes longer than this is probably lost, and a new one is faster.
@@ -134,6 +136,9 @@ impl Settings {
         if let Some(schema) = given.get("schema").filter(|schema| !schema.value.bytes().all(is_plain)) {
             let why = "must be one name of A-Z, a-z, 0-9, _ and -; for others use ALTER ROLE … SET search_path";
             return schema.refuse(why, faults);
+        }
+        if let Some(schema) = given.get("schema").filter(|schema| schema.value.len() > NAME_BYTES_MAX) {
+            return schema.refuse(&format!("is longer than {NAME_BYTES_MAX} bytes; use a shorter name"), faults);
         }
         let (hosts, user) = (hosts?, user?);
         Some(Self {

@@ -108,6 +108,8 @@ impl Postgres {
         server.create_user(USER, PASSWORD)?;
         // Before version 15 everybody may create tables.
         server.sql(&format!("REVOKE CREATE ON SCHEMA public FROM PUBLIC; GRANT CREATE ON SCHEMA public TO {USER}"))?;
+        // The database is an application's. In an empty one, the first process would warn.
+        server.sql("CREATE TABLE of_application ()")?;
         Ok(server)
     }
 

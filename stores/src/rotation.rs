@@ -1,0 +1,74 @@
+//! Credentials that have worked can be refused for a while, because the server and the files do not change at the same moment.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use crate::clock;
+use crate::contract::StoreError;
+use crate::time::Instant;
+
+/// A kubelet needs up to a minute and a half to bring a changed Secret into a pod.
+const ROTATION_MAX: Duration = Duration::from_secs(120);
+
+/// Tells a refusal that may still pass from a final one.
+pub(crate) struct Rotation(Mutex<State>);
+
+#[derive(Clone, Copy)]
+enum State {
+    NeverAccepted,
+    Accepted,
+    RefusedSince(Instant),
+}
+
+impl Rotation {
+    pub(crate) const fn new() -> Self {
+        Self(Mutex::new(State::NeverAccepted))
+    }
+
+    pub(crate) fn on_accepted(&self) {
+        *self.state() = State::Accepted;
+    }
+
+    /// Returns whether the refusal may still pass. A wrong setting never does, so it is reported at once.
+    pub(crate) fn on_refused(&self, now: Instant) -> bool {
+        let mut state = self.state();
+        match *state {
+            State::NeverAccepted => false,
+            State::Accepted => {
+                *state = State::RefusedSince(now);
+                true
+            }
+            State::RefusedSince(first) => now.since(first) < ROTATION_MAX,
+        }
+    }
+
+    /// The same for a failure of the credentials or of their files.
+    pub(crate) fn judge(&self, error: StoreError) -> StoreError {
+        match error {
+            StoreError::Refused(why) if self.on_refused(clock::now().boot) => StoreError::Unavailable(why),
+            StoreError::Refused(_) | StoreError::Unavailable(_) | StoreError::OtherLock(_) | StoreError::Bug(_) => {
+                error
+            }
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_credentials_that_have_worked_get_time_and_each_rotation_gets_it_anew() {
+        let (rotation, start) = (Rotation::new(), clock::now().boot);
+        assert!(!rotation.on_refused(start));
+        for first in [start, start.after(ROTATION_MAX * 2)] {
+            rotation.on_accepted();
+            assert!(rotation.on_refused(first) && rotation.on_refused(first.after(ROTATION_MAX / 2)));
+            assert!(!rotation.on_refused(first.after(ROTATION_MAX)));
+        }
+    }
+}
