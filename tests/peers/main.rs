@@ -12,6 +12,7 @@ mod document;
 mod fencing;
 mod fixture;
 mod load_balancers;
+mod migrations;
 mod queue;
 mod script;
 mod sidecar;

@@ -31,7 +31,9 @@ impl Script {
     pub fn start(text: &str, files: &[(&str, &str)], environment: &[(String, String)]) -> Result<Self> {
         let folder = TempDir::new()?;
         for (name, content) in files {
-            fs::write(folder.path().join(name), content)?;
+            let file = folder.path().join(name);
+            fs::create_dir_all(file.parent().context("a file has a folder")?)?;
+            fs::write(file, content)?;
         }
         fs::write(folder.path().join("script"), text)?;
         let mut command = Command::new("bash");

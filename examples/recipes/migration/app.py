@@ -1,4 +1,7 @@
-"""A migration at the start. One replica migrates. The others wait, find nothing to do, and only then serve."""
+"""A migration at the start. One replica migrates. The others wait, find nothing to do, and only then serve.
+
+If the lock is in the PostgreSQL that you migrate, give the sidecars a URL with ?schema=bellwether.
+"""
 
 import os
 import sqlite3

@@ -45,7 +45,8 @@ Exit codes:
 Examples:
   bellwether lock migrate -- ./manage.py migrate
   bellwether lock migrate --namespace shop --election web \\
-    --postgres-url postgres://web@db/web -- ./manage.py migrate
+    --postgres-url 'postgres://web@db/web?schema=bellwether' \\
+    -- ./manage.py migrate
   bellwether lock \"import-$customer\" --wait 0s --conflict-exit-code 0 -- ./import \"$customer\"
   bellwether lock backup --of 2 --election web --etcd-endpoints http://etcd-0:2379 -- ./backup";
 
