@@ -16,13 +16,16 @@ fn waiters_outlast_a_synchronous_replica_server_that_is_away_and_say_why() -> Re
     primary.sql("ALTER SYSTEM SET synchronous_standby_names = '*'; SELECT pg_reload_conf()")?;
     primary.wait_until("SELECT count(*) = 1 FROM pg_stat_replication WHERE sync_state = 'sync'")?;
     let sidecar = leading(sidecar("test", &primary.url()))?;
-    assert_eq!(LockRun::start(lock(&primary.url(), "true"))?.end()?.0, Some(0));
-
-    replica.stop()?;
-    let back = Moment::now().after(Duration::from_secs(8));
+    let mut holder = LockRun::hold(&primary.url())?;
     let mut through_sidecar = bellwether();
     through_sidecar.args(["lock", "migrate", "--api", &format!("http://{}", sidecar.http()), "--", "true"]);
     let waiters = [LockRun::start(lock(&primary.url(), "true"))?, LockRun::start(through_sidecar)?];
+    primary.wait_until("SELECT count(*) = 3 FROM bellwether WHERE election = 'test/sessions'")?;
+
+    replica.stop()?;
+    let back = Moment::now().after(Duration::from_secs(8));
+    // The first claim then waits for its commit, and keeps the rows locked that all later ones need.
+    holder.release()?;
     for waiter in &waiters {
         wait_for("the waiter says something", || Ok(!waiter.said()?.is_empty()))?;
     }
