@@ -13,6 +13,7 @@ password, one newline at its end is removed."
     };
 }
 
+mod advice;
 mod ask;
 mod exec;
 mod exit;
@@ -32,13 +33,13 @@ mod variables;
 use std::ffi::OsString;
 use std::future::Future;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 pub use exit::Exit;
 
 use crate::api::block_sigcont;
-use crate::input::{ConfigFault, PASSWORD_VARIABLE, printable, variable};
+use crate::input::{ConfigFault, printable, variable};
 use crate::settings::{NamedLockFlags, OnceFlags, RunFlags, StatusFlags};
 use exec::ExecFlags;
 use guard::GuardFlags;
@@ -176,31 +177,8 @@ fn refuse(command: &str, faults: &[ConfigFault]) -> Exit {
 
 /// Prints what clap reports: the help, the version or an error of usage.
 fn usage(error: &clap::Error, arguments: &[OsString]) -> Exit {
-    let unknown = match (error.kind(), error.get(ContextKind::InvalidArg)) {
-        (ErrorKind::UnknownArgument, Some(ContextValue::String(word))) => word.as_str(),
-        _ => "",
-    };
-    if unknown.contains(['=', '@']) {
-        print_error(
-            "error: an argument belongs to no flag, and is not shown because it may contain a password; put each value \
-             behind its flag, in quotes if it has spaces\n",
-        );
-        return Exit::Configuration;
-    }
-    if unknown == "--etcd-password" {
-        print_error(&format!(
-            "error: --etcd-password: does not exist, because everyone on the machine can read command lines; put the \
-             password into a file and give --etcd-password-file, or set the environment variable {PASSWORD_VARIABLE}\n"
-        ));
-        return Exit::Configuration;
-    }
-    // flock and etcdctl need no `--`, and clap's tip would make a wrong flag the command.
-    if !unknown.is_empty()
-        && error.get(ContextKind::SuggestedArg).is_none()
-        && arguments.get(1).is_some_and(|name| name == "lock")
-    {
-        let why = "is not expected here; write the command after --, and set the time to wait with --wait";
-        print_error(&format!("error: '{}' {why}\nUsage: {}\n", printable(unknown), lock::USAGE));
+    if let Some(advice) = advice::for_error(error, arguments) {
+        print_error(&advice);
         return Exit::Configuration;
     }
     // A closed output is not an error of this program.

@@ -64,3 +64,35 @@ fn wrong_usage_has_exit_code_64_like_an_invalid_configuration() {
         assert!(said.err.contains("Usage: bellwether") || said.err.contains("--help"), "{}", said.err);
     }
 }
+
+#[test]
+fn a_wrong_word_gets_advice_that_works() {
+    for (line, advice) in [
+        ("lock name --http localhost:1 -- true", "'--http' is not a flag of bellwether lock; use --api\n"),
+        ("once job --http=localhost:1 -- true", "use --api\n"),
+        ("status --http localhost:1", "use --api\n"),
+        ("probe leader --http localhost:1", "use --api\n"),
+        ("exec --api localhost:1 -- true", "use --http\n"),
+        ("lock name --ttl 5s -- true", "use --lease-ttl\n"),
+        ("lock -n name -- true", "use --wait 0s\n"),
+        ("once job --conflict-exit-code 0 -- true", "use --skipped-exit-code\n"),
+        ("lock name --keepalive-interval 1s -- true", "only of: run, exec\n"),
+        ("run --restart always", "only of: exec\n"),
+        ("lock name --wiat 1s -- true", "did you mean --wait?\n"),
+        ("lock name --standalone 1 -- true", "is not a flag of bellwether lock\n"),
+        ("once job echo hi", "write the command after --\n"),
+        ("exec echo hi", "write the command after --\n"),
+        ("run -- echo hi", "use bellwether exec\n"),
+        ("shards", "see docs/shards.md\n"),
+        ("help shards", "see docs/shards.md\n"),
+        ("leader", "bellwether status shows the leader\n"),
+        ("cron", "bellwether once runs"),
+        ("stauts", "did you mean status?\n"),
+        ("gaurd", "choose one of run, exec, once, lock, status, resign, probe\n"),
+        ("postgres://app:secret@db", "is not shown"),
+    ] {
+        let said = say(&line.split(' ').collect::<Vec<_>>());
+        let misleads = ["guard", "'-- -", "secret"].iter().any(|word| said.err.contains(word));
+        assert!(said.code == Some(64) && said.err.contains(advice) && !misleads, "{line}: {said:?}");
+    }
+}
