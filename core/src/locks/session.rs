@@ -389,13 +389,16 @@ impl OpenSession {
         let sent = if Protection::LatestSend.is_off() { now } else { sent };
         let margin = if Protection::NoMargin.is_off() { Duration::ZERO } else { timings.safety_margin() };
         let until = Until::from_renewal(sent, lease, margin);
+        // No answer outlasts the right. An owner needs a part of each answer to stop its work, and cannot tell a late
+        // renewal from an outage.
+        let half = timings.lease_ttl().saturating_sub(timings.safety_margin()) / 2;
         Self {
             id,
             version,
             granted_in,
             until,
             renewed: sent.boot,
-            step: Step::Renew(sent.boot.after(timings.keepalive_interval())),
+            step: Step::Renew(sent.boot.after(timings.keepalive_interval().min(half))),
         }
     }
 
