@@ -15,8 +15,10 @@ use signal_hook::consts::{
     SIGALRM, SIGCONT, SIGHUP, SIGINT, SIGIO, SIGPROF, SIGQUIT, SIGTERM, SIGTSTP, SIGURG, SIGUSR1, SIGUSR2, SIGVTALRM,
     SIGWINCH, SIGXCPU, SIGXFSZ,
 };
+use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 use signal_hook::low_level::{exit, register, unregister};
 use signal_hook::{SigId, iterator::backend::Handle};
+use signal_hook_tokio::SignalsInfo;
 
 use crate::clock;
 use crate::time::Instant;
@@ -70,17 +72,26 @@ fn is_ignored(signal: i32) -> bool {
     }
 }
 
-/// Makes this signal end the process if it is a second stop. `first_stop` is the boot clock's time of the first one in
-/// nanoseconds, or 0.
-fn exit_on_second_stop(signal: i32, first_stop: Arc<AtomicU64>) -> io::Result<SigId> {
+/// What the handlers of SIGTERM and SIGINT share with [`Signals`].
+#[derive(Default)]
+struct Stops {
+    /// The boot clock's time of the first one in nanoseconds, or 0.
+    first: AtomicU64,
+    /// Bit n is set if signal n does not end the process now.
+    exempt: AtomicU64,
+}
+
+/// Makes this signal end the process if it is a second stop.
+fn exit_on_second_stop(signal: i32, stops: Arc<Stops>) -> io::Result<SigId> {
     let action = move || {
         let now = clock::now().boot;
-        let first = first_stop.compare_exchange(0, now.nanos(), Ordering::SeqCst, Ordering::SeqCst);
-        if first.is_err_and(|first| now.since(Instant::from_nanos(first)) >= ONE_STOP_WITHIN) {
+        let first = stops.first.compare_exchange(0, now.nanos(), Ordering::SeqCst, Ordering::SeqCst);
+        let is_second = first.is_err_and(|first| now.since(Instant::from_nanos(first)) >= ONE_STOP_WITHIN);
+        if is_second && stops.exempt.load(Ordering::SeqCst) & (1 << signal) == 0 {
             exit(128 + signal);
         }
     };
-    // SAFETY: the action uses an atomic, clock_gettime(2) and _exit(2), which signal-safety(7) allows.
+    // SAFETY: the action uses atomics, clock_gettime(2) and _exit(2), which signal-safety(7) allows.
     #[expect(unsafe_code, reason = "a signal action; why it may run at any point is said above")]
     unsafe {
         register(signal, action)
@@ -113,9 +124,10 @@ impl Signal {
 ///
 /// [`Signals::next`] reports the first SIGTERM or SIGINT. Another one of either kind, [`ONE_STOP_WITHIN`] or more later,
 /// ends the process at once with the exit code 128 + its number. The signal handler does that, so it works even when
-/// `next` is not called any more.
+/// `next` is not called any more. [`Signals::exempt`] turns this off.
 pub struct Signals {
-    stream: signal_hook_tokio::Signals,
+    stream: SignalsInfo<WithRawSiginfo>,
+    stops: Arc<Stops>,
     handle: Handle,
     actions: Vec<SigId>,
     /// The stop signal that `next` last returned, and when.
@@ -131,36 +143,47 @@ impl Signals {
         CALLER_IGNORES_SIGHUP.fetch_or(is_ignored(SIGHUP), Ordering::Relaxed);
         let mut wanted = vec![SIGTERM, SIGINT];
         wanted.retain(|signal| !is_ignored(*signal));
-        let first_stop = Arc::new(AtomicU64::new(0));
-        let actions = wanted.iter().map(|signal| exit_on_second_stop(*signal, Arc::clone(&first_stop)));
+        let stops = Arc::new(Stops::default());
+        let actions = wanted.iter().map(|signal| exit_on_second_stop(*signal, Arc::clone(&stops)));
         let actions = actions.collect::<io::Result<_>>()?;
         wanted.push(SIGHUP);
         if for_a_command {
             let others = COMMAND_SIGNALS.into_iter().chain(SIGRTMIN()..=SIGRTMAX());
             wanted.extend(others.filter(|signal| !is_ignored(*signal)));
         }
-        let stream = signal_hook_tokio::Signals::new(wanted)?;
+        let stream = SignalsInfo::<WithRawSiginfo>::new(wanted)?;
         let handle = stream.handle();
-        Ok(Self { stream, handle, actions, last_stop: None })
+        Ok(Self { stream, stops, handle, actions, last_stop: None })
     }
 
-    /// The next signal. Cancel-safe: a signal that was not returned is returned next time. Several of one
-    /// kind that arrive together are returned once, and so is a stop signal that repeats within [`ONE_STOP_WITHIN`].
+    /// From now on these stop signals never end the process, and the others do again.
+    pub fn exempt(&self, signals: &[i32]) {
+        let exempt = signals.iter().fold(0, |bits, signal| bits | (1 << signal));
+        // A signal that was meant for a command must not prevent the release that follows its end.
+        if self.stops.exempt.load(Ordering::SeqCst) & !exempt != 0 && self.stops.first.load(Ordering::SeqCst) != 0 {
+            self.stops.first.store(clock::now().boot.nanos(), Ordering::SeqCst);
+        }
+        self.stops.exempt.store(exempt, Ordering::SeqCst);
+    }
+
+    /// The next signal. Cancel-safe: a signal that was not returned is returned next time. A stop signal that a process
+    /// repeats within [`ONE_STOP_WITHIN`] is returned once. Each key on a terminal counts.
     pub async fn next(&mut self) -> Signal {
         loop {
-            match self.stream.next().await {
-                Some(number @ (SIGTERM | SIGINT | SIGQUIT)) => {
+            // Only `drop` closes the handle.
+            let Some(info) = self.stream.next().await else { return std::future::pending().await };
+            match info.si_signo {
+                number @ (SIGTERM | SIGINT | SIGQUIT) => {
                     let now = clock::now().boot;
                     // Another signal is no copy: Java answers SIGQUIT with its stack traces, and ends only on SIGTERM.
-                    if self.last_stop.is_none_or(|(last, at)| last != number || now.since(at) >= ONE_STOP_WITHIN) {
+                    let is_new = |(last, at)| last != number || now.since(at) >= ONE_STOP_WITHIN;
+                    if info.si_code == libc::SI_KERNEL || self.last_stop.is_none_or(is_new) {
                         self.last_stop = Some((number, now));
                         return Signal::Stop(number);
                     }
                 }
-                Some(SIGHUP) => return Signal::Reload,
-                Some(number) => return Signal::Other(number),
-                // Only `drop` closes the handle.
-                None => return std::future::pending().await,
+                SIGHUP => return Signal::Reload,
+                number => return Signal::Other(number),
             }
         }
     }

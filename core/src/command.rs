@@ -5,6 +5,46 @@ use std::time::Duration;
 
 use crate::time::{ClockReading, Instant, Until};
 
+/// The exit code after `--max-run`, the same as that of timeout(1).
+pub const TIMED_OUT: u8 = 124;
+/// The time from SIGTERM to SIGKILL after `--max-run`, as with `docker stop`.
+const TIME_OUT_GRACE: Duration = Duration::from_secs(10);
+
+/// `--max-run` of a command that has started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MaxRun {
+    Unlimited,
+    At(Instant),
+    Reached,
+}
+
+impl MaxRun {
+    pub(crate) fn starting(now: Instant, most: Option<Duration>) -> Self {
+        most.map_or(Self::Unlimited, |most| Self::At(now.after(most)))
+    }
+
+    /// The earlier of its own timeout and this one.
+    pub(crate) fn timeout_or(self, other: Option<Instant>) -> Option<Instant> {
+        match self {
+            Self::At(at) => Some(other.map_or(at, |other| other.min(at))),
+            Self::Unlimited | Self::Reached => other,
+        }
+    }
+
+    /// The actions that stop the command and say so, if the limit is reached now.
+    pub(crate) fn handle_timeout<Request, Grant, Notice, Result>(
+        &mut self,
+        now: Instant,
+        notice: Notice,
+    ) -> Vec<CommandAction<Request, Grant, Notice, Result>> {
+        if !matches!(*self, Self::At(at) if at <= now) {
+            return Vec::new();
+        }
+        *self = Self::Reached;
+        vec![CommandAction::StopWithin(TIME_OUT_GRACE), CommandAction::Tell(notice)]
+    }
+}
+
 /// When a command must be stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StopTimes {

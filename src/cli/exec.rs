@@ -31,7 +31,7 @@ and with a Lease BELLWETHER_LEASE_NAME.
 
 Signals:
   TERM, INT, QUIT  sent to the command first; when it has ended, bellwether stands down in order;
-                   a second TERM or INT exits at once, and the command is still stopped
+                   a second TERM exits at once, and the command is still stopped; a second INT goes to the command
   HUP              read certificates and password again; also sent to the command
   others           sent only to the command
   A signal that is ignored at the start, as HUP below nohup, is not sent to the command and does not stop bellwether.
@@ -47,8 +47,8 @@ Exit codes:
   128+n  signal n ended the command; or a second signal n ended bellwether
   other  the command ended by itself, with this code
 
-A command that ends by itself runs on each replica in turn, which suits a database migration. For cron jobs, use \
-bellwether once.
+A command that ends by itself runs on each replica in turn. For a database migration, use bellwether lock, and for cron \
+jobs bellwether once.
 
 Examples:
   bellwether exec --election mail --lock file -- /usr/local/bin/send-mail --forever

@@ -51,6 +51,7 @@ const LOCK: &[Line] = &[
     ("name", "The name of the lock, the same on all machines"),
     ("command", "The command to run, with its arguments"),
     ("wait", "How long to wait for the lock [default: no limit]"),
+    ("max_run", "Stop the command after this time"),
     ("of", "So many commands may hold the lock at a time [default: 1]"),
     ("conflict_exit_code", "The exit code if others still hold the lock [default: 75]"),
 ];

@@ -1,6 +1,10 @@
 //! The start and the end of a process that runs one command: `bellwether once` and `bellwether lock`.
 
+use std::borrow::Cow;
+use std::ffi::OsStr;
 use std::io;
+use std::path::Path;
+use std::time::Duration;
 
 use rustls::crypto::GetRandomFailed;
 use rustls::crypto::ring::default_provider;
@@ -9,6 +13,7 @@ use signal_hook::low_level::emulate_default_handler;
 use thiserror::Error;
 
 use super::exit::Exit;
+use crate::input::HumanDuration;
 use crate::signals::{Signals, restore_default_sigchld};
 use crate::telemetry::logs;
 use crate::work::{self, Supervised, WorkError};
@@ -31,6 +36,16 @@ pub(super) fn random() -> Result<u128, StartError> {
     let filled = default_provider().secure_random.fill(&mut bytes);
     filled.map_err(|GetRandomFailed| StartError::NoRandomness)?;
     Ok(u128::from_ne_bytes(bytes))
+}
+
+/// What others may know of a command. Arguments can contain secrets, and folders can differ between machines.
+pub(super) fn name_of(program: &OsStr) -> Option<Cow<'_, str>> {
+    Path::new(program).file_name().map(OsStr::to_string_lossy)
+}
+
+/// What follows "the command" when it has reached this `--max-run`.
+pub(super) fn timed_out(max_run: Option<Duration>) -> String {
+    format!("has reached --max-run {}, and is stopped", HumanDuration(max_run.unwrap_or_default()))
 }
 
 pub(super) fn prepare() -> Result<Signals, StartError> {

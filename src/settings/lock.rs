@@ -8,7 +8,7 @@ use super::client::ApiFlags;
 use super::environment::ProcessEnvironment;
 use super::source::{Source, Target, UnknownNamespace, parse_target, takes_source};
 use super::timings::{TimingFlags, parse_timings};
-use super::work::takes_exit_code;
+use super::work::{parse_max_run, takes_exit_code};
 use crate::ids::{Epoch, Identity};
 use crate::input::{ConfigFault, FaultPhrase, Faults, Flag, Setting, Takes, flags};
 use crate::locks::{LockName, SLOTS_MAX};
@@ -35,6 +35,8 @@ flags! {
         /// How long to wait for the lock; 0s: not at all. After a crash of its holder or a restart of PostgreSQL, it can
         /// take one lease longer to find out whether the lock is free [default: no limit]
         wait: Flag<Duration> = Takes::duration(),
+        /// Stop the command after this time, and exit with 124. The wait does not count [default: no limit]
+        max_run: Flag<Duration> = Takes::duration(),
         /// So many commands may hold the lock at a time, each with its own BELLWETHER_INDEX: 1 to 1024 [default: 1]
         of: Flag<u16> = Takes::value("NUMBER", parse_slots),
         /// Exit with this code and without a message if others still hold the lock after --wait: 0 to 255 [default: 75]
@@ -62,6 +64,8 @@ pub struct LockConfig {
     pub target: Target,
     /// `--wait`; `None`: no limit.
     pub wait: Option<Duration>,
+    /// `--max-run`; `None`: no limit.
+    pub max_run: Option<Duration>,
     /// `--of`
     pub of: u16,
     /// `--conflict-exit-code`
@@ -105,6 +109,7 @@ impl LockConfig {
             }
         }
         let (wait, of) = (faults.read(&flags.wait), faults.read_or(&flags.of, 1));
+        let max_run = parse_max_run(&flags.max_run, &mut faults);
         let conflict_exit_code = faults.read(&flags.conflict_exit_code);
         if !flags.wait.is_set() {
             faults
@@ -124,6 +129,7 @@ impl LockConfig {
                 name: name?,
                 target: target?,
                 wait,
+                max_run: max_run.ok()?,
                 of: of?,
                 conflict_exit_code,
                 timings: timings?,

@@ -8,7 +8,7 @@ use super::candidate::takes_identity;
 use super::client::ApiFlags;
 use super::source::{Source, Target, UnknownNamespace, parse_target, takes_source};
 use super::timings::{TimingFlags, parse_timings};
-use super::work::takes_exit_code;
+use super::work::{parse_max_run, takes_exit_code};
 use crate::clock;
 use crate::ids::Identity;
 use crate::input::{ConfigFault, FaultPhrase, Faults, Flag, Setting, Takes, flags, parse_duration};
@@ -221,12 +221,11 @@ fn parse_schedule(text: &str, flags: &JobFlags, faults: &mut Faults) -> Option<J
 fn parse_limits(flags: &JobFlags, faults: &mut Faults) -> Option<RunLimits> {
     let take_over = faults.read_or(&flags.take_over, false);
     let wait = faults.read_or(&flags.wait, WAIT_DEFAULT);
-    let max_run = faults.read(&flags.max_run);
+    let max_run = parse_max_run(&flags.max_run, faults);
     let timings = TimingFlags { lease_ttl: flags.lease_ttl.clone(), ..TimingFlags::default() };
     let timings = parse_timings(&timings, StopTime::Default, None, faults)?;
     let keep_alive = KeepAlive::new(timings.lease_ttl(), take_over?).expect("a run has the limits of a lease");
-    // As with timeout(1), 0 is no limit.
-    Some(RunLimits { keep_alive, timings, wait: wait?, max_run: max_run.ok()?.filter(|most| !most.is_zero()) })
+    Some(RunLimits { keep_alive, timings, wait: wait?, max_run: max_run.ok()? })
 }
 
 fn parse_interval(text: &str) -> Result<JobInterval, FaultPhrase> {

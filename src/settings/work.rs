@@ -109,6 +109,11 @@ fn parse_hook_timeout(flag: &Flag<Duration>, faults: &mut Faults) -> Option<Dura
     Some(timeout)
 }
 
+/// As with timeout(1), 0 is no limit.
+pub(super) fn parse_max_run(flag: &Flag<Duration>, faults: &mut Faults) -> Result<Option<Duration>, AlreadyReported> {
+    Ok(faults.read(flag)?.filter(|most| !most.is_zero()))
+}
+
 pub(super) fn takes_exit_code() -> Takes<u8> {
     Takes::value("NUMBER", |text| text.parse().map_err(|_why| "is not an exit code; choose 0 to 255".into()))
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::OptionFuture;
-use signal_hook::consts::SIGTSTP;
+use signal_hook::consts::{SIGINT, SIGTSTP};
 use tokio::sync::mpsc;
 use tokio::task::{JoinError, JoinSet};
 use tracing::{info, warn};
@@ -131,6 +131,8 @@ impl Process {
         if let Some(id) = self.settled.take() {
             return Ok(Input::Event(Event::AnswersSettled { id }));
         }
+        // A second Ctrl-C is for the command. Its stop has a time limit, and the lock is released after it.
+        self.signals.exempt(if self.work.runs_command() { &[SIGINT] } else { &[] });
         tokio::select! {
             report = self.election.next_input() => Ok(match report? {
                 None => Input::Tick,

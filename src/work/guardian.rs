@@ -23,15 +23,16 @@ use nix::sys::socket::{AddressFamily, SockaddrLike as _, SockaddrStorage, getsoc
 use nix::sys::time::TimeSpec;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 use nix::unistd::{Pid, getpid, getppid, setsid};
-use signal_hook::consts::{SIGCONT, SIGINT, SIGKILL, SIGQUIT, SIGTERM};
+use signal_hook::consts::{SIGCONT, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM};
 use thiserror::Error;
 
+use super::leftovers::{LeftoverAction, LeftoverPlan};
 use super::plan::{StopAction, StopPlan};
 use super::processes::{
-    GUARDIAN_NAME, ProcessStat, any_ended, descendants, exit_of, has_children, next_kill_delay, reap, signal,
-    signal_group, unguarded_descendants,
+    FAST_KILLS_MAX, GUARDIAN_NAME, ProcessStat, any_ended, descendants, exit_of, has_children, live_descendants,
+    names_of, next_kill_delay, reap, signal, signal_group, unguarded_descendants,
 };
-use super::protocol::{GuardianMessage, GuardianOrder, LineBuffer, ProcessExit};
+use super::protocol::{GuardianMessage, GuardianOrder, LeftoverFate, LeftoverReport, LineBuffer, ProcessExit};
 use crate::clock;
 use crate::time::{ClockReading, Instant};
 
@@ -117,6 +118,17 @@ enum CommandPhase {
     Over,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum CommandKind {
+    /// Bellwether stops it with an order, and other signals mean nothing to the guardian.
+    OfLeader,
+    /// A signal asks it to end, and it has no time limit for that.
+    Standalone {
+        /// It is false after such a signal.
+        may_leave_processes: bool,
+    },
+}
+
 struct Guardian {
     bellwether: UnixStream,
     lines: LineBuffer,
@@ -125,9 +137,13 @@ struct Guardian {
     children: SignalFd,
     timer: TimerFd,
     command: Command,
-    /// It is false once a signal has asked the command to end.
-    may_leave_processes: bool,
+    kind: CommandKind,
     plan: Option<StopPlan>,
+    leftovers: LeftoverPlan,
+    /// The live processes at the last look after the end of the command.
+    left: Vec<ProcessStat>,
+    /// Bellwether knows which processes are stopped.
+    has_named_leftovers: bool,
     /// How often it has sent SIGKILL.
     kills: u32,
     phase: CommandPhase,
@@ -146,6 +162,8 @@ impl Guardian {
         let Some((program, arguments)) = argv.split_first() else { return Err(GuardianError::NoSocket) };
         let mut command = Command::new(program);
         command.args(arguments);
+        let kind =
+            if input.is_some() { CommandKind::Standalone { may_leave_processes } } else { CommandKind::OfLeader };
         match input {
             Some(input) => in_own_session(command.stdin(input)),
             None => command.stdin(Stdio::null()).process_group(0),
@@ -157,8 +175,11 @@ impl Guardian {
             children: SignalFd::with_flags(&child_signal, flags)?,
             timer: TimerFd::new(ClockId::CLOCK_BOOTTIME, TimerFlags::TFD_NONBLOCK | TimerFlags::TFD_CLOEXEC)?,
             command,
-            may_leave_processes,
+            kind,
             plan: None,
+            leftovers: LeftoverPlan::default(),
+            left: Vec::new(),
+            has_named_leftovers: false,
             kills: 0,
             phase: CommandPhase::Waiting,
         })
@@ -170,6 +191,7 @@ impl Guardian {
             self.listen()?;
             self.start_if_due();
             self.reap_children();
+            self.tend_leftovers();
             self.act();
             self.arm()?;
         }
@@ -229,21 +251,51 @@ impl Guardian {
         match (order, &mut self.plan) {
             (GuardianOrder::Until(deadline), None) => self.plan = Some(StopPlan::new(deadline)),
             (GuardianOrder::Until(deadline), Some(plan)) => plan.extend(deadline),
-            (GuardianOrder::Signal(number), _) => {
-                if [SIGTERM, SIGINT, SIGQUIT].contains(&number) {
-                    self.may_leave_processes = false;
-                }
-                if let CommandPhase::Running(leader) = self.phase {
-                    signal_group(leader, number);
-                }
-            }
+            (GuardianOrder::Signal(number), _) => self.pass_on(number),
             (GuardianOrder::Stop { first, kill_at }, Some(plan)) => plan.stop(now, first, kill_at),
             (GuardianOrder::Grace(kill_at), Some(plan)) => plan.stop_with_grace(kill_at),
             (GuardianOrder::Stop { .. } | GuardianOrder::Grace(_), None) => self.phase = CommandPhase::Over,
         }
     }
 
-    fn send_message(&mut self, message: GuardianMessage) {
+    fn pass_on(&mut self, number: i32) {
+        // The command may have ended just now, and the signal must not hit what it has left without a word.
+        self.reap_children();
+        self.tend_leftovers();
+        let (CommandPhase::Running(leader) | CommandPhase::Leftovers(leader)) = self.phase else { return };
+        if let CommandKind::Standalone { may_leave_processes } = &mut self.kind
+            && [SIGTERM, SIGINT, SIGQUIT, SIGHUP].contains(&number)
+        {
+            // SIGHUP also asks a program to read its settings again.
+            *may_leave_processes &= number == SIGHUP;
+            if !self.leftovers.on_request(clock::now().boot, number, leader, &live_descendants()) {
+                return self.cut_leftovers_short(number);
+            }
+        }
+        if !self.leftovers.is_tolerating() {
+            signal_group(leader, number);
+        }
+    }
+
+    /// They may have had work to finish, so the run is no success.
+    fn cut_leftovers_short(&mut self, number: i32) {
+        if self.leftovers.has_succeeded() {
+            self.send_message(&GuardianMessage::Exited(ProcessExit::Signal(number)));
+        }
+        self.abandon();
+    }
+
+    fn abandon(&mut self) {
+        if let Some(plan) = &mut self.plan {
+            plan.abandon(clock::now());
+        }
+    }
+
+    fn report(&mut self, fate: LeftoverFate, names: String) {
+        self.send_message(&GuardianMessage::Left(LeftoverReport { fate, names }));
+    }
+
+    fn send_message(&mut self, message: &GuardianMessage) {
         // If this fails, bellwether is dead or frozen. The guardian does not wait for it.
         let _dead_or_frozen = self.bellwether.write_all(message.to_string().as_bytes());
     }
@@ -251,7 +303,7 @@ impl Guardian {
     fn start_if_due(&mut self) {
         let (CommandPhase::Waiting, Some(plan)) = (self.phase, &self.plan) else { return };
         if plan.is_stopping() || plan.has_expired(clock::now()) {
-            self.never_started(GuardianMessage::Late);
+            self.never_started(&GuardianMessage::Late);
             return;
         }
         let (last_moment, socket) = (plan.start_before(clock::now()), self.bellwether.as_raw_fd());
@@ -268,15 +320,15 @@ impl Guardian {
                 self.phase = CommandPhase::Running(Pid::from_raw(i32::try_from(child.id()).unwrap_or(i32::MAX)));
             }
             Err(error) if error.raw_os_error() == Some(Errno::ETIME as i32) => {
-                self.never_started(GuardianMessage::Late);
+                self.never_started(&GuardianMessage::Late);
             }
-            Err(error) => self.never_started(GuardianMessage::Refused(error.raw_os_error().unwrap_or(0))),
+            Err(error) => self.never_started(&GuardianMessage::Refused(error.raw_os_error().unwrap_or(0))),
         }
     }
 
-    fn never_started(&mut self, why: GuardianMessage) {
+    fn never_started(&mut self, why: &GuardianMessage) {
         self.send_message(why);
-        self.send_message(GuardianMessage::Gone);
+        self.send_message(&GuardianMessage::Gone);
         self.phase = CommandPhase::Over;
     }
 
@@ -298,7 +350,8 @@ impl Guardian {
             for dead in family.iter().filter(|process| process.zombie && process.pid != leader) {
                 reap(dead.pid);
             }
-            if family.iter().all(|process| process.zombie) {
+            self.left = family.into_iter().filter(|process| !process.zombie).collect();
+            if self.left.is_empty() {
                 reap(leader);
                 self.phase = CommandPhase::Strays;
             }
@@ -307,8 +360,10 @@ impl Guardian {
             while let Some(ended) = any_ended() {
                 reap(ended);
             }
-            if !has_children() {
-                self.send_message(GuardianMessage::Gone);
+            if has_children() {
+                self.left = live_descendants();
+            } else {
+                self.send_message(&GuardianMessage::Gone);
                 self.phase = CommandPhase::Over;
             }
         }
@@ -317,33 +372,67 @@ impl Guardian {
     fn command_ended(&mut self, leader: Pid) {
         let (ending, now) = (exit_of(leader), clock::now());
         if let Some(ending) = ending {
-            self.send_message(GuardianMessage::Exited(ending));
+            self.send_message(&GuardianMessage::Exited(ending));
         }
         self.phase = CommandPhase::Leftovers(leader);
-        let Some(plan) = &mut self.plan else { return };
+        self.leftovers.on_end(now.boot, ending);
+        let Some(plan) = &self.plan else { return };
         let by_itself = matches!(ending, Some(ProcessExit::Code(_))) && !plan.is_stopping() && !plan.has_expired(now);
-        if self.may_leave_processes && by_itself {
-            self.send_message(GuardianMessage::Gone);
+        if by_itself && self.kind == (CommandKind::Standalone { may_leave_processes: true }) {
+            self.send_message(&GuardianMessage::Gone);
             reap(leader);
             self.phase = CommandPhase::Over;
-        } else if !plan.is_in_grace() {
-            // A grace is for all processes: a shell dies of SIGTERM at once, while its children clean up.
-            plan.abandon(now);
+        }
+    }
+
+    const fn has_leftovers(&self) -> bool {
+        matches!(self.phase, CommandPhase::Leftovers(_) | CommandPhase::Strays)
+    }
+
+    /// A stop that has begun is for all processes, and has its own times.
+    fn tend_leftovers(&mut self) {
+        if !self.has_leftovers() || self.plan.as_ref().is_none_or(StopPlan::is_stopping) {
+            return;
+        }
+        let now = clock::now();
+        // The deadline comes first, so that bellwether learns of it.
+        if self.plan.as_ref().is_some_and(|plan| plan.has_expired(now)) {
+            return;
+        }
+        for action in self.leftovers.actions(now.boot, getpid(), &self.left) {
+            match action {
+                LeftoverAction::Signal(group, number) => signal_group(group, number),
+                LeftoverAction::TellWait => self.report(LeftoverFate::Awaited, names_of(&self.left)),
+                LeftoverAction::Stop => self.abandon(),
+            }
+        }
+    }
+
+    fn name_leftovers(&mut self) {
+        if self.has_leftovers() && !std::mem::replace(&mut self.has_named_leftovers, true) {
+            self.report(LeftoverFate::Stopped, names_of(&self.left));
         }
     }
 
     fn act(&mut self) {
         while let Some(act) = self.next_action(clock::now()) {
             match act {
-                StopAction::Expire => self.send_message(GuardianMessage::Stopping),
+                StopAction::Expire => self.send_message(&GuardianMessage::Stopping),
                 StopAction::Signal(number) => {
                     self.send_to_all(number);
                     // A process that was stopped (SIGSTOP, SIGTSTP) handles the signal only after it continues.
                     self.send_to_all(SIGCONT);
+                    self.name_leftovers();
                 }
                 StopAction::Kill => {
                     self.kills = self.kills.saturating_add(1);
                     self.send_to_all(SIGKILL);
+                    // After the first kill, the command's own process can die before the others.
+                    if self.kills == 1 {
+                        self.name_leftovers();
+                    } else if self.kills == FAST_KILLS_MAX {
+                        self.report(LeftoverFate::Unkillable, names_of(&live_descendants()));
+                    }
                     break;
                 }
             }
@@ -361,12 +450,13 @@ impl Guardian {
 
     /// Sends a signal to the group. SIGTERM, SIGKILL and SIGCONT also go to the processes that have left the group, as
     /// far as `/proc` shows them. A process that is missed is killed later, because the search is repeated until none
-    /// is left.
+    /// is left. No process gets SIGTERM if one was already passed on to it.
     fn send_to_all(&self, number: i32) {
         let group = match self.phase {
             CommandPhase::Running(leader) | CommandPhase::Leftovers(leader) => Some(leader),
             CommandPhase::Waiting | CommandPhase::Strays | CommandPhase::Over => None,
         };
+        let group = group.filter(|_| number != SIGTERM || !self.leftovers.has_sent_sigterm());
         if let Some(group) = group {
             signal_group(group, number);
         }
@@ -375,7 +465,9 @@ impl Guardian {
             // A nested bellwether passes SIGTERM on to its own command. A second one could end that command's clean-up.
             let family = if number == SIGTERM { unguarded_descendants() } else { descendants() };
             for stray in family.unwrap_or_default().into_iter().filter(has_left) {
-                signal(stray.pid, number);
+                if number != SIGTERM || !self.leftovers.has_got_sigterm(stray.pid) {
+                    signal(stray.pid, number);
+                }
             }
         }
     }
@@ -384,6 +476,7 @@ impl Guardian {
         let Some(plan) = &self.plan else { return Ok(()) };
         let now = clock::now();
         let at = if self.kills > 0 { now.boot.after(next_kill_delay(self.kills)) } else { plan.wake_at(now) };
+        let at = self.leftovers.wake_at().filter(|_| !plan.is_stopping()).map_or(at, |due| due.min(at));
         // 0 would disarm the timer.
         let at = TimeSpec::from_duration(at.since(Instant::from_nanos(0)).max(Duration::from_nanos(1)));
         Ok(self.timer.set(Expiration::OneShot(at), TimerSetTimeFlags::TFD_TIMER_ABSTIME)?)

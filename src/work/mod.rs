@@ -1,7 +1,8 @@
 //! The work: the command of `bellwether exec`, and the hooks that run when this candidate starts and stops leading.
 //!
 //! Each run of a command has a *guardian*: a small process that stops the run in time, whatever happens to bellwether.
-//! `sequence.rs` decides the order of the parts. `plan.rs` decides when which signal is sent.
+//! `sequence.rs` decides the order of the parts. `plan.rs` decides when which signal is sent, and `leftovers.rs` how
+//! long processes may outlive their command.
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
@@ -20,6 +21,7 @@ mod config;
 mod guardian;
 mod inheritance;
 mod input;
+mod leftovers;
 mod orphans;
 mod plan;
 mod processes;
@@ -188,6 +190,12 @@ impl Work {
         }
     }
 
+    /// Whether the command of `bellwether exec` runs.
+    #[must_use]
+    pub fn runs_command(&self) -> bool {
+        self.active.as_ref().is_some_and(|active| active.sequence.running() == Some(WorkPart::Command))
+    }
+
     /// The next event for the core. Cancel-safe.
     pub async fn next_report(&mut self) -> Event {
         loop {
@@ -232,6 +240,7 @@ impl Work {
                 info!(pid = pid.as_raw(), term = active.term.token.0, "{part} runs");
                 active.sequence.started();
             }
+            RunEvent::Left(report) => warn!("{part} {}", report.words()),
             RunEvent::Ended(outcome) => {
                 active.run = None;
                 active.hook_deadline = None;
@@ -286,7 +295,7 @@ impl Work {
         let mut environment = self.environment.clone();
         environment.push(("BELLWETHER_TERM", active.term.token.0.to_string()));
         let Some(deadline) = active.deadline(self.stop_time) else { return };
-        let kind = RunKind::Leader { locks: &self.locks };
+        let kind = RunKind::Leader { locks: &self.locks, is_hook: part != WorkPart::Command };
         match Run::start(&command, &environment, kind, deadline) {
             Ok(run) => active.run = Some(run),
             Err(error) => {

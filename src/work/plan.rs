@@ -51,7 +51,7 @@ impl StopPlan {
     }
 
     /// Whether the run is in the time that [`Self::stop_with_grace`] gave it.
-    pub(super) fn is_in_grace(&self) -> bool {
+    fn is_in_grace(&self) -> bool {
         self.stop.is_some_and(|stop| stop.is_grace)
     }
 
@@ -91,8 +91,8 @@ impl StopPlan {
         stop.kill_at = stop.kill_at.min(kill_at);
     }
 
-    /// Stops a run that is not needed any more: bellwether has died, or the command has ended and left processes
-    /// behind.
+    /// Stops a run that is not needed any more: bellwether has died, or the time of the processes that the command has
+    /// left behind is over.
     pub(super) fn abandon(&mut self, now: ClockReading) {
         self.stop(now, SIGTERM, now.boot.after(self.stop_time()));
     }

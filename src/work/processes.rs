@@ -29,18 +29,27 @@ pub(super) const fn next_kill_delay(tries: u32) -> Duration {
 }
 
 /// A process as `/proc` shows it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ProcessStat {
     pub(super) pid: Pid,
     pub(super) parent: Pid,
     pub(super) group: Pid,
     /// Dead, and not reaped yet.
     pub(super) zombie: bool,
-    pub(super) is_guardian: bool,
+    /// The name of its program, up to 15 bytes.
+    pub(super) name: String,
+    /// Bit n - 1 is set if it ignores signal n.
+    pub(super) ignored: u64,
 }
 
 /// How many words of `/proc/<pid>/stat` are between the group and the number of threads.
 const FROM_GROUP_TO_THREADS: usize = 14;
+/// How many are between that number and the ignored signals.
+const FROM_THREADS_TO_IGNORED: usize = 12;
+/// A message names this many processes, so that it stays one line.
+const NAMED_MAX: usize = 5;
+/// The kernel shows no more of a program's name.
+const NAME_CHARS_MAX: usize = 15;
 
 impl ProcessStat {
     /// Parses `/proc/<pid>/stat`. The name in parentheses may contain anything, also parentheses and bytes that are not
@@ -55,8 +64,28 @@ impl ProcessStat {
         let (parent, group) = (id()?, id()?);
         // This is the state of the first thread. The process lives as long as any of its threads.
         let threads: u32 = words.nth(FROM_GROUP_TO_THREADS)?.parse().ok()?;
-        let is_guardian = name.as_bytes() == GUARDIAN_NAME.to_bytes();
-        Some(Self { pid, parent, group, zombie: ended && threads <= 1, is_guardian })
+        let ignored = words.nth(FROM_THREADS_TO_IGNORED).and_then(|word| word.parse().ok()).unwrap_or(0);
+        Some(Self { pid, parent, group, zombie: ended && threads <= 1, name: name.to_owned(), ignored })
+    }
+
+    /// `number` is no real-time signal.
+    pub(super) const fn ignores(&self, number: i32) -> bool {
+        self.ignored & (1 << (number - 1)) != 0
+    }
+}
+
+/// Names processes for a person, in ASCII. Arguments are left out, because they can contain secrets.
+pub(super) fn names_of(processes: &[ProcessStat]) -> String {
+    let name = |process: &ProcessStat| {
+        let letters = process.name.chars().take(NAME_CHARS_MAX);
+        let name: String = letters.map(|it| if it.is_ascii_graphic() || it == ' ' { it } else { '?' }).collect();
+        format!("{name} (pid {})", process.pid)
+    };
+    let named = processes.iter().take(NAMED_MAX).map(name).collect::<Vec<_>>().join(", ");
+    match processes.len() {
+        0 => "processes that /proc does not show".into(),
+        1..=NAMED_MAX => named,
+        all => format!("{named} and {} more", all - NAMED_MAX),
     }
 }
 
@@ -66,14 +95,19 @@ pub(super) fn descendants() -> io::Result<Vec<ProcessStat>> {
     descendants_of(getpid())
 }
 
-/// The same without those below another guardian.
+/// The same without the dead ones. It is empty if `/proc` cannot be read.
+pub(super) fn live_descendants() -> Vec<ProcessStat> {
+    descendants().unwrap_or_default().into_iter().filter(|process| !process.zombie).collect()
+}
+
+/// The descendants without those below another guardian.
 pub(super) fn unguarded_descendants() -> io::Result<Vec<ProcessStat>> {
     let mut all = descendants()?;
-    all.retain(|process| !process.is_guardian);
+    all.retain(|process| process.name.as_bytes() != GUARDIAN_NAME.to_bytes());
     Ok(family_of(getpid(), all))
 }
 
-/// The same for the descendants of `ancestor`.
+/// The descendants of `ancestor`.
 pub(super) fn descendants_of(ancestor: Pid) -> io::Result<Vec<ProcessStat>> {
     let mut others = Vec::new();
     for entry in fs::read_dir("/proc")? {
@@ -89,7 +123,8 @@ pub(super) fn descendants_of(ancestor: Pid) -> io::Result<Vec<ProcessStat>> {
     Ok(family_of(ancestor, others))
 }
 
-fn family_of(ancestor: Pid, mut others: Vec<ProcessStat>) -> Vec<ProcessStat> {
+/// Those of `others` that descend from `ancestor`.
+pub(super) fn family_of(ancestor: Pid, mut others: Vec<ProcessStat>) -> Vec<ProcessStat> {
     let mut family = Vec::new();
     let mut parents = vec![ancestor];
     while let Some(parent) = parents.pop() {
@@ -167,20 +202,33 @@ mod tests {
 
     fn process(pid: i32, parent: i32) -> ProcessStat {
         let [pid, parent, group] = [pid, parent, 1].map(Pid::from_raw);
-        ProcessStat { pid, parent, group, zombie: false, is_guardian: false }
+        ProcessStat { pid, parent, group, zombie: false, name: "name".into(), ignored: 0 }
     }
 
     /// A line of `/proc/<pid>/stat` with this beginning and this number of threads.
     fn stat(begin: &[u8], threads: u32) -> Vec<u8> {
-        [begin, b" 6 0 -1 4194304 1 2 3 4 5 6 7 8 20 0 ", threads.to_string().as_bytes(), b" 0 99"].concat()
+        [
+            begin,
+            b" 6 0 -1 4194304 1 2 3 4 5 6 7 8 20 0 ",
+            threads.to_string().as_bytes(),
+            b" 0 99 1 2 3 4 5 6 7 8 0 0 6 0",
+        ]
+        .concat()
     }
 
     #[test]
     fn a_process_with_any_name_is_parsed() {
-        let expected = ProcessStat { group: Pid::from_raw(6), ..process(42, 7) };
-        assert_eq!(ProcessStat::parse(&stat(b"42 (a) Z 1 (b) S 7 6", 1)), Some(expected));
-        assert_eq!(ProcessStat::parse(&stat(b"42 (d\xe4mon) S 7 6", 1)), Some(expected), "the name is not valid UTF-8");
+        let named =
+            |name: &str| ProcessStat { group: Pid::from_raw(6), name: name.into(), ignored: 6, ..process(42, 7) };
+        assert_eq!(ProcessStat::parse(&stat(b"42 (a) Z 1 (b) S 7 6", 1)), Some(named("a) Z 1 (b")));
+        assert_eq!(ProcessStat::parse(&stat(b"42 (d\xe4mon) S 7 6", 1)), Some(named("d\u{fffd}mon")));
         assert_eq!(ProcessStat::parse(b""), None);
+    }
+
+    #[test]
+    fn a_list_of_processes_is_one_short_line() {
+        let many = vec![ProcessStat { name: "a\nb\u{fffd}".into(), ..process(42, 7) }; 7];
+        assert_eq!(names_of(&many), ["a?b? (pid 42)"; 5].join(", ") + " and 2 more");
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::time::WallTime;
 use crate::time::{ClockReading, Instant, Until};
 
-/// Twice the length of the longest line, which is a [`GuardianOrder::Until`] with four long numbers.
+/// Twice the length of a [`GuardianOrder::Until`] with four long numbers. A [`LeftoverReport`] has less than 200 bytes.
 const LINE_BYTES_MAX: usize = 256;
 
 /// When a run must end, even without an order.
@@ -155,8 +155,54 @@ impl fmt::Display for ProcessExit {
     }
 }
 
-/// A message from a guardian to bellwether.
+/// What happens to processes that have outlived their command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LeftoverFate {
+    /// They were asked to end, and take long.
+    Awaited,
+    /// They are stopped.
+    Stopped,
+    /// SIGKILL has not ended them.
+    Unkillable,
+}
+
+impl LeftoverFate {
+    const ALL: [Self; 3] = [Self::Awaited, Self::Stopped, Self::Unkillable];
+
+    const fn word(self) -> &'static str {
+        match self {
+            Self::Awaited => "awaited",
+            Self::Stopped => "stopped",
+            Self::Unkillable => "unkillable",
+        }
+    }
+}
+
+/// What a person must know about the processes of a command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct LeftoverReport {
+    pub(crate) fate: LeftoverFate,
+    /// Their programs and ids, in one line.
+    pub(crate) names: String,
+}
+
+impl LeftoverReport {
+    /// A sentence about a command or a hook, without its subject.
+    pub(crate) fn words(&self) -> String {
+        let names = &self.names;
+        match self.fate {
+            LeftoverFate::Awaited => format!("has ended after a signal; waiting for its processes to end too: {names}"),
+            LeftoverFate::Stopped => format!("has left processes behind, which are stopped now: {names}"),
+            LeftoverFate::Unkillable => format!(
+                "has processes that cannot be killed, because they belong to another user or hang in the kernel; \
+                 waiting until they end, or until their user or root kills them: {names}"
+            ),
+        }
+    }
+}
+
+/// A message from a guardian to bellwether.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum GuardianMessage {
     /// The process with this id is about to become the command. It leads its own process group.
     Started(i32),
@@ -166,8 +212,10 @@ pub(crate) enum GuardianMessage {
     Late,
     /// The deadline has passed, and the run is being stopped without an order.
     Stopping,
-    /// The command itself has ended.
+    /// The command itself has ended. A second one replaces the first.
     Exited(ProcessExit),
+    /// Some of its processes are left.
+    Left(LeftoverReport),
     /// None of its processes are left, or those that are left may stay.
     Gone,
 }
@@ -181,6 +229,7 @@ impl fmt::Display for GuardianMessage {
             Self::Stopping => writeln!(f, "stopping"),
             Self::Exited(ProcessExit::Code(code)) => writeln!(f, "exited code {code}"),
             Self::Exited(ProcessExit::Signal(number)) => writeln!(f, "exited signal {number}"),
+            Self::Left(LeftoverReport { fate, names }) => writeln!(f, "{} {names}", fate.word()),
             Self::Gone => writeln!(f, "gone"),
         }
     }
@@ -190,6 +239,11 @@ impl FromStr for GuardianMessage {
     type Err = InvalidLine;
 
     fn from_str(line: &str) -> Result<Self, InvalidLine> {
+        if let Some((word, names)) = line.split_once(' ')
+            && let Some(fate) = LeftoverFate::ALL.into_iter().find(|fate| fate.word() == word)
+        {
+            return Ok(Self::Left(LeftoverReport { fate, names: names.to_owned() }));
+        }
         let mut words = Words::of(line);
         let message = match words.word()? {
             "started" => Self::Started(words.number()?),
@@ -308,6 +362,8 @@ mod tests {
             Just(GuardianMessage::Stopping),
             any::<u8>().prop_map(|code| GuardianMessage::Exited(ProcessExit::Code(code))),
             any::<i32>().prop_map(|number| GuardianMessage::Exited(ProcessExit::Signal(number))),
+            prop::sample::select(LeftoverFate::ALL.to_vec())
+                .prop_map(|fate| GuardianMessage::Left(LeftoverReport { fate, names: "a b (pid 7)".into() })),
             Just(GuardianMessage::Gone),
         ]
     }

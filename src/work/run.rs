@@ -20,7 +20,7 @@ use super::inheritance::prepare_child;
 use super::processes::{
     FAST_KILLS_MAX, descendants, descendants_of, has_children, next_kill_delay, reap, signal, signal_group,
 };
-use super::protocol::{Deadline, GuardianMessage, GuardianOrder, LineBuffer};
+use super::protocol::{Deadline, GuardianMessage, GuardianOrder, LeftoverReport, LineBuffer};
 use super::sequence::RunEnd;
 use crate::clock;
 use crate::signals::caller_ignores_sighup;
@@ -31,18 +31,21 @@ pub(super) const THIS_PROGRAM: &str = "/proc/self/exe";
 /// How long bellwether waits for the guardian after the time of the kill. The guardian needs a millisecond, so after a
 /// second it is frozen or dead. If the machine is so busy that it needs a second, no leader should run there.
 const GUARDIAN_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often bellwether itself kills the processes during that time.
-const KILL_INTERVAL: Duration = Duration::from_millis(50);
+/// How often bellwether itself kills the processes during that time. Each kill reads every process of the machine, and
+/// one that cannot be killed may live for hours.
+const KILL_INTERVAL: Duration = Duration::from_millis(200);
 /// The exit code that a shell reports for a command that exists but cannot be executed.
 pub(super) const NOT_EXECUTABLE: u8 = 126;
 /// The exit code that a shell reports for a command that does not exist.
 pub(super) const NOT_FOUND: u8 = 127;
 
 /// What happened to a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum RunEvent {
     /// The command has started, with this process id.
     Started(Pid),
+    /// A person must know this.
+    Left(LeftoverReport),
     /// None of its processes are left, or those that are left may stay.
     Ended(RunEnd),
 }
@@ -65,6 +68,8 @@ pub(super) enum RunKind<'a> {
         /// Locked files that the guardian holds as well. If bellwether is killed, they are free only when nothing is
         /// left of the old command.
         locks: &'a [OwnedFd],
+        /// The time limit of a hook is for its own process. So it has not failed if that limit ends what it has left.
+        is_hook: bool,
     },
     /// The command of `bellwether once` or `bellwether lock`.
     Standalone {
@@ -119,6 +124,7 @@ pub(super) struct Run {
     phase: RunPhase,
     outcome: RunEnd,
     expired: bool,
+    is_hook: bool,
 }
 
 impl Run {
@@ -136,7 +142,7 @@ impl Run {
         prepare_child(guardian.as_std_mut());
         guardian.arg0("bellwether").arg("guard");
         match kind {
-            RunKind::Leader { locks } => {
+            RunKind::Leader { locks, .. } => {
                 for lock in locks {
                     pass_descriptor(&mut guardian, lock.as_raw_fd());
                 }
@@ -169,6 +175,7 @@ impl Run {
             phase: RunPhase::Guarded,
             outcome: RunEnd::GuardianDied,
             expired: false,
+            is_hook: matches!(kind, RunKind::Leader { is_hook: true, .. }),
         };
         run.send_order(GuardianOrder::Until(deadline));
         Ok(run)
@@ -305,7 +312,14 @@ impl Run {
                 error!(error = %io::Error::from_raw_os_error(errno), "the command cannot be executed");
                 self.outcome = RunEnd::Refused(code);
             }
-            GuardianMessage::Stopping => self.expired = true,
+            GuardianMessage::Stopping => {
+                self.expired = true;
+                // The processes that a command has left may have had work to finish.
+                if !self.is_hook {
+                    self.outcome = RunEnd::CutShort;
+                }
+            }
+            GuardianMessage::Left(report) => return Some(RunEvent::Left(report)),
             GuardianMessage::Late => self.outcome = RunEnd::CutShort,
             GuardianMessage::Exited(_) if self.expired => self.outcome = RunEnd::CutShort,
             GuardianMessage::Exited(ending) => self.outcome = RunEnd::Exited(ending),
@@ -327,7 +341,10 @@ impl Run {
         if let Some(group) = self.group {
             signal_group(group, SIGKILL);
         }
-        self.kill_strays();
+        // The guardian has no end to report while a process lives, and another user's may outlive every kill.
+        if self.kill_strays() {
+            self.overdue_since = None;
+        }
         let overdue_since = *self.overdue_since.get_or_insert(now);
         if now.since(overdue_since) >= GUARDIAN_TIMEOUT {
             error!("the guardian of the command does not respond, and is killed");
@@ -348,14 +365,16 @@ impl Run {
         }
     }
 
-    /// Kills the processes that have left the group.
-    fn kill_strays(&self) {
+    /// Kills the processes that have left the group. Returns whether any process was alive.
+    fn kill_strays(&self) -> bool {
         // Without an id the guardian has ended.
-        let Some(guardian) = self.guardian.id().and_then(|id| i32::try_from(id).ok()) else { return };
+        let Some(guardian) = self.guardian.id().and_then(|id| i32::try_from(id).ok()) else { return false };
         // If `/proc` cannot be read now, `kill_leftovers` finds these processes later.
-        for stray in descendants_of(Pid::from_raw(guardian)).unwrap_or_default() {
+        let family = descendants_of(Pid::from_raw(guardian)).unwrap_or_default();
+        for stray in &family {
             signal(stray.pid, SIGKILL);
         }
+        family.iter().any(|process| !process.zombie)
     }
 
     /// Kills what a dead guardian has left behind, until nothing is left. Bellwether has adopted these processes. It
@@ -372,6 +391,7 @@ impl Run {
                         if tries == FAST_KILLS_MAX && !process.zombie {
                             error!(
                                 pid = process.pid.as_raw(),
+                                program = ?process.name,
                                 "a process of the command cannot be killed; waiting for its end"
                             );
                         }

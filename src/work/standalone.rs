@@ -62,11 +62,13 @@ impl StandaloneCommand {
         self.run.stop_with_grace(clock::now().boot.after(grace));
     }
 
-    /// Completes when none of its processes are left, or when it has exited by itself and they may stay. Cancel-safe.
-    pub async fn ended(&mut self) -> CommandEnd {
+    /// Completes when none of its processes are left, or when it has exited by itself and they may stay. `say` gets what a
+    /// person must know meanwhile. Cancel-safe.
+    pub async fn ended(&mut self, say: impl Fn(&str)) -> CommandEnd {
         loop {
             match self.run.next().await {
                 RunEvent::Started(_) => {}
+                RunEvent::Left(report) => say(&report.words()),
                 RunEvent::Ended(RunEnd::Exited(ending)) => return CommandEnd::Exited(ending.exit_code()),
                 RunEvent::Ended(RunEnd::Refused(code)) => return CommandEnd::Exited(code),
                 RunEvent::Ended(RunEnd::CutShort) => return CommandEnd::CutShort,

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use bellwether_core::command::{CommandAction, CommandEnd, CommandMachine, StopTimes};
 use futures_util::future::{LocalBoxFuture, OptionFuture};
-use signal_hook::consts::{SIGHUP, SIGINT};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
+use super::protocol::ProcessExit;
 use super::run::NOT_EXECUTABLE;
 use super::standalone::StandaloneCommand;
 use crate::clock;
@@ -31,6 +32,34 @@ pub trait CommandAdapter<M: CommandMachine> {
 
     /// Tells a person.
     fn tell(&self, notice: M::Notice);
+
+    /// Prints a sentence that goes on after "the command".
+    fn say(&self, words: &str);
+}
+
+/// How many SIGTERMs the command has got.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sigterms {
+    None,
+    One,
+    /// The second one stops the command within its stop time.
+    More,
+}
+
+impl Sigterms {
+    /// The stop signals that are only for the command, however often they come.
+    const fn passed_on(self) -> &'static [i32] {
+        match self {
+            Self::None | Self::One => &[SIGINT, SIGTERM],
+            Self::More => &[],
+        }
+    }
+
+    /// The second one may have cut work short, whatever the command's own process has exited with.
+    fn as_caller_sees(self, end: CommandEnd) -> CommandEnd {
+        let is_cut = self == Self::More && matches!(end, CommandEnd::Exited(_));
+        if is_cut { CommandEnd::Exited(ProcessExit::Signal(SIGTERM).exit_code()) } else { end }
+    }
 }
 
 /// How the loop has ended.
@@ -48,6 +77,7 @@ pub async fn supervise<M: CommandMachine>(
     signals: &mut Signals,
 ) -> Supervised<M::Result> {
     let (mut request, mut command, mut is_interrupted) = (None, None::<StandaloneCommand>, false);
+    let mut sigterms = Sigterms::None;
     loop {
         while let Some(action) = machine.poll_action() {
             match (action, &mut command) {
@@ -62,20 +92,28 @@ pub async fn supervise<M: CommandMachine>(
                 (CommandAction::Tell(notice), _) => adapter.tell(notice),
                 (CommandAction::Exit(result), _) => return Supervised { result, is_interrupted },
                 (CommandAction::Extend(times), Some(command)) => command.extend(&times),
+                (CommandAction::Signal(SIGTERM), Some(command)) => {
+                    command.signal(SIGTERM);
+                    sigterms = if sigterms == Sigterms::None { Sigterms::One } else { Sigterms::More };
+                    if sigterms == Sigterms::More {
+                        command.stop();
+                    }
+                }
                 (CommandAction::Signal(number), Some(command)) => command.signal(number),
                 (CommandAction::Stop, Some(command)) => command.stop(),
                 (CommandAction::StopWithin(grace), Some(command)) => command.stop_within(grace),
                 (_, None) => {}
             }
         }
+        signals.exempt(if command.is_some() { sigterms.passed_on() } else { &[] });
         let due_in = machine.poll_timeout().map(|at| at.since(clock::now().boot).min(SLEEP_MAX));
         tokio::select! {
             // A command that has ended in time has not lost its right, whatever a later reply says. And a reply starts
             // no command after a signal.
             biased;
-            Some(end) = OptionFuture::from(command.as_mut().map(StandaloneCommand::ended)) => {
+            Some(end) = OptionFuture::from(command.as_mut().map(|it| it.ended(|words| adapter.say(words)))) => {
                 command = None;
-                machine.handle_end(clock::now(), adapter.ended(end));
+                machine.handle_end(clock::now(), adapter.ended(sigterms.as_caller_sees(end)));
             }
             signal = signals.next() => match (signal, &mut command) {
                 // The command gets these signals as it would without bellwether.

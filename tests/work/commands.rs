@@ -1,36 +1,22 @@
-//! What `bellwether once` and `bellwether lock` must do alike. Each scenario is played with both.
+//! What `bellwether once` and `bellwether lock` must do alike, and `bellwether exec` where it can. Each scenario is played
+//! with each of them.
 
 use std::fs;
-use std::os::unix::process::ExitStatusExt as _;
-use std::process::{Command, ExitStatus, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
-use nix::sys::signal::Signal::{self, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1};
+use bellwether::signals::ONE_STOP_WITHIN;
+use nix::sys::signal::Signal::{self, SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM, SIGUSR1};
+use nix::unistd::{Pid, geteuid};
 use support::process::Process;
-use support::sidecar::LockStore;
-use support::wait_for;
-use tempfile::TempDir;
+use support::{Moment, wait_for, wait_until};
 
-/// With these flags each of them waits while another process runs the command.
-const COMMANDS: [&[&str]; 2] = [&["lock", "name"], &["once", "name", "--every", "24h", "--take-over"]];
+use crate::fixture::{is_there, send};
+use crate::scene::End::{self, Code, DiesOf};
+use crate::scene::{EXEC, LOCK, ONCE, Scene, each};
+
 const RUNS: &str = "touch started; exec sleep 1000";
 const CLEANS_UP: &str =
     "trap 'sleep 0.1; exit 0' TERM INT QUIT; trap 'exit 7' HUP USR1; touch started; while :; do sleep 0.01; done";
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum End {
-    Code(i32),
-    /// A shell stops its script after Ctrl-C only if its child ends like this.
-    DiesOf(i32),
-}
-
-use End::{Code, DiesOf};
-
-impl From<ExitStatus> for End {
-    fn from(status: ExitStatus) -> Self {
-        status.code().map_or_else(|| DiesOf(status.signal().unwrap_or_default()), Code)
-    }
-}
 
 /// The command's script, the signals for bellwether once it has started, and how bellwether ends.
 const WHILE_IT_RUNS: [(&str, &[Signal], End); 9] = [
@@ -55,28 +41,20 @@ const WHILE_IT_WAITS: [(&str, &[Signal], End); 6] = [
     ("trap '' HUP", &[SIGHUP, SIGTERM], Code(143)),
 ];
 
-struct Scene {
-    command: &'static [&'static str],
-    store: LockStore,
-    folder: TempDir,
-}
-
-impl Scene {
-    fn start(&self, caller: &str, script: &str) -> Result<Process> {
-        let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", &format!(r#"{caller}; exec "$@""#), "sh", env!("CARGO_BIN_EXE_bellwether")]);
-        shell.args(self.command).args(["--election", "test", "--lease-ttl", "10m"]).args(self.store.arguments());
-        shell.args(["--", "/bin/sh", "-c", script]).current_dir(&self.folder).stdin(Stdio::null());
-        shell.env_clear().env("PATH", "/usr/bin:/bin");
-        Process::spawn(shell)
-    }
-
-    fn run(&self, script: &str) -> Result<Process> {
-        let process = self.start(":", script)?;
-        wait_for("the command", || Ok(self.folder.path().join("started").exists()))?;
-        Ok(process)
-    }
-}
+/// Notes each SIGTERM, and ends when the file `started` is deleted.
+const PROGRAM: &str =
+    "trap 'echo term >>book' TERM; touch started; while [ -e started ]; do sleep 0.05; done; echo clean >>book";
+/// Scripts that die of SIGTERM before their program.
+const AROUND_A_PROGRAM: [&str; 6] = [
+    "sh program; true",
+    "sh program 2>/dev/null | cat",
+    "sh program & wait",
+    "setsid sh program; true",
+    "bash -c 'set -m; sh program; true'; true",
+    "trap 'exit 143' TERM; setsid sh program & wait",
+];
+/// A background job of a script also ignores Ctrl-C.
+const LEAVES_DAEMON: &str = "sleep 1000 & echo $! >pid";
 
 /// SIGUSR1 gets its handler after the signals that stop bellwether.
 fn handles_signals(process: &Process) -> Result<bool> {
@@ -87,13 +65,13 @@ fn handles_signals(process: &Process) -> Result<bool> {
 
 fn play(table: &[(&str, &[Signal], End)], begin: impl Fn(&Scene, &str) -> Result<Vec<Process>>) -> Result<()> {
     let mut wrong = Vec::new();
-    for command in COMMANDS {
+    for command in [LOCK, ONCE] {
         for (script, signals, expected) in table {
-            let scene = Scene { command, store: LockStore::file()?, folder: TempDir::new()? };
+            let scene = Scene::new(command)?;
             let mut processes = begin(&scene, script)?;
             signals.iter().try_for_each(|signal| processes[0].signal(*signal))?;
             let end = End::from(processes[0].wait_exit().with_context(|| format!("{command:?}, {signals:?}"))?);
-            if end != *expected || scene.folder.path().join("second").exists() {
+            if end != *expected || scene.path("second").exists() {
                 wrong.push(format!("{}, {script:?}, {signals:?}: {end:?} instead of {expected:?}", command[0]));
             }
         }
@@ -114,5 +92,108 @@ fn a_stop_or_a_hangup_ends_the_wait_and_the_command_never_starts() -> Result<()>
         let waiter = scene.start(caller, "touch second")?;
         wait_for("its handlers", || handles_signals(&waiter))?;
         Ok(vec![waiter, holder])
+    })
+}
+
+#[test]
+fn the_end_of_a_pipe_finishes_its_work() -> Result<()> {
+    each([LOCK, ONCE, EXEC], |command| {
+        let scene = Scene::new(command)?;
+        let mut process = scene.start(":", "bash -c 'echo data | tee >(sleep 1; cat >book) >/dev/null'")?;
+        scene.expect_end(&mut process, Code(0))?;
+        // As under cron, nothing waits for what a job leaves behind.
+        if command == ONCE {
+            scene.wait_for_book(&["data"])?;
+        }
+        ensure!(scene.book() == ["data"] && !scene.read("said").contains("behind"), "{}", scene.read("said"));
+        Ok(())
+    })
+}
+
+#[test]
+fn a_daemon_is_stopped_and_named_without_its_arguments() -> Result<()> {
+    let by_itself = [LOCK, EXEC].map(|command| (command, "exit 3", None, Code(3)));
+    let by_ctrl_c = [LOCK, ONCE].map(|command| (command, "sleep 1001", Some(SIGINT), DiesOf(SIGINT as i32)));
+    each(by_itself.into_iter().chain(by_ctrl_c), |(command, then, signal, end)| {
+        let scene = Scene::new(command)?;
+        let mut process = scene.start(":", &format!("{LEAVES_DAEMON}; {then}"))?;
+        let daemon = scene.wait_for_sleep()?;
+        signal.map_or(Ok(()), |signal| process.signal(signal))?;
+        scene.expect_end(&mut process, end)?;
+        ensure!(!is_there(daemon) && !scene.read("said").contains("sleep 1000"));
+        scene.wait_until_said(&format!("has left processes behind, which are stopped now: sleep (pid {daemon})"))
+    })
+}
+
+#[test]
+fn a_program_below_a_script_gets_one_sigterm_and_all_its_time() -> Result<()> {
+    let all = [LOCK, ONCE, EXEC].into_iter().flat_map(|command| AROUND_A_PROGRAM.map(|script| (command, script)));
+    each(all, |(command, script)| {
+        let scene = Scene::new(command)?;
+        fs::write(scene.path("program"), PROGRAM)?;
+        let mut process = scene.run(script)?;
+        process.signal(SIGTERM)?;
+        scene.wait_for_book(&["term"])?;
+        if command != EXEC {
+            // This comes when the time of a daemon would be over.
+            scene.wait_until_said("waiting for its processes to end too: ")?;
+        }
+        ensure!(process.exited()?.is_none());
+        fs::remove_file(scene.path("started"))?;
+        scene.expect_end(&mut process, Code(if command == EXEC { 0 } else { 143 }))?;
+        ensure!(scene.book() == ["term", "clean"], "{:?}", scene.book());
+        Ok(())
+    })
+}
+
+#[test]
+fn a_second_sigterm_stops_a_command_that_outlives_the_first() -> Result<()> {
+    each([LOCK, ONCE], |command| {
+        let scene = Scene::new(command)?;
+        let mut process = scene.run(&format!("echo $$ >pid; {PROGRAM}"))?;
+        process.signal(SIGTERM)?;
+        scene.wait_for_book(&["term"])?;
+        wait_until(Moment::now().after(ONE_STOP_WITHIN));
+        process.signal(SIGTERM)?;
+        scene.expect_end(&mut process, Code(143))?;
+        ensure!(!is_there(scene.read("pid").trim().parse()?) && scene.book() == ["term", "term"], "{:?}", scene.book());
+        Ok(())
+    })
+}
+
+#[test]
+fn a_process_of_another_user_is_named_and_awaited() -> Result<()> {
+    if !geteuid().is_root() {
+        return support::skip("only root can start a process of another user");
+    }
+    // `exec` has a time limit for its stop, which must not be blamed on the guardian.
+    each([(LOCK, "exit 3", 3), (ONCE, "kill -KILL $$", 137), (EXEC, "wait", 0)], |(command, then, code)| {
+        let scene = Scene::new(command)?;
+        let caller =
+            r#"export BELLWETHER_STOP_TIMEOUT=100ms; set -- setpriv --bounding-set -kill --inh-caps -kill "$@""#;
+        let mut process = scene.start(caller, &format!("setpriv --reuid 65534 sleep 200 & echo $! >pid; {then}"))?;
+        let daemon = scene.wait_for_sleep()?;
+        if command == EXEC {
+            process.signal(SIGTERM)?;
+        }
+        let said = scene.wait_until_said(&format!("or until their user or root kills them: sleep (pid {daemon})"));
+        wait_until(Moment::now().after(ONE_STOP_WITHIN));
+        let has_waited = process.exited()?.is_none();
+        send(Pid::from_raw(daemon.try_into()?), SIGKILL)?;
+        said?;
+        ensure!(has_waited);
+        scene.expect_end(&mut process, Code(code))
+    })
+}
+
+#[test]
+fn max_run_stops_a_script_and_waits_for_its_program() -> Result<()> {
+    each([LOCK, ONCE], |command| {
+        let scene = Scene::new(command)?;
+        let script = r#"sh -c 'trap "sleep 0.3; echo clean >book; exit" TERM; sleep 1000 & wait'; true"#;
+        let mut process = scene.start("export BELLWETHER_MAX_RUN=3s", script)?;
+        scene.expect_end(&mut process, Code(124))?;
+        ensure!(scene.book() == ["clean"]);
+        scene.wait_until_said("the command has reached --max-run 3s, and is stopped")
     })
 }

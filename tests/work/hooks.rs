@@ -59,6 +59,18 @@ fn after_an_on_lead_that_hangs_the_lock_is_released_and_the_command_never_runs()
 }
 
 #[test]
+fn what_a_hook_leaves_behind_has_time_and_does_not_make_it_fail_at_its_time_limit() -> Result<()> {
+    let fixture = WorkFixture::new()?;
+    let on_lead = format!("sleep 600 & ({}) &", noting_command(&fixture, "on-lead", "0.2"));
+    let options = fixture.options("one", &["sh", "-c", &noting_command(&fixture, "command", "0")]);
+    let mut one = Sidecar::start(&options.with(&["--on-lead", &on_lead, "--hook-timeout", "4s"]))?;
+    ensure!(one.wait_exit()?.code() == Some(0), "{}", one.log_tail());
+    let order = noted_words(&fixture);
+    ensure!(order == ["begin on-lead", "end on-lead", "begin command", "end command"], "{order:?}");
+    one.wait_for_log("the on-lead hook has left processes behind, which are stopped now: sleep (pid ").map(drop)
+}
+
+#[test]
 fn an_on_stand_down_that_fails_or_hangs_is_logged_and_does_not_block_the_release() -> Result<()> {
     for (on_stand_down, told) in [("exit 5", "exit code 5"), ("trap '' TERM; sleep 600", "its time limit was reached")]
     {

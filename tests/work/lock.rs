@@ -15,6 +15,8 @@ use support::sidecar::{Lock, LockStore};
 use support::{Sidecar, wait_for};
 use tempfile::TempDir;
 
+use crate::scene::each;
+
 const BINARY: &str = env!("CARGO_BIN_EXE_bellwether");
 /// It writes its process id, and ends only when it is killed.
 const STUBBORN: &str = "trap '' TERM; echo $$ > pid.new; mv pid.new pid; while :; do sleep 0.05; done";
@@ -169,6 +171,63 @@ fn a_command_that_exits_with_0_after_its_lock_was_lost_has_not_succeeded() -> Re
     sidecar.restart()?;
     ensure!(holder.wait_exit()?.code() == Some(75));
     Ok(())
+}
+
+/// The script ends with 0. The process that it leaves behind writes its id when the script is dead.
+const LEAVES_WORK: &str = "(while grep -qs '^State:.[^Z]' /proc/$$/status; do sleep 0.01; done
+    exec sh -c 'echo $$ > pid.new; mv pid.new pid; while :; do sleep 0.05; done') &";
+
+#[test]
+fn work_that_outlives_the_command_keeps_the_lock_and_is_no_success_if_it_is_cut() -> Result<()> {
+    each([("sidecar", 75), ("signal", 143)], |(cause, code)| {
+        let fixture = Fixture::new()?;
+        let mut sidecar = fixture.sidecar("a")?;
+        let mut holder = Process::spawn(fixture.lock(Some(&sidecar), &[], LEAVES_WORK))?;
+        let pid = fixture.wait_for_pid()?;
+        if cause == "signal" { holder.signal(Signal::SIGTERM) } else { sidecar.freeze() }?;
+        expect(fixture.lock(None, &["--wait", "2m"], IS_ALONE), 0, "")?;
+        let end = holder.wait_exit()?;
+        ensure!(end.code() == Some(code) && kill(pid, None).is_err(), "{end}");
+        Ok(())
+    })
+}
+
+/// Runs a command that prints the store's files, which are JSON. Returns them without spaces, and the pid of `lock`.
+fn records_seen_by_command(fixture: &Fixture, sidecar: Option<&Sidecar>) -> Result<(String, u32)> {
+    let mut command = fixture.lock(sidecar, &[], r#"find "$STORE" -type f -exec cat {} + | tr -d ' ' # argument"#);
+    command.env("STORE", fixture.store.lock_dir()).stdout(Stdio::piped());
+    let child = command.spawn()?;
+    let (pid, output) = (child.id(), child.wait_with_output()?);
+    ensure!(output.status.success(), "{output:?}");
+    Ok((String::from_utf8(output.stdout)?, pid))
+}
+
+#[test]
+fn the_claim_names_the_process_and_its_program_but_no_argument() -> Result<()> {
+    let fixture = Fixture::new()?;
+    let sidecar = fixture.sidecar("a")?;
+    for sidecar in [None, Some(&sidecar)] {
+        let (records, pid) = records_seen_by_command(&fixture, sidecar)?;
+        let is_named = records.contains(&format!(r#""pid":{pid},"#)) && records.contains(r#""program":"sh""#);
+        ensure!(is_named && !records.contains("argument"), "{}: {records}", sidecar.is_some());
+    }
+    Ok(())
+}
+
+mod slow {
+    use support::released;
+
+    use super::*;
+
+    #[test]
+    fn a_released_sidecar_grants_the_lock_whether_or_not_it_knows_processes() -> Result<()> {
+        let Some(released) = released::program() else { return support::skip(released::MISSING) };
+        let fixture = Fixture::new()?;
+        let sidecar = Sidecar::start(&fixture.store.sidecar(released, "old"))?;
+        let (records, _) = records_seen_by_command(&fixture, Some(&sidecar))?;
+        ensure!(records.contains(r#""name":"name""#), "{records}");
+        Ok(())
+    }
 }
 
 #[tokio::test]

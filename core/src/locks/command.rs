@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::messages::{Grant, REPLY_TIMEOUT, Reply, RequestKind};
-use crate::command::{ActionOf, CommandAction, CommandEnd, CommandMachine, StopTimes};
+use crate::command::{ActionOf, CommandAction, CommandEnd, CommandMachine, MaxRun, StopTimes, TIMED_OUT};
 use crate::ids::Revision;
 use crate::time::{ClockReading, Instant, Until};
 
@@ -13,7 +13,11 @@ use crate::time::{ClockReading, Instant, Until};
 const VALID_FOR: Duration = Duration::from_secs(10);
 /// A command is not started with less time. Even the shortest lease gives more, unless its renewals fail.
 const VALID_FOR_START: Duration = Duration::from_millis(500);
-/// The last quarter of the longest answer is the time from SIGTERM to SIGKILL.
+/// In an outage, answers below [`VALID_FOR_START`] end within that time. If they go on for this long, the settings of
+/// the sidecar allow no longer ones.
+const SHORT_ANSWERS_MAX: Duration = Duration::from_secs(5);
+/// The last quarter of the longest answer is the time from SIGTERM to SIGKILL. A session is renewed before half of its
+/// right has passed, so a healthy one never gets there.
 const STOP_TIMES_PER_ANSWER: u32 = 4;
 /// The lock is kept so often in each stop time, so that the command gets a renewal of the session soon.
 const KEEPS_PER_STOP_TIME: u32 = 3;
@@ -51,13 +55,15 @@ impl From<Reply> for CommandReply {
     }
 }
 
-/// Why the command has not started yet. Each comes only once.
+/// What a person is told. Each comes only once.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Delay {
-    /// Something is wrong.
+pub enum CommandNotice {
+    /// The command has not started yet, because something is wrong.
     Trouble(String),
     /// It waits, and nothing is wrong.
     Waits(String),
+    /// The command is being stopped, because it has reached `--max-run`.
+    TimedOut,
 }
 
 /// The result of `bellwether lock`.
@@ -83,6 +89,7 @@ pub enum CommandResult {
 #[derive(Debug)]
 pub struct LockCommand {
     of: u16,
+    max_run: Option<Duration>,
     phase: Phase,
     request: RequestState,
     actions: VecDeque<ActionOf<Self>>,
@@ -108,6 +115,9 @@ struct Running {
     times: StopTimes,
     /// Why the last request has not kept the lock.
     trouble: Option<String>,
+    /// The time has run out once, so a late renewal must not make it forget why.
+    has_lapsed: bool,
+    max_run: MaxRun,
     /// The command was told to stop. Its exit code does not say that its work is done, even if it is 0.
     is_lost: bool,
 }
@@ -121,38 +131,47 @@ struct Taking {
     settled_by: Option<Instant>,
     /// Since when nothing has been known.
     unknown_since: Option<Instant>,
+    /// Since when each reply has been a grant that is too short.
+    short_since: Option<Instant>,
     has_warned: bool,
     has_told_wait: bool,
 }
 
 impl LockCommand {
     /// Begins with a request. Without `wait` it waits without a limit.
-    pub fn new(now: ClockReading, of: u16, wait: Option<Duration>) -> Self {
+    pub fn new(now: ClockReading, of: u16, wait: Option<Duration>, max_run: Option<Duration>) -> Self {
         let deadline = wait.map(|wait| now.boot.after(wait));
         let phase = Phase::Taking(Taking {
             deadline,
             settled_by: None,
             unknown_since: None,
+            short_since: None,
             has_warned: false,
             has_told_wait: false,
         });
-        let mut command = Self { of, phase, request: RequestState::Due(now.boot), actions: VecDeque::new() };
+        let mut command = Self { of, max_run, phase, request: RequestState::Due(now.boot), actions: VecDeque::new() };
         command.handle_timeout(now);
         command
     }
 
     fn on_reply_to_take(&mut self, now: ClockReading, sent: ClockReading, mut taking: Taking, reply: CommandReply) {
         let is_over = taking.deadline.is_some_and(|at| now.boot >= at);
+        let short_since = taking.short_since.take().unwrap_or(now.boot);
         let (why, ends_in) = match reply {
+            CommandReply::Granted(grant) if grant.valid_for < VALID_FOR_START => {
+                let why = why_too_short(grant.valid_for);
+                if now.boot.since(short_since) >= SHORT_ANSWERS_MAX {
+                    return self.release(now, CommandResult::Refused(why));
+                }
+                taking.short_since = Some(short_since);
+                (why, Some(Duration::ZERO))
+            }
             CommandReply::Granted(grant) => {
                 let times = stop_times(sent, &grant, Duration::ZERO);
-                if grant.valid_for >= VALID_FOR_START && !times.until.passed(now) {
-                    self.phase =
-                        Phase::Running(Running { token: grant.term.token, times, trouble: None, is_lost: false });
-                    self.request = RequestState::Due(now.boot.after(times.stop_time / KEEPS_PER_STOP_TIME));
-                    return self.actions.push_back(CommandAction::Start(grant, times));
+                if !times.until.passed(now) {
+                    return self.start(now, grant, times);
                 }
-                ("the answer was valid for too short a time to start the command".into(), Some(Duration::ZERO))
+                ("the answer came too late to start the command".into(), Some(Duration::ZERO))
             }
             CommandReply::Held(holder) if is_over => {
                 return self.actions.push_back(CommandAction::Exit(CommandResult::Held(holder)));
@@ -177,14 +196,22 @@ impl LockCommand {
         if ends_in.is_some() {
             self.tell_wait(&mut taking, why);
         } else if unknown_for >= WARN_AFTER && !std::mem::replace(&mut taking.has_warned, true) {
-            self.actions.push_back(CommandAction::Tell(Delay::Trouble(why)));
+            self.actions.push_back(CommandAction::Tell(CommandNotice::Trouble(why)));
         }
         self.ask_again(sent, taking);
     }
 
+    fn start(&mut self, now: ClockReading, grant: Grant, times: StopTimes) {
+        let (token, max_run) = (grant.term.token, MaxRun::starting(now.boot, self.max_run));
+        self.phase =
+            Phase::Running(Running { token, times, trouble: None, has_lapsed: false, max_run, is_lost: false });
+        self.request = RequestState::Due(now.boot.after(times.stop_time / KEEPS_PER_STOP_TIME));
+        self.actions.push_back(CommandAction::Start(grant, times));
+    }
+
     fn tell_wait(&mut self, taking: &mut Taking, why: String) {
         if !std::mem::replace(&mut taking.has_told_wait, true) {
-            self.actions.push_back(CommandAction::Tell(Delay::Waits(why)));
+            self.actions.push_back(CommandAction::Tell(CommandNotice::Waits(why)));
         }
     }
 
@@ -205,7 +232,7 @@ impl CommandMachine for LockCommand {
     type Reply = CommandReply;
     type Grant = Grant;
     type End = CommandEnd;
-    type Notice = Delay;
+    type Notice = CommandNotice;
     type Result = CommandResult;
 
     fn poll_action(&mut self) -> Option<ActionOf<Self>> {
@@ -213,11 +240,15 @@ impl CommandMachine for LockCommand {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        if let RequestState::Due(at) = self.request { Some(at) } else { None }
+        let request = if let RequestState::Due(at) = self.request { Some(at) } else { None };
+        if let Phase::Running(running) = &self.phase { running.max_run.timeout_or(request) } else { request }
     }
 
     fn handle_timeout(&mut self, now: ClockReading) {
-        if self.poll_timeout().is_none_or(|at| now.boot < at) {
+        if let Phase::Running(running) = &mut self.phase {
+            self.actions.extend(running.max_run.handle_timeout(now.boot, CommandNotice::TimedOut));
+        }
+        if !matches!(self.request, RequestState::Due(at) if at <= now.boot) {
             return;
         }
         self.request = RequestState::Sent(now);
@@ -241,9 +272,10 @@ impl CommandMachine for LockCommand {
             Phase::Running(running) => {
                 match reply {
                     CommandReply::Granted(grant) => {
+                        running.has_lapsed |= now.boot >= running.times.until.corrected_for_jump(now);
                         running.times = stop_times(sent, &grant, running.times.stop_time);
                         // An answer that leaves no time to work must not hide why.
-                        running.trouble.take_if(|_| !running.times.until.passed(now));
+                        running.trouble.take_if(|_| !running.has_lapsed && !running.times.until.passed(now));
                         self.actions.push_back(CommandAction::Extend(running.times));
                     }
                     CommandReply::Held(_) | CommandReply::Over => {
@@ -264,6 +296,7 @@ impl CommandMachine for LockCommand {
         let Phase::Running(running) = &mut self.phase else { return };
         let result = match (end, running.trouble.take()) {
             _ if running.is_lost => CommandResult::Lost("its lock was lost".into()),
+            _ if running.max_run == MaxRun::Reached => CommandResult::Ended(TIMED_OUT),
             (CommandEnd::Exited(code), _) => CommandResult::Ended(code),
             (CommandEnd::GuardianDied, _) if !running.times.until.passed(now) => {
                 CommandResult::Lost("its guardian has died".into())
@@ -281,6 +314,15 @@ impl CommandMachine for LockCommand {
             Phase::Releasing(_) => {}
         }
     }
+}
+
+fn why_too_short(valid_for: Duration) -> String {
+    format!(
+        "the answer was valid for only {}ms, and a command needs {}ms; unless the store is slow, raise the sidecar's \
+         --lease-ttl or lower its --safety-margin",
+        valid_for.as_millis(),
+        VALID_FOR_START.as_millis()
+    )
 }
 
 /// The stop time never shrinks, or the command would get less and less of it while the store is away.
@@ -321,7 +363,7 @@ mod tests {
 
     #[test]
     fn the_command_is_killed_when_the_answer_ends_and_its_stop_time_never_shrinks() {
-        let mut command = LockCommand::new(at(0), 1, None);
+        let mut command = LockCommand::new(at(0), 1, None, None);
         assert_eq!(kill_time(&mut command, 3500, granted(3000, 8000)), (at(11_000).boot, Duration::from_secs(2)));
         assert_eq!(kill_time(&mut command, 7000, granted(0, 4000)), (at(11_000).boot, Duration::from_secs(2)));
     }
@@ -329,14 +371,14 @@ mod tests {
     #[test]
     fn an_answer_that_is_short_or_late_starts_no_command() {
         for (millis, reply) in [(0, granted(0, 400)), (9000, granted(0, 10_000))] {
-            let action = answer(&mut LockCommand::new(at(0), 1, None), millis, reply);
+            let action = answer(&mut LockCommand::new(at(0), 1, None, None), millis, reply);
             assert!(!matches!(action, Some(CommandAction::Start(..))), "{action:?}");
         }
     }
 
     #[test]
     fn a_lost_lock_is_the_result_whatever_the_command_exits_with() {
-        let mut command = LockCommand::new(at(0), 1, None);
+        let mut command = LockCommand::new(at(0), 1, None, None);
         answer(&mut command, 0, granted(0, 10_000));
         assert_eq!(answer(&mut command, 1000, CommandReply::Over), Some(CommandAction::Stop));
         command.handle_end(at(1001), CommandEnd::Exited(0));
@@ -346,11 +388,45 @@ mod tests {
 
     #[test]
     fn without_a_wait_it_still_awaits_a_result_that_will_be_known_but_not_for_ever() {
-        let mut command = LockCommand::new(at(0), 1, Some(Duration::ZERO));
+        let mut command = LockCommand::new(at(0), 1, Some(Duration::ZERO), None);
         let unknown = || CommandReply::Unknown("silent".into(), Some(Duration::from_secs(15)));
-        assert_eq!(answer(&mut command, 0, unknown()), Some(CommandAction::Tell(Delay::Waits("silent".into()))));
+        assert_eq!(
+            answer(&mut command, 0, unknown()),
+            Some(CommandAction::Tell(CommandNotice::Waits("silent".into())))
+        );
         assert_eq!(answer(&mut command, 15_000, unknown()), None);
         assert_eq!(answer(&mut command, 18_000, unknown()), Some(CommandAction::Ask(RequestKind::Release)));
+    }
+
+    #[test]
+    fn a_late_renewal_does_not_hide_why_the_command_was_stopped() {
+        let mut command = LockCommand::new(at(0), 1, None, None);
+        answer(&mut command, 0, granted(0, 5000));
+        answer(&mut command, 3000, CommandReply::Unknown("no answer".into(), None));
+        for millis in [4000, 4500] {
+            answer(&mut command, millis, granted(0, 5000));
+        }
+        command.handle_end(at(4600), CommandEnd::CutShort);
+        let result = CommandResult::NotRenewed(Some("no answer".into()));
+        assert_eq!(answer(&mut command, 4600, CommandReply::Over), Some(CommandAction::Exit(result)));
+    }
+
+    #[test]
+    fn max_run_counts_from_the_start_and_the_lock_is_kept_until_the_command_is_dead() {
+        let mut command = LockCommand::new(at(0), 1, None, Some(Duration::from_secs(1)));
+        answer(&mut command, 3000, granted(3000, 10_000));
+        command.handle_timeout(at(3999));
+        assert_eq!(command.poll_timeout(), Some(at(4000).boot), "the open request does not delay it");
+        command.actions.clear();
+        command.handle_timeout(at(4000));
+        let stop = [CommandAction::StopWithin(Duration::from_secs(10)), CommandAction::Tell(CommandNotice::TimedOut)];
+        assert_eq!(command.actions, stop);
+        assert!(matches!(answer(&mut command, 4001, granted(0, 10_000)), Some(CommandAction::Extend(_))));
+        command.handle_end(at(4002), CommandEnd::Exited(0));
+        assert_eq!(
+            answer(&mut command, 4002, CommandReply::Over),
+            Some(CommandAction::Exit(CommandResult::Ended(124)))
+        );
     }
 
     #[test]
@@ -358,7 +434,7 @@ mod tests {
         let died = CommandResult::Lost("its guardian has died".into());
         for (end, result) in [(CommandEnd::CutShort, CommandResult::NotRenewed(None)), (CommandEnd::GuardianDied, died)]
         {
-            let mut command = LockCommand::new(at(0), 1, None);
+            let mut command = LockCommand::new(at(0), 1, None, None);
             answer(&mut command, 0, granted(0, 5000));
             answer(&mut command, 4000, granted(0, 5000));
             command.handle_end(at(4500), end);

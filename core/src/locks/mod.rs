@@ -51,7 +51,7 @@ pub use calls::{
     Purpose, Raise, ServerRecord, SessionRecord, Subject, WatchReport,
 };
 pub use capabilities::{Capabilities, Limits, Sessions};
-pub use command::{CommandReply, CommandResult, Delay, LockCommand};
+pub use command::{CommandNotice, CommandReply, CommandResult, LockCommand};
 pub use ids::{
     GroupName, LockName, NAME_BYTES_MAX, OWNER_BYTES_MAX, Owner, Process, SHARDS_MAX, SLOTS_MAX, SessionId, Slot,
     Space, Ticket,

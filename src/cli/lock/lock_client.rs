@@ -11,13 +11,14 @@ use hyper::{Method, StatusCode};
 use super::causes::Causes;
 use crate::cli::ask::HttpAnswer;
 use crate::cli::output::print_error;
-use crate::cli::sidecar_client::{AskFault, check_sidecar, refusal, request};
+use crate::cli::sidecar_client::{AskFault, check_sidecar, is_of_an_old_sidecar, refusal, request};
+use crate::cli::standalone::name_of;
 use crate::clock;
 use crate::ids::Epoch;
 use crate::input::printable;
 use crate::locks::{
     self, CommandReply, EpochGuard, GrantJson, HeldJson, IfBehind, LockClient, LockDriver, LockName, LockNotice,
-    LockSettings, Owner, REPLY_TIMEOUT, Reply, Request, RequestKind, UnknownJson,
+    LockSettings, Owner, Process, REPLY_TIMEOUT, Reply, Request, RequestKind, UnknownJson,
 };
 use crate::settings::wanted::WantedSidecar;
 use crate::settings::{ApiAddress, LockConfig, Target};
@@ -29,6 +30,7 @@ const SIDECAR_SLACK: Duration = Duration::from_secs(1);
 pub(super) struct LockAsker {
     name: LockName,
     owner: Owner,
+    process: Process,
     backend: Backend,
     causes: Rc<RefCell<Causes>>,
 }
@@ -83,7 +85,13 @@ impl LockAsker {
         };
         let owner = Owner::parse(&format!("{random:032x}")).expect("it has 32 digits");
         let causes = Rc::default();
-        (Self { name: config.name.clone(), owner, backend, causes: Rc::clone(&causes) }, OwnSession(driver, causes))
+        // An operator stops the command with a SIGTERM to this process.
+        let program = config.command.first().and_then(|program| name_of(program)).unwrap_or_default();
+        let process = Process::new(std::process::id(), &program);
+        (
+            Self { name: config.name.clone(), owner, process, backend, causes: Rc::clone(&causes) },
+            OwnSession(driver, causes),
+        )
     }
 
     pub(super) async fn ask(&self, kind: RequestKind) -> CommandReply {
@@ -93,7 +101,12 @@ impl LockAsker {
         let reply = match &self.backend {
             Backend::Store(client, claims) => {
                 let mut reply = client
-                    .ask(Request { name: self.name.clone(), owner: self.owner.clone(), kind, process: None })
+                    .ask(Request {
+                        name: self.name.clone(),
+                        owner: self.owner.clone(),
+                        kind,
+                        process: Some(self.process.clone()),
+                    })
                     .await;
                 if let Reply::Granted(grant) = &mut reply {
                     grant.term.epoch = claims.epoch();
@@ -123,7 +136,11 @@ impl LockAsker {
     /// Why the session was not renewed, or where to read that.
     pub(super) fn failure_of_renewal(&self) -> String {
         match self.backend {
-            Backend::Sidecar(..) => "the sidecar's log says why".into(),
+            Backend::Sidecar(..) => {
+                "the sidecar's log says why, unless it or this process was paused, or it has an older version and a long \
+                 --keepalive-interval"
+                    .into()
+            }
             Backend::Store(..) => self.causes.borrow().of_renewal(),
         }
     }
@@ -155,7 +172,16 @@ impl LockAsker {
         let name =
             form_urlencoded::byte_serialize(self.name.as_str().as_bytes()).collect::<String>().replace('+', "%20");
         let path = format!("/locks/{name}?owner={}{query}", self.owner.as_str());
-        request(address, wanted, method, &path, wait + REPLY_TIMEOUT + SIDECAR_SLACK).await
+        let timeout = wait + REPLY_TIMEOUT + SIDECAR_SLACK;
+        if matches!(kind, RequestKind::Take { .. }) {
+            let program: String = form_urlencoded::byte_serialize(self.process.program().as_bytes()).collect();
+            let named = format!("{path}&pid={}&program={program}", self.process.pid());
+            let answer = request(address, wanted, method.clone(), &named, timeout).await?;
+            if !is_of_an_old_sidecar(&answer) {
+                return Ok(answer);
+            }
+        }
+        request(address, wanted, method, &path, timeout).await
     }
 
     /// See [`Claims::sign_of_life`].

@@ -14,10 +14,10 @@ use super::exec::program_of;
 use super::exit::Exit;
 use super::output::{fail, print_error};
 use super::run::sabotage;
-use super::standalone::{StartError, finish, prepare, random};
+use super::standalone::{StartError, finish, prepare, random, timed_out};
 use crate::clock;
 use crate::input::{ConfigFault, printable};
-use crate::locks::{CommandReply, CommandResult, Delay, Grant, LockCommand, RequestKind};
+use crate::locks::{CommandNotice, CommandReply, CommandResult, Grant, LockCommand, RequestKind};
 use crate::settings::environment::ProcessEnvironment;
 use crate::settings::{LockConfig, NamedLockFlags};
 use crate::work::{CommandAdapter, Leftovers, StandaloneCommand, supervise};
@@ -28,7 +28,7 @@ pub const USAGE: &str = "bellwether lock <NAME> [OPTIONS] -- <COMMAND> [ARGUMENT
 /// Examples and exit codes, below the flags.
 pub const AFTER_HELP: &str = "\
 Waits until it has the lock, runs the command, and releases the lock when all processes of the command have ended. \
-Processes that the command leaves behind are stopped. If the lock is lost, the command gets SIGTERM, and its guardian \
+Processes that the command leaves behind get 5s to end, and are then stopped. If the lock is lost, the command gets SIGTERM, and its guardian \
 kills it before another one can start.
 
 The command gets the standard input but no controlling terminal, and these environment variables: BELLWETHER_TERM and BELLWETHER_EPOCH (for \
@@ -37,6 +37,7 @@ fencing), and BELLWETHER_INDEX (which of --of it has).
 Exit codes:
   64     the command line or the environment is wrong, or a right or a limit forbids the lock
   75     it did not get the lock within --wait, or has lost it
+  124    the command has reached --max-run
   126    the command cannot be executed
   127    the command cannot be found
   128+n  signal n ended the command or the wait
@@ -71,7 +72,7 @@ async fn start(config: &LockConfig) -> Result<Exit, StartError> {
     let mut signals = prepare()?;
     let (asker, session) = LockAsker::new(config, random()?);
     let work = async {
-        let command = LockCommand::new(clock::now(), config.of, config.wait);
+        let command = LockCommand::new(clock::now(), config.of, config.wait, config.max_run);
         let ended = supervise(command, &LockAdapter { config, asker: &asker }, &mut signals).await;
         asker.stop();
         ended
@@ -103,15 +104,20 @@ impl CommandAdapter<LockCommand> for LockAdapter<'_> {
         end
     }
 
-    fn tell(&self, delay: Delay) {
-        match delay {
-            Delay::Trouble(why) => say(self.config, &format!("is not started yet: {why}")),
-            Delay::Waits(why) if self.config.is_in_pod || io::stderr().is_terminal() => {
+    fn tell(&self, notice: CommandNotice) {
+        match notice {
+            CommandNotice::Trouble(why) => say(self.config, &format!("is not started yet: {why}")),
+            CommandNotice::Waits(why) if self.config.is_in_pod || io::stderr().is_terminal() => {
                 say(self.config, &format!("waits: {why}"));
             }
             // cron would mail this.
-            Delay::Waits(_) => {}
+            CommandNotice::Waits(_) => {}
+            CommandNotice::TimedOut => say(self.config, &timed_out(self.config.max_run)),
         }
+    }
+
+    fn say(&self, words: &str) {
+        say(self.config, words);
     }
 }
 

@@ -7,7 +7,9 @@ use std::time::Duration;
 use hyper::{Method, StatusCode};
 
 use crate::cli::ask::{AskError, HttpAnswer, ask};
-use crate::cli::sidecar_client::{AskFault, SIDECAR_TIMEOUT, check_sidecar, explain, refusal, request};
+use crate::cli::sidecar_client::{
+    AskFault, SIDECAR_TIMEOUT, check_sidecar, explain, is_of_an_old_sidecar, refusal, request,
+};
 use crate::ids::Identity;
 use crate::input::HumanDuration;
 use crate::jobs::{ASK_AGAIN, AnswerJson, JobError, Jobs, STILL_RUNNING};
@@ -85,11 +87,11 @@ impl JobClient {
         let newer = format!("{path}&{}", newer_parameters(question));
         let retries = is_retry(question);
         let mut answer = post(address, &format!("{newer}{}", if retries { "&retry_failed=true" } else { "" })).await;
-        if retries && is_of_an_old_sidecar(&answer) {
+        if retries && answer.as_ref().is_ok_and(is_of_an_old_sidecar) {
             self.sidecar_cannot_retry.set(true);
             answer = post(address, &newer).await;
         }
-        let is_old = is_of_an_old_sidecar(&answer);
+        let is_old = answer.as_ref().is_ok_and(is_of_an_old_sidecar);
         if is_old && question.again {
             return refused(format!("the sidecar at {address} does not know --again; update it"));
         }
@@ -126,7 +128,7 @@ impl JobClient {
                 let path = format!("/once/{}/end?run={run}{exit_code}", self.job);
                 let by = query([("by", taken_by.map(|by| by.as_str().to_owned()))]);
                 let mut answer = post(address, &format!("{path}&{by}")).await;
-                if is_of_an_old_sidecar(&answer) {
+                if answer.as_ref().is_ok_and(is_of_an_old_sidecar) {
                     answer = post(address, &path).await;
                 }
                 let answer = answer.map_err(|error| explain(wanted, &error))?;
@@ -186,10 +188,6 @@ fn newer_parameters(question: &StartRequest) -> String {
 fn query<const N: usize>(parameters: [(&str, Option<String>); N]) -> String {
     let given = parameters.into_iter().filter_map(|(name, value)| Some((name, value?)));
     form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish()
-}
-
-fn is_of_an_old_sidecar(answer: &Result<HttpAnswer, AskError>) -> bool {
-    answer.as_ref().is_ok_and(|it| it.status == StatusCode::BAD_REQUEST && it.body.contains("is not a parameter"))
 }
 
 /// A sidecar of version 0.2.0 makes no reports. So every start reports what it can see in a refusal.

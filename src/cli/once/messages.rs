@@ -6,6 +6,7 @@ use std::io::{self, IsTerminal as _};
 
 use crate::cli::exit::Exit;
 use crate::cli::output::print_error;
+use crate::cli::standalone::timed_out;
 use crate::input::{HumanDuration, printable};
 use crate::jobs::{AnswerJson, RunJson};
 use crate::once::{JobName, OnceResult, RunnerWarning, StartReply, StartRequest};
@@ -114,10 +115,7 @@ impl<'a> Messages<'a> {
             ),
             RunnerWarning::TakenOver => "another start has the run now".to_owned(),
             RunnerWarning::GuardianDied => "the process bw-guardian has ended".to_owned(),
-            RunnerWarning::TimedOut => {
-                let most = HumanDuration(self.run.limits.max_run.unwrap_or_default());
-                return self.say(&format!("the command has reached --max-run {most}, and is stopped"));
-            }
+            RunnerWarning::TimedOut => return self.say(&format!("the command {}", timed_out(self.run.limits.max_run))),
             RunnerWarning::EndNotWritten => {
                 let lost = "the end of the run could not be recorded, so other starts will take it as lost";
                 return self.say(&format!("{lost}: {fault}"));
@@ -192,7 +190,7 @@ impl<'a> Messages<'a> {
         Exit::Command(self.run.skipped_exit_code)
     }
 
-    fn say(&self, text: &str) {
+    pub(super) fn say(&self, text: &str) {
         self.has_spoken.set(true);
         print_error(&format!("{}: {}\n", self.job, printable(text)));
     }

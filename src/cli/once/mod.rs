@@ -6,7 +6,6 @@ mod messages;
 use std::cell::RefCell;
 use std::ffi::OsStr;
 use std::io;
-use std::path::Path;
 
 use bellwether_core::command::{CommandEnd, StopTimes};
 use futures_util::future::LocalBoxFuture;
@@ -17,7 +16,7 @@ use super::exec::program_of;
 use super::exit::Exit;
 use super::output::{fail, no_answer, print, print_error};
 use super::sidecar_client::AskFault;
-use super::standalone::{StartError, finish, prepare, random};
+use super::standalone::{StartError, finish, name_of, prepare, random};
 use crate::clock;
 use crate::input::ConfigFault;
 use crate::once::{CommandOutcome, RunId, Runner, RunnerReply, RunnerRequest, RunnerWarning, StartRequest};
@@ -90,8 +89,7 @@ fn start_request(run: &OnceRun, program: &OsStr, now: WallTime) -> Result<StartR
         JobTimes::Every(every) => StartRequest::every(id, *every),
         JobTimes::Schedule(schedule) => StartRequest::scheduled(id, schedule.around(now).ok_or(StartError::Clock)?),
     };
-    // Arguments can contain secrets, and folders can differ between machines.
-    let program = Path::new(program).file_name().map(|name| name.to_string_lossy().into());
+    let program = name_of(program).map(Into::into);
     Ok(StartRequest { again: run.again, retry_failed: run.retry_failed, program, ..ask })
 }
 
@@ -155,15 +153,19 @@ impl CommandAdapter<Runner> for JobAdapter<'_> {
     }
 
     fn ended(&self, end: CommandEnd) -> CommandOutcome {
+        let can_repeat = || self.input.take().is_some_and(|input| input.rewind().is_ok());
         match end {
             CommandEnd::Exited(code) => CommandOutcome::Exited(code),
-            CommandEnd::CutShort | CommandEnd::GuardianDied => {
-                CommandOutcome::CutShort { can_repeat: self.input.take().is_some_and(|input| input.rewind().is_ok()) }
-            }
+            CommandEnd::CutShort => CommandOutcome::CutShort { can_repeat: can_repeat() },
+            CommandEnd::GuardianDied => CommandOutcome::GuardianDied { can_repeat: can_repeat() },
         }
     }
 
     fn tell(&self, warning: RunnerWarning) {
         self.messages.borrow().warn(warning);
+    }
+
+    fn say(&self, words: &str) {
+        self.messages.borrow().say(&format!("the command {words}"));
     }
 }

@@ -60,9 +60,14 @@ pub enum StartReply {
 pub enum CommandOutcome {
     /// It ended by itself, or could not be started. The exit code is what a shell would report.
     Exited(u8),
-    /// It was stopped because its time was over, or because its guardian died.
+    /// It was stopped because its time was over.
     CutShort {
         /// Whether a second start in this process would get the same input.
+        can_repeat: bool,
+    },
+    /// It was killed, because its guardian had ended.
+    GuardianDied {
+        /// As for [`Self::CutShort`].
         can_repeat: bool,
     },
 }

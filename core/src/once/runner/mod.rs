@@ -13,17 +13,13 @@ pub use self::messages::{
 use super::job::StartRequest;
 use super::record::STARTS_MAX;
 use super::rules::Ending;
-use crate::command::{CommandMachine, StopTimes};
+use crate::command::{CommandMachine, MaxRun, StopTimes, TIMED_OUT};
 use crate::time::{ClockReading, Instant, Until, WallTime};
 
 /// The time between a failure and the next attempt. A store in trouble must not get requests more often.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// The longest outage after which a run is taken over. cron sends its mail only when the process has ended.
 const OUTAGE_MAX: Duration = Duration::from_hours(1);
-/// The exit code after `--max-run`, the same as that of timeout(1).
-const TIMED_OUT: u8 = 124;
-/// The time from SIGTERM to SIGKILL after `--max-run`, as with `docker stop`.
-const TIME_OUT_GRACE: Duration = Duration::from_secs(10);
 /// The terminal has gone. The core depends on no library for signals.
 const SIGHUP: i32 = 1;
 /// Ctrl-C.
@@ -92,13 +88,6 @@ struct Running {
     max_run: MaxRun,
     /// Why the command may no longer run.
     lapse: Option<RunnerWarning>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum MaxRun {
-    Unlimited,
-    At(Instant),
-    Reached,
 }
 
 impl RunnerPhase {
@@ -191,7 +180,7 @@ impl Runner {
             return;
         }
         self.ask.taken_by = Some(grant.by);
-        let max_run = self.limits.max_run.map_or(MaxRun::Unlimited, |most| MaxRun::At(now.boot.after(most)));
+        let max_run = MaxRun::starting(now.boot, self.limits.max_run);
         self.phase = RunnerPhase::Running(Running { until, starts: grant.starts, max_run, lapse: None });
         self.request = RequestState::Due(sent.boot.after(self.limits.timings.keepalive_interval()));
         self.actions.push_back(RunnerAction::Start((), self.stop_times(until)));
@@ -318,8 +307,8 @@ impl CommandMachine for Runner {
             RequestState::Sent(_) => None,
         };
         match self.phase {
-            RunnerPhase::Running(Running { max_run: MaxRun::At(at), .. }) => Some(request.unwrap_or(at).min(at)),
-            RunnerPhase::Asking(_) | RunnerPhase::Running(_) | RunnerPhase::Ending { .. } => request,
+            RunnerPhase::Running(running) => running.max_run.timeout_or(request),
+            RunnerPhase::Asking(_) | RunnerPhase::Ending { .. } => request,
             RunnerPhase::Over => None,
         }
     }
@@ -328,13 +317,7 @@ impl CommandMachine for Runner {
         let (request, is_urgent) = match &mut self.phase {
             RunnerPhase::Asking(_) => (RunnerRequest::Start, false),
             RunnerPhase::Running(running) => {
-                if matches!(running.max_run, MaxRun::At(at) if at <= now.boot) {
-                    running.max_run = MaxRun::Reached;
-                    self.actions.extend([
-                        RunnerAction::StopWithin(TIME_OUT_GRACE),
-                        RunnerAction::Tell(RunnerWarning::TimedOut),
-                    ]);
-                }
+                self.actions.extend(running.max_run.handle_timeout(now.boot, RunnerWarning::TimedOut));
                 // The guardian takes the gain of the wall clock from the command's time.
                 (RunnerRequest::Start, running.until.clock_jumped(now))
             }
@@ -371,8 +354,11 @@ impl CommandMachine for Runner {
                 let ending = if is_stopped { Ending::Stopped } else { Ending::Exited(code) };
                 self.end(now, ending, Some(OnceResult::Ended(code)));
             }
-            CommandOutcome::CutShort { can_repeat } => {
-                self.actions.push_back(RunnerAction::Tell(running.lapse.unwrap_or(RunnerWarning::GuardianDied)));
+            CommandOutcome::CutShort { can_repeat } | CommandOutcome::GuardianDied { can_repeat } => {
+                // A renewal can be in time here, and too late for the guardian.
+                let has_died = matches!(outcome, CommandOutcome::GuardianDied { .. });
+                let cause = if has_died { RunnerWarning::GuardianDied } else { RunnerWarning::NotRenewed };
+                self.actions.push_back(RunnerAction::Tell(running.lapse.unwrap_or(cause)));
                 let resumes = can_repeat && self.limits.keep_alive.take_over && running.starts < STARTS_MAX;
                 self.end(now, Ending::Stopped, (!resumes).then_some(OnceResult::CutShort));
             }

@@ -1,5 +1,6 @@
 //! Locks by name and shards. All scenarios run on one [`stage`], against the model of each store.
 
+mod commands;
 mod dead_members;
 mod deletions;
 mod failovers;

@@ -309,3 +309,36 @@ fn a_hangup_does_not_shorten_the_report_of_the_end_and_does_not_undo_a_stop() {
         assert_eq!(acts(&mut runner).contains(&RunnerAction::Exit(OnceResult::Ended(0))), gives_up);
     }
 }
+
+#[test]
+fn only_a_guardian_that_has_died_is_blamed() {
+    for (outcome, warning) in [
+        (CommandOutcome::CutShort { can_repeat: false }, RunnerWarning::NotRenewed),
+        (CommandOutcome::GuardianDied { can_repeat: false }, RunnerWarning::GuardianDied),
+    ] {
+        let mut runner = runner(true);
+        started(&mut runner);
+        // The guardian reads the new end a millisecond later.
+        answer(&mut runner, 9_999, yours());
+        runner.handle_end(at(10_500), outcome);
+        assert_eq!(acts(&mut runner)[0], RunnerAction::Tell(warning));
+    }
+}
+
+/// The timings of a sidecar play no part in a run.
+#[test]
+fn with_each_lease_a_renewal_that_takes_a_whole_attempt_is_in_time() {
+    let every = JobInterval::new(Duration::from_secs(10)).expect("it is the shortest interval");
+    for lease in (2..=3600).map(Duration::from_secs) {
+        let request =
+            TimingsRequest { lease_ttl: Some(lease), stop_time: StopTime::Default, ..TimingsRequest::default() };
+        let timings = Timings::new(request).expect("each lease has defaults");
+        let keep_alive = KeepAlive::new(lease, true).expect("a run has the limits of a lease");
+        let limits = RunLimits { keep_alive, timings, wait: Duration::ZERO, max_run: None };
+        let mut runner = Runner::new(StartRequest::every(RunId::random(1), every), limits, at(0));
+        acts(&mut runner);
+        let until = started(&mut runner);
+        let renewal = runner.poll_timeout().expect("a run is renewed");
+        assert!(renewal.after(timings.attempt_timeout()) < until.boot(), "{lease:?}");
+    }
+}

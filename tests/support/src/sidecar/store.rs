@@ -121,7 +121,9 @@ impl LockStore {
         self
     }
 
-    fn lock_dir(&self) -> PathBuf {
+    /// The folder of a file lock.
+    #[must_use]
+    pub fn lock_dir(&self) -> PathBuf {
         self.folder.path().join("locks")
     }
 
