@@ -104,11 +104,7 @@ fn a_flag_wins_over_its_variable() {
 fn a_mistyped_flag_is_refused_with_a_suggestion() {
     let said = say(&[&MINIMAL[..], &["--lease-tt", "2s"]].concat());
     assert_eq!(said.code, Some(64));
-    assert!(
-        said.err.contains("did you mean --lease-ttl?") && said.err.contains("exists: '--lease-ttl'"),
-        "{}",
-        said.err
-    );
+    assert!(said.err.contains("'--lease-tt'") && said.err.contains("did you mean --lease-ttl?"), "{}", said.err);
 }
 
 #[test]
