@@ -95,7 +95,7 @@ impl OrdinaryConnections {
         OrdinarySlot(self.clone())
     }
 
-    fn count(&self) -> usize {
+    pub(super) fn count(&self) -> usize {
         self.0.load(Ordering::Relaxed)
     }
 }
@@ -165,6 +165,8 @@ impl Connection {
         };
         progress.last_request = now;
         progress.open += 1;
+        // The connection was to leave HTTP after the last answer, but is not idle.
+        (progress.detached, progress.can_detach) = (None, false);
         drop(progress);
         AnswerInProgress { connection: Arc::clone(self), guard: promises.map(Promises::guard) }
     }
@@ -251,7 +253,11 @@ impl Connection {
     pub(super) fn flushed(&self) {
         let mut progress = self.progress();
         let sent = std::mem::take(&mut progress.unsent);
-        progress.can_detach = progress.detached.is_some();
+        progress.can_detach = match progress.detached {
+            Some(Detached::Idle) => progress.open == 0,
+            Some(Detached::WaitingPoll(..) | Detached::WaitingTake(..) | Detached::Events(..)) => true,
+            None => false,
+        };
         if progress.open == 0 {
             progress.leading_term = None;
             if let ConnectionPhase::Answer { .. } = progress.phase {
@@ -291,6 +297,11 @@ impl AnswerInProgress {
     pub(super) async fn detach(&self, detached: Detached) -> Infallible {
         self.connection.progress().detached = Some(detached);
         pending().await
+    }
+
+    /// The connection leaves HTTP as soon as the socket has taken this answer, unless the next request comes first.
+    pub(super) fn detach_afterwards(&self) {
+        self.connection.progress().detached = Some(Detached::Idle);
     }
 }
 

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use axum::body::{Body, Bytes};
+use axum::body::Body;
 use axum::http::{HeaderMap, Method, Request, Response, Version as Http, header};
 use futures_util::future::BoxFuture;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
@@ -46,6 +46,8 @@ const PUSH_SLOTS_MIN: usize = 16;
 /// What takes a connection over from HTTP.
 #[derive(Debug)]
 pub(super) enum Detached {
+    /// Nothing does until its next request. It stays an ordinary connection.
+    Idle,
     WaitingPoll(WaitingPoll, PushSlot),
     WaitingTake(WaitingTake, PushSlot),
     Events(Box<Events>, PushSlot),
@@ -175,10 +177,9 @@ impl WaitingPoll {
     }
 
     /// Waits until the version changes or the time is over. Returns `None` when the client has closed the connection.
-    /// `read` has the bytes after the request that have already been read.
-    pub(super) async fn run(self, io: &mut WatchedStream, read: Bytes) -> Option<FinishedWait> {
+    /// `later` has the bytes after the request that have already been read.
+    pub(super) async fn run(self, io: &mut WatchedStream, mut later: Vec<u8>) -> Option<FinishedWait> {
         let Self { shared, seen, max_wait, method, keeps_alive, waited } = self;
-        let mut later = read.to_vec();
         let (mut changes, mut owner_changes) = (shared.changes(), shared.promises().owner_changes());
         let owner = waited.of_owner.as_ref().map(|request| &request.owner);
         let _open = owner.map(|owner| shared.workers().open_poll(owner));
@@ -215,9 +216,8 @@ impl WaitingTake {
 
     /// As [`WaitingPoll::run`]. A client that sends too much meanwhile counts as gone, because its end could no longer
     /// be seen.
-    pub(super) async fn run(self, io: &mut WatchedStream, read: Bytes) -> Option<FinishedWait> {
+    pub(super) async fn run(self, io: &mut WatchedStream, mut later: Vec<u8>) -> Option<FinishedWait> {
         let Self { path, response, keeps_alive } = self;
-        let mut later = read.to_vec();
         let response = tokio::select! {
             biased;
             _end = poll_fn(|cx| poll_read_ahead(io, cx, &mut later)) => return None,
@@ -247,7 +247,7 @@ impl FinishedWait {
         let connection = if self.keeps_alive && has_room { "" } else { "connection: close\r\n" };
         let mut bytes = format!("{} {} HTTP/1.1\r\n{connection}\r\n", self.method, self.path).into_bytes();
         bytes.extend_from_slice(&self.later);
-        io.read_first(bytes.into());
+        io.read_first(bytes);
     }
 }
 
@@ -275,7 +275,7 @@ fn poll_read_ahead(io: &mut WatchedStream, cx: &mut Context<'_>, later: &mut Vec
 }
 
 /// Whether the client may send another request on this connection.
-fn keeps_alive(request: &Request<Body>) -> bool {
+pub(super) fn keeps_alive<B>(request: &Request<B>) -> bool {
     request.version() == Http::HTTP_11 && !says_close(request.headers())
 }
 

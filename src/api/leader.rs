@@ -16,6 +16,7 @@ use super::local_api::{AnswerExtension, record_promise};
 use super::owners::OwnerRequest;
 use super::query::{bad_request, query_pairs, truncated};
 use super::refusal::Refusal;
+use super::sender::refuse_other_sites;
 use super::validity::AskedValidity;
 use crate::input::{HumanDuration, parse_duration};
 use crate::telemetry::metrics::PushKind;
@@ -60,6 +61,7 @@ pub(super) async fn leader(
     let Some(seen) = seen else {
         return Ok(answer_to(&poll));
     };
+    refuse_other_sites(request.headers())?;
     let Some(slot) = shared.push_slots.take(PushKind::Polls) else {
         // The current answer, at once: a refusal would tell a leader that it does not lead.
         let mut response = answer_to(&poll);

@@ -6,6 +6,7 @@
 //! and so are the time and the memory of each connection: see [`Limits`].
 
 mod answer;
+mod browser;
 mod cached_answer;
 mod change_notifier;
 mod check;

@@ -2,7 +2,7 @@
 //!
 //! Any web page can make a browser on this machine send requests to loopback. It can use the loopback address
 //! (cross-site request forgery), or a name of its own that resolves to that address (DNS rebinding). The headers reveal
-//! such a request: its `Origin` is that of the page, or its `Host` is that name.
+//! such a request: its `Origin` is that of the page, its `Host` is that name, or it has [a browser's](browser) headers.
 //!
 //! A reverse proxy on this machine connects from loopback too, for clients anywhere. Only its headers can reveal that.
 
@@ -14,10 +14,10 @@ use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use axum::http::{Extensions, HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
 
-use super::Shared;
 use super::connection::Peer;
 use super::query::truncated;
 use super::refusal::Refusal;
+use super::{Shared, browser};
 
 /// The headers that proxies add to a request, besides those that begin with `x-forwarded-`.
 const PROXY_HEADERS: [&str; 7] =
@@ -53,8 +53,7 @@ fn check_sender(peer: Peer, uri: &Uri, headers: &HeaderMap, allow_remote: bool) 
             "only clients on loopback or the unix socket may do this; --allow-remote-resign allows others",
         );
     }
-    let is_of_a_proxy = |name: &&str| name.starts_with("x-forwarded-") || PROXY_HEADERS.contains(name);
-    let proxy_header = headers.keys().map(HeaderName::as_str).find(is_of_a_proxy);
+    let proxy_header = proxy_header(headers);
     if let Some(name) = proxy_header.filter(|_| !allow_remote) {
         return forbidden(&format!(
             "the header {} shows that a proxy has forwarded this request; send it directly from this machine, or allow \
@@ -62,7 +61,7 @@ fn check_sender(peer: Peer, uri: &Uri, headers: &HeaderMap, allow_remote: bool) 
             truncated(name)
         ));
     }
-    // Clients on other machines use names for this sidecar that it does not know. So only their `Origin` is checked.
+    // Clients on other machines use names for this sidecar that it does not know. So their `Host` is not checked.
     if peer.is_local() && proxy_header.is_none() && !is_host_local(peer, uri, headers) {
         return forbidden("the Host of the request is not localhost, 127.0.0.1 or [::1]");
     }
@@ -70,7 +69,27 @@ fn check_sender(peer: Peer, uri: &Uri, headers: &HeaderMap, allow_remote: bool) 
     if !headers.get_all(header::ORIGIN).iter().all(|origin| is_same_local_origin(origin, host)) {
         return forbidden("the Origin of the request is a web page that this sidecar did not serve");
     }
+    browser::sign_of_a_page(headers).map_or(Ok(()), |name| {
+        forbidden(&format!(
+            "the header {name} shows that a browser has sent this request, and any web page could cause that; send it \
+             from the application, or with curl"
+        ))
+    })
+}
+
+/// For the reads that take a place to wait or a call to the store. An application may pass them on for its own pages.
+pub(super) fn refuse_other_sites(headers: &HeaderMap) -> Result<(), Refusal> {
+    if browser::is_of_another_site(headers) && proxy_header(headers).is_none() {
+        let why = "the header Sec-Fetch-Site shows that a web page of another site has sent this request; open the \
+                   address yourself, or use curl";
+        return Err(Refusal::new(StatusCode::FORBIDDEN, why));
+    }
     Ok(())
+}
+
+fn proxy_header(headers: &HeaderMap) -> Option<&str> {
+    let is_of_a_proxy = |name: &&str| name.starts_with("x-forwarded-") || PROXY_HEADERS.contains(name);
+    headers.keys().map(HeaderName::as_str).find(is_of_a_proxy)
 }
 
 fn is_host_local(peer: Peer, uri: &Uri, headers: &HeaderMap) -> bool {
@@ -132,6 +151,12 @@ mod tests {
                 "{far}"
             );
         }
+    }
+
+    #[test]
+    fn a_browser_on_another_machine_is_refused_although_it_sends_no_sec_fetch_site() {
+        let firefox = ("user-agent", "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0");
+        assert!(!is_accepted("10.0.0.7:50000", &[("host", "10.0.0.8:4040"), firefox, ("accept-language", "*")], true));
     }
 
     #[test]

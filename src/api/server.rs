@@ -10,8 +10,9 @@ use std::task::Poll;
 use std::time::Duration;
 
 use axum::Router;
-use axum::body::{Body, Bytes, HttpBody};
+use axum::body::{Body, HttpBody};
 use axum::http::{HeaderValue, Request, Response, header};
+use axum::response::IntoResponse as _;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -21,10 +22,11 @@ use tower::Service;
 
 use super::change_notifier::notify_of_changes;
 use super::connection::{AnswerInProgress, Connection, OrdinaryConnections};
-use super::detached::{Detached, Resumed};
+use super::detached::{Detached, Resumed, keeps_alive};
 use super::leader::{current_answer, plain_poll};
 use super::listener::{Listener, Stream};
 use super::refusal::Refusal;
+use super::sender::refuse_other_sites;
 use super::watched::{CountedBody, WatchedStream};
 use super::{HttpError, Shared};
 use crate::telemetry::metrics::RequestPath;
@@ -35,6 +37,9 @@ use crate::time::Instant;
 pub const REQUEST_HEAD_BYTES_MAX: usize = 8192;
 /// The maximum number of headers in a request. Browsers and proxies send about twenty.
 const HEADERS_MAX: usize = 64;
+/// So many connections of a listener keep HTTP's buffers of about 20 KiB between their requests. That spares each poll
+/// their allocation. With more connections, each gives them back after its answer.
+const BUFFERED_CONNECTIONS_MAX: usize = 64;
 /// How long to wait when the process has no file descriptor left for a new connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// The shortest time between two warnings about that, per listener. A warning at each pause would be twenty lines a
@@ -152,8 +157,12 @@ impl Server {
                         close_least_recently_used(&mut connections, self.limits.connections);
                         let shared = Arc::clone(&self.shared);
                         let connection = Connection::new(peer, shared, self.limits, ordinary_connections.take());
-                        let handler = RequestHandler { server: self.clone(), connection: Arc::clone(&connection) };
-                        let served = serve_connection(stream, Arc::new(handler), ordinary_connections.clone());
+                        let handler = RequestHandler {
+                            server: self.clone(),
+                            connection: Arc::clone(&connection),
+                            ordinary_connections: ordinary_connections.clone(),
+                        };
+                        let served = serve_connection(stream, Arc::new(handler));
                         connections.push(ServedConnection { connection, task: tasks.spawn(served) });
                         // Every connection that has a request answers it before the next connection is accepted. So a
                         // flood of new connections does not close connections whose request has already arrived.
@@ -181,14 +190,23 @@ impl Server {
 }
 
 /// Serves a connection until it ends: with HTTP, as a waiting request, or as an event stream.
-async fn serve_connection(stream: Stream, handler: Arc<RequestHandler>, ordinary_connections: OrdinaryConnections) {
+async fn serve_connection(stream: Stream, handler: Arc<RequestHandler>) {
     let connection = Arc::clone(&handler.connection);
     let mut io = WatchedStream::new(stream, Arc::clone(&connection));
+    let mut is_idle = handler.is_crowded();
     loop {
-        // Boxed, so that a waiting poll or an event stream does not hold the memory that HTTP needs.
+        if is_idle && !next_request_begins(&mut io, &connection).await {
+            return;
+        }
+        // Boxed, so that a connection that is idle or waits does not hold the memory that HTTP needs.
         let Some(left) = Box::pin(serve_http(io, Arc::clone(&handler))).await else { return };
         io = left.io;
+        is_idle = matches!(left.detached, Detached::Idle);
         let finished = match left.detached {
+            Detached::Idle => {
+                io.read_first(left.read);
+                continue;
+            }
             Detached::Events(events, slot) => {
                 connection.on_detach(slot);
                 let end = events.run(io).await;
@@ -205,7 +223,16 @@ async fn serve_connection(stream: Stream, handler: Arc<RequestHandler>, ordinary
             }
         };
         let Some(finished) = finished else { return };
-        finished.resume(&mut io, &ordinary_connections);
+        finished.resume(&mut io, &handler.ordinary_connections);
+    }
+}
+
+/// Waits without a buffer. False if the client has gone, or has been silent for too long.
+async fn next_request_begins(io: &mut WatchedStream, connection: &Connection) -> bool {
+    tokio::select! {
+        biased;
+        has_bytes = poll_fn(|cx| io.poll_has_bytes(cx)) => has_bytes,
+        () = connection.overdue() => false,
     }
 }
 
@@ -213,8 +240,8 @@ async fn serve_connection(stream: Stream, handler: Arc<RequestHandler>, ordinary
 struct DetachedConnection {
     detached: Detached,
     io: WatchedStream,
-    /// Bytes that were read after the request.
-    read: Bytes,
+    /// Bytes that were read after the request. They are a copy, because even an empty part keeps HTTP's whole buffer.
+    read: Vec<u8>,
 }
 
 /// Serves HTTP on a connection until the connection ends or is detached.
@@ -236,7 +263,7 @@ async fn serve_http(io: WatchedStream, handler: Arc<RequestHandler>) -> Option<D
         served = served => match served {
             Ok(detached) => {
                 let parts = http.into_parts();
-                Some(DetachedConnection { detached, io: parts.io.into_inner(), read: parts.read_buf })
+                Some(DetachedConnection { detached, io: parts.io.into_inner(), read: parts.read_buf.to_vec() })
             }
             Err(Ok(())) => None,
             Err(Err(error)) => {
@@ -279,9 +306,14 @@ fn is_aborted_connection(error: &io::Error) -> bool {
 struct RequestHandler {
     server: Server,
     connection: Arc<Connection>,
+    ordinary_connections: OrdinaryConnections,
 }
 
 impl RequestHandler {
+    fn is_crowded(&self) -> bool {
+        self.ordinary_connections.count() > BUFFERED_CONNECTIONS_MAX
+    }
+
     fn answer(
         &self,
         mut request: Request<Incoming>,
@@ -294,10 +326,16 @@ impl RequestHandler {
         let promises = (*makes_promises && !path.waits_for_the_store()).then(|| shared.promises());
         let answer = Arc::new(self.connection.begin(promises));
         let waited = self.connection.take_resumed();
+        // Only hyper knows how to end a connection, and where a body ends.
+        let (goes_on, is_crowded) = (keeps_alive(&request) && request.body().is_end_stream(), self.is_crowded());
         let answered = if let Some(Resumed::Take(response)) = waited {
             Answered::Now(*response)
         } else if !request.body().is_end_stream() {
             Answered::Now(Refusal::body_not_wanted())
+        } else if path.waits_for_the_store()
+            && let Err(refusal) = refuse_other_sites(request.headers())
+        {
+            Answered::Now(refusal.into_response())
         } else if *makes_promises
             && waited.is_none()
             && let Some(asked) = plain_poll(&request)
@@ -317,6 +355,11 @@ impl RequestHandler {
                 Answered::Now(response) => response,
                 Answered::ByRoute(routed) => routed.await.unwrap_or_else(|never| match never {}),
             };
+            // The buffer grows to the size of an answer, and never shrinks.
+            let is_large = response.body().size_hint().lower() > REQUEST_HEAD_BYTES_MAX as u64;
+            if goes_on && (is_crowded || is_large) {
+                answer.detach_afterwards();
+            }
             Ok(finish(response, path, &shared, answer))
         }
     }

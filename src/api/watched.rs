@@ -4,7 +4,7 @@ use std::io;
 use std::os::fd::AsRawFd as _;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use axum::body::{Body, Bytes, HttpBody};
 use hyper::body::{Frame, SizeHint};
@@ -62,8 +62,19 @@ impl WatchedStream {
     }
 
     /// These bytes are read before any others.
-    pub(super) fn read_first(&mut self, bytes: Bytes) {
-        self.read_first = bytes;
+    pub(super) fn read_first(&mut self, mut bytes: Vec<u8>) {
+        bytes.extend_from_slice(&self.read_first);
+        self.read_first = bytes.into();
+    }
+
+    /// Whether there is something to read. False if the connection has ended.
+    pub(super) fn poll_has_bytes(&mut self, cx: &mut Context<'_>) -> Poll<bool> {
+        // Most requests fit, and then need no second read.
+        let mut bytes = [0; 512];
+        let mut read = ReadBuf::new(&mut bytes);
+        let is_open = ready!(Pin::new(&mut *self).poll_read(cx, &mut read)).is_ok() && !read.filled().is_empty();
+        self.read_first(read.filled().to_vec());
+        Poll::Ready(is_open)
     }
 
     pub(super) fn connection(&self) -> &Connection {

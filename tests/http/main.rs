@@ -6,6 +6,7 @@
 )]
 
 mod bad_clients;
+mod browsers;
 mod check;
 mod client;
 mod compat;
@@ -13,6 +14,7 @@ mod events;
 mod leader;
 mod locks;
 mod long_poll;
+mod memory;
 mod openapi;
 mod owners;
 mod promises;

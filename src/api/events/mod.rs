@@ -53,6 +53,7 @@ use super::local_api::AnswerExtension;
 use super::owners::refuse_owner;
 use super::query::is_addressed_to;
 use super::refusal::Refusal;
+use super::sender::refuse_other_sites;
 use super::validity::AskedValidity;
 use super::version::AnswerVersion;
 use super::watched::WatchedStream;
@@ -124,6 +125,9 @@ pub(super) async fn stream(
 ) -> Response<Body> {
     if request.method == Method::HEAD {
         return ([(header::CONTENT_TYPE, MEDIA_TYPE)], Body::empty()).into_response();
+    }
+    if let Err(refusal) = refuse_other_sites(&request.headers) {
+        return refusal.into_response();
     }
     let Some(slot) = shared.push_slots.take(PushKind::Events) else {
         let refusal = Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many event streams are open; try again later");
