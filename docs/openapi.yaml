@@ -39,6 +39,10 @@ info:
     for 120 s. Telemetry has 32 places. Each address of the local API has 128, and up to 1,024 as far as the hard limit of open
     files allows. If all are taken, a new connection closes the one that has been idle longest.
 
+    **Web pages.** A browser may read, but gets 403 for each call that changes something: see `/resign`. A page of another site
+    (`Sec-Fetch-Site: cross-site`, without a click or a proxy's header) also gets 403 for `/events`, for a poll that would wait, and for
+    `/once`, `/locks` and `/shards`.
+
     Every answer has `Cache-Control: no-store`.
 servers:
   - url: http://localhost:4040
@@ -542,8 +546,8 @@ paths:
         the unix socket, unless `--allow-remote-resign` is set. A request with a proxy's header, such as `Forwarded`,
         `X-Forwarded-For` or `Via`, counts as one from another machine. `Host` must name this machine (`localhost`,
         `127.0.0.1` or `[::1]`, with
-        any port; on the unix socket it may be missing), and `Origin`, if there is one, must be the same. So a web page that is open on
-        this machine cannot send it.
+        any port; on the unix socket it may be missing), and `Origin`, if there is one, must be the same. A request is also refused if
+        `Sec-Fetch-Site`, or else `User-Agent`, shows that a browser has sent it for a page or for a typed address.
       parameters:
         - name: cooldown
           in: query
@@ -961,6 +965,8 @@ paths:
                         term: 48213
                         epoch: 0
                         since: '2026-12-20T02:00:00Z'
+                        pid: 4242
+                        program: manage.py
                     is_cut: false
         '400':
           description: The request has a parameter, or the name is not valid.
@@ -1052,6 +1058,22 @@ paths:
             minimum: 1
             maximum: 1024
             default: 1
+        - name: pid
+          in: query
+          description: >-
+            The id of your process, so that an operator can find it. Send it together with `program`. Both have no effect with `term`.
+            An older sidecar answers 400: then ask again without them.
+          schema:
+            type: integer
+            minimum: 1
+            maximum: 2147483647
+        - name: program
+          in: query
+          description: >-
+            The name of your program, such as `manage.py`. Leave out its arguments, because everybody who can read the store sees it. It is
+            cut to 64 bytes, and each control character becomes `?`.
+          schema:
+            type: string
       responses:
         '200':
           description: The owner holds the lock. The headers have the lock's term, not the leader's.
@@ -2125,7 +2147,7 @@ components:
           type: array
           items:
             type: object
-            required: [name, index, holder, term, epoch, since]
+            required: [name, index, holder, term, epoch, since, pid, program]
             additionalProperties: false
             properties:
               name:
@@ -2140,6 +2162,12 @@ components:
                 type: string
                 pattern: *time
                 description: When it was taken, by the holder's clock.
+              pid:
+                type: [integer, 'null']
+                description: The holder's process, in its own container or on its machine. Null if the take has not named it.
+              program:
+                type: [string, 'null']
+                description: The program of that process, or null.
         is_cut:
           type: boolean
           description: Whether more locks may be held than this answer lists.

@@ -115,6 +115,8 @@ var newerParameters = []struct {
 		[]string{"stop_within", "busy", "leaving", "failing"},
 		"a shard that must move waits only for its last answer, and no alert shows shards that fail",
 	},
+	// The application loses nothing, so nobody is warned.
+	{[]string{"pid", "program"}, ""},
 }
 
 // Those of them that this process has warned of.
@@ -137,7 +139,7 @@ func (c *call) send(ctx context.Context, method, target string, timeout time.Dur
 		if !slices.ContainsFunc(newer.names, isRefused) {
 			continue
 		}
-		if _, hasWarned := refusedParameters.LoadOrStore(newer.names[0], nil); !hasWarned {
+		if _, hasWarned := refusedParameters.LoadOrStore(newer.names[0], nil); !hasWarned && newer.effect != "" {
 			c.log.Warn("bellwether: the sidecar does not know " + newer.names[0] + ", so " + newer.effect + "; upgrade it")
 		}
 		// Without its exceptions, stopped would release shards whose work still runs.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"time"
 	"unicode"
@@ -17,6 +19,7 @@ const (
 	shortestValidFor = 10 * time.Millisecond
 	longestValidFor  = time.Hour
 	longestName      = 200
+	longestProgram   = 64
 	mostHolders      = 1024
 )
 
@@ -72,6 +75,15 @@ func isName(name string) bool {
 // In a path, "+" is no space.
 func inPath(name string) string { return strings.ReplaceAll(url.QueryEscape(name), "+", "%20") }
 
+// thisProcess lets `bellwether status` show who holds a lock. Arguments are left out: they may be secret.
+func thisProcess() string {
+	program := "-"
+	if len(os.Args) > 0 {
+		program = filepath.Base(os.Args[0])
+	}
+	return fmt.Sprintf("pid=%d&program=%s", os.Getpid(), url.QueryEscape(program[:min(len(program), longestProgram)]))
+}
+
 func (l *lock) validate(name string) error {
 	var why string
 	switch {
@@ -121,7 +133,8 @@ func (l *lock) take(ctx context.Context) (grant, error) {
 		if isFirstContact {
 			wait = 0 // Else an address that never answers would be noticed only after the wait.
 		}
-		a, err := l.post(ctx, fmt.Sprintf("&of=%d&wait=%s", l.of, inQuery(wait)), wait, http.StatusConflict)
+		query := fmt.Sprintf("&%s&of=%d&wait=%s", thisProcess(), l.of, inQuery(wait))
+		a, err := l.post(ctx, query, wait, http.StatusConflict)
 		if err == nil && a.status == http.StatusOK {
 			if a.grant().isUsable() {
 				l.succeeded()

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Claim, Grant, LockName, Slot, UnknownReason};
+use super::{Claim, Grant, LockName, Process, Slot, UnknownReason};
 use crate::ids::{Epoch, Identity, Revision, Term};
 use crate::timestamps::{millis, seconds};
 
@@ -70,6 +70,10 @@ pub struct HolderJson {
     pub epoch: u64,
     /// When it was taken, by the holder's clock.
     pub since: String,
+    /// The id of the process that holds it, in its own container or on its machine. `None` if it has not said so.
+    pub pid: Option<u32>,
+    /// The name of that process's program.
+    pub program: Option<String>,
 }
 
 impl GrantJson {
@@ -119,6 +123,8 @@ impl HolderJson {
             term: claim.token.0,
             epoch: claim.by.epoch.0,
             since: seconds(claim.by.since),
+            pid: claim.by.process.as_ref().map(Process::pid),
+            program: claim.by.process.as_ref().map(|process| process.program().to_owned()),
         }
     }
 }

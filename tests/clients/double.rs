@@ -39,7 +39,7 @@ fn map(kind: Kind, step: Step, before: &[Step]) -> Mapping {
         // It gives all shards of a group or none, and only a sidecar knows the time zones.
         InEtcd | OldSidecar | OldPackage | NoSidecar | OtherElection | Flag(..) | UnixSocket(_) | ProxyVariables
         | MuchLater | Quit(_) | Double | Refuse | TakeAway | Grant | RunsAre(_) | TWO_SHARDS | FOUR_SHARDS
-        | HeedOnce(_) | NotLogged(..) | MemberIs(..) | Failing(_) => return Mapping::Impossible,
+        | HeedOnce(_) | NotLogged(..) | MemberIs(..) | Failing(_) | IsShownAsHolder(_) => return Mapping::Impossible,
         Options(text) if text.contains("timezone") => return Mapping::Impossible,
 
         // A sidecar that stops lets locks and jobs go on.

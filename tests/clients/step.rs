@@ -162,6 +162,8 @@ pub enum Step {
     MemberIs(&'static str, usize),
     /// `GET /shards` and the metric of replica a come to count so many failing shards. Its log names any.
     Failing(u32),
+    /// `GET /locks` shows its process and its program, and none of its arguments.
+    IsShownAsHolder(Worker),
     /// The state of the job's last run once it is over, and its exit code.
     JobIs(&'static str, Option<u64>),
     /// What the double says of the runs of the job.

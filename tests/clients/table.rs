@@ -55,6 +55,10 @@ scenarios! {
             End(A), Returns(A), Works(RivalB)];
         Once, Long: [Works(A), Skips(B), End(A), Returns(A), JobIs("ended", Some(0))];
     }
+    a_lock_names_its_process_if_the_sidecar_can_show_it {
+        Lock, Long: [NewPackage, NewSidecar, Works(A), IsShownAsHolder(A)];
+        Lock, Long: [OldSidecar, Works(A), NotLogged(A, "pid"), End(A), Returns(A), Works(RivalA)];
+    }
     an_error_of_the_work_is_passed_on_and_the_right_is_given_back {
         Leadership | Lock, Long: [Works(A), Waits(RivalA), Fail(A), Raises(A, "work", FAILED), Works(RivalA)];
         Once, Long: [Works(A), Fail(A), Raises(A, "work", FAILED), JobIs("ended", Some(1))];

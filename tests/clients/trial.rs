@@ -217,6 +217,7 @@ impl Trial {
             Step::Lost(worker) => self.exits_after(worker, "error lost", "")?,
             Step::MemberIs(state, shards) => self.member_is(state, shards)?,
             Step::Failing(shards) => self.failing(shards)?,
+            Step::IsShownAsHolder(worker) => self.is_shown_as_holder(worker)?,
             Step::JobIs(state, exit_code) => self.job_is(state, exit_code)?,
             Step::RunsAre(states) => ensure!(self.expect(Worker::A, "runs")?.text == format!("runs {states}")),
             Step::MuchLater => self.replicas.backdate_the_run()?,
@@ -268,6 +269,16 @@ impl Trial {
         if shards > 0 {
             sidecar.wait_for_log("the work of some shards fails")?;
         }
+        Ok(())
+    }
+
+    fn is_shown_as_holder(&mut self, worker: Worker) -> Result<()> {
+        let pid = self.actor(worker)?.program.process.pid();
+        let holder = self.replicas.sidecar(worker)?.request("GET", "/locks", &[])?.json()["locks"][0].take();
+        let words = std::fs::read_to_string(format!("/proc/{pid}/cmdline"))?;
+        // The program is the last word before the actor's arguments.
+        let program = words.split('\0').take_while(|word| *word != "lock").last().and_then(|it| it.rsplit('/').next());
+        ensure!(holder["pid"] == pid && holder["program"].as_str() == program, "{holder}");
         Ok(())
     }
 

@@ -23,6 +23,8 @@ const NEWER_PARAMETERS = [
     names: ["stop_within", "busy", "leaving", "failing"],
     effect: "a shard that must move waits only for its last answer, and no alert shows shards that fail",
   },
+  // The application loses nothing, so nobody is warned.
+  { names: ["pid", "program"], effect: "" },
 ];
 /** Those of them that this process has warned of. */
 const refusedParameters = new Set();
@@ -119,7 +121,7 @@ export class Call {
     const [, name = ""] = (answer.status === 400 && /^"(\w+)" is not a parameter/.exec(`${answer.body.error}`)) || [];
     const newer = NEWER_PARAMETERS.find(({ names }) => names.includes(name));
     if (!newer || request.query[name] === undefined) return answer;
-    if (!refusedParameters.has(newer)) {
+    if (newer.effect && !refusedParameters.has(newer)) {
       refusedParameters.add(newer);
       this.warn(`the sidecar at ${answer.address} does not know ${newer.names[0]}, so ${newer.effect}; upgrade it`);
     }

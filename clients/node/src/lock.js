@@ -1,3 +1,4 @@
+import { basename } from "node:path";
 import { Call, LONG_POLL, prepare, RETRY } from "./call.js";
 import { HOUR, now, sleepUntil } from "./clock.js";
 import { duration } from "./connection.js";
@@ -11,6 +12,8 @@ const [OF_MAX, VALID_FOR_MIN] = [1024, 10];
 const EXTENSIONS_MAX = 2;
 /** When the result is known, the sidecar still has to write to the store. */
 const AFTER_KNOWN = 3000;
+/** The sidecar keeps no more of a program's name. */
+const PROGRAM_MAX = 64;
 
 /**
  * @typedef {object} LockOptions
@@ -65,6 +68,13 @@ function readOptions(name, work, options) {
   return { wait, of, validFor, signal };
 }
 
+/** For `bellwether status`. After `--eval`, the place of the script has an argument, which may be secret. */
+function programName() {
+  const [, script] = process.argv;
+  const evaluates = process.execArgv.some((flag) => /^(-e|-p|-pe|--eval|--print)(=|$)/.test(flag));
+  return basename(!script || script === "-" || evaluates ? process.execPath : script).slice(0, PROGRAM_MAX);
+}
+
 /**
  * @param {Call} call
  * @param {import("./connection.js").Request} request
@@ -75,12 +85,13 @@ async function take(call, request, limit, startTimeout) {
   const left = () => Math.max(0, call.began + limit - now());
   let patience = Math.max(limit, startTimeout);
   let [extensions, lateAnswers] = [0, 0];
+  const query = { ...request.query, pid: process.pid, program: programName() };
   for (;;) {
     // A long first request would hide a wrong address that never answers.
     const poll = call.isAnswered ? Math.min(left(), LONG_POLL) : 0;
     // The double waits in one piece, because fake timers may not move the clock.
     const wait = call.isDouble ? limit : poll;
-    const answer = await call.ask({ ...request, wait }, [200, 409, 412, 503], call.signal);
+    const answer = await call.ask({ ...request, query, wait }, [200, 409, 412, 503], call.signal);
     if (answer?.status === 409) {
       const holder = answer.text("holder");
       if (!left() || call.isDouble) {

@@ -218,3 +218,12 @@ test("once repeats its end for one ttl, then warns and returns the result", asyn
   assert.ok(clock.now >= EVERY.ttl);
   assert.match(warnings.at(-1), /was not stored.*the store is away/);
 });
+
+test("a lock names its process, and never an argument", async (t) => {
+  const { api, requests } = await stage(t, (request) => grant(request, { valid_for_ms: 600_000 }));
+  const code = `import("${new URL("../src/index.js", import.meta.url)}").then((it) => it.lock("a", () => {}))`;
+  const run = promisify(execFile)(process.execPath, ["-e", code, "/secret"], { env: { BELLWETHER_API: api } });
+  await run;
+  assert.equal(requests[0].query.pid, `${run.child.pid}`);
+  assert.ok(process.execPath.endsWith(`/${requests[0].query.program}`), requests[0].query.program);
+});

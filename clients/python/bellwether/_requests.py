@@ -28,6 +28,8 @@ NEWER = {
     ("outcome",): "the lead stays on a replica whose work has failed",
     ("retry_failed",): "a run that has failed is not repeated",
     ("stop_within", "busy", "leaving", "failing"): "a move waits only for valid_for, and status shows no failing shard",
+    # The application loses nothing, so nobody is warned.
+    ("pid", "program"): "",
 }
 # Those of them that this process has warned of.
 _missed: dict[str, object] = {}
@@ -98,7 +100,7 @@ class Requests:
         # Nothing is remembered, because the next request may reach a newer sidecar.
         for names, effect in NEWER.items() if status == 400 else ():
             if any(answer.error.startswith(f'"{name}" is not a parameter') for name in query.keys() & names):
-                if _missed.setdefault(names[0], answer) is answer:
+                if effect and _missed.setdefault(names[0], answer) is answer:
                     warn("%s: %s is too old for %s, so %s; upgrade it", self._label, sidecar, names[0], effect)
                 # Without its exceptions, `stopped` would release shards whose work still runs.
                 dropped = {*names, "stopped"} if "busy" in query else names

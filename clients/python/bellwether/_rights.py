@@ -16,6 +16,7 @@ from ._clock import Clock
 from ._errors import Busy, Lost, SettingError, Unavailable, warn
 from ._hold import Grant
 from ._http import Aborted, Foreign
+from ._process import this_process
 from ._requests import NO_ANSWER, TIMEOUT, TOO_OLD, Answer, Contact, Requests
 from ._settings import milliseconds
 from ._stop import Span
@@ -208,7 +209,7 @@ class NamedLock(Right):
         while True:
             # A long wait would hide for too long that nothing answers at this address.
             wait = min(max(wait_ends - Clock.now(), 0), LONGEST_WAIT) if self.contact.has_answered else 0
-            query = {**self._query, "of": self._of, "wait": milliseconds(wait)}
+            query = {**self._query, "of": self._of, "wait": milliseconds(wait), **this_process()}
             answer = self.requests.ask("POST", self._path, query, wait)
             now = Clock.now()
             if answer.status == 409:

@@ -54,8 +54,8 @@ pub(super) async fn take_or_keep(
     Extension(answer): AnswerExtension,
     http: axum::http::Request<Body>,
 ) -> Result<Response<Body>, Refusal> {
-    let (owner, kind) = read_request(http.uri())?;
-    let request = Request { name: name.clone(), owner, kind, process: None };
+    let (owner, kind, process) = read_request(http.uri())?;
+    let request = Request { name: name.clone(), owner, kind, process };
     let RequestKind::Take { of, wait, valid_for } = kind else {
         return Ok(respond(&shared, &name, shared.locks.ask(request).await));
     };

@@ -11,7 +11,7 @@ use crate::api::refusal::Refusal;
 use crate::ids::Revision;
 use crate::input::{FaultPhrase, HumanDuration, parse_duration};
 use crate::locks::{
-    INDEXES_MAX, ListParameters, ListVersion, Owner, RequestKind, SHARDS_MAX, SHARDS_VALID_FOR_MIN, SLOTS_MAX,
+    INDEXES_MAX, ListParameters, ListVersion, Owner, Process, RequestKind, SHARDS_MAX, SHARDS_VALID_FOR_MIN, SLOTS_MAX,
     VALID_FOR_DEFAULT, VALID_FOR_MAX, VALID_FOR_MIN,
 };
 
@@ -22,8 +22,9 @@ const EXAMPLE_OF_A_RELEASE: &str = "?owner=<the id that took the lock>";
 const EXAMPLE_OF_A_MEMBER: &str = "?owner=$(uuidgen)&of=256";
 
 /// Reads the query of `POST /locks/<name>`.
-pub(super) fn read_request(uri: &Uri) -> Result<(Owner, RequestKind), Refusal> {
-    let query = Parameters::of(uri, &["owner", "wait", "valid_for", "term", "of"], EXAMPLE)?.each_once()?;
+pub(super) fn read_request(uri: &Uri) -> Result<(Owner, RequestKind, Option<Process>), Refusal> {
+    let query =
+        Parameters::of(uri, &["owner", "wait", "valid_for", "term", "of", "pid", "program"], EXAMPLE)?.each_once()?;
     let owner = read_owner(&query)?;
     let wait = query.read("wait", |text| read_duration(text, Duration::ZERO..=WAIT_MAX))?;
     let valid_for = query.read("valid_for", |text| read_duration(text, VALID_FOR_MIN..=VALID_FOR_MAX))?;
@@ -41,7 +42,22 @@ pub(super) fn read_request(uri: &Uri) -> Result<(Owner, RequestKind), Refusal> {
             return Err(bad_request("wait: a request with term keeps a lock and never waits; leave wait out".into()));
         }
     };
-    Ok((owner, kind))
+    Ok((owner, kind, read_process(&query)?))
+}
+
+fn read_process(query: &Parameters) -> Result<Option<Process>, Refusal> {
+    // An operator gives this number to `kill`, for which 0 and the negative ones mean many processes.
+    let pid = query.read("pid", |text| {
+        let pid = text.parse::<i32>().ok().filter(|pid| *pid > 0);
+        pid.map(i32::unsigned_abs).ok_or("is not the id of a process; send a number from 1, such as $$")
+    })?;
+    match (pid, query.read("program", |text| Ok::<_, &str>(text.to_owned()))?) {
+        (Some(pid), Some(program)) => Ok(Some(Process::new(pid, &program))),
+        (None, None) => Ok(None),
+        (Some(_), None) | (None, Some(_)) => {
+            Err(bad_request("pid and program name the holder together; send both, or neither".into()))
+        }
+    }
 }
 
 /// Reads the query of `DELETE /locks/<name>`.

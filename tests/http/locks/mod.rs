@@ -79,6 +79,20 @@ async fn a_lock_is_taken_kept_shown_and_released() -> Result<()> {
 }
 
 #[tokio::test]
+async fn the_list_has_the_process_that_has_taken_a_lock() -> Result<()> {
+    let store = LockStore::file()?;
+    let sidecar = start(&store).await?;
+    let term = sidecar.take("a", "a&pid=4242&program=manage%1B.py").await?["term"].take();
+    sidecar.lock("POST", &format!("a?owner=a&valid_for=1h&term={term}&pid=7&program=other"), 200).await?;
+    sidecar.take("b", "b").await?;
+    let listed = sidecar.get("/locks").await?.json();
+    let process = |index: usize| ["pid", "program"].map(|name| listed["locks"][index].get(name).cloned());
+    assert_eq!(process(0), [Some(json!(4242)), Some(json!("manage?.py"))]);
+    assert_eq!(process(1), [Some(Value::Null), Some(Value::Null)]);
+    Ok(())
+}
+
+#[tokio::test]
 async fn each_owner_gets_another_of_several_slots() -> Result<()> {
     let store = LockStore::file()?;
     let sidecar = start(&store).await?;
@@ -142,6 +156,10 @@ async fn bad_input_gets_a_400_that_names_the_fault_and_takes_nothing() -> Result
         ("POST", "a?owner=a&term=", "is not a term"),
         ("POST", "a?owner=a&term=0.7", "is not a term"),
         ("POST", "a?owner=a&term=7&wait=1s", "leave wait out"),
+        ("POST", "a?owner=a&pid=7", "both, or neither"),
+        ("POST", "a?owner=a&program=sh", "both, or neither"),
+        ("POST", "a?owner=a&pid=0&program=sh", "not the id of a process"),
+        ("POST", "a?owner=a&pid=4294967295&program=sh", "not the id of a process"),
         ("DELETE", "a", "owner is missing"),
         ("DELETE", "a?owner=a&term=7", "the parameters are owner"),
         ("GET", "", "1 to 200 bytes"),

@@ -84,10 +84,11 @@ fn status_metrics_and_log_show_locks_only_when_they_are_used() -> Result<()> {
     // The reply to this release waits until the record is deleted.
     lock(&sidecar, "POST", "silent?owner=b&valid_for=1h&wait=1m", 200)?;
     lock(&sidecar, "DELETE", "silent?owner=b", 204)?;
-    let term = lock(&sidecar, "POST", "import/%227%22?owner=a&valid_for=1h", 200)?["term"].take();
+    let term = lock(&sidecar, "POST", "import/%227%22?owner=a&valid_for=1h&pid=42&program=a.py", 200)?["term"].take();
     for source in &sources {
         let (text, json) = both_formats(source)?;
         assert!(text.contains(&format!("\nimport/\"7\"  0      first   {term}  ")), "{text}");
+        assert!(text.ends_with(" ago)  42   a.py\n") && json["locks"][0]["pid"] == 42, "{text}{json}");
         assert_eq!((&json["locks"][0]["term"], &json["locks"][1]), (&term, &Value::Null));
     }
     for (series, value) in [

@@ -1,0 +1,23 @@
+"""How a process names itself when it takes a lock."""
+
+from __future__ import annotations
+
+import os
+import unittest
+from unittest.mock import patch
+
+from bellwether._process import this_process
+
+
+class ProcessName(unittest.TestCase):
+    def test_it_is_the_script_or_the_module_and_never_an_argument(self) -> None:
+        for argv, program in [
+            (["/srv/shop/manage.py", "secret"], "manage.py"),
+            (["/venv/celery/__main__.py", "secret"], "celery"),
+            (["-c", "secret"], "python3"),
+            ([], "python3"),
+            (["caf\udce9.py"], "caf?.py"),
+            (["x" * 9000], "x" * 64),
+        ]:
+            with patch("sys.argv", argv), patch("sys.executable", "/usr/bin/python3"):
+                self.assertEqual(this_process(), {"pid": os.getpid(), "program": program})
