@@ -57,6 +57,7 @@ const LOCK: &[Line] = &[
 
 const STATUS: &[Line] = &[
     ("all", "List all elections of the store, with their leaders and jobs"),
+    ("watch", "Read again every 2 s, and redraw the terminal"),
     ("output", "table or json [default: table]"),
     ("require_leader", "Exit with 1 if there is no leader"),
 ];

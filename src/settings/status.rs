@@ -31,6 +31,9 @@ flags! {
         /// Exit with 1 if there is no leader, or if it is not known. With --all: if that holds for any election
         /// [default: false]
         require_leader: Flag<bool> = Takes::switch(),
+        /// Read again every 2 s, until Ctrl-C. A terminal is redrawn. A pipe gets each status that differs from the last,
+        /// and JSON comes as one line for each
+        watch: Flag<bool> = Takes::nothing().with(|it| it.short('w')),
         api: ApiFlags,
         /// How long to wait for an answer [default: 1s; from each server of a store 3s]
         timeout: Flag<Duration> = Takes::duration(),
@@ -46,6 +49,8 @@ pub struct StatusConfig {
     pub format: StatusFormat,
     /// `--require-leader`
     pub requires_leader: bool,
+    /// `--watch`
+    pub watches: bool,
 }
 
 /// How to print.
@@ -98,9 +103,16 @@ impl StatusConfig {
         let mut faults = Faults::default();
         let format = faults.read_or(&flags.output, StatusFormat::Table);
         let requires_leader = faults.read_or(&flags.require_leader, false);
+        let watches = flags.watch.is_set();
+        if watches {
+            faults.refuse_if_typed(
+                &flags.require_leader,
+                "sets the exit code, and --watch never ends; leave one of them out",
+            );
+        }
         let source = parse_source(flags, &mut faults);
         let all = source.zip(format).zip(requires_leader);
-        faults.finish(all.map(|((source, format), requires_leader)| Self { source, format, requires_leader }))
+        faults.finish(all.map(|((source, format), requires_leader)| Self { source, format, requires_leader, watches }))
     }
 }
 

@@ -243,7 +243,7 @@ pub async fn metric(server: &EtcdServer, name: &str, method: &str) -> Result<u64
 pub async fn read_election(config: &EtcdConfig, key: &LockKeyName, timeout: Duration) -> Result<ElectionSnapshot> {
     let name = ElectionName { namespace: "default".into(), name: "web".into() };
     let mut survey =
-        ConfiguredEtcd::new(name, key.clone(), config.clone()).survey(SurveyScope::Election, timeout).await?;
+        ConfiguredEtcd::new(name, key.clone(), config.clone()).surveyor(timeout).survey(SurveyScope::Election).await?;
     match survey.elections.remove(0).lock? {
         LockState::Keys(keys) => Ok(keys),
         other => bail!("{other:?}"),

@@ -10,6 +10,7 @@ mod model;
 mod old_etcd;
 mod records;
 mod status;
+mod watch;
 mod workers;
 
 use anyhow::Result;

@@ -16,5 +16,7 @@ pub use self::environment::{
 pub use self::fault::{AlreadyReported, ConfigFault, FaultPhrase, Faults, NameCheck};
 pub use self::flag::{Flag, Setting};
 pub use self::names::*;
-pub use self::text::{clean, password_of, printable, redacted, redacted_path, shell_word, whole_number};
+pub use self::text::{
+    clean, is_unprintable, password_of, printable, redacted, redacted_path, shell_word, whole_number,
+};
 pub use crate::flags;

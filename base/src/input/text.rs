@@ -100,9 +100,17 @@ fn without_credentials(item: &str) -> String {
 }
 
 /// Escapes the control characters in text from elsewhere, such as the value of the lock key. Otherwise it could forge
-/// log lines, move the terminal's cursor or change its colours.
+/// log lines, move the terminal's cursor, change its colours or reorder a line.
 pub fn printable(text: &str) -> String {
-    text.chars().flat_map(|c| if c.is_control() { c.escape_default().collect() } else { vec![c] }).collect()
+    text.chars().flat_map(|c| if is_unprintable(c) { c.escape_default().collect() } else { vec![c] }).collect()
+}
+
+/// Whether it is a control character, sets the direction of text, ends a line or is invisible. The two joiners, U+200C and
+/// U+200D, are not: Persian and emoji need them.
+pub fn is_unprintable(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}')
+        || matches!(c, BYTE_ORDER_MARK | '\u{e0000}'..='\u{e007f}')
 }
 
 /// The text as one word of a shell command.

@@ -1,6 +1,7 @@
 //! The status of an election, from its keys in etcd.
 
-use super::report::{ListState, RegisteredCandidate, ReportSource, ReportedLeader, StatusReport, with_roles};
+use super::report::{ReportSource, ReportedLeader, StatusReport};
+use super::roles::{ListState, RegisteredCandidate, with_roles};
 use crate::election::etcd::{CandidateKey, LockKey};
 use crate::input::shell_word;
 use crate::stores::contract::{ElectionName, ElectionSnapshot};

@@ -6,7 +6,7 @@ use hyper::{Method, StatusCode};
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use super::report::{columns, with_age};
+use super::page::{Style, Table};
 use crate::cli::ask::ask;
 use crate::input::{HumanDuration, printable};
 use crate::jobs::{RunJson, readable};
@@ -34,16 +34,13 @@ pub fn of_records(records: Vec<NamedRecord>, now: WallTime) -> Vec<RunJson> {
 }
 
 /// The jobs as a table for people.
-pub fn table(jobs: &[RunJson], now: WallTime) -> String {
-    if jobs.is_empty() {
-        return String::new();
-    }
-    columns(["JOB", "LAST RUN", "BY", "RESULT"], jobs.iter().map(|run| row(run, now)))
+pub fn table(jobs: &[RunJson], style: Style) -> Table {
+    Table::new(["JOB", "LAST RUN", "BY", "RESULT"], jobs.iter().map(|run| row(run, style)))
 }
 
 /// The job, its last run, who has had that, and the result.
-pub fn row(run: &RunJson, now: WallTime) -> [String; 4] {
-    [printable(&run.job), with_age(&run.taken_at, now), printable(&run.by), result(run)]
+pub fn row(run: &RunJson, style: Style) -> [String; 4] {
+    [printable(&run.job), style.time(&run.taken_at), printable(&run.by), result(run)]
 }
 
 fn result(run: &RunJson) -> String {
@@ -83,12 +80,12 @@ mod tests {
         let now = WallTime::from_unix_nanos(1_795_330_860_000_000_000);
         let jobs = [run("backup", "running", None), run("nightly-report", "ended", Some(3))];
         assert_eq!(
-            table(&jobs, now),
+            table(&jobs, Style::full(now)).to_string(),
             "\n\
              JOB             LAST RUN                       BY     RESULT\n\
              backup          2026-11-22T07:00:00Z (1m ago)  web-0  running\n\
              nightly-report  2026-11-22T07:00:00Z (1m ago)  web-0  exit code 3 after 42s\n"
         );
-        assert_eq!(table(&[], now), "");
+        assert_eq!(table(&[], Style::full(now)).to_string(), "");
     }
 }

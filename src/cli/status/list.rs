@@ -1,13 +1,11 @@
 //! `--all`: the elections of a store, one line for each.
 
-use std::fmt::Write as _;
-
 use serde::Serialize;
 
 use super::jobs;
-use super::report::{ReportSource, StatusReport, columns, with_age};
+use super::page::{Page, Style, Table};
+use super::report::{ReportSource, StatusReport};
 use crate::input::printable;
-use crate::time::WallTime;
 
 /// The elections of a store.
 #[derive(Debug, Serialize)]
@@ -28,8 +26,8 @@ impl ElectionList {
             && self.elections.iter().all(|election| election.leader.is_some())
     }
 
-    /// The elections, their jobs, and all notes, with ages as of `now`.
-    pub fn table(&self, now: WallTime) -> String {
+    /// The elections, their jobs, and all notes.
+    pub fn page(&self, style: Style) -> Page {
         let election = |it: &StatusReport| {
             let dash = || "-".to_owned();
             [
@@ -37,33 +35,30 @@ impl ElectionList {
                 printable(&lock_of(it)),
                 it.leader.as_ref().map_or_else(|| "none".into(), |leader| printable(&leader.identity)),
                 it.leader.as_ref().map_or_else(dash, |leader| leader.term.to_string()),
-                it.leader.as_ref().and(it.since.as_deref()).map_or_else(dash, |since| with_age(since, now)),
+                it.leader.as_ref().and(it.since.as_deref()).map_or_else(dash, |since| style.time(since)),
                 it.jobs.len().to_string(),
             ]
         };
-        let mut text = match (&self.namespace, self.elections.is_empty()) {
-            (None, true) => "The store has no elections.\n".to_owned(),
-            (Some(namespace), true) => format!("The store has no elections in the namespace {namespace}.\n"),
-            (_, false) => {
-                let titles = ["ELECTION", "LOCK", "LEADER", "TERM", "SINCE", "JOBS"];
-                columns(titles, self.elections.iter().map(election)).trim_start().to_owned()
-            }
+        let run = |(election, run)| {
+            let [job, began, by, result] = jobs::row(run, style);
+            [election, job, began, by, result]
         };
         let runs = self.elections.iter().flat_map(|it| it.jobs.iter().map(|run| (printable(&it.election), run)));
-        let mut runs = runs.peekable();
-        if runs.peek().is_some() {
-            let row = |(election, run)| {
-                let [job, began, by, result] = jobs::row(run, now);
-                [election, job, began, by, result]
-            };
-            text += &columns(["ELECTION", "JOB", "LAST RUN", "BY", "RESULT"], runs.map(row));
-        }
         let of_elections =
             self.elections.iter().flat_map(|it| it.notes.iter().map(|note| format!("{}: {note}", it.election)));
-        for (index, note) in of_elections.chain(self.notes.iter().cloned()).enumerate() {
-            let _infallible = writeln!(text, "{}Note  {}", if index == 0 { "\n" } else { "" }, printable(&note));
+        let place = self.namespace.as_ref().map(|it| format!(" in the namespace {it}")).unwrap_or_default();
+        Page {
+            facts: Vec::new(),
+            notes: of_elections.chain(self.notes.iter().cloned()).map(|note| printable(&note)).collect(),
+            nothing: self.elections.is_empty().then(|| format!("The store has no elections{place}.")),
+            tables: vec![
+                Table::new(
+                    ["ELECTION", "LOCK", "LEADER", "TERM", "SINCE", "JOBS"],
+                    self.elections.iter().map(election),
+                ),
+                Table::new(["ELECTION", "JOB", "LAST RUN", "BY", "RESULT"], runs.map(run)),
+            ],
         }
-        text
     }
 }
 

@@ -1,17 +1,16 @@
 //! The locks by name that are held.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use hyper::{Method, StatusCode};
 use serde::de::DeserializeOwned;
 
-use super::report::{StatusReport, columns, with_age};
+use super::page::{Style, Table, Unlisted};
+use super::report::StatusReport;
 use crate::cli::ask::ask;
 use crate::input::printable;
 use crate::locks::{Failure, HolderJson, HoldersJson};
 use crate::settings::ApiAddress;
-use crate::time::WallTime;
 
 /// The table must leave the leader on the screen. The JSON has all.
 const ROWS_MAX: usize = 20;
@@ -50,46 +49,49 @@ impl StatusReport {
 }
 
 /// The first locks as a table for people.
-pub fn table(locks: &[HolderJson], is_cut: bool, now: WallTime) -> String {
-    if locks.is_empty() {
-        return String::new();
-    }
+pub fn table(locks: &[HolderJson], is_cut: bool, style: Style) -> Table {
     let row = |it: &HolderJson| {
         [
             printable(&it.name),
             it.index.to_string(),
             printable(&it.holder),
             it.term.to_string(),
-            with_age(&it.since, now),
+            style.time(&it.since),
+            it.pid.map_or_else(|| "-".into(), |pid| pid.to_string()),
+            it.program.as_deref().map_or_else(|| "-".into(), printable),
         ]
     };
-    let mut text = columns(["LOCK", "INDEX", "HOLDER", "TERM", "SINCE"], locks.iter().take(ROWS_MAX).map(row));
-    let _infallible = match (locks.len().saturating_sub(ROWS_MAX), is_cut) {
-        (0, false) => Ok(()),
-        (0, true) => writeln!(text, "and perhaps more"),
-        (more, false) => writeln!(text, "and {more} more"),
-        (more, true) => writeln!(text, "and at least {more} more"),
-    };
-    text
+    let mut table = Table::new(["LOCK", "INDEX", "HOLDER", "TERM", "SINCE", "PID", "PROGRAM"], locks.iter().map(row));
+    if style.is_brief {
+        table.remove_column("TERM");
+        if locks.iter().all(|it| it.index == 0) {
+            table.remove_column("INDEX");
+        }
+    }
+    Table { rows_max: ROWS_MAX, unlisted: if is_cut { Unlisted::Perhaps } else { Unlisted::Counted(0) }, ..table }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::time::WallTime;
 
     #[test]
     fn the_table_has_the_first_locks_as_text_and_counts_the_others() {
-        let now = WallTime::from_unix_nanos(1_795_330_860_000_000_000);
+        let now = Style::full(WallTime::from_unix_nanos(1_795_330_860_000_000_000));
         let (name, holder, since) = ("a\u{1b}[2J".into(), "web-0".into(), "2026-11-22T07:00:00Z".into());
-        let locks = vec![HolderJson { name, index: 3, holder, term: 48_213, epoch: 0, since }; 25];
+        let old = HolderJson { name, index: 3, holder, term: 48_213, epoch: 0, since, pid: None, program: None };
+        let mut locks = vec![old; 25];
+        (locks[1].name, locks[1].pid, locks[1].program) = ("鍵".into(), Some(4242), Some("\u{202e}yp.exe".into()));
         assert_eq!(
-            table(&locks[..1], false, now),
+            table(&locks[..2], false, now).to_string(),
             "\n\
-             LOCK        INDEX  HOLDER  TERM   SINCE\n\
-             a\\u{1b}[2J  3      web-0   48213  2026-11-22T07:00:00Z (1m ago)\n"
+             LOCK        INDEX  HOLDER  TERM   SINCE                          PID   PROGRAM\n\
+             a\\u{1b}[2J  3      web-0   48213  2026-11-22T07:00:00Z (1m ago)  -     -\n\
+             鍵          3      web-0   48213  2026-11-22T07:00:00Z (1m ago)  4242  \\u{202e}yp.exe\n"
         );
-        assert_eq!(table(&locks, false, now).lines().skip(22).collect::<Vec<_>>(), ["and 5 more"]);
-        assert!(table(&locks, true, now).ends_with("and at least 5 more\n"));
-        assert_eq!(table(&[], false, now), "");
+        assert_eq!(table(&locks, false, now).to_string().lines().skip(22).collect::<Vec<_>>(), ["and 5 more"]);
+        assert!(table(&locks, true, now).to_string().ends_with("and at least 5 more\n"));
+        assert_eq!(table(&[], false, now).to_string(), "");
     }
 }

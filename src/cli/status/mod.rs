@@ -1,23 +1,34 @@
 //! `bellwether status`: shows the leader, since when it leads, the other candidates, the jobs, the locks and the shards.
 
+mod election;
 mod etcd;
 mod jobs;
 mod list;
 mod locks;
+mod page;
 mod record;
 mod report;
+mod roles;
+mod screen;
 mod shards;
+mod shorten;
 mod sidecar;
 mod store;
+mod watch;
+
+use std::fmt::Write as _;
 
 use anyhow::anyhow;
+use serde::Serialize;
 
 use self::list::ElectionList;
+use self::page::{Page, Style};
 use self::report::StatusReport;
+use self::store::Connections;
 use super::exit::Exit;
 use super::output::{no_answer, print};
 use crate::clock;
-use crate::input::ConfigFault;
+use crate::input::{ConfigFault, is_unprintable};
 use crate::settings::{StatusConfig, StatusFlags, StatusFormat, StatusSource};
 
 /// Examples and exit codes, below the flags.
@@ -39,6 +50,7 @@ Exit codes:
 
 Examples:
   bellwether status
+  bellwether status --watch
   bellwether status --api http://localhost:5040
   kubectl exec web-0 -c bellwether -- bellwether status --output json
   bellwether status --election web --etcd-endpoints http://localhost:2379
@@ -46,9 +58,20 @@ Examples:
   bellwether status --all --lock lease --kubeconfig ~/.kube/config";
 
 /// What was read.
+#[derive(Serialize)]
+#[serde(untagged)]
 enum Status {
     One(Box<StatusReport>),
     All(ElectionList),
+}
+
+impl Status {
+    fn page(&self, style: Style) -> Page {
+        match self {
+            Self::One(report) => report.page(style),
+            Self::All(list) => list.page(style),
+        }
+    }
 }
 
 /// Reads the status and prints it.
@@ -56,16 +79,18 @@ enum Status {
 /// # Errors
 /// The faults of the flags.
 pub async fn run(flags: &StatusFlags) -> Result<Exit, Vec<ConfigFault>> {
-    let StatusConfig { source, format, requires_leader } = StatusConfig::parse(flags)?;
-    let status = match read(source).await {
+    let StatusConfig { source, format, requires_leader, watches } = StatusConfig::parse(flags)?;
+    let mut reader = Reader { source, kept: Connections::default() };
+    if watches {
+        return Ok(watch::run(reader, format).await);
+    }
+    let status = match reader.read().await {
         Ok(status) => status,
         Err(error) => return Ok(no_answer(format!("{error:#}"))),
     };
-    print(&match (&status, format) {
-        (Status::One(report), StatusFormat::Table) => report.table(clock::now().wall),
-        (Status::All(list), StatusFormat::Table) => list.table(clock::now().wall),
-        (Status::One(report), StatusFormat::Json) => report::json(report),
-        (Status::All(list), StatusFormat::Json) => report::json(list),
+    print(&match format {
+        StatusFormat::Table => status.page(Style::full(clock::now().wall)).in_full(),
+        StatusFormat::Json => json(&status),
     });
     let has_leader = match status {
         Status::One(report) => report.leader.is_some(),
@@ -74,24 +99,53 @@ pub async fn run(flags: &StatusFlags) -> Result<Exit, Vec<ConfigFault>> {
     Ok(if requires_leader && !has_leader { Exit::No } else { Exit::Done })
 }
 
-async fn read(source: StatusSource) -> anyhow::Result<Status> {
-    let query = match source {
-        StatusSource::Store(query) => return Ok(store::read_status(&query).await?),
-        StatusSource::Sidecar(query) => query,
-    };
-    match (sidecar::read_status(&query).await, &query.otherwise) {
-        (Ok(report), _) => Ok(Status::One(Box::new(report))),
-        (Err(error), Some(Ok(query))) => match store::read_status(query).await {
-            // The sidecar may have other settings for the store than the defaults here.
-            Ok(Status::One(report)) if report.missing => Err(anyhow!(
-                "{error:#}. And the election {} is missing at {}",
-                report.election,
-                query.store.description().name()
-            )),
-            Ok(status) => Ok(status),
-            Err(of_store) => Err(anyhow!("{error:#}. The store cannot be read either: {of_store}")),
-        },
-        (Err(error), Some(Err(faults))) => Err(anyhow!("{error:#}. The store cannot be read either: {}", faults[0])),
-        (Err(error), None) => Err(error),
+/// One JSON object on several lines.
+fn json(status: &impl Serialize) -> String {
+    escape_unprintable(&serde_json::to_string_pretty(status).expect("a report has string keys only")) + "\n"
+}
+
+/// JSON is read on terminals too, and its writer escapes only the first 32 characters. Programs read the same values.
+fn escape_unprintable(json: &str) -> String {
+    let mut text = String::with_capacity(json.len());
+    for c in json.chars() {
+        if c == '\n' || !is_unprintable(c) {
+            text.push(c);
+            continue;
+        }
+        for unit in c.encode_utf16(&mut [0; 2]) {
+            let _infallible = write!(text, "\\u{unit:04x}");
+        }
+    }
+    text
+}
+
+struct Reader {
+    source: StatusSource,
+    kept: Connections,
+}
+
+impl Reader {
+    async fn read(&mut self) -> anyhow::Result<Status> {
+        let query = match &self.source {
+            StatusSource::Store(query) => return Ok(store::read_status(query, &mut self.kept).await?),
+            StatusSource::Sidecar(query) => query,
+        };
+        match (sidecar::read_status(query).await, &query.otherwise) {
+            (Ok(report), _) => Ok(Status::One(Box::new(report))),
+            (Err(error), Some(Ok(query))) => match store::read_status(query, &mut self.kept).await {
+                // The sidecar may have other settings for the store than the defaults here.
+                Ok(Status::One(report)) if report.missing => Err(anyhow!(
+                    "{error:#}. And the election {} is missing at {}",
+                    report.election,
+                    query.store.description().name()
+                )),
+                Ok(status) => Ok(status),
+                Err(of_store) => Err(anyhow!("{error:#}. The store cannot be read either: {of_store}")),
+            },
+            (Err(error), Some(Err(faults))) => {
+                Err(anyhow!("{error:#}. The store cannot be read either: {}", faults[0]))
+            }
+            (Err(error), None) => Err(error),
+        }
     }
 }

@@ -1,6 +1,8 @@
 //! The status of an election, from its shared record.
 
-use super::report::{ListState, RegisteredCandidate, ReportedLeader, StatusReport, with_age, with_roles};
+use super::page::Style;
+use super::report::{ReportedLeader, StatusReport};
+use super::roles::{ListState, RegisteredCandidate, with_roles};
 use crate::election::{Readiness, SharedRecord};
 use crate::ids::{Identity, Priority};
 use crate::time::WallTime;
@@ -19,7 +21,7 @@ pub fn report(empty: StatusReport, record: &SharedRecord, holder_has_gone: bool,
         (Some(holder), Some((renewed, None))) => Some(format!(
             "{} holds the lock, but renewed it last at {}, so its lease has ended by this machine's clock",
             holder.identity(),
-            with_age(&seconds(renewed), now)
+            Style::full(now).time(&seconds(renewed))
         )),
         (Some(_) | None, _) => None,
     };

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::report::{StatusReport, columns};
+use super::page::Table;
+use super::report::StatusReport;
 use crate::input::printable;
 use crate::locks::{GroupJson, GroupsJson, MemberJson, MemberState};
 
@@ -47,11 +48,8 @@ fn notes(group: &GroupJson, member: &MemberJson) -> impl Iterator<Item = String>
 }
 
 /// One row for each replica in each group, and one for the shards without an owner.
-pub fn table(groups: &[GroupJson]) -> String {
-    if groups.is_empty() {
-        return String::new();
-    }
-    columns(["GROUP", "REPLICA", "OWNERS", "SHARDS", "INDEXES"], groups.iter().flat_map(rows))
+pub fn table(groups: &[GroupJson]) -> Table {
+    Table::new(["GROUP", "REPLICA", "OWNERS", "SHARDS", "INDEXES"], groups.iter().flat_map(rows))
 }
 
 fn rows(group: &GroupJson) -> Vec<[String; 5]> {
@@ -101,13 +99,13 @@ mod tests {
         let members = vec![member("web-1", &[]), member("web-0", &[2, 4]), member("web-0", &[0, 1])];
         let unowned = (3..20).step_by(2).collect();
         assert_eq!(
-            table(&[GroupJson { group: "a\u{1b}".into(), of: 20, members, unowned }]),
+            table(&[GroupJson { group: "a\u{1b}".into(), of: 20, members, unowned }]).to_string(),
             "\n\
              GROUP    REPLICA     OWNERS  SHARDS   INDEXES\n\
              a\\u{1b}  web-0       2       4 of 20  0-2, 4\n\
              a\\u{1b}  web-1       1       0 of 20  -\n\
              a\\u{1b}  (no owner)  0       9 of 20  3, 5, 7, 9, 11, 13, …\n"
         );
-        assert_eq!(table(&[]), "");
+        assert_eq!(table(&[]).to_string(), "");
     }
 }

@@ -7,7 +7,8 @@ use futures_util::future::OptionFuture;
 use hyper::{Method, StatusCode};
 use serde::Deserialize;
 
-use super::report::{ListState, RegisteredCandidate, ReportSource, ReportedLeader, StatusReport, with_roles};
+use super::report::{ReportSource, ReportedLeader, StatusReport};
+use super::roles::{ListState, RegisteredCandidate, with_roles};
 use super::{jobs, locks};
 use crate::cli::ask::ask;
 use crate::election::NotLeading;

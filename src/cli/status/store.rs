@@ -1,5 +1,7 @@
 //! Reads the status of elections from their store.
 
+use std::sync::Arc;
+
 use super::list::ElectionList;
 use super::report::{ReportSource, StatusReport};
 use super::{Status, etcd, jobs, locks, record};
@@ -7,7 +9,7 @@ use crate::clock;
 use crate::locks::{list_groups, list_holders};
 use crate::settings::StoreQuery;
 use crate::stores::contract::{
-    ClaimsUser, ElectionState, LockState, StoreDescription, StoreError, Survey, SurveyScope,
+    Claims, ClaimsUser, ElectionState, LockState, StoreDescription, StoreError, Survey, SurveyScope, Surveyor,
 };
 use crate::stores::formats::job::read_record;
 use crate::time::WallTime;
@@ -15,9 +17,17 @@ use crate::time::WallTime;
 const MISSING: &str = "the store has no lock, candidate or job of this election; check --election, --namespace, --lock \
                        and the flags of the store, or list the elections with --all";
 
-pub async fn read_status(query: &StoreQuery) -> Result<Status, StoreError> {
+/// What is kept from one read to the next. All reads must have the same query.
+#[derive(Default)]
+pub struct Connections {
+    surveyor: Option<Box<dyn Surveyor>>,
+    claims: Option<Arc<dyn Claims>>,
+}
+
+pub async fn read_status(query: &StoreQuery, kept: &mut Connections) -> Result<Status, StoreError> {
     let StoreQuery { store, scope, timeout } = query;
-    let Survey { mut elections, is_cut, mut notes } = store.survey(*scope, *timeout).await?;
+    let (surveyor, claims) = (kept.surveyor.get_or_insert_with(|| store.surveyor(*timeout)), kept.claims.take());
+    let Survey { mut elections, is_cut, mut notes } = surveyor.survey(*scope).await?;
     let (store, now) = (store.description(), clock::now().wall);
     if *scope != SurveyScope::Election {
         elections.retain(|election| !election.is_missing());
@@ -39,7 +49,9 @@ pub async fn read_status(query: &StoreQuery) -> Result<Status, StoreError> {
     });
     election.lock.as_ref().map_err(Clone::clone)?;
     let mut report = report(store, election, now);
-    let claims = query.store.claims(ClaimsUser::Reader);
+    let claims = claims.unwrap_or_else(|| query.store.claims(ClaimsUser::Reader));
+    // A note says that the table or the folder is missing. The reader of claims would remember that.
+    kept.claims = notes.is_empty().then(|| Arc::clone(&claims));
     let holders = list_holders(&*claims, None, *timeout).await;
     // A store that has failed once would take as long again, and give the same note.
     if holders.is_ok() {

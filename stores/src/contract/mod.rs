@@ -17,7 +17,9 @@ pub use self::claims::{Answers, Claims, ClaimsUser, Releases, alone};
 pub use self::description::{ElectionName, LockAddress, StoreDescription};
 pub use self::error::StoreError;
 pub use self::records::{ConditionalWrite, NamedRecord, RECORDS_LISTED_MAX, Records, WritePurpose};
-pub use self::survey::{ELECTIONS_LISTED_MAX, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope};
+pub use self::survey::{
+    ELECTIONS_LISTED_MAX, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope, Surveyor,
+};
 use crate::election::{Effect, Event};
 use crate::ids::{Identity, Nonce};
 use crate::kubernetes::{ApiFault, ApiOperation};
@@ -40,8 +42,8 @@ pub trait Store: Debug + Send + Sync {
     /// The records of the election's locks by name. It opens nothing before the first call.
     fn claims(&self, user: ClaimsUser) -> Arc<dyn Claims>;
 
-    /// Reads elections, and changes nothing: it creates no table and no folder. `timeout` is for each server.
-    fn survey(&self, scope: SurveyScope, timeout: Duration) -> StoreCall<'_, Survey>;
+    /// Reads elections for people. It opens nothing before the first call. `timeout` is for each server.
+    fn surveyor(&self, timeout: Duration) -> Box<dyn Surveyor>;
 }
 
 /// One call to a store. It may be dropped at any time.

@@ -2,13 +2,19 @@
 
 use std::time::Duration;
 
-use super::{ElectionName, NamedRecord, StoreError};
+use super::{ElectionName, NamedRecord, StoreCall, StoreError};
 use crate::election::SharedRecord;
 use crate::election::etcd::{CandidateKey, LockKey};
 use crate::ids::Revision;
 
 /// Nobody reads a longer list, and in etcd each election costs three calls.
 pub const ELECTIONS_LISTED_MAX: usize = 1000;
+
+/// Keeps its connection from one read to the next. After a failure it connects again.
+pub trait Surveyor: Send {
+    /// Reads elections, and changes nothing: it creates no table and no folder.
+    fn survey(&mut self, scope: SurveyScope) -> StoreCall<'_, Survey>;
+}
 
 /// Which elections to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -33,8 +33,7 @@ use self::records::RecordKeys;
 pub use self::settings::EtcdFlags;
 pub use self::version::advise_on_version;
 use crate::contract::{
-    Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreCall, StoreDescription,
-    StoreError, Survey, SurveyScope,
+    Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreDescription, StoreError, Surveyor,
 };
 use crate::ids::{Identity, Nonce};
 use crate::lock_key::LockKeyName;
@@ -74,8 +73,7 @@ impl Store for ConfiguredEtcd {
         Arc::new(EtcdClaims::new(&self.key, &self.config, user))
     }
 
-    fn survey(&self, scope: SurveyScope, timeout: Duration) -> StoreCall<'_, Survey> {
-        let own = (&self.description.election, &self.key);
-        Box::pin(async move { Ok(survey::survey(&self.config, own, scope, timeout).await?) })
+    fn surveyor(&self, timeout: Duration) -> Box<dyn Surveyor> {
+        Box::new(survey::KeySurveyor::new(&self.config, &self.description.election, &self.key, timeout))
     }
 }

@@ -1,6 +1,7 @@
-//! Reads the state of elections once, for the command line.
+//! Reads the state of elections, for the command line.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_client::GetOptions;
@@ -14,7 +15,8 @@ use super::error::{EtcdError, call_error, from_client_error, store_error};
 use super::keys::ElectionKeys;
 use super::records::list;
 use crate::contract::{
-    ELECTIONS_LISTED_MAX, ElectionName, ElectionSnapshot, ElectionState, LockState, Survey, SurveyScope,
+    ELECTIONS_LISTED_MAX, ElectionName, ElectionSnapshot, ElectionState, LockState, StoreCall, Survey, SurveyScope,
+    Surveyor,
 };
 use crate::election::drop_second_keys;
 use crate::election::etcd::{Body, CallError, CallErrorKind, CandidateKey, Layout};
@@ -29,28 +31,50 @@ const PAGES_MAX: usize = 50;
 /// How many elections are read at the same time. A person waits, but so do the renewals of all leaders.
 const CONCURRENT_MAX: usize = 8;
 
-/// Reads from the first endpoint that answers. If none does, the error contains the reason of each.
-pub(super) async fn survey(
-    config: &EtcdConfig,
-    (election, key): (&ElectionName, &LockKeyName),
-    scope: SurveyScope,
+pub(super) struct KeySurveyor {
+    config: EtcdConfig,
+    election: ElectionName,
+    key: LockKeyName,
     timeout: Duration,
-) -> Result<Survey, EtcdError> {
-    let endpoints = Endpoint::all(config, &Credentials::read(config)?, timeout.min(CONNECT_TIMEOUT_MAX), None)?;
-    let mut failures = Vec::new();
-    for (url, endpoint) in config.endpoints.iter().zip(&endpoints) {
-        let reader = Reader { endpoint, timeout };
-        let read = match scope {
-            SurveyScope::Election => reader.one(election, key).await,
-            SurveyScope::Namespace => reader.all(&format!("{DEFAULT_PREFIX}{}/", election.namespace)).await,
-            SurveyScope::Store => reader.all(DEFAULT_PREFIX).await,
-        };
-        match read {
-            Ok(survey) => return Ok(survey),
-            Err(failure) => failures.push((url.clone(), failure)),
-        }
+    /// The one that has answered last is the first. It is empty before the first read.
+    endpoints: Vec<Arc<Endpoint>>,
+}
+
+impl KeySurveyor {
+    pub(super) fn new(config: &EtcdConfig, election: &ElectionName, key: &LockKeyName, timeout: Duration) -> Self {
+        Self { config: config.clone(), election: election.clone(), key: key.clone(), timeout, endpoints: Vec::new() }
     }
-    Err(EtcdError::NoAnswer(failures))
+
+    /// Reads from the first endpoint that answers. If none does, the error contains the reason of each.
+    async fn read(&mut self, scope: SurveyScope) -> Result<Survey, EtcdError> {
+        let Self { config, election, key, timeout, endpoints } = self;
+        if endpoints.is_empty() {
+            *endpoints = Endpoint::all(config, &Credentials::read(config)?, CONNECT_TIMEOUT_MAX.min(*timeout), None)?;
+        }
+        let mut failures = Vec::new();
+        for _each in 0..endpoints.len() {
+            let reader = Reader { endpoint: &endpoints[0], timeout: *timeout };
+            let read = match scope {
+                SurveyScope::Election => reader.one(election, key).await,
+                SurveyScope::Namespace => reader.all(&format!("{DEFAULT_PREFIX}{}/", election.namespace)).await,
+                SurveyScope::Store => reader.all(DEFAULT_PREFIX).await,
+            };
+            match read {
+                Ok(survey) => return Ok(survey),
+                Err(failure) => failures.push((endpoints[0].url().to_owned(), failure)),
+            }
+            endpoints.rotate_left(1);
+        }
+        // The credentials may be outdated.
+        endpoints.clear();
+        Err(EtcdError::NoAnswer(failures))
+    }
+}
+
+impl Surveyor for KeySurveyor {
+    fn survey(&mut self, scope: SurveyScope) -> StoreCall<'_, Survey> {
+        Box::pin(async move { Ok(self.read(scope).await?) })
+    }
 }
 
 #[derive(Clone, Copy)]

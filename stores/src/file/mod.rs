@@ -25,8 +25,7 @@ use self::location::Location;
 use self::records::RecordFiles;
 pub use self::settings::FileFlags;
 use crate::contract::{
-    Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreCall, StoreDescription,
-    StoreError, Survey, SurveyScope,
+    Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreDescription, StoreError, Surveyor,
 };
 use crate::election::{Holder, RecordKind};
 use crate::ids::{Identity, Nonce};
@@ -69,7 +68,7 @@ impl Store for ConfiguredFiles {
         Arc::new(FileClaims::new(Arc::clone(&self.location), user))
     }
 
-    fn survey(&self, scope: SurveyScope, timeout: Duration) -> StoreCall<'_, Survey> {
-        Box::pin(survey::survey(Arc::clone(&self.location), self.description.election.clone(), scope, timeout))
+    fn surveyor(&self, timeout: Duration) -> Box<dyn Surveyor> {
+        Box::new(survey::FolderSurveyor::new(&self.location, &self.description.election, timeout))
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the state of elections once, for the command line.
+//! Reads the state of elections, for the command line.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -13,18 +13,32 @@ use super::location::Location;
 use super::names::Names;
 use super::threads::Threads;
 use super::{life, record, records};
-use crate::contract::{ELECTIONS_LISTED_MAX, ElectionName, ElectionState, LockState, StoreError, Survey, SurveyScope};
+use crate::contract::{
+    ELECTIONS_LISTED_MAX, ElectionName, ElectionState, LockState, StoreCall, StoreError, Survey, SurveyScope, Surveyor,
+};
 
-pub(super) async fn survey(
+pub(super) struct FolderSurveyor {
     location: Arc<Location>,
     own: ElectionName,
-    scope: SurveyScope,
     timeout: Duration,
-) -> Result<Survey, StoreError> {
-    let late = no_answer(&location.path, timeout);
-    let threads = Threads::new();
-    let read = threads.run(move || read_folder(&location, |found| scope.includes(&own, found)));
-    Ok(tokio::time::timeout(timeout, read).await.map_err(|_elapsed| late)??)
+    threads: Threads,
+}
+
+impl FolderSurveyor {
+    pub(super) fn new(location: &Arc<Location>, own: &ElectionName, timeout: Duration) -> Self {
+        Self { location: Arc::clone(location), own: own.clone(), timeout, threads: Threads::new() }
+    }
+}
+
+impl Surveyor for FolderSurveyor {
+    fn survey(&mut self, scope: SurveyScope) -> StoreCall<'_, Survey> {
+        let (location, own) = (Arc::clone(&self.location), self.own.clone());
+        Box::pin(async move {
+            let late = no_answer(&location.path, self.timeout);
+            let read = self.threads.run(move || read_folder(&location, |found| scope.includes(&own, found)));
+            Ok(tokio::time::timeout(self.timeout, read).await.map_err(|_elapsed| late)??)
+        })
+    }
 }
 
 fn read_folder(location: &Location, is_wanted: impl Fn(&ElectionName) -> bool) -> Result<Survey, FolderFault> {

@@ -21,8 +21,7 @@ use self::lock::ElectionLease;
 use self::records::RecordLeases;
 pub use self::settings::{KubeconfigFlags, LeaseByKubeconfig, LeaseFlags, NoApiServer, find_api_server};
 use crate::contract::{
-    Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreCall, StoreDescription,
-    StoreError, Survey, SurveyScope,
+    Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreDescription, StoreError, Surveyor,
 };
 use crate::ids::{Identity, Nonce};
 use crate::kubernetes::{ApiOperation, ApiServerAccess};
@@ -83,7 +82,7 @@ impl Store for ConfiguredLeases {
         Arc::new(ClaimLeases::new(&self.config))
     }
 
-    fn survey(&self, scope: SurveyScope, timeout: Duration) -> StoreCall<'_, Survey> {
-        Box::pin(survey::survey(&self.config, scope, timeout))
+    fn surveyor(&self, timeout: Duration) -> Box<dyn Surveyor> {
+        Box::new(survey::LeaseSurveyor::new(&self.config, timeout))
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the state of elections once, for the command line.
+//! Reads the state of elections, for the command line.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use super::claims::SESSION_LABEL;
 use super::error::{LeaseError, LeaseUser};
 use super::object::{self, NOTE_KEY};
 use super::records::{self, ELECTION_LABEL, record_in};
-use crate::contract::{ElectionName, ElectionState, LockState, StoreError, Survey, SurveyScope};
+use crate::contract::{ElectionName, ElectionState, LockState, StoreCall, StoreError, Survey, SurveyScope, Surveyor};
 use crate::kubernetes::ApiCode;
 
 /// As in kubectl.
@@ -20,14 +20,31 @@ const PAGE_OBJECTS_MAX: u32 = 500;
 /// Each node has a Lease, and a cluster has at most 5,000 nodes. This leaves room for 15,000 others.
 const PAGES_MAX: usize = 40;
 
-pub(super) async fn survey(config: &LeaseConfig, scope: SurveyScope, timeout: Duration) -> Result<Survey, StoreError> {
-    let (leases, namespace) = (Leases::new(config, LeaseUser::Status), &config.election.namespace);
+pub(super) struct LeaseSurveyor {
+    leases: Leases,
+    timeout: Duration,
+}
+
+impl LeaseSurveyor {
+    pub(super) fn new(config: &LeaseConfig, timeout: Duration) -> Self {
+        Self { leases: Leases::new(config, LeaseUser::Status), timeout }
+    }
+}
+
+impl Surveyor for LeaseSurveyor {
+    fn survey(&mut self, scope: SurveyScope) -> StoreCall<'_, Survey> {
+        Box::pin(survey(&self.leases, scope, self.timeout))
+    }
+}
+
+async fn survey(leases: &Leases, scope: SurveyScope, timeout: Duration) -> Result<Survey, StoreError> {
+    let namespace = &leases.config.election.namespace;
     Ok(match scope {
-        SurveyScope::Election => one(&leases, timeout).await?,
-        SurveyScope::Namespace => all(&leases, timeout).await?,
+        SurveyScope::Election => one(leases, timeout).await?,
+        SurveyScope::Namespace => all(leases, timeout).await?,
         SurveyScope::Store => match all(&leases.of_all_namespaces(), timeout).await {
             Err(error) if error.fault.code == ApiCode::Forbidden => {
-                let mut survey = all(&leases, timeout).await?;
+                let mut survey = all(leases, timeout).await?;
                 survey.notes.push(format!(
                     "this user may not list the Leases of all namespaces, so only {namespace} is shown; choose another \
                      with --namespace"

@@ -35,8 +35,7 @@ use self::database::Database;
 pub use self::settings::PostgresFlags;
 use self::settings::Settings;
 use crate::contract::{
-    Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreCall, StoreDescription,
-    StoreError, Survey, SurveyScope,
+    Claims, ClaimsUser, ElectionName, LockAdapter, LockAddress, Records, Store, StoreDescription, StoreError, Surveyor,
 };
 use crate::election::{Holder, RecordKind};
 use crate::ids::{Identity, Nonce};
@@ -84,7 +83,7 @@ impl Store for ConfiguredPostgres {
         Arc::new(claims::PostgresClaims::new(&database, user))
     }
 
-    fn survey(&self, scope: SurveyScope, timeout: Duration) -> StoreCall<'_, Survey> {
-        Box::pin(survey::survey(&self.database, scope, timeout))
+    fn surveyor(&self, timeout: Duration) -> Box<dyn Surveyor> {
+        Box::new(survey::RowSurveyor::new(&self.database, timeout))
     }
 }

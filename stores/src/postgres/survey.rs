@@ -1,4 +1,4 @@
-//! Reads the state of elections once, for the command line.
+//! Reads the state of elections, for the command line.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,14 +9,35 @@ use super::record::read_record;
 use super::records::named;
 use super::rows::{Row, Rows};
 use super::search::COMPARISON_TIMEOUT;
-use crate::contract::{ElectionName, ElectionState, LockState, StoreError, Survey, SurveyScope};
+use crate::contract::{ElectionName, ElectionState, LockState, StoreCall, StoreError, Survey, SurveyScope, Surveyor};
 
 /// The longest list of elections with nine jobs each. They take a few megabytes.
 const ROWS_MAX: usize = 10_000;
 
-pub(super) async fn survey(database: &Database, scope: SurveyScope, timeout: Duration) -> Result<Survey, StoreError> {
-    let database = Arc::new(database.only_to_read());
-    let rows = Rows { link: Link::new(&database, LinkUse::Election), channel: None };
+pub(super) struct RowSurveyor {
+    rows: Rows,
+    timeout: Duration,
+}
+
+impl RowSurveyor {
+    pub(super) fn new(database: &Database, timeout: Duration) -> Self {
+        let link = Link::new(&Arc::new(database.only_to_read()), LinkUse::Election);
+        Self { rows: Rows { link, channel: None }, timeout }
+    }
+}
+
+impl Surveyor for RowSurveyor {
+    fn survey(&mut self, scope: SurveyScope) -> StoreCall<'_, Survey> {
+        // The table may have been created since the last read.
+        if self.rows.link.database.known().lacks_table {
+            *self = Self::new(&self.rows.link.database, self.timeout);
+        }
+        Box::pin(survey(&self.rows, scope, self.timeout))
+    }
+}
+
+async fn survey(rows: &Rows, scope: SurveyScope, timeout: Duration) -> Result<Survey, StoreError> {
+    let database = &rows.link.database;
     // A silent host must not use up the time of one that has answered.
     let limit = if database.settings.hosts.len() > 1 { timeout.saturating_add(COMPARISON_TIMEOUT) } else { timeout };
     let rows = match rows.of_elections(scope, ROWS_MAX + 1, limit).await {

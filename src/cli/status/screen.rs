@@ -1,0 +1,135 @@
+//! Lays a page out for the size of a terminal, and draws it.
+
+use std::fmt::Write as _;
+
+use super::page::{GAP, LABEL_WIDTH, Page, Table, aligned, column_widths, labelled, width};
+use super::shorten::{beginning, shorten, shorten_all};
+
+/// A long error must leave room for the status.
+const WRAPPED_LINES_MAX: usize = 4;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Screen {
+    pub columns: usize,
+    pub rows: usize,
+}
+
+impl Screen {
+    /// Some terminals, such as serial ones, do not tell their size.
+    pub fn of_stdout() -> Self {
+        let size = terminal_size::terminal_size_of(std::io::stdout());
+        let (columns, rows) = size.map_or((80, 24), |(columns, rows)| (columns.0, rows.0));
+        Self { columns: columns.into(), rows: rows.into() }
+    }
+
+    /// The lines of the page below `header`. If they are too many, all lists get the same number of rows. The last row
+    /// of the screen is for the cursor.
+    pub fn lay_out(self, header: &[String], page: &Page) -> Vec<String> {
+        let height = self.rows.saturating_sub(1).max(1);
+        let with = |rows| [header, &self.lines(page, rows)].concat();
+        let rows: Vec<_> = (1..=height).collect();
+        let mut lines = with(rows.partition_point(|rows| with(*rows).len() <= height).max(1));
+        if lines.len() > height {
+            lines.retain(|line| !line.is_empty());
+        }
+        if lines.len() > height {
+            lines.truncate(height - 1);
+            lines.push("and more: this window is too low".into());
+        }
+        lines.iter().map(|line| beginning(line, self.columns).to_owned()).collect()
+    }
+
+    fn lines(self, page: &Page, rows: usize) -> Vec<String> {
+        let facts = page.facts.iter().map(|(label, value)| labelled(label, &shorten(value, self.room_for_a_value())));
+        let mut lines: Vec<_> = facts.collect();
+        lines.extend(page.notes.iter().take(rows).flat_map(|note| self.wrapped("Note", note)));
+        let hidden = page.notes.len().saturating_sub(rows);
+        lines.extend((hidden > 0).then(|| labelled("Note", &format!("and {hidden} more"))));
+        lines.extend(page.nothing.iter().flat_map(|sentence| [String::new(), shorten(sentence, self.columns)]));
+        for table in page.tables.iter().filter(|table| !table.rows.is_empty()) {
+            lines.push(String::new());
+            lines.extend(self.table(table, rows));
+        }
+        lines
+    }
+
+    /// The widest columns give up room first.
+    fn table(self, table: &Table, rows: usize) -> impl Iterator<Item = String> {
+        let mut cells = table.first(rows);
+        let widths = column_widths(&cells);
+        let room = self.columns.saturating_sub(GAP.len() * (widths.len() - 1));
+        let fits = |limit: &usize| widths.iter().map(|width| width.min(limit)).sum::<usize>() <= room;
+        let limit = (1..=room).rfind(fits).unwrap_or(1);
+        for column in (0..widths.len()).filter(|column| widths[*column] > limit) {
+            let short = shorten_all(cells.iter().map(|row| row[column].as_str()), limit);
+            let short: Vec<_> = cells.iter().map(|row| short[row[column].as_str()].clone()).collect();
+            for (row, cell) in cells.iter_mut().zip(short) {
+                row[column] = cell;
+            }
+        }
+        aligned(&cells).into_iter().chain(table.footer(rows))
+    }
+
+    /// A label and a sentence, on several lines.
+    pub fn wrapped(self, label: &str, sentence: &str) -> Vec<String> {
+        let (room, mut lines, mut rest) = (self.room_for_a_value(), Vec::new(), sentence);
+        while width(rest) > room && lines.len() + 1 < WRAPPED_LINES_MAX {
+            let line = beginning(rest, room);
+            let line = line.rsplit_once(' ').map_or(line, |(words, _)| words);
+            lines.push(line.to_owned());
+            rest = rest[line.len()..].trim_start();
+        }
+        lines.push(shorten(rest, room));
+        lines.iter().enumerate().map(|(index, line)| labelled(if index == 0 { label } else { "" }, line)).collect()
+    }
+
+    const fn room_for_a_value(self) -> usize {
+        self.columns.saturating_sub(LABEL_WIDTH + GAP.len())
+    }
+
+    /// Moves what the terminal shows into its history.
+    pub fn make_room(self) -> String {
+        "\n".repeat(self.rows.saturating_sub(1))
+    }
+
+    /// Writes each line over the old one. Nothing is erased first, so nothing flickers. It changes no mode of the terminal, so
+    /// no end of the process can leave one behind.
+    pub fn draw(self, lines: &[String]) -> String {
+        let mut text = String::new();
+        for (row, line) in (1..).zip(lines) {
+            // In a full line, this would erase the last character.
+            let erase_rest = if width(line) < self.columns { "\x1b[K" } else { "" };
+            let _infallible = write!(text, "\x1b[{row};1H{line}{erase_rest}");
+        }
+        let _infallible = write!(text, "\x1b[{};1H\x1b[J", lines.len() + 1);
+        text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn page() -> Page {
+        let row = |index| [format!("{}-{index}", "鍵".repeat(60)), "web-0".to_owned(), "x".repeat(64)];
+        let table = |rows| Table::new(["LOCK", "HOLDER", "PROGRAM"], (0..rows).map(row));
+        let (facts, notes) = (vec![("Leader", "y".repeat(253))], vec!["word ".repeat(100); 3]);
+        Page { facts, notes, nothing: None, tables: vec![table(1000), table(0), table(1)] }
+    }
+
+    #[test]
+    fn a_page_fits_every_screen() {
+        let page = page();
+        for (columns, rows) in [1, 9, 11, 40, 80, 300].into_iter().flat_map(|it| [1, 2, 9, 24].map(|rows| (it, rows))) {
+            let lines = Screen { columns, rows }.lay_out(&["header".into()], &page);
+            assert!(lines.len() < rows.max(2) && lines.iter().all(|line| width(line) <= columns), "{lines:#?}");
+        }
+    }
+
+    #[test]
+    fn a_long_table_leaves_room_for_the_next_and_counts_the_rest() {
+        let lines = Screen { columns: 80, rows: 24 }.lay_out(&[], &Page { notes: Vec::new(), ..page() });
+        assert_eq!((lines.len(), &*lines[19]), (23, "and 984 more"), "{lines:#?}");
+        assert!(lines[22].contains("鍵-0 "), "{lines:#?}");
+    }
+}
