@@ -147,7 +147,7 @@ mod soak {
             wait_for("it has all shards of a group", || Ok(join(&mut client, group, 0, 160)? == 160))?;
         }
         check("10,240 shards")?;
-        for (group, owner) in (0..8).flat_map(|group| (1..128).map(move |owner| (group, owner))) {
+        for (group, owner) in (0..64).flat_map(|group| (1..16).map(move |owner| (group, owner))) {
             join(&mut client, group, owner, 160)?;
         }
         check("each 1,024 members")?;

@@ -55,16 +55,19 @@ impl Screen {
 
     /// The widest columns give up room first.
     fn table(self, table: &Table, rows: usize) -> impl Iterator<Item = String> {
+        // One more row takes no more room than the line that would count it.
+        let rows = if table.rows.len() == rows + 1 { rows + 1 } else { rows };
         let mut cells = table.first(rows);
         let widths = column_widths(&cells);
         let room = self.columns.saturating_sub(GAP.len() * (widths.len() - 1));
         let fits = |limit: &usize| widths.iter().map(|width| width.min(limit)).sum::<usize>() <= room;
         let limit = (1..=room).rfind(fits).unwrap_or(1);
         for column in (0..widths.len()).filter(|column| widths[*column] > limit) {
-            let short = shorten_all(cells.iter().map(|row| row[column].as_str()), limit);
-            let short: Vec<_> = cells.iter().map(|row| short[row[column].as_str()].clone()).collect();
-            for (row, cell) in cells.iter_mut().zip(short) {
-                row[column] = cell;
+            // A name must also differ from those in the rows that are left out.
+            let all = table.rows.iter().map(|row| row[column].as_str());
+            let short = shorten_all(all.chain([table.titles[column]]), limit);
+            for row in &mut cells {
+                row[column] = short[row[column].as_str()].clone();
             }
         }
         aligned(&cells).into_iter().chain(table.footer(rows))
