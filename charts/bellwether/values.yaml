@@ -450,7 +450,7 @@ sidecar:
   name: bellwether
   # -- The sidecar's resources, without a CPU limit
   # Throttling delays renewals, and the sidecar needs very little CPU. If a ResourceQuota has `limits.cpu`, set one here and for all other
-  # containers, or no pod is created.
+  # containers, or no pod is created. For thousands of locks, shards or connections, see docs/named-locks.md#memory.
   resources:
     requests:
       cpu: 10m

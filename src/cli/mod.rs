@@ -245,7 +245,7 @@ mod tests {
             for flag in subcommand.get_arguments().filter(|flag| !flag.is_positional()) {
                 let long = format!("--{}", flag.get_long().expect("every flag has a long name"));
                 // These flags are for one call. They have no variable, because a variable would apply to every call.
-                if ["--help", "--version", "--quiet", "--forget", "--again", "--all", "--to", "--if-leader"]
+                if ["--help", "--version", "--quiet", "--forget", "--again", "--all", "--watch", "--to", "--if-leader"]
                     .contains(&long.as_str())
                 {
                     continue;

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 
 use anyhow::{Context as _, Result, ensure};
 use support::sidecar::{LockStore, Sidecar};
-use support::{HttpClient, PATIENCE, wait_for};
+use support::{HttpClient, PATIENCE, wait_for, wait_for_some};
 
 use crate::client::{Client, get, request};
 use crate::sidecar::leading;
@@ -47,8 +47,10 @@ fn waiters(sidecar: &Sidecar, count: u32, name: impl Fn(u32) -> String) -> Resul
     Ok(waiters)
 }
 
+/// A 503 asks for the same request again.
 fn post(client: &mut HttpClient, target: &str) -> Result<serde_json::Value> {
-    let answer = client.request("POST", target, &[])?;
+    let answer =
+        wait_for_some(target, || Ok(Some(client.request("POST", target, &[])?).filter(|it| it.status != 503)))?;
     ensure!(answer.status == 200, "{target}: {}", answer.text());
     Ok(answer.json())
 }
@@ -138,11 +140,6 @@ mod soak {
             Ok(())
         };
         check("an idle sidecar")?;
-        for name in 0..10_000 {
-            let process = format!("pid=4194304&program={name:064}");
-            post(&mut client, &format!("/locks/{name:0200}?owner={name:0128}&valid_for=1h&wait=1m&{process}"))?;
-        }
-        check("10,000 locks")?;
         for group in 0..64 {
             wait_for("it has all shards of a group", || Ok(join(&mut client, group, 0, 160)? == 160))?;
         }
@@ -151,6 +148,11 @@ mod soak {
             join(&mut client, group, owner, 160)?;
         }
         check("each 1,024 members")?;
+        for name in 0..10_000 {
+            let process = format!("pid=4194304&program={name:064}");
+            post(&mut client, &format!("/locks/{name:0200}?owner={name:0128}&valid_for=1h&wait=1m&{process}"))?;
+        }
+        check("10,000 locks")?;
         let _waiting = waiters(&sidecar, 1000, |name| format!("{name:0200}"))?;
         check("1,024 requests that wait")?;
         let _idle = connections(sidecar.http(), 1024, "/status")?;
@@ -159,7 +161,7 @@ mod soak {
 
     #[tokio::test]
     async fn all_limits_at_once_need_no_more_memory_than_the_manual_says() -> Result<()> {
-        for lock in [Lock::File, Lock::Etcd] {
+        for lock in [Lock::Etcd, Lock::File] {
             figure("the store", lock);
             measure(&LockStore::start(lock, EtcdOptions::fast()).await?)?;
         }
