@@ -11,6 +11,7 @@ mod old_etcd;
 mod records;
 mod status;
 mod waiting;
+mod watch;
 mod workers;
 
 use anyhow::Result;
